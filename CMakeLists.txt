@@ -17,7 +17,7 @@ option(DDLAUNCH_BENCHMARKS "build the benchmarks' helper programs" ON)
 option(DDLAUNCH_FUZZERS "build the fuzz targets (needs clang)" OFF)
 set(DDLAUNCH_SANITIZE "" CACHE STRING "sanitizers for everything, e.g. address,undefined")
 
-include(cmake/Rooms.cmake)
+include(cmake/Layers.cmake)
 
 add_subdirectory(src)
 include(cmake/Collectives.cmake)

@@ -1,4 +1,4 @@
-// What most files include anyway, compiled once for each room (cmake/Rooms.cmake). A file still includes what it uses.
+// What most files include anyway, compiled once for each room (cmake/Layers.cmake). A file still includes what it uses.
 #include <algorithm>
 #include <array>
 #include <chrono>

@@ -1,7 +1,7 @@
 // Which of PyTorch's variables make its TCPStore speak TLS (2.16 and later).
 //
 // The launcher's store is a plain one, so with any of these set rank 0 serves the workers' store itself. Asked by
-// plan/rendezvous_derivation about the workers' environment, and by the worker library about its own. Pure.
+// plan/rendezvous/rendezvous_derivation about the workers' environment, and by the worker library about its own. Pure.
 #pragma once
 
 #include <array>

@@ -1,4 +1,4 @@
 find_package(CLI11 REQUIRED)
-ddl_room(cli SOURCES arguments.cpp config_option.cpp help.cpp launch_line.cpp options.cpp ray_words.cpp LINKS ddl_plan)
+ddl_layer(cli LINKS ddl_plan)
 target_link_libraries(ddl_cli PRIVATE CLI11::CLI11)
 target_compile_definitions(ddl_cli PRIVATE DDLAUNCH_VERSION="${PROJECT_VERSION}")

@@ -4,11 +4,11 @@
 #include <string_view>
 
 #include "base/text.hpp"
-#include "plan/env_file.hpp"
-#include "plan/grammar.hpp"
+#include "plan/config/env_file.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/flags/typed_flag.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/quoted.hpp"
-#include "plan/typed_flag.hpp"
 
 namespace ddl::cli {
 

@@ -1,7 +1,7 @@
 #include "cli/config_option.hpp"
 
 #include "base/small_file.hpp"
-#include "plan/config_file.hpp"
+#include "plan/config/config_file.hpp"
 
 namespace ddl::cli {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "plan/requested.hpp"
+#include "plan/flags/requested.hpp"
 
 namespace ddl::cli {
 

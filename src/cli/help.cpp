@@ -4,7 +4,7 @@
 #include <string_view>
 #include <utility>
 
-#include "plan/flag_table.hpp"
+#include "plan/flags/flag_table.hpp"
 
 namespace ddl::cli {
 

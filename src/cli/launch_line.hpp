@@ -1,14 +1,14 @@
 // A line that starts workers: ddlaunch's own, or that of another launcher with ddlaunch in front.
 //
 // Called by parse() once it is known that no sub-command is meant. Knows where ddlaunch's own flags may stand: before
-// or behind the other launcher's name. Which names there are says plan/launcher_line.hpp.
+// or behind the other launcher's name. Which names there are says plan/launchers/launcher_line.hpp.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "cli/options.hpp"
-#include "plan/launcher_line.hpp"
+#include "plan/launchers/launcher_line.hpp"
 
 namespace ddl::cli {
 

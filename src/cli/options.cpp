@@ -15,9 +15,9 @@
 #include "base/text.hpp"
 #include "cli/launch_line.hpp"
 #include "cli/ray_words.hpp"
-#include "plan/accelerate_conversion.hpp"
-#include "plan/config_questions.hpp"
-#include "plan/grammar.hpp"
+#include "plan/config/config_questions.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/launchers/accelerate_conversion.hpp"
 #include "plan/quoted.hpp"
 #include "plan/shell_words.hpp"
 

@@ -11,9 +11,9 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "plan/accelerate_config.hpp"
 #include "plan/chores.hpp"
-#include "plan/requested.hpp"
+#include "plan/flags/requested.hpp"
+#include "plan/launchers/accelerate_config.hpp"
 
 namespace ddl::cli {
 

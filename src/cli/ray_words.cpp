@@ -4,10 +4,10 @@
 #include <array>
 
 #include "base/text.hpp"
-#include "plan/flag_table.hpp"
-#include "plan/grammar.hpp"
+#include "plan/flags/flag_table.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/hosts/remote_plan.hpp"
 #include "plan/quoted.hpp"
-#include "plan/remote_plan.hpp"
 
 namespace ddl::cli {
 

@@ -10,7 +10,7 @@
 
 #include "base/result.hpp"
 #include "plan/chores.hpp"
-#include "plan/requested.hpp"
+#include "plan/flags/requested.hpp"
 
 namespace ddl::cli {
 

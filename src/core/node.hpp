@@ -22,9 +22,9 @@
 #include <vector>
 
 #include "base/one_of.hpp"
-#include "core/agent.hpp"
-#include "core/coordinator.hpp"
-#include "core/takeover.hpp"
+#include "core/agent/agent.hpp"
+#include "core/election/takeover.hpp"
+#include "core/rounds/coordinator.hpp"
 
 namespace ddl::core {
 

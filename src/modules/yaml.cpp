@@ -1,7 +1,7 @@
 // The module ddlaunch-yaml.so: reads YAML by yaml-cpp.
 //
-// Loaded by run/launch when accelerate's configuration is read, and spoken to through plan/yaml_abi.hpp. Tells what is
-// in the text; what it means, and how much is too much, is the launcher's to decide.
+// Loaded by run/launch when accelerate's configuration is read, and spoken to through plan/config/yaml_abi.hpp. Tells
+// what is in the text; what it means, and how much is too much, is the launcher's to decide.
 #include <yaml-cpp/eventhandler.h>
 #include <yaml-cpp/yaml.h>
 
@@ -9,7 +9,7 @@
 #include <sstream>
 #include <string>
 
-#include "plan/yaml_abi.hpp"
+#include "plan/config/yaml_abi.hpp"
 
 namespace {
 

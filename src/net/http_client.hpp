@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "core/http_calls.hpp"
+#include "core/election/http_calls.hpp"
 #include "net/http_abi.hpp"
 #include "net/loop.hpp"
 

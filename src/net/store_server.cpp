@@ -8,7 +8,7 @@
 #include <unordered_map>
 #include <utility>
 
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 #include "net/address.hpp"
 #include "net/connection.hpp"
 #include "net/listener.hpp"

@@ -1,8 +1,8 @@
 // What a bug report should say about this machine, for `ddlaunch env`: kernel, memory, limits, libraries.
 //
-// Called by run/describe_machine, and by run/store_host for the memory. Everything is read from the kernel or from
-// files; what cannot be read is left out. The NCCL library is loaded into this process to be asked for its version;
-// nothing is started.
+// Called by run/commands/describe_machine, and by run/store_host for the memory. Everything is read from the kernel or
+// from files; what cannot be read is left out. The NCCL library is loaded into this process to be asked for its
+// version; nothing is started.
 #pragma once
 
 #include <cstdint>

@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "plan/config_file.hpp"
+#include "plan/config/config_file.hpp"
 
 namespace ddl::plan {
 

@@ -138,7 +138,7 @@ struct Supervision {
 
 enum class MemoryRule : std::uint8_t { kNone, kPrefer, kBind };
 
-// Where one worker runs; by plan/binding.
+// Where one worker runs; by plan/devices/binding.
 struct WorkerPlacement {
     std::vector<int> cpus;  // ascending, never empty
     MemoryRule memory = MemoryRule::kNone;

@@ -6,9 +6,9 @@
 #pragma once
 
 #include "base/result.hpp"
+#include "plan/flags/requested.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launch_plan.hpp"
-#include "plan/requested.hpp"
 
 namespace ddl::plan {
 

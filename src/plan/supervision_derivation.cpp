@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <csignal>
 
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 
 namespace ddl::plan {
 

@@ -4,7 +4,7 @@
 // after the rendezvous' derivation.
 #pragma once
 
-#include "plan/asked.hpp"
+#include "plan/flags/asked.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launch_plan.hpp"
 

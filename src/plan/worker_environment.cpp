@@ -6,11 +6,11 @@
 #include <unordered_map>
 
 #include "base/text.hpp"
-#include "plan/authority_derivation.hpp"
-#include "plan/horovod_environment.hpp"
 #include "plan/host_facts.hpp"
+#include "plan/launchers/horovod_environment.hpp"
+#include "plan/rendezvous/authority_derivation.hpp"
+#include "plan/rendezvous/token.hpp"
 #include "plan/template_text.hpp"
-#include "plan/token.hpp"
 
 namespace ddl::plan {
 

@@ -8,12 +8,12 @@
 #include <utility>
 
 #include "base/text.hpp"
-#include "core/restart_policy.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
 #include "os/leftovers.hpp"
-#include "run/log_files.hpp"
-#include "run/report.hpp"
+#include "run/output/log_files.hpp"
+#include "run/output/report.hpp"
 #include "run/settings.hpp"
 
 namespace ddl::run {

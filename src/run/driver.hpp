@@ -12,9 +12,9 @@
 #include <variant>
 #include <vector>
 
+#include "core/agent/silence_watch.hpp"
+#include "core/agent/stop_signals.hpp"
 #include "core/node.hpp"
-#include "core/silence_watch.hpp"
-#include "core/stop_signals.hpp"
 #include "net/loop.hpp"
 #include "os/cgroup.hpp"
 #include "os/fd.hpp"
@@ -22,19 +22,19 @@
 #include "os/signals.hpp"
 #include "os/terminal.hpp"
 #include "plan/launch_plan.hpp"
-#include "run/console.hpp"
-#include "run/debug_lines.hpp"
-#include "run/debug_log.hpp"
-#include "run/event_log.hpp"
-#include "run/file_process.hpp"
-#include "run/log_pump.hpp"
-#include "run/progress_watch.hpp"
+#include "run/output/console.hpp"
+#include "run/output/debug_lines.hpp"
+#include "run/output/debug_log.hpp"
+#include "run/output/event_log.hpp"
+#include "run/output/file_process.hpp"
+#include "run/output/log_pump.hpp"
+#include "run/output/result_file.hpp"
 #include "run/rendezvous.hpp"
-#include "run/result_file.hpp"
 #include "run/store_host.hpp"
-#include "run/tracer.hpp"
-#include "run/worker_channel.hpp"
-#include "run/workers.hpp"
+#include "run/workers/progress_watch.hpp"
+#include "run/workers/tracer.hpp"
+#include "run/workers/worker_channel.hpp"
+#include "run/workers/workers.hpp"
 #include "wire/starter_job.hpp"
 
 namespace ddl::run {
@@ -47,7 +47,7 @@ struct DriverParts {
     EventLog events;
     DebugLog debug_log;
     std::optional<FileState> result_file;  // as it was at the start
-    os::Fd lifeline;                       // of an agent that a starter has started (run/orders.hpp); else none
+    os::Fd lifeline;                       // of an agent that a starter has started (run/hosts/orders.hpp); else none
     std::shared_ptr<const wire::Credentials> credentials;  // of a job with a token; else none
     wire::ProgramFacts program;                            // of a job that may have other nodes
 };

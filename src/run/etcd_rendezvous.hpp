@@ -10,7 +10,7 @@
 #include <optional>
 #include <string>
 
-#include "core/etcd_election.hpp"
+#include "core/election/etcd_election.hpp"
 #include "core/node.hpp"
 #include "net/http_client.hpp"
 #include "net/loop.hpp"

@@ -7,10 +7,10 @@
 
 #include "base/result.hpp"
 #include "os/fd.hpp"
+#include "plan/config/yaml_abi.hpp"
+#include "plan/flags/requested.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launch_plan.hpp"
-#include "plan/requested.hpp"
-#include "plan/yaml_abi.hpp"
 
 namespace ddl::run {
 

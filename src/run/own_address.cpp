@@ -9,7 +9,7 @@
 #include "net/agent_sessions.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 
 namespace ddl::run {
 namespace {

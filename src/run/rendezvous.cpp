@@ -8,7 +8,7 @@
 #include "base/text.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 #include "run/own_address.hpp"
 
 namespace ddl::run {

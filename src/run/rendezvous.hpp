@@ -17,8 +17,8 @@
 #include "core/node.hpp"
 #include "net/agent_sessions.hpp"
 #include "net/loop.hpp"
-#include "plan/hosting.hpp"
 #include "plan/launch_plan.hpp"
+#include "plan/rendezvous/hosting.hpp"
 #include "run/etcd_rendezvous.hpp"
 
 namespace ddl::run {

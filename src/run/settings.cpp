@@ -5,7 +5,7 @@
 #include "base/text.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
-#include "plan/hosting.hpp"
+#include "plan/rendezvous/hosting.hpp"
 
 namespace ddl::run {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "base/result.hpp"
 #include "plan/launch_plan.hpp"
-#include "run/console.hpp"
+#include "run/output/console.hpp"
 
 namespace ddl::run {
 

@@ -8,8 +8,8 @@
 #include "net/loop.hpp"
 #include "net/timer.hpp"
 #include "os/host.hpp"
-#include "plan/hosting.hpp"
 #include "plan/make_plan.hpp"
+#include "plan/rendezvous/hosting.hpp"
 #include "run/credentials.hpp"
 #include "run/own_address.hpp"
 

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "plan/flags/requested.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launch_plan.hpp"
-#include "plan/requested.hpp"
 #include "wire/handshake.hpp"
 
 namespace ddl::run {

@@ -197,7 +197,8 @@ struct CheckpointWish {
     friend bool operator==(const CheckpointWish&, const CheckpointWish&) = default;
 };
 
-// Answers StepOrder's kAsk and kPropose, and says when the workers have written their checkpoint (core/step_agreement).
+// Answers StepOrder's kAsk and kPropose, and says when the workers have written their checkpoint
+// (core/rounds/step_agreement).
 struct StepReport {
     Generation generation;
     std::uint32_t number = 0;  // of the order

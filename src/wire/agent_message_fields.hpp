@@ -2,7 +2,7 @@
 //
 // fields(archive, value) calls archive(name, member) for each member; wire/agent_message.cpp has the archive that
 // writes JSON and the one that reads it. archive.since(name, member) is for a member that agents of an earlier release
-// do not send: it keeps its default then. Included by that file and by core/record_fields.hpp.
+// do not send: it keeps its default then. Included by that file and by core/replay/record_fields.hpp.
 #pragma once
 
 #include "wire/agent_message.hpp"

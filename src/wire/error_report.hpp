@@ -1,6 +1,7 @@
 // The text of torchelastic's error file, by which a worker says why it fails.
 //
-// Pure. Written by the worker library; read by torchrun, which stops at bytes that are no UTF-8, and by run/error_file.
+// Pure. Written by the worker library; read by torchrun, which stops at bytes that are no UTF-8, and by
+// run/workers/error_file.
 #pragma once
 
 #include <cstddef>

@@ -1,8 +1,8 @@
 // What is said to etcd v3 through its HTTP/JSON gateway: bodies of requests and of replies.
 //
-// Called by core/etcd_election. Pure. The gateway's ways are hidden here: 64-bit integers are strings, fields with
-// their default value are missing, keys and values are base64, a dead lease is kept alive with status 200 and without a
-// TTL, errors come in two shapes. Replies come from another program: everything is checked, nothing throws.
+// Called by core/election/etcd_election. Pure. The gateway's ways are hidden here: 64-bit integers are strings, fields
+// with their default value are missing, keys and values are base64, a dead lease is kept alive with status 200 and
+// without a TTL, errors come in two shapes. Replies come from another program: everything is checked, nothing throws.
 #pragma once
 
 #include <cstddef>

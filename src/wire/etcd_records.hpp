@@ -1,6 +1,7 @@
 // What this job keeps in etcd, under /ddlaunch/<job id>/: who leads, and the last round that was agreed on.
 //
-// Written and read by core/etcd_election. Pure. A record of another release may have more fields; those are ignored.
+// Written and read by core/election/etcd_election. Pure. A record of another release may have more fields; those are
+// ignored.
 #pragma once
 
 #include <cstdint>

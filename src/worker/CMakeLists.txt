@@ -10,8 +10,8 @@ set(worker_sources
 # The rest of the house that it carries; small before fast: a worker waits for the network here.
 set(carried_sources
   ../base/host_text.cpp ../base/node_list.cpp ../base/slurm_step.cpp ../base/text.cpp ../base/unicode.cpp
-  ../core/kv_table.cpp ../core/kv_waits.cpp ../core/store_dialect.cpp ../core/store_session.cpp ../os/clock.cpp
-  ../core/http_store.cpp
+  ../core/store/kv_table.cpp ../core/store/kv_waits.cpp ../core/store/store_dialect.cpp ../core/store/store_session.cpp ../os/clock.cpp
+  ../core/store/http_store.cpp
   ../os/shared_memory.cpp ../os/unix_socket.cpp
   ../wire/byte_queue.cpp ../wire/error_report.cpp ../wire/first_bytes.cpp ../wire/http_store.cpp ../wire/tcpstore_encode.cpp
   ../wire/tcpstore_opcodes.cpp

@@ -21,7 +21,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 #include "os/fd.hpp"
 
 namespace ddl::worker {

@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "fuzz_target.hpp"
-#include "plan/devices.hpp"
+#include "plan/devices/devices.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     using namespace ddl;

@@ -3,7 +3,7 @@
 #include <string_view>
 
 #include "fuzz_target.hpp"
-#include "plan/hostfile.hpp"
+#include "plan/hosts/hostfile.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     const std::string_view input(reinterpret_cast<const char*>(data), size);

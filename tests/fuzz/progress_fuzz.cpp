@@ -2,7 +2,7 @@
 #include <cstring>
 #include <memory>
 
-#include "core/hang_watch.hpp"
+#include "core/agent/hang_watch.hpp"
 #include "fuzz_target.hpp"
 
 using namespace ddl;

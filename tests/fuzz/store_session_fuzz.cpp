@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 #include "fuzz_target.hpp"
 
 namespace {

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "base/text.hpp"
-#include "core/etcd_election.hpp"
+#include "core/election/etcd_election.hpp"
 #include "net/http_client.hpp"
 #include "net/loop.hpp"
 #include "os/clock.hpp"

@@ -40,8 +40,8 @@ ROOMS = {
     "cli": Room({"base", "plan"}, libraries={"CLI@*1"}),
     # core's store alone, which rank 0 serves where no launcher does.
     "worker": Room({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
-                                                    "os/unix_socket.hpp", "core/store_session.hpp"}, posix=True),
-    "modules": Room(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp", "plan/yaml_abi.hpp"}, posix=True,
+                                                    "os/unix_socket.hpp", "core/store/store_session.hpp"}, posix=True),
+    "modules": Room(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp", "plan/config/yaml_abi.hpp"}, posix=True,
                     libraries={"curl@etcd_http.cpp", "openssl@crypto.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
     "main.cpp": Room({"base", "cli", "plan", "run", "net", "os"}),
     # dlfcn.h: a call that only newer NCCL libraries have is looked for at run time.

@@ -44,7 +44,7 @@ class IncludeRules(unittest.TestCase):
         self.assertIn("net must not include os", self.refused("src/net/a.cpp", '"os/process.hpp"'))
         self.assertIn("net must not include plan", self.refused("src/net/a.cpp", '"plan/launch_plan.hpp"'))
         self.assertIn("cli must not include run", self.refused("src/cli/a.cpp", '"run/driver.hpp"'))
-        self.assertIn("worker must not include core", self.refused("src/worker/a.cpp", '"core/agent.hpp"'))
+        self.assertIn("worker must not include core", self.refused("src/worker/a.cpp", '"core/agent/agent.hpp"'))
         self.assertIn("write the room", self.refused("src/core/a.cpp", '"agent.hpp"'))
         self.assertIn("no such room", self.refused("src/misc/a.cpp", "<vector>"))
 

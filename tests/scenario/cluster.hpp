@@ -14,8 +14,8 @@
 #include <string>
 #include <vector>
 
-#include "core/agent.hpp"
-#include "core/coordinator.hpp"
+#include "core/agent/agent.hpp"
+#include "core/rounds/coordinator.hpp"
 
 namespace ddl::scenario {
 

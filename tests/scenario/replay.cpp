@@ -3,7 +3,7 @@
 #include <deque>
 
 #include "base/text.hpp"
-#include "core/record.hpp"
+#include "core/replay/record.hpp"
 
 namespace ddl::scenario {
 namespace {

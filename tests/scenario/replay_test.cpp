@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "core/record.hpp"
+#include "core/replay/record.hpp"
 
 namespace ddl::scenario {
 namespace {

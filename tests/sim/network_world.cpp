@@ -6,7 +6,7 @@
 #include <numeric>
 
 #include "base/text.hpp"
-#include "core/restart_policy.hpp"
+#include "core/rounds/restart_policy.hpp"
 
 namespace ddl::sim {
 namespace {

@@ -4,7 +4,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/flag_table.hpp"
+#include "plan/flags/flag_table.hpp"
 #include "unit/cli/cli_fixture.hpp"
 
 namespace ddl::cli::testing {

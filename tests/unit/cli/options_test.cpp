@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "plan/compatibility.hpp"
+#include "plan/flags/compatibility.hpp"
 #include "unit/cli/cli_fixture.hpp"
 
 namespace ddl::cli::testing {

@@ -1,7 +1,7 @@
 // Workers that miss a time limit of their own.
 #include <gmock/gmock.h>
 
-#include "core/restart_policy.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "unit/core/agent_harness.hpp"
 
 namespace ddl::core {

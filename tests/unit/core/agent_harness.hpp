@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/agent.hpp"
+#include "core/agent/agent.hpp"
 #include "unit/core/effect_text.hpp"
 
 namespace ddl::core {

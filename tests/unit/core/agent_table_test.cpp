@@ -1,4 +1,5 @@
-// The state x event table at the top of core/agent.hpp, pair by pair. A pair that a state doesn't list has no effect.
+// The state x event table at the top of core/agent/agent.hpp, pair by pair. A pair that a state doesn't list has no
+// effect.
 
 #include <algorithm>
 #include <functional>

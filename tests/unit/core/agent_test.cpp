@@ -1,6 +1,6 @@
 // What the table of agent_table_test cannot show: contents of messages, sequences, deadlines, texts.
 
-#include "core/agent.hpp"
+#include "core/agent/agent.hpp"
 
 #include <csignal>
 

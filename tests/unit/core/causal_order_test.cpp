@@ -5,7 +5,7 @@
 
 #include <gmock/gmock.h>
 
-#include "core/restart_policy.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "restart_policy_harness.hpp"
 
 namespace ddl::core {

@@ -1,7 +1,7 @@
 // Rounds that hang: when silence is one, and what the ranks were doing on its way into the report.
 #include <gmock/gmock.h>
 
-#include "core/traces.hpp"
+#include "core/rounds/traces.hpp"
 #include "unit/core/coordinator_harness.hpp"
 
 namespace ddl::core {

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/coordinator.hpp"
+#include "core/rounds/coordinator.hpp"
 #include "unit/core/effect_text.hpp"
 
 namespace ddl::core {

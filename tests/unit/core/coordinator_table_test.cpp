@@ -1,5 +1,6 @@
-// The phase x event table at the top of core/coordinator.hpp, pair by pair. A pair that a phase doesn't list has no
-// effect. Peers: 0 is the coordinator's own agent, 1 a guest, 2 one that has only connected, 3 one that was welcomed.
+// The phase x event table at the top of core/rounds/coordinator.hpp, pair by pair. A pair that a phase doesn't list has
+// no effect. Peers: 0 is the coordinator's own agent, 1 a guest, 2 one that has only connected, 3 one that was
+// welcomed.
 
 #include <algorithm>
 #include <functional>

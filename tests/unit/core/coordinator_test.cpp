@@ -1,6 +1,6 @@
 // What the table of coordinator_table_test cannot show: contents of messages, sequences, deadlines, texts.
 
-#include "core/coordinator.hpp"
+#include "core/rounds/coordinator.hpp"
 
 #include <csignal>
 #include <set>

@@ -1,5 +1,5 @@
 // Which rank a collective that timed out had waited for.
-#include "core/deadlock.hpp"
+#include "core/rounds/deadlock.hpp"
 
 #include <optional>
 #include <string>

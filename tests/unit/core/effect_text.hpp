@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "base/text.hpp"
-#include "core/agent.hpp"
-#include "core/coordinator.hpp"
+#include "core/agent/agent.hpp"
+#include "core/rounds/coordinator.hpp"
 
 namespace ddl::core {
 

@@ -14,7 +14,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/etcd_election.hpp"
+#include "core/election/etcd_election.hpp"
 #include "unit/core/fake_etcd.hpp"
 
 namespace ddl::core::testing_support {

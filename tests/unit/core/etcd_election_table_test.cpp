@@ -1,4 +1,4 @@
-// Every role with every event: the table in core/etcd_election.hpp.
+// Every role with every event: the table in core/election/etcd_election.hpp.
 #include <gtest/gtest.h>
 
 #include <array>

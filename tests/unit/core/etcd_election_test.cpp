@@ -1,5 +1,5 @@
 // The election step by step, with one etcd in memory.
-#include "core/etcd_election.hpp"
+#include "core/election/etcd_election.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

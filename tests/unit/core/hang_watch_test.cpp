@@ -1,4 +1,4 @@
-#include "core/hang_watch.hpp"
+#include "core/agent/hang_watch.hpp"
 
 #include <gmock/gmock.h>
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 
 namespace ddl::core {
 namespace {

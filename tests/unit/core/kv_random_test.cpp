@@ -9,7 +9,7 @@
 #include <set>
 #include <string>
 
-#include "core/kv_table.hpp"
+#include "core/store/kv_table.hpp"
 
 namespace ddl::core {
 namespace {

@@ -1,5 +1,5 @@
 // The store's rules, request by request.
-#include "core/kv_table.hpp"
+#include "core/store/kv_table.hpp"
 
 #include <gtest/gtest.h>
 

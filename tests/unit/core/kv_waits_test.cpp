@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "core/kv_table.hpp"
+#include "core/store/kv_table.hpp"
 
 namespace ddl::core {
 namespace {

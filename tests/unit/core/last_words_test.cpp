@@ -1,5 +1,5 @@
 // Whose fault it is, by a process's last words.
-#include "core/last_words.hpp"
+#include "core/agent/last_words.hpp"
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-#include "core/placement.hpp"
+#include "core/rounds/placement.hpp"
 
 #include <algorithm>
 #include <optional>

@@ -1,4 +1,4 @@
-#include "core/program_facts.hpp"
+#include "core/rounds/program_facts.hpp"
 
 #include <gtest/gtest.h>
 

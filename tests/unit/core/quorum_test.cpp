@@ -1,5 +1,5 @@
 // Who must agree, and until when a coordinator may act.
-#include "core/quorum.hpp"
+#include "core/election/quorum.hpp"
 
 #include <gmock/gmock.h>
 

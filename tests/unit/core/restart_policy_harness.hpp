@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/restart_policy.hpp"
+#include "core/rounds/restart_policy.hpp"
 
 namespace ddl::core {
 

@@ -1,4 +1,4 @@
-#include "core/restart_policy.hpp"
+#include "core/rounds/restart_policy.hpp"
 
 #include <cerrno>
 #include <csignal>

@@ -1,4 +1,4 @@
-#include "core/silence_watch.hpp"
+#include "core/agent/silence_watch.hpp"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@
 #include <set>
 #include <thread>
 
-#include "core/step_agreement.hpp"
+#include "core/rounds/step_agreement.hpp"
 
 namespace ddl::core {
 namespace {

@@ -1,7 +1,7 @@
-// One step for all ranks: the table of core/step_agreement.hpp, and the agent's part.
+// One step for all ranks: the table of core/rounds/step_agreement.hpp, and the agent's part.
 #include <gmock/gmock.h>
 
-#include "core/step_agreement.hpp"
+#include "core/rounds/step_agreement.hpp"
 #include "unit/core/effect_text.hpp"
 
 namespace ddl::core {

@@ -1,4 +1,4 @@
-#include "core/stop_signals.hpp"
+#include "core/agent/stop_signals.hpp"
 
 #include <gtest/gtest.h>
 

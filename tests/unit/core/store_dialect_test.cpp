@@ -1,4 +1,4 @@
-#include "core/store_dialect.hpp"
+#include "core/store/store_dialect.hpp"
 
 #include <gtest/gtest.h>
 

@@ -5,7 +5,7 @@
 #include <map>
 #include <string>
 
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 #include "support/store_vectors.hpp"
 
 namespace ddl::core {

@@ -1,5 +1,5 @@
 // Connections: recognising clients, closing bad ones, holding back those that ask for more than they read.
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,7 +1,7 @@
 // What the simulation has taught: one short test for each fault that a random history has shown.
 #include <gmock/gmock.h>
 
-#include "core/takeover.hpp"
+#include "core/election/takeover.hpp"
 #include "unit/core/agent_harness.hpp"
 #include "unit/core/coordinator_harness.hpp"
 

@@ -1,7 +1,7 @@
-// One agent's vote and candidacy: the table at the top of core/takeover.hpp, row by row.
+// One agent's vote and candidacy: the table at the top of core/election/takeover.hpp, row by row.
 #include <gmock/gmock.h>
 
-#include "core/takeover.hpp"
+#include "core/election/takeover.hpp"
 #include "unit/core/effect_text.hpp"
 
 namespace ddl::core {

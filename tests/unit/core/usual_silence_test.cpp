@@ -1,4 +1,4 @@
-#include "core/usual_silence.hpp"
+#include "core/agent/usual_silence.hpp"
 
 #include <gtest/gtest.h>
 

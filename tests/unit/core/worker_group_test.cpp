@@ -1,4 +1,4 @@
-#include "core/worker_group.hpp"
+#include "core/agent/worker_group.hpp"
 
 #include <functional>
 #include <ostream>

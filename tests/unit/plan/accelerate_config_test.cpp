@@ -1,5 +1,5 @@
 // accelerate's configuration file: what `accelerate config` writes, what people write, and what is wrong with it.
-#include "plan/accelerate_config.hpp"
+#include "plan/launchers/accelerate_config.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

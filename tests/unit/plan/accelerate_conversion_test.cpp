@@ -1,5 +1,5 @@
 // accelerate's files as ours, line by line.
-#include "plan/accelerate_conversion.hpp"
+#include "plan/launchers/accelerate_conversion.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // `accelerate launch`: how many workers start where, and what they find.
-#include "plan/accelerate_door.hpp"
+#include "plan/launchers/accelerate_door.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

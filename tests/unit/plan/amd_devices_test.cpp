@@ -1,5 +1,5 @@
 // Which GPUs ROCm's variables leave, alone and together, with and without knowledge of the machine.
-#include "plan/amd_devices.hpp"
+#include "plan/devices/amd_devices.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

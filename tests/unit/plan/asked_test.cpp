@@ -1,5 +1,5 @@
 // How the steps of the derivation read what was asked: origins, the first error, and what is worth a note.
-#include "plan/asked.hpp"
+#include "plan/flags/asked.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

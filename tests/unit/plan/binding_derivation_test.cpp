@@ -1,5 +1,5 @@
 // --devices, --bind, --numa-binding and --omp auto as parts of a plan.
-#include "plan/binding_derivation.hpp"
+#include "plan/devices/binding_derivation.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

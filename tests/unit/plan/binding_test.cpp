@@ -1,5 +1,5 @@
 // Cpus, memory and threads of every worker, on machines of many shapes.
-#include "plan/binding.hpp"
+#include "plan/devices/binding.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

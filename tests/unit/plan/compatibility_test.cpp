@@ -1,5 +1,5 @@
 // docs/COMPATIBILITY.md is what the launcher prints of itself, and complete.
-#include "plan/compatibility.hpp"
+#include "plan/flags/compatibility.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 #include <fstream>
 #include <iterator>
 
-#include "plan/flag_table.hpp"
+#include "plan/flags/flag_table.hpp"
 
 namespace ddl::plan {
 namespace {

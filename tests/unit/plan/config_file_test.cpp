@@ -1,12 +1,12 @@
 // The config file, row by row: what a line means, what it is refused for, and what goes before it.
-#include "plan/config_file.hpp"
+#include "plan/config/config_file.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "base/text.hpp"
 #include "plan/dry_run.hpp"
-#include "plan/remote_plan.hpp"
+#include "plan/hosts/remote_plan.hpp"
 #include "plan_fixture.hpp"
 
 namespace ddl::plan {

@@ -1,5 +1,5 @@
 // The conversation of `ddlaunch config`, with a person who has a list of answers.
-#include "plan/config_questions.hpp"
+#include "plan/config/config_questions.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

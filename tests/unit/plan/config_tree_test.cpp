@@ -1,5 +1,5 @@
 // Files of settings as trees: scalars as Python has them, lines, limits. The expected texts are PyYAML's and repr()'s.
-#include "plan/config_tree.hpp"
+#include "plan/config/config_tree.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

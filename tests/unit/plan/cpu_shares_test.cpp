@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "base/cpu_list.hpp"
-#include "plan/binding.hpp"
+#include "plan/devices/binding.hpp"
 #include "unit/plan/machines.hpp"
 
 namespace ddl::plan::testing {

@@ -1,5 +1,5 @@
 // deepspeed's command lines: what they mean for this node, and what its workers find.
-#include "plan/deepspeed_door.hpp"
+#include "plan/launchers/deepspeed_door.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -3,9 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/accelerate_door.hpp"
-#include "plan/deepspeed_door.hpp"
-#include "plan/remote_plan.hpp"
+#include "plan/hosts/remote_plan.hpp"
+#include "plan/launchers/accelerate_door.hpp"
+#include "plan/launchers/deepspeed_door.hpp"
 #include "unit/plan/plan_fixture.hpp"
 
 namespace ddl::plan::testing {

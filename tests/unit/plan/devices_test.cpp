@@ -1,5 +1,5 @@
 // CUDA_VISIBLE_DEVICES and --devices, with and without knowledge of the machine.
-#include "plan/devices.hpp"
+#include "plan/devices/devices.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

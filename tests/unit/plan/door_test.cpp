@@ -1,6 +1,6 @@
 // Reading another launcher's command line by its table.
-#include "plan/door.hpp"
-#include "plan/typed_flag.hpp"
+#include "plan/launchers/door.hpp"
+#include "plan/flags/typed_flag.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // Files of variables, row by row.
-#include "plan/env_file.hpp"
+#include "plan/config/env_file.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // The table of flags: every torchrun flag is there under both spellings, names and variables are derived rightly.
-#include "plan/flag_table.hpp"
+#include "plan/flags/flag_table.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

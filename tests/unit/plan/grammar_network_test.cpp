@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 
 namespace ddl::plan {
 namespace {

@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <random>
 
-#include "plan/grammar.hpp"
-#include "plan/rdzv_conf.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/rendezvous/rdzv_conf.hpp"
 
 namespace ddl::plan {
 namespace {

@@ -1,5 +1,5 @@
 // The grammar of the values, one table for each: what is taken, and in which words the rest is refused.
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

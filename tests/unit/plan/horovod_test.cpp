@@ -2,9 +2,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/horovod_door.hpp"
-#include "plan/horovod_settings.hpp"
-#include "plan/remote_plan.hpp"
+#include "plan/hosts/remote_plan.hpp"
+#include "plan/launchers/horovod_door.hpp"
+#include "plan/launchers/horovod_settings.hpp"
 #include "plan/worker_environment.hpp"
 #include "unit/plan/plan_fixture.hpp"
 

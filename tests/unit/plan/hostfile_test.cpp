@@ -1,5 +1,5 @@
 // DeepSpeed's hostfile and filters, row by row.
-#include "plan/hostfile.hpp"
+#include "plan/hosts/hostfile.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

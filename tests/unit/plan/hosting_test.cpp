@@ -6,8 +6,8 @@
 
 #include <array>
 
-#include "plan/grammar.hpp"
-#include "plan/hosting.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/rendezvous/hosting.hpp"
 #include "unit/plan/plan_fixture.hpp"
 
 namespace ddl::plan::testing {

@@ -1,10 +1,10 @@
 // Every spelling of a launcher's name, and what only looks like one.
-#include "plan/launcher_line.hpp"
+#include "plan/launchers/launcher_line.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/python_call.hpp"
+#include "plan/program/python_call.hpp"
 #include "plan/shell_words.hpp"
 
 namespace ddl::plan::testing {

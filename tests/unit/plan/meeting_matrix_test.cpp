@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <array>
 
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 #include "unit/plan/plan_fixture.hpp"
 
 namespace ddl::plan::testing {

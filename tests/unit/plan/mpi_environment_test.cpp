@@ -1,5 +1,5 @@
 // mpirun's variables, as each family of MPI sets them, whole and in halves.
-#include "plan/mpi_environment.hpp"
+#include "plan/schedulers/mpi_environment.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Files that cannot be executed, found by their first bytes; and those that only look so.
-#include "plan/program_check.hpp"
+#include "plan/program/program_check.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

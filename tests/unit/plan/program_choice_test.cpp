@@ -1,5 +1,5 @@
 // What is executed, and by which Python: the rules one by one, on a made-up file system.
-#include "plan/program_choice.hpp"
+#include "plan/program/program_choice.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

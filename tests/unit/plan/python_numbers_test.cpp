@@ -1,5 +1,5 @@
 // Numbers as Python has them. The expected values are int()'s, float()'s and repr()'s.
-#include "plan/python_numbers.hpp"
+#include "plan/launchers/python_numbers.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "plan/remote_plan.hpp"
+#include "plan/hosts/remote_plan.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -2,7 +2,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 #include "unit/plan/plan_fixture.hpp"
 
 namespace ddl::plan::testing {

@@ -1,5 +1,5 @@
 // From a scheduler's variables to the plan: what is taken, what gives way to typed flags, what is refused.
-#include "plan/scheduler.hpp"
+#include "plan/schedulers/scheduler.hpp"
 
 #include <gtest/gtest.h>
 

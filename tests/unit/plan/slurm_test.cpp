@@ -1,5 +1,5 @@
 // Slurm's variables as real clusters have set them (22.05: srun, sbatch, salloc, heterogeneous, PMI), and spoiled ones.
-#include "plan/slurm.hpp"
+#include "plan/schedulers/slurm.hpp"
 
 #include <gtest/gtest.h>
 

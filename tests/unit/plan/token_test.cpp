@@ -1,5 +1,5 @@
 // Where the job's token comes from, and that it stands nowhere.
-#include "plan/token.hpp"
+#include "plan/rendezvous/token.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // --env for what the launcher itself sets: refused with the flag that does it, on one node, several, and by hostfile.
-#include "plan/typed_variables.hpp"
+#include "plan/flags/typed_variables.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

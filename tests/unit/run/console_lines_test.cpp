@@ -1,10 +1,10 @@
-#include "run/console_lines.hpp"
+#include "run/output/console_lines.hpp"
 
 #include <gtest/gtest.h>
 
 #include <csignal>
 
-#include "run/console.hpp"
+#include "run/output/console.hpp"
 #include "unit/run/scratch.hpp"
 
 namespace ddl::run {

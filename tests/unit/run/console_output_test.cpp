@@ -1,6 +1,6 @@
 // A console that nobody reads: nothing blocks, nothing of the workers is lost, order holds, the descriptor is left
 // alone.
-#include "run/console_output.hpp"
+#include "run/output/console_output.hpp"
 
 #include <gtest/gtest.h>
 #include <poll.h>

@@ -1,5 +1,5 @@
 // The launcher's own lines: their form, what quiet leaves out, and a stderr that nobody reads any more.
-#include "run/console.hpp"
+#include "run/output/console.hpp"
 
 #include <gtest/gtest.h>
 #include <sys/wait.h>

@@ -1,4 +1,4 @@
-#include "run/cut_json.hpp"
+#include "run/workers/cut_json.hpp"
 
 #include <gtest/gtest.h>
 

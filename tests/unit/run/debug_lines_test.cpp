@@ -1,4 +1,4 @@
-#include "run/debug_lines.hpp"
+#include "run/output/debug_lines.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

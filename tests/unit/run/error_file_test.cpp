@@ -1,4 +1,4 @@
-#include "run/error_file.hpp"
+#include "run/workers/error_file.hpp"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>

@@ -1,4 +1,4 @@
-#include "run/event_log.hpp"
+#include "run/output/event_log.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

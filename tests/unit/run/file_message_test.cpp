@@ -1,4 +1,4 @@
-#include "run/file_message.hpp"
+#include "run/output/file_message.hpp"
 
 #include <gtest/gtest.h>
 

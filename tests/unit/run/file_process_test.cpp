@@ -1,5 +1,5 @@
 // A real file process, with pipes that nobody reads for file servers that hang.
-#include "run/file_process.hpp"
+#include "run/output/file_process.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

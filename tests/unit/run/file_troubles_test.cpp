@@ -1,4 +1,4 @@
-#include "run/file_troubles.hpp"
+#include "run/output/file_troubles.hpp"
 
 #include <gtest/gtest.h>
 

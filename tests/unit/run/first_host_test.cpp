@@ -1,10 +1,10 @@
 // The address of a job's first host, as it is said and found.
-#include "run/first_host.hpp"
+#include "run/hosts/first_host.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "plan/grammar.hpp"
+#include "plan/flags/grammar.hpp"
 
 namespace ddl::run {
 namespace {

@@ -1,4 +1,4 @@
-#include "run/frame_names.hpp"
+#include "run/workers/frame_names.hpp"
 
 #include <execinfo.h>
 #include <gmock/gmock.h>

@@ -1,4 +1,4 @@
-#include "run/gap_queue.hpp"
+#include "run/output/gap_queue.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "run/job_end.hpp"
+#include "run/hosts/job_end.hpp"
 
 #include <gtest/gtest.h>
 

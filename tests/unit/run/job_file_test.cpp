@@ -1,5 +1,5 @@
 // The file by which an agent is told its job: its owner's alone, read once.
-#include "run/job_file.hpp"
+#include "run/hosts/job_file.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

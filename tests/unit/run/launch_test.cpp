@@ -17,7 +17,7 @@
 #include <set>
 #include <sstream>
 
-#include "core/stop_signals.hpp"
+#include "core/agent/stop_signals.hpp"
 #include "os/clock.hpp"
 #include "plan/make_plan.hpp"
 #include "unit/net/support.hpp"

@@ -1,4 +1,4 @@
-#include "run/log_files.hpp"
+#include "run/output/log_files.hpp"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>

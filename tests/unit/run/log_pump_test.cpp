@@ -1,4 +1,4 @@
-#include "run/log_pump.hpp"
+#include "run/output/log_pump.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "run/open_colour.hpp"
+#include "run/output/open_colour.hpp"
 
 #include <gtest/gtest.h>
 

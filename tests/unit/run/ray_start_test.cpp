@@ -1,4 +1,4 @@
-#include "run/ray_start.hpp"
+#include "run/commands/ray_start.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

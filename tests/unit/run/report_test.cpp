@@ -1,4 +1,4 @@
-#include "run/report.hpp"
+#include "run/output/report.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,4 +1,4 @@
-#include "run/result_file.hpp"
+#include "run/output/result_file.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -6,7 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "run/error_file.hpp"
+#include "run/workers/error_file.hpp"
 #include "unit/run/scratch.hpp"
 
 namespace ddl::run {

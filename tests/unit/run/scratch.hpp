@@ -12,7 +12,7 @@
 #include <string>
 
 #include "os/fd.hpp"
-#include "run/console_output.hpp"
+#include "run/output/console_output.hpp"
 
 namespace ddl::run::testing {
 

@@ -1,4 +1,4 @@
-#include "run/standstill.hpp"
+#include "run/output/standstill.hpp"
 
 #include <gtest/gtest.h>
 

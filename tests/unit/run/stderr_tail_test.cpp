@@ -1,4 +1,4 @@
-#include "run/stderr_tail.hpp"
+#include "run/output/stderr_tail.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,5 +1,5 @@
 // What a worker of `ddlaunch test` makes of its environment.
-#include "run/test_place.hpp"
+#include "run/commands/test_place.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

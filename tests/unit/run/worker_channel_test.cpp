@@ -8,7 +8,7 @@
 
 #include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
-#include "run/worker_channel.hpp"
+#include "run/workers/worker_channel.hpp"
 #include "unit/net/support.hpp"
 #include "unit/run/scratch.hpp"
 

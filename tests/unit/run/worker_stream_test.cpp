@@ -1,4 +1,4 @@
-#include "run/worker_stream.hpp"
+#include "run/output/worker_stream.hpp"
 
 #include <gtest/gtest.h>
 

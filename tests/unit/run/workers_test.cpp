@@ -1,5 +1,5 @@
 // Real worker processes: how they start, what their end tells, whom a signal reaches, and what is left of them.
-#include "run/workers.hpp"
+#include "run/workers/workers.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

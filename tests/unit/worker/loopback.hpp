@@ -15,7 +15,7 @@
 #include <utility>
 #include <vector>
 
-#include "core/store_session.hpp"
+#include "core/store/store_session.hpp"
 #include "os/fd.hpp"
 
 namespace ddl::test {

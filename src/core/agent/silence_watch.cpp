@@ -1,0 +1,30 @@
+#include "core/agent/silence_watch.hpp"
+
+#include <algorithm>
+
+namespace ddl::core {
+namespace {
+
+constexpr Duration kShortestPause = std::chrono::milliseconds(100);
+constexpr Duration kLongestPause = std::chrono::seconds(10);
+
+}  // namespace
+
+void SilenceWatch::begin_round(Instant now) {
+    began_ = now;
+    if (limit_ > Duration::zero()) {
+        look_at_ = now + limit_;
+    }
+}
+
+std::optional<Duration> SilenceWatch::look(Instant last_output, Instant now) {
+    const Duration silent = now - std::max(last_output, began_);
+    if (silent < limit_) {
+        look_at_ = now + (limit_ - silent);
+        return std::nullopt;
+    }
+    look_at_ = now + std::clamp(limit_ / 10, kShortestPause, kLongestPause);
+    return silent;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,173 @@
+#include "core/rounds/deadlock.hpp"
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+#include <string>
+#include <string_view>
+
+#include "base/cpu_list.hpp"
+#include "core/agent/last_words.hpp"
+#include "core/rounds/first_cause.hpp"
+
+namespace ddl::core {
+namespace {
+
+bool gave_up(const wire::Death& death) {
+    const Words words = last_words(death).kind;
+    return words == Words::kTimedOut || words == Words::kPeerLost;
+}
+
+// A job of which no rank wrote anything any more.
+bool fell_silent(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kHung && death.rank < 0;
+}
+
+// A rank that was over its own limit; all that wait for another one are.
+bool is_overdue(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kHung && death.rank >= 0 && death.status != SIGSTOP;
+}
+
+// "(Python stack): load (train.py:5)" -> "load (train.py:5)"
+std::string without_source(const std::string& what) {
+    const std::size_t end = what.starts_with('(') ? what.find("): ") : std::string::npos;
+    return end == std::string::npos ? what : what.substr(end + 3);
+}
+
+// Where its traceback ends, as a trace has it: '  File "/x/ring.py", line 7, in reduce' -> "reduce (ring.py:".
+std::string where_it_gave_up(const wire::Death& death) {
+    std::string lines = death.message;
+    for (const std::string& line : death.stderr_tail) {
+        lines += "\n" + line;
+    }
+    constexpr std::string_view kFile = "File \"";
+    constexpr std::string_view kFunction = ", in ";
+    const std::string_view text = lines;
+    const std::size_t begin = text.rfind(kFile);
+    if (begin == std::string_view::npos) {
+        return "";
+    }
+    const std::string_view line = text.substr(begin, text.find('\n', begin) - begin);
+    const std::string_view path = line.substr(kFile.size(), line.find('"', kFile.size()) - kFile.size());
+    const std::size_t function = line.rfind(kFunction);
+    if (function == std::string_view::npos) {
+        return "";
+    }
+    return std::string(line.substr(function + kFunction.size())) + " (" +
+           std::string(path.substr(path.rfind('/') + 1)) + ":";
+}
+
+// Where others have given up, or in a call that is known to end only when all ranks have come.
+bool waits_for_others(std::string_view what, const std::vector<wire::Death>& deaths) {
+    const bool is_with_others = std::any_of(deaths.begin(), deaths.end(), [what](const wire::Death& death) {
+        const std::string place = gave_up(death) ? where_it_gave_up(death) : "";
+        return !place.empty() && what.find(place) != std::string_view::npos;
+    });
+    if (is_with_others) {
+        return true;
+    }
+    constexpr std::array<std::string_view, 6> kCollectives = {
+        "distributed_c10d.py", "c10d::", "gloo::", "nccl", "MPI_", "barrier ("};
+    return std::any_of(kCollectives.begin(), kCollectives.end(),
+                       [what](std::string_view name) { return what.find(name) != std::string_view::npos; });
+}
+
+// Without the numbers of lines: ranks that wait for the same do it in a loop.
+std::string place_of(std::string_view what) {
+    std::string place;
+    for (std::size_t i = 0; i < what.size(); ++i) {
+        const std::size_t end = what[i] == ':' ? what.find_first_not_of("0123456789", i + 1) : i;
+        if (end != i && end != i + 1 && end != std::string_view::npos && what[end] == ')') {
+            i = end;
+        }
+        place += what[i];
+    }
+    return place;
+}
+
+// Ranks that have not given up.
+struct Places {
+    std::size_t waiting = 0;
+    std::vector<wire::Trace> elsewhere;  // the fewest first
+};
+
+Places places_of(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
+    Places places;
+    for (wire::Trace trace : traces) {
+        std::erase_if(trace.ranks, [&deaths](int rank) {
+            return std::any_of(deaths.begin(), deaths.end(),
+                               [rank](const wire::Death& death) { return death.rank == rank && gave_up(death); });
+        });
+        const auto same = std::find_if(places.elsewhere.begin(), places.elsewhere.end(), [&](const wire::Trace& other) {
+            return place_of(other.what) == place_of(trace.what);
+        });
+        if (waits_for_others(trace.what, deaths)) {
+            places.waiting += trace.ranks.size();
+        } else if (same != places.elsewhere.end()) {
+            same->ranks.insert(same->ranks.end(), trace.ranks.begin(), trace.ranks.end());
+            std::sort(same->ranks.begin(), same->ranks.end());
+        } else if (!trace.ranks.empty()) {
+            places.elsewhere.push_back(std::move(trace));
+        }
+    }
+    std::stable_sort(places.elsewhere.begin(), places.elsewhere.end(),
+                     [](const wire::Trace& a, const wire::Trace& b) { return a.ranks.size() < b.ranks.size(); });
+    return places;
+}
+
+// The trace of those that are somewhere else than most.
+const wire::Trace* odd_one(const Places& places, std::size_t given_up) {
+    const std::vector<wire::Trace>& elsewhere = places.elsewhere;
+    if (elsewhere.empty() || (elsewhere.size() > 1 && elsewhere[0].ranks.size() == elsewhere[1].ranks.size())) {
+        return nullptr;
+    }
+    std::size_t others = places.waiting + given_up;
+    for (auto other = elsewhere.begin() + 1; other != elsewhere.end(); ++other) {
+        others += other->ranks.size();
+    }
+    return elsewhere[0].ranks.size() > others ? nullptr : &elsewhere[0];
+}
+
+}  // namespace
+
+std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
+    const auto first = std::find_if_not(deaths.begin(), deaths.end(), left_early);
+    if (first == deaths.end() ||
+        (!fell_silent(*first) && !is_overdue(*first) && last_words(*first).kind != Words::kTimedOut)) {
+        return std::nullopt;
+    }
+    const Places places = places_of(deaths, traces);
+    const auto given_up = static_cast<std::size_t>(std::count_if(deaths.begin(), deaths.end(), gave_up));
+    const wire::Trace* const odd = odd_one(places, given_up);
+    if (odd == nullptr || (fell_silent(*first) && places.waiting == 0)) {  // nobody has said that it waits for another
+        return std::nullopt;
+    }
+    const int rank = odd->ranks.front();
+    const auto known = std::find_if(deaths.begin(), deaths.end(), [rank](const wire::Death& death) {
+        return is_overdue(death) && death.rank == rank;
+    });
+    if (known != deaths.end()) {
+        return *known;
+    }
+    const bool others_may_be_stuck =
+        std::any_of(places.elsewhere.begin() + 1, places.elsewhere.end(), [&](const auto& other) {
+            return std::any_of(deaths.begin(), deaths.end(), [&other](const wire::Death& death) {
+                return is_overdue(death) &&
+                       std::find(other.ranks.begin(), other.ranks.end(), death.rank) != other.ranks.end();
+            });
+        });
+    if (others_may_be_stuck) {
+        return std::nullopt;
+    }
+    wire::Death stuck;
+    stuck.kind = wire::DeathKind::kHung;
+    stuck.rank = rank;
+    stuck.status = SIGABRT;
+    stuck.told_to_end = true;
+    stuck.age = first->age;
+    stuck.message =
+        (odd->ranks.size() == 1 ? "" : "ranks " + cpu_list_text(odd->ranks) + " were in ") + without_source(odd->what);
+    return stuck;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,105 @@
+// What follows from a failure: another round, now or after a pause, or the end of the job and its exit code.
+//
+// Table-driven, one row per kind of death: every kind is answered by another round until one of the rules below says
+// otherwise, in this order: an exit code that is never restarted; a budget that is used up; a crash loop. All of them
+// judge by the first cause (core/rounds/first_cause.hpp). RestartPolicy is owned and called by the coordinator, once
+// every node has reported; it keeps the job's restarts and reads no clock.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/time.hpp"
+#include "core/rounds/first_cause.hpp"
+#include "wire/agent_message.hpp"
+
+namespace ddl::core {
+
+// Exit codes that the launcher itself decides (docs/OPERATING.md).
+inline constexpr int kExitUsage = 2;
+inline constexpr int kExitJoinTimeout = 64;
+inline constexpr int kExitTooFewNodes = 65;
+inline constexpr int kExitStopped = 66;
+inline constexpr int kExitDontRetry = 67;
+inline constexpr int kExitInternal = 68;
+inline constexpr int kExitSignalBase = 128;
+
+// "rank 3 on n1 (pid 411) was killed by SIGKILL", "node n1 was lost".
+[[nodiscard]] std::string describe(const wire::Death& death);
+
+// The same with the error that it had said: "...: ValueError: shard 17 is damaged".
+[[nodiscard]] std::string describe_with_error(const wire::Death& death);
+
+// The exit code that a death gives its job when nothing else decides it: the worker's own, 128+n for a signal, a
+// shell's for a program that cannot be started, kExitTooFewNodes for a lost node.
+[[nodiscard]] int exit_code_of(const wire::Death& death);
+// That of the first cause that has one of its own: whoever was ended by the launcher before it could exit has none.
+[[nodiscard]] int exit_code_of(const std::vector<wire::Death>& deaths);
+
+struct RestartRules {
+    int max_restarts = 0;
+    std::optional<Duration> window;     // max_restarts count within this time; unset: in the whole job
+    std::vector<int> no_restart_codes;  // exit codes of workers, 128+n for signals
+    Duration backoff{};                 // before the second restart in a row, doubled from there up to kLongestBackoff
+    Duration crash_loop_window{};       // zero: a crash loop is not looked for
+    bool free_node_loss = false;
+};
+
+inline constexpr Duration kLongestBackoff = std::chrono::seconds(60);
+inline constexpr Duration kSteadyRound = std::chrono::minutes(10);  // after one that lasted longer, no back-off
+
+class RestartPolicy {
+public:
+    explicit RestartPolicy(RestartRules rules) : rules_(std::move(rules)) {
+    }
+
+    struct Decision {
+        std::optional<wire::JobOver> over;  // unset: another round, counted if it is to be counted
+        Duration delay{};                   // before that round
+        std::string text;                   // "restart 2 of 3 within 1 h", "not counted (--free-node-loss)"
+    };
+
+    // A round has ended by failure. `deaths`: the first cause first, not empty. `round_age`: since its workers were
+    // started.
+    [[nodiscard]] Decision judge(const std::vector<wire::Death>& deaths, Duration round_age, Instant now);
+
+    // Whatever the first cause turns out to be, a failure now is the job's last.
+    [[nodiscard]] bool is_used_up(Instant now) const {
+        return !rules_.free_node_loss && used(now) >= rules_.max_restarts;
+    }
+    // Another rule than the budget may end the job, which depends on the first cause.
+    [[nodiscard]] bool cause_matters() const {
+        return !rules_.no_restart_codes.empty() || rules_.crash_loop_window > Duration::zero() || rules_.free_node_loss;
+    }
+    // As judge() would say.
+    [[nodiscard]] bool would_end(const std::vector<wire::Death>& deaths, Duration round_age, Instant now) const {
+        return end_of_job(deaths, round_age, now).has_value();
+    }
+
+    // Rounds of the job that were ended by a counted failure: TORCHELASTIC_RESTART_COUNT.
+    [[nodiscard]] int restart_count() const {
+        return restart_count_;
+    }
+    // Of the failures that a budget per time window still counts, the latest first; for the agents to keep.
+    [[nodiscard]] std::vector<Duration> ages(Instant now) const;
+    // What an agent has kept, for a coordinator that took over. Whichever of both knows of more restarts is right.
+    void adopt(int restart_count, const std::vector<Duration>& ages, Instant now);
+
+private:
+    [[nodiscard]] int used(Instant now) const;
+    [[nodiscard]] bool may_begin_loop(const wire::Death& first, Duration round_age) const;
+    [[nodiscard]] bool is_crash_loop(const wire::Death& first, Duration round_age) const;
+    [[nodiscard]] std::optional<wire::JobOver> end_of_job(const std::vector<wire::Death>& deaths, Duration round_age,
+                                                          Instant now) const;
+    [[nodiscard]] Duration next_delay(Duration round_age);
+    void count_restart(Instant now);
+
+    RestartRules rules_;
+    int restart_count_ = 0;
+    int in_a_row_ = 0;                      // failures of workers, none of them after a steady round
+    std::vector<Instant> counted_;          // with a window: the latest first
+    std::vector<wire::Death> last_deaths_;  // of the round before, if that was ended by a failure soon after its start
+};
+
+}  // namespace ddl::core

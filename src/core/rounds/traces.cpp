@@ -1,0 +1,35 @@
+#include "core/rounds/traces.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/cpu_list.hpp"
+
+namespace ddl::core {
+
+void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
+    const auto same = std::find_if(all.begin(), all.end(), [&trace](const wire::Trace& other) {
+        return other.what == trace.what && other.ranks.empty() == trace.ranks.empty();
+    });
+    if (same == all.end()) {
+        all.push_back(std::move(trace));
+        return;
+    }
+    same->ranks.insert(same->ranks.end(), trace.ranks.begin(), trace.ranks.end());
+    std::sort(same->ranks.begin(), same->ranks.end());
+}
+
+void put_odd_ones_first(std::vector<wire::Trace>& all) {
+    const auto order = [](const wire::Trace& trace) {
+        return std::pair(trace.ranks.empty(), trace.ranks.size());
+    };
+    std::stable_sort(all.begin(), all.end(),
+                     [&order](const wire::Trace& a, const wire::Trace& b) { return order(a) < order(b); });
+}
+
+std::string describe(const wire::Trace& trace) {
+    const std::string ranks = trace.ranks.empty() ? "" : cpu_list_text(trace.ranks) + " ";
+    return (trace.ranks.empty() ? "" : trace.ranks.size() == 1 ? "rank " : "ranks ") + ranks + trace.what;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,67 @@
+// What was asked for, before anything is understood: one text per flag, with where it came from.
+//
+// Filled by cli from argv, PET_*, DDL_* and --config FILE; read by make_plan(), which alone knows the grammar of the
+// values, so that a bad one is reported in the same way wherever it came from. A value is absent when nobody gave one:
+// defaults are make_plan()'s. Holds no host facts.
+#pragma once
+
+#include <array>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "plan/flags/flag_table.hpp"
+#include "plan/hosts/hostfile.hpp"
+#include "plan/launch_plan.hpp"
+
+namespace ddl::plan {
+
+struct Setting {
+    std::string text;    // "1" for a switch that is on, "0" for one that a variable switched off
+    std::string origin;  // "--nnodes", "PET_NNODES" or "job.conf:3: nnodes": what to blame
+    bool typed = true;   // on the command line, not by a variable or in a file
+    bool in_file = false;
+
+    friend bool operator==(const Setting&, const Setting&) = default;
+};
+
+class Requested {
+public:
+    void set(Flag flag, Setting setting) {
+        settings_[static_cast<std::size_t>(flag)] = std::move(setting);
+    }
+    void unset(Flag flag) {
+        settings_[static_cast<std::size_t>(flag)].reset();
+    }
+    [[nodiscard]] const std::optional<Setting>& operator[](Flag flag) const {
+        return settings_[static_cast<std::size_t>(flag)];
+    }
+    [[nodiscard]] bool is_on(Flag flag) const {
+        return (*this)[flag].has_value() && (*this)[flag]->text == "1";
+    }
+    [[nodiscard]] bool is_typed(Flag flag) const {
+        return (*this)[flag].has_value() && (*this)[flag]->typed;
+    }
+    [[nodiscard]] bool is_in_file(Flag flag) const {
+        return (*this)[flag].has_value() && (*this)[flag]->in_file;
+    }
+
+    std::vector<std::string> program;  // script, module or program, then its arguments; untouched
+
+    // What a door (plan/launchers/door.hpp) adds to the flags.
+    WorkerVariables worker_variables = WorkerVariables::kTorchrun;
+    std::vector<HostSlots> hosts;             // chosen already, to be reached from here; empty: see --hostfile
+    std::vector<Variable> environment;        // for every worker
+    std::vector<Variable> inherited;          // as if it had been in our own environment
+    std::string command_line;                 // as it was typed, where our flags do not say it
+    bool one_without_gpus = false;            // --nproc-per-node=gpu means 1 where there is none
+    std::string gpu_for_each;                 // who wants a GPU for each worker, "--multi_gpu"; empty: nobody
+    std::string alone_flag = "--standalone";  // what to type for this node alone
+    std::vector<std::string> notes;
+
+private:
+    std::array<std::optional<Setting>, kFlagCount> settings_;
+};
+
+}  // namespace ddl::plan

@@ -1,0 +1,26 @@
+// Which variables the hosts of a job that is started from here are given, beside those that they have.
+//
+// Called by make_remote_plan(); pure but for the injected look at the file of --env-file.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/result.hpp"
+#include "plan/flags/requested.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/hosts/remote_facts.hpp"
+#include "plan/launch_plan.hpp"
+
+namespace ddl::plan {
+
+// NAME=VALUE, each name once: by prefix, then --export, --env-file and what a door has read and made; later ones win.
+[[nodiscard]] Result<std::vector<std::string>> variables_for_hosts(const Requested& requested, const HostFacts& host,
+                                                                   const RemoteFacts& facts);
+
+// The Python that `program` runs under here, for PYTHON_EXEC there; empty: it needs none, or the user has said
+// something about that of the hosts. `variables`: what they are given.
+[[nodiscard]] std::string python_for_hosts(const Requested& requested, const HostFacts& host,
+                                           const std::vector<std::string>& variables, const Program& program);
+
+}  // namespace ddl::plan

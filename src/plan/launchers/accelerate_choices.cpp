@@ -1,0 +1,205 @@
+#include "plan/launchers/accelerate_choices.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/text.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/launchers/accelerate_config.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+constexpr std::array kWays = {"multi_gpu", "use_deepspeed", "use_fsdp", "use_megatron_lm"};
+
+class Gatherer {
+public:
+    Gatherer(const DoorWords& words, const DoorFacts& facts) : words_(words), facts_(facts) {
+    }
+
+    Result<AccelerateRequest> gather() {
+        for (const auto step : {&Gatherer::read_typed, &Gatherer::read_file, &Gatherer::read_rendezvous_conf,
+                                &Gatherer::choose_way, &Gatherer::check, &Gatherer::check_sections}) {
+            if (const Result<void> done = (this->*step)(); !done) {
+                return tl::unexpected(done.error());
+            }
+        }
+        return std::move(request_);
+    }
+
+private:
+    Result<void> read_typed() {
+        for (const auto& [name, typed] : words_.values) {
+            const Result<std::string> text = accelerate_typed(*accelerate_setting(name), typed);
+            if (!text) {
+                return fail("--" + name + ": " + text.error().message);
+            }
+            request_.choices.values[name] = {*text, "--" + name};
+        }
+        return {};
+    }
+
+    // What was typed goes before what is in the file.
+    Result<void> read_file() {
+        const bool named = words_.has("config_file");
+        if (!named && words_.has("cpu")) {
+            return {};
+        }
+        const std::string path = named ? words_.text("config_file") : default_accelerate_config(facts_.environment);
+        const Result<std::string> text = facts_.read_file(path);
+        if (!text) {
+            return named ? fail("--config_file: " + text.error().message + "; expected what `accelerate config` writes")
+                         : Result<void>();
+        }
+        Result<AccelerateConfig> config = read_accelerate_config(*text, path, facts_.yaml);
+        if (!config) {
+            return tl::unexpected(config.error());
+        }
+        for (const auto& [name, value] : config->values) {
+            request_.choices.values.try_emplace(name, AccelerateChoices::Value{value.text, config->origin(name)});
+        }
+        request_.choices.deepspeed_keys = std::move(config->deepspeed_keys);
+        if (config->has("mixed_precision") && !words_.has("mixed_precision")) {
+            request_.choices.deepspeed_keys.emplace_back("mixed_precision");
+        }
+        request_.notes = std::move(config->notes);
+        faults_ = std::move(config->faults);
+        note_overlooked(*config);
+        return {};
+    }
+
+    // Scripts that many copy have torchrun's rendezvous in --rdzv_conf, beside or instead of the flags for it.
+    Result<void> read_rendezvous_conf() {
+        request_.rdzv_conf = words_.text("rdzv_conf");
+        const Result<KeyValues> typed = parse_key_values(request_.rdzv_conf);
+        if (!typed) {
+            return {};  // refused with all of torchrun's
+        }
+        std::vector<std::string> rest;
+        for (const auto& [key, value] : *typed) {
+            const Result<void> taken = key == "rdzv_backend"    ? take_backend(value)
+                                       : key == "rdzv_endpoint" ? take_endpoint(value)
+                                                                : Result<void>();
+            if (!taken) {
+                return fail("--rdzv_conf: " + key + ": " + taken.error().message);
+            }
+            if (key != "rdzv_backend" && key != "rdzv_endpoint") {
+                rest.push_back(key + "=" + value);
+            }
+        }
+        if (rest.size() != typed->size()) {
+            request_.rdzv_conf = join(rest, ",");
+        }
+        return {};
+    }
+
+    Result<void> take_backend(const std::string& typed) {
+        const Result<std::string> backend = accelerate_typed(*accelerate_setting("rdzv_backend"), typed);
+        if (backend && !words_.has("rdzv_backend")) {
+            request_.choices.values["rdzv_backend"] = {*backend, "--rdzv_conf"};
+        }
+        return backend ? Result<void>() : tl::unexpected(backend.error());
+    }
+
+    Result<void> take_endpoint(const std::string& typed) {
+        const Result<Endpoint> endpoint = parse_endpoint(typed, kAcceleratePort);
+        if (endpoint && request_.choices.text("main_process_ip").empty()) {
+            request_.choices.values["main_process_ip"] = {endpoint->host, "--rdzv_conf"};
+            request_.choices.values.try_emplace(
+                "main_process_port", AccelerateChoices::Value{std::to_string(endpoint->port), "--rdzv_conf"});
+        }
+        return endpoint ? Result<void>() : tl::unexpected(endpoint.error());
+    }
+
+    // accelerate's own launch knows these keys, but goes by its flags' defaults.
+    void note_overlooked(const AccelerateConfig& config) {
+        for (const auto& [name, usual] :
+             {std::pair("rdzv_backend", "static"), std::pair("enable_cpu_affinity", "False")}) {
+            if (config.has(name) && !words_.has(name) && config.text(name) != usual) {
+                request_.notes.push_back(config.origin(name) + ": " + name + ": " + config.text(name) +
+                                         " is honoured here; accelerate's own launch overlooks it in the file");
+            }
+        }
+    }
+
+    // The flags decide if there are any, else the file.
+    Result<void> choose_way() {
+        const std::string type = request_.choices.text("distributed_type");
+        const bool typed = std::any_of(kWays.begin(), kWays.end(), [this](const char* way) { return words_.has(way); });
+        const auto is = [&](const char* flag, std::string_view in_file) {
+            return typed ? words_.has(flag) : type == in_file;
+        };
+        if (!typed && type == "XLA") {
+            return request_.choices.refuse("distributed_type",
+                                           "TPUs are started by torch_xla; use accelerate's own `accelerate launch`");
+        }
+        request_.way.cpu = words_.has("cpu") || request_.choices.is_on("use_cpu");
+        request_.way.deepspeed = is("use_deepspeed", "DEEPSPEED");
+        request_.way.fsdp = !request_.way.deepspeed && is("use_fsdp", "FSDP");
+        request_.way.megatron = !request_.way.deepspeed && is("use_megatron_lm", "MEGATRON_LM");
+        request_.way.parallelism = typed ? words_.has("use_parallelism_config") : has_parallelism();
+        const bool multi_gpu = typed ? words_.has("multi_gpu") : type.starts_with("MULTI_") && type != "MULTI_CPU";
+        request_.way.simple =
+            words_.has("cpu") || !(request_.way.deepspeed || request_.way.fsdp || request_.way.megatron || multi_gpu);
+        if (request_.way.simple) {
+            request_.way = {true, request_.way.cpu, false, false, false, false};
+        }
+        return {};
+    }
+
+    [[nodiscard]] bool has_parallelism() const {
+        return std::any_of(request_.choices.values.begin(), request_.choices.values.end(), [](const auto& entry) {
+            return accelerate_setting(entry.first)->part == AcceleratePart::kParallelism;
+        });
+    }
+
+    Result<void> check() {
+        std::vector<std::string> typed;
+        for (const char* way : {"cpu", "multi_gpu", "use_deepspeed", "use_fsdp"}) {
+            if (words_.has(way)) {
+                typed.push_back("--" + std::string(way));
+            }
+        }
+        if (typed.size() > 1) {
+            return fail(typed[0] + ": contradicts " + typed[1] + "; leave one of the two out");
+        }
+        if (words_.has("use_parallelism_config") && !words_.has("use_fsdp")) {
+            return fail("--use_parallelism_config: needs --use_fsdp --fsdp_version 2");
+        }
+        // In the file alone; of what is typed, workers make the best.
+        const bool unsaid = !words_.has("fsdp_sync_module_states") && !words_.has("fsdp_cpu_ram_efficient_loading");
+        if (request_.way.fsdp && unsaid && request_.choices.text("fsdp_sync_module_states") == "False" &&
+            request_.choices.text("fsdp_cpu_ram_efficient_loading") != "False") {
+            return request_.choices.refuse(
+                "fsdp_sync_module_states",
+                "false needs fsdp_cpu_ram_efficient_loading: false, as rank 0 alone would have the weights");
+        }
+        return {};
+    }
+
+    // A section that this launch does not use may hold anything.
+    Result<void> check_sections() {
+        for (const AccelerateConfig::Fault& fault : faults_) {
+            if (is_in_use(fault.part, request_.choices, request_.way)) {
+                return fail(fault.message);
+            }
+            request_.notes.push_back(fault.message + "; not used by this launch, so it has no effect");
+        }
+        return {};
+    }
+
+    const DoorWords& words_;
+    const DoorFacts& facts_;
+    AccelerateRequest request_;
+    std::vector<AccelerateConfig::Fault> faults_;
+};
+
+}  // namespace
+
+Result<AccelerateRequest> gather_accelerate(const DoorWords& words, const DoorFacts& facts) {
+    return Gatherer(words, facts).gather();
+}
+
+}  // namespace ddl::plan

@@ -1,0 +1,26 @@
+// What was typed behind `accelerate launch` and what its configuration file says, as one: what was typed goes first.
+//
+// Called by the door (plan/launchers/accelerate_door), which then decides how many workers start where. Here
+// contradictions are refused, and what is wrong in a section that this launch uses. Reads the file through DoorFacts.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "plan/launchers/accelerate_environment.hpp"
+#include "plan/launchers/door.hpp"
+
+namespace ddl::plan {
+
+constexpr int kAcceleratePort = 29'500;
+
+struct AccelerateRequest {
+    AccelerateChoices choices;
+    AccelerateWay way;
+    std::string rdzv_conf;  // without what the choices have taken over
+    std::vector<std::string> notes;
+};
+
+[[nodiscard]] Result<AccelerateRequest> gather_accelerate(const DoorWords& words, const DoorFacts& facts);
+
+}  // namespace ddl::plan

@@ -1,0 +1,391 @@
+#include "plan/launchers/deepspeed_door.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "base/small_file.hpp"
+#include "base/text.hpp"
+#include "plan/config/env_file.hpp"
+#include "plan/devices/devices.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/launchers/deepspeed_hosts.hpp"
+#include "plan/quoted.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+using enum DoorClass;
+
+constexpr std::string_view kEnvFile = ".deepspeed_env";
+constexpr int kPort = 29'500;
+constexpr int kAgentsBehind = 3;  // the agents' port: behind MASTER_PORT and two that programs may take beside it
+
+// DeepSpeed's name, and what starts an agent on each host.
+constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kLaunchers = {{{"pdsh", "pdsh"},
+                                                                                      {"ssh", "ssh"},
+                                                                                      {"slurm", "srun"},
+                                                                                      {"openmpi", "mpirun"},
+                                                                                      {"mpich", "mpirun"},
+                                                                                      {"impi", "mpirun"},
+                                                                                      {"mvapich", "mpirun"}}};
+
+constexpr std::array kFlags = {
+    DoorFlag{"hostfile", "", 'H', "FILE", kSame, "hosts and their slots, lines HOST slots=N [/job/hostfile]"},
+    DoorFlag{"include", "", 'i', "FILTER", kSame, "only these: HOST[:N,N...]@HOST..."},
+    DoorFlag{"exclude", "", 'e', "FILTER", kSame, "all but these"},
+    DoorFlag{"num_nodes", "", '\0', "N", kSame, "only the first N hosts"},
+    DoorFlag{"num_gpus", "num_accelerators", '\0', "N", kBetter,
+             "workers on every host, on the first N devices that are visible there"},
+    DoorFlag{"master_port", "", '\0', "PORT", kBetter, "MASTER_PORT [one node: a free one, so jobs do not collide]"},
+    DoorFlag{"master_addr", "", '\0', "HOST", kBetter, "MASTER_ADDR [127.0.0.1; several nodes: the first host]"},
+    DoorFlag{"node_rank", "", '\0', "N", kSame, "place of this node, with --no_ssh"},
+    DoorFlag{"no_ssh", "", '\0', "", kSame, "the same command is started on every node, with its own --node_rank"},
+    DoorFlag{"module", "", '\0', "", kSame, "run a Python module, like python -m"},
+    DoorFlag{"no_python", "", '\0', "", kSame, "execute the program itself"},
+    DoorFlag{"no_local_rank", "", '\0', "", kSame, "do not put --local_rank=N in front of the script's arguments"},
+    DoorFlag{"enable_each_rank_log", "", '\0', "DIR", kBetter,
+             "every rank's output to files in DIR, by rank and round"},
+    DoorFlag{"quiet", "", 'q', "", kSame, "no notes"},
+    DoorFlag{"launcher", "", '\0', "NAME", kBetter,
+             "what starts an agent on each host: pdsh, ssh, slurm (srun), openmpi, mpich, impi, mvapich (mpirun) "
+             "[pdsh, else ssh]"},
+    DoorFlag{"launcher_args", "", '\0', "TEXT", kSame, "further arguments for it, as in a shell"},
+    DoorFlag{"no_ssh_check", "", '\0', "", kNoEffect, "no host is tried out beforehand"},
+    DoorFlag{"ssh_port", "", '\0', "PORT", kSame, "port of the hosts' sshd"},
+    DoorFlag{"venv_script", "", '\0', "FILE", kBetter, "shell script that every host reads first, with any launcher"},
+    DoorFlag{"force_multi", "", '\0', "", kSame, "reach a lone host of the hostfile, too, instead of staying here"},
+    DoorFlag{"save_pid", "", '\0', "", kNoEffect, "a stop signal to the launcher ends all workers"},
+    DoorFlag{"log_level", "", '\0', "LEVEL", kSame,
+             "debug, info, warning, error or critical; the last two are the same as --quiet"},
+    DoorFlag{"autotuning", "", '\0', "MODE", kRefused,
+             "tuning is no launcher's work; run DeepSpeed's own `deepspeed --autotuning`, then launch with its result"},
+    DoorFlag{"bind_cores_to_rank", "", '\0', "", kBetter, "equal shares of the cores, set without numactl"},
+    DoorFlag{"bind_core_list", "", '\0', "LIST", kSame, "the cpus that --bind_cores_to_rank shares out: 0-15,32"},
+    DoorFlag{"elastic_training", "", '\0', "", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
+    DoorFlag{"min_elastic_nodes", "", '\0', "N", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
+    DoorFlag{"max_elastic_nodes", "", '\0', "N", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
+    DoorFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
+    DoorFlag{"help", "", 'h', "", kSame, "print this"},
+};
+
+class Door {
+public:
+    Door(DoorWords words, const DoorFacts& facts) : words_(std::move(words)), facts_(facts) {
+    }
+
+    Result<Requested> open() {
+        requested_.worker_variables = WorkerVariables::kDeepspeed;
+        requested_.alone_flag = "--num_nodes 1";
+        set(Flag::kWorkerStore, "worker", "deepspeed");
+        for (const auto step :
+             {&Door::read_numbers, &Door::choose, &Door::place, &Door::bind, &Door::choose_program, &Door::pass_on}) {
+            if (const Result<void> done = (this->*step)(); !done) {
+                return tl::unexpected(done.error());
+            }
+        }
+        return std::move(requested_);
+    }
+
+private:
+    void set(Flag flag, std::string text, std::string origin) {
+        requested_.set(flag, {std::move(text), std::move(origin), true});
+    }
+
+    [[nodiscard]] Result<std::optional<int>> number(std::string_view name, int least, int most) {
+        if (!words_.has(name) || words_.text(name) == "-1") {
+            return std::nullopt;
+        }
+        if (least == 1 && words_.text(name) == "0") {  // what a script has counted
+            requested_.notes.push_back("--" + std::string(name) + " 0 leaves nothing out, as in DeepSpeed");
+            return std::nullopt;
+        }
+        const Result<int> value = parse_count(words_.text(name), least, most);
+        return value ? Result<std::optional<int>>(*value)
+                     : fail("--" + std::string(name) + ": " + value.error().message);
+    }
+
+    Result<void> read_numbers() {
+        const auto nodes = number("num_nodes", 1, kMaxNodes);
+        const auto gpus = number("num_gpus", 1, kMaxWorkersPerNode);
+        const auto rank = number("node_rank", 0, kMaxNodes - 1);
+        const auto port = number("master_port", 0, 65'535);
+        for (const auto* value : {&nodes, &gpus, &rank, &port}) {
+            if (!*value) {
+                return tl::unexpected(value->error());
+            }
+        }
+        numbers_ = {*nodes, *gpus};
+        node_rank_ = *rank;
+        master_port_ = *port;
+        return {};
+    }
+
+    Result<void> choose() {
+        Result<DeepspeedHosts> chosen = choose_hosts(words_, numbers_, facts_);
+        if (!chosen) {
+            return tl::unexpected(chosen.error());
+        }
+        hosts_ = std::move(chosen->hosts);
+        from_hostfile_ = chosen->from_hostfile;
+        by_variable_ = chosen->by_variable;
+        requested_.notes.insert(requested_.notes.end(), chosen->notes.begin(), chosen->notes.end());
+        return {};
+    }
+
+    Result<void> place() {
+        const bool several = hosts_.size() > 1 || (from_hostfile_ && words_.has("force_multi"));
+        if (several && !words_.has("no_ssh")) {
+            return reach_hosts();
+        }
+        if (hosts_.size() > 1) {
+            return place_among_hosts();
+        }
+        if (master_port_ && *master_port_ != 0) {
+            set(Flag::kMasterPort, std::to_string(*master_port_), "--master_port");
+        }
+        if (!words_.text("master_addr").empty() && from_hostfile_) {
+            set(Flag::kMasterAddr, words_.text("master_addr"), "--master_addr");
+        } else if (words_.has("master_addr")) {
+            requested_.notes.emplace_back("no effect here: --master_addr (no hostfile, so this machine alone)");
+        }
+        if (numbers_.nodes || from_hostfile_) {  // otherwise a scheduler may know of more
+            set(Flag::kNnodes, "1", numbers_.nodes ? "--num_nodes" : "hostfile");
+        }
+        if (!hosts_.empty()) {
+            say_where_a_lone_host_runs();
+            return take_slots(hosts_.front());
+        }
+        const Lookup visible = lookup(facts_.environment, kVisibleDevices);
+        const bool named = !trim(visible.value).empty() && !words_.has("include");
+        set(Flag::kNprocPerNode, named ? std::to_string(split(visible.value, ',').size()) : "gpu",
+            named ? std::string(kVisibleDevices) : "--num_gpus");
+        return {};
+    }
+
+    // DeepSpeed starts its workers here, whatever the host's name.
+    void say_where_a_lone_host_runs() {
+        const std::string& name = hosts_.front().host;
+        const std::string host = name.substr(name.find('@') + 1);  // npos + 1 is 0
+        const Result<std::string> here = facts_.read_file("/proc/sys/kernel/hostname");
+        const auto first_label = [](std::string_view text) {
+            return text.substr(0, text.find('.'));
+        };
+        if (from_hostfile_ && here && !is_loopback_host(host) && first_label(host) != first_label(trim(*here))) {
+            requested_.notes.push_back("the only host is " + name +
+                                       ", but as with DeepSpeed its workers run here, on " + printable(trim(*here)) +
+                                       "; --force_multi starts them on " + name);
+        }
+    }
+
+    Result<void> take_slots(const HostSlots& host) {
+        std::vector<std::string> slots;
+        std::transform(host.slots.begin(), host.slots.end(), std::back_inserter(slots),
+                       [](int slot) { return std::to_string(slot); });
+        const std::string origin = numbers_.gpus ? "--num_gpus" : "slots of " + host.host;
+        const std::string places = join(slots, ",");
+        const Lookup visible = lookup(facts_.environment, kVisibleDevices);
+        const bool narrowed = visible.found && !by_variable_;
+        const Result<std::string> devices =
+            devices_of_slots(places, narrowed ? std::optional(std::string(visible.value)) : std::nullopt);
+        if (!devices) {
+            return fail(origin + ": " + devices.error().message);
+        }
+        if (narrowed && *devices != places && *devices != visible.value) {
+            requested_.notes.push_back(origin + ": " + places + " of " + std::string(kVisibleDevices) + "=" +
+                                       std::string(visible.value) + ", which are " + *devices);
+        }
+        set(Flag::kNprocPerNode, std::to_string(slots.size()), origin);
+        requested_.environment.push_back({std::string(kVisibleDevices), *devices, origin});
+        return {};
+    }
+
+    // MASTER_PORT is rank 0's own, so the agents meet elsewhere.
+    Result<void> meet_at_first_host() {
+        const std::string typed = words_.text("master_addr");
+        const std::string& first = hosts_.front().host;
+        const std::string master = typed.empty() ? first.substr(first.find('@') + 1) : typed;  // npos + 1 is 0
+        const int port = master_port_.value_or(kPort);
+        if (port == 0 || port + kAgentsBehind > 65'535) {
+            return fail("--master_port: " + std::to_string(port) + " will not do on several nodes; expected 1 to " +
+                        std::to_string(65'535 - kAgentsBehind) + ", as the agents meet " +
+                        std::to_string(kAgentsBehind) + " above it");
+        }
+        if (hosts_.size() > 1 || !typed.empty()) {  // a lone host may not know itself by that name
+            set(Flag::kMasterAddr, master, typed.empty() ? "first host" : "--master_addr");
+        }
+        set(Flag::kMasterPort, std::to_string(port), "--master_port");
+        if (hosts_.size() > 1) {
+            const bool bare_ipv6 = master.find(':') != std::string::npos && master.front() != '[';
+            set(Flag::kNnodes, std::to_string(hosts_.size()), "hostfile");
+            set(Flag::kRdzvEndpoint,
+                (bare_ipv6 ? "[" + master + "]" : master) + ":" + std::to_string(port + kAgentsBehind),
+                "--master_addr");
+        }
+        return read_env_files();
+    }
+
+    // With --no_ssh: this node's part alone.
+    Result<void> place_among_hosts() {
+        const std::string count = std::to_string(hosts_.size());
+        if (!node_rank_) {
+            return fail("--no_ssh: needs --node_rank N, from 0 to " + std::to_string(hosts_.size() - 1) +
+                        "; start this command on each of the " + count + " hosts, or leave --no_ssh out");
+        }
+        if (static_cast<std::size_t>(*node_rank_) >= hosts_.size()) {
+            return fail("--node_rank: " + std::to_string(*node_rank_) + " is not below the number of hosts, " + count);
+        }
+        const auto is_this_one = [](const HostSlots& host) {
+            return is_loopback_host(host.host.substr(host.host.find('@') + 1));
+        };
+        if (*node_rank_ > 0 && words_.text("master_addr").empty() && is_this_one(hosts_.front()) &&
+            !std::all_of(hosts_.begin(), hosts_.end(), is_this_one)) {
+            return fail("--no_ssh: the first host is " + hosts_.front().host +
+                        ", which means this one here; --master_addr HOST says how the others reach it");
+        }
+        set(Flag::kNodeRank, std::to_string(*node_rank_), "--node_rank");
+        const Result<void> taken = take_slots(hosts_[static_cast<std::size_t>(*node_rank_)]);
+        return taken ? meet_at_first_host() : taken;
+    }
+
+    // Their agents are started from here.
+    Result<void> reach_hosts() {
+        if (node_rank_) {
+            requested_.notes.emplace_back("no effect here: --node_rank (without --no_ssh)");
+        }
+        std::string name = words_.has("launcher") ? words_.text("launcher") : "pdsh";
+        std::transform(name.begin(), name.end(), name.begin(),
+                       [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+        const auto* known = std::find_if(kLaunchers.begin(), kLaunchers.end(),
+                                         [&name](const auto& launcher) { return launcher.first == name; });
+        if (known == kLaunchers.end()) {
+            return fail("--launcher: " + quoted(name) +
+                        " is not one of pdsh, ssh, slurm, openmpi, mpich, impi, mvapich");
+        }
+        requested_.set(Flag::kLauncher, {std::string(known->second), "--launcher", words_.has("launcher")});
+        for (const auto& [flag, ours] :
+             {std::pair{"launcher_args", Flag::kLauncherArgs}, std::pair{"ssh_port", Flag::kSshPort},
+              std::pair{"venv_script", Flag::kVenvScript}}) {
+            if (!words_.text(flag).empty()) {
+                set(ours, words_.text(flag), "--" + std::string(flag));
+            }
+        }
+        requested_.hosts = hosts_;
+        return meet_at_first_host();
+    }
+
+    // The user's and the folder's, as DeepSpeed with several hosts. Either may be missing; both only where nobody has
+    // named the file.
+    Result<void> read_env_files() {
+        const Lookup named = lookup(facts_.environment, "DS_ENV_FILE");
+        const std::string file = named.value.empty() ? std::string(kEnvFile) : std::string(named.value);
+        const std::string home(lookup(facts_.environment, "HOME").value);
+        std::vector<std::string> paths = {file};
+        if (!file.starts_with('/') && !home.empty()) {
+            paths.insert(paths.begin(), home + "/" + file);
+        }
+        bool found = false;
+        for (const std::string& path : paths) {
+            const Result<std::string> text = facts_.read_file(path);
+            if (!text && is_missing(text.error())) {
+                continue;
+            }
+            const Result<std::vector<Variable>> variables =
+                text ? parse_env_file(*text, path) : tl::unexpected(text.error());
+            if (!variables) {
+                return tl::unexpected(variables.error());
+            }
+            found = true;
+            requested_.inherited.insert(requested_.inherited.end(), variables->begin(), variables->end());
+        }
+        return found || named.value.empty()
+                   ? Result<void>()
+                   : fail("DS_ENV_FILE: there is no file " + join(paths, " or ") + "; expected lines NAME=VALUE");
+    }
+
+    Result<void> bind() {
+        const std::string list = words_.text("bind_core_list");
+        if (!words_.has("bind_cores_to_rank")) {
+            if (!list.empty()) {
+                requested_.notes.emplace_back("no effect here: --bind_core_list (without --bind_cores_to_rank)");
+            }
+            return {};
+        }
+        if (lookup(facts_.environment, "KMP_AFFINITY").found) {
+            return fail("--bind_cores_to_rank: KMP_AFFINITY is set, and would place threads elsewhere; unset it");
+        }
+        set(Flag::kBind, list.empty() ? "list" : "list:" + list,
+            list.empty() ? "--bind_cores_to_rank" : "--bind_core_list");
+        set(Flag::kOmp, "auto", "--bind_cores_to_rank");
+        return {};
+    }
+
+    Result<void> choose_program() {
+        if (words_.has("module") && words_.has("no_python")) {
+            return fail("--module: contradicts --no_python; leave one of the two out");
+        }
+        if (words_.program.empty()) {
+            return fail("no script to run; try: deepspeed --num_gpus 2 train.py");
+        }
+        requested_.program = words_.program;
+        if (!words_.has("no_local_rank")) {
+            requested_.program.insert(requested_.program.begin() + 1, "--local_rank=${local_rank}");
+        }
+        if (words_.has("module")) {
+            set(Flag::kModule, "1", "--module");
+        } else {
+            const bool direct = words_.has("no_python");
+            set(direct ? Flag::kNoPython : Flag::kRunPath, "1", direct ? "--no_python" : "deepspeed");
+        }
+        return {};
+    }
+
+    Result<void> pass_on() {
+        const std::string directory = words_.text("enable_each_rank_log");
+        if (!directory.empty() && directory != "None") {
+            if (facts_.read_file(directory)) {
+                return fail("--enable_each_rank_log: " + directory + " is a file; expected a folder, or one to make");
+            }
+            set(Flag::kLogDir, directory, "--enable_each_rank_log");
+            set(Flag::kRedirects, "3", "--enable_each_rank_log");
+        }
+        pass_on_common(kFlags, words_, requested_);
+        return pass_on_log_level();
+    }
+
+    Result<void> pass_on_log_level() {
+        constexpr std::array<std::string_view, 5> kLevels = {"debug", "info", "warning", "error", "critical"};
+        const std::string level = words_.has("log_level") ? words_.text("log_level") : "info";
+        const auto* const known = std::find(kLevels.begin(), kLevels.end(), level);
+        if (known == kLevels.end()) {
+            return fail("--log_level: " + quoted(level) + " is not one of debug, info, warning, error, critical");
+        }
+        if (known - kLevels.begin() >= 3) {
+            set(Flag::kQuiet, "1", "--log_level");
+        }
+        return {};
+    }
+
+    DoorWords words_;
+    const DoorFacts& facts_;
+    Requested requested_;
+    std::vector<HostSlots> hosts_;  // empty: this machine, with all its devices
+    bool from_hostfile_ = false;
+    bool by_variable_ = false;
+    DeepspeedNumbers numbers_;
+    std::optional<int> node_rank_;
+    std::optional<int> master_port_;
+};
+
+}  // namespace
+
+std::span<const DoorFlag> deepspeed_flags() {
+    return kFlags;
+}
+
+Result<Requested> through_deepspeed(const std::vector<std::string>& words, const DoorFacts& facts) {
+    return go_through(kFlags, words, [&facts](DoorWords read) { return Door(std::move(read), facts).open(); });
+}
+
+}  // namespace ddl::plan

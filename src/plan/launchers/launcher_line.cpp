@@ -1,0 +1,121 @@
+#include "plan/launchers/launcher_line.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "base/text.hpp"
+#include "plan/program/python_call.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+constexpr std::string_view kShort = "ds";  // DeepSpeed's; without a folder it may be any program
+
+struct Name {
+    std::string_view name;
+    Launcher launcher;
+};
+
+constexpr std::array kPrograms = {Name{"torchrun", Launcher::kTorchrun},
+                                  Name{"deepspeed", Launcher::kDeepspeed},
+                                  Name{kShort, Launcher::kDeepspeed},
+                                  Name{"accelerate", Launcher::kAccelerate},
+                                  Name{"accelerate-launch", Launcher::kAccelerateLaunch},
+                                  Name{"horovodrun", Launcher::kHorovodrun}};
+
+constexpr std::array kModules = {Name{"torch.distributed.run", Launcher::kTorchrun},
+                                 Name{"torch.distributed.launch", Launcher::kTorchLaunch},
+                                 Name{"deepspeed.launcher.runner", Launcher::kDeepspeed},
+                                 Name{"accelerate.commands.accelerate_cli", Launcher::kAccelerate},
+                                 Name{"accelerate.commands.launch", Launcher::kAccelerateLaunch},
+                                 Name{"horovod.runner.launch", Launcher::kHorovodrun}};
+
+// Started by DeepSpeed's launcher on each host, with an encoded list of hosts.
+constexpr std::string_view kDeepspeedInner = "deepspeed.launcher.launch";
+
+std::optional<Launcher> launcher_of(const auto& table, std::string_view name) {
+    const auto* const found =
+        std::find_if(table.begin(), table.end(), [name](const Name& known) { return known.name == name; });
+    return found == table.end() ? std::nullopt : std::optional(found->launcher);
+}
+
+// "/usr/lib/python3/site-packages/torch/distributed/run.py" is that module.
+std::string module_of_file(std::string_view path) {
+    if (!path.ends_with(".py") || path.find('/') == std::string_view::npos) {
+        return "";
+    }
+    std::string dotted(path.substr(0, path.size() - 3));
+    std::replace(dotted.begin(), dotted.end(), '/', '.');
+    for (const Name& module : kModules) {
+        if (dotted.ends_with("." + std::string(module.name))) {
+            return std::string(module.name);
+        }
+    }
+    return "";
+}
+
+std::vector<std::string> rest(const std::vector<std::string>& words, std::size_t from) {
+    return {words.begin() + static_cast<std::ptrdiff_t>(std::min(from, words.size())), words.end()};
+}
+
+Result<std::optional<LauncherLine>> behind_python(const std::vector<std::string>& words) {
+    const PythonCall call = read_python_call(words);
+    std::optional<Launcher> launcher;
+    if (call.kind == PythonCall::Kind::kModule) {
+        if (call.target == kDeepspeedInner) {
+            return fail(call.target + ": is what DeepSpeed's launcher starts on each host; try ddlaunch deepspeed");
+        }
+        launcher = launcher_of(kModules, call.target);
+    } else if (call.kind == PythonCall::Kind::kScript) {
+        launcher = launcher_of_file(call.target);
+    }
+    return launcher ? std::optional(LauncherLine{*launcher, words.front(), rest(words, call.behind)}) : std::nullopt;
+}
+
+}  // namespace
+
+std::optional<Launcher> launcher_of_file(std::string_view path) {
+    if (const std::string module = module_of_file(path); !module.empty()) {
+        return launcher_of(kModules, module);
+    }
+    return launcher_of(kPrograms, path.substr(path.rfind('/') + 1));  // npos + 1 is 0
+}
+
+Result<std::optional<LauncherLine>> find_launcher_line(const std::vector<std::string>& words, bool as_module) {
+    if (words.empty()) {
+        return std::nullopt;
+    }
+    const std::string& first = words.front();
+    if (const std::optional<Launcher> launcher = launcher_of(kModules, first)) {
+        return LauncherLine{*launcher, "", rest(words, 1)};
+    }
+    if (as_module) {
+        return std::nullopt;
+    }
+    if (is_python_name(first)) {
+        return behind_python(words);
+    }
+    const bool bare = first.find('/') == std::string::npos;
+    const std::optional<Launcher> launcher = bare && first == kShort ? std::nullopt : launcher_of_file(first);
+    return launcher ? std::optional(LauncherLine{*launcher, bare ? "" : first, rest(words, 1)}) : std::nullopt;
+}
+
+std::optional<std::string> nearest_launcher(std::string_view word) {
+    word.remove_prefix(word.rfind('/') + 1);  // npos + 1 is 0
+    std::string name(word.substr(0, word.ends_with(".exe") ? word.size() - 4 : word.size()));
+    std::transform(name.begin(), name.end(), name.begin(),
+                   [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+    if (name == kShort) {
+        return "deepspeed";
+    }
+    std::vector<std::string> known = {"python"};
+    for (const Name& program : kPrograms) {
+        if (program.name != kShort) {
+            known.emplace_back(program.name);
+        }
+    }
+    return nearest_name(name, known);
+}
+
+}  // namespace ddl::plan

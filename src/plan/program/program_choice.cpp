@@ -1,0 +1,257 @@
+#include "plan/program/program_choice.hpp"
+
+#include <array>
+#include <utility>
+
+#include "base/text.hpp"
+#include "plan/config/env_file.hpp"
+#include "plan/launchers/launcher_line.hpp"
+#include "plan/pasted_text.hpp"
+#include "plan/program/program_check.hpp"
+#include "plan/program/python_call.hpp"
+#include "plan/program/python_choice.hpp"
+#include "plan/quoted.hpp"
+#include "plan/shell_words.hpp"
+#include "plan/template_text.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+// A file that is to be executed, by the name that it was given by; "" when nothing is wrong with it.
+std::string why_not_started(const Asked& asked, const HostFacts& host, const std::string& name) {
+    const std::string_view path = asked.variable("PATH", host.environment);
+    const bool bare = name.find('/') == std::string::npos;
+    const std::string file = bare ? find_in_path(host, path, name) : name;
+    if (file.empty() && is_python_name(name) && !find_in_path(host, path, "python3").empty()) {
+        return "no such program in PATH; try python3";
+    }
+    if (file.empty()) {
+        return "no such program in PATH; for one in this folder try ./" + name;
+    }
+    const FileFacts facts = host.probe(file);
+    if (!facts.exists || facts.is_directory) {
+        return facts.exists ? "is a directory" : "no such file";
+    }
+    return facts.executable ? why_not_executable(host, file, facts, path) : "may not be executed; try chmod +x";
+}
+
+Program with_python(Asked& asked, const HostFacts& host, bool module) {
+    const std::optional<Python> python = find_python(asked, host);
+    if (!python) {
+        asked.refuse(quoted(asked.program().front()) +
+                     ": no python3 or python in PATH to run it with; set PYTHON_EXEC, or try --no-python");
+        return {};
+    }
+    const bool named = python->source == kPythonVariable || asked.given(Flag::kPython);
+    if (named && !host.is_another) {
+        if (const std::string flaw = why_not_started(asked, host, python->path); !flaw.empty()) {
+            asked.refuse(python->source + " (" + printable(python->path) + "): " + flaw);
+        }
+    }
+    Program program{{python->path, "-u"}, python->source};
+    if (module) {
+        program.argv.emplace_back("-m");
+    }
+    program.argv.insert(program.argv.end(), asked.program().begin(), asked.program().end());
+    program.target = asked.program().front();
+    return program;
+}
+
+bool has_macro(const std::string& name) {
+    constexpr std::array<Macro, 1> kMacros = {{{"local_rank", ""}}};
+    return fill_template(name, kMacros, Dollars::kLeft) != name;
+}
+
+void check_executable(Asked& asked, const HostFacts& host, const std::string& name) {
+    if (has_macro(name)) {
+        return;  // known per worker only; a start that fails says why
+    }
+    if (const std::string flaw = why_not_started(asked, host, name); !flaw.empty()) {
+        asked.refuse(quoted(name) + ": " + flaw);
+    }
+}
+
+// "nohup ddlaunch torchrun ..." for "nohup torchrun ...": what starts other programs belongs in front of us. Empty for
+// any other line.
+std::string behind_starter(const std::vector<std::string>& program) {
+    for (auto next = program.begin() + 1; next != program.end(); ++next) {
+        const auto line = find_launcher_line({*next}, false);
+        if (is_python_name(*next) || (line && *line)) {
+            return command_line({program.begin(), next}) + " ddlaunch " + shell_word(*next) + " ...";
+        }
+    }
+    return "";
+}
+
+// What to type instead of a program that is not there.
+std::string advice_for_missing(const Asked& asked, const HostFacts& host, const std::string& name) {
+    if (const std::string pasted = why_pasted(name); !pasted.empty()) {
+        return pasted;
+    }
+    const std::string missing = "no such file; ";
+    const bool bare = name.find('/') == std::string::npos;
+    const std::size_t equals = name.find('=');
+    if (equals != std::string::npos && is_flag_in_full(std::string_view(name).substr(0, equals))) {
+        return missing + "did you mean --" + name + "?";
+    }
+    if (equals != std::string::npos && is_variable_name(std::string_view(name).substr(0, equals))) {
+        return missing + "for a variable try --env " + shell_word(name);
+    }
+    if (is_python_name(name)) {
+        return missing + "leave it out, as scripts run under Python anyway";
+    }
+    if (const std::size_t blank = name.find(' '); blank != std::string::npos) {
+        const std::string first = name.substr(0, blank);
+        const auto line = find_launcher_line({first}, false);
+        if (is_python_name(first) || (line && *line) || host.probe(first).exists) {
+            return missing + "it is one word in quotes; leave them out";
+        }
+    }
+    const bool script = name.find('.') != std::string::npos;  // whose arguments may name a Python
+    if (const std::string turned = behind_starter(asked.program()); bare && !script && !turned.empty()) {
+        return missing + "try " + turned;
+    }
+    if (bare && !find_in_path(host, lookup(host.environment, "PATH").value, name).empty()) {
+        return missing + "for the program in PATH try --no-python " + name;
+    }
+    const std::optional<std::string> launcher = bare ? nearest_launcher(name) : std::nullopt;
+    return missing + (launcher ? "did you mean " + *launcher + "?"
+                               : "for a Python module try -m, and put ddlaunch's own options before the script");
+}
+
+void refuse_missing(Asked& asked, const HostFacts& host, const std::string& name) {
+    asked.refuse(quoted(name) + ": " + advice_for_missing(asked, host, name));
+}
+
+// "python3 -O train.py": the line that somebody had, behind ddlaunch. A file of that name in this folder goes first.
+bool names_python(const HostFacts& host, const std::string& name) {
+    if (!is_python_name(name)) {
+        return false;
+    }
+    const FileFacts facts = host.probe(name);
+    const bool bare = name.find('/') == std::string::npos;
+    return bare ? !facts.exists || (facts.is_directory && !why_no_package(host, name).empty())
+                : facts.exists && !facts.is_directory;
+}
+
+Program with_named_python(Asked& asked, const HostFacts& host) {
+    const std::vector<std::string>& words = asked.program();
+    const std::string& name = words.front();
+    const std::string_view path = lookup(host.environment, "PATH").value;
+    std::string found = name.find('/') == std::string::npos ? find_in_path(host, path, name) : name;
+    if (found.empty() && name == "python") {  // some distributions have only the other name
+        found = find_in_path(host, path, "python3");
+    }
+    if (const std::string flaw = host.is_another ? "" : why_not_started(asked, host, found.empty() ? name : found);
+        !flaw.empty()) {
+        asked.refuse(quoted(name) + ": " + flaw);
+    }
+    const PythonCall call = read_python_call(words);
+    if (call.kind == PythonCall::Kind::kScript && !has_macro(call.target) && !host.probe(call.target).exists) {
+        refuse_missing(asked, host, call.target);
+    }
+    Program program{
+        {found.empty() ? name : found}, "command line", call.kind == PythonCall::Kind::kCode ? "" : call.target};
+    if (!call.unbuffered) {
+        program.argv.emplace_back("-u");
+    }
+    program.argv.insert(program.argv.end(), words.begin() + 1, words.end());
+    return program;
+}
+
+Program with_package(Asked& asked, const HostFacts& host) {
+    const std::string& folder = asked.program().front();
+    if (const std::string flaw = why_no_package(host, folder); !flaw.empty()) {
+        asked.refuse(quoted(folder) + ": " + flaw);
+    }
+    return with_python(asked, host, false);
+}
+
+// "#!/bin/bash", but for what both a shell and Python read, as pip makes it.
+bool is_for_a_shell(std::string_view bytes) {
+    return trim(bytes.substr(0, bytes.find('\n'))).ends_with("sh") && bytes.find("'''exec'") == std::string_view::npos;
+}
+
+Program by_its_looks(Asked& asked, const HostFacts& host) {
+    const std::string& name = asked.program().front();
+    if (has_macro(name)) {
+        return with_python(asked, host, false);
+    }
+    if (names_python(host, name)) {
+        return with_named_python(asked, host);
+    }
+    const FileFacts facts = host.probe(name);
+    if (!facts.exists) {
+        refuse_missing(asked, host, name);
+        return {};
+    }
+    if (facts.is_directory) {
+        return with_package(asked, host);
+    }
+    const bool elf = facts.first_bytes.starts_with(
+        "\x7F"
+        "ELF");
+    if (name.ends_with(".py") || !(elf || facts.first_bytes.starts_with("#!"))) {
+        return with_python(asked, host, false);
+    }
+    if (!facts.executable) {
+        if (elf) {
+            asked.refuse(quoted(name) + ": is a program that may not be executed; try chmod +x");
+        }
+        if (is_for_a_shell(facts.first_bytes)) {
+            asked.refuse(quoted(name) + ": is a shell's script that may not be executed; try chmod +x");
+        }
+        return with_python(asked, host, false);
+    }
+    if (const std::string flaw = why_not_executable(host, name, facts, asked.variable("PATH", host.environment));
+        !flaw.empty()) {
+        asked.refuse(quoted(name) + ": " + flaw);
+    }
+    Program program{asked.program(), "", asked.program().front()};
+    if (name.find('/') == std::string::npos) {
+        program.argv.front().insert(0, "./");  // the file that was looked at, not one of that name in PATH
+    }
+    return program;
+}
+
+}  // namespace
+
+Program choose_program(Asked& asked, const HostFacts& host) {
+    if (asked.program().empty() || asked.program().front().empty()) {
+        asked.refuse("no program to run; try: ddlaunch --standalone --nproc-per-node 2 train.py");
+        return {};
+    }
+    if (asked.on(Flag::kModule) && (asked.on(Flag::kNoPython) || asked.on(Flag::kRunPath))) {
+        const Flag other = asked.on(Flag::kNoPython) ? Flag::kNoPython : Flag::kRunPath;
+        asked.refuse(Flag::kModule, "contradicts " + asked.origin(other) + "; leave one of the two out");
+        return {};
+    }
+    if (asked.on(Flag::kRunPath)) {
+        const std::string& name = asked.program().front();
+        const FileFacts facts = host.probe(name);
+        if (!facts.exists && !has_macro(name)) {
+            refuse_missing(asked, host, name);
+        }
+        return facts.is_directory ? with_package(asked, host) : with_python(asked, host, false);
+    }
+    if (asked.on(Flag::kModule)) {
+        return with_python(asked, host, true);
+    }
+    if (asked.on(Flag::kNoPython)) {
+        check_executable(asked, host, asked.program().front());
+        return Program{asked.program(), "", asked.program().front()};
+    }
+    return by_its_looks(asked, host);
+}
+
+std::string command_digest(const Program& program) {
+    std::string bytes;
+    for (std::size_t i = program.python_source.empty() ? 0 : 1; i < program.argv.size(); ++i) {
+        bytes += program.argv[i];
+        bytes += '\0';
+    }
+    return digest(bytes);
+}
+
+}  // namespace ddl::plan

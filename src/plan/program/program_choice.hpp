@@ -1,0 +1,21 @@
+// What a worker executes: the complete argument vector, with a Python in front where one is needed.
+//
+// Rules in this order: --run-path, -m and --no-python as given; a line that begins with a Python runs under that one; a
+// name that ends in .py goes to Python whatever its permissions; an ELF or #! file that may be executed is; everything
+// else goes to Python. Pure: looks at files through HostFacts::probe. Called by make_plan(), and by whoever wants to
+// know which Python it would be.
+#pragma once
+
+#include "plan/flags/asked.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/launch_plan.hpp"
+
+namespace ddl::plan {
+
+// Errors go to `asked`.
+[[nodiscard]] Program choose_program(Asked& asked, const HostFacts& host);
+
+// Equal on all nodes of a job: of the arguments without the interpreter's path, which may differ between hosts.
+[[nodiscard]] std::string command_digest(const Program& program);
+
+}  // namespace ddl::plan

@@ -1,0 +1,74 @@
+#include "plan/rendezvous/hosting.hpp"
+
+#include "base/text.hpp"
+#include "plan/flags/grammar.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+bool is_static(const RendezvousPlan& rendezvous) {
+    return rendezvous.kind == Rendezvous::kStatic;
+}
+
+std::string flags_for(const RendezvousPlan& rendezvous, const std::string& host) {
+    const std::uint16_t port = rendezvous.endpoint.port;
+    return is_static(rendezvous) ? "--master-addr " + host + " --master-port " + std::to_string(port)
+                                 : "--rdzv-endpoint " + host_and_port(host, port);
+}
+
+}  // namespace
+
+bool never_hosts(const RendezvousPlan& rendezvous) {
+    return is_static(rendezvous) ? rendezvous.node_rank != 0 : rendezvous.is_host == false;
+}
+
+bool claims_to_host(const RendezvousPlan& rendezvous) {
+    return is_static(rendezvous) ? rendezvous.node_rank == 0 : rendezvous.is_host == true;
+}
+
+Hosting decide_hosting(const RendezvousPlan& rendezvous, Leads leads) {
+    if (never_hosts(rendezvous)) {
+        // A static rank is exact, and rank 0's agent on this machine may only be late.
+        const bool may_host = !is_static(rendezvous) && (leads == Leads::kHere || leads == Leads::kToWhoeverAsks);
+        return may_host ? Hosting::kHostsIfNobodyDoes : Hosting::kJoins;
+    }
+    if (leads == Leads::kHere || leads == Leads::kToWhoeverAsks) {
+        return Hosting::kHosts;
+    }
+    return leads == Leads::kToSeveral || claims_to_host(rendezvous) ? Hosting::kHostsUnlessAnswered : Hosting::kJoins;
+}
+
+bool is_known_by_endpoint(const RendezvousPlan& rendezvous, Leads leads) {
+    const bool port_is_mapped = is_static(rendezvous);  // the store is at the endpoint's own port
+    return leads == Leads::kHere || (leads == Leads::kElsewhere && port_is_mapped);
+}
+
+std::string line_for_others(const LaunchPlan& plan) {
+    const RendezvousPlan& rendezvous = plan.rendezvous;
+    const bool typed = rendezvous.kind == Rendezvous::kDynamic || rendezvous.kind == Rendezvous::kStatic;
+    if (!typed || rendezvous.own_endpoint || rendezvous.max_nodes < 2) {
+        return "";
+    }
+    const std::string& host = rendezvous.endpoint.host;
+    if (!is_loopback_host(host)) {
+        return "the endpoint must be the same on all nodes: " + flags_for(rendezvous, host);
+    }
+    const std::string& own = rendezvous.local_addr.empty() ? plan.node_name : rendezvous.local_addr;
+    return host + " is another machine on every node; the others need " + flags_for(rendezvous, own);
+}
+
+std::string line_for_this_node(const LaunchPlan& plan) {
+    if (line_for_others(plan).empty()) {
+        return "";
+    }
+    const RendezvousPlan& rendezvous = plan.rendezvous;
+    if (is_loopback_host(rendezvous.endpoint.host)) {
+        return rendezvous.endpoint.host +
+               " is this machine; if another one hosts, name it: " + flags_for(rendezvous, "HOST");
+    }
+    return "does a node with that address run, and with the same " + flags_for(rendezvous, rendezvous.endpoint.host) +
+           "?";
+}
+
+}  // namespace ddl::plan

@@ -1,0 +1,333 @@
+#include "plan/rendezvous/rendezvous_derivation.hpp"
+
+#include <algorithm>
+#include <iterator>
+
+#include "base/store_tls.hpp"
+#include "base/text.hpp"
+#include "plan/quoted.hpp"
+#include "plan/rendezvous/authority_derivation.hpp"
+#include "plan/rendezvous/hosting.hpp"
+#include "plan/rendezvous/meeting.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+void fix_store_port(Asked& asked, LaunchPlan& plan, std::uint16_t port, const std::string& because) {
+    const PortRange fixed{port, port};
+    if (plan.store_ports.first != 0 && (plan.store_ports.first != port || plan.store_ports.last != port)) {
+        asked.refuse(Flag::kStorePort, "MASTER_PORT is already " + std::to_string(port) + " by " + because +
+                                           "; leave one of the two out");
+    }
+    plan.store_ports = fixed;
+}
+
+void check_node_rank(Asked& asked, const RendezvousPlan& rendezvous) {
+    if (rendezvous.node_rank && *rendezvous.node_rank >= rendezvous.max_nodes) {
+        asked.refuse(Flag::kNodeRank, std::to_string(*rendezvous.node_rank) + " is not below the number of nodes, " +
+                                          std::to_string(rendezvous.max_nodes));
+    }
+}
+
+// One node and nobody to wait for.
+void plan_local(Asked& asked, const Meeting& meeting, LaunchPlan& plan) {
+    plan.rendezvous.kind = Rendezvous::kLocal;
+    check_node_rank(asked, plan.rendezvous);
+    plan.rendezvous.node_rank.reset();
+    plan.master_addr = meeting.master_addr.empty() ? plan.rendezvous.local_addr : meeting.master_addr;
+    plan.loopback_only = plan.master_addr.empty() || is_loopback_host(plan.master_addr);
+    if (meeting.master_port != 0) {
+        fix_store_port(asked, plan, meeting.master_port, asked.origin(Flag::kMasterPort));
+    }
+}
+
+void plan_standalone(Asked& asked, Meeting meeting, LaunchPlan& plan) {
+    if (plan.rendezvous.max_nodes > 1) {
+        asked.refuse(Flag::kStandalone, "is for one node, but " + asked.origin(Flag::kNnodes) + " asks for " +
+                                            asked.text(Flag::kNnodes) + "; try --rdzv-endpoint HOST:PORT instead");
+    }
+    if (meeting.endpoint && !is_loopback_host(meeting.endpoint->host)) {  // left over from a line for several nodes
+        asked.note_no_effect(Flag::kRdzvEndpoint);
+    }
+    if (meeting.backend == Backend::kStatic || meeting.backend == Backend::kEtcd) {
+        asked.note_no_effect(Flag::kRdzvBackend);
+    }
+    plan_local(asked, meeting, plan);
+}
+
+// 0.0.0.0 is where a server listens; whoever dials it reaches itself, as by localhost.
+Endpoint for_clients(Endpoint endpoint) {
+    const bool is_wildcard = endpoint.host == "0.0.0.0" || endpoint.host == "::";
+    endpoint.host = is_wildcard ? "localhost" : endpoint.host;
+    return endpoint;
+}
+
+// Operators tell node 0 "localhost" and the others its name. But srun tells all of its tasks the same, and each would
+// wait alone.
+void check_reachable(Asked& asked, Flag flag, const Endpoint& endpoint, const LaunchPlan& plan, bool host_is_said) {
+    if (endpoint.port == 0) {
+        asked.refuse(flag, "port 0 is a different port on every start; name one that all nodes can use");
+    }
+    if (plan.rendezvous.announced_nodes > 1 && plan.rendezvous.max_nodes > 1 && is_loopback_host(endpoint.host) &&
+        !host_is_said) {
+        asked.refuse(flag,
+                     quoted(endpoint.host) + " is a different machine for every node; name an address of one node");
+    }
+}
+
+// Who of several agents on one machine owns which of its endpoints cannot be told.
+void check_endpoint_list(Asked& asked, const LaunchPlan& plan) {
+    for (const Endpoint& endpoint : plan.rendezvous.endpoints) {
+        if (plan.rendezvous.max_nodes > 1 && is_loopback_host(endpoint.host)) {
+            asked.refuse(Flag::kRdzvEndpoint, quoted(endpoint.host) + " is a different machine for every node; in a " +
+                                                  "list, name addresses that all nodes can reach");
+        }
+        check_reachable(asked, Flag::kRdzvEndpoint, endpoint, plan, true);
+    }
+}
+
+// At one of the nodes, or through etcd: an etcd on every node's localhost (a gateway) is one etcd nevertheless.
+void plan_at_endpoint(Asked& asked, const Meeting& meeting, LaunchPlan& plan) {
+    const bool etcd = meeting.backend == Backend::kEtcd;
+    plan.rendezvous.kind = etcd ? Rendezvous::kEtcd : Rendezvous::kDynamic;
+    plan.rendezvous.endpoint = for_clients(*meeting.endpoint);
+    plan.rendezvous.endpoints.clear();
+    std::transform(meeting.endpoints.begin(), meeting.endpoints.end(), std::back_inserter(plan.rendezvous.endpoints),
+                   for_clients);
+    if (!etcd && meeting.endpoints.size() > 1) {
+        check_endpoint_list(asked, plan);
+    } else {
+        check_reachable(asked, Flag::kRdzvEndpoint, plan.rendezvous.endpoint, plan,
+                        etcd || plan.rendezvous.is_host.has_value() || plan.rendezvous.own_endpoint.has_value());
+    }
+    check_node_rank(asked, plan.rendezvous);
+}
+
+// Node rank 0's address and port, from whichever flags say it.
+Endpoint static_endpoint(Asked& asked, const Meeting& meeting) {
+    const std::uint16_t port = meeting.master_port != 0 ? meeting.master_port : kStaticPort;
+    const Endpoint by_master{meeting.master_addr, port};
+    if (!meeting.endpoint) {
+        return by_master;
+    }
+    const bool other_host = !meeting.master_addr.empty() && meeting.master_addr != meeting.endpoint->host;
+    const bool other_port = meeting.master_port != 0 && meeting.master_port != meeting.endpoint->port;
+    if (other_host || other_port) {
+        asked.refuse(Flag::kRdzvEndpoint, "says " + host_and_port(meeting.endpoint->host, meeting.endpoint->port) +
+                                              ", but --master-addr and --master-port say " +
+                                              host_and_port(other_host ? meeting.master_addr : meeting.endpoint->host,
+                                                            other_port ? meeting.master_port : meeting.endpoint->port) +
+                                              "; leave one of the two out");
+    }
+    return *meeting.endpoint;
+}
+
+// An address that is mapped to this node, or the same --node-rank on every node: that is found out when they meet.
+void note_foreign_master(Asked& asked, const Meeting& meeting, const HostFacts& host, LaunchPlan& plan) {
+    const RendezvousPlan& rendezvous = plan.rendezvous;
+    const std::string& address = rendezvous.endpoint.host;
+    if (meeting.node_rank == 0 && !rendezvous.is_host && is_numeric_address(address) && !is_loopback_host(address) &&
+        !host.owns_address(address)) {
+        const Flag flag = meeting.endpoint ? Flag::kRdzvEndpoint : Flag::kMasterAddr;
+        plan.notes.push_back(asked.origin(flag) + ": " + address + " is no address of this node, though it is node " +
+                             "rank 0; the others must reach it there");
+    }
+}
+
+std::string_view tls_variable(const Asked& asked, const HostFacts& host) {
+    return store_tls_variable([&](std::string_view name) { return asked.variable(name, host.environment); });
+}
+
+bool store_speaks_tls(const Asked& asked, const HostFacts& host) {
+    return !tls_variable(asked, host).empty();
+}
+
+// The agents of a static rendezvous meet at the master's port, so rank 0 serves its store at another, a free one.
+void keep_off_rendezvous_port(Asked& asked, LaunchPlan& plan) {
+    const std::uint16_t port = plan.rendezvous.endpoint.port;
+    const std::string agents = std::to_string(port) + " is where the agents of a static rendezvous meet";
+    if (plan.store_ports.first <= port && port <= plan.store_ports.last) {
+        asked.refuse(Flag::kStorePort, agents + ", and rank 0 serves the workers' store itself; name another port");
+    } else {
+        plan.notes.push_back("MASTER_PORT of the workers is another port: " + agents);
+    }
+}
+
+void plan_static(Asked& asked, const Meeting& meeting, const HostFacts& host, LaunchPlan& plan) {
+    RendezvousPlan& rendezvous = plan.rendezvous;
+    rendezvous.kind = Rendezvous::kStatic;
+    rendezvous.node_rank = meeting.node_rank.value_or(0);
+    rendezvous.endpoint = for_clients(static_endpoint(asked, meeting));
+    rendezvous.endpoints = {rendezvous.endpoint};
+    if (meeting.endpoints.size() > 1) {
+        asked.refuse(Flag::kRdzvEndpoint, quoted(asked.text(Flag::kRdzvEndpoint)) +
+                                              " is a list, but node rank 0 alone hosts a static rendezvous; try its "
+                                              "address, or --rdzv-backend c10d");
+    }
+    check_node_rank(asked, rendezvous);
+    check_reachable(asked, meeting.endpoint ? Flag::kRdzvEndpoint : Flag::kMasterAddr, rendezvous.endpoint, plan,
+                    meeting.node_rank.has_value() || rendezvous.is_host.has_value());
+    if (rendezvous.min_nodes != rendezvous.max_nodes) {
+        asked.refuse(Flag::kNnodes, quoted(asked.text(Flag::kNnodes)) +
+                                        " is a range, but a static rendezvous has a fixed number of nodes; try "
+                                        "--rdzv-endpoint HOST:PORT with --rdzv-backend c10d");
+    }
+    if (rendezvous.is_host && *rendezvous.is_host != (rendezvous.node_rank == 0)) {  // one line for all nodes
+        asked.note_no_effect(Flag::kRdzvConf, "is_host");
+        rendezvous.is_host.reset();
+    }
+    if (plan.worker_store == WorkerStore::kWorker && asked.given(Flag::kWorkerStore)) {
+        asked.refuse(Flag::kWorkerStore, "worker leaves " + std::to_string(rendezvous.endpoint.port) +
+                                             " to rank 0, but the agents of a static rendezvous meet there; add "
+                                             "--rdzv-endpoint HOST:PORT with another port");
+    }
+    note_foreign_master(asked, meeting, host, plan);
+    if (store_speaks_tls(asked, host)) {
+        return keep_off_rendezvous_port(asked, plan);
+    }
+    plan.worker_store = WorkerStore::kAgent;
+    fix_store_port(asked, plan, rendezvous.endpoint.port, "the static rendezvous");
+}
+
+// Workers that host MASTER_PORT themselves on several nodes, with a meeting point of their own for the agents.
+bool is_static_beside_endpoint(const Asked& asked, const Meeting& meeting, const LaunchPlan& plan) {
+    return plan.worker_store == WorkerStore::kWorker && asked.given(Flag::kWorkerStore) && meeting.endpoint &&
+           !meeting.master_addr.empty() && plan.rendezvous.max_nodes > 1;
+}
+
+void plan_static_beside_endpoint(Asked& asked, Meeting meeting, LaunchPlan& plan) {
+    const std::uint16_t port = meeting.master_port != 0 ? meeting.master_port : kStaticPort;
+    if (meeting.endpoint->port == port && meeting.endpoint->host == meeting.master_addr) {
+        asked.refuse(Flag::kRdzvEndpoint, "is where rank 0 will listen, too; give the agents another port");
+    }
+    plan.master_addr = meeting.master_addr;
+    fix_store_port(asked, plan, port, "--master-port");
+    plan.rendezvous.node_rank = meeting.node_rank.value_or(0);
+    if (meeting.node_rank && !plan.rendezvous.is_host && meeting.endpoints.size() == 1) {
+        plan.rendezvous.is_host = *meeting.node_rank == 0;
+    }
+    plan_at_endpoint(asked, meeting, plan);
+}
+
+void refuse_nowhere_to_meet(Asked& asked, const Meeting& meeting) {
+    const std::string host = meeting.master_addr.empty() ? "HOST" : meeting.master_addr;
+    const std::string example = meeting.backend == Backend::kEtcd ? "E1:2379,E2:2379" : host + ":29400";
+    asked.refuse(Flag::kNnodes, quoted(asked.text(Flag::kNnodes)) + " needs a place where the nodes meet; try " +
+                                    "--rdzv-endpoint " + example + ", the same on all nodes");
+}
+
+void read_job(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    const NodeRange nodes = asked.value(Flag::kNnodes, NodeRange{}, parse_node_range);
+    plan.rendezvous.min_nodes = nodes.min;
+    plan.rendezvous.max_nodes = nodes.max;
+    plan.rendezvous.job_id_typed = !asked.text(Flag::kRdzvId).empty();
+    plan.rendezvous.job_id =
+        plan.rendezvous.job_id_typed ? asked.value(Flag::kRdzvId, host.fresh_id, parse_job_id) : host.fresh_id;
+    plan.rendezvous.local_addr = asked.value(Flag::kLocalAddr, std::string(), parse_host);
+    if (nodes.max > 1 && (plan.rendezvous.local_addr == "0.0.0.0" || plan.rendezvous.local_addr == "::")) {
+        asked.refuse(Flag::kLocalAddr, plan.rendezvous.local_addr +
+                                           " stands for all addresses of a machine; name the "
+                                           "one at which the other nodes reach this one");
+    }
+    plan.store_ports = asked.value(Flag::kStorePort, PortRange{}, parse_port_range);
+}
+
+Result<WorkerStore> parse_worker_store(std::string_view text) {
+    if (text == "agent" || text == "worker") {
+        return text == "agent" ? WorkerStore::kAgent : WorkerStore::kWorker;
+    }
+    return fail(quoted(text) + " is neither agent nor worker");
+}
+
+void read_worker_store(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    // Rank 0 of DeepSpeed's listens itself: no variable tells it that somebody else does.
+    const bool unshared = lookup(host.environment, "TORCH_DISABLE_SHARE_RDZV_TCP_STORE").value == "1" ||
+                          plan.worker_variables == WorkerVariables::kDeepspeed;
+    const std::string tls(tls_variable(asked, host));
+    plan.worker_store = asked.value(
+        Flag::kWorkerStore, unshared || !tls.empty() ? WorkerStore::kWorker : WorkerStore::kAgent, parse_worker_store);
+    if (tls.empty()) {
+        return;
+    }
+    if (plan.worker_store == WorkerStore::kAgent) {
+        asked.refuse(Flag::kWorkerStore, "agent: ddlaunch's store is a plain one, but " + tls +
+                                             " makes workers speak TLS to it; leave out one of the two");
+    } else if (!unshared && !asked.given(Flag::kWorkerStore)) {
+        plan.notes.push_back(tls + ": the workers' store speaks TLS, so their rank 0 serves it, not ddlaunch");
+    }
+}
+
+// One node, with an endpoint that nobody else can or need reach.
+bool is_alone(const Meeting& meeting, const RendezvousPlan& rendezvous) {
+    if (rendezvous.max_nodes > 1) {
+        return false;
+    }
+    return !meeting.endpoint || is_loopback_host(meeting.endpoint->host) || meeting.endpoint->port == 0 ||
+           meeting.backend == Backend::kStatic || meeting.backend == Backend::kEtcd;
+}
+
+void plan_alone(Asked& asked, Meeting meeting, LaunchPlan& plan) {
+    if (meeting.backend == Backend::kEtcd) {
+        asked.note_no_effect(Flag::kRdzvBackend, asked.text(Flag::kRdzvBackend) + " (one node, nobody to find)");
+        meeting.endpoint.reset();
+    }
+    if (meeting.endpoint && !is_loopback_host(meeting.endpoint->host) && meeting.master_addr.empty()) {
+        meeting.master_addr = meeting.endpoint->host;
+    }
+    if (meeting.endpoint && meeting.backend == Backend::kStatic && meeting.master_port == 0) {
+        meeting.master_port = meeting.endpoint->port;
+    }
+    plan_local(asked, meeting, plan);
+}
+
+// Workers look for rank 0 there: most often somebody forgot to say how many nodes there are. By name alone, as looking
+// at the interfaces costs a start of one node too much.
+void note_other_node(Asked& asked, const std::string& master, const HostFacts& host, LaunchPlan& plan) {
+    const auto first_label = [](const std::string& name) {
+        return name.substr(0, name.find('.'));
+    };
+    const bool named = asked.typed(Flag::kMasterAddr) && !is_numeric_address(master) && !is_loopback_host(master);
+    if (named && first_label(master) != first_label(host.host_name)) {
+        plan.notes.push_back(asked.origin(Flag::kMasterAddr) + ": " + master + " is not this node, " + host.host_name +
+                             ", and the job has one node; for one job of several, try --nnodes 2 on each");
+    }
+}
+
+void plan_meeting(Asked& asked, const Meeting& meeting, const HostFacts& host, LaunchPlan& plan) {
+    if (asked.on(Flag::kStandalone)) {
+        return plan_standalone(asked, meeting, plan);
+    }
+    if (is_alone(meeting, plan.rendezvous)) {
+        note_other_node(asked, meeting.master_addr, host, plan);
+        return plan_alone(asked, meeting, plan);
+    }
+    if (is_static_beside_endpoint(asked, meeting, plan)) {
+        return plan_static_beside_endpoint(asked, meeting, plan);
+    }
+    const bool meets_at_master = meeting.backend == Backend::kUnsaid && !meeting.endpoint;
+    if (meeting.backend == Backend::kStatic || meets_at_master) {
+        const bool somewhere = meeting.endpoint || !meeting.master_addr.empty();
+        return somewhere ? plan_static(asked, meeting, host, plan) : refuse_nowhere_to_meet(asked, meeting);
+    }
+    if (!meeting.endpoint) {
+        return refuse_nowhere_to_meet(asked, meeting);
+    }
+    asked.note_no_effect(Flag::kMasterAddr);
+    asked.note_no_effect(Flag::kMasterPort);
+    plan_at_endpoint(asked, meeting, plan);
+}
+
+}  // namespace
+
+void derive_rendezvous(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    read_job(asked, host, plan);
+    read_worker_store(asked, host, plan);
+    const Meeting meeting = read_meeting(asked);
+    read_limits(asked, meeting, plan.rendezvous);
+    plan.rendezvous.node_rank = meeting.node_rank;
+    plan_meeting(asked, meeting, host, plan);
+    derive_authority(asked, meeting, host, plan);
+}
+
+}  // namespace ddl::plan

@@ -1,0 +1,180 @@
+#include "plan/schedulers/slurm.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <string_view>
+
+#include "base/node_list.hpp"
+#include "base/slurm_step.hpp"
+#include "base/text.hpp"
+#include "plan/flags/grammar.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/quoted.hpp"
+
+namespace ddl::plan {
+
+namespace {
+
+class Variables {
+public:
+    explicit Variables(const std::vector<std::string>& environment) : environment_(environment) {
+    }
+
+    [[nodiscard]] std::string_view text(std::string_view name) const {
+        return lookup(environment_, name).value;
+    }
+    // Of two names for one thing: the older one is all that early releases have.
+    [[nodiscard]] std::string_view text(std::string_view name, std::string_view older) const {
+        return text(name).empty() ? text(older) : text(name);
+    }
+
+    // A number that a step cannot do without.
+    [[nodiscard]] Result<int> number(const std::string& name, int least, int most) const {
+        const std::string_view value = text(name);
+        if (value.empty()) {
+            return missing(name);
+        }
+        const Result<int> count = parse_count(value, least, most);
+        return count ? count : fail(name + ": " + count.error().message);
+    }
+
+    static tl::unexpected<Error> missing(const std::string& name) {
+        return fail(name +
+                    ": is not set, though SLURM_STEP_ID is; hand all SLURM_* variables on (into the container, "
+                    "through sudo), or unset them and say --nnodes and --rdzv-endpoint");
+    }
+
+private:
+    const std::vector<std::string>& environment_;
+};
+
+int count_or(std::string_view text, int otherwise) {
+    return parse_count(text, 1, kMaxNodes).value_or(otherwise);
+}
+
+SlurmAllocation allocation(const Variables& variables, std::string_view job) {
+    SlurmAllocation found;
+    found.job = job;
+    found.nodes = count_or(variables.text("SLURM_JOB_NUM_NODES", "SLURM_NNODES"), 1);
+    found.components = count_or(variables.text("SLURM_HET_SIZE", "SLURM_PACK_SIZE"), 1);
+    found.nodes = std::max(found.nodes, found.components);
+    return found;
+}
+
+// "0,1", "0-3": how many ids; 0 for what cannot be read.
+int count_ids(std::string_view text) {
+    std::int64_t count = 0;
+    for (const std::string_view part : split(text, ',')) {
+        const std::vector<std::string_view> ends = split(part, '-');
+        const auto first = parse_integer(ends.front());
+        const auto last = parse_integer(ends.back());
+        if (ends.size() > 2 || !first || !last || *last < *first || *last - *first >= kMaxWorkersPerNode) {
+            return 0;
+        }
+        count += *last - *first + 1;
+    }
+    return count > kMaxWorkersPerNode ? 0 : static_cast<int>(count);
+}
+
+// With a topology plugin Slurm says "core.leaf7.n3" of a node; without one, the node's name alone or nothing.
+std::string switches_above(const Variables& variables) {
+    const std::string_view address = variables.text("SLURM_TOPOLOGY_ADDR");
+    const std::size_t node = address.rfind('.');
+    const bool known = variables.text("SLURM_TOPOLOGY_ADDR_PATTERN").starts_with("switch") ||
+                       variables.text("SLURM_TOPOLOGY_ADDR_PATTERN").starts_with("block");
+    return known && node != std::string_view::npos ? std::string(address.substr(0, node)) : "";
+}
+
+void read_gpus(const Variables& variables, SlurmStep& step) {
+    if (const Result<int> count = parse_count(variables.text("SLURM_GPUS_ON_NODE"), 1, kMaxWorkersPerNode)) {
+        step.gpus = *count;
+        step.gpus_variable = "SLURM_GPUS_ON_NODE";
+        return;
+    }
+    step.gpus = count_ids(variables.text("SLURM_STEP_GPUS"));
+    step.gpus_variable = step.gpus > 0 ? "SLURM_STEP_GPUS" : "";
+}
+
+Result<void> read_nodes(const Variables& variables, SlurmStep& step) {
+    constexpr const char* kList = "SLURM_STEP_NODELIST";
+    const Result<int> count = variables.number("SLURM_STEP_NUM_NODES", 1, kMaxNodes);
+    if (!count) {
+        return tl::unexpected(count.error());
+    }
+    if (variables.text(kList).empty()) {
+        return Variables::missing(kList);
+    }
+    Result<std::vector<std::string>> names = expand_node_list(variables.text(kList), kMaxNodes);
+    if (!names) {
+        return fail(std::string(kList) + ": " + names.error().message);
+    }
+    step.nodes = std::move(*names);
+    if (step.nodes.size() != static_cast<std::size_t>(*count)) {
+        return fail(std::string(kList) + ": " + quoted(variables.text(kList)) + " names " +
+                    std::to_string(step.nodes.size()) + " nodes, but SLURM_STEP_NUM_NODES says " +
+                    std::to_string(*count));
+    }
+    return {};
+}
+
+// By name where Slurm tells it: the list holds these names, whatever the machine or its container is called.
+Result<void> read_own_node(const Variables& variables, SlurmStep& step) {
+    const auto named = std::find(step.nodes.begin(), step.nodes.end(), variables.text("SLURMD_NODENAME"));
+    const Result<int> id = variables.number("SLURM_NODEID", 0, static_cast<int>(step.nodes.size()) - 1);
+    if (named == step.nodes.end() && !id) {
+        return tl::unexpected(id.error());
+    }
+    step.node = named == step.nodes.end() ? *id : static_cast<int>(named - step.nodes.begin());
+    return {};
+}
+
+Result<SlurmPlace> read_step(const Variables& variables, std::string_view job, std::int64_t number) {
+    const auto job_number = parse_integer(job);
+    if (!job_number || *job_number < 1) {
+        return fail("SLURM_JOB_ID: " + quoted(job) + " is not the number of a job, though SLURM_STEP_ID is set");
+    }
+    const Result<int> tasks = variables.number("SLURM_STEP_NUM_TASKS", 1, kMaxNodes * kMaxWorkersPerNode);
+    if (!tasks) {
+        return tl::unexpected(tasks.error());
+    }
+    SlurmStep step;
+    step.name = std::string(job) + "." + std::to_string(number);
+    step.tasks = *tasks;
+    step.port = slurm_port(static_cast<std::uint64_t>(*job_number), static_cast<std::uint64_t>(number));
+    step.switches = switches_above(variables);
+    step.job_ends = parse_integer(variables.text("SLURM_JOB_END_TIME")).value_or(0);
+    read_gpus(variables, step);
+    if (const Result<void> nodes = read_nodes(variables, step); !nodes) {
+        return tl::unexpected(nodes.error());
+    }
+    if (const Result<void> own = read_own_node(variables, step); !own) {
+        return tl::unexpected(own.error());
+    }
+    return step;
+}
+
+}  // namespace
+
+Result<SlurmPlace> read_slurm(const std::vector<std::string>& environment, bool in_pty_shell) {
+    const Variables variables(environment);
+    const std::string_view job = variables.text("SLURM_JOB_ID", "SLURM_JOBID");
+    const std::string_view step = variables.text("SLURM_STEP_ID", "SLURM_STEPID");
+    if (job.empty() && step.empty()) {
+        return SlurmPlace{};
+    }
+    const std::optional<std::int64_t> number = parse_integer(step);
+    if (!number || !is_slurm_step(step)) {
+        return SlurmPlace{allocation(variables, job)};
+    }
+    const int nodes = count_or(variables.text("SLURM_STEP_NUM_NODES"), 1);
+    if (in_pty_shell && nodes > 1) {
+        return SlurmPlace{SlurmAllocation{std::string(job), nodes, 1, true}};
+    }
+    Result<SlurmPlace> place = read_step(variables, job, *number);
+    if (place && in_pty_shell) {
+        std::get<SlurmStep>(*place).tasks = 1;  // whatever srun was told: the others have ended
+    }
+    return place;
+}
+
+}  // namespace ddl::plan

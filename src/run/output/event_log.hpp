@@ -1,0 +1,50 @@
+// --events FILE: one JSON line per event with its time, for tests, benchmarks and operators.
+//
+// Owned by run::Driver. Several agents may append to one file: each line is written whole. Once the job runs, the file
+// process writes them: a disk that is full or hangs loses events, with a mark in the file, never the job.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/log_level.hpp"
+#include "base/result.hpp"
+#include "os/fd.hpp"
+#include "run/output/file_process.hpp"
+
+namespace ddl::run {
+
+class EventLog {
+public:
+    EventLog() = default;  // writes nothing
+    // Appends. `node`: the value of that field; empty: the host's name.
+    [[nodiscard]] static Result<EventLog> open(const std::string& path, std::string node = {});
+
+    // From now on nothing here waits for the disk. `files` must outlive this, or close().
+    void write_through(FileProcess& files);
+    void close() {
+        sink_.reset();
+    }
+
+    // Whatever comes now belongs to that round.
+    void begin_round(std::uint64_t generation) {
+        generation_ = generation;
+    }
+
+    // {"event": name, "time": ISO 8601, "t_ns": CLOCK_BOOTTIME, "level": …, "node": …, "generation": …, numbers…,
+    // texts…}, written whole. Before the first round there is no generation.
+    void write(const std::string& name, const std::vector<std::pair<std::string, std::int64_t>>& numbers,
+               const std::vector<std::pair<std::string, std::string>>& texts = {}, LogLevel level = LogLevel::kInfo);
+
+private:
+    os::Fd file_;  // until write_through()
+    std::string path_;
+    std::unique_ptr<ByteSink> sink_;
+    std::string node_;
+    std::uint64_t generation_ = 0;
+};
+
+}  // namespace ddl::run

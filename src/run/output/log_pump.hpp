@@ -1,0 +1,101 @@
+// Workers' output: files, prefixed console lines, and the last stderr lines for the report.
+//
+// Default (neither -r nor -t): stdout is the agent's own, inherited; stderr goes through a pipe so that the tail can be
+// kept, and comes out unchanged, whole lines at a time (an unfinished line after 100 ms of silence or at a CR). The
+// only worker of a job gets a terminal instead of a pipe where the console is one: progress bars look there for its
+// width. -r: straight into a file. -t: pipe, file and console with prefix. With --hang-timeout all of it goes through
+// pipes. A rank that --local-ranks-filter leaves out keeps its files and its tail, and has no console. Without a
+// (usable) log directory the console gets what files would have got. Owned by Driver, which must ignore SIGPIPE. Pipes
+// are read by the loop as they become readable, never polled. Files are the file process's
+// (run/output/file_process.hpp); with -r a worker gets a pipe where the disk does not answer in time. The console is
+// written as soon as a line is whole. While console or file take less than comes, the pipes that feed them are not
+// read: the workers wait, and the loop does not. What has taken nothing for a second is not waited for any more: a file
+// gets a mark where lines are missing, and so does a console whose lines are all in log files as well. A closed one
+// (EPIPE) is dropped with one warning.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.hpp"
+#include "base/time.hpp"
+#include "core/agent/usual_silence.hpp"
+#include "net/loop.hpp"
+#include "os/fd.hpp"
+#include "plan/launch_plan.hpp"
+#include "run/output/console_output.hpp"
+#include "run/output/file_process.hpp"
+#include "run/workers/worker_files.hpp"
+
+namespace ddl::run {
+
+// What a worker's descriptors 1 and 2 should be; -1 means inherited. Close after the spawn (RAII).
+struct WorkerStreams {
+    os::Fd out;
+    os::Fd err;
+    std::string error_file;  // path for TORCHELASTIC_ERROR_FILE
+    std::string stderr_log;  // path of the log that is to have all of its stderr; empty: none
+};
+
+class LogPump {
+public:
+    // `warn` gets one line for each kind of trouble that the job survives (log files, console), once per pump.
+    LogPump(net::Loop& loop, const plan::LaunchPlan& plan, FileProcess& files, std::function<void(std::string)> warn,
+            ConsoleOutputs console);
+    ~LogPump();
+
+    // Where error files of workers without a log directory are to lie, as the guard knows it too. Before open().
+    void keep_error_files_in(std::string private_directory);
+
+    [[nodiscard]] bool has_files() const;  // any worker is to write log files
+
+    // For all workers that will be opened next, so that their disk is waited for once.
+    void prepare(const std::vector<plan::RankPlace>& places);
+
+    // Opens files and pipes for one worker of a round. Trouble with log files is a warning; an error is lack of pipes.
+    [[nodiscard]] Result<WorkerStreams> open(const plan::RankPlace& place);
+
+    // Reads what the worker has written (it has ended), without blocking, and puts out an unfinished last line;
+    // grandchildren may keep the pipe open and go on writing.
+    void drain(int local_rank);
+
+    // What a worker has said of an error: in its error file, and last on stderr, wherever that goes. Waits for a disk
+    // half a second at most.
+    [[nodiscard]] LeftInFiles look(int local_rank, const std::string& error_file);
+
+    // Reads what a living worker has written to stderr by now, as far as the console takes it.
+    void catch_up(int local_rank);
+
+    // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.
+    [[nodiscard]] Instant last_output() const;
+
+    // Hears all output that passes through here; the caller begins and ends its rounds, and looks.
+    [[nodiscard]] core::UsualSilence& usual_silence();
+
+    // When unfinished lines that have been quiet for 100 ms are to be put out by tick(). The caller re-arms its alarm
+    // when `earlier` runs, which is when such a time has come up between two of its own turns.
+    [[nodiscard]] std::optional<Instant> next_deadline() const;
+    void tick(Instant now);
+    void when_deadline_is_earlier(std::function<void()> earlier);
+
+    // The terminal's window has another size now.
+    void resize();
+
+    // Ends an unfinished line on the console, before the launcher writes a line of its own.
+    void end_line();
+
+    // Ends the round: drains, flushes partial lines, closes all pipes and files but those of local ranks that stay.
+    void close_round(const std::vector<int>& staying = {});
+
+    // The job is over: also removes the error files that nobody asked to keep.
+    void close();
+
+private:
+    struct Impl;
+    std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace ddl::run

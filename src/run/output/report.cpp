@@ -1,0 +1,332 @@
+#include "run/output/report.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <cstdio>
+#include <cstring>
+#include <iterator>
+#include <nlohmann/json.hpp>
+#include <string_view>
+
+#include "base/text.hpp"
+#include "core/agent/last_words.hpp"
+#include "core/rounds/first_cause.hpp"
+#include "core/rounds/traces.hpp"
+
+namespace ddl::run {
+namespace {
+
+using wire::Death;
+using wire::DeathKind;
+
+constexpr std::string_view kMargin = "ddlaunch:   ";
+constexpr std::size_t kMaxFurther = 8;
+
+std::string rank_on_node(const Death& death) {
+    return "rank " + std::to_string(death.rank) + " on " + death.node;
+}
+
+std::string who(const Death& death) {
+    if (death.kind == DeathKind::kNodeLost) {
+        return "node " + death.node;
+    }
+    if (death.rank < 0) {
+        return "the job";
+    }
+    return rank_on_node(death) + (death.pid > 0 ? " (pid " + std::to_string(death.pid) + ")" : "");
+}
+
+std::string what_happened(const Death& death) {
+    switch (death.kind) {
+        case DeathKind::kExited:
+            return (death.told_to_end ? "failed, was told to end, and exited with code " : "exited with code ") +
+                   std::to_string(death.status) + (core::left_early(death) ? " while others needed it" : "");
+        case DeathKind::kSignalled:
+            return death.told_to_end ? "failed, and was ended by ddlaunch before it had exited"
+                                     : "was killed by " + signal_name(death.status);
+        case DeathKind::kStartFailed:
+            return "could not be started";
+        case DeathKind::kNodeLost:
+            return death.status == 0 ? "was lost" : "takes no further part";
+        case DeathKind::kOutOfMemory:
+            return "was killed by the kernel because the memory ran out";
+        case DeathKind::kHung:
+            return death.told_to_end ? "never came to where the others waited" : "made no progress and was ended";
+    }
+    return "ended";
+}
+
+bool mentions(const Death& death, std::string_view text) {
+    const auto has = [text](const std::string& line) {
+        return line.find(text) != std::string::npos;
+    };
+    return has(death.message) || std::any_of(death.stderr_tail.begin(), death.stderr_tail.end(), has);
+}
+
+std::string hint_for_signal(int number, bool said_why) {
+    switch (number) {
+        case SIGKILL:
+            return "nobody inside the job sends SIGKILL: most often the kernel or a memory limit did (dmesg | grep -i "
+                   "oom, memory.events of the cgroup), else a person or a scheduler";
+        case SIGABRT:
+            return "the program gave up by itself (failed assertion, uncaught C++ exception, a watchdog of its "
+                   "communication library)" +
+                   std::string(said_why ? "; the reason is in the lines above" : "");
+        case SIGSEGV:
+            return "invalid memory access; run with PYTHONFAULTHANDLER=1, or with ulimit -c unlimited for a core dump";
+        case SIGBUS:
+            return "most often /dev/shm or a disk under a mapped file is full (df -h /dev/shm; containers: --shm-size)";
+        case SIGFPE:
+            return "arithmetic error, most often an integer division by zero";
+        case SIGILL:
+            return "the program uses instructions that this CPU lacks; build it for this machine";
+        case SIGUSR1:
+        case SIGUSR2:
+        case SIGXCPU:
+            return "somebody warned the job, and the launcher passed it on: the program has no handler for it";
+        case SIGTERM:
+        case SIGINT:
+        case SIGHUP:
+            return "the launcher did not send it: the program itself did, or somebody outside this job";
+        default:
+            return "";
+    }
+}
+
+std::string hint_for_start(int error) {
+    switch (error) {
+        case ENOENT:
+            return "check the path, also on the other nodes; names without a slash are looked up in PATH";
+        case EACCES:
+            return "check the permissions: chmod +x FILE, or a file system mounted noexec";
+        case EAGAIN:
+            return "too many processes or threads (ulimit -u, pids.max of the cgroup)";
+        case EMFILE:
+        case ENFILE:
+            return "too many open files (ulimit -n)";
+        case ENOMEM:
+            return "the node has no memory left for another process";
+        default:
+            return "";
+    }
+}
+
+std::string hint_for(const Death& death) {
+    if (death.kind == DeathKind::kNodeLost) {
+        return death.status == 0
+                   ? "look at the launcher's own lines on that node, and at its power, network and memory"
+                   : "its worker took it out of the job by exclude_this_node(); mend what it names before the next job";
+    }
+    if (death.kind == DeathKind::kStartFailed) {
+        return hint_for_start(death.status);
+    }
+    if (death.memory_ran_out) {
+        return "before that, the kernel killed a process on this node because the memory ran out: most likely one that "
+               "this worker had started (a data loader), or another worker";
+    }
+    if (mentions(death, "MemoryError") || mentions(death, "std::bad_alloc") ||
+        mentions(death, "Cannot allocate memory")) {
+        return "it ran out of memory (limits: ulimit -v, memory.max of the cgroup)";
+    }
+    if (mentions(death, "BdbQuit") || mentions(death, "EOFError: EOF when reading a line")) {
+        return "it read standard input, which is /dev/null for all but one rank: --stdin " +
+               std::to_string(death.rank) + " lets this one read yours";
+    }
+    if (death.told_to_end) {
+        return "";
+    }
+    const core::Words words = core::last_words(death).kind;
+    if (words == core::Words::kPeerLost || words == core::Words::kTimedOut) {
+        return words == core::Words::kPeerLost
+                   ? "these are the words of a rank that had lost another one, but no other has failed: one may have "
+                     "ended too early, with code 0"
+                   : "these are the words of a rank that had waited for another one, which never came";
+    }
+    // Shells and wrappers report the signal of the program inside in their exit code.
+    const bool of_a_child = death.kind == DeathKind::kExited && death.status > 128 && death.status < 128 + 32;
+    const std::string hint = death.kind == DeathKind::kSignalled
+                                 ? hint_for_signal(death.status, !death.stderr_tail.empty())
+                             : of_a_child ? hint_for_signal(death.status - 128, !death.stderr_tail.empty())
+                                          : "";
+    if (of_a_child && !hint.empty()) {
+        return "code " + std::to_string(death.status) + " stands for " + signal_name(death.status - 128) + ": " + hint;
+    }
+    return hint;
+}
+
+// Of a rank that did not fail first: what it says leads nowhere.
+std::string hint_for_later(const Death& death, const Death& first) {
+    const core::Words words = core::last_words(death).kind;
+    const bool survivor = words == core::Words::kPeerLost || words == core::Words::kTimedOut;
+    const bool aborted = (death.kind == DeathKind::kSignalled && death.status == SIGABRT) ||
+                         (death.kind == DeathKind::kExited && death.status == 128 + SIGABRT);
+    return survivor || aborted ? "it ended because of what had happened before: look at " + who(first)
+                               : hint_for(death);
+}
+
+void add_block(std::string& report, std::string_view heading, const std::vector<std::string>& lines) {
+    report.append(kMargin).append(heading).append("\n");
+    for (const std::string& line : lines) {
+        report.append(kMargin).append("  ").append(line).append("\n");
+    }
+}
+
+std::vector<std::string> lines_of(const std::string& text) {
+    std::vector<std::string> lines;
+    for (const std::string_view line : split(trim(text), '\n')) {
+        lines.emplace_back(line);
+    }
+    return lines;
+}
+
+os::WallTime time_of(const Death& death, os::WallTime now) {
+    return now - std::chrono::duration_cast<os::WallTime::duration>(death.age);
+}
+
+std::string first_cause(const Death& first, os::WallTime now) {
+    std::string report = "ddlaunch: " + os::time_of_day(time_of(first, now)) + " first failure: " + who(first) + " " +
+                         what_happened(first);
+    const std::vector<std::string> message =
+        first.message.empty() ? std::vector<std::string>{} : lines_of(first.message);
+    if (message.size() == 1) {
+        report += ": " + message[0];
+    }
+    report += "\n";
+    if (message.size() > 1) {
+        add_block(report, "its error file says:", message);
+    }
+    // A traceback in the error file is on stderr as well.
+    if (!first.stderr_tail.empty()) {
+        const std::string error = core::last_words("", first.stderr_tail).error;
+        const bool said = message.size() > 1 && first.message.find(error) != std::string::npos;
+        if (!said) {
+            add_block(report, "its last lines on stderr:", first.stderr_tail);
+        }
+    } else if (message.empty() &&
+               ((first.kind == DeathKind::kExited && first.status != 0) || first.kind == DeathKind::kSignalled)) {
+        report.append(kMargin).append("it wrote nothing to stderr\n");
+    }
+    if (!first.log_file.empty()) {
+        report.append(kMargin).append("its stderr: ").append(first.node + ":" + first.log_file).append("\n");
+    }
+    if (const std::string hint = hint_for(first); !hint.empty()) {
+        report.append(kMargin).append("hint: ").append(hint).append("\n");
+    }
+    return report;
+}
+
+std::string after(const Death& first, const Death& later) {
+    const double gap = std::max(0.0, seconds(first.age - later.age));
+    std::array<char, 32> text{};
+    std::snprintf(text.data(), text.size(), "%.3f s later: ", gap);
+    return text.data();
+}
+
+std::string further_failures(const std::vector<Death>& deaths, os::WallTime now) {
+    std::string report;
+    for (std::size_t i = 1; i < deaths.size() && i <= kMaxFurther; ++i) {
+        report.append(kMargin).append(os::time_of_day(time_of(deaths[i], now))).append(", ");
+        report.append(after(deaths[0], deaths[i]));
+        report.append(who(deaths[i])).append(" ").append(what_happened(deaths[i])).append("\n");
+    }
+    if (deaths.size() > kMaxFurther + 1) {
+        report.append(kMargin).append("and " + std::to_string(deaths.size() - kMaxFurther - 1) + " more\n");
+    }
+    return report;
+}
+
+const char* kind_name(DeathKind kind) {
+    switch (kind) {
+        case DeathKind::kExited:
+            return "exited";
+        case DeathKind::kSignalled:
+            return "signalled";
+        case DeathKind::kStartFailed:
+            return "start_failed";
+        case DeathKind::kNodeLost:
+            return "node_lost";
+        case DeathKind::kOutOfMemory:
+            return "out_of_memory";
+        case DeathKind::kHung:
+            return "hung";
+    }
+    return "";
+}
+
+const char* origin_name(wire::ExitOrigin origin) {
+    switch (origin) {
+        case wire::ExitOrigin::kSuccess:
+            return "success";
+        case wire::ExitOrigin::kWorker:
+            return "worker";
+        case wire::ExitOrigin::kLauncher:
+            return "launcher";
+    }
+    return "";
+}
+
+nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallTime now) {
+    return {{"kind", kind_name(death.kind)},
+            {"rank", death.rank},
+            {"local_rank", death.local_rank},
+            {"node", death.node},
+            {"pid", death.pid},
+            {"status", death.status},
+            {"time", os::iso_time(time_of(death, now))},
+            {"age_s", seconds(death.age)},
+            {"message", death.message},
+            {"stderr_tail", death.stderr_tail},
+            {"hint", &death == &first ? hint_for(death) : hint_for_later(death, first)},
+            {"error_file", death.error_file},
+            {"log_file", death.log_file},
+            {"told_to_end", death.told_to_end}};
+}
+
+}  // namespace
+
+std::string verdict(const wire::JobOver& over, int reported) {
+    const std::string as = reported == over.exit_code ? "" : ", reported as " + std::to_string(reported);
+    const std::string line = "ddlaunch: exit code " + std::to_string(over.exit_code) + as + ": ";
+    if (over.origin == wire::ExitOrigin::kSuccess) {
+        return line + "every rank exited with code 0\n";
+    }
+    if (over.origin == wire::ExitOrigin::kWorker && !over.deaths.empty()) {
+        const auto with_status = std::find_if(over.deaths.begin(), over.deaths.end(), core::has_own_status);
+        const Death& first = with_status == over.deaths.end() ? over.deaths[0] : *with_status;
+        const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
+        return line + "from " + (rank ? rank_on_node(first) : who(first)) + "\n";
+    }
+    return line + (over.origin == wire::ExitOrigin::kWorker ? "from a worker" : "decided by ddlaunch") +
+           (over.why.empty() ? "" : ": " + printable(over.why)) + "\n";
+}
+
+std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now) {
+    std::string report;
+    if (!over.deaths.empty()) {
+        report = first_cause(over.deaths[0], now) + further_failures(over.deaths, now);
+        if (!over.traces.empty()) {
+            std::vector<std::string> lines;
+            std::transform(over.traces.begin(), over.traces.end(), std::back_inserter(lines), core::describe);
+            add_block(report, "what the ranks were doing:", lines);
+        }
+    }
+    return report + verdict(over, reported);
+}
+
+std::string result_json(const wire::JobOver& over, os::WallTime now) {
+    nlohmann::ordered_json result{{"time", os::iso_time(now)},           {"exit_code", over.exit_code},
+                                  {"origin", origin_name(over.origin)},  {"why", over.why},
+                                  {"restart_count", over.restart_count}, {"deaths", nlohmann::ordered_json::array()}};
+    for (const Death& death : over.deaths) {
+        result["deaths"].push_back(json_of(death, over.deaths.front(), now));
+    }
+    result["traces"] = nlohmann::ordered_json::array();
+    for (const wire::Trace& trace : over.traces) {
+        result["traces"].push_back({{"ranks", trace.ranks}, {"what", trace.what}});
+    }
+    return result.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+}
+
+}  // namespace ddl::run

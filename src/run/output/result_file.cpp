@@ -1,0 +1,63 @@
+#include "run/output/result_file.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstring>
+#include <ctime>
+
+#include "os/fd.hpp"
+#include "os/write_all.hpp"
+#include "run/output/report.hpp"
+#include "wire/error_report.hpp"
+
+namespace ddl::run {
+namespace {
+
+std::optional<FileState> state_of(const os::Fd& file) {
+    constexpr std::int64_t kNanoseconds = 1'000'000'000;
+    struct stat info {};
+    if (!file || ::fstat(file.get(), &info) != 0 || !S_ISREG(info.st_mode)) {
+        return std::nullopt;
+    }
+    return FileState{info.st_size, info.st_mtim.tv_sec * kNanoseconds + info.st_mtim.tv_nsec};
+}
+
+}  // namespace
+
+Result<std::optional<FileState>> check_result_file(const std::string& path) {
+    constexpr int kFlags = O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC | O_NONBLOCK;
+    const os::Fd file(::open(path.c_str(), kFlags, 0666));
+    if (!file && errno != ENXIO) {  // a pipe's reader may come until the end
+        return fail("--result-file: cannot open " + path + ": " + std::strerror(errno));
+    }
+    return state_of(file);
+}
+
+FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start) {
+    return {"--result-file", path, result_json(over) + "\n", over.doubtful ? at_start : std::nullopt};
+}
+
+FileText own_error_text(const std::string& path, const wire::JobOver& over) {
+    return {wire::kErrorFileVariable, path,
+            wire::error_report(over.why, failure_report(over, over.exit_code), std::time(nullptr)), std::nullopt};
+}
+
+Result<void> replace_file(const FileText& target) {
+    if (target.if_still) {
+        const os::Fd present(::open(target.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+        if (const std::optional<FileState> now = state_of(present); now && *now != *target.if_still) {
+            return {};
+        }
+    }
+    constexpr int kFlags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NONBLOCK;
+    const os::Fd file(::open(target.path.c_str(), kFlags, 0666));
+    const int error = file ? os::write_all(file.get(), target.text) : errno;
+    if (error != 0) {
+        return fail("cannot write " + target.what + " " + target.path + ": " + std::strerror(error));
+    }
+    return {};
+}
+
+}  // namespace ddl::run

@@ -1,0 +1,135 @@
+#include "run/workers/frame_names.hpp"
+
+#include <cxxabi.h>
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdio>
+#include <cstdlib>
+#include <fstream>
+#include <iterator>
+#include <map>
+#include <memory>
+
+#include "base/text.hpp"
+#include "os/fd.hpp"
+#include "wire/symbols.hpp"
+
+namespace ddl::run {
+namespace {
+
+constexpr std::size_t kLongestFunction = 120;
+
+std::string base_name(std::string_view path) {
+    return std::string(path.substr(path.rfind('/') + 1));
+}
+
+// Without parameters: templates and tensors fill lines, and the name says enough.
+std::string short_name(std::string_view function) {
+    constexpr std::string_view kNameless = "(anonymous namespace)::";
+    std::string name(function);
+    for (std::size_t at = name.find(kNameless); at != std::string::npos; at = name.find(kNameless)) {
+        name.erase(at, kNameless.size());
+    }
+    name.resize(std::min(name.size(), name.find('(', 1)));
+    return name.size() > kLongestFunction ? name.substr(0, kLongestFunction) + "..." : name;
+}
+
+std::string demangled(const std::string& symbol) {
+    int status = 0;
+    const std::unique_ptr<char, decltype(&std::free)> text(
+        abi::__cxa_demangle(symbol.c_str(), nullptr, nullptr, &status), &std::free);
+    return short_name(status == 0 && text ? text.get() : symbol);
+}
+
+std::string frame(const std::string& function, std::string_view place) {
+    return place.empty() ? function : function + " (" + base_name(place) + ")";
+}
+
+}  // namespace
+
+wire::ReadAt reader_of(const os::Fd& file) {
+    return [&file](std::uint64_t offset, std::size_t size) {
+        std::string bytes(size, '\0');
+        const ssize_t got = file ? ::pread(file.get(), bytes.data(), size, static_cast<off_t>(offset)) : 0;
+        bytes.resize(static_cast<std::size_t>(std::max<ssize_t>(got, 0)));
+        return bytes;
+    };
+}
+
+// "#1  0x00007f.. in pause () from /lib/libc.so.6", "#2  main (argc=1, argv=0x7ff..) at train.cpp:42"
+std::vector<std::string> frames_of_gdb(std::string_view backtrace) {
+    std::vector<std::string> frames;
+    for (std::string_view line : split(backtrace, '\n')) {
+        if (!line.starts_with('#')) {
+            continue;
+        }
+        line = trim(line.substr(std::min(line.find(' '), line.size())));
+        if (const std::size_t in = line.find(" in "); line.starts_with("0x") && in != std::string_view::npos) {
+            line = line.substr(in + 4);
+        }
+        std::string_view place;
+        for (const std::string_view word : {" from ", " at "}) {
+            if (const std::size_t at = line.rfind(word); at != std::string_view::npos) {
+                place = line.substr(at + word.size());
+                break;
+            }
+        }
+        if (!line.empty()) {
+            frames.push_back(frame(short_name(trim(line.substr(0, line.find(" (")))), place));
+        }
+    }
+    return frames;
+}
+
+// Thread 812 (idle): "MainThread", then its frames, indented: "    wait (threading.py:320)"
+std::vector<std::string> frames_of_py_spy(std::string_view dump) {
+    std::vector<std::string> frames;
+    bool inside = false;
+    for (const std::string_view line : split(dump, '\n')) {
+        if (line.starts_with("Thread ")) {
+            inside = line.find("\"MainThread\"") != std::string_view::npos;
+        } else if (inside && line.starts_with("    ")) {
+            frames.emplace_back(trim(line));
+        }
+    }
+    return frames;
+}
+
+std::vector<std::string> names_of_frames(int pid, const std::vector<std::uint64_t>& frames) {
+    const std::string process = "/proc/" + std::to_string(pid);
+    std::ifstream map(process + "/maps");
+    const std::vector<wire::Mapping> mappings =
+        wire::parse_memory_map(std::string(std::istreambuf_iterator<char>(map), {}));
+    std::vector<std::string> names(frames.size());
+    std::map<std::string, std::vector<std::pair<std::size_t, std::uint64_t>>> by_file;  // frame, offset
+    for (std::size_t i = 0; i < frames.size(); ++i) {
+        const std::uint64_t address = frames[i] - (i == 0 ? 0 : 1);  // a call, not what comes after it
+        const auto mapping = std::find_if(mappings.begin(), mappings.end(), [address](const wire::Mapping& one) {
+            return address >= one.begin && address < one.end;
+        });
+        if (mapping == mappings.end()) {
+            names[i] = "?";
+        } else {
+            by_file[mapping->path].emplace_back(i, address - mapping->begin + mapping->offset);
+        }
+    }
+    for (const auto& [path, places] : by_file) {
+        const os::Fd file(::open((process + "/root" + path).c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+        std::vector<std::uint64_t> offsets;
+        for (const auto& [index, offset] : places) {
+            offsets.push_back(offset);
+        }
+        const std::vector<std::string> symbols = wire::functions_at(reader_of(file), offsets);
+        for (std::size_t i = 0; i < places.size(); ++i) {
+            std::array<char, 32> number{};
+            std::snprintf(number.data(), number.size(), "0x%llx", static_cast<unsigned long long>(offsets[i]));
+            names[places[i].first] = frame(symbols[i].empty() ? number.data() : demangled(symbols[i]), path);
+        }
+    }
+    return names;
+}
+
+}  // namespace ddl::run

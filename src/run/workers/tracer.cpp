@@ -1,0 +1,249 @@
+#include "run/workers/tracer.hpp"
+
+#include <fcntl.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <fstream>
+#include <utility>
+
+#include "base/text.hpp"
+#include "core/rounds/traces.hpp"
+#include "os/family.hpp"
+#include "os/host.hpp"
+#include "run/workers/frame_names.hpp"
+#include "run/workers/python_stack.hpp"
+
+namespace ddl::run {
+namespace {
+
+constexpr auto kToolLimit = std::chrono::seconds(8);
+constexpr auto kHandlerLimit = std::chrono::seconds(2);  // a signal handler answers at once or never
+constexpr auto kRasLimit = std::chrono::seconds(1);
+// Who waits for a worker that hangs misses its own limit a moment later, also on other nodes. They are all looked at
+// before the first one's word ends the round everywhere.
+constexpr auto kTogether = std::chrono::milliseconds(800);
+constexpr std::size_t kMostOutput = 1024 * 1024;
+
+// A tool that is installed in the environment that the program runs in, which may not be in PATH.
+std::string beside_program(const std::string& pid, const std::string& tool) {
+    std::ifstream arguments("/proc/" + pid + "/cmdline");
+    std::string program;
+    std::getline(arguments, program, '\0');
+    return program.substr(0, program.rfind('/') + 1) + tool;
+}
+
+}  // namespace
+
+Tracer::Tracer(net::Loop& loop, WorkerChannel& channel, Sink sink)
+    : loop_(loop), channel_(channel), sink_(std::move(sink)), limit_(loop), pause_(loop) {
+    channel_.when_stack_comes([this](int local_rank, const wire::StackTaken& stack) { heard(local_rank, stack); });
+}
+
+void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hung> hung) {
+    for (core::Hung& one : hung) {
+        const bool known = std::any_of(hung_.begin(), hung_.end(),
+                                       [&one](const core::Hung& other) { return other.local_rank == one.local_rank; });
+        if (!known) {
+            hung_.push_back(std::move(one));
+        }
+    }
+    if (std::exchange(under_way_, true)) {
+        return;
+    }
+    early_ = !hung_.empty();
+    ras_open_ = true;
+    ras_ = std::make_unique<NcclRas>(loop_, kRasLimit, [this](std::vector<std::string> lines) {
+        ras_open_ = false;
+        ras_lines_ = std::move(lines);
+        loop_.post([this] { conclude_if_all_told(); });  // not from within that object
+    });
+    bool tools = false;
+    for (const TraceTarget& target : targets) {
+        if (os::is_ending(target.pid)) {
+            continue;  // it has said what it had to say
+        }
+        Inquiry& inquiry = *inquiries_.emplace_back(std::make_unique<Inquiry>());
+        inquiry.local_rank = target.local_rank;
+        inquiry.rank = target.rank;
+        inquiry.pid = os::program_of(target.pid);
+        inquiry.stopped = os::is_stopped(inquiry.pid);
+        inquiry.how = "as /proc tells";
+        inquiry.lines = os::what_it_does(inquiry.pid);
+        tools = (!ask_library(inquiry) && !read_python(inquiry) && run_tools(inquiry)) || tools;
+    }
+    limit_.start(tools ? Duration(kToolLimit) : Duration(kHandlerLimit), [this] { conclude(); });
+    pause_.start(kTogether, [this] {
+        early_ = false;
+        conclude_if_all_told();
+    });
+}
+
+// A stopped process takes the signal as soon as it is continued, before that thread does anything else, and stops
+// again: if it went on, others that wait for it would do so, too, and nobody would see any more where they had been.
+bool Tracer::ask_library(Inquiry& inquiry) {
+    for (const SharedPage& shared : channel_.pages()) {
+        const int signal = shared.page->stack_signal;
+        if (shared.local_rank != inquiry.local_rank || signal <= 0 || signal > SIGRTMAX || shared.pid <= 0) {
+            continue;
+        }
+        const int thread = shared.page->thread == 0 ? shared.pid : shared.page->thread.load();
+        const bool stopped = os::is_stopped(shared.pid);
+        siginfo_t info{};
+        info.si_signo = signal;
+        info.si_code = SI_QUEUE;
+        info.si_pid = ::getpid();
+        info.si_uid = ::getuid();
+        info.si_value.sival_int = stopped ? wire::kStopAgain : 0;
+        if (::syscall(SYS_rt_tgsigqueueinfo, shared.pid, thread, signal, &info) != 0) {
+            continue;
+        }
+        if (stopped) {
+            ::kill(shared.pid, SIGCONT);
+        }
+        inquiry.pid = shared.pid;
+        inquiry.open = true;
+        return true;
+    }
+    return false;
+}
+
+bool Tracer::read_python(Inquiry& inquiry) {
+    std::optional<std::vector<std::string>> frames = python_stack(inquiry.pid);
+    inquiry.is_unknown_python = !frames && os::doing(inquiry.pid).starts_with("python");
+    if (frames && !frames->empty()) {
+        inquiry.how = "Python stack";
+        inquiry.lines = std::move(*frames);
+    }
+    // An interpreter that runs nothing is about to end, and gone before a debugger has read its symbols.
+    return frames && (!frames->empty() || os::doing(inquiry.pid).starts_with("python"));
+}
+
+bool Tracer::run_tools(Inquiry& inquiry) {
+    const std::string pid = std::to_string(inquiry.pid);
+    return (inquiry.is_unknown_python && (run_tool(inquiry, {"py-spy", "dump", "--pid", pid}) ||
+                                          run_tool(inquiry, {beside_program(pid, "py-spy"), "dump", "--pid", pid}))) ||
+           run_tool(inquiry, {"gdb", "-nx", "-batch", "-iex", "set debuginfod enabled off", "-p", pid, "-ex", "bt 40"});
+}
+
+bool Tracer::run_tool(Inquiry& inquiry, const std::vector<std::string>& command) {
+    std::array<int, 2> ends{};
+    if (::pipe2(ends.data(), O_CLOEXEC | O_NONBLOCK) != 0) {
+        return false;
+    }
+    os::Fd pipe(ends[0]);
+    const os::Fd writer(ends[1]);
+    ::fcntl(writer.get(), F_SETFL, 0);
+    os::SpawnRequest request;
+    request.arguments = command;
+    request.environment = os::environment();
+    request.standard_out = request.standard_err = writer.get();
+    auto child = os::spawn(request);
+    if (!child) {
+        return false;  // it is not installed
+    }
+    inquiry.tool = command.front().substr(command.front().rfind('/') + 1);
+    inquiry.child = std::move(*child);
+    inquiry.pipe = std::move(pipe);
+    inquiry.open = true;
+    inquiry.watch = loop_.watch_readable(inquiry.pipe.get(), [this, &inquiry] { read(inquiry); });
+    return true;
+}
+
+void Tracer::heard(int local_rank, const wire::StackTaken& stack) {
+    for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
+        if (inquiry->local_rank == local_rank && inquiry->open && inquiry->tool.empty() && !stack.frames.empty()) {
+            inquiry->how = "stack by its signal handler";
+            inquiry->lines = names_of_frames(inquiry->pid, stack.frames);
+            inquiry->open = false;
+            conclude_if_all_told();
+            return;
+        }
+    }
+}
+
+void Tracer::read(Inquiry& inquiry) {
+    std::array<char, 16384> bytes{};
+    const ssize_t count = ::read(inquiry.pipe.get(), bytes.data(), bytes.size());
+    if (count > 0 && inquiry.output.size() < kMostOutput) {
+        inquiry.output.append(bytes.data(), static_cast<std::size_t>(count));
+        return;
+    }
+    if (count < 0 && (errno == EAGAIN || errno == EINTR)) {
+        return;
+    }
+    inquiry.watch.reset();
+    inquiry.open = false;
+    std::vector<std::string> frames =
+        inquiry.tool == "gdb" ? frames_of_gdb(inquiry.output) : frames_of_py_spy(inquiry.output);
+    if (!frames.empty()) {  // else it may not look: /proc has told what there is
+        inquiry.how = "stack by " + inquiry.tool;
+        inquiry.lines = std::move(frames);
+    }
+    conclude_if_all_told();
+}
+
+void Tracer::conclude_if_all_told() {
+    const bool waits =
+        early_ || ras_open_ ||
+        std::any_of(inquiries_.begin(), inquiries_.end(), [](const auto& inquiry) { return inquiry->open; });
+    if (!waits) {
+        conclude();
+    }
+}
+
+void Tracer::conclude() {
+    if (!under_way_) {
+        return;
+    }
+    blame_stopped();
+    core::WorkersHung event{hung_, told()};
+    forget();
+    sink_(std::move(event));
+}
+
+// A round may hang without anybody's limit, by silence: whoever was stopped is the cause.
+void Tracer::blame_stopped() {
+    for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
+        const bool known = std::any_of(hung_.begin(), hung_.end(), [&inquiry](const core::Hung& one) {
+            return one.local_rank == inquiry->local_rank;
+        });
+        if (inquiry->stopped && !known) {
+            hung_.push_back({inquiry->local_rank, "in state T", {}, true});
+        }
+    }
+}
+
+void Tracer::forget() {
+    limit_.cancel();
+    pause_.cancel();
+    ras_.reset();
+    under_way_ = false;
+    hung_.clear();
+    for (const std::unique_ptr<Inquiry>& inquiry : std::exchange(inquiries_, {})) {
+        if (inquiry->open && inquiry->child.pid > 0) {
+            ::kill(-inquiry->child.pid, SIGKILL);  // reaped like any stranger
+        }
+    }
+    ras_lines_.clear();
+}
+
+std::vector<wire::Trace> Tracer::told() const {
+    std::vector<wire::Trace> traces;
+    for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
+        const bool is_opaque = inquiry->is_unknown_python && inquiry->tool != "py-spy";
+        core::merge(traces, {{inquiry->rank},
+                             "(" + inquiry->how + (is_opaque ? "; install py-spy for its Python stack" : "") +
+                                 "): " + join(inquiry->lines, " < ")});
+    }
+    if (!ras_lines_.empty()) {
+        core::merge(traces, {{}, "NCCL's RAS service: " + join(ras_lines_, " | ")});
+    }
+    return traces;
+}
+
+}  // namespace ddl::run

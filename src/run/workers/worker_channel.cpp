@@ -1,0 +1,206 @@
+#include "run/workers/worker_channel.hpp"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "base/text.hpp"
+#include "os/shared_memory.hpp"
+#include "os/unix_socket.hpp"
+
+namespace ddl::run {
+namespace {
+
+constexpr std::size_t kMostConnections = 4096;
+
+}  // namespace
+
+struct WorkerChannel::Worker {
+    os::Fd fd;
+    int pid = 0;
+    wire::WorkerMessageReader reader;
+    std::unique_ptr<net::Watch> watch;
+    std::optional<os::SharedMemory> memory;
+    int local_rank = -1;  // until its hello
+    bool stays = false;
+};
+
+WorkerChannel::WorkerChannel(net::Loop& loop, Sink sink) : loop_(loop), sink_(std::move(sink)) {
+}
+
+WorkerChannel::~WorkerChannel() {
+    close();
+}
+
+void WorkerChannel::close() {
+    if (const std::string path = std::exchange(path_, ""); !path.empty()) {
+        ::unlink(path.c_str());
+    }
+}
+
+Result<void> WorkerChannel::open(const std::string& path) {
+    auto listener = os::listen_at(path);
+    if (!listener) {
+        return tl::unexpected(listener.error());
+    }
+    listener_ = std::move(*listener);
+    path_ = path;
+    watch_ = loop_.watch_readable(listener_.get(), [this] { arrived(); });
+    return {};
+}
+
+void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int workers) {
+    generation_ = generation;
+    base_rank_ = base_rank;
+    count_ = workers;
+}
+
+void WorkerChannel::arrived() {
+    while (auto peer = os::accept_peer(listener_.get())) {
+        if (peer->uid != ::getuid() || workers_.size() >= kMostConnections) {
+            continue;
+        }
+        const int fd = peer->fd.get();
+        auto worker = std::make_unique<Worker>();
+        worker->fd = std::move(peer->fd);
+        worker->pid = peer->pid;
+        worker->watch = loop_.watch_readable(fd, [this, fd] { readable(fd); });
+        workers_[fd] = std::move(worker);
+    }
+}
+
+void WorkerChannel::readable(int fd) {
+    std::array<char, 4096> bytes{};
+    os::Fd passed;
+    const ssize_t count = os::receive(fd, bytes.data(), bytes.size(), passed);
+    if (count <= 0) {
+        if (count == 0 || (errno != EAGAIN && errno != EINTR)) {
+            drop(fd);
+        }
+        return;
+    }
+    if (passed) {
+        take_memory(*workers_.at(fd), std::move(passed));
+    }
+    workers_.at(fd)->reader.feed({bytes.data(), static_cast<std::size_t>(count)});
+    for (;;) {
+        const auto found = workers_.find(fd);
+        if (found == workers_.end()) {
+            return;
+        }
+        auto message = found->second->reader.next();
+        if (!message) {
+            drop(fd);
+            return;
+        }
+        if (!*message) {
+            return;
+        }
+        heard(*found->second, **message);
+    }
+}
+
+// One that is of no use is as good as none.
+void WorkerChannel::take_memory(Worker& worker, os::Fd descriptor) {
+    auto memory = os::SharedMemory::map(std::move(descriptor), wire::kProgressPageBytes);
+    if (memory && !worker.memory &&
+        static_cast<const wire::ProgressPage*>(memory->data())->version == wire::kProgressPageVersion) {
+        worker.memory = std::move(*memory);
+    }
+}
+
+std::vector<SharedPage> WorkerChannel::pages() const {
+    std::vector<SharedPage> pages;
+    for (const auto& [fd, worker] : workers_) {
+        if (worker->local_rank >= 0 && worker->memory) {
+            pages.push_back(
+                {worker->local_rank, worker->pid, static_cast<wire::ProgressPage*>(worker->memory->data())});
+        }
+    }
+    return pages;
+}
+
+wire::ProgressPage* WorkerChannel::page(int local_rank) const {
+    wire::ProgressPage* found = nullptr;
+    for (const SharedPage& shared : pages()) {
+        const bool steps = shared.page->steps.asked.load() != 0;  // helpers of a rank don't
+        if (shared.local_rank == local_rank && (found == nullptr || steps)) {
+            found = shared.page;
+        }
+    }
+    return found;
+}
+
+void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
+    if (const auto* greeting = std::get_if<wire::WorkerHello>(&message)) {
+        hello(worker, *greeting);
+    } else if (worker.local_rank < 0) {
+        drop(worker.fd.get());
+    } else if (const auto* released = std::get_if<wire::Released>(&message)) {
+        sink_(core::WorkerReleased{worker.local_rank, released->generation});
+    } else if (const auto* written = std::get_if<wire::CheckpointWritten>(&message)) {
+        sink_(core::WorkerWroteCheckpoint{written->generation});
+    } else if (const auto* passed = std::get_if<wire::StepPassed>(&message)) {
+        sink_(core::WorkerPassedStep{worker.local_rank, passed->generation});
+    } else if (const auto* verdict = std::get_if<wire::Verdict>(&message)) {
+        const int fd = worker.fd.get();
+        // It may end this connection.
+        sink_(core::WorkerJudged{worker.local_rank, {verdict->kind, printable(verdict->why)}});
+        if (workers_.count(fd) > 0) {
+            static_cast<void>(os::send_whole(fd, wire::encode(*verdict)));
+        }
+    } else if (std::holds_alternative<wire::LimitsChanged>(message)) {
+        if (limits_changed_) {
+            limits_changed_();
+        }
+    } else if (const auto* stack = std::get_if<wire::StackTaken>(&message)) {
+        if (stack_came_) {
+            stack_came_(worker.local_rank, *stack);
+        }
+    } else {
+        drop(worker.fd.get());  // only agents say the rest
+    }
+}
+
+void WorkerChannel::hello(Worker& worker, const wire::WorkerHello& hello) {
+    const int local_rank = hello.rank - base_rank_;
+    const bool fits = hello.protocol == wire::kWorkerProtocol && hello.generation == generation_ && local_rank >= 0 &&
+                      local_rank < count_ && (worker.local_rank < 0 || worker.local_rank == local_rank);
+    if (!fits) {
+        drop(worker.fd.get());
+        return;
+    }
+    worker.local_rank = local_rank;
+    if (std::exchange(worker.stays, hello.stays) != hello.stays) {
+        sink_(core::WorkerRegistered{local_rank, hello.stays});
+    }
+}
+
+void WorkerChannel::tell(int local_rank, const wire::WorkerMessage& message) {
+    std::vector<int> deaf;
+    const std::string bytes = wire::encode(message);
+    for (const auto& [fd, worker] : workers_) {
+        if (worker->local_rank == local_rank && worker->stays && !os::send_whole(fd, bytes)) {
+            deaf.push_back(fd);
+        }
+    }
+    for (const int fd : deaf) {
+        drop(fd);
+    }
+}
+
+void WorkerChannel::drop(int fd) {
+    const auto found = workers_.find(fd);
+    const int local_rank = found->second->stays ? found->second->local_rank : -1;
+    workers_.erase(found);
+    if (local_rank >= 0) {
+        sink_(core::WorkerRegistered{local_rank, false});
+    }
+}
+
+}  // namespace ddl::run

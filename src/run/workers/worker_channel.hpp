@@ -1,0 +1,83 @@
+// Where workers that link the library talk to their agent: one Unix socket per agent.
+//
+// Owned by Driver. Turns what workers say into core's events and tells them what core decides. Decides nothing. A
+// connection of another user, of another round or with damaged messages is closed; a worker that never calls is served
+// just as well without.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/result.hpp"
+#include "core/agent/agent.hpp"
+#include "net/loop.hpp"
+#include "os/fd.hpp"
+#include "wire/progress_page.hpp"
+#include "wire/worker_message.hpp"
+
+namespace ddl::run {
+
+struct SharedPage {
+    int local_rank = 0;
+    int pid = 0;
+    wire::ProgressPage* page = nullptr;
+};
+
+class WorkerChannel {
+public:
+    using Sink = std::function<void(core::AgentEvent)>;
+
+    WorkerChannel(net::Loop& loop, Sink sink);
+    ~WorkerChannel();
+
+    // Error: the socket cannot be made.
+    [[nodiscard]] Result<void> open(const std::string& path);
+    void close();                                    // nobody can call any more
+    [[nodiscard]] const std::string& path() const {  // empty: not open
+        return path_;
+    }
+
+    // Hellos are taken for that round, whose local rank 0 has this rank.
+    void begin_round(std::uint64_t generation, int base_rank, int workers);
+    // The memory that this worker shares with its agent; null: it has none (yet, or any more). Good until the next
+    // event.
+    [[nodiscard]] wire::ProgressPage* page(int local_rank) const;
+    // Of all; a worker's helpers may have their own.
+    [[nodiscard]] std::vector<SharedPage> pages() const;
+    void when_stack_comes(std::function<void(int local_rank, const wire::StackTaken&)> came) {
+        stack_came_ = std::move(came);
+    }
+    void when_limits_change(std::function<void()> changed) {
+        limits_changed_ = std::move(changed);
+    }
+    // Does nothing when that worker has no connection; one that does not read is closed.
+    void tell(int local_rank, const wire::WorkerMessage& message);
+
+private:
+    struct Worker;
+
+    void arrived();
+    void readable(int fd);
+    static void take_memory(Worker& worker, os::Fd descriptor);
+    void heard(Worker& worker, const wire::WorkerMessage& message);
+    void hello(Worker& worker, const wire::WorkerHello& hello);
+    void drop(int fd);
+
+    net::Loop& loop_;
+    Sink sink_;
+    std::function<void()> limits_changed_;
+    std::function<void(int, const wire::StackTaken&)> stack_came_;
+    std::string path_;
+    os::Fd listener_;
+    std::unique_ptr<net::Watch> watch_;
+    std::map<int, std::unique_ptr<Worker>> workers_;  // by descriptor
+    std::uint64_t generation_ = 0;
+    int base_rank_ = 0;
+    int count_ = 0;
+};
+
+}  // namespace ddl::run

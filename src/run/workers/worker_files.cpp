@@ -1,0 +1,94 @@
+#include "run/workers/worker_files.hpp"
+
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include <algorithm>
+
+#include "base/text.hpp"
+#include "os/host.hpp"
+#include "run/output/stderr_tail.hpp"
+#include "run/workers/error_file.hpp"
+#include "wire/agent_message.hpp"
+
+namespace ddl::run {
+namespace {
+
+// The part of a file that was written since it had `start` bytes.
+std::vector<std::string> tail_since(const std::string& path, std::int64_t start) {
+    struct stat info {};
+    if (::stat(path.c_str(), &info) != 0 || info.st_size <= start) {
+        return {};
+    }
+    constexpr auto kMaxBytes = static_cast<std::int64_t>(wire::kMaxStderrTailLines * wire::kMaxLineBytes);
+    const auto bytes = static_cast<int>(std::min(info.st_size - start, kMaxBytes));
+    const std::string text = os::tail_of_file(path, bytes, bytes);
+    return last_lines(text, kLinesLookedAt, wire::kMaxLineBytes);
+}
+
+// With --redirects a worker meets the full disk itself, and cannot write down that it died of it.
+std::string full_disk(const std::string& directory) {
+    constexpr std::uint64_t kNextToNothing = 64 * 1024;
+    struct statvfs disk {};
+    if (directory.empty() || ::statvfs(directory.c_str(), &disk) != 0 || disk.f_blocks == 0 ||
+        std::uint64_t{disk.f_bavail} * disk.f_frsize >= kNextToNothing) {
+        return "";
+    }
+    return "the disk with its log files is full (" + directory + "), so its last words may be missing";
+}
+
+// What one message has room for, without half a character at its end.
+std::string beginning_of(const std::string& text) {
+    constexpr std::size_t kMost = 96 * 1024;
+    constexpr unsigned kKind = 0xC0;
+    constexpr unsigned kContinues = 0x80;
+    std::size_t end = std::min(text.size(), kMost);
+    while (end < text.size() && end > 0 && (static_cast<unsigned char>(text[end]) & kKind) == kContinues) {
+        --end;
+    }
+    return text.substr(0, end);
+}
+
+std::string word_of(std::optional<Duration> age) {
+    return age ? std::to_string(age->count()) : "";
+}
+
+std::optional<Duration> age_from(const std::string& word) {
+    const std::optional<std::int64_t> count = parse_integer(word);
+    return count ? std::optional(Duration(*count)) : std::nullopt;
+}
+
+}  // namespace
+
+LeftInFiles read_worker_files(const WorkerFiles& files) {
+    LeftInFiles left;
+    left.message = read_error_file(files.error_file);
+    left.message_age = time_since_written(files.error_file);
+    if (!files.stderr_file.empty()) {
+        left.stderr_tail = tail_since(files.stderr_file, files.stderr_start);
+        left.stderr_age = time_since_written(files.stderr_file);
+    }
+    left.disk = full_disk(files.log_directory);
+    return left;
+}
+
+std::vector<std::string> words_of(const WorkerFiles& files) {
+    return {files.error_file, files.stderr_file, std::to_string(files.stderr_start), files.log_directory};
+}
+
+WorkerFiles worker_files_from(const std::vector<std::string>& words) {
+    return {words.at(0), words.at(1), parse_integer(words.at(2)).value_or(0), words.at(3)};
+}
+
+std::vector<std::string> words_of(const LeftInFiles& left) {
+    std::vector<std::string> words = {beginning_of(left.message), word_of(left.message_age), word_of(left.stderr_age),
+                                      left.disk};
+    words.insert(words.end(), left.stderr_tail.begin(), left.stderr_tail.end());
+    return words;
+}
+
+LeftInFiles left_in_files_from(const std::vector<std::string>& words) {
+    return {words.at(0), age_from(words.at(1)), {words.begin() + 4, words.end()}, age_from(words.at(2)), words.at(3)};
+}
+
+}  // namespace ddl::run

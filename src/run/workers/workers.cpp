@@ -1,0 +1,446 @@
+#include "run/workers/workers.hpp"
+
+#include <sys/types.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <csignal>
+#include <utility>
+
+#include "core/agent/last_words.hpp"
+#include "os/clock.hpp"
+#include "os/host.hpp"
+#include "os/route.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/launchers/horovod_environment.hpp"
+#include "plan/worker_environment.hpp"
+#include "run/workers/python_stack.hpp"
+
+namespace ddl::run {
+namespace {
+
+// The kernel's count of memory kills is first read so long after a start: no worker can have used up the memory by
+// then, and those that end at once need not wait for it.
+constexpr auto kBeforeAnyKill = std::chrono::milliseconds(5);
+
+bool contains(const std::vector<int>& numbers, int number) {
+    return std::find(numbers.begin(), numbers.end(), number) != numbers.end();
+}
+
+std::string text_of(const os::Member& member) {
+    return "process " + std::to_string(member.pid) + " (" + os::doing(member.pid) + ")";
+}
+
+plan::RankPlace place_of(const wire::Assignment& assignment, const std::string& job_id, int local_rank) {
+    plan::RankPlace place;
+    place.generation = assignment.generation.number();
+    place.restart_count = assignment.restart_count;
+    place.local_rank = local_rank;
+    place.rank = assignment.base_rank + local_rank;
+    place.world_size = assignment.world_size;
+    place.group_rank = assignment.group_rank;
+    place.group_world_size = assignment.group_world_size;
+    place.role_rank = assignment.base_role_rank + local_rank;
+    place.role_world_size = assignment.role_world_size;
+    place.master_addr = assignment.master_addr;
+    place.master_port = assignment.master_port;
+    place.job_id = job_id;
+    place.state_source = assignment.state_source;
+    return place;
+}
+
+// Horovod's workers must be told, unless the user has: the kernel knows which one leads to the others.
+// `known`: of this round. A name is looked up, which may block.
+void name_gloo_interface(std::vector<std::string>& environment, const std::string& master,
+                         std::map<std::string, std::string>& known) {
+    if (plan::lookup(environment, plan::kHorovodController).value == "gloo" &&
+        !plan::lookup(environment, plan::kGlooInterface).found) {
+        const auto [found, is_new] = known.try_emplace(master);
+        if (is_new) {
+            found->second = os::interface_towards(master);
+        }
+        environment.push_back(std::string(plan::kGlooInterface) + "=" + found->second);
+    }
+}
+
+os::MemoryPolicy memory_policy(const plan::WorkerPlacement& placement) {
+    using Kind = os::MemoryPolicy::Kind;
+    switch (placement.memory) {
+        case plan::MemoryRule::kPrefer:
+            return {Kind::kPrefer, placement.memory_nodes};
+        case plan::MemoryRule::kBind:
+            return {Kind::kBind, placement.memory_nodes};
+        case plan::MemoryRule::kNone:
+            break;
+    }
+    return {};
+}
+
+// "No module named ..." comes from the wrong Python more often than not, and its traceback does not name it.
+void name_python(const plan::Program& program, core::WorkerEnded& ended) {
+    const std::vector<std::string>& tail = ended.stderr_tail;
+    const bool missing = std::any_of(tail.begin(), tail.end(), [](const std::string& line) {
+        return line.starts_with("ModuleNotFoundError: ") || line.find(": No module named ") != std::string::npos;
+    });
+    if (missing && !program.python_source.empty()) {
+        ended.message += (ended.message.empty() ? core::last_words("", tail).error + "; " : "\n") +
+                         program.argv.front() + " ran it (" + program.python_source +
+                         "); is the module installed there?";
+    }
+}
+
+}  // namespace
+
+Workers::Workers(net::Loop& loop, const plan::LaunchPlan& plan, std::string nonce, os::Guard& guard,
+                 std::optional<os::WorkerCgroup>& cgroup, const FileProcess& files, LogPump& pump, EventLog& events,
+                 WorkerChannel& channel, Sink sink)
+    : loop_(loop),
+      plan_(plan),
+      nonce_(std::move(nonce)),
+      guard_(guard),
+      cgroup_(cgroup),
+      files_(files),
+      pump_(pump),
+      events_(events),
+      channel_(channel),
+      sink_(std::move(sink)),
+      count_kills_(loop),
+      inherited_(os::environment()),
+      descriptor_limit_(os::raise_descriptor_limit()) {
+}
+
+Workers::~Workers() = default;
+
+void Workers::start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept) {
+    std::erase_if(workers_, [&](const Worker& worker) { return worker.reaped || !contains(kept, worker.local_rank); });
+    told_.clear();
+    interfaces_.clear();
+    generation_ = assignment.generation.number();
+    base_rank_ = assignment.base_rank;
+    channel_.begin_round(generation_, assignment.base_rank, plan_.workers);
+    cgroup_directory_ = cgroup_ ? cgroup_->open_round() : -1;
+    std::vector<plan::RankPlace> fresh;
+    for (int local_rank = 0; local_rank < plan_.workers; ++local_rank) {
+        if (!contains(kept, local_rank)) {
+            fresh.push_back(place_of(assignment, job_id, local_rank));
+        }
+    }
+    pump_.prepare(fresh);
+    for (int local_rank = 0; local_rank < plan_.workers; ++local_rank) {
+        plan::RankPlace place = place_of(assignment, job_id, local_rank);
+        place.agent_socket = channel_.path();
+        if (contains(kept, local_rank)) {
+            keep_one(place);
+        } else if (!start_one(place)) {
+            return;
+        }
+    }
+    count_kills_.start(kBeforeAnyKill, [this] { oom_.begin_round(); });
+}
+
+void Workers::keep_one(const plan::RankPlace& place_without_files) {
+    const auto worker = std::find_if(workers_.begin(), workers_.end(), [&](const Worker& one) {
+        return one.local_rank == place_without_files.local_rank;
+    });
+    if (worker == workers_.end()) {
+        return;  // it has just been reaped: core knows
+    }
+    plan::RankPlace place = place_without_files;
+    place.error_file = worker->error_file;
+    worker->stopped = worker->killed = worker->ran_on = false;
+    worker->last_output = {};
+    worker->kept_at = os::now();
+    wire::Place told;
+    told.generation = place.generation;
+    for (const plan::Variable& variable : plan::round_environment(plan_, place)) {
+        told.environment.emplace_back(variable.name, variable.value);
+    }
+    channel_.tell(place.local_rank, told);
+    events_.write("worker_kept", {{"local_rank", place.local_rank}, {"rank", place.rank}, {"pid", worker->child.pid}});
+}
+
+void Workers::break_round(const std::vector<int>& local_ranks, const std::string& why) {
+    release_steps();
+    for (Worker& worker : workers_) {
+        if (contains(local_ranks, worker.local_rank) && !worker.reaped && !os::is_ending(worker.child.pid)) {
+            worker.stopped = true;
+            channel_.tell(worker.local_rank, wire::RoundBroken{generation_, why});
+        }
+    }
+}
+
+bool Workers::start_one(const plan::RankPlace& place_without_files) {
+    plan::RankPlace place = place_without_files;
+    Result<WorkerStreams> streams = pump_.open(place);
+    if (!streams) {
+        sink_(core::StartFailed{place.local_rank, streams.error().message, EIO});
+        return false;
+    }
+    place.error_file = streams->error_file;
+    os::SpawnRequest request;
+    request.arguments = plan::worker_arguments(plan_, place.local_rank);
+    for (const plan::Variable& variable : plan::worker_environment(plan_, place, inherited_)) {
+        request.environment.push_back(variable.name + "=" + variable.value);
+    }
+    name_gloo_interface(request.environment, place.master_addr, interfaces_);
+    const int serial = next_serial_++;
+    request.environment.push_back(std::string(os::kSpawnIdVariable) + "=" + nonce_ + "." + std::to_string(serial));
+    request.standard_out = streams->out ? streams->out.get() : -1;
+    request.standard_err = streams->err ? streams->err.get() : -1;
+    const bool has_stdin = plan_.stdin_mode == plan::StdinMode::kAll ||
+                           (plan_.stdin_mode != plan::StdinMode::kNone && place.rank == plan_.stdin_rank);
+    request.standard_in = has_stdin ? STDIN_FILENO : -1;
+    request.cgroup = cgroup_directory_;
+    request.descriptor_limit = descriptor_limit_;
+    request.keep_terminal = plan_.stdin_mode == plan::StdinMode::kTerminalForSingleRank;
+    if (const auto index = static_cast<std::size_t>(place.local_rank); index < plan_.placements.size()) {
+        request.cpus = plan_.placements[index].cpus;
+        request.memory = memory_policy(plan_.placements[index]);
+    }
+    auto child = os::spawn(request);
+    if (!child) {
+        sink_(core::StartFailed{place.local_rank, child.error().text(), child.error().error});
+        return false;
+    }
+    guard_.note_session(child->pid);
+    events_.write("worker_exec", {{"local_rank", place.local_rank}, {"rank", place.rank}, {"pid", child->pid}});
+    Worker& worker = workers_.emplace_back();
+    worker.local_rank = place.local_rank;
+    worker.serial = serial;
+    worker.error_file = place.error_file;
+    worker.log_file = streams->stderr_log;
+    worker.child = std::move(*child);
+    worker.watch = loop_.watch_readable(worker.child.pidfd.get(), [this, serial] { ended(serial); });
+    sink_(core::WorkerStarted{place.local_rank, worker.child.pid});
+    return true;
+}
+
+void Workers::ended(int serial) {
+    const auto found =
+        std::find_if(workers_.begin(), workers_.end(), [&](const Worker& one) { return one.serial == serial; });
+    if (found == workers_.end()) {
+        return;
+    }
+    Worker& worker = *found;
+    const std::optional<os::ExitStatus> status = os::reap(worker.child.pid);
+    if (!status) {
+        return;
+    }
+    worker.watch.reset();
+    worker.reaped = true;
+    pump_.drain(worker.local_rank);
+    core::WorkerEnded ended;
+    ended.local_rank = worker.local_rank;
+    ended.signalled = status->signalled;
+    ended.status = status->number;
+    // A KILL that we did not send came from elsewhere, whatever we had asked for before.
+    const bool killed_by_others = status->signalled && status->number == SIGKILL && !worker.killed;
+    ended.stopped = worker.stopped && !killed_by_others;
+    const bool succeeded = !status->signalled && status->number == 0;
+    const bool failed = !ended.stopped && !succeeded;
+    events_.write("worker_reaped",
+                  {{"local_rank", worker.local_rank},
+                   {"rank", base_rank_ + worker.local_rank},
+                   {"pid", worker.child.pid},
+                   {"signalled", status->signalled ? 1 : 0},
+                   {"status", status->number}},
+                  {}, failed ? LogLevel::kWarning : LogLevel::kInfo);
+    if (!ended.stopped && status->signalled) {  // whoever sent it to this agent, too, will have sent it to the group
+        told_.push_back({worker.child.pid, status->number});
+    }
+    ended.out_of_memory = killed_by_others && oom_.explains_a_kill();
+    if (failed) {
+        ended.out_of_memory = ended.out_of_memory || (!status->signalled && oom_.counted_a_kill());
+        worker.last_output = last_output(worker);
+        constexpr int kUncaught = 1;  // Python's code for an exception
+        if (!status->signalled && status->number == kUncaught) {
+            worker.last_output.take_earlier_error();
+        }
+    }
+    // Killed at once: read now. One that reports an error and exits with 0 has failed for the others.
+    if (!failed && worker.last_output.at == Instant{}) {
+        worker.last_output = last_output(worker);
+    }
+    if (failed || worker.last_output.is_error) {
+        LastOutput& last = worker.last_output;
+        ended.error_age = last.is_error ? std::optional<Duration>(os::now() - last.at) : std::nullopt;
+        ended.ran_on = worker.ran_on;
+        ended.message = std::move(last.message);
+        ended.stderr_tail = std::move(last.stderr_tail);
+        // A file outside --log-dir goes away with the agent: its text is all that is worth telling.
+        const bool stays = !ended.message.empty() && !plan_.logs.directory.empty();
+        ended.error_file = stays ? worker.error_file : "";
+        ended.log_file = worker.log_file;
+        if (failed) {
+            name_python(plan_.program, ended);
+        }
+    }
+    sink_(std::move(ended));
+}
+
+LastOutput Workers::last_output(const Worker& worker) const {
+    LastOutput last = last_output_of(worker.local_rank, worker.error_file, pump_);
+    last.is_error = last.is_error && last.at >= worker.kept_at;
+    return last;
+}
+
+// Nobody is to wait at a proposed step for a word that will not come any more.
+void Workers::release_steps() {
+    wire::StepOrder withdraw;
+    withdraw.action = wire::StepAction::kWithdraw;
+    order_steps(withdraw);
+}
+
+void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded) {
+    if (!forwarded) {
+        release_steps();
+    }
+    for (Worker& worker : workers_) {
+        if (!contains(local_ranks, worker.local_rank) || worker.reaped || os::is_ending(worker.child.pid)) {
+            continue;
+        }
+        if (!worker.stopped && !forwarded && signal != SIGKILL) {  // no file may hold up a kill
+            pump_.catch_up(worker.local_rank);
+            worker.last_output = last_output(worker);
+            LastOutput& last = worker.last_output;
+            const bool may_be_caught = last.is_error ? last.message.empty() : !last.earlier_error.empty();
+            worker.ran_on = may_be_caught && is_in_main_module(os::program_of(worker.child.pid));
+            if (!worker.ran_on) {
+                last.take_earlier_error();
+            }
+        }
+        worker.stopped = worker.stopped || !forwarded;
+        worker.killed = worker.killed || signal == SIGKILL;
+        if (signal == group_signal_ && ::getpgid(worker.child.pid) == ::getpgrp()) {
+            continue;  // it has it already; twice would interrupt what it does because of the first
+        }
+        const bool whole_group = plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank &&
+                                 (signal == SIGKILL || !plan_.supervision.signal_ranks_only);
+        ::kill(whole_group ? -worker.child.pid : worker.child.pid, signal);
+        if (whole_group && !forwarded) {
+            told_.push_back({worker.child.pid, signal});
+        }
+    }
+}
+
+wire::StepReport Workers::order_steps(const wire::StepOrder& order) {
+    std::vector<wire::StepWords*> words;
+    for (int local_rank = 0; local_rank < plan_.workers; ++local_rank) {
+        wire::ProgressPage* const page = channel_.page(local_rank);
+        words.push_back(page == nullptr ? nullptr : &page->steps);
+    }
+    return core::carry_out(
+        order, words,
+        std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::steady_clock::now().time_since_epoch()));
+}
+
+void Workers::look_at(int local_rank) {
+    for (const Worker& worker : workers_) {
+        if (worker.local_rank == local_rank && !worker.reaped) {
+            sink_(core::WorkerSeen{local_rank, os::doing(worker.child.pid)});
+            return;
+        }
+    }
+}
+
+std::vector<TraceTarget> Workers::targets() const {
+    std::vector<TraceTarget> targets;
+    for (const Worker& worker : workers_) {
+        if (!worker.reaped) {
+            targets.push_back({worker.local_rank, base_rank_ + worker.local_rank, worker.child.pid});
+        }
+    }
+    return targets;
+}
+
+void Workers::reap_orphans() {
+    while (const std::optional<pid_t> pid = os::ended_child()) {
+        const auto found = std::find_if(workers_.begin(), workers_.end(),
+                                        [&](const Worker& w) { return !w.reaped && w.child.pid == *pid; });
+        if (found != workers_.end()) {
+            ended(found->serial);
+        } else {
+            static_cast<void>(os::reap(*pid));
+        }
+    }
+}
+
+std::vector<pid_t> Workers::living() const {
+    std::vector<pid_t> pids;
+    for (const Worker& worker : workers_) {
+        if (!worker.reaped) {
+            pids.push_back(worker.child.pid);
+        }
+    }
+    return pids;
+}
+
+// Of workers that have ended; nullptr: of all of them, with what cannot be told whose it is.
+os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
+    os::FamilyQuery query;
+    query.nonce = nonce_;
+    query.spared = living();
+    query.adopted_strangers = local_ranks == nullptr && query.spared.empty();  // else they may be of workers that stay
+    query.spared.push_back(guard_.pid());
+    if (files_.pid() > 0) {
+        query.spared.push_back(files_.pid());
+    }
+    query.told = told_;
+    for (const Worker& worker : workers_) {
+        if (worker.reaped && (local_ranks == nullptr || contains(*local_ranks, worker.local_rank))) {
+            query.serials.push_back(worker.serial);
+            query.sessions.push_back(worker.child.pid);
+        }
+    }
+    return query;
+}
+
+void Workers::sweep(int signal, const std::vector<int>& at_once) {
+    const os::FamilyQuery all = families(nullptr);
+    if (os::reap_strangers(all.spared) == 0) {
+        sink_(core::Swept{0, true, ""});
+        return;
+    }
+    if (cgroup_ && signal == SIGKILL && living().empty()) {
+        cgroup_->kill_round();
+    }
+    if (const os::FamilyQuery some = families(&at_once); !some.serials.empty()) {  // none would mean all
+        os::sweep(some, SIGKILL);
+    }
+    std::vector<os::Member> out_of_reach;
+    const std::vector<os::Member> found = os::sweep(all, signal, &out_of_reach);
+    for (const os::Member& member : found) {
+        if (signal != 0 && signal != SIGKILL) {
+            told_.push_back({member.pid, signal});
+        }
+    }
+    core::Swept swept;
+    swept.remaining = static_cast<int>(found.size());
+    swept.example = found.empty() ? "" : text_of(found.front());
+    for (const os::Member& member : out_of_reach) {
+        if (!contains(left_alone_, member.pid)) {
+            left_alone_.push_back(member.pid);
+            swept.out_of_reach += (swept.out_of_reach.empty() ? "" : ", ") + text_of(member);
+        }
+    }
+    sink_(std::move(swept));
+}
+
+void Workers::tell_guard() {
+    for (const pid_t pid : living()) {  // the number of one that was reaped may be somebody else's by now
+        guard_.note_session(pid);
+    }
+}
+
+std::vector<int> Workers::living_ranks() const {
+    std::vector<int> ranks;
+    for (const Worker& worker : workers_) {
+        if (!worker.reaped) {
+            ranks.push_back(worker.local_rank);
+        }
+    }
+    return ranks;
+}
+
+}  // namespace ddl::run

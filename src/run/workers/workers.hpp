@@ -1,0 +1,114 @@
+// The hands that start, watch, signal and reap this node's workers and clear their families.
+//
+// Owned by run::Driver. Turns core's effects into system calls and what the kernel says into core's events, which go to
+// `sink` (as the last thing that a callback does: what comes of it may start the next round). Must live on the main
+// thread: parent-death signals are bound to it.
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/agent/agent.hpp"
+#include "core/rounds/step_agreement.hpp"
+#include "net/loop.hpp"
+#include "net/timer.hpp"
+#include "os/cgroup.hpp"
+#include "os/family.hpp"
+#include "os/guard.hpp"
+#include "os/oom.hpp"
+#include "os/process.hpp"
+#include "plan/launch_plan.hpp"
+#include "run/output/event_log.hpp"
+#include "run/output/log_pump.hpp"
+#include "run/workers/last_output.hpp"
+#include "run/workers/tracer.hpp"
+#include "run/workers/worker_channel.hpp"
+
+namespace ddl::run {
+
+class Workers {
+public:
+    using Sink = std::function<void(core::AgentEvent)>;
+
+    Workers(net::Loop& loop, const plan::LaunchPlan& plan, std::string nonce, os::Guard& guard,
+            std::optional<os::WorkerCgroup>& cgroup, const FileProcess& files, LogPump& pump, EventLog& events,
+            WorkerChannel& channel, Sink sink);
+    ~Workers();
+
+    // Tells the `kept` local ranks their place and starts the others; stops at the first that cannot be started.
+    void start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept = {});
+    // What they do from now on is what they were asked for, as after a signal.
+    void break_round(const std::vector<int>& local_ranks, const std::string& why);
+    // A worker that has ended by itself but was not reaped yet is left alone, so that its death stays its own.
+    void signal(const std::vector<int>& local_ranks, int signal, bool forwarded = false);
+    // This signal is being handled, and was sent to our whole process group, too (0: none is): a worker that shares it
+    // (the one that keeps the terminal) is not signalled again.
+    void note_group_signal(int signal) {
+        group_signal_ = signal;
+    }
+    // For those that ask before their steps (core/rounds/step_agreement).
+    wire::StepReport order_steps(const wire::StepOrder& order);
+    void look_at(int local_rank);
+    [[nodiscard]] std::vector<TraceTarget> targets() const;  // all that run
+    // As core::SweepFamilies says.
+    void sweep(int signal, const std::vector<int>& at_once = {});
+    // Orphans of workers are given to this process and would stay zombies. For SIGCHLD.
+    void reap_orphans();
+    // Tells a new guard of the living workers' sessions.
+    void tell_guard();
+    [[nodiscard]] std::vector<int> living_ranks() const;
+
+private:
+    struct Worker {
+        int local_rank = 0;
+        int serial = 0;
+        os::Child child;
+        std::unique_ptr<net::Watch> watch;
+        std::string error_file;
+        std::string log_file;  // of its stderr, if there is one
+        bool stopped = false;
+        bool killed = false;  // by a SIGKILL of ours
+        bool reaped = false;
+        bool ran_on = false;     // after what it had said before it was stopped
+        LastOutput last_output;  // before it was stopped, or at its end
+        Instant kept_at{};       // what it said before was of another round
+    };
+
+    [[nodiscard]] bool start_one(const plan::RankPlace& place);
+    void release_steps();
+    void keep_one(const plan::RankPlace& place);
+    void ended(int serial);
+    [[nodiscard]] LastOutput last_output(const Worker& worker) const;
+    [[nodiscard]] std::vector<pid_t> living() const;
+    [[nodiscard]] os::FamilyQuery families(const std::vector<int>* local_ranks) const;
+
+    net::Loop& loop_;
+    const plan::LaunchPlan& plan_;
+    std::string nonce_;
+    os::Guard& guard_;
+    std::optional<os::WorkerCgroup>& cgroup_;
+    const FileProcess& files_;  // no worker's orphan
+    LogPump& pump_;
+    EventLog& events_;
+    WorkerChannel& channel_;
+    Sink sink_;
+    net::Timer count_kills_;
+    std::vector<std::string> inherited_;
+    std::optional<std::size_t> descriptor_limit_;    // what the workers should get
+    std::vector<Worker> workers_;                    // of the current or last round
+    std::map<std::string, std::string> interfaces_;  // likewise: towards which address
+    std::vector<os::Told> told_;                     // likewise: who has been asked to end
+    std::vector<pid_t> left_alone_;                  // of other users: said once
+    std::uint64_t generation_ = 0;
+    int base_rank_ = 0;
+    int group_signal_ = 0;
+    int cgroup_directory_ = -1;
+    os::OomWatch oom_;
+    int next_serial_ = 1;
+};
+
+}  // namespace ddl::run
