@@ -12,7 +12,7 @@
 #include <variant>
 #include <vector>
 
-#include "core/agent/silence_watch.hpp"
+#include "core/agent/output_watch.hpp"
 #include "core/agent/stop_signals.hpp"
 #include "core/node.hpp"
 #include "net/loop.hpp"
@@ -114,7 +114,7 @@ private:
     StoreHost store_;
     WorkerChannel channel_;
     ProgressWatch progress_;
-    core::SilenceWatch silence_;
+    core::OutputWatch silence_;
     Workers workers_;
     Tracer tracer_;
     Rendezvous rendezvous_;

@@ -1,4 +1,4 @@
-#include "core/agent/silence_watch.hpp"
+#include "core/agent/output_watch.hpp"
 
 #include <algorithm>
 
@@ -10,14 +10,14 @@ constexpr Duration kLongestPause = std::chrono::seconds(10);
 
 }  // namespace
 
-void SilenceWatch::begin_round(Instant now) {
+void OutputWatch::begin_round(Instant now) {
     began_ = now;
     if (limit_ > Duration::zero()) {
         look_at_ = now + limit_;
     }
 }
 
-std::optional<Duration> SilenceWatch::look(Instant last_output, Instant now) {
+std::optional<Duration> OutputWatch::look(Instant last_output, Instant now) {
     const Duration silent = now - std::max(last_output, began_);
     if (silent < limit_) {
         look_at_ = now + (limit_ - silent);

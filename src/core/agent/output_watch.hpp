@@ -10,9 +10,9 @@
 
 namespace ddl::core {
 
-class SilenceWatch {
+class OutputWatch {
 public:
-    explicit SilenceWatch(Duration limit) : limit_(limit) {  // zero: there is never anything to tell
+    explicit OutputWatch(Duration limit) : limit_(limit) {  // zero: there is never anything to tell
     }
 
     void begin_round(Instant now);

@@ -1,4 +1,4 @@
-#include "core/agent/silence_watch.hpp"
+#include "core/agent/output_watch.hpp"
 
 #include <gtest/gtest.h>
 
@@ -9,8 +9,8 @@ using std::chrono::seconds;
 
 constexpr Instant kBegin{seconds(1000)};
 
-TEST(SilenceWatch, TellsAfterTheLimitAndThenAgainAndAgain) {
-    SilenceWatch watch(seconds(50));
+TEST(OutputWatch, TellsAfterTheLimitAndThenAgainAndAgain) {
+    OutputWatch watch(seconds(50));
     EXPECT_EQ(watch.next_deadline(), std::nullopt);
     watch.begin_round(kBegin);
     EXPECT_EQ(watch.next_deadline(), kBegin + seconds(50));
@@ -23,14 +23,14 @@ TEST(SilenceWatch, TellsAfterTheLimitAndThenAgainAndAgain) {
     EXPECT_EQ(watch.next_deadline(), std::nullopt);
 }
 
-TEST(SilenceWatch, CountsFromTheBeginOfTheRound) {
-    SilenceWatch watch(seconds(50));
+TEST(OutputWatch, CountsFromTheBeginOfTheRound) {
+    OutputWatch watch(seconds(50));
     watch.begin_round(kBegin);
     EXPECT_EQ(watch.look(Instant{}, kBegin + seconds(51)), seconds(51));
 }
 
-TEST(SilenceWatch, WithoutALimitNeverLooks) {
-    SilenceWatch watch(Duration::zero());
+TEST(OutputWatch, WithoutALimitNeverLooks) {
+    OutputWatch watch(Duration::zero());
     watch.begin_round(kBegin);
     EXPECT_EQ(watch.next_deadline(), std::nullopt);
 }
