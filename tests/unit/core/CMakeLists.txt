@@ -1,5 +1,12 @@
 find_package(nlohmann_json REQUIRED)
 
+ddl_unit_test(agent_test
+  SOURCES agent_test.cpp agent_families_test.cpp agent_hangs_test.cpp agent_staying_test.cpp agent_table_test.cpp
+  LINKS ddl_core)
+ddl_unit_test(agent_parts_test
+  SOURCES hang_watch_test.cpp output_watch_test.cpp stop_signals_test.cpp usual_silence_test.cpp worker_group_test.cpp
+  LINKS ddl_core)
+
 ddl_unit_test(kv_table_test SOURCES kv_table_test.cpp kv_waits_test.cpp kv_random_test.cpp LINKS ddl_core)
 ddl_unit_test(store_session_test
   SOURCES http_store_test.cpp store_dialect_test.cpp store_recorded_test.cpp store_session_test.cpp
@@ -7,8 +14,8 @@ ddl_unit_test(store_session_test
 target_compile_definitions(store_session_test PRIVATE DDLAUNCH_TEST_DATA="${PROJECT_SOURCE_DIR}/tests/data")
 
 ddl_unit_test(decisions_test
-  SOURCES agent_test.cpp agent_families_test.cpp agent_hangs_test.cpp agent_staying_test.cpp agent_table_test.cpp coordinator_test.cpp coordinator_hangs_test.cpp coordinator_table_test.cpp placement_test.cpp
-          restart_policy_test.cpp restart_budget_test.cpp causal_order_test.cpp last_words_test.cpp deadlock_test.cpp worker_group_test.cpp hang_watch_test.cpp output_watch_test.cpp stop_signals_test.cpp program_facts_test.cpp usual_silence_test.cpp waiting_test.cpp last_failure_test.cpp leases_test.cpp quorum_test.cpp takeover_lessons_test.cpp takeover_unit_test.cpp
+  SOURCES coordinator_test.cpp coordinator_hangs_test.cpp coordinator_table_test.cpp placement_test.cpp
+          restart_policy_test.cpp restart_budget_test.cpp causal_order_test.cpp last_words_test.cpp deadlock_test.cpp program_facts_test.cpp waiting_test.cpp last_failure_test.cpp leases_test.cpp quorum_test.cpp takeover_lessons_test.cpp takeover_unit_test.cpp
           awaited_cause_test.cpp departures_test.cpp node_fencing_test.cpp node_test.cpp outside_authority_test.cpp
   LINKS ddl_core)
 
