@@ -19,18 +19,18 @@ struct VariableNote {
 };
 
 constexpr std::array<VariableNote, 23> kGiven = {{
-    {"RANK, WORLD_SIZE", "in the job"},
-    {"LOCAL_RANK, LOCAL_WORLD_SIZE", "on this node; LOCAL_RANK=0 with --virtual-local-rank"},
-    {"GROUP_RANK, GROUP_WORLD_SIZE", "of the node among the nodes"},
-    {"ROLE_NAME, ROLE_RANK, ROLE_WORLD_SIZE", "the role and the place in it"},
-    {"MASTER_ADDR", "where rank 0 lives: an address as given, else numeric (torchrun: a full host name)"},
-    {"MASTER_PORT", "of the workers' store; a fresh one for every round unless a flag fixes it"},
+    {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
+    {"LOCAL_RANK, LOCAL_WORLD_SIZE", "the same on this node; LOCAL_RANK=0 with --virtual-local-rank"},
+    {"GROUP_RANK, GROUP_WORLD_SIZE", "the node's rank and the number of nodes"},
+    {"ROLE_NAME, ROLE_RANK, ROLE_WORLD_SIZE", "the worker's role, its rank in that role, and the role's size"},
+    {"MASTER_ADDR", "rank 0's host: as given, or else a numeric address (torchrun: a full host name)"},
+    {"MASTER_PORT", "the worker store's port; new for each round unless a flag fixes it"},
     {"TORCHELASTIC_RESTART_COUNT", "failures of the whole job so far, equal on all ranks (torchrun: of one node)"},
     {"TORCHELASTIC_MAX_RESTARTS", "--max-restarts"},
-    {"TORCHELASTIC_RUN_ID", "--rdzv-id, else a made-up one (torchrun with several nodes: none)"},
+    {"TORCHELASTIC_RUN_ID", "--rdzv-id, or else a generated id (torchrun with several nodes: none)"},
     {"TORCHELASTIC_USE_AGENT_STORE",
      "True; False where rank 0 serves the store: --worker-store=worker, or TORCH_TCPSTORE_TLS_*"},
-    {"TORCHELASTIC_ERROR_FILE", "where a worker may say why it failed"},
+    {"TORCHELASTIC_ERROR_FILE", "the file in which a worker can report its error"},
     {"TORCHELASTIC_SIGNALS_TO_HANDLE", "--signals-to-handle"},
     {"TORCH_NCCL_ASYNC_ERROR_HANDLING", "inherited, else 1"},
     {"OMP_NUM_THREADS", "inherited; else 1 with several workers; --omp decides otherwise"},
@@ -42,24 +42,22 @@ constexpr std::array<VariableNote, 23> kGiven = {{
     {"ACCELERATE_CONFIG_DS_FIELDS", "accelerate with DeepSpeed: the keys of deepspeed_config in the file"},
     {"ACCELERATE_FP8_OVERRIDE_FPROP, ACCELERATE_FP8_OVERRIDE_DGRAD, ACCELERATE_FP8_OVERRIDE_WGRAD",
      "accelerate: the three values of --fp8_override_linear_precision"},
-    {"ACCELERATE_USE_CPU, KMP_AFFINITY, KMP_BLOCKTIME", "accelerate: as there, for one process or processors alone"},
+    {"ACCELERATE_USE_CPU, KMP_AFFINITY, KMP_BLOCKTIME", "accelerate: set as it does, for one process or CPU-only jobs"},
     {"ZE_AFFINITY_MASK, MLU_VISIBLE_DEVICES, SDAA_VISIBLE_DEVICES, MUSA_VISIBLE_DEVICES, ASCEND_RT_VISIBLE_DEVICES, "
      "HABANA_VISIBLE_MODULES, NEURON_RT_VISIBLE_CORES",
-     "accelerate: --gpu_ids, for devices of these makes"},
-    {"DDLAUNCH_GENERATION", "ours: grows with every round, for checkpoints and logs"},
-    {"DDLAUNCH_TOKEN", "ours: never handed on to workers"},
+     "accelerate: --gpu_ids, for these vendors' devices"},
+    {"DDLAUNCH_GENERATION", "the number of the round, for checkpoints and logs"},
+    {"DDLAUNCH_TOKEN", "removed from the workers' environment"},
 }};
 
 constexpr std::array<VariableNote, 20> kRead = {{
     {"PET_*", "defaults of torchrun's flags; switches take 1/0, true/false, yes/no, on/off"},
-    {"DDL_*", "defaults of our own flags"},
+    {"DDL_*", "defaults of ddlaunch's own flags"},
     {"DDLAUNCH_TOKEN", "the secret that all nodes of a job must know, unless --token-file names one"},
-    {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; never handed on to workers"},
+    {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; workers do not inherit it"},
     {"PYTHON_EXEC", "the Python for scripts and modules, unless --python names one"},
-    {"PATH",
-     "where else a Python is looked for: the first one in it, which is that of the active environment; one next to a "
-     "launcher in an environment, or outside PATH, goes before it"},
-    {"VIRTUAL_ENV", "alone activates nothing: a note says so where another Python comes first in PATH"},
+    {"PATH", "searched for [Python](LAUNCHING.md#which-python-is-used)"},
+    {"VIRTUAL_ENV", "selects no Python; a note appears if another one comes first in PATH"},
     {"OMP_NUM_THREADS", "if set, left alone"},
     {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES, ROCR_VISIBLE_DEVICES", "which GPUs `auto` and `gpu` count"},
     {"TORCH_DISABLE_SHARE_RDZV_TCP_STORE", "1 means --worker-store=worker"},
@@ -68,12 +66,12 @@ constexpr std::array<VariableNote, 20> kRead = {{
     {"TORCH_ELASTIC_SHUTDOWN_TIMEOUT", "default of --shutdown-timeout"},
     {"TORCHELASTIC_LOG_LINE_PREFIX_TEMPLATE", "default of --log-line-prefix-template"},
     {"TORCHELASTIC_ERROR_FILE",
-     "of the launcher itself (with --hostfile: of an agent): where it writes why the job has failed, as torchrun does"},
+     "where the launcher (with --hostfile: each agent) reports a failed job, as torchrun does"},
     {"TMPDIR", "where log files go without --log-dir, and files that live as long as the job"},
     {"DS_ENV_FILE", "deepspeed: name of the file of variables for several hosts, instead of .deepspeed_env"},
-    {"KMP_AFFINITY", "deepspeed: refused with --bind_cores_to_rank, as there"},
-    {"AISC_JOB_NAME", "if set, hosts that are reached from here keep their own NCCL_IB_HCA and UCX_NET_DEVICES"},
-    {"PDSH_SSH_ARGS_APPEND", "handed on to pdsh, with --ssh-port behind it; PDSH_RCMD_TYPE is ssh"},
+    {"KMP_AFFINITY", "deepspeed: rejected together with --bind_cores_to_rank, as in DeepSpeed"},
+    {"AISC_JOB_NAME", "if set, remote hosts keep their own NCCL_IB_HCA and UCX_NET_DEVICES"},
+    {"PDSH_SSH_ARGS_APPEND", "passed to pdsh, with --ssh-port appended; PDSH_RCMD_TYPE defaults to ssh"},
     {"HF_HOME, XDG_CACHE_HOME", "accelerate: where its configuration file is"},
 }};
 
@@ -85,25 +83,23 @@ struct LeftOut {
 };
 
 constexpr std::array<LeftOut, 15> kLeftOut = {{
-    {"torchrun", "TORCH_ELASTIC_EXIT_BARRIER_TIMEOUT",
-     "a node whose workers are done waits for the others' without a limit"},
-    {"torchrun", "LOGLEVEL", "level of its Python log; ours is --log-level"},
-    {"torchrun", "TORCH_ELASTIC_WORKER_IDENTICAL", "saves it a search for ranks in the store, which we never need"},
+    {"torchrun", "TORCH_ELASTIC_EXIT_BARRIER_TIMEOUT", "a finished node waits for the others without a time limit"},
+    {"torchrun", "LOGLEVEL", "use --log-level"},
+    {"torchrun", "TORCH_ELASTIC_WORKER_IDENTICAL", "ddlaunch assigns ranks without this optimisation"},
     {"torchrun", "TORCHELASTIC_ENABLE_FILE_TIMER, TORCHELASTIC_TIMER_FILE",
-     "no such timers, which a note says; --hang-timeout, or the worker library's sections with limits"},
+     "a note appears; use --hang-timeout or the worker library's sections"},
     {"torchrun", "TORCHELASTIC_UNINTERRUPTIBLE_STATE_TIMEOUT",
-     "a worker that even SIGKILL does not end is named with what it waits in, and ends the job with 68"},
-    {"torchrun", "TORCHELASTIC_HEALTH_CHECK_PORT", "nobody listens there, as with PyTorch's public releases"},
-    {"torchrun", "TORCHELASTIC_ETCD_BINARY_PATH", "we start no etcd"},
-    {"torchrun", "USE_LIBUV", "which server it uses for its store; ours is always the same"},
-    {"torchrun", "TORCH_WORKER_SERVER_SOCKET", "the workers' own affair"},
-    {"deepspeed", "DS_ACCELERATOR", "the workers' own affair; cpu says that more workers than GPUs are meant"},
-    {"deepspeed", "UCX_TLS, MV2_*", "it sets some of them for workers that mpirun starts; here it starts only agents"},
-    {"accelerate", "NCCL_P2P_DISABLE, NCCL_IB_DISABLE", "it sets them for RTX 40 GPUs with old drivers"},
+     "a worker that survives SIGKILL is reported, and the job exits with 68"},
+    {"torchrun", "TORCHELASTIC_HEALTH_CHECK_PORT", "there is no health check server, as in PyTorch's public releases"},
+    {"torchrun", "TORCHELASTIC_ETCD_BINARY_PATH", "ddlaunch does not start etcd"},
+    {"torchrun", "USE_LIBUV", "ddlaunch has only one store server"},
+    {"torchrun", "TORCH_WORKER_SERVER_SOCKET", "read by the workers"},
+    {"deepspeed", "DS_ACCELERATOR", "read by the workers; cpu allows more workers than GPUs"},
+    {"deepspeed", "UCX_TLS, MV2_*", "not set, because mpirun starts only the agents"},
+    {"accelerate", "NCCL_P2P_DISABLE, NCCL_IB_DISABLE", "set them yourself for RTX 40 GPUs with old drivers"},
     {"accelerate", "XLA_USE_BF16, XLA_DOWNCAST_BF16", "TPUs are refused"},
     {"accelerate", "ACCELERATE_USE_SAGEMAKER, ACCELERATE_SAGEMAKER_DISTRIBUTED_TYPE, AWS_*", "SageMaker is refused"},
-    {"accelerate", "ACCELERATE_DEBUG_RDV_FILE, NPROC, NODE_RANK, FORK_LAUNCHED",
-     "of its launchers for notebooks, which stay there"},
+    {"accelerate", "ACCELERATE_DEBUG_RDV_FILE, NPROC, NODE_RANK, FORK_LAUNCHED", "used only by its notebook launchers"},
 }};
 
 struct Release {
@@ -133,40 +129,41 @@ constexpr std::string_view kTorch = "torchrun, torch.distributed.launch";
 constexpr std::string_view kElastic = "torchrun, torch.distributed.launch, accelerate";
 
 constexpr std::array<Difference, 17> kDifferences = {{
-    {kTorch, "`MASTER_ADDR`", "the host's name, or localhost", "numeric or localhost, unless it was typed",
-     "no name has to be resolved, and none means several machines"},
-    {kElastic, "`MASTER_PORT`", "any free port", "a free one outside the range of outgoing connections",
-     "it cannot be taken between two rounds; two ports behind it are free, too"},
-    {kElastic, "`TORCHELASTIC_RUN_ID`", "made up, or none", "made up", "two jobs never share an id by accident"},
+    {kTorch, "`MASTER_ADDR`", "the host's name, or localhost", "numeric or localhost, unless you gave a name",
+     "it needs no lookup and is unambiguous"},
+    {kElastic, "`MASTER_PORT`", "any free port", "a free port outside the ephemeral range",
+     "it cannot be taken between rounds; the next two ports are free too"},
+    {kElastic, "`TORCHELASTIC_RUN_ID`", "generated, or none", "generated", "two jobs never share an id by accident"},
     {kElastic, "`TORCHELASTIC_ERROR_FILE`", "in a new directory that is left behind", "in memory, or below --log-dir",
      "nothing is left behind"},
     {"torchrun, accelerate", "`exit` code of the launcher", "1, whatever the worker's was",
      "the worker's; 128+n for signals", "schedulers and people can tell what happened"},
-    {"torchrun", "`arguments` of a program that is no Python script, with `$$` in them", "one `$`", "`$$`",
-     "shells mean their process id"},
-    {"deepspeed", "`exit` code of the launcher", "256-n for a worker killed by signal n", "128+n", "as shells have it"},
+    {"torchrun", "`arguments` containing `$$`, for a program other than a Python script", "one `$`", "`$$`",
+     "shells use it for their process id"},
+    {"deepspeed", "`exit` code of the launcher", "256-n for a worker killed by signal n", "128+n",
+     "the shell convention"},
     {"deepspeed", "`MASTER_PORT`", "29500 on one node", "a free port, unless --master_port is given",
      "two jobs on one machine do not collide"},
     {"accelerate", "`ACCELERATE_DEEPSPEED_OFFLOAD_OPTIMIZER_NVME_PATH`, `ACCELERATE_DEEPSPEED_OFFLOAD_PARAM_NVME_PATH`",
      "never set", "what the flag or the file says", "its workers look there for the path"},
-    {"accelerate", "`ACCELERATE_FP8_BACKEND`", "as typed: te", "TE", "its workers know capital letters only"},
-    {"accelerate", "`arguments`", "a lone worker's Python without -u", "with -u", "what it prints is seen at once"},
+    {"accelerate", "`ACCELERATE_FP8_BACKEND`", "as typed: te", "TE", "its workers accept only upper case"},
+    {"accelerate", "`arguments`", "Python without -u for a single worker", "with -u", "output appears immediately"},
     {"deepspeed", "`LOCAL_RANK`, `arguments`", "RANK modulo the number of local workers, also in --local_rank=N",
-     "the place on the node", "hosts with different numbers of slots get every place once"},
+     "the index on the node", "local ranks stay in order when hosts have different slot counts"},
     {"deepspeed",
      "`RANK`, `WORLD_SIZE`, `LOCAL_SIZE`, `CROSS_RANK`, `CROSS_SIZE`, `MASTER_ADDR`, `CUDA_VISIBLE_DEVICES` with "
      "--launcher=slurm",
      "none, nor --local_rank=N: Slurm's variables alone", "as with any other launcher",
      "a script need not know what started it"},
-    {"deepspeed", "`CUDA_VISIBLE_DEVICES` where it is set and slots are chosen, too",
-     "put aside: slot 0 is the machine's first GPU", "slot 0 is the first GPU in it",
-     "the others may be allotted to somebody else"},
+    {"deepspeed", "`CUDA_VISIBLE_DEVICES`, if it is set and slots are selected",
+     "ignored: slot 0 is the machine's first GPU", "slot 0 is the first GPU in it",
+     "the other GPUs may belong to another job"},
     {"deepspeed", "variables of `.deepspeed_env`", "not with --no_ssh; a blank line or a comment is an error",
      "whenever there are several hosts", "the same job has the same variables either way"},
     {"deepspeed, accelerate", "`PYTORCH_NVML_BASED_CUDA_CHECK`", "1", "left alone",
      "importing deepspeed sets it in the worker, too"},
-    {"torchrun, torch.distributed.launch, deepspeed, accelerate", "`DDLAUNCH_*`", "none", "ours",
-     "generation, agent's socket, mark of the worker's family"},
+    {"torchrun, torch.distributed.launch, deepspeed, accelerate", "`DDLAUNCH_*`", "none", "set",
+     "see [worker environment](LAUNCHING.md#worker-environment)"},
 }};
 
 std::string cell(std::string_view text) {
@@ -196,7 +193,7 @@ std::string_view class_name(const FlagInfo& entry) {
 }
 
 std::string flag_rows(bool from_torchrun) {
-    std::string text = "| flag | variable | | meaning here |\n|---|---|---|---|\n";
+    std::string text = "| Flag | Variable | Status | Meaning |\n|---|---|---|---|\n";
     for (const FlagInfo& entry : flag_table()) {
         if (entry.from_torchrun() != from_torchrun || entry.flag == Flag::kPrintCompatibility) {
             continue;
@@ -223,7 +220,7 @@ std::string_view class_name(DoorClass door_class) {
 }
 
 std::string door_rows(std::span<const DoorFlag> flags) {
-    std::string text = "| flag | | meaning here |\n|---|---|---|\n";
+    std::string text = "| Flag | Status | Meaning |\n|---|---|---|\n";
     for (const DoorFlag& flag : flags) {
         text += flag.letter == '\0' ? "| `" : std::string("| `-") + flag.letter + "`, `";
         text += "--" + std::string(flag.name) +
@@ -245,7 +242,7 @@ std::string_view section(const AccelerateSetting& setting) {
 }
 
 std::string accelerate_rows() {
-    std::string text = "| flag | key in the file | variable | | meaning here |\n|---|---|---|---|---|\n";
+    std::string text = "| Flag | Key in the file | Variable | Status | Meaning |\n|---|---|---|---|---|\n";
     for (const AccelerateSetting& setting : accelerate_settings()) {
         const std::string name(setting.name);
         const bool flag = setting.use != AccelerateUse::kKey;
@@ -263,7 +260,7 @@ std::string accelerate_rows() {
 }
 
 std::string release_rows() {
-    std::string text = "| | release | what |\n|---|---|---|\n";
+    std::string text = "| Project | Release | Covers |\n|---|---|---|\n";
     for (const Release& row : kReleases) {
         text +=
             "| " + std::string(row.tool) + " | " + std::string(row.version) + " | " + std::string(row.what) + " |\n";
@@ -272,7 +269,7 @@ std::string release_rows() {
 }
 
 std::string difference_rows() {
-    std::string text = "| tool | what | there | here | why |\n|---|---|---|---|---|\n";
+    std::string text = "| Tool | Item | Original | ddlaunch | Reason |\n|---|---|---|---|---|\n";
     for (const Difference& row : kDifferences) {
         for (const std::string_view part : {row.tools, row.what, row.there, row.here, row.why}) {
             text += "| " + cell(part) + " ";
@@ -284,7 +281,7 @@ std::string difference_rows() {
 
 template <std::size_t kCount>
 std::string variable_rows(const std::array<VariableNote, kCount>& notes) {
-    std::string text = "| variable | |\n|---|---|\n";
+    std::string text = "| Variable | Meaning |\n|---|---|\n";
     for (const VariableNote& note : notes) {
         text += "| " + std::string(note.name) + " | " + cell(note.meaning) + " |\n";
     }
@@ -292,7 +289,7 @@ std::string variable_rows(const std::array<VariableNote, kCount>& notes) {
 }
 
 std::string left_out_rows() {
-    std::string text = "| tool | variable | |\n|---|---|---|\n";
+    std::string text = "| Tool | Variable | Note |\n|---|---|---|\n";
     for (const LeftOut& row : kLeftOut) {
         text += "| " + std::string(row.tool) + " | " + std::string(row.names) + " | " + cell(row.instead) + " |\n";
     }
@@ -300,7 +297,7 @@ std::string left_out_rows() {
 }
 
 std::string conf_rows() {
-    std::string text = "| key | | meaning here |\n|---|---|---|\n";
+    std::string text = "| Key | Status | Meaning |\n|---|---|---|\n";
     for (const RdzvConfKey& key : rdzv_conf_keys()) {
         text += "| `" + std::string(key.name) + "` | " + (key.used ? "used" : "no effect here") + " | " +
                 std::string(key.meaning) + " |\n";
@@ -308,58 +305,75 @@ std::string conf_rows() {
     return text;
 }
 
+constexpr std::string_view kIntroduction = R"(# Flags and variables
+
+This page is generated by `ddlaunch --print-compatibility`. Defaults are in square brackets.
+
+- Flags: [torchrun](#torchrun-flags), [`--rdzv-conf`](#keys-of---rdzv-conf), [ddlaunch's own](#ddlaunch-flags),
+  [deepspeed](#deepspeed-flags), [horovodrun](#horovodrun-flags), [accelerate](#accelerate-launch-flags)
+- Variables: [set for workers](#worker-environment), [read](#variables-read), [ignored](#variables-ignored)
+- Differences: [for workers](#differences-in-what-workers-find), [other](#other-differences-from-torchrun)
+
+## Syntax
+
+- Long flags take dashes or underscores, as `--flag VALUE` or `--flag=VALUE`.
+- Unambiguous prefixes work. A prefix of a torchrun flag keeps its meaning when ddlaunch adds flags.
+- Flags end at the first other argument, or after `--`.
+- The command line overrides variables, and variables override the [config file](CONFIG.md).
+- [Another launcher's command](MIGRATING.md) can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
+
+| Status | Meaning |
+|---|---|
+| used, same | Supported |
+| better | Supported, with the difference described |
+| no effect here | Accepted with a note; `--quiet` hides the note, and `--strict` makes it an error |
+| refused | Exit code 2, as for unknown or contradictory flags |
+
+## Releases compared
+
+)";
+
+constexpr std::string_view kAccelerateRules = R"(
+## accelerate launch flags
+
+Flags override the file. An unknown top-level key or a value of the wrong type is an error.
+Workers get the variables of a section, such as FSDP or DeepSpeed, only if that section is in use.
+
+)";
+
+constexpr std::string_view kOtherDifferences = R"(
+## Other differences from torchrun
+
+- `--nnodes` above 1 requires `--rdzv-endpoint` or `--master-addr`, unless Slurm or a hostfile supplies the nodes.
+- `localhost` is rejected as the endpoint of a multi-node Slurm step.
+- If two nodes have the same `--node-rank`, one gets another rank, even with `static`.
+- `--rdzv-endpoint` without `--rdzv-backend` means c10d.
+- `--standalone` keeps the id from `--rdzv-id`, and is rejected with several nodes.
+- Unknown signals, unknown `--rdzv-conf` keys and worker counts below 1 are rejected.
+- `--redirects` and `--tee` accept ranks above 9, and ranges: `0-3:3,10:1`.
+- `--numa-binding` needs neither a GPU nor numactl.
+- `--nproc-per-node=gpu` skips entries of CUDA_VISIBLE_DEVICES that CUDA would not show.
+- `--max-restarts` counts for the whole job, not for each node.
+- An executable ELF file or `#!` script is run directly, unless its name ends in `.py`.
+- `etcd` and `etcd-v2` both use etcd's v3 API, require `--rdzv-id`, and accept several endpoints.
+)";
+
 }  // namespace
 
 std::string compatibility_document() {
-    return "# Compatibility with torchrun, deepspeed, accelerate and horovodrun\n\n"
-           "This page is printed by `ddlaunch --print-compatibility`; a test keeps it up to date. Compared with:\n\n" +
-           release_rows() +
-           "\n"
-           "Long flags are accepted with dashes and with underscores, as `--flag VALUE` and `--flag=VALUE`, and may "
-           "be shortened as long as they stay unambiguous; a shortened flag of torchrun's keeps its meaning whatever "
-           "flags ddlaunch adds. Options end at the first word that is not one, or after `--`. The command line goes "
-           "before variables, variables before the file of --config, and that before defaults.\n\n"
-           "The line of another launcher works behind `ddlaunch` as it was: `torchrun ...`, `/path/to/torchrun ...`, "
-           "`python3 -m torch.distributed.run ...`, `deepspeed ...`, `accelerate launch ...`, with variables in front "
-           "or not. A Python, or a folder, that it names is where the workers' Python comes from. ddlaunch's own flags "
-           "may stand before or behind the launcher's name, there by their whole names.\n\n"
-           "Typed flags without an effect here are named in one note per run (`--quiet`: none; `--strict`: an "
-           "error). Contradictory, unknown and refused ones end the launch with exit code 2.\n\n"
-           "## torchrun's flags\n\n" +
-           flag_rows(true) + "\n## Keys of --rdzv-conf\n\n" + conf_rows() + "\n## Further flags of ddlaunch\n\n" +
-           flag_rows(false) + "\n## deepspeed's flags\n\n" + door_rows(deepspeed_flags()) +
-           "\n## horovodrun's flags\n\n" + door_rows(horovod_flags()) +
-           "\n## accelerate launch's flags and configuration\n\n"
-           "Flags go before the file, the file before defaults. Unknown keys at the top of the file and values of a "
-           "wrong "
-           "type are errors that name the line; unknown keys in a section are named in a note. Workers find "
-           "`ACCELERATE_USE_FSDP`, `_MEGATRON_LM`, `_DEEPSPEED`, `_PARALLELISM_CONFIG` and the variables of that "
-           "section only where it is in use.\n\n" +
-           accelerate_rows() + "\n## What a worker finds in its environment\n\n" + variable_rows(kGiven) +
-           "\n## Variables that are read\n\n" + variable_rows(kRead) +
-           "\n## Variables without an effect here\n\n"
-           "Workers inherit them like all others.\n\n" +
-           left_out_rows() +
-           "\n## Differences in what workers find\n\n"
-           "Ranks, variables and arguments of workers are those of the tool whose command line is used, but for "
-           "these:\n\n" +
-           difference_rows() +
-           "\n## Differences on purpose\n\n"
-           "- `--nnodes` above 1 without `--rdzv-endpoint` or `--master-addr` is refused, as is an endpoint called "
-           "`localhost` in a Slurm step of several nodes.\n"
-           "- `--node-rank` is a wish: of nodes that have the same, one gets another place, also with `static`.\n"
-           "- `--rdzv-endpoint` without `--rdzv-backend` means c10d.\n"
-           "- `--standalone` keeps the id given by `--rdzv-id`, and is refused with several nodes.\n"
-           "- Unknown signals, unknown keys of `--rdzv-conf` and workers below 1 are refused.\n"
-           "- `--redirects` and `--tee` take ranks of several digits and ranges: `0-3:3,10:1`.\n"
-           "- `--numa-binding` needs no GPU and no numactl; without a GPU whose place is known, workers are spread "
-           "over the "
-           "nodes.\n"
-           "- `--nproc-per-node=gpu` starts no worker for an entry of CUDA_VISIBLE_DEVICES that CUDA would not show.\n"
-           "- `--max-restarts` counts for the whole job, not for each node.\n"
-           "- A file that starts with `#!` or is an ELF program and may be executed is executed; names in `.py` "
-           "always go to Python.\n"
-           "- `etcd` and `etcd-v2` both speak version 3 of etcd's API, need `--rdzv-id`, and take several endpoints.\n";
+    std::string text = std::string(kIntroduction) + release_rows();
+    text += "\n## torchrun flags\n\n" + flag_rows(true);
+    text += "\n## Keys of --rdzv-conf\n\n" + conf_rows();
+    text += "\n## ddlaunch flags\n\n" + flag_rows(false);
+    text += "\n## deepspeed flags\n\n" + door_rows(deepspeed_flags());
+    text += "\n## horovodrun flags\n\n" + door_rows(horovod_flags());
+    text += std::string(kAccelerateRules) + accelerate_rows();
+    text += "\n## Worker environment\n\n" + variable_rows(kGiven);
+    text += "\n## Variables read\n\n" + variable_rows(kRead);
+    text += "\n## Variables ignored\n\nWorkers still inherit these.\n\n" + left_out_rows();
+    text += "\n## Differences in what workers find\n\n";
+    text += "Workers get the same ranks, variables and arguments as under the original tool, except for these:\n\n";
+    return text + difference_rows() + std::string(kOtherDifferences);
 }
 
 }  // namespace ddl::plan

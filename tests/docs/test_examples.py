@@ -1,0 +1,175 @@
+"""Runs the manual's commands as they are printed, on hosts made of namespaces, and compiles its C++.
+
+A fixture `with_NAME` provides what a block asks for by `with=NAME`. Its value starts a command and returns the
+processes, one for each node on which the reader would type it.
+"""
+import os
+import re
+import shutil
+import signal
+import subprocess
+import tempfile
+from pathlib import Path
+
+import pytest
+from harness import ssh
+from harness.etcd import Etcd
+from harness.fixtures import need, python_package
+from harness.hosts import AS_ROOT
+from harness.machine import Machine
+from harness.namespaces import run_checked
+from harness.waiting import wait_until
+from pages import ROOT, all_pages
+
+LIMIT_S = 300  # Ray starts a dozen Pythons on each node
+EXAMPLES = [pytest.param(page, block, id=block.where) for page in all_pages() for block in page.blocks
+            if block.language == "sh" and "by" not in block.options]
+
+# What the C++ examples leave to the reader.
+READERS_CODE = """
+#include <csignal>
+struct Model {} model;
+std::uint64_t steps, n;
+float *in, *out;
+cudaStream_t stream;
+const auto train = [](auto&&...) {};
+const auto save = train, broadcast = train, load_batch = train, load_checkpoint = train;
+"""
+
+
+@pytest.fixture
+def folder(page, tmp_path, ddlaunch):
+    """The reader's working directory: like a built clone, with train.py and the page's files."""
+    for name in ("train.py", "train"):
+        shutil.copy(Path(__file__).with_name("train.py"), tmp_path / name)
+    shutil.copytree(ROOT / "examples", tmp_path / "examples")
+    (tmp_path / "build").symlink_to(Path(ddlaunch).absolute().parent)
+    (tmp_path / "tests").symlink_to(ROOT / "tests")
+    (tmp_path / "docs").mkdir()
+    (tmp_path / "ranks").touch()
+    for block in page.blocks:
+        if "file" in block.options:
+            (tmp_path / block.options["file"]).write_text(block.text)
+        if "setup" in block.options:
+            subprocess.run(["bash", "-ec", block.text], cwd=tmp_path, check=True)
+    return tmp_path
+
+
+@pytest.fixture
+def on_hosts(block, ddlaunch, tmp_path):
+    """on_hosts(hosts, NAME=value): installs ddlaunch there, and returns what starts a command."""
+    programs = tmp_path / "bin"
+    programs.mkdir()
+    (programs / "ddlaunch").symlink_to(Path(ddlaunch).absolute())
+
+    def prepare(hosts, **variables):
+        for host in hosts:
+            run_checked(*host.holder.inside("mount", "--bind", programs, "/usr/local/bin", mount=True))
+        variables = {"PATH": "/usr/local/bin:/usr/bin:/usr/sbin", "HOME": str(tmp_path), "DDLAUNCH_BIN": ddlaunch,
+                     "PYTHONDONTWRITEBYTECODE": "1", **variables}
+        return lambda command: [host.run(command, {**variables, "NODE_RANK": str(host.index), "OWN_ADDRESS": host.ipv4})
+                                for host in hosts[:nodes(block)]]
+
+    return prepare
+
+
+def nodes(block):
+    return int(block.options.get("nodes", 1))
+
+
+@pytest.fixture
+def with_nothing(on_hosts, cluster, block):
+    return on_hosts(cluster(nodes(block)))
+
+
+@pytest.fixture
+def with_package(on_hosts, cluster):
+    return on_hosts(cluster(1), PYTHONPATH=python_package())
+
+
+@pytest.fixture
+def with_gpus(on_hosts, cluster, tmp_path):
+    return on_hosts(cluster(1), LD_LIBRARY_PATH=os.environ["STAND_IN_NVML_DIR"],
+                    STAND_IN_NVML=Machine(gpus=[0] * 8).nvml(tmp_path / "nvml"))
+
+
+@pytest.fixture
+def with_ssh(on_hosts, cluster):
+    if reason := ssh.why_no_sshd():
+        pytest.skip(reason)
+    hosts = cluster(2)
+    daemons = ssh.Sshd(hosts, hosts)
+    daemons.config.write_text(f"{daemons.config.read_text()}  Port {ssh.PORT}\n")
+    run_checked(*hosts[0].holder.inside("mount", "--bind", daemons.config, "/etc/ssh/ssh_config", mount=True))
+    yield on_hosts(hosts, **AS_ROOT)
+    daemons.close()
+
+
+@pytest.fixture
+def with_etcd(on_hosts, cluster, tmp_path, environment):
+    need("etcd")
+    hosts = cluster(3)
+    for host in hosts:
+        host.set_hosts(hosts.hosts_text(host.index) + "".join(f"{one.ipv4} e{one.index + 1}\n" for one in hosts))
+    etcd = Etcd(tmp_path, environment, hosts=hosts.hosts)
+    yield on_hosts(hosts)
+    etcd.close()
+
+
+@pytest.fixture
+def with_ray(on_hosts, cluster, block, tmp_path):
+    """Kept from calling anything outside its hosts by tests/interop/ray_alone."""
+    python = os.environ.get("RAY_PYTHON") or str(ROOT / ".venvs/ray/bin/python")
+    if not os.access(python, os.X_OK):
+        pytest.skip(f"no {python} (set RAY_PYTHON, or run tests/run --full)")
+    alone, library = ROOT / "tests/interop/ray_alone", tmp_path / "own_network.so"
+    run_checked("cc", "-shared", "-fPIC", "-o", library, alone / "own_network.c", "-ldl")
+    with tempfile.TemporaryDirectory(dir="/tmp", ignore_cleanup_errors=True) as short:  # Ray has sockets below it
+        yield on_hosts(cluster(nodes(block)), PATH=f"{Path(python).parent}:/usr/local/bin:/usr/bin", TMPDIR=short,
+                       PYTHONPATH=str(alone), LD_PRELOAD=str(library), RAY_USAGE_STATS_ENABLED="0")
+
+
+@pytest.fixture
+def with_slurm(slurm, ddlaunch):
+    return lambda command: [slurm(["env", f"PATH={Path(ddlaunch).absolute().parent}:/usr/bin", *command])]
+
+
+@pytest.fixture
+def with_allocation(with_slurm):
+    return lambda command: with_slurm(["salloc", "--nodes=2", "--gpus-per-node=2", *command])
+
+
+def missing_output(page, block, process):
+    """The lines that the page shows as the block's output and that the process has not printed."""
+    following = page.blocks[page.blocks.index(block) + 1:][:1]
+    shown = [line for one in following if "output" in one.options for line in one.text.splitlines()]
+    return [line for line in shown
+            if not re.search(".*".join(map(re.escape, line.split("..."))), process.out + process.err)]
+
+
+@pytest.mark.parametrize("page, block", EXAMPLES)
+def test_commands(page, block, folder, request):
+    start = request.getfixturevalue("with_" + block.options.get("with", "nothing"))
+    server = "server" in block.options
+    processes = start(["bash", "-euo", "pipefail", "-c", ("exec " if server else "") + block.text])
+    first = processes[0]
+    if server:
+        wait_until(lambda: not missing_output(page, block, first), first.describe)
+        first.signal(signal.SIGTERM)
+    for process in processes:
+        process.expect(int(block.options.get("exit", 0)), LIMIT_S)
+    assert not missing_output(page, block, first), first.describe()
+    sizes = re.findall(r"\d+", block.options.get("ranks", ""))
+    expected = [f"{rank}/{size}" for size in sizes for rank in range(int(size))]
+    assert sorted((folder / "ranks").read_text().split()) == sorted(expected), first.describe()
+
+
+def test_cpp_compiles():
+    """Each block is the body of a function. One file for all of them reads the headers once."""
+    blocks = [block for page in all_pages() for block in page.blocks if block.language == "cpp"]
+    include = re.compile(r"^#include.*\n", re.MULTILINE)
+    source = "".join(line for block in blocks for line in include.findall(block.text)) + READERS_CODE
+    for number, block in enumerate(blocks):
+        source += f'#line 1 "{block.where}"\nint example{number}() {{\n{include.sub("", block.text)}return 0;\n}}\n'
+    subprocess.run([os.environ.get("CXX", "c++"), "-std=c++17", "-fsyntax-only", f"-I{ROOT}/include",
+                    f"-I{ROOT}/tests/support/stand_in_nccl/include", "-xc++", "-"], input=source, text=True, check=True)

@@ -1,0 +1,87 @@
+"""What the manual names exists, and none of its examples escapes the tests."""
+import re
+from functools import cache
+
+import pytest
+from pages import ROOT, Page, all_pages
+
+each_page = pytest.mark.parametrize("page", all_pages(), ids=lambda page: str(page.path.relative_to(ROOT)))
+
+SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup"}
+COMMAND = re.compile(r"^ *(\$ |(\S*/)?(ddlaunch|srun|sbatch|mpirun|pip|cmake|ctest) +(-|install|.*\.py))", re.MULTILINE)
+SOURCES = ("src", "include", "tests", "examples", "cmake", "CMakeLists.txt")
+
+
+@cache
+def texts_under(*names):
+    paths = [path for name in names for path in (ROOT / name, *(ROOT / name).rglob("*"))]
+    return [path.read_text(errors="replace") for path in paths if path.is_file() and path.suffix not in (".md", ".pyc")]
+
+
+def is_run_elsewhere(page, block):
+    texts = texts_under(*block.options["by"].split(","))
+    if "name" in block.options:
+        return any(page.path.name in text and f'"{block.options["name"]}"' in text for text in texts)
+    return all(any(command.removeprefix("./") in text for text in texts) for command in block.commands())
+
+
+def is_tested(page, block):
+    if "by" in block.options:
+        return is_run_elsewhere(page, block)
+    if block.language == "sh":
+        return block.options.keys() <= SHELL_OPTIONS
+    run_here = [one for one in page.blocks if one.language == "sh" and "by" not in one.options]
+    if "file" in block.options:
+        return any(block.options["file"] in one.text for one in run_here)
+    if "output" in block.options:
+        return page.blocks[page.blocks.index(block) - 1] in run_here
+    is_illustration = block.language in ("text", "json", "mermaid") and not COMMAND.search(block.text)
+    return not block.options and (block.language == "cpp" or is_illustration)
+
+
+def broken_links(page):
+    return [f"{file.name}#{anchor}" for file, anchor in page.links()
+            if not file.exists() or (anchor and anchor not in Page(file).anchors())]
+
+
+def commands_in_prose(page):
+    indented = [line for line in page.prose.splitlines() if line.startswith("    ") and COMMAND.match(line)]
+    return indented + [span for span in page.code_spans() if re.search(r"ddlaunch .*(\.py|\./\w+)", span)]
+
+
+@each_page
+def test_every_example_is_tested(page):
+    assert not [block.where for block in page.blocks if not is_tested(page, block)], "see docs/TESTING.md"
+    assert not commands_in_prose(page), "put them into a block"
+
+
+@each_page
+def test_links_and_names_exist(page):
+    assert not broken_links(page)
+    paths = [span for span in page.code_spans() if re.fullmatch(r"(src|include|tests|examples|docs)/[\w./-]*", span)]
+    assert not [path for path in paths if not (ROOT / path).exists()]
+    known = "".join(texts_under(*SOURCES)) + (ROOT / "docs/COMPATIBILITY.md").read_text()
+    assert not [name for name in re.findall(r"\b(?:DDLAUNCH|DDL|PET)_\w+", page.prose) if name not in known]
+    known = known.replace("_", "-")
+    assert not [flag for flag in re.findall(r"`(--[\w-]+)", page.prose) if flag.replace("_", "-") not in known]
+
+
+def test_readme_links_to_every_page():
+    readme = Page(ROOT / "README.md")
+    assert not {page.path for page in all_pages()} - {readme.path, *(file for file, _ in readme.links())}
+
+
+def test_pages_that_the_sources_name_exist():
+    for name, anchor in set(re.findall(r"(docs/[A-Z_]+\.md)(?:#([\w-]+))?", "".join(texts_under(*SOURCES)))):
+        assert anchor in {"", *Page(ROOT / name).anchors()}, name
+
+
+@pytest.mark.parametrize("text", [
+    "```\nls\n```", "```bash\nls\n```", "```sh rank=2\nls\n```", "```sh by=.ci/run\nnobody runs this\n```",
+    "```sh by=.ci/run name=unknown\nls\n```", "```text\nddlaunch --nnodes=2 x\n```", "```python\nprint()\n```",
+    "```yaml file=unused\na: 1\n```", "```text output\nof nothing\n```", "Run `ddlaunch train.py`.",
+    "    ddlaunch train.py", "[a](missing.md)", "# Here\n[a](#there)"])
+def test_a_bad_page_is_noticed(text, tmp_path):
+    (tmp_path / "page.md").write_text(text + "\n")
+    page = Page(tmp_path / "page.md")
+    assert broken_links(page) or commands_in_prose(page) or not all(is_tested(page, block) for block in page.blocks)
