@@ -5,360 +5,615 @@
 #include <utility>
 
 #include "base/text.hpp"
-#include "core/rounds/first_cause.hpp"
 #include "core/rounds/restart_policy.hpp"
 
 namespace ddl::core {
 namespace {
 
-constexpr auto kFirstSeekNotice = std::chrono::seconds(2);
-constexpr auto kSeekNotice = std::chrono::seconds(10);
-constexpr auto kElectionAway = std::chrono::seconds(5);
+template <class... Handlers>
+struct AgentHandlers : Handlers... {
+    using Handlers::operator()...;
+};
+template <class... Handlers>
+AgentHandlers(Handlers...) -> AgentHandlers<Handlers...>;
+
+// After the last failure nothing waits for the workers, so they may save what they have. But --restart-grace=0 asks
+// for no grace at all.
+Duration last_grace(const AgentSettings& settings) {
+    const Duration restart = settings.restart_grace;
+    return restart == Duration::zero() ? restart : std::max(restart, settings.shutdown_timeout);
+}
 
 }  // namespace
 
-Agent::Agent(AgentSettings settings, Instant now) : settings_(std::move(settings)), now_(now) {
-    if (!settings_.hosts) {
-        seek_until_ = now + settings_.join_timeout;
-        seek_notice_at_ = now + kFirstSeekNotice;
-    }
-    if (settings_.ends_at && now < *settings_.ends_at - settings_.end_notice) {
-        announce_end_at_ = *settings_.ends_at - settings_.end_notice;
+Agent::Agent(AgentSettings settings, Instant now) : context_{std::move(settings), now}, checkpoint_(context_) {
+    if (!context_.settings.hosts) {
+        search_.begin(context_);
     }
 }
 
 std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
-    now_ = now;
+    const AgentHandlers handlers{
+        [this](const SessionUp& e) { on_session_up(e); },
+        [this](const SessionDown& e) { on_session_down(e); },
+        [this](const RoundAwaited& e) { on_round_awaited(e); },
+        [this](const SessionRetry& e) { on_session_retry(e); },
+        [this](const JoinForbidden& e) { on_join_forbidden(e); },
+        [this](const FromCoordinator& e) { on_message(e.message); },
+        [this](const StorePrepared& e) { on_store_prepared(e); },
+        [this](const StoreUsed& e) { on_store_used(e); },
+        [this](const WorkerStarted& e) { on_worker_started(e); },
+        [this](const StartFailed& e) { round_.on_start_failed(context_, e); },
+        [this](const WorkerEnded& e) { on_worker_ended(e); },
+        [this](const WorkerRegistered& e) { round_.workers().registered(e.local_rank, e.stays); },
+        [this](const WorkerReleased& e) { on_worker_released(e); },
+        [this](const WorkerWroteCheckpoint& e) { LastCheckpoint::on_written(context_, round_, e); },
+        [this](const WorkerPassedStep& e) { checkpoint_.on_step_passed(context_, round_, e); },
+        [this](const StepsHeard& e) { LastCheckpoint::on_steps_heard(context_, round_, e.report); },
+        [this](const WorkerJudged& e) { on_worker_judged(e); },
+        [this](const WorkersHung& e) { on_workers_hung(e); },
+        [this](const WorkersSilent& e) {
+            round_.send_if_running(context_, wire::Silent{round_.generation(), e.lasted});
+        },
+        [this](const WorkersQuiet& e) {
+            round_.send_if_running(context_, wire::Quiet{round_.generation(), e.over, e.lasted, e.usual});
+        },
+        [this](const WorkerSeen& e) { on_worker_seen(e); },
+        [this](const Swept& e) { on_swept(e); },
+        [this](const SystemFailed& e) { on_system_failed(e); },
+        [this](const SignalCame& e) { on_signal(e); },
+        [this](const AgentTime&) { on_time(); },
+    };
+    context_.now = now;
     if (state_ != State::kOver) {
-        std::visit([this](const auto& e) { on(e); }, event);
+        std::visit(handlers, event);
     }
-    return std::exchange(effects_, {});
+    return std::exchange(context_.effects, {});
+}
+
+void Agent::on_message(const wire::Message& message) {
+    const auto confused = [this] {
+        finish_with(own_verdict(kExitInternal, "the coordinator sent a message that only agents send"));
+    };
+    const AgentHandlers handlers{
+        [this](const wire::Welcome& m) { on_welcome(m); },
+        [this](const wire::Notice& m) { on_notice(m); },
+        [this](const wire::Assignment& m) { on_assignment(m); },
+        [this](const wire::Propose& m) { on_propose(m); },
+        [this](const wire::Lease& m) { lease_.on_lease(context_, m, local_); },
+        [this](const wire::StepOrder& m) { on_step_order(m); },
+        [this](const wire::WhoRuns& m) { round_.on_who_runs(context_, m); },
+        [this](const wire::Stop& m) { on_stop(m); },
+        [this](const wire::JobOver& m) { finish_with(m); },
+        [this](const wire::Refused& m) {
+            finish_with(own_verdict(
+                kExitUsage, "refused by the coordinator at " + context_.settings.endpoint_text + ": " + m.reason));
+        },
+        [&confused](const auto&) { confused(); },
+    };
+    std::visit(handlers, message);
+}
+
+void Agent::on_time() {
+    if (const std::optional<std::string> why = search_.on_time(context_, session_ != Session::kDown)) {
+        finish_with(own_verdict(search_.member() ? kExitTooFewNodes : kExitJoinTimeout, *why));
+        return;
+    }
+    if (checkpoint_.on_time(context_, round_)) {
+        resume_leaving();
+    }
+    store_.on_time(context_, state_ == State::kInRound);
+    if (ending_) {
+        give_up_on(ending_->on_time(view()));
+    }
+    if (state_ == State::kOver) {
+        return;
+    }
+    lease_.beat_if_due(context_);
+    if (lease_.fell_silent(context_)) {
+        on_silence();
+    }
+    if (lease_.ran_out(context_)) {
+        on_lease_ran_out();
+    }
 }
 
 std::optional<Instant> Agent::next_deadline() const {
-    std::optional<Instant> next;
-    for (const auto& deadline : {kill_at_, give_up_at_, sweep_at_, seek_until_, seek_notice_at_, waiting_notice_at_,
-                                 look_at_store_, beat_at_, silent_at_, fence_at_, notice_until_, announce_end_at_}) {
-        if (deadline && (!next || *deadline < *next)) {
-            next = deadline;
-        }
+    if (state_ == State::kOver) {
+        return std::nullopt;
     }
-    return next;
+    return earliest({search_.next_deadline(), lease_.next_deadline(), store_.next_deadline(),
+                     checkpoint_.next_deadline(), ending_ ? ending_->next_deadline() : std::nullopt});
 }
 
 bool Agent::idle() const {
-    return state_ != State::kRunning && state_ != State::kFinished && state_ != State::kEnding;
+    return state_ != State::kInRound && state_ != State::kEnding;
 }
 
-// ---- the session with the coordinator ---------------------------------------------------------------------------
+// ---- finding and losing the coordinator --------------------------------------------------------------------------
 
-void Agent::on(const SessionUp& event) {
-    session_ = true;
-    greeted_ = false;
-    local_ = event.local;
-    settings_.node.connection_address = event.own_address;
-    if (state_ == State::kSeeking) {
+void Agent::seek() {
+    state_ = State::kSeeking;
+    search_.begin(context_);
+    if (session_ != Session::kDown) {
         greet();
     }
 }
 
 void Agent::greet() {
     state_ = State::kJoining;
-    greeted_ = true;
-    if (leased() && !local_) {
-        silent_at_ = now_ + settings_.terms.lease;
+    session_ = Session::kGreeted;
+    if (context_.leased() && !local_) {
+        lease_.expect_answer(context_);
     }
     wire::Hello hello;
-    hello.terms = settings_.terms;
-    hello.node = settings_.node;
-    hello.last = generation_;
-    hello.last_group_rank = group_rank_;
-    hello.restart_count = restart_count_;
-    for (const Instant at : restarts_at_) {
-        hello.restart_ages.push_back(now_ - at);
+    hello.terms = context_.settings.terms;
+    hello.node = context_.settings.node;
+    hello.last = round_.generation();
+    hello.last_group_rank = round_.group_rank();
+    hello.restart_count = job_.restart_count;
+    for (const Instant at : job_.restarts_at) {
+        hello.restart_ages.push_back(context_.now - at);
     }
-    send(std::move(hello));
+    context_.send(std::move(hello));
 }
 
-void Agent::seek() {
-    state_ = State::kSeeking;
-    next_ = Next::kReadyAgain;
-    last_retry_.clear();
-    if (!seek_until_) {  // else nobody has welcomed this agent since the limit was set
-        seek_until_ = now_ + seek_limit();
-        seek_notice_at_ = now_ + kFirstSeekNotice;
-    }
-    if (session_) {
+void Agent::on_session_up(const SessionUp& event) {
+    session_ = Session::kUp;
+    local_ = event.local;
+    context_.settings.node.connection_address = event.own_address;
+    if (state_ == State::kSeeking) {
         greet();
     }
 }
 
-void Agent::on(const SessionDown& event) {
-    if (!std::exchange(session_, false)) {
-        return;
-    }
-    end_notice();
-    if (over_) {  // on the way out nobody is needed any more
-        // But nobody waits for a leaving node's workers any more; nor for those of a coordinator that was replaced.
-        if (leased() && (leaving_ || local_)) {
-            kill_workers();
-        }
-        return;
-    }
-    stop_beats();
-    if (state_ == State::kJoining) {  // whoever it was has not welcomed this agent: nothing is lost
-        seek();
-        last_retry_ = event.why;
-        return;
-    }
-    if (!event.replaced && speaks_for_others()) {
-        say(Severity::kWarning, "lost the coordinator at " + settings_.endpoint_text + ": " + event.why);
-    }
-    switch (state_) {
-        case State::kPreparing:
-        case State::kWaiting:
-            effects_.emplace_back(CloseStore{});
-            seek();
-            break;
-        case State::kRunning:
-        case State::kFinished:
-            // The coordinator may live and go on without this node: its workers get no time beside the next ones.
-            end_workers(Next::kSeek, leased() ? Duration::zero() : settings_.restart_grace, SIGTERM, event.why);
-            break;
-        case State::kEnding:
-            if (breaking_ && ending_ == Ending::kWorkers && kill_at_) {
-                kill_at_ = std::min<Instant>(*kill_at_, now_ + kOrphanReleaseLimit);
-            } else if (leased() && next_ != Next::kFinish) {
-                kill_workers();
-            }
-            next_ = Next::kSeek;
-            break;
-        case State::kSeeking:
-        case State::kJoining:
-        case State::kOver:
-            break;
-    }
-}
-
-void Agent::on(const SessionRetry& event) {
-    last_retry_ = event.why;
+void Agent::on_session_retry(const SessionRetry& event) {
+    search_.attempt_failed(event.why);
     if (event.nobody_knows) {
-        election_failed_at_ = now_;
+        search_.election_failed(context_.now);
     }
 }
 
 // Whoever has been in a round is not sent away by a password that was changed meanwhile.
-void Agent::on(const JoinForbidden& event) {
-    if (state_ == State::kSeeking && !has_job_) {
-        launcher_over(kExitUsage, event.why);
+void Agent::on_join_forbidden(const JoinForbidden& event) {
+    if (state_ == State::kSeeking && !search_.member()) {
+        finish_with(own_verdict(kExitUsage, event.why));
     } else {
-        last_retry_ = event.why;
+        search_.attempt_failed(event.why);
     }
 }
 
-void Agent::on(const FromCoordinator& event) {
-    std::visit([this](const auto& message) { heard(message); }, event.message);
-}
-
-void Agent::heard(const wire::Welcome& welcome) {
+void Agent::on_welcome(const wire::Welcome& welcome) {
     if (state_ == State::kJoining) {
         state_ = State::kPreparing;
-        seek_until_.reset();
-        seek_notice_at_.reset();
-        job_id_ = welcome.job_id;
-        start_beats();
-        effects_.emplace_back(PrepareStore{});
+        job_.id = welcome.job_id;
+        search_.end();
+        lease_.start_beats(context_);
+        context_.emit(PrepareStore{});
     }
 }
 
-void Agent::on(const StorePrepared& event) {
-    if (state_ != State::kPreparing) {
+void Agent::on_session_down(const SessionDown& event) {
+    if (std::exchange(session_, Session::kDown) == Session::kDown) {
         return;
     }
-    store_port_ = event.port;
-    say_ready();
-}
-
-void Agent::say_ready() {
-    state_ = State::kWaiting;
-    wire::Ready ready;
-    ready.ended = generation_;
-    ready.store_port = store_port_;
-    ready.kept = group_.released();
-    ready.traces = traces_;
-    kept_ = ready.kept;
-    std::vector<DatedDeath> deaths;
-    for (const auto& [death, at] : deaths_) {
-        deaths.push_back({death, at});
-        deaths.back().death.age = now_ - at;
+    resume_leaving();
+    if (outcome_) {  // on the way out no coordinator is needed
+        // But nobody waits for a leaving node's workers any more; nor for those of a coordinator that was replaced.
+        if (context_.leased() && (outcome_->leaving || local_)) {
+            kill_workers();
+        }
+        return;
     }
-    ready.deaths = in_causal_order(std::move(deaths));  // a message has room for the first ones
-    send(std::move(ready));
+    lease_.stop_beats();
+    if (state_ == State::kJoining) {  // whoever it was has not welcomed this agent: nothing is lost
+        seek();
+        search_.attempt_failed(event.why);
+        return;
+    }
+    if (!event.replaced && context_.speaks_for_others()) {
+        context_.say(Severity::kWarning,
+                     "lost the coordinator at " + context_.settings.endpoint_text + ": " + event.why);
+    }
+    if (ending_) {
+        ending_->seek_instead(view());
+    } else if (state_ == State::kInRound) {
+        // The coordinator may live and go on without this node: its workers get no time beside the next ones.
+        const Duration grace = context_.leased() ? Duration::zero() : context_.settings.restart_grace;
+        end_workers({Next::kSeek, grace, GraceFlag::kRestartGrace, event.why});
+    } else {
+        context_.emit(CloseStore{});
+        seek();
+    }
 }
 
-void Agent::heard(const wire::Refused& refused) {
-    launcher_over(kExitUsage, "refused by the coordinator at " + settings_.endpoint_text + ": " + refused.reason);
+void Agent::on_round_awaited(const RoundAwaited& event) {
+    if (ending_ && event.last == round_.generation()) {
+        ending_->restore_grace(context_);
+    }
 }
 
-void Agent::heard(const wire::Notice& notice) {
+void Agent::on_silence() {
+    if (state_ == State::kJoining) {  // it may not be the one, so others are tried
+        context_.emit(DropSession{"no answer"});
+        session_ = Session::kDown;
+        seek();
+        search_.hello_unanswered();
+    } else {
+        drop_session("it has been silent for " + decimal(seconds(context_.settings.terms.lease)) + " s");
+    }
+}
+
+// What the workers have left may still write. Once the job is over nobody goes on without this node.
+void Agent::on_lease_ran_out() {
+    const bool job_is_over = outcome_ && !outcome_->over.doubtful;
+    const bool families = ending_ && ending_->families_have_grace() && !job_is_over;
+    if (!round_.workers().any_working() && !families) {
+        return;
+    }
+    context_.say(Severity::kWarning,
+                 "no lease is left: this node may have been cut off and replaced, so its workers are killed");
+    if (state_ == State::kInRound && local_) {
+        end_workers({Next::kReadyAgain, Duration::zero()});
+    } else if (state_ == State::kInRound) {
+        drop_session("it grants no lease");
+    }
+    kill_workers();
+}
+
+void Agent::drop_session(const std::string& why) {
+    context_.emit(DropSession{why});
+    on_session_down({why});
+}
+
+// ---- a round -----------------------------------------------------------------------------------------------------
+
+void Agent::on_store_prepared(const StorePrepared& event) {
+    if (state_ == State::kPreparing) {
+        state_ = State::kWaiting;
+        store_.prepared(event.port);
+        round_.say_ready(context_, event.port);
+    }
+}
+
+void Agent::on_assignment(const wire::Assignment& assignment) {
+    const bool ready = state_ == State::kWaiting || state_ == State::kAwaitingVerdict;
+    if (!ready || assignment.generation <= round_.generation()) {
+        return;
+    }
+    if (lease_.begin_round(context_, assignment, local_)) {
+        state_ = State::kInRound;
+        remember_job(assignment.restart_count, assignment.restart_ages);
+        store_.begin_round(assignment, context_.now);
+        round_.begin(context_, assignment, job_.id);
+    } else if (local_) {  // this process was stopped: it asks for another round
+        context_.send(wire::Ready{assignment.generation, store_.port(), {}, {}});
+    } else {
+        drop_session("its assignment to round " + std::to_string(assignment.generation.number()) + " came too late");
+    }
+}
+
+// A spare may be the only one that is left to tell the next coordinator how much of the budget has been used.
+void Agent::on_propose(const wire::Propose& propose) {
+    if (propose.agreed) {
+        remember_job(propose.restart_count, propose.restart_ages);
+    }
+}
+
+void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages) {
+    search_.become_member();
+    job_.restart_count = restart_count;
+    job_.restarts_at.clear();
+    for (const Duration age : restart_ages) {
+        job_.restarts_at.push_back(context_.now - age);
+    }
+}
+
+void Agent::on_notice(const wire::Notice& notice) {
     if (!notice.common || !is_said_elsewhere()) {
-        say(notice.warning ? Severity::kWarning : Severity::kInfo, notice.text);
+        context_.say(notice.warning ? Severity::kWarning : Severity::kInfo, notice.text);
     }
 }
 
 // By the coordinator's own node, on the same console.
 bool Agent::is_said_elsewhere() const {
-    return settings_.one_console && session_ && greeted_ && !local_;
+    return context_.settings.one_console && session_ == Session::kGreeted && !local_;
 }
 
-// Without a coordinator all nodes of a console would say the same: a few are enough.
-bool Agent::speaks_for_others() const {
-    constexpr int kSpeakers = 3;
-    return !settings_.one_console || settings_.node.scheduler_order.value_or(0) < kSpeakers;
-}
-
-// So that the others need not wait for a node that is not coming.
-void Agent::say_unable(const std::string& why, int exit_code) {
-    if (session_ && greeted_ && !over_) {
-        send(wire::Unable{settings_.terms.job_id, settings_.node.name, exit_code, why});
+void Agent::on_store_used(const StoreUsed& event) {
+    if (state_ == State::kInRound) {
+        context_.send(store_.clients(event, round_.generation(), context_.now));
     }
 }
 
-void Agent::heard(const wire::JobOver& over) {
-    finish_with(over);
+// It counts also while ending: another node may have noticed the same hang a moment before.
+void Agent::on_workers_hung(const WorkersHung& event) {
+    if (!idle()) {
+        round_.on_workers_hung(context_, event);
+    }
+    if (held_stop_) {
+        end_round(*std::exchange(held_stop_, std::nullopt));
+    }
 }
 
-template <class Other>
-void Agent::heard(const Other& /*message*/) {
-    launcher_over(kExitInternal, "the coordinator sent a message that only agents send");
-}
-
-// ---- signals and time -------------------------------------------------------------------------------------------
-
-void Agent::on(const SignalCame& event) {
-    const std::vector<int>& forwarded = settings_.forward_signals;
-    if (std::find(forwarded.begin(), forwarded.end(), event.signal) != forwarded.end()) {
-        pass_on(event.signal);
+void Agent::on_stop(const wire::Stop& stop) {
+    if (stop.generation != round_.generation()) {
         return;
     }
-    const StopSignals::Meaning meaning = stop_signals_.next(event.signal, now_);
+    if (ending_ && stop.last) {
+        ending_->extend_for_last_round(context_.now + last_grace(context_.settings));
+    }
+    if (state_ != State::kInRound) {
+        return;
+    }
+    if (!is_said_elsewhere()) {
+        context_.say(Severity::kWarning,
+                     "stopping round " + std::to_string(stop.generation.number()) + ": " + stop.why);
+    }
+    if (stop.trace && round_.runs() && !round_.traced()) {
+        held_stop_ = stop;
+        context_.emit(TakeTraces{});
+    } else {
+        end_round(stop);
+    }
+}
+
+void Agent::end_round(const wire::Stop& stop) {
+    if (stop.last) {
+        end_workers({Next::kVerdict, last_grace(context_.settings)});
+    } else if (stop.reason == wire::StopReason::kFailure) {
+        end_workers({Next::kReadyAgain, context_.settings.restart_grace, GraceFlag::kRestartGrace, stop.why});
+    } else {
+        end_workers({Next::kReadyAgain, context_.settings.shutdown_timeout, GraceFlag::kShutdownTimeout, stop.why});
+    }
+}
+
+// ---- ending the workers ------------------------------------------------------------------------------------------
+
+WorkerEnding::View Agent::view() {
+    return {context_, round_, stop_signals_.any()};
+}
+
+void Agent::end_workers(const WorkerEnding::Order& order) {
+    if (order.next != Next::kFinish && resume_leaving()) {
+        return;  // the round has ended before the checkpoint
+    }
+    state_ = State::kEnding;
+    held_stop_.reset();
+    checkpoint_.stop_waiting(context_);
+    search_.end();
+    round_.stop();
+    ending_.emplace(view(), order);
+    go_on_if_ended();
+}
+
+void Agent::kill_workers() {
+    if (ending_) {
+        ending_->kill(view());
+    }
+}
+
+void Agent::on_worker_started(const WorkerStarted& event) {
+    round_.workers().started(event.local_rank, event.pid);
+    if (ending_ && round_.workers().runs(event.local_rank)) {
+        ending_->on_late_start(context_, event.local_rank);
+    }
+}
+
+void Agent::on_worker_ended(const WorkerEnded& event) {
+    round_.on_worker_ended(context_, event);
+    if (ending_) {
+        ending_->on_worker_gone(view());
+        go_on_if_ended();
+    }
+}
+
+void Agent::on_worker_released(const WorkerReleased& event) {
+    if (ending_ && ending_->awaits_release() && event.generation == round_.generation().number()) {
+        round_.workers().released(event.local_rank);
+        ending_->on_worker_gone(view());
+        go_on_if_ended();
+    }
+}
+
+void Agent::on_worker_seen(const WorkerSeen& event) {
+    if (ending_) {
+        give_up_on(ending_->on_worker_seen(round_, event));
+    }
+}
+
+void Agent::on_swept(const Swept& event) {
+    if (!event.out_of_reach.empty()) {
+        context_.say(Severity::kWarning,
+                     "a worker left " + event.out_of_reach +
+                         ", which belongs to another user: it cannot be ended from here and goes on");
+    }
+    if (ending_) {
+        ending_->on_swept(event, context_.now);
+        go_on_if_ended();
+    }
+}
+
+// After the last round the store stays open: other nodes' workers may need it while they save their state.
+void Agent::go_on_if_ended() {
+    if (!ending_->done()) {
+        return;
+    }
+    const Next next = ending_->next();
+    ending_.reset();
+    lease_.end_round();
+    round_.swept();
+    switch (next) {
+        case Next::kReadyAgain:
+            state_ = State::kPreparing;
+            context_.emit(CloseStore{});
+            context_.emit(PrepareStore{});
+            break;
+        case Next::kSeek:
+            context_.emit(CloseStore{});
+            seek();
+            break;
+        case Next::kVerdict:
+            state_ = State::kAwaitingVerdict;
+            round_.say_ready(context_, store_.port());
+            break;
+        case Next::kFinish:
+            if (outcome_->leaving && session_ == Session::kGreeted) {
+                context_.send(wire::Retire{});
+            }
+            finish();
+            break;
+    }
+}
+
+// ---- leaving -----------------------------------------------------------------------------------------------------
+
+void Agent::on_signal(const SignalCame& event) {
+    const std::vector<int>& forwarded = context_.settings.forward_signals;
+    if (std::find(forwarded.begin(), forwarded.end(), event.signal) != forwarded.end()) {
+        forward(event.signal);
+        return;
+    }
+    const bool job_ends = state_ == State::kAwaitingVerdict || (ending_ && ending_->next() == Next::kVerdict);
+    const StopSignals::Meaning meaning = stop_signals_.next(event.signal, context_.now);
     if (meaning == StopSignals::Meaning::kKill) {
-        end_notice();
-        if (state_ == State::kEnding) {
+        if (resume_leaving() || ending_) {
             kill_workers();
         } else {
             leave_by_signal(event.signal, Duration::zero());
         }
-    } else if (meaning == StopSignals::Meaning::kStop && awaits_verdict()) {
-        send(wire::Leaving{event.signal, ""});  // answered by the end of the job
-        say(Severity::kWarning,
-            signal_name(event.signal) + ": the job is ending already; a second signal kills at once");
-    } else if (meaning == StopSignals::Meaning::kStop && !ask_for_checkpoint(event)) {
-        leave_by_signal(event.signal, settings_.shutdown_timeout);
+    } else if (meaning == StopSignals::Meaning::kStop && job_ends && session_ == Session::kGreeted) {
+        context_.send(wire::Leaving{event.signal, ""});  // answered by the end of the job
+        context_.say(Severity::kWarning,
+                     signal_name(event.signal) + ": the job is ending already; a second signal kills at once");
+    } else if (meaning == StopSignals::Meaning::kStop && !checkpoint_.ask(context_, round_, event)) {
+        leave_by_signal(event.signal, context_.settings.shutdown_timeout);
     } else if (meaning == StopSignals::Meaning::kRequest) {
-        say(Severity::kWarning, signal_name(event.signal) + ": leaving already; the next signal kills at once");
+        context_.say(Severity::kWarning,
+                     signal_name(event.signal) + ": leaving already; the next signal kills at once");
     }
 }
 
 // Workers that have just been started know no signal yet, and those that are being ended have had theirs.
-void Agent::pass_on(int signal) {
-    const bool runs = state_ == State::kRunning;
+void Agent::forward(int signal) {
+    const bool runs = round_.runs();
     if (runs) {
-        effects_.emplace_back(SignalWorkers{group_.running(), signal, true});
+        context_.emit(SignalWorkers{round_.workers().running(), signal, true});
     }
     if (said_signals_.insert(runs ? signal : -signal).second) {
-        say(Severity::kInfo, signal_name(signal) + (runs ? ": passed on to the workers"
-                                                         : ": not passed on, since no workers run at the moment"));
+        context_.say(Severity::kInfo,
+                     signal_name(signal) +
+                         (runs ? ": passed on to the workers" : ": not passed on, since no workers run at the moment"));
     }
 }
 
-void Agent::on(const AgentTime& /*event*/) {
-    if (election_away() && seek_until_ && has_job_) {  // a running job waits for it for ever
-        seek_until_ = now_ + std::max<Duration>(seek_limit(), kElectionAway);
+void Agent::on_step_order(const wire::StepOrder& order) {
+    if (checkpoint_.on_order(context_, round_, order)) {
+        resume_leaving();
     }
-    if (due(seek_until_, now_)) {
-        launcher_over(has_job_ ? kExitTooFewNodes : kExitJoinTimeout,
-                      "no coordinator at " + settings_.endpoint_text + " within " +
-                          std::to_string(static_cast<long>(seconds(seek_limit()))) + " s" + seek_text());
+}
+
+// Its word counts also when it has died since: it was said before.
+void Agent::on_worker_judged(const WorkerJudged& event) {
+    if (outcome_ || round_.generation().counter == 0) {
         return;
     }
-    if (due(seek_notice_at_, now_)) {
-        seek_notice_at_ = now_ + kSeekNotice;
-        const auto left = std::chrono::ceil<std::chrono::seconds>(seek_until_.value_or(now_) - now_);
-        const bool for_ever = election_away() && has_job_;
-        const bool nobody = !session_ && !has_job_ && !settings_.line_for_seekers.empty();
-        if (speaks_for_others()) {
-            say(Severity::kInfo,
-                "waiting for the coordinator at " + settings_.endpoint_text + seek_text() +
-                    (for_ever ? "; the job goes on when it answers" : "; " + std::to_string(left.count()) + " s left") +
-                    (nobody ? "; " + settings_.line_for_seekers : ""));
+    const int rank = round_.rank_of(event.local_rank);
+    if (event.verdict.kind == wire::VerdictKind::kDoNotRetry) {
+        if (session_ == Session::kGreeted) {
+            context_.send(wire::InVain{round_.generation(), rank, event.verdict.why});
         }
+        return;
     }
-    if (due(announce_end_at_, now_)) {
-        announce_end();
+    static_cast<void>(stop_signals_.next(SIGTERM, context_.now));  // the next one is the second
+    const std::string unfit = "its rank " + std::to_string(rank) + " holds it for unfit: " + event.verdict.why;
+    const std::string why = "node " + context_.settings.node.name + " takes no further part: " + unfit;
+    leave({SIGTERM, unfit}, own_verdict(kExitTooFewNodes, why), why, context_.settings.restart_grace);
+}
+
+void Agent::on_system_failed(const SystemFailed& event) {
+    if (session_ == Session::kGreeted && !outcome_) {  // the others need not wait for a node that is not coming
+        context_.send(
+            wire::Unable{context_.settings.terms.job_id, context_.settings.node.name, kExitInternal, event.what});
     }
-    if (due(notice_until_, now_)) {
-        end_notice();
+    finish_with(own_verdict(kExitInternal, event.what));
+}
+
+// Obeys a SIGTERM that was put off for a checkpoint. False: there is none.
+bool Agent::resume_leaving() {
+    const std::optional<Duration> grace = checkpoint_.stop_waiting(context_);
+    if (grace) {
+        leave_by_signal(SIGTERM, *grace);
     }
-    const bool serves = state_ == State::kRunning || state_ == State::kFinished;
-    if (due(look_at_store_, now_) && serves) {
-        constexpr int kMoreSeldom = 4;
-        look_at_store_ = now_ + kMoreSeldom * (now_ - round_began_);
-        effects_.emplace_back(LookAtStore{});
+    return grace.has_value();
+}
+
+void Agent::leave_by_signal(int signal, Duration grace) {
+    const int exit_code = round_.generation().counter > 0 ? kExitStopped : kExitSignalBase + signal;
+    const std::string name = signal_name(signal);
+    leave({signal, ""}, own_verdict(exit_code, "stopped by " + name), name, grace);
+}
+
+// For this node alone, as far as it can know.
+void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::string& cause, Duration grace) {
+    if (session_ == Session::kGreeted) {
+        context_.send(word);
     }
-    if (state_ == State::kEnding) {
-        ending_time();
+    if (!outcome_) {
+        outcome_ = Outcome{.over = std::move(over), .known_at = context_.now, .leaving = true};
     }
-    if (state_ != State::kOver) {
-        lease_time();
+    if (ending_) {
+        ending_->finish_instead(view());
+        context_.say(Severity::kWarning,
+                     cause + ": leaving once the workers have ended; a second signal kills at once");
+        return;
+    }
+    const std::size_t running = round_.workers().running().size();
+    const std::string ending = ": ending " + std::to_string(running) + (running == 1 ? " worker, " : " workers, ") +
+                               std::to_string(static_cast<int>(seconds(grace))) +
+                               " s grace; a second signal kills at once";
+    context_.say(Severity::kWarning, cause + (running == 0 ? ": leaving" : ending));
+    end_workers({.next = Next::kFinish, .grace = grace, .signal = word.signal, .announced = true});
+}
+
+void Agent::finish_with(wire::JobOver over) {
+    outcome_ = Outcome{std::move(over), context_.now};
+    if (ending_) {
+        ending_->finish_instead(view());
+    } else {
+        end_workers({Next::kFinish, context_.settings.shutdown_timeout});
     }
 }
 
-// The last round has failed, and the coordinator will say how the job ends once all workers have ended.
-bool Agent::awaits_verdict() const {
-    return next_ == Next::kVerdict && session_ && greeted_ && (state_ == State::kEnding || state_ == State::kWaiting);
-}
-
-// Before a job's first round it has yet to form, afterwards it has to come back.
-Duration Agent::seek_limit() const {
-    return has_job_ ? settings_.rejoin_timeout : settings_.join_timeout;
-}
-
-// What fails is tried again within this time.
-bool Agent::election_away() const {
-    return election_failed_at_ && now_ < *election_failed_at_ + kElectionAway;
-}
-
-std::string Agent::seek_text() const {
-    if (session_ && !election_away()) {
-        return ": connected, but no answer (is it ddlaunch that listens there, and does it run?)";
+// A process that outlives SIGKILL sits in the kernel: nothing can be done about it from here.
+void Agent::give_up_on(const std::optional<std::string>& unkillable) {
+    if (unkillable) {
+        const std::string why = *unkillable + " does not end although it was killed (uninterruptible sleep?)";
+        outcome_ = Outcome{own_verdict(kExitInternal, why), context_.now};
+        ending_.reset();
+        finish();
     }
-    return ": " + (last_retry_.empty() ? "no answer" : last_retry_);
 }
 
-void Agent::on(const SystemFailed& event) {
-    say_unable(event.what, kExitInternal);
-    launcher_over(kExitInternal, event.what);
-}
-
-bool Agent::leased() const {
-    return settings_.terms.lease > Duration::zero();
-}
-
-bool Agent::due(std::optional<Instant>& deadline, Instant now) {
-    if (!deadline || *deadline > now) {
-        return false;
+void Agent::finish() {
+    state_ = State::kOver;
+    wire::JobOver& over = outcome_->over;
+    for (wire::Death& death : over.deaths) {  // the workers may have taken long to end
+        death.age += context_.now - outcome_->known_at;
     }
-    deadline.reset();
-    return true;
+    context_.emit(Report{over, is_said_elsewhere() && !over.doubtful});
+    context_.emit(Finish{over.exit_code});
 }
 
-void Agent::send(wire::Message message) {
-    effects_.emplace_back(ToCoordinator{std::move(message)});
-}
-
-void Agent::say(Severity severity, std::string text) {
-    effects_.emplace_back(Say{severity, std::move(text)});
+// An end that no coordinator has decided: the job may go on elsewhere.
+wire::JobOver Agent::own_verdict(int exit_code, std::string why) const {
+    wire::JobOver over;
+    over.exit_code = exit_code;
+    over.origin = wire::ExitOrigin::kLauncher;
+    over.why = std::move(why);
+    over.restart_count = job_.restart_count;
+    over.doubtful = true;
+    return over;
 }
 
 }  // namespace ddl::core

@@ -1,6 +1,6 @@
 // The workers of this node in one round: which live, which ended how, and what that means for the node.
 //
-// A plain value owned by core::Agent, which feeds it starts and ends and asks it questions. It decides nothing about
+// A plain value owned by core::LocalRound; it is fed starts and ends and asked questions. It decides nothing about
 // the job. A worker that ended after the launcher had signalled it is "stopped": never a failure, never a success.
 //
 //               | started     | ended with 0 | ended otherwise | ended, stopped
@@ -41,6 +41,9 @@ public:
     [[nodiscard]] std::vector<int> working() const;   // running and not released
     [[nodiscard]] std::vector<int> staying() const;   // working, and can be released
     [[nodiscard]] std::vector<int> released() const;  // and still alive
+    [[nodiscard]] bool runs(int local_rank) const {
+        return state(local_rank) == State::kRunning;
+    }
     [[nodiscard]] bool any_running() const;
     [[nodiscard]] bool any_working() const;
     [[nodiscard]] bool all_succeeded() const;

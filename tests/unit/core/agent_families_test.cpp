@@ -201,5 +201,17 @@ TEST(Families, AreNotNamedWhereTheyAreBeingKilled) {
     EXPECT_THAT(agent.text(AgentTime{}), Not(HasSubstr("say")));
 }
 
+TEST(KeptChildren, ASecondSignalWhileACheckpointIsAwaitedFinishesOnce) {
+    AgentSettings settings = agent_settings();
+    settings.keep_children = true;
+    AgentHarness agent(settings);
+    agent.run();
+    agent.step(SignalCame{SIGTERM, true});
+    agent.step(AgentHarness::ended(0, 0));
+    agent.step(AgentHarness::ended(1, 0));
+    agent.advance(StopSignals::kOneRequest);
+    EXPECT_EQ(agent.text(SignalCame{SIGTERM}), "leaving 15, say, left, report, finish 66");
+}
+
 }  // namespace
 }  // namespace ddl::core

@@ -1,5 +1,4 @@
-// The state x event table at the top of core/agent/agent.hpp, pair by pair. A pair that a state doesn't list has no
-// effect.
+// What core::Agent does in each state at each event. A pair that a state does not list has no effect.
 
 #include <algorithm>
 #include <functional>

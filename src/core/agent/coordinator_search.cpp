@@ -1,0 +1,68 @@
+#include "core/agent/coordinator_search.hpp"
+
+#include <algorithm>
+
+namespace ddl::core {
+namespace {
+
+constexpr auto kFirstSeekNotice = std::chrono::seconds(2);
+constexpr auto kSeekNotice = std::chrono::seconds(10);
+constexpr auto kElectionAway = std::chrono::seconds(5);  // an election that fails is tried again within this time
+constexpr const char* kHelloUnanswered =
+    "connected, but no answer (is it ddlaunch that listens there, and does it run?)";
+
+}  // namespace
+
+void CoordinatorSearch::begin(const AgentContext& context) {
+    last_failure_.clear();
+    if (!give_up_at_) {
+        give_up_at_ = context.now + limit(context.settings);
+        say_at_ = context.now + kFirstSeekNotice;
+    }
+}
+
+void CoordinatorSearch::end() {
+    give_up_at_.reset();
+    say_at_.reset();
+}
+
+void CoordinatorSearch::hello_unanswered() {
+    last_failure_ = kHelloUnanswered;
+}
+
+std::optional<std::string> CoordinatorSearch::on_time(AgentContext& context, bool connected) {
+    if (!give_up_at_) {
+        return std::nullopt;
+    }
+    const AgentSettings& settings = context.settings;
+    const bool election_away = election_failed_at_ && context.now < *election_failed_at_ + kElectionAway;
+    const bool for_ever = election_away && member_;
+    if (for_ever) {
+        give_up_at_ = context.now + std::max<Duration>(limit(settings), kElectionAway);
+    }
+    const std::string failure = last_failure_.empty() ? "no answer" : last_failure_;
+    const std::string why = connected && !election_away ? kHelloUnanswered : failure;
+    if (*give_up_at_ <= context.now) {
+        end();
+        return "no coordinator at " + settings.endpoint_text + " within " +
+               std::to_string(static_cast<long>(seconds(limit(settings)))) + " s: " + why;
+    }
+    if (context.due(say_at_)) {
+        say_at_ = context.now + kSeekNotice;
+        const auto left = std::chrono::ceil<std::chrono::seconds>(*give_up_at_ - context.now);
+        const std::string outlook =
+            for_ever ? "the job goes on when it answers" : std::to_string(left.count()) + " s left";
+        const bool hint = !connected && !member_ && !settings.line_for_seekers.empty();
+        if (context.speaks_for_others()) {
+            context.say(Severity::kInfo, "waiting for the coordinator at " + settings.endpoint_text + ": " + why +
+                                             "; " + outlook + (hint ? "; " + settings.line_for_seekers : ""));
+        }
+    }
+    return std::nullopt;
+}
+
+Duration CoordinatorSearch::limit(const AgentSettings& settings) const {
+    return member_ ? settings.rejoin_timeout : settings.join_timeout;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,87 @@
+#include "core/agent/last_checkpoint.hpp"
+
+#include <algorithm>
+#include <csignal>
+
+namespace ddl::core {
+namespace {
+
+constexpr int kEndingPart = 6;  // of the shutdown timeout, kept for ending the workers afterwards
+
+}  // namespace
+
+LastCheckpoint::LastCheckpoint(const AgentContext& context) {
+    if (context.settings.ends_at && context.now < *context.settings.ends_at - context.settings.end_notice) {
+        announce_end_at_ = *context.settings.ends_at - context.settings.end_notice;
+    }
+}
+
+bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const SignalCame& event) {
+    const Duration limit = context.settings.shutdown_timeout;
+    if (!event.asks || event.signal != SIGTERM || !round.runs() || limit == Duration::zero()) {
+        return false;
+    }
+    const Duration left = limit - limit / kEndingPart;
+    wait_until_ = context.now + left;
+    context.send(wire::CheckpointWish{round.generation(), left});
+    context.say(Severity::kWarning, "SIGTERM: leaving after a checkpoint of all workers, or in " +
+                                        std::to_string(static_cast<int>(seconds(left))) +
+                                        " s; a second signal kills at once");
+    return true;
+}
+
+std::optional<Duration> LastCheckpoint::stop_waiting(const AgentContext& context) {
+    if (const std::optional<Instant> until = std::exchange(wait_until_, std::nullopt)) {
+        return std::max(*until + context.settings.shutdown_timeout / kEndingPart - context.now, Duration::zero());
+    }
+    return std::nullopt;
+}
+
+bool LastCheckpoint::on_time(AgentContext& context, const LocalRound& round) {
+    if (context.due(announce_end_at_)) {
+        constexpr auto kLater = std::chrono::seconds(5);
+        const Duration left = *context.settings.ends_at - context.now;
+        if (!round.runs() && kLater < left) {
+            announce_end_at_ = context.now + kLater;
+        } else if (round.group_rank() == 0) {  // all nodes have the scheduler's word: one of them says it
+            round.send_if_running(context, wire::CheckpointWish{round.generation(), left});
+        }
+    }
+    return wait_until_ && *wait_until_ <= context.now;
+}
+
+bool LastCheckpoint::on_order(AgentContext& context, const LocalRound& round, const wire::StepOrder& order) {
+    if (round.runs() && order.generation == round.generation()) {
+        if (order.action == wire::StepAction::kDone) {
+            return true;
+        }
+        passed_.clear();
+        context.emit(OrderSteps{order});
+    } else if (order.action == wire::StepAction::kAsk || order.action == wire::StepAction::kPropose) {
+        context.send(wire::StepReport{.generation = order.generation, .number = order.number, .able = false});
+    }
+    return false;
+}
+
+void LastCheckpoint::on_steps_heard(AgentContext& context, const LocalRound& round, wire::StepReport report) {
+    report.able = report.able && round.workers().running().size() == round.workers().size();
+    context.send(report);
+}
+
+void LastCheckpoint::on_step_passed(AgentContext& context, const LocalRound& round, const WorkerPassedStep& event) {
+    if (!round.runs() || event.generation != round.generation().number()) {
+        return;
+    }
+    passed_.insert(event.local_rank);
+    if (passed_.size() == round.workers().size()) {
+        context.send(wire::StepReport{.generation = round.generation(), .able = true, .passed = true});
+    }
+}
+
+void LastCheckpoint::on_written(AgentContext& context, const LocalRound& round, const WorkerWroteCheckpoint& event) {
+    if (event.generation == round.generation().number()) {
+        round.send_if_running(context, wire::CheckpointDone{round.generation()});
+    }
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,173 @@
+#include "core/agent/local_round.hpp"
+
+#include <algorithm>
+#include <csignal>
+
+#include "core/rounds/traces.hpp"
+
+namespace ddl::core {
+
+void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port) {
+    promised_ = workers_.released();
+    for (auto& [death, at] : deaths_) {
+        death.age = context.now - at;
+    }
+    // A message has room for the first deaths only.
+    context.send(wire::Ready{generation_, store_port, in_causal_order(deaths_), promised_, traces_});
+}
+
+// A worker that has died since it was promised leaves its rank to nobody: the round fails at once, and the next is told
+// the truth.
+void LocalRound::begin(AgentContext& context, const wire::Assignment& assignment, const std::string& job_id) {
+    phase_ = Phase::kRunning;
+    generation_ = assignment.generation;
+    group_rank_ = assignment.group_rank;
+    base_rank_ = assignment.base_rank;
+    deaths_.clear();
+    last_success_.reset();
+    for (const wire::Trace& trace : std::exchange(traces_, {})) {  // had the job ended, its report would tell
+        context.say(Severity::kWarning, "before the restart: " + describe(trace));
+    }
+    if (workers_.size() == 0) {
+        workers_ = WorkerGroup(context.settings.node.workers);
+    }
+    workers_.begin_round();
+    context.emit(StartWorkers{assignment, job_id, workers_.running()});
+    for (const int local_rank : std::exchange(promised_, {})) {
+        if (!workers_.runs(local_rank)) {
+            wire::Death death = death_of(context, local_rank, wire::DeathKind::kExited, 1);
+            death.message = "it died between two rounds";
+            note_death(context, std::move(death));
+        }
+    }
+}
+
+void LocalRound::stop() {
+    if (runs()) {
+        phase_ = Phase::kOver;
+    }
+}
+
+void LocalRound::swept() {
+    phase_ = workers_.any_running() ? Phase::kOver : Phase::kClean;
+}
+
+void LocalRound::on_start_failed(AgentContext& context, const StartFailed& event) {
+    if (workers_.state(event.local_rank) != WorkerGroup::State::kNotStarted ||
+        workers_.start_failed(event.local_rank) != WorkerGroup::State::kFailed) {
+        return;
+    }
+    wire::Death death = death_of(context, event.local_rank, wire::DeathKind::kStartFailed, event.error);
+    death.message = event.what;
+    note_death(context, std::move(death));
+}
+
+void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event) {
+    if (!workers_.runs(event.local_rank)) {
+        return;
+    }
+    const bool success = !event.signalled && event.status == 0;
+    const WorkerGroup::State state = workers_.ended(event.local_rank, success, event.stopped);
+    // One that had failed before it was stopped may be the cause of what the others died of.
+    const bool had_failed = state == WorkerGroup::State::kStopped && event.error_age;
+    if (state == WorkerGroup::State::kFailed || had_failed) {
+        const wire::DeathKind kind = !event.signalled      ? wire::DeathKind::kExited
+                                     : event.out_of_memory ? wire::DeathKind::kOutOfMemory
+                                                           : wire::DeathKind::kSignalled;
+        wire::Death death = death_of(context, event.local_rank, kind, event.status);
+        death.memory_ran_out = event.out_of_memory && !event.signalled;
+        death.message = event.message;
+        death.stderr_tail = event.stderr_tail;
+        death.error_file = event.error_file;
+        death.log_file = event.log_file;
+        death.age =
+            had_failed ? *event.error_age : std::min<Duration>(event.error_age.value_or(Duration{}), kSlowestExit);
+        death.told_to_end = had_failed;
+        death.ran_on = had_failed && event.ran_on;
+        note_death(context, std::move(death));
+    } else if (state == WorkerGroup::State::kSucceeded) {
+        note_success(context, event);
+    }
+}
+
+void LocalRound::note_success(AgentContext& context, const WorkerEnded& event) {
+    const bool first = workers_.succeeded() == 1;
+    if (first || !event.message.empty()) {  // the others may have needed it
+        wire::Death exit = death_of(context, event.local_rank, wire::DeathKind::kExited, 0);
+        exit.message = event.message;
+        exit.stderr_tail = event.stderr_tail;
+        exit.error_file = event.error_file;
+        deaths_.push_back({std::move(exit), context.now - event.error_age.value_or(Duration::zero())});
+    }
+    last_success_ = context.now;
+    if (workers_.all_succeeded()) {
+        send_if_running(context, wire::Finished{generation_});
+        stop();
+    } else if (first) {
+        send_if_running(context, wire::FirstExit{generation_});
+    }
+}
+
+// Whoever hangs leaves no round by itself, so it cannot stay.
+void LocalRound::on_workers_hung(AgentContext& context, const WorkersHung& event) {
+    if (traces_.empty()) {  // the first look tells most
+        traces_ = event.traces;
+    }
+    for (const Hung& hung : event.workers) {
+        if (!workers_.runs(hung.local_rank)) {
+            continue;
+        }
+        workers_.registered(hung.local_rank, false);
+        wire::Death death =
+            death_of(context, hung.local_rank, wire::DeathKind::kHung, hung.stopped ? SIGSTOP : SIGABRT);
+        death.message = hung.what + (hung.stopped ? "; it was stopped by a signal" : "");
+        death.age = hung.ago;
+        note_death(context, std::move(death));
+    }
+}
+
+void LocalRound::on_who_runs(AgentContext& context, const wire::WhoRuns& question) const {
+    if (question.generation != generation_ || !runs()) {
+        return;
+    }
+    const std::vector<int> running = workers_.running();
+    wire::StillRunning answer{generation_, static_cast<int>(running.size()), {}, {}};
+    for (std::size_t i = 0; i < std::min(running.size(), wire::kMaxProcessesNamed); ++i) {
+        answer.first.push_back({base_rank_ + running[i], workers_.pid(running[i])});
+    }
+    answer.since_exit = last_success_ ? context.now - *last_success_ : Duration::zero();
+    context.send(std::move(answer));
+}
+
+void LocalRound::send_if_running(AgentContext& context, wire::Message message) const {
+    if (runs()) {
+        context.send(std::move(message));
+    }
+}
+
+bool LocalRound::died_of_stop_signal(int local_rank) const {
+    return std::any_of(deaths_.begin(), deaths_.end(), [local_rank](const DatedDeath& dated) {
+        const wire::Death& death = dated.death;
+        return death.local_rank == local_rank && death.kind == wire::DeathKind::kSignalled &&
+               (death.status == SIGTERM || death.status == SIGINT);
+    });
+}
+
+void LocalRound::note_death(AgentContext& context, wire::Death death) {
+    send_if_running(context, wire::Failed{generation_, death});
+    const Instant at = context.now - death.age;
+    deaths_.push_back({std::move(death), at});
+}
+
+wire::Death LocalRound::death_of(const AgentContext& context, int local_rank, wire::DeathKind kind, int status) const {
+    wire::Death death;
+    death.kind = kind;
+    death.local_rank = local_rank;
+    death.rank = base_rank_ + local_rank;
+    death.node = context.settings.node.name;
+    death.pid = workers_.pid(local_rank);
+    death.status = status;
+    return death;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,235 @@
+#include "core/agent/worker_ending.hpp"
+
+#include <algorithm>
+
+#include "base/text.hpp"
+
+namespace ddl::core {
+namespace {
+
+// From KILL until a process that still exists is called unkillable (uninterruptible sleep).
+constexpr auto kUnkillable = std::chrono::seconds(10);
+constexpr auto kFirstSweepPause = std::chrono::milliseconds(2);
+constexpr auto kLongestSweepPause = std::chrono::milliseconds(100);
+// So long nobody wonders what a node that has no workers any more waits for.
+constexpr auto kUnexplained = std::chrono::seconds(2);
+
+struct Leftovers {
+    std::vector<int> at_once;  // local ranks whose families are killed without a grace
+    bool others = false;       // there may be families that have one
+};
+
+bool is_last(WorkerEnding::Next next) {
+    return next == WorkerEnding::Next::kVerdict || next == WorkerEnding::Next::kFinish;
+}
+
+// Workers that failed, and those that have to run again after all, leave nothing that would be worth waiting for. But
+// who signals this agent may signal all processes of the job, as schedulers do: then a worker has not failed either.
+Leftovers leftovers(const WorkerEnding::View& view, bool last_round) {
+    const WorkerGroup& group = view.round.workers();
+    Leftovers result;
+    for (int rank = 0; rank < static_cast<int>(group.size()); ++rank) {
+        const WorkerGroup::State state = group.state(rank);
+        const bool asked = view.signalled && view.round.died_of_stop_signal(rank);
+        if (state == WorkerGroup::State::kStopped || (last_round && state == WorkerGroup::State::kSucceeded) || asked) {
+            result.others = true;
+        } else if (state == WorkerGroup::State::kSucceeded || state == WorkerGroup::State::kFailed) {
+            result.at_once.push_back(rank);
+        }
+    }
+    return result;
+}
+
+}  // namespace
+
+WorkerEnding::WorkerEnding(const View& view, const Order& order)
+    : next_(order.next),
+      flag_(order.flag),
+      may_stay_(!is_last(order.next) && !view.round.workers().staying().empty()),
+      force_(order.grace > Duration::zero() ? Force::kGrace : Force::kNoGrace),
+      deadline_(view.context.now + order.grace) {
+    if (still_to_end(view).empty()) {
+        turn_to_families(view);
+    } else if (may_stay_) {
+        break_round(view, order);
+    } else if (force_ == Force::kNoGrace) {
+        kill(view);
+    } else {
+        if (!order.announced) {
+            say_at_ = view.context.now + kUnexplained;
+        }
+        view.context.emit(SignalWorkers{still_to_end(view), order.signal});
+    }
+}
+
+std::vector<int> WorkerEnding::still_to_end(const View& view) const {
+    return may_stay_ ? view.round.workers().working() : view.round.workers().running();
+}
+
+void WorkerEnding::break_round(const View& view, const Order& order) {
+    const bool orphaned = next_ == Next::kSeek && view.context.leased();
+    deadline_ = std::max(deadline_, view.context.now + (orphaned ? kOrphanReleaseLimit : kReleaseLimit));
+    const std::vector<int> staying = view.round.workers().staying();
+    std::vector<int> others = still_to_end(view);
+    std::erase_if(others, [&staying](int rank) { return std::binary_search(staying.begin(), staying.end(), rank); });
+    view.context.emit(BreakRound{staying, order.why});
+    if (!others.empty()) {
+        view.context.emit(SignalWorkers{others, force_ == Force::kNoGrace ? SIGKILL : order.signal});
+    }
+}
+
+void WorkerEnding::kill(const View& view) {
+    if (killed()) {
+        return;
+    }
+    force_ = Force::kKilled;
+    deadline_ = view.context.now + kUnkillable;
+    if (awaited_ == Awaited::kWorkers) {
+        signal_workers(view.context, still_to_end(view));
+    } else {
+        sweeps_.next_at.reset();
+        sweep(view, SIGKILL);
+    }
+}
+
+void WorkerEnding::signal_workers(AgentContext& context, std::vector<int> local_ranks) {
+    awaited_ = Awaited::kWorkers;
+    sweeps_.next_at.reset();
+    context.emit(SignalWorkers{std::move(local_ranks), killed() ? SIGKILL : SIGTERM});
+}
+
+void WorkerEnding::finish_instead(const View& view) {
+    next_ = Next::kFinish;
+    if (std::exchange(may_stay_, false) && view.round.workers().any_running()) {
+        signal_workers(view.context, still_to_end(view));
+    }
+}
+
+void WorkerEnding::seek_instead(const View& view) {
+    next_ = Next::kSeek;
+    if (awaits_release() && !killed()) {
+        deadline_ = std::min(deadline_, view.context.now + kOrphanReleaseLimit);
+    } else if (view.context.leased()) {
+        kill(view);
+    }
+}
+
+void WorkerEnding::restore_grace(const AgentContext& context) {
+    if (next_ == Next::kSeek && may_stay_ && !killed()) {
+        deadline_ = context.now + std::max<Duration>(context.settings.restart_grace, kReleaseLimit);
+    }
+}
+
+void WorkerEnding::extend_for_last_round(Instant until) {
+    if (next_ == Next::kReadyAgain && !may_stay_ && !killed()) {
+        deadline_ = std::max(deadline_, until);
+        flag_ = GraceFlag::kShutdownTimeout;
+    }
+}
+
+// It was being started when the end was decided.
+void WorkerEnding::on_late_start(AgentContext& context, int local_rank) {
+    signal_workers(context, {local_rank});
+}
+
+void WorkerEnding::on_worker_gone(const View& view) {
+    if (awaited_ == Awaited::kWorkers && still_to_end(view).empty()) {
+        turn_to_families(view);
+    }
+}
+
+// A worker may be a shell around the program, which dies of the signal at once while the program saves its work.
+void WorkerEnding::turn_to_families(const View& view) {
+    awaited_ = Awaited::kFamilies;
+    sweeps_.empty_in_a_row = 0;
+    sweeps_.pause = kFirstSweepPause;
+    say_at_.reset();
+    const bool kept =
+        view.context.settings.keep_children && next_ == Next::kFinish && view.round.workers().all_succeeded();
+    if (view.round.clean() || kept) {
+        awaited_ = Awaited::kNobody;
+    } else if (killed()) {
+        sweep(view, SIGKILL);
+    } else if (force_ == Force::kGrace && leftovers(view, is_last(next_)).others) {
+        say_at_ = view.context.now + kUnexplained;
+        sweep(view, SIGTERM);
+    } else {
+        kill(view);
+    }
+}
+
+void WorkerEnding::sweep(const View& view, int signal) const {
+    view.context.emit(SweepFamilies{signal, killed() ? std::vector<int>{} : leftovers(view, is_last(next_)).at_once});
+}
+
+void WorkerEnding::on_swept(const Swept& event, Instant now) {
+    if (awaited_ != Awaited::kFamilies) {
+        return;
+    }
+    constexpr int kEmptyIsGone = 2;
+    sweeps_.empty_in_a_row = event.remaining == 0 ? sweeps_.empty_in_a_row + 1 : 0;
+    if ((event.remaining == 0 && event.certain) || sweeps_.empty_in_a_row >= kEmptyIsGone) {
+        awaited_ = Awaited::kNobody;
+        return;
+    }
+    sweeps_.example = event.example;
+    sweeps_.next_at = now + sweeps_.pause;
+    sweeps_.pause = std::min<Duration>(2 * sweeps_.pause, kLongestSweepPause);
+}
+
+std::optional<std::string> WorkerEnding::on_time(const View& view) {
+    AgentContext& context = view.context;
+    if (deadline_ <= context.now) {
+        kill(view);
+    }
+    if (context.due(sweeps_.next_at)) {
+        sweep(view, killed() ? SIGKILL : 0);
+    }
+    if (context.due(say_at_) && !killed()) {
+        say_who_is_waited_for(view);
+    }
+    if (context.now < deadline_) {
+        return std::nullopt;
+    }
+    constexpr auto kLate = std::chrono::seconds(1);
+    if (std::exchange(deadline_, context.now + kLate) + kLate <= context.now) {
+        return std::nullopt;  // this process was stopped itself: it has yet to hear what has ended meanwhile
+    }
+    if (const std::vector<int> running = still_to_end(view); !running.empty()) {
+        context.emit(LookAtWorker{running.front()});
+        return std::nullopt;
+    }
+    return sweeps_.example;
+}
+
+std::optional<std::string> WorkerEnding::on_worker_seen(const LocalRound& round, const WorkerSeen& event) const {
+    if (!killed() || !round.workers().runs(event.local_rank)) {
+        return std::nullopt;
+    }
+    return "rank " + std::to_string(round.rank_of(event.local_rank)) + " (pid " +
+           std::to_string(round.workers().pid(event.local_rank)) + ", " + event.doing + ")";
+}
+
+void WorkerEnding::say_who_is_waited_for(const View& view) const {
+    const auto left = std::chrono::ceil<std::chrono::seconds>(deadline_ - view.context.now);
+    const std::string limit = "; SIGKILL in " + std::to_string(left.count()) + " s";
+    if (awaited_ == Awaited::kFamilies) {
+        view.context.say(Severity::kInfo,
+                         "the workers have ended; waiting for what they left: " + sweeps_.example + limit);
+        return;
+    }
+    constexpr std::size_t kNamed = 8;
+    const std::vector<int> running = still_to_end(view);
+    std::vector<std::string> ranks;
+    for (std::size_t i = 0; i < std::min(running.size(), kNamed); ++i) {
+        ranks.push_back(std::to_string(view.round.rank_of(running[i])));
+    }
+    const std::string more = running.size() > kNamed ? " and " + std::to_string(running.size() - kNamed) + " more" : "";
+    const std::string who =
+        running.size() == 1 ? "rank " + ranks[0] + " has" : "ranks " + join(ranks, ", ") + more + " have";
+    const char* flag = flag_ == GraceFlag::kRestartGrace ? " (--restart-grace)" : " (--shutdown-timeout)";
+    view.context.say(Severity::kInfo,
+                     who + " been told to end and may save work" + limit + flag + ", or at the second Ctrl-C");
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,101 @@
+// One ending of this node's workers: a signal, the grace, SIGKILL. The processes that they leave behind, their
+// families, have the rest of the grace. Whoever outlives SIGKILL for long is named, and the agent gives up.
+//
+// A part of core::Agent, which makes one for each ending and does what next() says once it is done().
+//
+// If another round may follow, workers that can stay (run_elastic) get no signal. They are told to leave the round, and
+// are killed only if they have not done so in time.
+#pragma once
+
+#include <csignal>
+
+#include "core/agent/agent_context.hpp"
+#include "core/agent/local_round.hpp"
+
+namespace ddl::core {
+
+// What a worker that can stay has to leave a broken round in, at the least; and when nobody waits for it any more,
+// since the session is lost.
+inline constexpr auto kReleaseLimit = std::chrono::seconds(1);
+inline constexpr auto kOrphanReleaseLimit = std::chrono::milliseconds(150);
+
+class WorkerEnding {
+public:
+    enum class Next : std::uint8_t { kReadyAgain, kSeek, kVerdict, kFinish };  // after the last two no round follows
+    enum class GraceFlag : std::uint8_t { kRestartGrace, kShutdownTimeout };   // named to a user who has to wait
+    struct Order {
+        Next next = Next::kFinish;
+        Duration grace{};
+        GraceFlag flag = GraceFlag::kShutdownTimeout;
+        std::string why{};  // for workers that stay
+        int signal = SIGTERM;
+        bool announced = false;  // a line has told the user of the grace already
+    };
+    struct View {  // of the agent, for the time of one call
+        AgentContext& context;
+        const LocalRound& round;
+        bool signalled = false;  // the agent has been told to stop
+    };
+
+    WorkerEnding(const View& view, const Order& order);
+
+    void kill(const View& view);
+    void finish_instead(const View& view);            // also workers that would have stayed end
+    void seek_instead(const View& view);              // the others may go on without this node: the grace is cut short
+    void restore_grace(const AgentContext& context);  // they wait for it after all
+    void extend_for_last_round(Instant until);
+
+    void on_late_start(AgentContext& context, int local_rank);
+    void on_worker_gone(const View& view);  // it has ended, or left the round
+    void on_swept(const Swept& event, Instant now);
+    // Each of these two returns the process that cannot be killed, if there is one.
+    [[nodiscard]] std::optional<std::string> on_time(const View& view);
+    [[nodiscard]] std::optional<std::string> on_worker_seen(const LocalRound& round, const WorkerSeen& event) const;
+
+    [[nodiscard]] Next next() const {
+        return next_;
+    }
+    [[nodiscard]] bool done() const {
+        return awaited_ == Awaited::kNobody;
+    }
+    [[nodiscard]] bool awaits_release() const {
+        return may_stay_ && awaited_ == Awaited::kWorkers;
+    }
+    [[nodiscard]] bool families_have_grace() const {
+        return awaited_ == Awaited::kFamilies && !killed();
+    }
+    [[nodiscard]] std::optional<Instant> next_deadline() const {
+        return earliest({deadline_, sweeps_.next_at, say_at_});
+    }
+
+private:
+    enum class Awaited : std::uint8_t { kWorkers, kFamilies, kNobody };
+    enum class Force : std::uint8_t { kGrace, kNoGrace, kKilled };  // kNoGrace: time only for leaving the round
+    struct Sweeps {
+        Duration pause{};
+        int empty_in_a_row = 0;
+        std::optional<Instant> next_at;
+        std::string example;  // of what the last one found
+    };
+
+    void break_round(const View& view, const Order& order);
+    void signal_workers(AgentContext& context, std::vector<int> local_ranks);
+    void turn_to_families(const View& view);
+    void sweep(const View& view, int signal) const;
+    void say_who_is_waited_for(const View& view) const;
+    [[nodiscard]] std::vector<int> still_to_end(const View& view) const;  // local ranks
+    [[nodiscard]] bool killed() const {
+        return force_ == Force::kKilled;
+    }
+
+    Next next_;
+    GraceFlag flag_;
+    bool may_stay_;
+    Force force_;
+    Instant deadline_;  // for SIGKILL; after it, for giving up
+    Awaited awaited_ = Awaited::kWorkers;
+    Sweeps sweeps_;
+    std::optional<Instant> say_at_;
+};
+
+}  // namespace ddl::core
