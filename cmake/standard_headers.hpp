@@ -1,17 +1,23 @@
-// What most files include anyway, compiled once for each room (cmake/Layers.cmake). A file still includes what it uses.
+// What most files include anyway, compiled once (cmake/Layers.cmake). A file still includes what it uses.
 #include <algorithm>
 #include <array>
+#include <atomic>
+#include <charconv>
 #include <chrono>
 #include <cstdint>
+#include <deque>
+#include <filesystem>
 #include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <set>
+#include <span>
 #include <string>
 #include <string_view>
+#include <thread>
+#include <unordered_map>
 #include <utility>
 #include <variant>
 #include <vector>
-
-#include <tl/expected.hpp>

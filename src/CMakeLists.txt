@@ -1,23 +1,33 @@
-foreach(room base wire plan core os net run cli worker modules python)
-  add_subdirectory(${room})
+# What the worker library needs of the launcher's layers. It is compiled once, for both.
+file(GLOB_RECURSE common_sources CONFIGURE_DEPENDS core/store/*.cpp wire/tcpstore_*.cpp)
+foreach(name base/host_text base/node_list base/slurm_step base/text base/unicode
+             os/clock os/shared_memory os/unix_socket
+             wire/byte_queue wire/error_report wire/first_bytes wire/http_store wire/worker_message)
+  list(APPEND common_sources ${CMAKE_CURRENT_SOURCE_DIR}/${name}.cpp)
+endforeach()
+add_library(ddl_common STATIC ${common_sources})
+ddl_product_code(ddl_common)
+
+add_subdirectory(worker)
+if(NOT DDLAUNCH_LAUNCHER AND NOT DDLAUNCH_TESTS)
+  return()
+endif()
+foreach(layer base wire plan core os net run cli modules python)
+  add_subdirectory(${layer})
 endforeach()
 
 # Loads nothing but libc (and what the kernel maps): a launch must not pay for libraries it does not need.
 add_executable(ddlaunch main.cpp)
-target_link_libraries(ddlaunch PRIVATE ddl_cli ddl_run ddl_options)
+ddl_product_code(ddlaunch)
+target_link_libraries(ddlaunch PRIVATE ddl_cli ddl_run)
+target_link_options(ddlaunch PRIVATE -pie)
 set_target_properties(ddlaunch PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 if(NOT DDLAUNCH_SANITIZE)
-  target_link_options(ddlaunch PRIVATE -static-libstdc++ -static-libgcc -Wl,--as-needed -Wl,--gc-sections)
-  # Functions of equal code are kept once. A launch waits for the pages of its own code, and this saves a twelfth of it.
-  include(CheckLinkerFlag)
-  check_linker_flag(CXX "-fuse-ld=gold;-Wl,--icf=safe" DDLAUNCH_FOLDS_EQUAL_CODE)
-  if(DDLAUNCH_FOLDS_EQUAL_CODE)
-    target_link_options(ddlaunch PRIVATE -fuse-ld=gold -Wl,--icf=safe)
-  endif()
+  target_link_options(ddlaunch PRIVATE -static-libstdc++ -static-libgcc LINKER:--as-needed,--gc-sections)
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
     # Nothing that is kept of libstdc++ needs libm, but g++ names it and the loader would map it at every start.
     target_link_options(ddlaunch PRIVATE -nodefaultlibs)
-    set(CMAKE_CXX_STANDARD_LIBRARIES "-Wl,-Bstatic -lstdc++ -lm -Wl,-Bdynamic -lgcc -lgcc_eh -lc")
+    set(CMAKE_CXX_STANDARD_LIBRARIES "-Wl,-Bstatic -lstdc++ -lm -Wl,-Bdynamic -lgcc -lgcc_eh -lpthread -ldl -lc")
   endif()
 endif()
-install(TARGETS ddlaunch)
+install(TARGETS ddlaunch COMPONENT launcher)

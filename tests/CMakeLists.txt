@@ -1,6 +1,8 @@
+include(${PROJECT_SOURCE_DIR}/cmake/Tests.cmake)
+
 add_subdirectory(support/stand_in_nccl)
 add_subdirectory(support/stand_in_nvml)
-set(kinds unit scenario sim integration interop fuzz bench gpu lint)
+set(kinds unit scenario sim integration interop fuzz bench gpu lint model docs packages)
 if(DDLAUNCH_SANITIZE STREQUAL "thread")
   set(kinds unit integration) # of these what has threads; core, wire and plan have none
 elseif(DDLAUNCH_SANITIZE)

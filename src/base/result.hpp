@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include <tl/expected.hpp>
+#include "base/expected.hpp"
 
 namespace ddl {
 
@@ -18,10 +18,17 @@ struct Error {
 };
 
 template <class T>
-using Result = tl::expected<T, Error>;
+using Result = Expected<T, Error>;
 
-[[nodiscard]] inline tl::unexpected<Error> fail(std::string message) {
-    return tl::unexpected<Error>(Error{std::move(message)});
+[[nodiscard]] inline unexpected<Error> fail(std::string message) {
+    return unexpected<Error>(Error{std::move(message)});
 }
 
 }  // namespace ddl
+
+// The names under which most files still know the two.
+namespace tl {
+using ddl::unexpected;
+template <class T, class E>
+using expected = ddl::Expected<T, E>;
+}  // namespace tl

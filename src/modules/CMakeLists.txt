@@ -4,7 +4,7 @@
 function(ddl_module target name source)
   add_library(${target} MODULE ${source})
   target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)
-  target_link_libraries(${target} PRIVATE ${ARGN} ddl_options)
+  target_link_libraries(${target} PRIVATE ${ARGN} ddl_options ddl_hardening)
   set_target_properties(${target} PROPERTIES
     PREFIX "" OUTPUT_NAME ${name} SUFFIX .so
     CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON
@@ -13,7 +13,7 @@ function(ddl_module target name source)
   if(NOT DDLAUNCH_SANITIZE AND NOT target STREQUAL ddlaunch_yaml)
     target_link_options(${target} PRIVATE -static-libstdc++ -static-libgcc -Wl,--exclude-libs,ALL -Wl,--as-needed)
   endif()
-  install(TARGETS ${target} LIBRARY DESTINATION lib/ddlaunch)
+  install(TARGETS ${target} LIBRARY DESTINATION lib/ddlaunch COMPONENT launcher)
 endfunction()
 
 find_package(CURL QUIET)

@@ -8,9 +8,10 @@
 
 namespace ddl::plan {
 
-[[nodiscard]] inline std::string quoted(std::string_view text) {
+// An object, because a call of a function of this name with a std::string would end at std::quoted.
+inline constexpr auto quoted = [](std::string_view text) -> std::string {
     constexpr std::size_t kLongest = 120;
     return "\"" + printable(text.substr(0, kLongest)) + (text.size() > kLongest ? "...\"" : "\"");
-}
+};
 
 }  // namespace ddl::plan

@@ -12,5 +12,5 @@ endforeach()
 set(library $<TARGET_FILE:ddlaunch_worker_shared>)
 add_custom_target(ddlaunch_python ALL DEPENDS ddlaunch_worker_shared
   COMMAND ${CMAKE_COMMAND} -E copy_if_different ${library} ${staged}/libddlaunch_worker.so)
-install(FILES ${modules} DESTINATION ${DDLAUNCH_PYTHON_DIR}/ddlaunch)
-install(FILES ${library} DESTINATION ${DDLAUNCH_PYTHON_DIR}/ddlaunch RENAME libddlaunch_worker.so)
+install(FILES ${modules} DESTINATION ${DDLAUNCH_PYTHON_DIR}/ddlaunch COMPONENT python)
+install(FILES ${library} DESTINATION ${DDLAUNCH_PYTHON_DIR}/ddlaunch COMPONENT python RENAME libddlaunch_worker.so)

@@ -5,3 +5,4 @@ target_link_libraries(ddl_run PRIVATE nlohmann_json::nlohmann_json)
 # The headers alone: linked libraries would cost every start a search.
 target_include_directories(ddl_run SYSTEM PRIVATE
   $<TARGET_PROPERTY:spdlog::spdlog_header_only,INTERFACE_INCLUDE_DIRECTORIES>)
+set_source_files_properties(output/console.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

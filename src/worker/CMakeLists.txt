@@ -1,49 +1,48 @@
-# The library that workers link: the public headers, and nothing but libc and libstdc++ behind them. It carries its own
-# copy of the protocol, hidden, so that a static or shared ddlaunch_worker stands alone.
-include(GNUInstallDirs)
-include(CMakePackageConfigHelpers)
+# The library that workers link: the public headers, and nothing but libc and libstdc++ behind them. It carries the code
+# that it has in common with the launcher, hidden, so that a static or shared ddlaunch_worker stands alone.
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.cpp)
+add_library(ddl_worker OBJECT ${sources})
+# Called in every step of a training, where all else waits for the network.
+set_source_files_properties(progress.cpp PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O2> SKIP_PRECOMPILE_HEADERS ON)
+ddl_product_code(ddl_worker)
 
-set(worker_sources
-  agent_link.cpp c_api.cpp c_report.cpp checkpoint.cpp elastic.cpp progress.cpp report.cpp route.cpp socket_name.cpp
-  stack_dump.cpp store.cpp store_connection.cpp store_host.cpp store_service.cpp stream.cpp world.cpp world_mpi.cpp
-  world_slurm.cpp world_variables.cpp)
-# The rest of the house that it carries; small before fast: a worker waits for the network here.
-set(carried_sources
-  ../base/host_text.cpp ../base/node_list.cpp ../base/slurm_step.cpp ../base/text.cpp ../base/unicode.cpp
-  ../core/store/kv_table.cpp ../core/store/kv_waits.cpp ../core/store/store_dialect.cpp ../core/store/store_session.cpp ../os/clock.cpp
-  ../core/store/http_store.cpp
-  ../os/shared_memory.cpp ../os/unix_socket.cpp
-  ../wire/byte_queue.cpp ../wire/error_report.cpp ../wire/first_bytes.cpp ../wire/http_store.cpp ../wire/tcpstore_encode.cpp
-  ../wire/tcpstore_opcodes.cpp
-  ../wire/tcpstore_replies.cpp ../wire/tcpstore_requests.cpp ../wire/worker_message.cpp)
-set_source_files_properties(${carried_sources} c_api.cpp elastic.cpp report.cpp store.cpp store_connection.cpp store_host.cpp store_service.cpp stream.cpp
-  world_mpi.cpp world_slurm.cpp world_variables.cpp
-  PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-Os>)
-
-# ddl_worker_library(<target> <STATIC|SHARED> <name for find_package>)
+# ddl_worker_library(<target> <STATIC|SHARED> <name behind ddlaunch::>)
 function(ddl_worker_library target kind exported)
-  add_library(${target} ${kind} ${worker_sources} ${carried_sources})
-  target_include_directories(${target}
-    PUBLIC $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include> $<INSTALL_INTERFACE:${CMAKE_INSTALL_INCLUDEDIR}>
-    PRIVATE ${PROJECT_SOURCE_DIR}/src)
-  target_compile_features(${target} PUBLIC cxx_std_17)
-  target_link_libraries(${target}
-    PUBLIC Threads::Threads
-    PRIVATE $<BUILD_INTERFACE:ddl_options> $<BUILD_INTERFACE:tl::expected>)
-  set_target_properties(${target} PROPERTIES
-    OUTPUT_NAME ddlaunch_worker EXPORT_NAME ${exported}
-    CXX_VISIBILITY_PRESET hidden VISIBILITY_INLINES_HIDDEN ON POSITION_INDEPENDENT_CODE ON)
-  install(TARGETS ${target} EXPORT ddlaunch)
+  add_library(${target} ${kind} $<TARGET_OBJECTS:ddl_worker> $<TARGET_OBJECTS:ddl_common>)
+  add_library(ddlaunch::${exported} ALIAS ${target})
+  target_include_directories(${target} INTERFACE $<BUILD_INTERFACE:${PROJECT_SOURCE_DIR}/include>)
+  target_compile_features(${target} INTERFACE cxx_std_17)
+  target_link_libraries(${target} PUBLIC Threads::Threads PRIVATE ${CMAKE_DL_LIBS})
+  set_target_properties(${target} PROPERTIES OUTPUT_NAME ddlaunch_worker EXPORT_NAME ${exported})
+  if(DDLAUNCH_INSTALL)
+    install(TARGETS ${target} EXPORT ddlaunch
+      LIBRARY COMPONENT library NAMELINK_COMPONENT development
+      ARCHIVE COMPONENT development
+      INCLUDES DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
+  else()
+    set_target_properties(${target} ddl_worker ddl_common ddl_headers PROPERTIES EXCLUDE_FROM_ALL ON)
+  endif()
 endfunction()
 
+if(DDLAUNCH_INSTALL)
+  include(GNUInstallDirs)
+endif()
 ddl_worker_library(ddlaunch_worker STATIC worker_static)
-add_library(ddlaunch::worker ALIAS ddlaunch_worker)
-if(NOT DDLAUNCH_SANITIZE)
+if(DDLAUNCH_SANITIZE)
+  add_library(ddlaunch::worker ALIAS ddlaunch_worker)
+  target_link_options(ddlaunch_worker INTERFACE -fsanitize=${DDLAUNCH_SANITIZE})
+else()
   ddl_worker_library(ddlaunch_worker_shared SHARED worker)
   set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0)
-  target_link_options(ddlaunch_worker_shared PRIVATE -Wl,--as-needed -Wl,--exclude-libs,ALL)
+  target_link_libraries(ddlaunch_worker_shared PRIVATE ddl_hardening)
+  target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--as-needed,--gc-sections,--exclude-libs,ALL)
 endif()
 
+if(NOT DDLAUNCH_INSTALL)
+  return()
+endif()
+include(CMakePackageConfigHelpers)
+set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/include/ddlaunch DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/ddlaunch)
 install(EXPORT ddlaunch NAMESPACE ddlaunch:: FILE ddlaunchTargets.cmake DESTINATION ${package_dir})

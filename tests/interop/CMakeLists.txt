@@ -5,12 +5,14 @@ foreach(file ${files})
 endforeach()
 
 add_executable(store_client store_client.cpp)
-target_link_libraries(store_client PRIVATE ddlaunch::worker Threads::Threads ddl_options)
+target_link_libraries(store_client PRIVATE ddlaunch::worker Threads::Threads)
+ddl_test_code(store_client)
 set_property(TEST interop/store_clients interop/store_tls APPEND PROPERTY
   ENVIRONMENT "STORE_CLIENT_BIN=$<TARGET_FILE:store_client>")
 
 add_executable(etcd_probe etcd_probe.cpp)
-target_link_libraries(etcd_probe PRIVATE ddl_net ddl_options)
+target_link_libraries(etcd_probe PRIVATE ddl_net)
+ddl_test_code(etcd_probe)
 set_property(TEST interop/etcd APPEND PROPERTY
   ENVIRONMENT "ETCD_PROBE_BIN=$<TARGET_FILE:etcd_probe>;ETCD_MODULE=${PROJECT_BINARY_DIR}/ddlaunch-etcd.so")
 
@@ -19,7 +21,8 @@ set_property(TEST interop/numa_binding APPEND PROPERTY
 
 if(TARGET ddlaunch::gloo)
   add_executable(world_probe world_probe.cpp)
-  target_link_libraries(world_probe PRIVATE ddlaunch::gloo ddl_options)
+  target_link_libraries(world_probe PRIVATE ddlaunch::gloo)
+  ddl_test_code(world_probe)
   set_property(TEST interop/world APPEND PROPERTY ENVIRONMENT "WORLD_PROBE_BIN=$<TARGET_FILE:world_probe>")
 endif()
 set_property(TEST interop/world APPEND PROPERTY ENVIRONMENT

@@ -21,10 +21,13 @@ tl::unexpected<Error> short_reply() {
 
 Result<void> EtcdElection::replied(Kind kind, const Pending& call, const HttpReply& reply) {
     switch (kind) {
-        case Kind::kSignIn:
+        case Kind::kSignIn: {
             token_good_ = false;
             ++sign_ins_;
-            return wire::decode_etcd_token(reply.body).map([this](std::string token) { token_ = std::move(token); });
+            const Result<std::string> token = wire::decode_etcd_token(reply.body);
+            token_ = token.value_or(token_);
+            return token ? Result<void>() : unexpected(token.error());
+        }
         case Kind::kGrant:
             return granted(call, reply);
         case Kind::kKeep:

@@ -30,12 +30,12 @@ std::string_view without_blanks_in_front(std::string_view text) {
 }
 
 // "Slots = 4" and what follows the digits; no digits: there is no such setting here.
-struct Setting {
+struct HostSetting {
     std::string key;  // in lower case, with _ for -
     std::string_view digits;
     std::string_view rest;
 };
-Setting first_setting(std::string_view text) {
+HostSetting first_setting(std::string_view text) {
     const std::size_t key_end = std::min(text.find_first_of(" ="), text.size());
     std::string key(text.substr(0, key_end));
     std::transform(key.begin(), key.end(), key.begin(), [](char c) {
@@ -80,7 +80,7 @@ tl::unexpected<Error> no_slots(std::string_view text, std::string_view host, boo
 // HOST, blanks, slots=DIGITS; what follows the digits is let through, and Open MPI's max_slots=DIGITS in front.
 Result<Line> parse_line(std::string_view text) {
     const std::string_view host = text.substr(0, text.find(' '));
-    Setting setting = first_setting(without_blanks_in_front(text.substr(host.size())));
+    HostSetting setting = first_setting(without_blanks_in_front(text.substr(host.size())));
     const bool has_most = setting.key == "max_slots" && !setting.digits.empty();
     if (has_most) {
         setting = first_setting(without_blanks_in_front(setting.rest));

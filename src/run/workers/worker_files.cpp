@@ -20,8 +20,8 @@ std::vector<std::string> tail_since(const std::string& path, std::int64_t start)
     if (::stat(path.c_str(), &info) != 0 || info.st_size <= start) {
         return {};
     }
-    constexpr auto kMaxBytes = static_cast<std::int64_t>(wire::kMaxStderrTailLines * wire::kMaxLineBytes);
-    const auto bytes = static_cast<int>(std::min(info.st_size - start, kMaxBytes));
+    constexpr auto kMostBytes = static_cast<std::int64_t>(wire::kMaxStderrTailLines * wire::kMaxLineBytes);
+    const auto bytes = static_cast<int>(std::min(info.st_size - start, kMostBytes));
     const std::string text = os::tail_of_file(path, bytes, bytes);
     return last_lines(text, kLinesLookedAt, wire::kMaxLineBytes);
 }

@@ -14,7 +14,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-class Leftovers : public testing::Test {
+class Leftovers : public ::testing::Test {
 protected:
     void SetUp() override {
         fs::create_directory(folder_);

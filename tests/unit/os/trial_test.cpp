@@ -12,7 +12,7 @@
 namespace ddl::os {
 namespace {
 
-class Trial : public testing::Test {
+class Trial : public ::testing::Test {
 protected:
     void SetUp() override {
         std::filesystem::create_directory(folder_);

@@ -1,0 +1,52 @@
+# Flags of compiler and linker, as two targets to link privately: ddl_options for all code, ddl_hardening for what is
+# installed. What not every toolchain has is probed.
+include(CheckCSourceCompiles)
+
+add_library(ddl_options INTERFACE)
+target_compile_options(ddl_options INTERFACE
+  -Wall -Wextra -Wpedantic -Wshadow -Wconversion
+  $<$<COMPILE_LANGUAGE:CXX>:-Woverloaded-virtual>
+  # Without it ccache cannot tell what a precompiled header stands for.
+  $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>
+  # g++ takes the files of a unity batch for headers.
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-subobject-linkage>
+  # g++ 12 reports impossible overlaps in std::string's operator+ (GCC bug 105329).
+  $<$<AND:$<CXX_COMPILER_ID:GNU>,$<VERSION_LESS:$<CXX_COMPILER_VERSION>,13>>:-Wno-restrict>)
+if(DDLAUNCH_SANITIZE)
+  target_compile_options(ddl_options INTERFACE
+    -fsanitize=${DDLAUNCH_SANITIZE} -fno-sanitize-recover=all -fno-omit-frame-pointer)
+  target_link_options(ddl_options INTERFACE -fsanitize=${DDLAUNCH_SANITIZE})
+endif()
+
+# ddl_probe(<variable> <flags> <condition>): whether a program builds with the flags, without a warning, and the
+# preprocessor finds the condition true.
+function(ddl_probe variable flags condition)
+  set(CMAKE_REQUIRED_FLAGS "-Werror -Wno-unused-command-line-argument ${flags}")
+  set(CMAKE_REQUIRED_LINK_OPTIONS LINKER:--fatal-warnings)
+  check_c_source_compiles("#include <stdio.h>\n#if ${condition}\nint main(void) { return 0; }\n#endif" ${variable})
+endfunction()
+
+add_library(ddl_hardening INTERFACE)
+if(DDLAUNCH_SANITIZE)
+  return() # fortified calls would go past the sanitizers
+endif()
+target_link_options(ddl_hardening INTERFACE LINKER:-z,relro,-z,now,-z,noexecstack)
+foreach(flag -fstack-protector-strong -fstack-clash-protection -fcf-protection -mbranch-protection=standard)
+  string(MAKE_C_IDENTIFIER "DDLAUNCH_HAS${flag}" known)
+  ddl_probe(${known} ${flag} 1)
+  if(${known})
+    target_compile_options(ddl_hardening INTERFACE ${flag})
+  endif()
+endforeach()
+
+# A level that the compiler or the packager has chosen stays.
+ddl_probe(DDLAUNCH_FORTIFY_IS_UNSET -O2 "!defined(_FORTIFY_SOURCE)")
+if(DDLAUNCH_FORTIFY_IS_UNSET AND NOT CMAKE_CXX_FLAGS MATCHES _FORTIFY_SOURCE)
+  target_compile_definitions(ddl_hardening INTERFACE $<$<CONFIG:Release,RelWithDebInfo,MinSizeRel>:_FORTIFY_SOURCE=2>)
+endif()
+
+# A linker packs relocations whatever the C library, but only the loader of glibc 2.36 and later reads them.
+ddl_probe(DDLAUNCH_PACKS_RELOCATIONS -Wl,-z,pack-relative-relocs "__GLIBC__ * 100 + __GLIBC_MINOR__ >= 236")
+if(DDLAUNCH_PACKS_RELOCATIONS)
+  target_link_options(ddl_hardening INTERFACE LINKER:-z,pack-relative-relocs)
+endif()

@@ -1,0 +1,35 @@
+# How the tests' C++ programs are declared.
+find_package(GTest REQUIRED)
+
+# Most test code is compiled often and runs for milliseconds: unoptimised, it compiles up to three times faster.
+add_library(ddl_test_options INTERFACE)
+target_compile_options(ddl_test_options INTERFACE -O0)
+add_library(ddl_optimised_test_options INTERFACE)
+target_compile_options(ddl_optimised_test_options INTERFACE $<$<CONFIG:Release>:-O1>)
+foreach(kind test optimised_test)
+  target_link_libraries(ddl_${kind}_options INTERFACE ddl_options)
+  ddl_precompile(ddl_${kind}_headers test_headers.hpp ddl_${kind}_options GTest::gmock)
+  set_target_properties(ddl_${kind}_headers PROPERTIES EXCLUDE_FROM_ALL ON)
+endforeach()
+
+# ddl_test_code(<target> [OPTIMISED]): flags, precompiled header and unity batches. OPTIMISED is for simulations.
+function(ddl_test_code target)
+  set(kind test)
+  if(OPTIMISED IN_LIST ARGN)
+    set(kind optimised_test)
+  endif()
+  target_link_libraries(${target} PRIVATE ddl_${kind}_options GTest::gmock)
+  target_precompile_headers(${target} REUSE_FROM ddl_${kind}_headers)
+  ddl_unity(${target})
+endfunction()
+
+# ddl_unit_test(<name> SOURCES a_test.cpp … LINKS ddl_x …): GoogleTest program registered with CTest under unit/.
+function(ddl_unit_test name)
+  cmake_parse_arguments(ARG "" "" "SOURCES;LINKS" ${ARGN})
+  add_executable(${name} ${ARG_SOURCES})
+  target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+  target_link_libraries(${name} PRIVATE ${ARG_LINKS} GTest::gtest_main)
+  ddl_test_code(${name})
+  add_test(NAME unit/${name} COMMAND ${name})
+  set_tests_properties(unit/${name} PROPERTIES LABELS unit TIMEOUT 120)
+endfunction()

@@ -1,0 +1,43 @@
+# Unity batches: files of one folder are compiled together, so that the templates that all of them use are made once.
+#
+# Files that define the same name go into different batches. The names are read when CMake runs: after an edit that
+# ends in "redefinition", run it again. The source property SKIP_UNITY_BUILD_INCLUSION keeps a file by itself.
+
+# The names that a file defines in a namespace. With the project's format, their lines are those without indentation.
+function(ddl_defined_names file variable)
+  file(READ ${file} text)
+  string(REGEX REPLACE "\\[\\[[a-z_]+\\]\\] " "" text "${text}")
+  string(REGEX MATCHALL "\n[A-Za-z][^][\n(={;]*" heads "${text}")
+  list(FILTER heads EXCLUDE REGEX "^\n(namespace|template|using namespace) ")
+  list(TRANSFORM heads REPLACE "( final)?( : .*| +)$" "")
+  list(FILTER heads INCLUDE REGEX " [A-Za-z0-9_]+$")
+  list(TRANSFORM heads REPLACE ".* " "")
+  set(${variable} ${heads} PARENT_SCOPE)
+endfunction()
+
+function(ddl_unity target)
+  if(NOT DDLAUNCH_UNITY)
+    return()
+  endif()
+  set(files_in_a_batch 10)
+  set_target_properties(${target} PROPERTIES UNITY_BUILD ON UNITY_BUILD_MODE GROUP)
+  get_target_property(sources ${target} SOURCES)
+  foreach(source ${sources})
+    cmake_path(ABSOLUTE_PATH source)
+    cmake_path(GET source PARENT_PATH folder)
+    cmake_path(GET folder FILENAME folder)
+    ddl_defined_names(${source} names)
+    foreach(number RANGE 1 999)
+      set(batch ${folder}_${number})
+      set(new_names ${names})
+      list(REMOVE_ITEM new_names "" ${names_of_${batch}})
+      list(LENGTH files_of_${batch} count)
+      if(count LESS files_in_a_batch AND "${new_names}" STREQUAL "${names}")
+        break()
+      endif()
+    endforeach()
+    list(APPEND files_of_${batch} ${source})
+    list(APPEND names_of_${batch} ${names})
+    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${batch})
+  endforeach()
+endfunction()
