@@ -1,12 +1,14 @@
-# The rules of the house, checked: each program here is one test. They look at the sources, not at the build, so one
+# The project's rules, checked: each program here is one test. They look at the sources, not at the build, so one
 # build tree is enough: those with sanitizers leave them out.
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
 if(NOT DDLAUNCH_SANITIZE)
-  foreach(rule include_rules sizes texts format headers selftest totals_test)
+  foreach(rule include_rules sizes texts artefacts format headers clang_tidy python_style python_types
+               selftest totals_test)
     add_test(NAME lint/${rule} COMMAND ${Python3_EXECUTABLE} -B ${CMAKE_CURRENT_SOURCE_DIR}/${rule}.py)
     set_tests_properties(lint/${rule} PROPERTIES
       LABELS lint TIMEOUT 300 SKIP_RETURN_CODE 77
       ENVIRONMENT "CXX=${CMAKE_CXX_COMPILER};CC=${CMAKE_C_COMPILER}")
   endforeach()
+  set_tests_properties(lint/clang_tidy PROPERTIES TIMEOUT 1200 RUN_SERIAL ON)
 endif()

@@ -1,6 +1,6 @@
-"""Who may include whom: the table of rooms in docs/DESIGN.md, as data.
+"""Who may include whom: the table of layers in docs/DESIGN.md, as data.
 
-A new dependency between rooms is a decision: change the table here and in docs/DESIGN.md together.
+A new dependency between layers is a decision: change the table here and in docs/DESIGN.md together.
 """
 
 import re
@@ -13,51 +13,50 @@ import tree
 # Headers of the operating system; `base`, `wire`, `plan` and `core` are pure and use none of them.
 POSIX = re.compile(r"(sys|netinet|arpa|net|linux|asm)/.+|(unistd|fcntl|poll|pthread|signal|sched|dirent|netdb|ifaddrs|"
                    r"pwd|grp|termios|dlfcn|spawn|syslog|wait|sysexits)\.h")
-THIRD_PARTY = re.compile(r"(asio|CLI|spdlog|fmt|nlohmann|yaml-cpp|tl|gloo|nccl|cuda_runtime_api|cuda|gtest|gmock|benchmark|curl|"
+THIRD_PARTY = re.compile(r"(asio|CLI|spdlog|fmt|nlohmann|yaml-cpp|gloo|nccl|cuda_runtime_api|cuda|gtest|gmock|benchmark|curl|"
                          r"openssl|hwloc)(/|\.h)|nccl\.h|asio\.hpp")
 
 
 @dataclass
-class Room:
-    rooms: set[str] = field(default_factory=set)        # folders whose headers may be included, its own is implied
-    headers: set[str] = field(default_factory=set)      # single headers of other rooms
+class Layer:
+    layers: set[str] = field(default_factory=set)        # folders whose headers may be included, its own is implied
+    headers: set[str] = field(default_factory=set)      # single headers of other layers
     posix: bool = False
     libraries: set[str] = field(default_factory=set)    # "asio", or "nlohmann@files" for some files, "@*1" for any one
 
 
-ROOMS = {
+LAYERS = {
     # A pipe without a writer can be told only by what POSIX has.
-    "base": Room(headers={header + "@small_file.cpp" for header in ("fcntl.h", "poll.h", "sys/stat.h", "unistd.h")},
-                 libraries={"tl"}),
-    "wire": Room({"base"}, libraries={"nlohmann@agent_message*", "nlohmann@etcd*"}),
-    "plan": Room({"base"}, libraries={"nlohmann@json_tree.cpp"}),
-    "core": Room({"base", "wire", "plan"}),
-    "os": Room({"base"}, posix=True),
-    "net": Room({"base", "wire", "core"}, {"os/fd.hpp", "os/clock.hpp", "os/module.hpp"}, posix=True,
+    "base": Layer(headers={header + "@small_file.cpp" for header in ("fcntl.h", "poll.h", "sys/stat.h", "unistd.h")}),
+    "wire": Layer({"base"}, libraries={"nlohmann@agent_message*", "nlohmann@etcd*"}),
+    "plan": Layer({"base"}, libraries={"nlohmann@json_tree.cpp"}),
+    "core": Layer({"base", "wire", "plan"}),
+    "os": Layer({"base"}, posix=True),
+    "net": Layer({"base", "wire", "core"}, {"os/fd.hpp", "os/clock.hpp", "os/module.hpp"}, posix=True,
                 libraries={"asio"}),
-    "run": Room({"base", "wire", "plan", "core", "os", "net", "ddlaunch"}, posix=True,
+    "run": Layer({"base", "wire", "plan", "core", "os", "net", "ddlaunch"}, posix=True,
                 libraries={"nlohmann@event_log.cpp", "nlohmann@report*.cpp", "nlohmann@error_file.cpp", "spdlog@*1"}),
-    "cli": Room({"base", "plan"}, libraries={"CLI@*1"}),
+    "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
     # core's store alone, which rank 0 serves where no launcher does.
-    "worker": Room({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
+    "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
                                                     "os/unix_socket.hpp", "core/store/store_session.hpp"}, posix=True),
-    "modules": Room(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp", "plan/config/yaml_abi.hpp"}, posix=True,
+    "modules": Layer(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp", "plan/config/yaml_abi.hpp"}, posix=True,
                     libraries={"curl@etcd_http.cpp", "openssl@crypto.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
-    "main.cpp": Room({"base", "cli", "plan", "run", "net", "os"}),
+    "main.cpp": Layer({"base", "cli", "plan", "run", "net", "os"}),
     # dlfcn.h: a call that only newer NCCL libraries have is looked for at run time.
-    "ddlaunch": Room(headers={"dlfcn.h@nccl.hpp"}, libraries={"nccl@nccl*.hpp", "cuda_runtime_api@nccl*.hpp",
+    "ddlaunch": Layer(headers={"dlfcn.h@nccl.hpp"}, libraries={"nccl@nccl*.hpp", "cuda_runtime_api@nccl*.hpp",
                                                               "gloo@gloo.hpp"}),
 }
 
 # The core is told the time and draws no numbers; a log line there would be an effect nobody sees.
 IMPURE = re.compile(r"\b(steady_clock|system_clock|high_resolution_clock|random_device|clock_gettime|gettimeofday|"
                     r"rand|srand|getenv|printf|fprintf)\b|\bstd::(cout|cerr|clog|time)\b")
-PURE_ROOMS = {"core", "wire"}
+PURE_LAYERS = {"core", "wire"}
 
 INCLUDE = re.compile(r'^[ \t]*#[ \t]*include[ \t]*([<"])([^>"]+)[>"]', re.MULTILINE)
 
 
-def room_of(name: Path) -> str | None:
+def layer_of(name: Path) -> str | None:
     if name.parts[:2] == ("include", "ddlaunch"):
         return "ddlaunch"
     if name.parts[0] == "src" and len(name.parts) > 1:
@@ -70,8 +69,8 @@ def library_of(header: str) -> str | None:
     return re.split(r"[/.]", header)[0] if found else None
 
 
-def library_allowed(room: Room, library: str, name: Path, users: dict[str, set[Path]]) -> bool:
-    for entry in room.libraries:
+def library_allowed(layer: Layer, library: str, name: Path, users: dict[str, set[Path]]) -> bool:
+    for entry in layer.libraries:
         known, _, where = entry.partition("@")
         if known == library and where == "*1":
             users.setdefault(f"{name.parts[1]}: {library}", set()).add(name)
@@ -81,21 +80,21 @@ def library_allowed(room: Room, library: str, name: Path, users: dict[str, set[P
     return False
 
 
-def check_include(name: Path, room_name: str, header: str, ours: bool, users: dict[str, set[Path]]) -> str | None:
-    room = ROOMS[room_name]
+def check_include(name: Path, layer_name: str, header: str, ours: bool, users: dict[str, set[Path]]) -> str | None:
+    layer = LAYERS[layer_name]
     library = None if ours else library_of(header)
     if library:
-        return None if library_allowed(room, library, name, users) else f"{room_name} must not use {library}"
+        return None if library_allowed(layer, library, name, users) else f"{layer_name} must not use {library}"
     if not ours and POSIX.fullmatch(header):
-        return None if room.posix or f"{header}@{name.name}" in room.headers else f"{room_name} is free of the operating system"
+        return None if layer.posix or f"{header}@{name.name}" in layer.headers else f"{layer_name} is free of the operating system"
     folder, slash, _ = header.partition("/")
     if not slash:
-        return "write the room: \"room/file.hpp\"" if ours else None  # <vector>, <stdint.h>
-    if folder == room_name or folder in room.rooms or header in room.headers:
+        return "write the layer: \"layer/file.hpp\"" if ours else None  # <vector>, <stdint.h>
+    if folder == layer_name or folder in layer.layers or header in layer.headers:
         return None
-    if folder in ROOMS:
-        return f"{room_name} must not include {folder}"
-    return f"unknown library: add it to tests/lint/include_rules.py if {room_name} may use it"
+    if folder in LAYERS:
+        return f"{layer_name} must not include {folder}"
+    return f"unknown library: add it to tests/lint/include_rules.py if {layer_name} may use it"
 
 
 def main() -> None:
@@ -103,17 +102,17 @@ def main() -> None:
     findings: list[str] = []
     users: dict[str, set[Path]] = {}
     for name in tree.code_files(top, "src", "include"):
-        room_name, text = room_of(name), tree.read(top, name)
-        if room_name not in ROOMS:
-            findings.append(f"{name}:1: no such room in the table of docs/DESIGN.md")
+        layer_name, text = layer_of(name), tree.read(top, name)
+        if layer_name not in LAYERS:
+            findings.append(f"{name}:1: no such layer in the table of docs/DESIGN.md")
             continue
         for match in INCLUDE.finditer(text):
-            problem = check_include(name, room_name, match.group(2), match.group(1) == '"', users)
+            problem = check_include(name, layer_name, match.group(2), match.group(1) == '"', users)
             if problem:
                 findings.append(f"{name}:{tree.line_of(text, match.start())}: {match.group(2)}: {problem}")
-        if room_name in PURE_ROOMS:
+        if layer_name in PURE_LAYERS:
             code = tree.bare(text)
-            findings += [f"{name}:{tree.line_of(code, hit.start())}: {hit.group(0)}: {room_name} decides from values "
+            findings += [f"{name}:{tree.line_of(code, hit.start())}: {hit.group(0)}: {layer_name} decides from values "
                          f"only" for hit in IMPURE.finditer(code)]
     findings += [f"{what} is used in {len(names)} files, keep it in one: {', '.join(map(str, sorted(names)))}"
                  for what, names in users.items() if len(names) > 1]

@@ -1,6 +1,7 @@
 """The lint programs find what they are for, in small trees made for it, and stay silent otherwise."""
 
 import os
+import re
 import subprocess
 import sys
 import tempfile
@@ -14,14 +15,33 @@ import sizes  # noqa: E402
 import tree   # noqa: E402
 
 
-def run(rule: str, sources: dict[str, str]) -> tuple[int, str]:
+def write(folder: str, sources: dict[str, str]) -> None:
+    for name, text in sources.items():
+        path = Path(folder) / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8")
+
+
+def git(folder: str, *words: str) -> None:
+    subprocess.run(["git", "-C", folder, "-c", "user.name=a", "-c", "user.email=a@example.org", *words], check=True,
+                   capture_output=True)
+
+
+def run(rule: str, sources: dict[str, str], released: dict[str, str] | None = None) -> tuple[int, str]:
+    """`released`: the tree as it was at the last release."""
     with tempfile.TemporaryDirectory() as folder:
-        for name, text in sources.items():
-            path = Path(folder) / name
-            path.parent.mkdir(parents=True, exist_ok=True)
-            path.write_text(text, encoding="utf-8")
+        if released:
+            write(folder, released)
+            for words in (["init"], ["add", "."], ["commit", "-m", "release"], ["rm", "-r", "."]):
+                git(folder, *words)
+        write(folder, sources)
+        if released:
+            git(folder, "add", ".", ":!*untracked*")
+        environment = {**os.environ, "GIT_CEILING_DIRECTORIES": "/", "DDLAUNCH_LINT_BASE": "HEAD"}
         done = subprocess.run([sys.executable, "-B", str(HERE / f"{rule}.py"), folder], capture_output=True, text=True,
-                              env={**os.environ, "GIT_CEILING_DIRECTORIES": "/"}, check=False)
+                              env=environment, check=False)
+        if done.returncode == 77:  # the rule's own test reports that, too
+            raise unittest.SkipTest(done.stdout)
         return done.returncode, done.stdout + done.stderr
 
 
@@ -35,7 +55,7 @@ class IncludeRules(unittest.TestCase):
         status, out = run("include_rules", {name: "".join(f"#include {include}\n" for include in includes)})
         self.assertEqual(status, 0, out)
 
-    def test_rooms(self):
+    def test_layers(self):
         self.accepted("src/core/a.cpp", '"core/b.hpp"', '"wire/c.hpp"', "<vector>")
         self.accepted("src/net/a.cpp", '"os/fd.hpp"', "<asio.hpp>", "<sys/socket.h>")
         self.accepted("src/main.cpp", '"cli/options.hpp"', '"run/driver.hpp"', '"net/loop.hpp"')
@@ -45,8 +65,8 @@ class IncludeRules(unittest.TestCase):
         self.assertIn("net must not include plan", self.refused("src/net/a.cpp", '"plan/launch_plan.hpp"'))
         self.assertIn("cli must not include run", self.refused("src/cli/a.cpp", '"run/driver.hpp"'))
         self.assertIn("worker must not include core", self.refused("src/worker/a.cpp", '"core/agent/agent.hpp"'))
-        self.assertIn("write the room", self.refused("src/core/a.cpp", '"agent.hpp"'))
-        self.assertIn("no such room", self.refused("src/misc/a.cpp", "<vector>"))
+        self.assertIn("write the layer", self.refused("src/core/a.cpp", '"agent.hpp"'))
+        self.assertIn("no such layer", self.refused("src/misc/a.cpp", "<vector>"))
 
     def test_operating_system(self):
         self.accepted("src/os/a.cpp", "<unistd.h>")
@@ -117,6 +137,62 @@ class Headers(unittest.TestCase):
         self.assertIn("as c++17", run("headers", {"include/ddlaunch/a.hpp": "#pragma once\n#include <concepts>\n"
                                                   "template <std::integral T> T f();\n"})[1])
         self.assertIn("as c99", run("headers", {"include/ddlaunch/d.h": "#ifndef D\n#define D\nint f(bool b);\n#endif\n"})[1])
+
+
+def places(result: tuple[int, str]) -> list[str]:
+    status, out = result
+    found = re.findall(r"^(\S+:\d+): ", out, re.MULTILINE)
+    assert status == (1 if found else 0), out
+    return found
+
+
+def ours(name: str) -> dict[str, str]:
+    return {name: (tree.REPOSITORY / name).read_text()}
+
+
+class Artefacts(unittest.TestCase):
+    def test_by_name_and_by_content(self):
+        files = {"q.data": "", "src/q.data.old": "", "notes": "PERFILE2h", "core": "\x7fELF", "iris.data": "5.1,3.5"}
+        self.assertEqual(places(run("artefacts", files)), ["core:1", "notes:1", "q.data:1", "src/q.data.old:1"])
+
+
+class ClangTidy(unittest.TestCase):
+    PROJECT = {**ours(".clang-tidy"), "src/a.hpp": "#pragma once\n",
+               "CMakeLists.txt": "cmake_minimum_required(VERSION 3.25)\nproject(a CXX)\nfile(GLOB all src/*.cpp)\n"
+                                 "add_library(a ${all})\n"}
+    FAULTY = "bool same(int a) { return a == a; }\n"
+    OLD = FAULTY + "".join(f"int number{index}();\n" for index in range(9))
+
+    def after(self, files: dict[str, str]) -> tuple[int, str]:
+        return run("clang_tidy", self.PROJECT | files, self.PROJECT | {"src/old.cpp": self.OLD})
+
+    def test_moves_comments_and_includes_are_no_changes(self):
+        moved = '#include "a.hpp"\n' + self.OLD.replace("}", "}  // always")
+        self.assertEqual(self.after({"src/moved.cpp": moved}), (0, "0 changed files\nclean\n"))
+
+    def test_changed_lines_alone(self):
+        result = self.after({"src/moved.cpp": self.OLD + self.FAULTY.replace("same", "too"),
+                             "src/untracked.cpp": '#include "b.hpp"\n' + self.FAULTY,
+                             "src/a.hpp": "#pragma once\ninline " + self.FAULTY,
+                             "src/b.hpp": "int defined_in_a_header = 1;\n"})
+        self.assertEqual(places(result), ["src/a.hpp:2", "src/b.hpp:1", "src/moved.cpp:11", "src/untracked.cpp:2"])
+
+    def test_an_error_counts_in_any_line(self):
+        self.assertEqual(places(self.after({"src/old.cpp": "int same;\n" + self.OLD})), ["src/old.cpp:2"])
+
+
+class Python(unittest.TestCase):
+    def test_style(self):
+        old = ours("pyproject.toml") | {"a.py": "import os\n\nf = lambda: 1\nprint(os.sep)\n"}
+        self.assertEqual(places(run("python_style", old, old)), [])
+        new = old | {"a.py": "import os\n\nf = lambda: 1\ng = lambda: 2\n"}
+        self.assertEqual(places(run("python_style", new, old)), ["a.py:1", "a.py:4"])
+
+    def test_types(self):
+        old = "def old(a): ...\nnumber: int = ''\n"
+        new = old + "def new(a): ...\ndef typed(a: int) -> None: ...\n"
+        result = run("python_types", {"src/a.py": new}, {"src/a.py": old})
+        self.assertEqual(places(result), ["src/a.py:2", "src/a.py:3"])
 
 
 if __name__ == "__main__":

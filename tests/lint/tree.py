@@ -9,13 +9,15 @@ import re
 import subprocess
 import sys
 from pathlib import Path
+from typing import NoReturn
 
+REPOSITORY = Path(__file__).resolve().parents[2]
 CODE_SUFFIXES = {".cpp", ".hpp", ".c", ".h"}
 TEXT_SUFFIXES = CODE_SUFFIXES | {".py", ".sh", ".md", ".txt", ".toml", ".json", ".cmake", ".yml", ".yaml", ".in", ""}
 
 
 def root() -> Path:
-    return Path(sys.argv[1]).resolve() if len(sys.argv) > 1 else Path(__file__).resolve().parents[2]
+    return Path(sys.argv[1]).resolve() if len(sys.argv) > 1 and Path(sys.argv[1]).is_dir() else REPOSITORY
 
 
 def files(top: Path) -> list[Path]:
@@ -55,8 +57,24 @@ def bare(text: str) -> str:
     return re.sub(r"^[ \t]*#(?:[^\n]*\\\n)*[^\n]*", blank, text, flags=re.MULTILINE)
 
 
+def without_comments(text: str) -> str:
+    return _NOT_CODE.sub(lambda match: " " if match[0].startswith("/") else match[0], text)
+
+
 def line_of(text: str, offset: int) -> int:
     return text.count("\n", 0, offset) + 1
+
+
+def run_python_tool(top: Path, name: str, *words: str | Path) -> subprocess.CompletedProcess:
+    program = REPOSITORY / ".venvs/lint/bin" / name
+    if not program.exists():
+        skip(f"{name} is missing: tests/run installs tests/lint/requirements.txt into .venvs/lint")
+    return subprocess.run([program, *words], cwd=top, capture_output=True, text=True, check=False)
+
+
+def skip(reason: str) -> NoReturn:
+    print(f"SKIP: {reason}")
+    sys.exit(77)
 
 
 def finish(findings: list[str]) -> None:

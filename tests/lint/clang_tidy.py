@@ -1,0 +1,79 @@
+"""clang-tidy finds nothing in the C++ lines that changed since the last release. The checks are in .clang-tidy.
+
+  clang_tidy.py [FILE…]      with files: only these
+
+Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for.
+"""
+
+import os
+import re
+import shutil
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import changes
+import tree
+
+VERSION = 22
+DIAGNOSTIC = re.compile(r"^(\S.*?):(\d+):\d+: (warning|error): (.*)$", re.MULTILINE)
+
+
+def output_of(*command: str | Path) -> str:
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    if done.returncode != 0:
+        sys.exit(done.stdout + done.stderr)
+    return done.stdout
+
+
+def prepare(top: Path) -> Path:
+    """A build folder with a command for each file, and with precompiled headers that this clang can read."""
+    build = top / "build-lint"
+    output_of("cmake", "-S", top, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug", "-DDDLAUNCH_UNITY=OFF",
+              "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON", f"-DCMAKE_CXX_COMPILER=clang++-{VERSION}",
+              "-DCMAKE_CXX_COMPILER_LAUNCHER=")
+    if headers := re.findall(r"^(\S+\.pch):", output_of("ninja", "-C", build, "-t", "targets", "all"), re.MULTILINE):
+        output_of("ninja", "-C", build, *headers)
+    return build
+
+
+def without_included(top: Path, names: list[Path]) -> list[Path]:
+    """A header is checked along with a file that includes it."""
+    included = {Path(folder, header) for name in names
+                for header in re.findall(r'^#include ["<](.*)[">]', tree.read(top, name), re.MULTILINE)
+                for folder in (name.parent, "src", "include", "tests")}
+    return [name for name in names if name not in included]
+
+
+def check(top: Path, build: Path, name: Path, changed: dict[Path, set[int]]) -> set[str]:
+    done = subprocess.run([f"clang-tidy-{VERSION}", "--quiet", "-p", build, top / name], capture_output=True, text=True,
+                          check=False)
+    findings = set()
+    for path, line, kind, text in DIAGNOSTIC.findall(done.stdout):
+        where = Path(os.path.relpath(build / path, top))
+        if kind == "error" or int(line) in changed.get(where, ()):
+            findings.add(f"{where}:{line}: {text}")
+    if done.returncode != 0 and not findings:
+        findings.add(f"{name}:1: clang-tidy failed: {(done.stdout + done.stderr)[-500:]}")
+    return findings
+
+
+def main() -> None:
+    top = tree.root()
+    if not shutil.which(f"clang-tidy-{VERSION}"):
+        tree.skip(f"clang-tidy-{VERSION} is not installed (Debian's package of that name)")
+    changed = changes.changed_lines(top)
+    if named := {Path(word).resolve(strict=True) for word in sys.argv[1:]} - {top}:
+        changed = {name: lines for name, lines in changed.items() if top / name in named}
+    names = [name for name in tree.code_files(top, "src", "include", "tests", "examples")
+             if name in changed and name.suffix in {".cpp", ".hpp"}]
+    print(f"{len(names)} changed files", flush=True)
+    build = prepare(top)
+    with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:
+        found = pool.map(lambda name: check(top, build, name, changed), without_included(top, names))
+        tree.finish(sorted(set().union(*found)))
+
+
+if __name__ == "__main__":
+    main()
