@@ -33,7 +33,9 @@ if(DDLAUNCH_SANITIZE)
   target_link_options(ddlaunch_worker INTERFACE -fsanitize=${DDLAUNCH_SANITIZE})
 else()
   ddl_worker_library(ddlaunch_worker_shared SHARED worker)
-  set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 0)
+  # A program runs with every later library of the same SONAME. To remove a symbol or to change a public type's layout
+  # takes a new major version, also from 0.
+  set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR})
   target_link_libraries(ddlaunch_worker_shared PRIVATE ddl_hardening)
   target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--as-needed,--gc-sections,--exclude-libs,ALL)
 endif()
@@ -46,7 +48,7 @@ set(CMAKE_INSTALL_DEFAULT_COMPONENT_NAME development)
 install(DIRECTORY ${PROJECT_SOURCE_DIR}/include/ddlaunch DESTINATION ${CMAKE_INSTALL_INCLUDEDIR})
 set(package_dir ${CMAKE_INSTALL_LIBDIR}/cmake/ddlaunch)
 install(EXPORT ddlaunch NAMESPACE ddlaunch:: FILE ddlaunchTargets.cmake DESTINATION ${package_dir})
-write_basic_package_version_file(${CMAKE_CURRENT_BINARY_DIR}/ddlaunchConfigVersion.cmake COMPATIBILITY SameMinorVersion)
+write_basic_package_version_file(${CMAKE_CURRENT_BINARY_DIR}/ddlaunchConfigVersion.cmake COMPATIBILITY SameMajorVersion)
 install(FILES ${PROJECT_SOURCE_DIR}/cmake/ddlaunchConfig.cmake ${PROJECT_SOURCE_DIR}/cmake/FindGloo.cmake
               ${PROJECT_SOURCE_DIR}/cmake/FindNCCL.cmake ${CMAKE_CURRENT_BINARY_DIR}/ddlaunchConfigVersion.cmake
         DESTINATION ${package_dir})

@@ -1,5 +1,5 @@
-"""The worker library as others get it: installed, found by CMake and by pkg-config, linked by a C++17 and a C99 program,
-and run under the launcher."""
+"""What others get. The worker library: taken by find_package, pkg-config, FetchContent and add_subdirectory, linked by
+a C++17 and a C99 program, and run under the launcher. All installed ELF files: hardened."""
 import os
 import re
 import subprocess
@@ -53,6 +53,46 @@ int main() {
     }
 }
 """
+
+WAYS = {
+    "find_package": "find_package(ddlaunch 0.1 REQUIRED)",
+    "add_subdirectory": "add_subdirectory(ddlaunch)",
+    "FetchContent": """
+include(FetchContent)
+FetchContent_Declare(ddlaunch URL ${CMAKE_SOURCE_DIR}/ddlaunch.tar.gz)
+FetchContent_MakeAvailable(ddlaunch)
+""",
+}
+
+PARENT = """
+cmake_minimum_required(VERSION 3.25)
+project(parent CXX)
+set(CMAKE_CXX_STANDARD 17)
+enable_testing()
+@WAY@
+add_executable(train train.cpp)
+target_link_libraries(train PRIVATE ddlaunch::worker)
+add_executable(train_static EXCLUDE_FROM_ALL train.cpp)
+target_link_libraries(train_static PRIVATE ddlaunch::worker_static)
+install(TARGETS train)
+"""
+
+TRAIN = """
+#include <ddlaunch/elastic.hpp>
+#include <cstdio>
+static_assert(__cplusplus == 201703L);
+int main() {
+    ddlaunch::run_elastic([](ddlaunch::Round& round) {
+        round.store().barrier("end", round.world().world_size);
+        std::printf("%d\\n", round.world().rank);
+    });
+}
+"""
+
+WITHOUT_PACKAGES = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in ("CLI11", "nlohmann_json", "spdlog", "GTest")]
+RELEASES = ["9aafad0", "946b38d"]  # of libddlaunch_worker.so.0
+PUBLIC_TYPES = ("ddl_world", "ddl_bytes", "CheckpointRequest", "ElasticOptions", "EnvironmentError", "Round",
+                "RoundBroken", "Section", "Store", "StoreError", "StoreOptions", "World")
 
 
 def checked(*command, cwd, **environment):
@@ -154,3 +194,135 @@ def test_the_c_program_says_what_is_wrong(prefix, tmp_path, run):
     half = run([tmp_path / "plain"], env={**path, "RANK": "0"})
     half.expect(1, 10)
     assert "WORLD_SIZE" in half.err, half.describe()
+
+
+def expect_two_ranks(run, ddlaunch, path, **environment):
+    done = run(agent(ddlaunch, ["--no-python", path], workers_here=2), env=environment).expect(0, 30)
+    assert sorted(done.out.split()) == ["0", "1"], done.describe()
+
+
+def is_linked_dynamically(path):
+    return "[libddlaunch_worker.so.0]" in checked("readelf", "--dynamic", path, cwd=ROOT)
+
+
+def configure_parent(folder, way, *options):
+    (folder / "CMakeLists.txt").write_text(PARENT.replace("@WAY@", WAYS[way]))
+    (folder / "train.cpp").write_text(TRAIN)
+    (folder / "ddlaunch").symlink_to(ROOT)
+    checked("tar", "-czf", folder / "ddlaunch.tar.gz", "CMakeLists.txt", "cmake", "include", "src", cwd=ROOT)
+    checked("cmake", "-S", ".", "-B", "build", "-G", "Ninja", *options, cwd=folder)
+    return folder / "build"
+
+
+@pytest.mark.parametrize("way, options", [("find_package", []), ("add_subdirectory", []),
+                                          ("FetchContent", WITHOUT_PACKAGES)])
+def test_a_parent_gets_the_library_and_nothing_else(way, options, prefix, tmp_path, run, ddlaunch):
+    build = configure_parent(tmp_path, way, f"-DCMAKE_PREFIX_PATH={prefix}", *options)
+    checked("ninja", cwd=build)
+    compiled = {re.search(r"(\w+)\.dir/", str(path))[1] for path in build.rglob("*.o")}
+    assert compiled <= {"train", "ddl_headers", "ddl_common", "ddl_worker"}
+    assert not list(build.rglob("libddlaunch_worker.a")), "only the kind that is used"
+    headers = checked("ninja", "-t", "deps", cwd=build)
+    assert not re.findall(r"/include/(?:asio|CLI|fmt|gtest|nlohmann|spdlog|tl)\b", headers)
+
+    checked("ninja", "train_static", cwd=build)
+    assert is_linked_dynamically(build / "train") and not is_linked_dynamically(build / "train_static")
+    for name in ("train", "train_static"):
+        expect_two_ranks(run, ddlaunch, build / name)
+
+    for target in ("CMakeFiles/train.dir/train.cpp.o", "train", "train_static"):
+        command = checked("ninja", "-t", "commands", "-s", target, cwd=build)
+        assert not re.findall(r" -(?:[DOf]|W(?!l,-rpath))\S*", command), "none of our flags"
+    cache = (build / "CMakeCache.txt").read_text()
+    assert "CMAKE_BUILD_TYPE:STRING=\n" in cache and not re.findall(r"\n(CMAKE_INSTALL_LIBDIR|CPACK_)", cache)
+    assert "Total Tests: 0" in checked("ctest", "-N", cwd=build)
+    checked("cmake", "--install", build, "--prefix", tmp_path / "installed", cwd=build)
+    assert [path.name for path in (tmp_path / "installed").rglob("*") if path.is_file()] == ["train"]
+
+
+def test_a_parent_may_ask_for_more(tmp_path):
+    def has_launcher(target):
+        return "ddl_run.dir" in checked("ninja", "-t", "commands", target, cwd=build)
+
+    def install_rules():
+        return "".join((build / f"ddlaunch/{name}/cmake_install.cmake").read_text() for name in ("src", "src/worker"))
+
+    build = configure_parent(tmp_path, "add_subdirectory", "-DDDLAUNCH_INSTALL=ON")
+    assert has_launcher("ddlaunch") and not has_launcher("all")
+    assert "libddlaunch_worker.so.0" in install_rules() and "bin/ddlaunch" not in install_rules()
+    checked("cmake", "-DDDLAUNCH_LAUNCHER=ON", ".", cwd=build)
+    assert has_launcher("all") and "bin/ddlaunch" in install_rules()
+
+
+def test_the_library_is_configured_without_the_launchers_packages(tmp_path):
+    checked("cmake", "-S", ROOT, "-B", ".", "-G", "Ninja", "-DDDLAUNCH_LAUNCHER=OFF", *WITHOUT_PACKAGES, cwd=tmp_path)
+    commands = checked("ninja", "-t", "commands", "all", cwd=tmp_path)
+    assert set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) == {"ddl_headers", "ddl_common", "ddl_worker"}
+    assert "libddlaunch_worker.a" in commands and "libddlaunch_worker.so.0" in commands
+
+
+def test_linked_statically_by_pkg_config(prefix, tmp_path, run, ddlaunch):
+    folder = str(next(prefix.rglob("ddlaunch.pc")).parent)
+    flags = checked("pkg-config", "--static", "--cflags", "--libs", "ddlaunch", cwd=tmp_path, PKG_CONFIG_PATH=folder)
+    checked("cc", "-static", ROOT / "examples/plain_c/plain.c", "-o", "plain", *flags.split(), cwd=tmp_path)
+    done = run(agent(ddlaunch, ["--no-python", tmp_path / "plain"], workers_here=2)).expect(0, 30)
+    assert done.out.count("all squares are there") == 2, done.describe()
+
+
+def test_no_released_symbol_is_gone(prefix):
+    released = set((ROOT / f"tests/data/{library(prefix).name}.symbols").read_text().split())
+    assert not released - set(checked("nm", "--dynamic", "--defined-only", library(prefix), cwd=prefix).split())
+
+
+def sizes_of_types(include, folder):
+    headers = ("ddlaunch.h", "checkpoint.hpp", "elastic.hpp", "progress.hpp", "store.hpp", "worker.hpp")
+    (folder / "sizes.cpp").write_text(
+        "".join(f"#include <ddlaunch/{name}>\n" for name in headers) +
+        "#include <cstdio>\nusing namespace ddlaunch;\nint main() {" +
+        "".join(f'std::printf("{name} %zu\\n", sizeof({name}));' for name in PUBLIC_TYPES) + "}")
+    checked("c++", "-std=c++17", f"-I{include}", "sizes.cpp", "-o", "sizes", cwd=folder)
+    return checked("./sizes", cwd=folder)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path, run, ddlaunch):
+    if subprocess.run(["git", "archive", "-o", tmp_path / "old.tar", release, "include"], cwd=ROOT).returncode != 0:
+        pytest.skip(f"needs a git clone with the commit {release}")
+    checked("tar", "-xf", "old.tar", cwd=tmp_path)
+    assert sizes_of_types(prefix / "include", tmp_path) == sizes_of_types(tmp_path / "include", tmp_path)
+    (tmp_path / "train.cpp").write_text(TRAIN)
+    checked("c++", "-std=c++17", "-Iinclude", "train.cpp", library(prefix), "-o", "train", cwd=tmp_path)
+    expect_two_ranks(run, ddlaunch, tmp_path / "train", LD_LIBRARY_PATH=str(library(prefix).parent))
+
+
+def weaknesses(path):
+    elf = checked("readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms", path, cwd=ROOT, LC_ALL="C")
+    wanted = {
+        "position-independent": r"file type is DYN",
+        "RELRO": r"GNU_RELRO",
+        "bound at the start": r"BIND_NOW",
+        "stack not executable": r"GNU_STACK.* RW ",
+        "stack protector": r"__stack_chk_fail",
+        "fortified": r"__\w+_chk@",
+        "packed relocations": r"\(RELR\)",
+    }
+    missing = {name for name, sign in wanted.items() if not re.search(sign, elf)}
+    return missing | set(re.findall(r"TEXTREL|RPATH|RUNPATH|RWE", elf))
+
+
+def test_everything_installed_is_hardened(prefix):
+    glibc = tuple(map(int, re.findall(r"\d+", os.confstr("CS_GNU_LIBC_VERSION"))))
+    excused = set() if glibc >= (2, 36) and os.uname().machine == "x86_64" else {"packed relocations"}
+    files = [path for path in prefix.rglob("*") if path.is_file() and path.read_bytes().startswith(b"\x7fELF")]
+    assert {"ddlaunch", "libddlaunch_worker.so.0", "ddlaunch-etcd.so"} <= {path.name for path in files}
+    for path in files:
+        # A module may be too small to have a call that can be fortified.
+        small = {"fortified"} if path.name.startswith("ddlaunch-") else set()
+        assert not weaknesses(path) - excused - small, path
+
+
+def test_a_program_without_hardening_is_seen(tmp_path):
+    (tmp_path / "soft.c").write_text("int main(void) { return 0; }")
+    checked("cc", "-no-pie", "-Wl,-z,norelro,-z,lazy,-z,execstack", "soft.c", "-o", "soft", cwd=tmp_path)
+    assert weaknesses(tmp_path / "soft") >= {"position-independent", "RELRO", "bound at the start", "fortified",
+                                             "stack not executable", "stack protector"}

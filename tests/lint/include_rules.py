@@ -13,8 +13,8 @@ import tree
 # Headers of the operating system; `base`, `wire`, `plan` and `core` are pure and use none of them.
 POSIX = re.compile(r"(sys|netinet|arpa|net|linux|asm)/.+|(unistd|fcntl|poll|pthread|signal|sched|dirent|netdb|ifaddrs|"
                    r"pwd|grp|termios|dlfcn|spawn|syslog|wait|sysexits)\.h")
-THIRD_PARTY = re.compile(r"(asio|CLI|spdlog|fmt|nlohmann|yaml-cpp|gloo|nccl|cuda_runtime_api|cuda|gtest|gmock|benchmark|curl|"
-                         r"openssl|hwloc)(/|\.h)|nccl\.h|asio\.hpp")
+THIRD_PARTY = re.compile(r"(asio|CLI|spdlog|fmt|nlohmann|yaml-cpp|gloo|nccl|cuda_runtime_api|cuda|gtest|gmock|"
+                         r"benchmark|curl|openssl|hwloc)(/|\.h)|nccl\.h|asio\.hpp")
 
 
 @dataclass
@@ -40,8 +40,9 @@ LAYERS = {
     # core's store alone, which rank 0 serves where no launcher does.
     "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
                                                     "os/unix_socket.hpp", "core/store/store_session.hpp"}, posix=True),
-    "modules": Layer(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp", "plan/config/yaml_abi.hpp"}, posix=True,
-                    libraries={"curl@etcd_http.cpp", "openssl@crypto.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
+    "modules": Layer(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp",
+                              "plan/config/yaml_abi.hpp"}, posix=True,
+                     libraries={"curl@etcd_http.cpp", "openssl@crypto.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
     "main.cpp": Layer({"base", "cli", "plan", "run", "net", "os"}),
     # dlfcn.h: a call that only newer NCCL libraries have is looked for at run time.
     "ddlaunch": Layer(headers={"dlfcn.h@nccl.hpp"}, libraries={"nccl@nccl*.hpp", "cuda_runtime_api@nccl*.hpp",
@@ -86,7 +87,8 @@ def check_include(name: Path, layer_name: str, header: str, ours: bool, users: d
     if library:
         return None if library_allowed(layer, library, name, users) else f"{layer_name} must not use {library}"
     if not ours and POSIX.fullmatch(header):
-        return None if layer.posix or f"{header}@{name.name}" in layer.headers else f"{layer_name} is free of the operating system"
+        allowed = layer.posix or f"{header}@{name.name}" in layer.headers
+        return None if allowed else f"{layer_name} is free of the operating system"
     folder, slash, _ = header.partition("/")
     if not slash:
         return "write the layer: \"layer/file.hpp\"" if ours else None  # <vector>, <stdint.h>
