@@ -44,7 +44,8 @@ def folder(page, tmp_path, ddlaunch):
         shutil.copy(Path(__file__).with_name("train.py"), tmp_path / name)
     shutil.copytree(ROOT / "examples", tmp_path / "examples")
     (tmp_path / "build").symlink_to(Path(ddlaunch).absolute().parent)
-    (tmp_path / "tests").symlink_to(ROOT / "tests")
+    for name in ("CMakeLists.txt", "LICENSE", "README.md", "cmake", "include", "src", "tests"):
+        (tmp_path / name).symlink_to(ROOT / name)
     (tmp_path / "docs").mkdir()
     (tmp_path / "ranks").touch()
     for block in page.blocks:
