@@ -17,7 +17,7 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "net/loop.hpp"
-#include "net/store_server.hpp"
+#include "net/store_port.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/handshake.hpp"
 

@@ -28,11 +28,11 @@ Result<void> run_bare_store(BareStoreOptions options) {
             loop.stop();
         }
     });
-    auto server = StoreServer::bind(loop, {.reach = options.reach,
-                                           .port = options.port,
-                                           .compat = options.compat,
-                                           .memory_limit = std::move(options.memory_limit),
-                                           .warn = std::move(options.warn)});
+    auto server = StorePort::bind(loop, {.reach = options.reach,
+                                         .port = options.port,
+                                         .compat = options.compat,
+                                         .memory_limit = std::move(options.memory_limit),
+                                         .warn = std::move(options.warn)});
     if (!server.has_value()) {
         return tl::unexpected(server.error());
     }

@@ -9,7 +9,7 @@
 #include <string>
 
 #include "base/result.hpp"
-#include "net/store_server.hpp"
+#include "net/store_port.hpp"
 
 namespace ddl::net {
 

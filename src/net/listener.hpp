@@ -1,6 +1,6 @@
 // A TCP port that can be held without listening, opened, and closed to new connections again.
 //
-// Owned by StoreServer and AgentHub. A port that is held but not open refuses connections as an unused one does, which
+// Owned by StorePort and AgentHub. A port that is held but not open refuses connections as an unused one does, which
 // is what clients retry on. Accepted descriptors are non-blocking, close-on-exec and tuned. Never reads from them.
 #pragma once
 
@@ -11,7 +11,7 @@
 
 #include "base/result.hpp"
 #include "net/loop.hpp"
-#include "net/store_server.hpp"
+#include "net/store_port.hpp"
 #include "net/timer.hpp"
 #include "os/fd.hpp"
 

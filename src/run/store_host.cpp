@@ -72,7 +72,7 @@ Result<void> StoreHost::bind_fresh() {
     if (plan_.worker_store == plan::WorkerStore::kWorker) {
         return {};
     }
-    auto server = net::StoreServer::bind(loop_, options(reservations_.back().port()));
+    auto server = net::StorePort::bind(loop_, options(reservations_.back().port()));
     if (!server) {
         return tl::unexpected(server.error());
     }
@@ -89,7 +89,7 @@ Result<void> StoreHost::bind_within(plan::PortRange range) {
     Error last_error;
     for (int i = 0; i < size; ++i) {  // on from the last round's port, so that it is reused as late as possible
         const int port = range.first + (last_port - range.first + 1 + i) % size;
-        auto server = net::StoreServer::bind(loop_, options(static_cast<std::uint16_t>(port)));
+        auto server = net::StorePort::bind(loop_, options(static_cast<std::uint16_t>(port)));
         if (server) {
             server_ = std::move(*server);
             last_of_range_ = port;
@@ -128,7 +128,7 @@ Result<void> StoreHost::serve(const std::vector<std::string>& clients, int ranks
     if (plan_.worker_store == plan::WorkerStore::kWorker) {
         return {};
     }
-    const Result<net::StoreServer*> server = on_rendezvous_port() ? rendezvous_store() : server_.get();
+    const Result<net::StorePort*> server = on_rendezvous_port() ? rendezvous_store() : server_.get();
     if (!server) {
         return tl::unexpected(server.error());
     }
@@ -158,9 +158,9 @@ void StoreHost::release() {
     reservations_.clear();
 }
 
-Result<net::StoreServer*> StoreHost::rendezvous_store() {
+Result<net::StorePort*> StoreHost::rendezvous_store() {
     if (!rendezvous_) {
-        auto server = net::StoreServer::without_port(loop_, options(plan_.rendezvous.endpoint.port));
+        auto server = net::StorePort::without_port(loop_, options(plan_.rendezvous.endpoint.port));
         if (!server) {
             return tl::unexpected(server.error());
         }
@@ -170,7 +170,7 @@ Result<net::StoreServer*> StoreHost::rendezvous_store() {
 }
 
 std::vector<std::string> StoreHost::visitors() const {
-    const net::StoreServer* server = on_rendezvous_port() ? rendezvous_.get() : server_.get();
+    const net::StorePort* server = on_rendezvous_port() ? rendezvous_.get() : server_.get();
     return server == nullptr ? std::vector<std::string>() : server->visitors();
 }
 
@@ -185,7 +185,7 @@ void StoreHost::adopt(int fd, std::string first_bytes) {
             "a store client (PyTorch?) came to the rendezvous port: it gets a store of its own; workers find theirs at "
             "MASTER_ADDR:MASTER_PORT, and other nodes must be started by ddlaunch");
     }
-    const Result<net::StoreServer*> server = rendezvous_store();
+    const Result<net::StorePort*> server = rendezvous_store();
     if (!server) {
         warn_(server.error().message);
         return;

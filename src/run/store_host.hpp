@@ -15,7 +15,7 @@
 
 #include "base/result.hpp"
 #include "net/loop.hpp"
-#include "net/store_server.hpp"
+#include "net/store_port.hpp"
 #include "os/ports.hpp"
 #include "plan/launch_plan.hpp"
 
@@ -49,14 +49,14 @@ private:
     [[nodiscard]] net::AllowList allowed(const std::vector<std::string>& clients) const;
     [[nodiscard]] Result<void> bind_fresh();
     [[nodiscard]] Result<void> bind_within(plan::PortRange range);
-    [[nodiscard]] Result<net::StoreServer*> rendezvous_store();
+    [[nodiscard]] Result<net::StorePort*> rendezvous_store();
 
     net::Loop& loop_;
     const plan::LaunchPlan& plan_;
     std::function<void(std::string)> warn_;
-    std::unique_ptr<net::StoreServer> server_;      // of the next or current round
+    std::unique_ptr<net::StorePort> server_;        // of the next or current round
     int last_of_range_ = 0;                         // port of the last round, with --store-port A-B
-    std::unique_ptr<net::StoreServer> rendezvous_;  // clients of the rendezvous port
+    std::unique_ptr<net::StorePort> rendezvous_;    // clients of the rendezvous port
     std::deque<os::PortReservation> reservations_;  // the newest is in use; older ones keep late workers out
 };
 

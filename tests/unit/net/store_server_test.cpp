@@ -1,5 +1,5 @@
-// StoreServer with raw clients: the way of bytes, who may connect, what a bad client cannot do to a good one.
-#include "net/store_server.hpp"
+// StorePort with raw clients: the way of bytes, who may connect, what a bad client cannot do to a good one.
+#include "net/store_port.hpp"
 
 #include <sys/socket.h>
 
@@ -23,13 +23,13 @@ protected:
         open(Reach::kEverywhere, 10s);
     }
     void open(Reach reach, Duration handshake_limit) {
-        auto bound = StoreServer::bind(loop, {.reach = reach,
-                                              .port = 0,
-                                              .compat = "auto",
-                                              .handshake_limit = handshake_limit,
-                                              .warn = [this](std::string line) {
-                                                  warnings.push_back(std::move(line));
-                                              }});
+        auto bound = StorePort::bind(loop, {.reach = reach,
+                                            .port = 0,
+                                            .compat = "auto",
+                                            .handshake_limit = handshake_limit,
+                                            .warn = [this](std::string line) {
+                                                warnings.push_back(std::move(line));
+                                            }});
         ASSERT_TRUE(bound.has_value()) << bound.error().message;
         server = std::move(*bound);
     }
@@ -54,7 +54,7 @@ protected:
 
     Loop loop;
     std::vector<std::string> warnings;
-    std::unique_ptr<StoreServer> server;
+    std::unique_ptr<StorePort> server;
     std::uint32_t checks = 0;
 };
 
@@ -377,7 +377,7 @@ TEST_F(Store, AdoptAppliesTheAllowList) {
 class StoreWithoutPort : public Store {
 protected:
     void SetUp() override {
-        auto made = StoreServer::without_port(
+        auto made = StorePort::without_port(
             loop, {.reach = Reach::kEverywhere, .port = 29400, .compat = "auto", .warn = [this](std::string line) {
                        warnings.push_back(std::move(line));
                    }});
@@ -422,7 +422,7 @@ TEST_F(StoreWithoutPort, ARefusalNamesThePortThatTheClientUsed) {
 
 TEST_F(StoreWithoutPort, RefusesAnUnknownCompat) {
     const auto made =
-        StoreServer::without_port(loop, {.reach = Reach::kLoopback, .port = 1, .compat = "", .warn = nullptr});
+        StorePort::without_port(loop, {.reach = Reach::kLoopback, .port = 1, .compat = "", .warn = nullptr});
     EXPECT_FALSE(made.has_value());
 }
 
@@ -470,19 +470,18 @@ TEST_F(Store, LoopbackReachIsForThisHostOnly) {
     EXPECT_TRUE(works(*join()));
 }
 
-TEST(StoreServer, RefusesAnUnknownCompat) {
+TEST(StorePort, RefusesAnUnknownCompat) {
     Loop loop;
-    const auto server =
-        StoreServer::bind(loop, {.reach = Reach::kLoopback, .port = 0, .compat = "3.0", .warn = nullptr});
+    const auto server = StorePort::bind(loop, {.reach = Reach::kLoopback, .port = 0, .compat = "3.0", .warn = nullptr});
     ASSERT_FALSE(server.has_value());
     EXPECT_NE(server.error().message.find("3.0"), std::string::npos);
 }
 
-TEST(StoreServer, APortInUseIsAnErrorThatNamesIt) {
+TEST(StorePort, APortInUseIsAnErrorThatNamesIt) {
     Loop loop;
     const RawServer other;
     const auto server =
-        StoreServer::bind(loop, {.reach = Reach::kLoopback, .port = other.port(), .compat = "auto", .warn = nullptr});
+        StorePort::bind(loop, {.reach = Reach::kLoopback, .port = other.port(), .compat = "auto", .warn = nullptr});
     ASSERT_FALSE(server.has_value());
     EXPECT_NE(server.error().message.find(std::to_string(other.port())), std::string::npos);
 }

@@ -38,13 +38,13 @@ struct StoreOptions {
     std::function<void(std::string)> warn;  // one line per refused address (address, count, flag to set), …
 };
 
-class StoreServer {
+class StorePort {
 public:
     // Takes the port. Error names the address, the port and, where it can be found, the pid that has it.
-    [[nodiscard]] static Result<std::unique_ptr<StoreServer>> bind(Loop& loop, StoreOptions options);
+    [[nodiscard]] static Result<std::unique_ptr<StorePort>> bind(Loop& loop, StoreOptions options);
     // One that is only handed connections by adopt(), from a port (options.port) that somebody else listens on.
-    [[nodiscard]] static Result<std::unique_ptr<StoreServer>> without_port(Loop& loop, StoreOptions options);
-    ~StoreServer();
+    [[nodiscard]] static Result<std::unique_ptr<StorePort>> without_port(Loop& loop, StoreOptions options);
+    ~StorePort();
 
     [[nodiscard]] std::uint16_t port() const;
 
@@ -63,7 +63,7 @@ public:
 
 private:
     struct Impl;
-    explicit StoreServer(std::unique_ptr<Impl> impl);
+    explicit StorePort(std::unique_ptr<Impl> impl);
     std::unique_ptr<Impl> impl_;
 };
 

@@ -1,4 +1,4 @@
-#include "net/store_server.hpp"
+#include "net/store_port.hpp"
 
 #include <sys/socket.h>
 
@@ -29,7 +29,7 @@ std::uint64_t number(ConnectionId id) {
 
 }  // namespace
 
-struct StoreServer::Impl {
+struct StorePort::Impl {
     struct Client {
         std::shared_ptr<Connection> connection;
         std::string address;
@@ -88,24 +88,24 @@ struct StoreServer::Impl {
     std::shared_ptr<bool> alive = std::make_shared<bool>(true);  // for posted calls
 };
 
-StoreServer::Impl::~Impl() {
+StorePort::Impl::~Impl() {
     close_all();
 }
 
-void StoreServer::Impl::close_all() {
+void StorePort::Impl::close_all() {
     for (auto& [id, client] : clients) {
         client.connection->close();
     }
     clients.clear();
 }
 
-void StoreServer::Impl::warn(const std::string& line) const {
+void StorePort::Impl::warn(const std::string& line) const {
     if (options.warn) {
         options.warn(line);
     }
 }
 
-void StoreServer::Impl::admit(os::Fd fd, const std::string& address, std::string_view first_bytes) {
+void StorePort::Impl::admit(os::Fd fd, const std::string& address, std::string_view first_bytes) {
     if (!service.has_value() || address.empty()) {
         return;
     }
@@ -128,7 +128,7 @@ void StoreServer::Impl::admit(os::Fd fd, const std::string& address, std::string
     }
 }
 
-void StoreServer::Impl::begin(ConnectionId id, std::string_view first_bytes) {
+void StorePort::Impl::begin(ConnectionId id, std::string_view first_bytes) {
     const auto connection = clients.at(id).connection;
     connection->start({.received = [this, id](std::string_view bytes) { read(id, bytes); },
                        .closed = [this, id](const std::string&) { ended(id); },
@@ -141,7 +141,7 @@ void StoreServer::Impl::begin(ConnectionId id, std::string_view first_bytes) {
     }
 }
 
-void StoreServer::Impl::read(ConnectionId id, std::string_view bytes) {
+void StorePort::Impl::read(ConnectionId id, std::string_view bytes) {
     if (!clients.contains(id)) {
         return;
     }
@@ -163,7 +163,7 @@ void StoreServer::Impl::read(ConnectionId id, std::string_view bytes) {
 
 // The machine may have less memory than the store may use: that is one client's loss, not the job's.
 template <class React>
-void StoreServer::Impl::perform_for(ConnectionId id, const React& react) {
+void StorePort::Impl::perform_for(ConnectionId id, const React& react) {
     try {
         perform(react());
     } catch (const std::bad_alloc&) {
@@ -172,7 +172,7 @@ void StoreServer::Impl::perform_for(ConnectionId id, const React& react) {
     }
 }
 
-void StoreServer::Impl::tell_end(ConnectionId id, const std::string& why) {
+void StorePort::Impl::tell_end(ConnectionId id, const std::string& why) {
     const auto found = clients.find(id);
     if (found != clients.end()) {
         tell("the store at port " + std::to_string(port()) + " closed a connection of " + found->second.address + ": " +
@@ -181,7 +181,7 @@ void StoreServer::Impl::tell_end(ConnectionId id, const std::string& why) {
 }
 
 // Whoever is let in only because everybody is must say soon what it is.
-void StoreServer::Impl::watch_stranger(ConnectionId id, Client& client, std::string_view bytes) {
+void StorePort::Impl::watch_stranger(ConnectionId id, Client& client, std::string_view bytes) {
     if (client.first_bytes.size() >= wire::kFirstBytesMax) {
         return;
     }
@@ -195,7 +195,7 @@ void StoreServer::Impl::watch_stranger(ConnectionId id, Client& client, std::str
     }
 }
 
-void StoreServer::Impl::ended(ConnectionId id) {
+void StorePort::Impl::ended(ConnectionId id) {
     const auto node = clients.extract(id);
     if (!node.empty()) {
         service->silent.spoke(node.mapped().address, number(id));
@@ -203,7 +203,7 @@ void StoreServer::Impl::ended(ConnectionId id) {
     }
 }
 
-void StoreServer::Impl::drop(ConnectionId id) {
+void StorePort::Impl::drop(ConnectionId id) {
     const auto found = clients.find(id);
     if (found != clients.end()) {
         found->second.connection->close();
@@ -211,7 +211,7 @@ void StoreServer::Impl::drop(ConnectionId id) {
     }
 }
 
-void StoreServer::Impl::drop_silent(const std::string& address) {
+void StorePort::Impl::drop_silent(const std::string& address) {
     const auto has_input = [this](std::uint64_t id) {
         const auto found = clients.find(ConnectionId{id});
         return found != clients.end() && found->second.connection->has_input();
@@ -221,7 +221,7 @@ void StoreServer::Impl::drop_silent(const std::string& address) {
     }
 }
 
-void StoreServer::Impl::perform(core::StoreReaction reaction) {
+void StorePort::Impl::perform(core::StoreReaction reaction) {
     for (core::StoreOutput& output : reaction.outputs) {
         const auto found = clients.find(output.connection);
         if (found == clients.end()) {
@@ -244,7 +244,7 @@ void StoreServer::Impl::perform(core::StoreReaction reaction) {
 }
 
 // The same may be true for a thousand clients, or something else each time.
-void StoreServer::Impl::tell(const std::string& note) {
+void StorePort::Impl::tell(const std::string& note) {
     constexpr std::size_t kMost = 32;
     if (noted.size() < kMost && noted.insert(note).second) {
         warn(note);
@@ -252,7 +252,7 @@ void StoreServer::Impl::tell(const std::string& note) {
 }
 
 // A client whose output piles up is not read from until it has taken it.
-void StoreServer::Impl::go_on(ConnectionId id) {
+void StorePort::Impl::go_on(ConnectionId id) {
     const auto found = clients.find(id);
     if (found == clients.end() || !sessions.stalled(id)) {
         return;
@@ -263,7 +263,7 @@ void StoreServer::Impl::go_on(ConnectionId id) {
     }
 }
 
-void StoreServer::Impl::post_drained(ConnectionId id) {
+void StorePort::Impl::post_drained(ConnectionId id) {
     Client& client = clients.at(id);
     if (!client.draining) {
         client.draining = true;
@@ -275,7 +275,7 @@ void StoreServer::Impl::post_drained(ConnectionId id) {
     }
 }
 
-void StoreServer::Impl::drained(ConnectionId id) {
+void StorePort::Impl::drained(ConnectionId id) {
     const auto found = clients.find(id);
     if (found == clients.end() || found->second.connection->unsent() != 0) {
         return;
@@ -291,7 +291,7 @@ void StoreServer::Impl::drained(ConnectionId id) {
     }
 }
 
-Result<std::unique_ptr<StoreServer>> StoreServer::bind(Loop& loop, StoreOptions options) {
+Result<std::unique_ptr<StorePort>> StorePort::bind(Loop& loop, StoreOptions options) {
     auto listener = Listener::bind(loop, options.reach, options.port);
     if (!listener.has_value()) {
         return tl::unexpected(listener.error());
@@ -303,24 +303,24 @@ Result<std::unique_ptr<StoreServer>> StoreServer::bind(Loop& loop, StoreOptions 
     return server;
 }
 
-Result<std::unique_ptr<StoreServer>> StoreServer::without_port(Loop& loop, StoreOptions options) {
+Result<std::unique_ptr<StorePort>> StorePort::without_port(Loop& loop, StoreOptions options) {
     const auto compat = core::parse_old_release(options.compat);
     if (!compat.has_value()) {
         return tl::unexpected(compat.error());
     }
-    return std::unique_ptr<StoreServer>(new StoreServer(std::make_unique<Impl>(loop, std::move(options), *compat)));
+    return std::unique_ptr<StorePort>(new StorePort(std::make_unique<Impl>(loop, std::move(options), *compat)));
 }
 
-StoreServer::StoreServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {
+StorePort::StorePort(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {
 }
 
-StoreServer::~StoreServer() = default;
+StorePort::~StorePort() = default;
 
-std::uint16_t StoreServer::port() const {
+std::uint16_t StorePort::port() const {
     return impl_->port();
 }
 
-Result<void> StoreServer::serve(AllowList allow, int ranks_per_address) {
+Result<void> StorePort::serve(AllowList allow, int ranks_per_address) {
     auto members = AddressSet::parse(allow.networks);
     if (!members.has_value()) {
         return tl::unexpected(members.error());
@@ -340,7 +340,7 @@ Result<void> StoreServer::serve(AllowList allow, int ranks_per_address) {
     return opened;
 }
 
-void StoreServer::reset() {
+void StorePort::reset() {
     if (impl_->listener != nullptr) {
         impl_->listener->close();
     }
@@ -349,14 +349,14 @@ void StoreServer::reset() {
     impl_->service.reset();
 }
 
-void StoreServer::adopt(int fd, std::string first_bytes) {
+void StorePort::adopt(int fd, std::string first_bytes) {
     os::Fd owned(fd);
     tune_socket(fd);
     const std::string address = peer_address(fd);
     impl_->admit(std::move(owned), address, first_bytes);
 }
 
-std::vector<std::string> StoreServer::visitors() const {
+std::vector<std::string> StorePort::visitors() const {
     const auto& service = impl_->service;
     return service ? std::vector<std::string>(service->visitors.begin(), service->visitors.end())
                    : std::vector<std::string>();
