@@ -13,7 +13,7 @@
 #include "plan/dry_run.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/make_plan.hpp"
-#include "run/commands/chores.hpp"
+#include "run/commands/subcommands.hpp"
 #include "run/hosts/orders.hpp"
 #include "run/launch.hpp"
 #include "run/own_address.hpp"
@@ -26,13 +26,8 @@ int perform(const cli::PrintText& command, run::Orders& /*orders*/) {
     return run::print(command.text);
 }
 
-int perform(const cli::ServeStore& command, run::Orders& /*orders*/) {
-    const Result<void> served = run::serve_store({command.port, command.everywhere, command.compat, command.allow});
-    return served ? 0 : run::complain(served.error());
-}
-
-int perform(const plan::Chore& chore, run::Orders& orders) {
-    return run::do_chore(chore, run::host_facts(orders.words.front()));
+int perform(const auto& subcommand, run::Orders& orders) {
+    return run::perform(subcommand, run::host_facts(orders.words.front()));
 }
 
 int perform(const cli::Launch& command, run::Orders& orders) {

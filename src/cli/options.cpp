@@ -25,7 +25,7 @@ namespace ddl::cli {
 
 namespace {
 
-constexpr std::string_view kWorkForTest = "work-for-test";
+constexpr std::string_view kSelfTestWorker = "work-for-test";
 
 std::string one_line(std::string text) {
     std::replace(text.begin(), text.end(), '\n', ' ');
@@ -56,7 +56,7 @@ std::optional<Result<Command>> read_by(CLI::App& app, const std::vector<std::str
     return std::nullopt;
 }
 
-Result<Command> checked_store(ServeStore store, const std::string& allow) {
+Result<Command> checked_store(plan::ServeStore store, const std::string& allow) {
     if (!allow.empty()) {
         Result<std::vector<std::string>> networks = plan::parse_networks(allow);
         if (!networks) {
@@ -68,7 +68,7 @@ Result<Command> checked_store(ServeStore store, const std::string& allow) {
 }
 
 Result<Command> parse_store(const std::vector<std::string>& words) {
-    ServeStore store;
+    plan::ServeStore store;
     int port = -1;
     std::string allow;
     CLI::App app("A store for PyTorch's TCPStore clients, until a signal comes.", "ddlaunch store");
@@ -128,7 +128,7 @@ Result<Command> parse_config(const std::vector<std::string>& words, const std::v
             return tl::unexpected(taken.error());
         }
     }
-    return plan::Chore(wish);
+    return wish;
 }
 
 Result<Command> parse_env(const std::vector<std::string>& words) {
@@ -137,7 +137,7 @@ Result<Command> parse_env(const std::vector<std::string>& words) {
     if (std::optional<Result<Command>> other = read_by(app, words, "env")) {
         return std::move(*other);
     }
-    return plan::Chore(plan::DescribeMachine{DDLAUNCH_VERSION});
+    return plan::DescribeMachine{DDLAUNCH_VERSION};
 }
 
 // A launch whose program is ddlaunch itself: on every host the one that runs there.
@@ -171,7 +171,7 @@ Result<Command> parse_test(const std::vector<std::string>& words, const std::vec
     for (const std::string_view name : kStoreTlsVariables) {  // its workers speak no TLS
         requested.inherited.push_back({std::string(name), "", "ddlaunch test"});
     }
-    requested.program = {"/proc/self/exe", std::string(kWorkForTest)};
+    requested.program = {"/proc/self/exe", std::string(kSelfTestWorker)};
     requested.command_line =
         plan::command_line({"ddlaunch", "test"}) + (words.empty() ? "" : " ") + plan::command_line(words);
     return command;
@@ -196,8 +196,8 @@ Result<Command> parse_ray(const std::vector<std::string>& words, const std::vect
 
 // The command that the first word names; a program's name is none of these.
 std::string take_command(std::vector<std::string>& words) {
-    constexpr std::array<std::string_view, 9> kCommands = {"ray",  kRayNode, "store",      "config", "env",
-                                                           "test", "run",    kWorkForTest, "launch"};
+    constexpr std::array<std::string_view, 9> kCommands = {"ray",  kRayNode, "store",         "config", "env",
+                                                           "test", "run",    kSelfTestWorker, "launch"};
     const bool command =
         !words.empty() && std::find(kCommands.begin(), kCommands.end(), words.front()) != kCommands.end();
     const std::string first = command ? words.front() : "";
@@ -227,7 +227,7 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
         return parse_ray(words, environment);
     }
     if (command == kRayNode) {
-        return plan::Chore(read_ray_node(words));
+        return read_ray_node(words);
     }
     if (command == "config") {
         return parse_config(words, environment, yaml);
@@ -238,8 +238,8 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
     if (command == "test") {
         return parse_test(words, environment);
     }
-    if (command == kWorkForTest) {
-        return plan::Chore(plan::WorkForTest());
+    if (command == kSelfTestWorker) {
+        return plan::SelfTestWorker();
     }
     if (command == "launch") {
         return parse_launcher({plan::Launcher::kTorchLaunch, "", std::move(words)}, {}, environment, yaml);

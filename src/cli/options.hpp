@@ -5,15 +5,14 @@
 // program's name in front; main prints it as "ddlaunch: <line>" and exits with plan::kUsageError.
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <variant>
 #include <vector>
 
 #include "base/result.hpp"
-#include "plan/chores.hpp"
 #include "plan/flags/requested.hpp"
 #include "plan/launchers/accelerate_config.hpp"
+#include "plan/subcommands.hpp"
 
 namespace ddl::cli {
 
@@ -23,20 +22,13 @@ struct Launch {
     bool dry_run = false;
 };
 
-// `ddlaunch store --port N`: a bare store and nothing else, until a signal comes.
-struct ServeStore {
-    std::uint16_t port = 0;          // 0: any free one, to be printed
-    bool everywhere = false;         // else loopback only
-    std::string compat = "auto";     // auto | 1.13 | 2.1
-    std::vector<std::string> allow;  // CIDRs, or "any"; empty with everywhere: any
-};
-
 // --help, --version: print this on stdout and exit 0.
 struct PrintText {
     std::string text;
 };
 
-using Command = std::variant<Launch, ServeStore, PrintText, plan::Chore>;
+using Command = std::variant<Launch, PrintText, plan::ServeStore, plan::WriteConfig, plan::DescribeMachine,
+                             plan::SelfTestWorker, plan::RayNode>;
 
 // `environment` is NAME=VALUE texts.
 [[nodiscard]] Result<Command> parse(int argc, const char* const* argv, const std::vector<std::string>& environment);

@@ -9,8 +9,8 @@
 #include <vector>
 
 #include "base/result.hpp"
-#include "plan/chores.hpp"
 #include "plan/flags/requested.hpp"
+#include "plan/subcommands.hpp"
 
 namespace ddl::cli {
 

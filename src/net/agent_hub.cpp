@@ -106,8 +106,10 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
     auto connection = Connection::open(loop, std::move(fd), kMaxUnsentBytes);
     newcomers.emplace(id, Newcomer{connection, address, {}, nullptr, nullptr});
     connection->start({.received = [this, id](std::string_view bytes) { sniff(id, bytes); },
-                       .closed = [this, id](const std::string&) { forget(id); },
-                       .sent = nullptr});
+                       .closed =
+                           [this, id](const std::string&) {
+                               forget(id);
+                           }});
     silent.add(address, id);
     drop_silent(address);
     if (credentials != nullptr && newcomers.size() > kMostUnproven) {
@@ -268,8 +270,10 @@ void AgentHub::Impl::begin_session(Newcomer newcomer, std::string_view first_byt
     session->limit->start(first_message_limit, [this, peer] { lose(peer, "sent no message after it had connected"); });
     sessions.emplace(peer, session);
     newcomer.connection->replace_callbacks({.received = [this, peer](std::string_view bytes) { read(peer, bytes); },
-                                            .closed = [this, peer](const std::string& why) { lose(peer, why); },
-                                            .sent = nullptr});
+                                            .closed =
+                                                [this, peer](const std::string& why) {
+                                                    lose(peer, why);
+                                                }});
     const auto keep = callbacks;
     keep->arrived(peer, newcomer.address);
     if (session->live) {

@@ -132,8 +132,10 @@ void AgentLink::Impl::connected(os::Fd fd) {
     first_bytes.clear();
     connection = Connection::open(loop, std::move(fd), kMaxUnsentBytes);
     connection->start({.received = [this](std::string_view bytes) { read(bytes); },
-                       .closed = [this](const std::string& why) { lost(why); },
-                       .sent = nullptr});
+                       .closed =
+                           [this](const std::string& why) {
+                               lost(why);
+                           }});
     if (credentials == nullptr) {
         connection->send(magic());
         open();

@@ -1,9 +1,6 @@
 #include "net/connection.hpp"
 
-#include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
-#include <sys/uio.h>
 
 #include <array>
 #include <cerrno>
@@ -12,21 +9,14 @@
 
 #include <asio/post.hpp>
 
-#include "net/address.hpp"
-
 namespace ddl::net {
 namespace {
 
 constexpr std::size_t kReadBytes = 64 * 1024;
 constexpr int kReadsPerTurn = 16;  // then others get their turn
-constexpr std::size_t kPiecesPerWrite = 16;
 
 std::string error_text(int error) {
     return std::generic_category().message(error);
-}
-
-bool would_block(int error) {
-    return error == EAGAIN || error == EWOULDBLOCK;
 }
 
 }  // namespace
@@ -69,7 +59,7 @@ std::optional<std::uint8_t> Connection::next_byte() {
 }
 
 void Connection::wait_readable() {
-    if (reading_ || !stream_.is_open() || (paused_ && end_ == End::kOpen)) {
+    if (reading_ || !stream_.is_open()) {
         return;
     }
     reading_ = true;
@@ -83,13 +73,10 @@ void Connection::wait_readable() {
 }
 
 void Connection::on_readable() {
-    if (paused_ && end_ == End::kOpen) {
-        return;
-    }
     std::array<char, kReadBytes> bytes;  // not initialised: it is written before it is read
     for (int turn = 0; turn < kReadsPerTurn; ++turn) {
         const ssize_t got = ::recv(fd(), bytes.data(), bytes.size(), MSG_DONTWAIT);
-        if (got < 0 && (would_block(errno) || errno == EINTR)) {
+        if (got < 0 && (errno == EAGAIN || errno == EINTR)) {
             break;
         }
         if (got <= 0) {
@@ -101,7 +88,7 @@ void Connection::on_readable() {
             callbacks->received({bytes.data(), static_cast<std::size_t>(got)});
         }
         const bool drained = static_cast<std::size_t>(got) < bytes.size();
-        if (!stream_.is_open() || drained || (paused_ && end_ == End::kOpen)) {
+        if (!stream_.is_open() || drained) {
             break;
         }
     }
@@ -123,58 +110,17 @@ void Connection::finish(const std::string& why) {
 }
 
 void Connection::send(std::string bytes) {
-    std::vector<wire::SharedBytes> pieces;
-    pieces.emplace_back(std::move(bytes));
-    send(std::move(pieces));
-}
-
-void Connection::send(std::vector<wire::SharedBytes> pieces) {
-    std::erase_if(pieces, [](const wire::SharedBytes& piece) { return piece.empty(); });
-    if (end_ != End::kOpen || !stream_.is_open() || pieces.empty()) {
+    if (end_ != End::kOpen || !stream_.is_open() || bytes.empty()) {
         return;
     }
-    if (unsent_ > queue_limit_) {
-        give_up("gave up: " + std::to_string(unsent_) + " bytes were not taken by the peer");
+    if (unsent() > queue_limit_) {
+        give_up("gave up: " + std::to_string(unsent()) + " bytes were not taken by the peer");
         return;
     }
-    for (wire::SharedBytes& piece : pieces) {
-        unsent_ += piece.size();
-        queue_.push_back(std::move(piece));
+    queue_.push(std::move(bytes));
+    if (!writing_) {
+        on_writable();
     }
-    if (writing_) {
-        return;
-    }
-    if (!flush()) {
-        give_up(error_text(errno));
-    } else if (!queue_.empty()) {
-        wait_writable();
-    }
-}
-
-bool Connection::flush() {
-    while (!queue_.empty()) {
-        std::array<iovec, kPiecesPerWrite> pieces;
-        std::size_t count = 0;
-        for (auto it = queue_.begin(); it != queue_.end() && count < pieces.size(); ++it, ++count) {
-            const std::size_t skip = count == 0 ? front_sent_ : 0;
-            const std::string_view bytes = it->view().substr(skip);
-            pieces.at(count) = {const_cast<char*>(bytes.data()), bytes.size()};  // sendmsg only reads
-        }
-        msghdr message{};
-        message.msg_iov = pieces.data();
-        message.msg_iovlen = count;
-        const ssize_t sent = ::sendmsg(fd(), &message, MSG_NOSIGNAL | MSG_DONTWAIT);
-        if (sent < 0) {
-            return would_block(errno) || errno == EINTR;
-        }
-        unsent_ -= static_cast<std::size_t>(sent);
-        front_sent_ += static_cast<std::size_t>(sent);
-        while (!queue_.empty() && front_sent_ >= queue_.front().size()) {
-            front_sent_ -= queue_.front().size();
-            queue_.pop_front();
-        }
-    }
-    return true;
 }
 
 void Connection::wait_writable() {
@@ -189,18 +135,12 @@ void Connection::wait_writable() {
 }
 
 void Connection::on_writable() {
-    const auto callbacks = callbacks_;
-    if (!flush()) {
+    if (!queue_.flush(fd())) {
         give_up(error_text(errno));
-        return;
-    }
-    if (!queue_.empty()) {
+    } else if (!queue_.empty()) {
         wait_writable();
-        return;
-    }
-    shut_down_sending_if_done();
-    if (end_ == End::kOpen && callbacks != nullptr && callbacks->sent) {
-        callbacks->sent();
+    } else {
+        shut_down_sending_if_done();
     }
 }
 
@@ -209,18 +149,8 @@ void Connection::give_up(std::string why) {
         end_ = End::kBroken;
         why_ = std::move(why);
     }
-    queue_.clear();
-    front_sent_ = unsent_ = 0;
+    queue_ = {};
     ::shutdown(fd(), SHUT_RDWR);
-    wait_readable();
-}
-
-void Connection::pause_reading() {
-    paused_ = true;
-}
-
-void Connection::resume_reading() {
-    paused_ = false;
     wait_readable();
 }
 
@@ -229,8 +159,7 @@ void Connection::close() {
     linger_.cancel();
     asio::error_code ignored;
     stream_.close(ignored);
-    queue_.clear();
-    front_sent_ = unsent_ = 0;
+    queue_ = {};
 }
 
 void Connection::end_lingering() {
@@ -248,7 +177,6 @@ void Connection::close_when_sent(std::function<void()> ended) {
     }
     end_ = End::kLingering;
     lingered_ = std::move(ended);
-    // Closing with unread input would reset the connection and take what we sent last away from the peer.
     // The queued read wait keeps this object until then.
     linger_.start(kLingerTime, [this] { end_lingering(); });
     shut_down_sending_if_done();
@@ -265,31 +193,6 @@ os::Fd Connection::release() {
     end_ = End::kClosed;
     linger_.cancel();
     return os::Fd(stream_.is_open() ? stream_.release() : -1);
-}
-
-void tune_socket(int fd) {
-    const auto set = [fd](int level, int name, int value) {
-        ::setsockopt(fd, level, name, &value, sizeof value);
-    };
-    constexpr int kUserTimeoutMs = 60'000;  // of data that the other host doesn't acknowledge
-    set(IPPROTO_TCP, TCP_NODELAY, 1);
-    set(SOL_SOCKET, SO_KEEPALIVE, 1);
-    set(IPPROTO_TCP, TCP_KEEPIDLE, 15);
-    set(IPPROTO_TCP, TCP_KEEPINTVL, 5);
-    set(IPPROTO_TCP, TCP_KEEPCNT, 6);
-    set(IPPROTO_TCP, TCP_USER_TIMEOUT, kUserTimeoutMs);
-}
-
-std::string peer_address(int fd) {
-    sockaddr_storage storage{};
-    socklen_t size = sizeof storage;
-    return ::getpeername(fd, reinterpret_cast<sockaddr*>(&storage), &size) == 0 ? numeric_address(storage) : "";
-}
-
-std::string own_address(int fd) {
-    sockaddr_storage storage{};
-    socklen_t size = sizeof storage;
-    return ::getsockname(fd, reinterpret_cast<sockaddr*>(&storage), &size) == 0 ? numeric_address(storage) : "";
 }
 
 }  // namespace ddl::net

@@ -11,7 +11,7 @@
 
 #include "base/result.hpp"
 #include "net/loop.hpp"
-#include "net/store_port.hpp"
+#include "net/socket.hpp"
 #include "net/timer.hpp"
 #include "os/fd.hpp"
 

@@ -1,26 +1,28 @@
-// A TCPStore-compatible server over one core::KvTable: PyTorch's store on the wire.
+// The port of a store in the launcher: who may connect, and a StoreServer on the loop for those who do.
 //
 // Life: bind() takes the port without listening (so nobody can connect and the port is known), serve() opens it for
 // the given clients, destruction closes the listener and every connection. One instance per generation; with a fixed
-// port, one instance whose key space is replaced by reset(). Used by run::Driver and by `ddlaunch store`.
-// Everything runs on the loop's thread and never blocks.
+// port, one instance whose key space is replaced by reset(). Used by run::StoreHost and by `ddlaunch store`.
+// Everything runs on the loop's thread.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <set>
 #include <string>
 #include <vector>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "net/loop.hpp"
+#include "net/refusals.hpp"
+#include "net/socket.hpp"
 
 namespace ddl::net {
 
-// What comes by the loopback interface (without IPv6: to 127.0.0.1), or a dual-stack wildcard (without: IPv4's).
-enum class Reach : std::uint8_t { kLoopback, kEverywhere };
+class Listener;
 
 // Who may connect: numeric addresses and CIDRs; v4-mapped forms are normalised; loopback and own addresses are the
 // caller's to add. `any` switches the check off.
@@ -43,28 +45,40 @@ public:
     // Takes the port. Error names the address, the port and, where it can be found, the pid that has it.
     [[nodiscard]] static Result<std::unique_ptr<StorePort>> bind(Loop& loop, StoreOptions options);
     // One that is only handed connections by adopt(), from a port (options.port) that somebody else listens on.
-    [[nodiscard]] static Result<std::unique_ptr<StorePort>> without_port(Loop& loop, StoreOptions options);
+    [[nodiscard]] static Result<std::unique_ptr<StorePort>> shared(Loop& loop, StoreOptions options);
     ~StorePort();
 
-    [[nodiscard]] std::uint16_t port() const;
+    [[nodiscard]] std::uint16_t port() const {
+        return options_.port;
+    }
 
     // Starts to accept. `ranks_per_address` scales the limit of silent connections.
-    [[nodiscard]] Result<void> serve(AllowList allow, int ranks_per_address);
+    [[nodiscard]] Result<void> serve(const AllowList& allow, int ranks_per_address);
 
     // Closes every connection and forgets every key; then refuses all until the next serve().
     void reset();
 
     // Takes over an accepted socket whose first bytes have been read (a port shared with agent sessions). Applies the
     // same allow-list; closes it when not serving.
-    void adopt(int fd, std::string first_bytes);
+    void adopt(int fd, std::string_view first_bytes);
 
     // The addresses, numeric, from which clients have been let in since serve().
     [[nodiscard]] std::vector<std::string> visitors() const;
 
 private:
-    struct Impl;
-    explicit StorePort(std::unique_ptr<Impl> impl);
-    std::unique_ptr<Impl> impl_;
+    struct Service;
+
+    StorePort(Loop& loop, StoreOptions options);
+    void admit(os::Fd fd, const std::string& address, std::string_view first_bytes);
+    [[nodiscard]] bool start_server();
+    void tell_once(const std::string& line);
+
+    Loop& loop_;
+    StoreOptions options_;
+    std::unique_ptr<Listener> listener_;  // null: the port is shared
+    std::unique_ptr<Service> service_;    // null: not serving
+    Refusals refusals_;
+    std::set<std::string> told_;
 };
 
 }  // namespace ddl::net

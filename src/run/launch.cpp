@@ -16,7 +16,6 @@
 #include "base/text.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "net/address.hpp"
-#include "net/bare_store.hpp"
 #include "net/http_module.hpp"
 #include "net/munge_credentials.hpp"
 #include "os/cpu_quota.hpp"
@@ -37,7 +36,6 @@
 #include "run/program_file.hpp"
 #include "run/program_version.hpp"
 #include "run/slurm_addresses.hpp"
-#include "run/store_host.hpp"
 #include "run/unable.hpp"
 #include "wire/starter_job.hpp"
 
@@ -288,24 +286,6 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
         console.note(note);
     }
     return Driver(plan, std::move(*parts), console, outputs).run();
-}
-
-Result<void> serve_store(const BareStore& store) {
-    static_cast<void>(os::raise_descriptor_limit());
-    net::BareStoreOptions options;
-    options.reach = store.everywhere ? net::Reach::kEverywhere : net::Reach::kLoopback;
-    options.port = store.port;
-    options.compat = store.compat;
-    options.memory_limit = store_memory_limit;
-    options.allow = {store.allow.empty(), store.allow};
-    options.listening = [](const std::string& line) {
-        std::printf("%s\n", line.c_str());
-        std::fflush(stdout);
-    };
-    options.warn = [](const std::string& line) {
-        std::fprintf(stderr, "ddlaunch: %s\n", line.c_str());
-    };
-    return net::run_bare_store(std::move(options));
 }
 
 }  // namespace ddl::run

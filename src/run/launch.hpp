@@ -1,9 +1,7 @@
 // What main does with a validated plan, and the facts about this machine that a plan is made from.
 #pragma once
 
-#include <cstdint>
 #include <string>
-#include <vector>
 
 #include "base/result.hpp"
 #include "os/fd.hpp"
@@ -27,15 +25,5 @@ namespace ddl::run {
 // `ddlaunch --hostfile …`: starts an agent on each host and stays until all have ended; returns the process's exit
 // code. With `dry_run`, prints what would be done.
 [[nodiscard]] int start_hosts(const plan::Requested& requested, const plan::HostFacts& host, bool dry_run);
-
-struct BareStore {
-    std::uint16_t port = 0;  // 0: a free one
-    bool everywhere = false;
-    std::string compat;
-    std::vector<std::string> allow;  // empty: everybody that can reach it
-};
-
-// Serves a store without a job until SIGINT or SIGTERM; prints "listening on port N" on stdout.
-[[nodiscard]] Result<void> serve_store(const BareStore& store);
 
 }  // namespace ddl::run

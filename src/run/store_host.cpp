@@ -160,7 +160,7 @@ void StoreHost::release() {
 
 Result<net::StorePort*> StoreHost::rendezvous_store() {
     if (!rendezvous_) {
-        auto server = net::StorePort::without_port(loop_, options(plan_.rendezvous.endpoint.port));
+        auto server = net::StorePort::shared(loop_, options(plan_.rendezvous.endpoint.port));
         if (!server) {
             return tl::unexpected(server.error());
         }
@@ -174,7 +174,7 @@ std::vector<std::string> StoreHost::visitors() const {
     return server == nullptr ? std::vector<std::string>() : server->visitors();
 }
 
-void StoreHost::adopt(int fd, std::string first_bytes) {
+void StoreHost::adopt(int fd, const std::string& first_bytes) {
     os::Fd owned(fd);
     if (!on_rendezvous_port() && wire::classify_first_bytes(first_bytes) == wire::FirstBytes::kHttpStore) {
         return;  // a browser or a health check
@@ -198,7 +198,7 @@ void StoreHost::adopt(int fd, std::string first_bytes) {
             warn_(served.error().message);
         }
     }
-    (*server)->adopt(owned.release(), std::move(first_bytes));
+    (*server)->adopt(owned.release(), first_bytes);
 }
 
 }  // namespace ddl::run

@@ -41,7 +41,7 @@ public:
     [[nodiscard]] std::vector<std::string> visitors() const;
 
     // A store client that came to the rendezvous port: of the static backend's workers, or of whoever uses it bare.
-    void adopt(int fd, std::string first_bytes);
+    void adopt(int fd, const std::string& first_bytes);
 
 private:
     [[nodiscard]] bool on_rendezvous_port() const;

@@ -18,6 +18,7 @@
 #include "base/store_tls.hpp"
 #include "base/text.hpp"
 #include "ddlaunch/route.hpp"
+#include "net/socket.hpp"
 #include "worker/store_service.hpp"
 
 namespace ddl::worker {
@@ -28,7 +29,6 @@ using ddlaunch::StoreError;
 using ddlaunch::World;
 using ddlaunch::WorldSource;
 
-constexpr int kBacklog = 4096;
 constexpr std::chrono::milliseconds kLookUpPause{200};
 constexpr const char* kJobKey = "ddlaunch/job";
 
@@ -51,46 +51,15 @@ Addresses look_up(const World& world, const Deadline& deadline) {
     }
 }
 
-// Bound to the address, or to another port of it; errno tells why not.
-os::Fd bound(const sockaddr* address, socklen_t size) {
-    os::Fd fd(::socket(address->sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
-    constexpr int kOn = 1;
-    constexpr int kOff = 0;
-    ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &kOn, sizeof kOn);
-    if (address->sa_family == AF_INET6) {
-        ::setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &kOff, sizeof kOff);
-    }
-    if (fd && ::bind(fd.get(), address, size) != 0) {
-        const int error = errno;
-        fd.reset();
-        errno = error;
-    }
-    return fd;
-}
-
-os::Fd bound_everywhere(std::uint16_t port) {
-    sockaddr_in6 six{};
-    six.sin6_family = AF_INET6;
-    six.sin6_port = htons(port);
-    os::Fd fd = bound(reinterpret_cast<const sockaddr*>(&six), sizeof six);
-    if (!fd && errno != EADDRINUSE && errno != EACCES) {  // a kernel without IPv6
-        sockaddr_in four{};
-        four.sin_family = AF_INET;
-        four.sin_port = htons(port);
-        fd = bound(reinterpret_cast<const sockaddr*>(&four), sizeof four);
-    }
-    return fd;
-}
-
-bool is_own(const addrinfo& entry) {
-    sockaddr_storage any_port{};
-    std::memcpy(&any_port, entry.ai_addr, entry.ai_addrlen);
+os::Fd bound(const addrinfo& entry, std::uint16_t port) {
+    sockaddr_storage address{};
+    std::memcpy(&address, entry.ai_addr, entry.ai_addrlen);
     if (entry.ai_family == AF_INET6) {
-        reinterpret_cast<sockaddr_in6&>(any_port).sin6_port = 0;
+        reinterpret_cast<sockaddr_in6&>(address).sin6_port = htons(port);
     } else {
-        reinterpret_cast<sockaddr_in&>(any_port).sin_port = 0;
+        reinterpret_cast<sockaddr_in&>(address).sin_port = htons(port);
     }
-    return static_cast<bool>(bound(reinterpret_cast<const sockaddr*>(&any_port), entry.ai_addrlen));
+    return net::bound_socket(address);
 }
 
 std::string endpoint(const World& world) {
@@ -104,7 +73,7 @@ std::string endpoint(const World& world) {
 // The master's own address, if it is one of this machine.
 const addrinfo* own_address(const World& world, const addrinfo* list) {
     const addrinfo* at = list;
-    while (at != nullptr && !is_own(*at)) {
+    while (at != nullptr && !bound(*at, 0)) {
         at = at->ai_next;
     }
     if (at == nullptr && world.master_derived) {
@@ -123,8 +92,9 @@ os::Fd listen_for(const World& world, const Deadline& deadline) {
     }
     // A name may stand for loopback here and for another address elsewhere; a literal may not.
     const bool loopback = ddlaunch::is_loopback_address(world.master_addr) || world.master_addr == "localhost";
-    os::Fd fd = loopback ? bound(own->ai_addr, own->ai_addrlen) : bound_everywhere(world.master_port);
-    if (fd && ::listen(fd.get(), kBacklog) == 0) {
+    os::Fd fd =
+        loopback ? bound(*own, world.master_port) : net::bound_socket(net::Reach::kEverywhere, world.master_port);
+    if (fd && ::listen(fd.get(), net::kBacklog) == 0) {
         return fd;
     }
     if (errno != EADDRINUSE || world.master_derived) {

@@ -37,9 +37,10 @@ LAYERS = {
     "run": Layer({"base", "wire", "plan", "core", "os", "net", "ddlaunch"}, posix=True,
                 libraries={"nlohmann@event_log.cpp", "nlohmann@report*.cpp", "nlohmann@error_file.cpp", "spdlog@*1"}),
     "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
-    # core's store alone, which rank 0 serves where no launcher does.
+    # Of net the store's server alone, which rank 0 serves where no launcher does.
     "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
-                                                    "os/unix_socket.hpp", "core/store/store_session.hpp"}, posix=True),
+                                                    "os/unix_socket.hpp", "net/socket.hpp",
+                                                    "net/store_server.hpp"}, posix=True),
     "modules": Layer(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp",
                               "plan/config/yaml_abi.hpp"}, posix=True,
                      libraries={"curl@etcd_http.cpp", "openssl@crypto.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),

@@ -43,6 +43,11 @@ StoreReaction StoreSessions::received(ConnectionId connection, std::string_view 
     return reaction;
 }
 
+bool StoreSessions::in_handshake(ConnectionId connection) const {
+    const auto it = sessions_.find(connection);
+    return it != sessions_.end() && it->second.phase == Phase::kFirstBytes;
+}
+
 bool StoreSessions::stalled(ConnectionId connection) const {
     const auto it = sessions_.find(connection);
     return it != sessions_.end() && it->second.stalled;

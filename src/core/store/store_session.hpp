@@ -60,6 +60,9 @@ public:
     // Bytes were read. Unknown connections are ignored. Empty `bytes` are allowed.
     [[nodiscard]] StoreReaction received(ConnectionId connection, std::string_view bytes);
 
+    // Do its first bytes not tell yet what it is?
+    [[nodiscard]] bool in_handshake(ConnectionId connection) const;
+
     // Is input being held back because the connection has too much output?
     [[nodiscard]] bool stalled(ConnectionId connection) const;
 

@@ -1,4 +1,4 @@
-// describe_machine() of run/commands/chores.hpp: a block of text to copy into a bug report.
+// perform() of run/commands/subcommands.hpp: a block of text to copy into a bug report.
 //
 // Each line is written when its value is known. A driver or a file server that does not answer ends the block after
 // kPatience, and the last line shows behind what.
@@ -20,7 +20,7 @@
 #include "os/topology.hpp"
 #include "plan/program/program_choice.hpp"
 #include "plan/secrets.hpp"
-#include "run/commands/chores.hpp"
+#include "run/commands/subcommands.hpp"
 
 namespace ddl::run {
 namespace {
@@ -187,7 +187,7 @@ void say_variables(const std::vector<std::string>& environment) {
 
 }  // namespace
 
-int describe_machine(const plan::DescribeMachine& wish, const plan::HostFacts& host) {
+int perform(const plan::DescribeMachine& wish, const plan::HostFacts& host) {
     ::signal(SIGALRM, give_up);
     ::alarm(kPatience);
     say("ddlaunch", wish.version + ", " + build() + ", called as " + host.invoked_as);

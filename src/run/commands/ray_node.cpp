@@ -1,4 +1,4 @@
-// run_ray_node() of run/commands/chores.hpp: the one worker that `ddlaunch ray` has on a node.
+// perform() of run/commands/subcommands.hpp: the one worker that `ddlaunch ray` has on a node.
 //
 //            first node                                     the others
 //   starts   ray start --head; when that is up, says        wait for its address, then ray start --address; when
@@ -28,9 +28,9 @@
 #include "os/signals.hpp"
 #include "os/system_facts.hpp"
 #include "plan/make_plan.hpp"
-#include "run/commands/chores.hpp"
 #include "run/commands/key_wait.hpp"
 #include "run/commands/ray_start.hpp"
+#include "run/commands/subcommands.hpp"
 #include "run/commands/test_place.hpp"
 
 namespace ddl::run {
@@ -388,7 +388,7 @@ private:
 
 }  // namespace
 
-int run_ray_node(const plan::RayNode& wish, const plan::HostFacts& host) {
+int perform(const plan::RayNode& wish, const plan::HostFacts& host) {
     const Result<TestPlace> place = test_place(host.environment);
     if (!place) {
         return complain(place.error());

@@ -1,4 +1,4 @@
-// write_config() of run/commands/chores.hpp: the person at the terminal, and the file.
+// perform() of run/commands/subcommands.hpp: the person at the terminal, and the file.
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -11,7 +11,7 @@
 #include "os/fd.hpp"
 #include "os/write_all.hpp"
 #include "plan/config/config_questions.hpp"
-#include "run/commands/chores.hpp"
+#include "run/commands/subcommands.hpp"
 
 namespace ddl::run {
 namespace {
@@ -64,7 +64,7 @@ Result<void> write_file(const std::string& path, const std::string& text, bool f
 
 }  // namespace
 
-int write_config(const plan::WriteConfig& wish, const plan::HostFacts& host) {
+int perform(const plan::WriteConfig& wish, const plan::HostFacts& host) {
     const std::string path = wish.output.empty() ? kUsualName : wish.output;
     if (const Result<void> free = check_free(path, wish.force); !free) {
         return complain(free.error());

@@ -69,18 +69,17 @@ TEST_F(ConfigOption, VariablesForWorkersAreTypedOneByOne) {
 }
 
 template <class Wanted>
-const Wanted* chore_of(const Result<Command>& command) {
-    const plan::Chore* chore = command ? std::get_if<plan::Chore>(&*command) : nullptr;
-    return chore == nullptr ? nullptr : std::get_if<Wanted>(chore);
+const Wanted* subcommand_of(const Result<Command>& command) {
+    return command ? std::get_if<Wanted>(&*command) : nullptr;
 }
 
 TEST(SubCommands, ConfigAndEnv) {
     const Result<Command> command = command_of({"config", "--default", "--output=f"});
-    const auto* wish = chore_of<plan::WriteConfig>(command);
+    const auto* wish = subcommand_of<plan::WriteConfig>(command);
     ASSERT_NE(wish, nullptr);
     EXPECT_TRUE(wish->lines && !wish->force);
     EXPECT_EQ(wish->output, "f");
-    EXPECT_NE(chore_of<plan::DescribeMachine>(command_of({"env"})), nullptr);
+    EXPECT_NE(subcommand_of<plan::DescribeMachine>(command_of({"env"})), nullptr);
     EXPECT_THAT(error_of({"env", "A=1", "./train"}), HasSubstr("ddlaunch env --help"));
     EXPECT_THAT(error_of({"config", "--defautl"}), HasSubstr("config: "));
     EXPECT_THAT(error_of({"config", "--from", "torchrun", "x"}), HasSubstr("--from: \"torchrun\" is not accelerate"));
@@ -100,7 +99,7 @@ TEST(SubCommands, TestIsALaunchOfOurselves) {
     EXPECT_EQ(value_of(launch, Flag::kWorkerStore), "agent");
     EXPECT_EQ(launch.requested.command_line, "ddlaunch test --nproc_per_node=2");
     ASSERT_THAT(launch.requested.program, ElementsAre("/proc/self/exe", "work-for-test"));
-    EXPECT_NE(chore_of<plan::WorkForTest>(command_of({"work-for-test"})), nullptr);
+    EXPECT_NE(subcommand_of<plan::SelfTestWorker>(command_of({"work-for-test"})), nullptr);
     EXPECT_THAT(error_of({"test", "x.py"}), HasSubstr("test: x.py: takes flags of a launch only"));
     EXPECT_THAT(error_of({"test", "--module"}), HasSubstr("test: --module: "));
 }

@@ -25,11 +25,11 @@ std::string text_of(const Words& words, const Words& environment = {}) {
     return text == nullptr ? "not a text" : text->text;
 }
 
-ServeStore store_of(const Words& words) {
+plan::ServeStore store_of(const Words& words) {
     const Result<Command> command = command_of(words);
-    const ServeStore* store = command ? std::get_if<ServeStore>(&*command) : nullptr;
+    const plan::ServeStore* store = command ? std::get_if<plan::ServeStore>(&*command) : nullptr;
     EXPECT_NE(store, nullptr) << (command ? "another command" : command.error().message);
-    return store == nullptr ? ServeStore{} : *store;
+    return store == nullptr ? plan::ServeStore{} : *store;
 }
 
 TEST(LaunchCommand, IsTheDefault) {
@@ -115,7 +115,7 @@ TEST(Texts, Compatibility) {
 }
 
 TEST(StoreCommand, NeedsAPort) {
-    const ServeStore store = store_of({"store", "--port", "29500"});
+    const plan::ServeStore store = store_of({"store", "--port", "29500"});
     EXPECT_EQ(store.port, 29500);
     EXPECT_FALSE(store.everywhere);
     EXPECT_EQ(store.compat, "auto");
@@ -125,7 +125,7 @@ TEST(StoreCommand, NeedsAPort) {
 }
 
 TEST(StoreCommand, TakesTheRest) {
-    const ServeStore store =
+    const plan::ServeStore store =
         store_of({"store", "--everywhere", "--port", "1", "--allow", "10.0.0.0/8,fd00::/8", "--compat", "1.13"});
     EXPECT_TRUE(store.everywhere);
     EXPECT_EQ(store.compat, "1.13");

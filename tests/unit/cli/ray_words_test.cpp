@@ -29,8 +29,8 @@ TEST(Ray, SortsFlagsByWhoseTheyAre) {
 
 TEST(Ray, NodesReadTheirOwnCommandLine) {
     const Result<Command> command = command_of({"ray-node", "--num-cpus=4", "--", "python", "-m", "x", "--", "y"});
-    ASSERT_TRUE(command && std::holds_alternative<plan::Chore>(*command));
-    const auto* node = std::get_if<plan::RayNode>(&std::get<plan::Chore>(*command));
+    ASSERT_TRUE(command && std::holds_alternative<plan::RayNode>(*command));
+    const auto* node = std::get_if<plan::RayNode>(&*command);
     ASSERT_NE(node, nullptr);
     EXPECT_THAT(node->options, ElementsAre("--num-cpus=4"));
     EXPECT_THAT(node->command, ElementsAre("python", "-m", "x", "--", "y"));

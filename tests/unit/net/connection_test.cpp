@@ -25,10 +25,6 @@ struct Pair {
                                [this](const std::string& reason) {
                                    ++closed;
                                    why = reason;
-                               },
-                           .sent =
-                               [this] {
-                                   ++sent;
                                }});
     }
     void put(std::string_view bytes) const {
@@ -52,7 +48,6 @@ struct Pair {
     std::string taken;
     std::string why;
     int closed = 0;
-    int sent = 0;
 };
 
 TEST(Connection, SendsAtOnceWhenNothingIsQueued) {
@@ -90,8 +85,6 @@ TEST(Connection, QueuesWhatASlowPeerDoesNotTakeAndKeepsTheOrder) {
     EXPECT_GT(pair.connection->unsent(), kMiB);
     EXPECT_TRUE(run_until(loop, [&] { return pair.take() && pair.taken.size() >= expected.size(); }));
     EXPECT_EQ(pair.taken, expected);
-    EXPECT_TRUE(run_until(loop, [&] { return pair.sent > 0; }));
-    EXPECT_EQ(pair.sent, 1);
     EXPECT_EQ(pair.connection->unsent(), 0U);
     pair.connection->close();
 }
@@ -220,53 +213,6 @@ TEST(Connection, HasInputLooksWithoutTaking) {
     EXPECT_FALSE(pair.connection->has_input());
 }
 
-TEST(Connection, PausedReadsNothingButStillSends) {
-    Loop loop;
-    Pair pair(loop);
-    pair.start();
-    pair.connection->pause_reading();
-    pair.put("later");
-    run_for(loop, 3ms);
-    EXPECT_EQ(pair.received, "");
-    pair.connection->send("now");
-    EXPECT_TRUE(pair.take());
-    EXPECT_EQ(pair.taken, "now");
-    pair.connection->resume_reading();
-    EXPECT_TRUE(run_until(loop, [&] { return pair.received == "later"; }));
-    pair.connection->close();
-}
-
-TEST(Connection, PausedFromWithinItsCallbackItStopsAtOnce) {
-    Loop loop;
-    Pair pair(loop);
-    int calls = 0;
-    pair.connection->start({.received =
-                                [&](std::string_view) {
-                                    ++calls;
-                                    pair.connection->pause_reading();
-                                },
-                            .closed = [](const std::string&) {},
-                            .sent = nullptr});
-    for (int i = 0; i < 3; ++i) {
-        pair.put(std::string(60'000, 'x'));
-    }
-    EXPECT_TRUE(run_until(loop, [&] { return calls > 0; }));
-    run_for(loop, 3ms);
-    EXPECT_EQ(calls, 1);
-    pair.connection->close();
-}
-
-TEST(Connection, ThePeersEndIsNoticedOnceReadingGoesOn) {
-    Loop loop;
-    Pair pair(loop);
-    pair.start();
-    pair.connection->pause_reading();
-    pair.peer.reset();
-    run_for(loop, 3ms);
-    pair.connection->resume_reading();
-    EXPECT_TRUE(run_until(loop, [&] { return pair.closed == 1; }));
-}
-
 TEST(Connection, MayBeLetGoOfInReceived) {
     Loop loop;
     Pair pair(loop);
@@ -277,8 +223,10 @@ TEST(Connection, MayBeLetGoOfInReceived) {
                                     pair.connection.reset();
                                     calls += proof.size() == 100 && bytes == "a" ? 1 : 1000;
                                 },
-                            .closed = [&](const std::string&) { calls += 1000; },
-                            .sent = nullptr});
+                            .closed =
+                                [&](const std::string&) {
+                                    calls += 1000;
+                                }});
     pair.put("a");
     EXPECT_TRUE(run_until(loop, [&] { return calls > 0; }));
     EXPECT_EQ(calls, 1);
@@ -294,8 +242,7 @@ TEST(Connection, MayBeLetGoOfInClosed) {
                                 [&](const std::string& reason) {
                                     pair.connection.reset();
                                     why = reason;
-                                },
-                            .sent = nullptr});
+                                }});
     pair.peer.reset();
     EXPECT_TRUE(run_until(loop, [&] { return !why.empty(); }));
     EXPECT_EQ(why, "closed by the peer");
@@ -310,8 +257,9 @@ TEST(Connection, CallbacksMayBeReplacedInReceived) {
                                     pair.start();  // as replace_callbacks, and starts to wait again: harmless
                                     second = proof;
                                 },
-                            .closed = [](const std::string&) {},
-                            .sent = nullptr});
+                            .closed =
+                                [](const std::string&) {
+                                }});
     pair.put("a");
     EXPECT_TRUE(run_until(loop, [&] { return !second.empty(); }));
     pair.put("b");
@@ -325,8 +273,10 @@ TEST(Connection, ADescriptorThatCannotBeWatchedEndsAtOnce) {
     std::string why;
     const auto connection = Connection::open(loop, os::Fd(), kMiB);
     connection->start({.received = [](std::string_view) {},
-                       .closed = [&](const std::string& reason) { why = reason; },
-                       .sent = nullptr});
+                       .closed =
+                           [&](const std::string& reason) {
+                               why = reason;
+                           }});
     EXPECT_EQ(why, "");
     EXPECT_TRUE(run_until(loop, [&] { return !why.empty(); }));
 }

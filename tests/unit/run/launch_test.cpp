@@ -20,6 +20,7 @@
 #include "core/agent/stop_signals.hpp"
 #include "os/clock.hpp"
 #include "plan/make_plan.hpp"
+#include "run/commands/subcommands.hpp"
 #include "unit/net/support.hpp"
 #include "unit/run/scratch.hpp"
 
@@ -345,42 +346,45 @@ TEST_F(Launch, EachWorkerSeesItsOneDevice) {
 
 // ---- the rest of the header ---------------------------------------------------------------------------------------
 
-TEST_F(Launch, ABareStoreServesUntilItIsStopped) {
-    BareStore options;
-    options.compat = "auto";
-    Process process(scratch_, [&] { return serve_store(options) ? 0 : 1; });
-    ASSERT_TRUE(appears("out"));
-    const std::string line = process.out();
-    ASSERT_EQ(line.rfind("listening on port ", 0), 0U) << line;
+void expect_store_until(int signal, const testing::ScratchDirectory& scratch, const plan::ServeStore& wish) {
+    Process process(scratch, [&] { return perform(wish, {}); });
     net::Loop loop;
-    net::test::RawClient client(static_cast<std::uint16_t>(std::stoi(line.substr(18))));
-    std::string bytes;
-    wire::append_handshake(bytes);
-    wire::append_request(bytes, wire::op::Ping{7});
-    client.send(bytes);
+    ASSERT_TRUE(net::test::run_until(loop, [&] { return !process.out().empty(); })) << process.err();
+    const auto port = static_cast<std::uint16_t>(std::stoi(process.out().substr(18)));
+    net::test::RawClient client(port);
+    client.send(net::test::handshake() + net::test::request(wire::op::Ping{7}));
     EXPECT_TRUE(client.gets(loop, std::string("\7\0\0\0", 4)));
-    process.signal(SIGTERM);
+    process.signal(signal);
     EXPECT_EQ(process.wait(), 0);
+    EXPECT_EQ(process.out(), "listening on port " + std::to_string(port) + "\n");
+    EXPECT_EQ(net::test::RawClient(port).connect_error(), ECONNREFUSED);
+}
+
+TEST_F(Launch, ABareStoreServesUntilItIsStopped) {
+    expect_store_until(SIGTERM, scratch_, {});
+}
+
+TEST_F(Launch, ABareStoreServesUntilItIsInterrupted) {
+    expect_store_until(SIGINT, scratch_, {});
+}
+
+TEST_F(Launch, ABareStoreMayAllowAny) {
+    expect_store_until(SIGTERM, scratch_, {.allow = {"any"}});
 }
 
 TEST_F(Launch, ABareStoreNeedsItsPort) {
-    const os::Fd taken(::socket(AF_INET, SOCK_STREAM, 0));
-    sockaddr_in address = net::test::loopback(0);
-    socklen_t size = sizeof address;
-    ASSERT_EQ(::bind(taken.get(), reinterpret_cast<sockaddr*>(&address), size), 0);
-    ASSERT_EQ(::listen(taken.get(), 1), 0);
-    ::getsockname(taken.get(), reinterpret_cast<sockaddr*>(&address), &size);
-    BareStore options;
-    options.compat = "auto";
-    options.port = ntohs(address.sin_port);
-    Process process(scratch_, [&] {
-        const Result<void> served = serve_store(options);
-        std::fprintf(stderr, "%s\n", served ? "" : served.error().message.c_str());
-        std::fflush(stderr);
-        return served ? 0 : 1;
-    });
-    EXPECT_EQ(process.wait(), 1);
-    EXPECT_THAT(process.err(), HasSubstr(std::to_string(options.port)));
+    const net::test::RawServer other;
+    Process process(scratch_, [&] { return perform(plan::ServeStore{.port = other.port(), .allow = {}}, {}); });
+    EXPECT_EQ(process.wait(), plan::kUsageError);
+    EXPECT_THAT(process.err(), HasSubstr(std::to_string(other.port())));
+    EXPECT_THAT(process.err(), HasSubstr("pid"));
+    EXPECT_EQ(process.out(), "");
+}
+
+TEST_F(Launch, ABareStoreNamesABadEntryOfItsAllowList) {
+    Process process(scratch_, [] { return perform(plan::ServeStore{.allow = {"everybody"}}, {}); });
+    EXPECT_EQ(process.wait(), plan::kUsageError);
+    EXPECT_THAT(process.err(), HasSubstr("everybody"));
 }
 
 TEST(HostFacts, AreOfThisMachine) {

@@ -1,4 +1,4 @@
-// work_for_test() of run/commands/chores.hpp: one worker of `ddlaunch test`.
+// perform() of run/commands/subcommands.hpp: one worker of `ddlaunch test`.
 //
 // It uses the store as any worker does, by the library that workers link, and believes nothing that the other ranks can
 // contradict: each rank is there once, and hears from the next one.
@@ -9,7 +9,7 @@
 
 #include "base/text.hpp"
 #include "os/clock.hpp"
-#include "run/commands/chores.hpp"
+#include "run/commands/subcommands.hpp"
 #include "run/commands/test_place.hpp"
 
 namespace ddl::run {
@@ -50,7 +50,7 @@ Result<void> meet(const TestPlace& place) {
 
 }  // namespace
 
-int work_for_test(const plan::HostFacts& host) {
+int perform(const plan::SelfTestWorker& /*wish*/, const plan::HostFacts& host) {
     const Instant start = os::now();
     const Result<TestPlace> place = test_place(host.environment);
     const Result<void> met = place ? meet(*place) : tl::unexpected(place.error());

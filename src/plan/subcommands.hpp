@@ -1,16 +1,24 @@
 // What ddlaunch does for people beside launching: sub-commands that start no job.
 //
-// Made by cli from the command line, done by run::do_chore().
+// Made by cli from the command line, done by run::perform().
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
-#include <variant>
 #include <vector>
 
 #include "plan/config/config_file.hpp"
 
 namespace ddl::plan {
+
+// `ddlaunch store --port N`: a bare store and nothing else, until a signal comes.
+struct ServeStore {
+    std::uint16_t port = 0;          // 0: any free one, to be printed
+    bool everywhere = false;         // else loopback only
+    std::string compat = "auto";     // auto | 1.13 | 2.1
+    std::vector<std::string> allow;  // CIDRs, or "any"; empty with everywhere: any
+};
 
 // `ddlaunch config`: write a file for --config.
 struct WriteConfig {
@@ -26,14 +34,12 @@ struct DescribeMachine {
 };
 
 // One of the workers that `ddlaunch test` starts.
-struct WorkForTest {};
+struct SelfTestWorker {};
 
 // What `ddlaunch ray` starts on each node: its part of a Ray cluster, and on the first one the user's command.
 struct RayNode {
     std::vector<std::string> options;  // for `ray start`, as --name=value
     std::vector<std::string> command;
 };
-
-using Chore = std::variant<WriteConfig, DescribeMachine, WorkForTest, RayNode>;
 
 }  // namespace ddl::plan

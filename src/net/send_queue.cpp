@@ -1,0 +1,52 @@
+#include "net/send_queue.hpp"
+
+#include <sys/socket.h>
+#include <sys/uio.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <climits>
+
+namespace ddl::net {
+
+void SendQueue::push(wire::SharedBytes piece) {
+    if (!piece.empty()) {
+        bytes_ += pieces_.emplace_back(std::move(piece)).size();
+    }
+}
+
+bool SendQueue::flush(int fd) {
+    while (!empty()) {
+        std::array<iovec, IOV_MAX> parts;
+        msghdr message{};
+        message.msg_iov = parts.data();
+        message.msg_iovlen = std::min(pieces_.size() - front_, parts.size());
+        for (std::size_t i = 0; i < message.msg_iovlen; ++i) {
+            const std::string_view bytes = pieces_[front_ + i].view().substr(i == 0 ? front_sent_ : 0);
+            parts[i] = {const_cast<char*>(bytes.data()), bytes.size()};  // sendmsg only reads
+        }
+        const ssize_t sent = ::sendmsg(fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+        if (sent < 0) {
+            return errno == EAGAIN || errno == EINTR;
+        }
+        forget(static_cast<std::size_t>(sent));
+    }
+    return true;
+}
+
+void SendQueue::forget(std::size_t sent) {
+    bytes_ -= sent;
+    front_sent_ += sent;
+    while (front_ < pieces_.size() && front_sent_ >= pieces_[front_].size()) {
+        front_sent_ -= std::exchange(pieces_[front_++], {}).size();
+    }
+    if (2 * front_ >= pieces_.size()) {
+        pieces_.erase(pieces_.begin(), pieces_.begin() + static_cast<std::ptrdiff_t>(std::exchange(front_, 0)));
+        if (pieces_.capacity() > IOV_MAX) {
+            pieces_.shrink_to_fit();
+        }
+    }
+}
+
+}  // namespace ddl::net

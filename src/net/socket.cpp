@@ -1,0 +1,115 @@
+#include "net/socket.hpp"
+
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+
+#include <cerrno>
+#include <string_view>
+
+#include "net/address.hpp"
+
+namespace ddl::net {
+namespace {
+
+sockaddr_storage wildcard(int family, std::uint16_t port) {
+    return *socket_address(family == AF_INET6 ? "::" : "0.0.0.0", port);
+}
+
+constexpr std::string_view kLoopbackInterface = "lo";
+
+// A socket of the family bound to the address, and to the interface if one is named; errno tells why there is none.
+os::Fd bound_on(const sockaddr_storage& address, std::string_view interface) {
+    os::Fd fd(::socket(address.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0));
+    if (!fd) {
+        return fd;
+    }
+    constexpr int kOn = 1;
+    constexpr int kOff = 0;
+    ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &kOn, sizeof kOn);
+    if (address.ss_family == AF_INET6) {
+        ::setsockopt(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, &kOff, sizeof kOff);
+    }
+    const bool placed = interface.empty() || ::setsockopt(fd.get(), SOL_SOCKET, SO_BINDTODEVICE, interface.data(),
+                                                          static_cast<socklen_t>(interface.size())) == 0;
+    if (!placed || ::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), size_of(address)) != 0) {
+        const int error = errno;
+        fd.reset();
+        errno = error;
+    }
+    return fd;
+}
+
+// Errors of a connection that ended while it waited, not of the listener.
+bool concerns_one_connection(int error) {
+    return error == EINTR || error == ECONNABORTED || error == EPROTO || error == EPERM || error == ENETDOWN ||
+           error == ENETUNREACH || error == EHOSTDOWN || error == EHOSTUNREACH || error == ENOPROTOOPT;
+}
+
+SocketEnd end_at(const sockaddr_storage& address) {
+    return {numeric_address(address),
+            ntohs(address.ss_family == AF_INET6 ? reinterpret_cast<const sockaddr_in6&>(address).sin6_port
+                                                : reinterpret_cast<const sockaddr_in&>(address).sin_port)};
+}
+
+SocketEnd end_by(int (*name)(int, sockaddr*, socklen_t*), int fd) {
+    sockaddr_storage address{};
+    socklen_t size = sizeof address;
+    return name(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0 ? end_at(address) : SocketEnd();
+}
+
+}  // namespace
+
+os::Fd bound_socket(Reach reach, std::uint16_t port) {
+    if (reach == Reach::kLoopback) {  // 127.0.1.1 and ::1, too: whatever MASTER_ADDR says
+        os::Fd all = bound_on(wildcard(AF_INET6, port), kLoopbackInterface);
+        return all ? std::move(all) : bound_socket(*socket_address("127.0.0.1", port));
+    }
+    os::Fd fd = bound_socket(wildcard(AF_INET6, port));
+    if (!fd && errno != EADDRINUSE && errno != EACCES) {
+        fd = bound_socket(wildcard(AF_INET, port));  // a kernel without IPv6
+    }
+    return fd;
+}
+
+os::Fd bound_socket(const sockaddr_storage& address) {
+    return bound_on(address, {});
+}
+
+SocketEnd own_end(int fd) {
+    return end_by(::getsockname, fd);
+}
+
+std::string own_address(int fd) {
+    return own_end(fd).address;
+}
+
+std::string peer_address(int fd) {
+    return end_by(::getpeername, fd).address;
+}
+
+os::Fd accept_next(int listener, SocketEnd& peer) {
+    sockaddr_storage address{};
+    socklen_t size = sizeof address;
+    os::Fd fd(::accept4(listener, reinterpret_cast<sockaddr*>(&address), &size, SOCK_NONBLOCK | SOCK_CLOEXEC));
+    if (fd) {
+        peer = end_at(address);
+    } else if (concerns_one_connection(errno)) {
+        errno = EAGAIN;  // the listener stays readable if more wait
+    }
+    return fd;
+}
+
+void tune_socket(int fd) {
+    const auto set = [fd](int level, int name, int value) {
+        ::setsockopt(fd, level, name, &value, sizeof value);
+    };
+    constexpr int kUserTimeoutMs = 60'000;  // of data that the other host doesn't acknowledge
+    set(IPPROTO_TCP, TCP_NODELAY, 1);
+    set(SOL_SOCKET, SO_KEEPALIVE, 1);
+    set(IPPROTO_TCP, TCP_KEEPIDLE, 15);
+    set(IPPROTO_TCP, TCP_KEEPINTVL, 5);
+    set(IPPROTO_TCP, TCP_KEEPCNT, 6);
+    set(IPPROTO_TCP, TCP_USER_TIMEOUT, kUserTimeoutMs);
+}
+
+}  // namespace ddl::net

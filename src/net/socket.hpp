@@ -1,0 +1,48 @@
+// Plain calls on TCP sockets: bind, accept, tune, name the ends.
+//
+// Free of asio, since the worker library carries it. Descriptors made here are non-blocking and close-on-exec; where
+// none is returned, errno says why.
+#pragma once
+
+#include <sys/socket.h>
+
+#include <chrono>
+#include <compare>
+#include <cstdint>
+#include <string>
+
+#include "os/fd.hpp"
+
+namespace ddl::net {
+
+inline constexpr int kBacklog = 4096;
+// With descriptors or memory used up, accepting again at once would only burn the processor.
+inline constexpr auto kAcceptPause = std::chrono::milliseconds(200);
+// Closing with unread input resets a connection and takes what was sent last away from the peer: it is given this long
+// to close first.
+inline constexpr auto kLingerTime = std::chrono::seconds(3);
+
+// What comes by the loopback interface (without IPv6: to 127.0.0.1), or a dual-stack wildcard (without: IPv4's).
+enum class Reach : std::uint8_t { kLoopback, kEverywhere };
+
+[[nodiscard]] os::Fd bound_socket(Reach reach, std::uint16_t port);
+[[nodiscard]] os::Fd bound_socket(const sockaddr_storage& address);
+
+struct SocketEnd {
+    std::string address;  // numeric and plain (no v4-mapped form, no scope); empty if there is none (any more)
+    std::uint16_t port = 0;
+
+    friend auto operator<=>(const SocketEnd&, const SocketEnd&) = default;
+};
+
+[[nodiscard]] SocketEnd own_end(int fd);
+[[nodiscard]] std::string own_address(int fd);
+[[nodiscard]] std::string peer_address(int fd);
+
+// The next connection that waits. EAGAIN: none for now; after any other error pause for kAcceptPause.
+[[nodiscard]] os::Fd accept_next(int listener, SocketEnd& peer);
+
+// Sets what all connections of an agent have: no delay, keep-alive probes, and a limit for unacknowledged data.
+void tune_socket(int fd);
+
+}  // namespace ddl::net

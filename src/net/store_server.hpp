@@ -1,0 +1,103 @@
+// The TCPStore server: moves bytes between its clients' sockets and one core::StoreSessions.
+//
+// Its owner accepts connections, hands them to adopt(), and calls serve() whenever fd() is readable: StorePort from the
+// loop of an agent or of `ddlaunch store`, worker::StoreService from a thread of rank 0. Free of asio, since the worker
+// library carries it. A request costs one read and one write, and so does a batch that arrives together; the epoll set
+// changes only when a client comes, goes or does not take its replies. Destruction closes every connection. One thread.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <unordered_map>
+#include <utility>
+
+#include "core/store/store_session.hpp"
+#include "net/send_queue.hpp"
+#include "net/silence.hpp"
+#include "net/socket.hpp"
+
+namespace ddl::net {
+
+struct StoreServerOptions {
+    core::OldRelease compat = core::OldRelease::kAuto;
+    core::KvLimits limits{};
+    std::size_t silent_per_address = SIZE_MAX;
+    // Asks for the connections that wait to be accepted: an old client is known by a second one, opened before it
+    // speaks.
+    std::function<void()> adopt_waiting = [] {
+    };
+    std::uint16_t port = 0;  // named in what it tells
+    std::function<void(const std::string&)> tell = [](const std::string&) {
+    };
+};
+
+class StoreServer {
+public:
+    // Null, with errno, where no descriptor is left.
+    [[nodiscard]] static std::unique_ptr<StoreServer> open(StoreServerOptions options);
+
+    // `first_bytes` have been read from it already. `handshake_limit`: from its first byte until it has said what it
+    // is.
+    void adopt(os::Fd fd, const SocketEnd& peer, std::string_view first_bytes = {},
+               std::optional<Duration> handshake_limit = std::nullopt);
+
+    [[nodiscard]] int fd() const {
+        return epoll_.get();
+    }
+
+    // Does what there is to do. In a long run of requests it also waits for the next ones, for 2 ms at the most: the
+    // way through the owner's loop costs more calls than a request does.
+    void serve();
+
+    // Is a client left, other than those at these ends, that does not wait for a key?
+    [[nodiscard]] bool has_active_client(const std::set<SocketEnd>& except) const;
+
+private:
+    using Id = core::ConnectionId;
+
+    struct Client {
+        os::Fd fd;
+        SocketEnd peer;
+        std::optional<Duration> handshake_limit;
+        std::uint32_t events = 0;  // that epoll watches for
+        bool spoke = false;
+        bool lingering = false;  // its session is over; what is queued is still sent
+        std::optional<Instant> deadline{};
+        SendQueue unsent{};
+    };
+
+    StoreServer(StoreServerOptions options, os::Fd epoll, os::Fd timer);
+
+    [[nodiscard]] bool turn(std::chrono::milliseconds wait);  // false: nothing came
+    [[nodiscard]] Client* find(Id id);
+    void on_readable(Id id);
+    void on_writable(Id id);
+    void on_timer();
+    void received(Id id, Client& client, std::string_view bytes);
+    template <class React>
+    void answer(Id id, const React& react);
+    void enqueue(core::StoreOutput& output);
+    void flush(Id id);
+    void set_deadline(Id id, Client& client, std::optional<Instant> when);
+    void arm_timer();
+    void tell_end(Id id, const std::string& why);
+    void close(Id id);
+
+    StoreServerOptions options_;
+    os::Fd epoll_;
+    os::Fd timer_;  // expires no later than the first of deadlines_
+    core::StoreSessions sessions_;
+    SilentConnections silent_;
+    std::unordered_map<Id, Client> clients_;
+    std::set<std::pair<Instant, Id>> deadlines_;
+    std::uint64_t last_id_ = 0;
+    Instant served_at_{};
+    int run_length_ = 0;  // calls of serve() in quick succession
+};
+
+}  // namespace ddl::net

@@ -1,0 +1,24 @@
+// The sub-commands that start no job: `store`, `config`, `env`, and what the workers of `test` and `ray` do.
+//
+// Called by main; each returns the process's exit code and says on stdout what it has done, on stderr why not.
+#pragma once
+
+#include <string>
+
+#include "base/result.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/subcommands.hpp"
+
+namespace ddl::run {
+
+[[nodiscard]] int perform(const plan::ServeStore& wish, const plan::HostFacts& host);  // until SIGINT or SIGTERM
+[[nodiscard]] int perform(const plan::WriteConfig& wish, const plan::HostFacts& host);
+[[nodiscard]] int perform(const plan::DescribeMachine& wish, const plan::HostFacts& host);
+[[nodiscard]] int perform(const plan::SelfTestWorker& wish, const plan::HostFacts& host);
+[[nodiscard]] int perform(const plan::RayNode& wish, const plan::HostFacts& host);
+
+// Also for main: a text for stdout, and the one line for stderr that goes with exit code 2.
+[[nodiscard]] int print(const std::string& text);
+[[nodiscard]] int complain(const Error& error);
+
+}  // namespace ddl::run
