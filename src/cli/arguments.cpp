@@ -5,6 +5,7 @@
 
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
+#include "plan/flags/flag_words.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/flags/typed_flag.hpp"
 #include "plan/pasted_text.hpp"
@@ -17,114 +18,54 @@ namespace {
 using plan::Flag;
 using plan::quoted;
 
-// As argparse has it: a number below zero is a value, and so is a text with a blank, unless that is behind the =.
-bool looks_like_flag(const std::string& word) {
-    const bool dash = word.size() > 1 && word.front() == '-';
-    return dash && !parse_seconds(std::string_view(word).substr(1)) && word.find(' ') >= word.find('=');
-}
-
 // What a document made of a dash in front. No program's name begins so.
 bool begins_with_long_dash(const std::string& word) {
     return !word.starts_with('-') && plan::as_typed(word).starts_with('-');
 }
 
-class Reader {
-public:
-    Reader(const std::vector<std::string>& words, plan::Requested before)
-        : words_(words), requested_(std::move(before)) {
-    }
+std::string unknown_flag(const std::string& word) {
+    const std::size_t dashes = std::min(word.find_first_not_of('-'), word.size());
+    return plan::no_such_flag(word, plan::nearest_flag(std::string_view(word).substr(dashes)));
+}
 
-    Result<plan::Requested> read() {
-        while (next_ < words_.size()) {
-            const std::string& word = words_[next_];
-            if (word == "--") {
-                ++next_;
-                break;
-            }
-            if (!looks_like_flag(word)) {
-                if (begins_with_long_dash(word)) {
-                    return tl::unexpected(unknown(word).error());
-                }
-                break;
-            }
-            ++next_;
-            const Result<void> taken = word.starts_with("--") ? take_long(word.substr(2)) : take_letters(word);
-            if (!taken) {
-                return tl::unexpected(taken.error());
-            }
-        }
-        requested_.program.assign(words_.begin() + static_cast<std::ptrdiff_t>(next_), words_.end());
-        return std::move(requested_);
+Result<void> take_value(plan::FlagWords& line, Flag flag, const std::optional<std::string>& attached,
+                        plan::Requested& requested) {
+    const std::string name = plan::spelling(flag);
+    Result<std::string> value = line.value_of({name, name, attached}, plan::info(flag).value);
+    if (value) {
+        return plan::set_typed(requested, flag, std::move(*value));
     }
+    const bool flag_follows = !attached && !line.rest().empty();
+    return fail(value.error().message +
+                (flag_follows ? "; for one with a dash in front write " + name + "=" + line.rest().front() : ""));
+}
 
-private:
-    Result<void> take_long(const std::string& text) {
-        const std::size_t equals = text.find('=');
-        const std::string name = text.substr(0, equals);
-        const std::vector<Flag> flags = plan::flags_for_name(name);
-        if (flags.empty()) {
-            return unknown("--" + name);
-        }
-        if (flags.size() > 1) {
-            std::vector<std::string> names;
-            std::transform(flags.begin(), flags.end(), std::back_inserter(names), plan::spelling);
-            return fail("--" + name + ": can mean " + join(names, " or ") + "; write more of it");
-        }
-        if (equals == std::string::npos) {
-            return plan::info(flags.front()).takes_value() ? take_next(flags.front()) : set(flags.front(), "1");
-        }
-        if (!plan::info(flags.front()).takes_value()) {
-            return fail(plan::spelling(flags.front()) + ": takes no value, but " + quoted(text.substr(equals + 1)) +
-                        " was given");
-        }
-        return set(flags.front(), text.substr(equals + 1));
+Result<void> take_long(plan::FlagWords& line, const plan::FlagWord& word, plan::Requested& requested) {
+    const std::vector<Flag> flags = plan::flags_for_name(word.name.substr(2));
+    if (flags.size() == 1) {
+        return take_value(line, flags.front(), word.attached, requested);
     }
+    std::vector<std::string> names;
+    std::transform(flags.begin(), flags.end(), std::back_inserter(names), plan::spelling);
+    return fail(flags.empty() ? unknown_flag(word.name) : plan::ambiguous_flag(word.name, names));
+}
 
-    // "-m", "-r3", "-r=3", "-r 3", "-qm".
-    Result<void> take_letters(const std::string& word) {
-        for (std::size_t i = 1; i < word.size(); ++i) {
-            const std::optional<Flag> flag = plan::flag_for_letter(word[i]);
-            if (!flag) {
-                return unknown(word);
-            }
-            if (plan::info(*flag).takes_value()) {
-                const std::size_t start = i + 1 < word.size() && word[i + 1] == '=' ? i + 2 : i + 1;
-                return i + 1 == word.size() ? take_next(*flag) : set(*flag, word.substr(start));
-            }
-            if (const Result<void> done = set(*flag, "1"); !done) {
-                return done;
-            }
+// "-m", "-r3", "-r=3", "-r 3", "-qm".
+Result<void> take_letters(plan::FlagWords& line, const std::string& word, plan::Requested& requested) {
+    for (std::size_t i = 1; i < word.size(); ++i) {
+        const std::optional<Flag> flag = plan::flag_for_letter(word[i]);
+        if (!flag) {
+            return fail(unknown_flag(word));
         }
-        return {};
-    }
-
-    Result<void> take_next(Flag flag) {
-        if (next_ < words_.size() && !looks_like_flag(words_[next_]) && words_[next_] != "--") {
-            return set(flag, words_[next_++]);
+        if (plan::info(*flag).takes_value() && i + 1 < word.size()) {
+            return take_value(line, *flag, word.substr(word[i + 1] == '=' ? i + 2 : i + 1), requested);
         }
-        const std::string hint =
-            next_ < words_.size() ? "; for one with a dash in front write " + plan::spelling(flag) + "=" + words_[next_]
-                                  : "";
-        return fail(plan::spelling(flag) + ": needs a value (" + std::string(plan::info(flag).value) + ")" + hint);
-    }
-
-    Result<void> set(Flag flag, std::string text) {
-        return plan::set_typed(requested_, flag, std::move(text));
-    }
-
-    static Result<void> unknown(const std::string& word) {
-        if (const std::string pasted = plan::why_pasted(word); !pasted.empty()) {
-            return fail(quoted(word) + " " + pasted);
+        if (Result<void> taken = take_value(line, *flag, std::nullopt, requested); !taken) {
+            return taken;
         }
-        const std::optional<std::string> nearest =
-            plan::nearest_flag(std::string_view(word).substr(std::min(word.find_first_not_of('-'), word.size())));
-        return fail(word + ": no such flag; " + (nearest ? "did you mean " + *nearest + "?" : "see --help"));
     }
-
-    const std::vector<std::string>& words_;
-    std::size_t next_ = 0;
-    plan::Requested requested_;
-};
+    return {};
+}
 
 const plan::FlagInfo* flag_of_variable(const std::string& name) {
     for (const plan::FlagInfo& entry : plan::flag_table()) {
@@ -137,8 +78,20 @@ const plan::FlagInfo* flag_of_variable(const std::string& name) {
 
 }  // namespace
 
-Result<plan::Requested> read_arguments(const std::vector<std::string>& words, plan::Requested before) {
-    return Reader(words, std::move(before)).read();
+Result<plan::Requested> read_arguments(const std::vector<std::string>& words, plan::Requested requested) {
+    plan::FlagWords line(words);
+    const Result<void> read = line.read([&line, &requested](const plan::FlagWord& word) {
+        return word.is_long() ? take_long(line, word, requested) : take_letters(line, word.text, requested);
+    });
+    if (!read) {
+        return fail(read.error().message);
+    }
+    requested.program = line.rest();
+    const std::size_t first = words.size() - requested.program.size();
+    if (first < words.size() && begins_with_long_dash(words[first]) && (first == 0 || words[first - 1] != "--")) {
+        return fail(unknown_flag(words[first]));
+    }
+    return requested;
 }
 
 std::vector<std::pair<std::string, std::string>> take_assignments(std::vector<std::string>& words) {

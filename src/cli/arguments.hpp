@@ -15,9 +15,9 @@
 
 namespace ddl::cli {
 
-// `before`: flags that stood in front of another launcher's name.
+// `requested`: flags that stood in front of another launcher's name.
 [[nodiscard]] Result<plan::Requested> read_arguments(const std::vector<std::string>& words,
-                                                     plan::Requested before = {});
+                                                     plan::Requested requested = {});
 
 // "OMP_NUM_THREADS=4 torchrun ...", "env A=1 torchrun ...": takes the variables in front away and returns them.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> take_assignments(std::vector<std::string>& words);

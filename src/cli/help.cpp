@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "plan/flags/flag_table.hpp"
+#include "plan/flags/flag_words.hpp"
 
 namespace ddl::cli {
 
@@ -24,17 +25,6 @@ constexpr std::array<std::pair<FlagGroup, std::string_view>, 8> kGroups = {{
     {FlagGroup::kThisCommand, "This command"},
     {FlagGroup::kAccepted, "Accepted from torchrun's command lines, without effect here"},
 }};
-
-std::string help_line(const plan::FlagInfo& entry) {
-    std::string text = entry.letter == '\0' ? "      " : std::string("  -") + entry.letter + ", ";
-    text += plan::spelling(entry.flag);
-    if (entry.takes_value()) {
-        text += ' ';
-        text += entry.value;
-    }
-    text.append(text.size() + 2 <= kColumn ? kColumn - text.size() : 2, ' ');
-    return text.append(entry.meaning) + "\n";
-}
 
 }  // namespace
 
@@ -58,7 +48,7 @@ std::string help_text() {
         text.append("\n").append(title).append("\n");
         for (const plan::FlagInfo& entry : plan::flag_table()) {
             if (entry.group == group) {
-                text += help_line(entry);
+                text += plan::help_line(entry.letter, entry.name, entry.value, entry.meaning, kColumn);
             }
         }
     }

@@ -5,9 +5,11 @@
 
 #include "base/text.hpp"
 #include "plan/flags/flag_table.hpp"
+#include "plan/flags/flag_words.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/quoted.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::cli {
 
@@ -61,115 +63,81 @@ bool contains(const auto& names, std::string_view name) {
     return std::find(names.begin(), names.end(), name) != names.end();
 }
 
-std::string dashed(std::string_view name) {
-    std::string text(name);
-    std::replace(text.begin(), text.end(), '_', '-');
-    return text;
+// Of symmetric-run.
+struct RayPlace {
+    std::string address;
+    std::string min_nodes;
+};
+
+// What is wrong with a flag of a launch is said by whoever reads it.
+void pass_on(plan::FlagWords& line, const plan::FlagWord& word, std::vector<std::string>& launch) {
+    launch.push_back(word.text);
+    std::vector<Flag> flags = plan::flags_for_name(word.is_long() ? word.name.substr(2) : "");
+    if (const std::optional<Flag> letter = plan::flag_for_letter(word.text.back()); letter && word.text.size() == 2) {
+        flags.push_back(*letter);
+    }
+    if (flags.size() == 1 && plan::info(flags.front()).takes_value() && !word.attached) {
+        if (const Result<std::string> value = line.value_of(word, "VALUE")) {
+            launch.push_back(*value);
+        }
+    }
 }
 
-class Reader {
-public:
-    explicit Reader(const std::vector<std::string>& words) : words_(words) {
+Result<void> take_ray_flag(plan::FlagWords& line, const plan::FlagWord& word, RayWords& result, RayPlace& place) {
+    const std::string name = word.is_long() ? plan::dashed(word.name.substr(2)) : "";
+    if (word.text == "-h" || name == "help") {
+        result.help = true;
+    } else if (contains(kOurs, name)) {
+        return fail("--" + name + ": is chosen here for every node; leave it out");
+    } else if (contains(kSwitches, name)) {
+        result.node.options.push_back("--" + name);
+    } else if (!contains(kWithValue, name) && name != "address" && name != "min-nodes") {
+        pass_on(line, word, result.launch);
+    } else if (const Result<std::string> value = line.value_of(word, "VALUE"); !value) {
+        return fail(value.error().message);
+    } else if (contains(kWithValue, name)) {
+        result.node.options.push_back("--" + name + "=" + *value);
+    } else {
+        (name == "address" ? place.address : place.min_nodes) = *value;
     }
+    return {};
+}
 
-    Result<RayWords> read() {
-        next_ = !words_.empty() && words_.front() == "symmetric-run" ? 1 : 0;
-        while (next_ < words_.size() && words_[next_].starts_with('-')) {
-            const std::string& word = words_[next_++];
-            if (word == "--") {
-                break;
-            }
-            if (const Result<void> taken = take(word); !taken) {
-                return tl::unexpected(taken.error());
-            }
+// With --address and --min-nodes in a launch's own words.
+Result<RayWords> placed(RayWords result, const RayPlace& place) {
+    const auto& [address, min_nodes] = place;
+    if (!address.empty()) {
+        const std::string host = address.substr(0, address.rfind(':'));
+        const bool alone = min_nodes == "1" || (min_nodes.empty() && plan::is_loopback_host(host));
+        if (!alone && min_nodes.empty()) {
+            return fail("--address " + quoted(address) +
+                        ": needs --min-nodes N, the number of machines that run this command");
         }
-        result_.node.command.assign(words_.begin() + static_cast<std::ptrdiff_t>(next_), words_.end());
-        if (result_.node.command.empty() && !result_.help) {
-            return fail("no command to run; try: ddlaunch ray train.py");
-        }
-        return place();
+        result.launch.push_back(alone ? "--standalone" : "--rdzv-endpoint=" + address);
     }
-
-private:
-    Result<void> take(const std::string& word) {
-        const std::size_t equals = word.find('=');
-        const std::string name = word.starts_with("--") ? dashed(word.substr(2, equals - 2)) : "";
-        if (word == "-h" || name == "help") {
-            result_.help = true;
-            return {};
-        }
-        if (contains(kOurs, name)) {
-            return fail("--" + name + ": is chosen here for every node; leave it out");
-        }
-        if (name == "address" || name == "min-nodes") {
-            const Result<std::string> value = value_of(word, equals);
-            (name == "address" ? address_ : min_nodes_) = value.value_or("");
-            return value ? Result<void>() : tl::unexpected(value.error());
-        }
-        if (contains(kSwitches, name)) {
-            result_.node.options.push_back("--" + name);
-            return {};
-        }
-        if (contains(kWithValue, name)) {
-            const Result<std::string> value = value_of(word, equals);
-            if (!value) {
-                return tl::unexpected(value.error());
-            }
-            result_.node.options.push_back("--" + name + "=" + *value);
-            return {};
-        }
-        take_ours(word, name, equals);
-        return {};
+    if (!min_nodes.empty()) {
+        result.launch.push_back("--nnodes=" + min_nodes);
     }
-
-    // What is wrong with it is said by whoever reads it.
-    void take_ours(const std::string& word, const std::string& name, std::size_t equals) {
-        result_.launch.push_back(word);
-        const std::vector<Flag> flags = plan::flags_for_name(name);
-        const std::optional<Flag> letter =
-            name.empty() && word.size() == 2 ? plan::flag_for_letter(word[1]) : std::nullopt;
-        const bool wants_more = (flags.size() == 1 && !name.empty() && plan::info(flags.front()).takes_value()) ||
-                                (letter && plan::info(*letter).takes_value());
-        if (equals == std::string::npos && wants_more && next_ < words_.size()) {
-            result_.launch.push_back(words_[next_++]);
-        }
-    }
-
-    Result<std::string> value_of(const std::string& word, std::size_t equals) {
-        if (equals != std::string::npos) {
-            return word.substr(equals + 1);
-        }
-        return next_ < words_.size() ? Result<std::string>(words_[next_++]) : fail(word + ": needs a value");
-    }
-
-    // --address and --min-nodes of symmetric-run, in a launch's own words.
-    Result<RayWords> place() {
-        if (!address_.empty()) {
-            const std::string host = address_.substr(0, address_.rfind(':'));
-            const bool alone = min_nodes_ == "1" || (min_nodes_.empty() && plan::is_loopback_host(host));
-            if (!alone && min_nodes_.empty()) {
-                return fail("--address " + quoted(address_) +
-                            ": needs --min-nodes N, the number of machines that run this command");
-            }
-            result_.launch.push_back(alone ? "--standalone" : "--rdzv-endpoint=" + address_);
-        }
-        if (!min_nodes_.empty()) {
-            result_.launch.push_back("--nnodes=" + min_nodes_);
-        }
-        return std::move(result_);
-    }
-
-    const std::vector<std::string>& words_;
-    std::size_t next_ = 0;
-    std::string address_;
-    std::string min_nodes_;
-    RayWords result_;
-};
+    return result;
+}
 
 }  // namespace
 
 Result<RayWords> read_ray_words(const std::vector<std::string>& words) {
-    return Reader(words).read();
+    const bool symmetric = !words.empty() && words.front() == "symmetric-run";
+    plan::FlagWords line(std::span{words}.subspan(symmetric ? 1 : 0), plan::FlagWords::Syntax::kPlain);
+    RayWords result;
+    RayPlace place;
+    const Result<void> read = line.read(
+        [&line, &result, &place](const plan::FlagWord& word) { return take_ray_flag(line, word, result, place); });
+    if (!read) {
+        return fail(read.error().message);
+    }
+    result.node.command = line.rest();
+    if (result.node.command.empty() && !result.help) {
+        return fail("no command to run; try: ddlaunch ray train.py");
+    }
+    return placed(std::move(result), place);
 }
 
 void make_ray_launch(const RayWords& words, plan::Requested& requested) {

@@ -1,5 +1,6 @@
 #include "plan/typed_text.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdio>
 
@@ -73,6 +74,25 @@ std::string unexpected_character(std::string_view text) {
         text.remove_prefix(c.size);
     }
     return "";
+}
+
+std::string dashed(std::string_view name) {
+    std::string text(name);
+    std::replace(text.begin(), text.end(), '_', '-');
+    return text;
+}
+
+std::string underscored(std::string_view name) {
+    std::string text(name);
+    std::replace(text.begin(), text.end(), '-', '_');
+    return text;
+}
+
+std::string lower_case(std::string_view text) {
+    std::string out(text);
+    std::transform(out.begin(), out.end(), out.begin(),
+                   [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+    return out;
 }
 
 }  // namespace ddl::plan

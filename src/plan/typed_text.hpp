@@ -1,7 +1,7 @@
 // Lines that people type, paste and save: what no eye can tell from a line end or a blank is taken for one, and a
 // character that looks like another is called by its number in messages.
 //
-// For the grammars of hostfiles and files of variables. Pure; UTF-8.
+// For the grammars of flags, hostfiles and files of variables. Pure; UTF-8.
 #pragma once
 
 #include <string>
@@ -20,5 +20,10 @@ namespace ddl::plan {
 
 // "; character 4 is U+2013" for the first one that is no printable ASCII; else empty.
 [[nodiscard]] std::string unexpected_character(std::string_view text);
+
+// Names that people write in several ways. Of letters only ASCII's change.
+[[nodiscard]] std::string dashed(std::string_view name);
+[[nodiscard]] std::string underscored(std::string_view name);
+[[nodiscard]] std::string lower_case(std::string_view text);
 
 }  // namespace ddl::plan

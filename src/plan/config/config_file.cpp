@@ -75,20 +75,17 @@ Result<std::string> value_of(Flag flag, std::string_view text) {
 
 // In any letter case, with dashes or underscores.
 Result<Flag> flag_named(const std::string& name) {
-    std::string dashed = name;
-    std::transform(dashed.begin(), dashed.end(), dashed.begin(), [](char c) {
-        return c == '_' ? '-' : c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    });
+    const std::string wanted = dashed(lower_case(name));
     for (const FlagInfo& entry : flag_table()) {
-        if (entry.name == dashed && !belongs_in_a_file(entry.flag)) {
+        if (entry.name == wanted && !belongs_in_a_file(entry.flag)) {
             return fail(name + ": belongs on the command line, not in a file");
         }
-        if (entry.name == dashed) {
+        if (entry.name == wanted) {
             return entry.flag;
         }
     }
     const std::optional<std::string> nearest =
-        nearest_flag(dashed.substr(std::min(dashed.find_first_not_of('-'), dashed.size())));
+        nearest_flag(wanted.substr(std::min(wanted.find_first_not_of('-'), wanted.size())));
     return fail(name + ": no such flag; " +
                 (nearest ? "did you mean " + nearest->substr(2) + "?" : "expected one of ddlaunch --help, without --"));
 }

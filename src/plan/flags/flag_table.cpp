@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "base/text.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
@@ -229,12 +230,6 @@ constexpr bool in_order() {
     return true;
 }
 static_assert(in_order());
-
-std::string dashed(std::string_view name) {
-    std::string text(name);
-    std::replace(text.begin(), text.end(), '_', '-');
-    return text;
-}
 
 }  // namespace
 

@@ -7,17 +7,11 @@
 
 #include "base/text.hpp"
 #include "plan/quoted.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
 namespace {
-
-std::string lower(std::string_view text) {
-    std::string out(text);
-    std::transform(out.begin(), out.end(), out.begin(),
-                   [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
-    return out;
-}
 
 std::string short_number(double value) {
     std::array<char, 32> buffer{};
@@ -115,7 +109,7 @@ Result<Duration> parse_duration(std::string_view text, double least, double most
 }
 
 Result<bool> parse_boolean(std::string_view text) {
-    const std::string word = lower(trim(text));
+    const std::string word = lower_case(trim(text));
     for (const char* yes : {"1", "true", "t", "yes", "y", "on"}) {
         if (word == yes) {
             return true;

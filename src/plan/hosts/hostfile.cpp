@@ -37,10 +37,7 @@ struct HostSetting {
 };
 HostSetting first_setting(std::string_view text) {
     const std::size_t key_end = std::min(text.find_first_of(" ="), text.size());
-    std::string key(text.substr(0, key_end));
-    std::transform(key.begin(), key.end(), key.begin(), [](char c) {
-        return c == '-' ? '_' : c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c;
-    });
+    std::string key = underscored(lower_case(text.substr(0, key_end)));
     const std::string_view equals = without_blanks_in_front(text.substr(key_end));
     if (!equals.starts_with('=')) {
         return {};

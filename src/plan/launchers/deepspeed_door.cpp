@@ -11,6 +11,7 @@
 #include "plan/host_facts.hpp"
 #include "plan/launchers/deepspeed_hosts.hpp"
 #include "plan/quoted.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
@@ -254,9 +255,7 @@ private:
         if (node_rank_) {
             requested_.notes.emplace_back("no effect here: --node_rank (without --no_ssh)");
         }
-        std::string name = words_.has("launcher") ? words_.text("launcher") : "pdsh";
-        std::transform(name.begin(), name.end(), name.begin(),
-                       [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+        const std::string name = words_.has("launcher") ? lower_case(words_.text("launcher")) : "pdsh";
         const auto* known = std::find_if(kLaunchers.begin(), kLaunchers.end(),
                                          [&name](const auto& launcher) { return launcher.first == name; });
         if (known == kLaunchers.end()) {

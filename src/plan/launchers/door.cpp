@@ -3,171 +3,98 @@
 #include <algorithm>
 
 #include "base/text.hpp"
+#include "plan/flags/flag_words.hpp"
 #include "plan/flags/typed_flag.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/quoted.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
 namespace {
 
-std::string underscored(std::string_view name) {
-    std::string text(name);
-    std::replace(text.begin(), text.end(), '-', '_');
-    return text;
+Result<const DoorFlag*> by_long_name(std::span<const DoorFlag> table, const std::string& word) {
+    const std::string name = underscored(word.substr(2));
+    std::vector<const DoorFlag*> shortened;
+    std::vector<std::string> names;
+    for (const DoorFlag& flag : table) {
+        if (flag.name == name || (!flag.other.empty() && flag.other == name)) {
+            return &flag;
+        }
+        if (!name.empty() && (flag.name.starts_with(name) || flag.other.starts_with(name))) {
+            shortened.push_back(&flag);
+        }
+        names.emplace_back(flag.name);
+    }
+    if (shortened.size() == 1) {
+        return shortened.front();
+    }
+    if (shortened.size() > 1) {
+        return fail(
+            ambiguous_flag(word, {"--" + std::string(shortened[0]->name), "--" + std::string(shortened[1]->name)}));
+    }
+    const std::optional<std::string> nearest = nearest_name(name, names);
+    return fail(no_such_flag(word, nearest ? "--" + *nearest : nearest));
 }
 
-bool looks_like_flag(const std::string& word) {
-    return word.size() > 1 && word.front() == '-' && !parse_seconds(std::string_view(word).substr(1)) &&
-           word.substr(0, word.find('=')).find(' ') == std::string::npos;
+// A second name of several letters (-np) goes before a letter; a value behind that (-Hfile) is split off in `word`.
+Result<const DoorFlag*> by_short_name(std::span<const DoorFlag> table, FlagWord& word) {
+    const std::string name = underscored(word.name.substr(1));
+    for (const DoorFlag& flag : table) {
+        if (name.size() > 1 && flag.other == name) {
+            return &flag;
+        }
+    }
+    for (const DoorFlag& flag : table) {
+        if (flag.letter == word.text[1] && name.size() == 1) {
+            return &flag;
+        }
+        if (flag.letter == word.text[1] && !flag.value.empty()) {
+            word = {word.text, word.text.substr(0, 2), word.text.substr(2)};
+            return &flag;
+        }
+    }
+    return fail(word.name + ": no such flag; see --help");
 }
 
-class Reader {
-public:
-    Reader(std::span<const DoorFlag> table, const std::vector<std::string>& words) : table_(table), words_(words) {
+Result<void> take_foreign(std::span<const DoorFlag> table, FlagWords& line, FlagWord word, DoorWords& result) {
+    const Result<const DoorFlag*> flag = word.is_long() ? by_long_name(table, word.name) : by_short_name(table, word);
+    // A flag of ours in full goes before one without effect that it would be short for.
+    if (const std::string name = word.is_long() ? underscored(word.name.substr(2)) : "";
+        is_flag_in_full(name) && (!flag || ((*flag)->door_class == DoorClass::kNoEffect && (*flag)->name != name))) {
+        const Flag own = flags_for_name(name).front();
+        Result<std::string> value = line.value_of(word, info(own).value);
+        return value ? set_typed(result.own, own, std::move(*value)) : fail(value.error().message);
     }
-
-    Result<DoorWords> read() {
-        while (next_ < words_.size() && looks_like_flag(words_[next_])) {
-            const std::string& word = words_[next_++];
-            if (word == "--") {
-                break;
-            }
-            if (const Result<void> taken = take(word); !taken) {
-                return tl::unexpected(taken.error());
-            }
-        }
-        result_.program.assign(words_.begin() + static_cast<std::ptrdiff_t>(next_), words_.end());
-        return std::move(result_);
+    if (!flag) {
+        return fail(flag.error().message);
     }
-
-private:
-    Result<void> take(const std::string& word) {
-        const bool attached = is_attached(word);
-        const std::size_t equals = attached ? 1 : word.find('=');
-        const std::string name = word.substr(0, attached ? 2 : equals);
-        const std::optional<std::string> attached_value =
-            equals == std::string::npos ? std::nullopt : std::optional(word.substr(equals + 1));
-        const Result<const DoorFlag*> flag = name.starts_with("--") ? by_name(name) : by_letter(name);
-        const FlagInfo* own = own_flag(name);
-        // A flag of ours in full goes before what it would be short for.
-        if (own != nullptr && flag && (*flag)->door_class == DoorClass::kNoEffect &&
-            (*flag)->name != underscored(own->name)) {
-            return take_own(*own, name, attached_value);
-        }
-        if (!flag) {
-            return own == nullptr ? tl::unexpected(flag.error()) : take_own(*own, name, attached_value);
-        }
-        if ((*flag)->door_class == DoorClass::kRefused) {
-            return fail(name + ": " + std::string((*flag)->meaning));
-        }
-        Result<std::string> value = value_for(name, (*flag)->value, attached_value);
-        if (!value) {
-            return tl::unexpected(value.error());
-        }
-        if (const std::string flaw = why_pasted_at_edge(*value); !flaw.empty()) {
-            return fail(name + ": " + quoted(*value) + " " + flaw);
-        }
-        result_.values.insert_or_assign(std::string((*flag)->name), std::move(*value));
-        return {};
+    if ((*flag)->door_class == DoorClass::kRefused) {
+        return fail(word.name + ": " + std::string((*flag)->meaning));
     }
-
-    // A second name of several letters may also stand behind one dash: -np.
-    [[nodiscard]] const DoorFlag* by_other_name(const std::string& word) const {
-        const std::string name = underscored(word.substr(1, word.find('=') - 1));
-        const auto found = std::find_if(table_.begin(), table_.end(), [&name](const DoorFlag& flag) {
-            return name.size() > 1 && flag.other == name;
-        });
-        return found == table_.end() ? nullptr : &*found;
+    Result<std::string> value = line.value_of(word, (*flag)->value);
+    if (!value) {
+        return fail(value.error().message);
     }
-
-    Result<void> take_own(const FlagInfo& own, const std::string& name, const std::optional<std::string>& attached) {
-        Result<std::string> value = value_for(name, own.value, attached);
-        return value ? set_typed(result_.own, own.flag, std::move(*value)) : tl::unexpected(value.error());
+    if (const std::string flaw = why_pasted_at_edge(*value); !flaw.empty()) {
+        return fail(word.name + ": " + quoted(*value) + " " + flaw);
     }
-
-    // `placeholder`: of the value; empty for a switch.
-    Result<std::string> value_for(const std::string& name, std::string_view placeholder,
-                                  const std::optional<std::string>& attached) {
-        if (placeholder.empty()) {
-            return attached ? fail(name + ": takes no value, but " + quoted(*attached) + " was given")
-                            : Result<std::string>("1");
-        }
-        if (attached) {
-            return *attached;
-        }
-        if (next_ < words_.size() && !looks_like_flag(words_[next_])) {
-            return words_[next_++];
-        }
-        return fail(name + ": needs a value (" + std::string(placeholder) + ")");
-    }
-
-    static const FlagInfo* own_flag(const std::string& word) {
-        const std::string name = word.starts_with("--") ? underscored(word.substr(2)) : "";
-        for (const FlagInfo& entry : flag_table()) {
-            if (underscored(entry.name) == name) {
-                return &entry;
-            }
-        }
-        return nullptr;
-    }
-
-    // -Hfile
-    [[nodiscard]] bool is_attached(const std::string& word) const {
-        return word.size() > 2 && by_other_name(word) == nullptr && word[1] != '-' && word[2] != '=' &&
-               std::any_of(table_.begin(), table_.end(),
-                           [&word](const DoorFlag& flag) { return flag.letter == word[1] && !flag.value.empty(); });
-    }
-
-    Result<const DoorFlag*> by_letter(const std::string& word) const {
-        if (const DoorFlag* flag = by_other_name(word)) {
-            return flag;
-        }
-        for (const DoorFlag& flag : table_) {
-            if (word.size() == 2 && flag.letter == word[1]) {
-                return &flag;
-            }
-        }
-        return fail(word + ": no such flag; see --help");
-    }
-
-    Result<const DoorFlag*> by_name(const std::string& word) const {
-        const std::string name = underscored(word.substr(2));
-        std::vector<const DoorFlag*> shortened;
-        std::vector<std::string> names;
-        for (const DoorFlag& flag : table_) {
-            if (flag.name == name || (!flag.other.empty() && flag.other == name)) {
-                return &flag;
-            }
-            if (!name.empty() && (flag.name.starts_with(name) || flag.other.starts_with(name))) {
-                shortened.push_back(&flag);
-            }
-            names.emplace_back(flag.name);
-        }
-        if (shortened.size() == 1) {
-            return shortened.front();
-        }
-        if (shortened.size() > 1) {
-            return fail(word + ": can mean --" + std::string(shortened[0]->name) + " or --" +
-                        std::string(shortened[1]->name) + "; write more of it");
-        }
-        if (const std::string flaw = why_pasted(word); !flaw.empty()) {
-            return fail(quoted(word) + " " + flaw);
-        }
-        const std::optional<std::string> nearest = nearest_name(name, names);
-        return fail(word + ": no such flag; " + (nearest ? "did you mean --" + *nearest + "?" : "see --help"));
-    }
-
-    std::span<const DoorFlag> table_;
-    const std::vector<std::string>& words_;
-    std::size_t next_ = 0;
-    DoorWords result_;
-};
+    result.values.insert_or_assign(std::string((*flag)->name), std::move(*value));
+    return {};
+}
 
 }  // namespace
 
 Result<DoorWords> read_door(std::span<const DoorFlag> table, const std::vector<std::string>& words) {
-    return Reader(table, words).read();
+    FlagWords line(words);
+    DoorWords result;
+    const Result<void> read = line.read(
+        [table, &line, &result](FlagWord word) { return take_foreign(table, line, std::move(word), result); });
+    if (!read) {
+        return fail(read.error().message);
+    }
+    result.program = line.rest();
+    return result;
 }
 
 Result<Requested> go_through(std::span<const DoorFlag> table, const std::vector<std::string>& words,
@@ -218,11 +145,8 @@ std::string door_help(std::string_view usage, std::span<const DoorFlag> table) {
         if (flag.door_class == DoorClass::kRefused) {
             continue;
         }
-        std::string line = flag.letter == '\0' ? "      --" : std::string("  -") + flag.letter + ", --";
-        line += std::string(flag.name) + (flag.value.empty() ? "" : " " + std::string(flag.value));
-        line.append(line.size() + 2 <= kColumn ? kColumn - line.size() : 2, ' ');
-        text += line + (flag.door_class == DoorClass::kNoEffect ? "no effect here: " : "") + std::string(flag.meaning);
-        text += '\n';
+        const std::string effect = flag.door_class == DoorClass::kNoEffect ? "no effect here: " : "";
+        text += help_line(flag.letter, flag.name, flag.value, effect + std::string(flag.meaning), kColumn);
     }
     return text;
 }

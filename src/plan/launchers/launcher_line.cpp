@@ -5,6 +5,7 @@
 
 #include "base/text.hpp"
 #include "plan/program/python_call.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
@@ -103,9 +104,7 @@ Result<std::optional<LauncherLine>> find_launcher_line(const std::vector<std::st
 
 std::optional<std::string> nearest_launcher(std::string_view word) {
     word.remove_prefix(word.rfind('/') + 1);  // npos + 1 is 0
-    std::string name(word.substr(0, word.ends_with(".exe") ? word.size() - 4 : word.size()));
-    std::transform(name.begin(), name.end(), name.begin(),
-                   [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+    const std::string name = lower_case(word.substr(0, word.ends_with(".exe") ? word.size() - 4 : word.size()));
     if (name == kShort) {
         return "deepspeed";
     }

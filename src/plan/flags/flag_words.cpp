@@ -1,0 +1,72 @@
+#include "plan/flags/flag_words.hpp"
+
+#include <utility>
+
+#include "base/text.hpp"
+#include "plan/pasted_text.hpp"
+#include "plan/quoted.hpp"
+
+namespace ddl::plan {
+
+Result<void> FlagWords::read(const std::function<Result<void>(FlagWord)>& take) {
+    while (at_flag()) {
+        const std::string& word = next();
+        if (word == "--") {
+            break;
+        }
+        const std::size_t equals = word.find('=');
+        const auto attached = equals == std::string::npos ? std::nullopt : std::optional(word.substr(equals + 1));
+        if (Result<void> taken = take({word, word.substr(0, equals), attached}); !taken) {
+            return taken;
+        }
+    }
+    return {};
+}
+
+Result<std::string> FlagWords::value_of(const FlagWord& flag, std::string_view placeholder) {
+    if (placeholder.empty() && flag.attached) {
+        return fail(flag.name + ": takes no value, but " + quoted(*flag.attached) + " was given");
+    }
+    if (placeholder.empty() || flag.attached) {
+        return flag.attached.value_or("1");
+    }
+    const bool plain = syntax_ == Syntax::kPlain;
+    if (rest_.empty() || (!plain && at_flag())) {
+        return fail(flag.name + ": needs a value" + (plain ? "" : " (" + std::string(placeholder) + ")"));
+    }
+    return next();
+}
+
+bool FlagWords::at_flag() const {
+    if (rest_.empty() || !rest_.front().starts_with('-')) {
+        return false;
+    }
+    const std::string_view word = rest_.front();
+    return syntax_ == Syntax::kPlain ||
+           (word.size() > 1 && !parse_seconds(word.substr(1)) && word.find(' ') >= word.find('='));
+}
+
+const std::string& FlagWords::next() {
+    return std::exchange(rest_, rest_.subspan(1)).front();
+}
+
+std::string no_such_flag(const std::string& word, const std::optional<std::string>& nearest) {
+    if (const std::string pasted = why_pasted(word); !pasted.empty()) {
+        return quoted(word) + " " + pasted;
+    }
+    return word + ": no such flag; " + (nearest ? "did you mean " + *nearest + "?" : "see --help");
+}
+
+std::string ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings) {
+    return word + ": can mean " + join(meanings, " or ") + "; write more of it";
+}
+
+std::string help_line(char letter, std::string_view name, std::string_view placeholder, std::string_view meaning,
+                      std::size_t column) {
+    std::string line = letter == '\0' ? "      --" : std::string("  -") + letter + ", --";
+    line.append(name).append(placeholder.empty() ? "" : " ").append(placeholder);
+    line.append(line.size() + 2 <= column ? column - line.size() : 2, ' ');
+    return line.append(meaning) + "\n";
+}
+
+}  // namespace ddl::plan

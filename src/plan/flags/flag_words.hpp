@@ -1,0 +1,68 @@
+// The words of a command line, flag by flag: what is a flag, where its value is, where the program begins.
+//
+// Reads ddlaunch's own line (cli/arguments), other launchers' (plan/launchers/door) and that of `ddlaunch ray`
+// (cli/ray_words); each of those only says what a name means. Pure.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/result.hpp"
+
+namespace ddl::plan {
+
+struct FlagWord {
+    std::string text;                     // "--nnodes=2"
+    std::string name;                     // "--nnodes"
+    std::optional<std::string> attached;  // "2"
+
+    [[nodiscard]] bool is_long() const {
+        return name.starts_with("--");
+    }
+};
+
+class FlagWords {
+public:
+    enum class Syntax : std::uint8_t {
+        kArgparse,  // a number below zero is no flag, nor is a text with a blank before any =; a flag is never a value
+        kPlain,     // every word with a dash in front is a flag, unless a value is due
+    };
+
+    // `words` must outlive it.
+    explicit FlagWords(std::span<const std::string> words, Syntax syntax = Syntax::kArgparse)
+        : rest_(words), syntax_(syntax) {
+    }
+
+    // Calls `take` for each flag, until it fails. Flags end at the first word that is none, or after `--`.
+    [[nodiscard]] Result<void> read(const std::function<Result<void>(FlagWord)>& take);
+
+    // For `take`: the attached value, else the next word. `placeholder` is what the help calls it; a switch has none,
+    // and the value "1". Errors begin with `flag.name`.
+    [[nodiscard]] Result<std::string> value_of(const FlagWord& flag, std::string_view placeholder);
+
+    [[nodiscard]] std::vector<std::string> rest() const {
+        return {rest_.begin(), rest_.end()};
+    }
+
+private:
+    [[nodiscard]] bool at_flag() const;
+    [[nodiscard]] const std::string& next();
+
+    std::span<const std::string> rest_;
+    Syntax syntax_;
+};
+
+// `nearest` and `meanings` have their dashes in front.
+[[nodiscard]] std::string no_such_flag(const std::string& word, const std::optional<std::string>& nearest);
+[[nodiscard]] std::string ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings);
+
+// "  -r, --redirects N    meaning\n", with the meaning from `column` on.
+[[nodiscard]] std::string help_line(char letter, std::string_view name, std::string_view placeholder,
+                                    std::string_view meaning, std::size_t column);
+
+}  // namespace ddl::plan
