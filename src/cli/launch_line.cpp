@@ -10,8 +10,8 @@
 #include "base/small_file.hpp"
 #include "base/text.hpp"
 #include "cli/arguments.hpp"
-#include "cli/config_option.hpp"
 #include "cli/help.hpp"
+#include "plan/config/config_file.hpp"
 #include "plan/flags/compatibility.hpp"
 #include "plan/flags/typed_flag.hpp"
 #include "plan/host_facts.hpp"
@@ -52,6 +52,18 @@ void note_line_end(plan::Requested& requested) {
         requested.notes.push_back("the last argument, " + plan::quoted(program.back()) + ", " +
                                   plan::why_pasted(program.back()));
     }
+}
+
+// An empty name means none, so that `--config=` switches DDL_CONFIG off.
+Result<void> add_config_file(plan::Requested& requested, const std::vector<std::string>& environment) {
+    const std::optional<plan::Setting>& named = requested[plan::Flag::kConfig];
+    if (!named || named->text.empty()) {
+        return {};
+    }
+    const std::string path = named->text;
+    const Result<std::string> text = read_small_file(path);
+    return text ? plan::add_config(requested, *text, path, environment)
+                : fail(named->origin + ": " + text.error().message);
 }
 
 // Variables and files say what was not typed.

@@ -21,6 +21,10 @@ namespace ddl::plan {
 // "; character 4 is U+2013" for the first one that is no printable ASCII; else empty.
 [[nodiscard]] std::string unexpected_character(std::string_view text);
 
+[[nodiscard]] constexpr bool is_digit(char c) {
+    return c >= '0' && c <= '9';
+}
+
 // Names that people write in several ways. Of letters only ASCII's change.
 [[nodiscard]] std::string dashed(std::string_view name);
 [[nodiscard]] std::string underscored(std::string_view name);

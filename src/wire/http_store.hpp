@@ -1,7 +1,7 @@
 // Horovod's rendezvous on the wire: values under /SCOPE/KEY, by GET, PUT and DELETE over HTTP.
 //
 // Pure and incremental. core::StoreSessions reads a client's one request with HttpStoreParser and answers it with
-// http_reply(); what the request does is core/store/http_store's. Knows no more of HTTP than horovodrun's own server
+// http_reply(); what the request does is core::StoreSessions'. Knows no more of HTTP than horovodrun's own server
 // does: a body has a Content-Length, and a connection ends with the answer.
 #pragma once
 

@@ -11,6 +11,7 @@
 
 #include "ddlaunch/ddlaunch.h"
 #include "ddlaunch/elastic.hpp"
+#include "ddlaunch/report.hpp"
 #include "ddlaunch/store.hpp"
 #include "ddlaunch/worker.hpp"
 
@@ -45,6 +46,10 @@ ddl_status status_of(StoreErrc code) {
             return DDL_UNSUPPORTED;
     }
     return DDL_FAILED;
+}
+
+ddl_status status_of(bool done) {
+    return done ? DDL_OK : DDL_FAILED;
 }
 
 void put(const char* text, char* message, std::size_t size) {
@@ -358,6 +363,18 @@ void ddl_round_checkpoint_written(ddl_round* round) {
     if (round != nullptr) {
         round->round.checkpoint_written();
     }
+}
+
+ddl_status ddl_report_error(const char* message, const char* details) {
+    return status_of(ddlaunch::report_error(message == nullptr ? "" : message, details == nullptr ? "" : details));
+}
+
+ddl_status ddl_exclude_this_node(const char* why) {
+    return why == nullptr ? DDL_INVALID : status_of(ddlaunch::exclude_this_node(why));
+}
+
+ddl_status ddl_do_not_retry(const char* why) {
+    return why == nullptr ? DDL_INVALID : status_of(ddlaunch::do_not_retry(why));
 }
 
 }  // extern "C"

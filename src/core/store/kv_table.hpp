@@ -94,9 +94,8 @@ private:
     };
     using Waiters = std::map<std::uint64_t, ConnectionId>;  // by Wait::order
 
-    struct Apply;  // one request under way; kv_table.cpp
+    struct Apply;  // one request under way
 
-    // kv_waits.cpp
     void begin_wait(ConnectionId connection, std::unordered_set<std::string> keys, bool barrier);
     void end_wait(ConnectionId connection);
     void wake(const std::string& key, KvResult& result);

@@ -2,12 +2,39 @@
 
 #include <utility>
 
-#include "core/store/http_store.hpp"
-
 namespace ddl::core {
 namespace {
 
 constexpr std::uint8_t kFirstAmbiguousOpcode = 7;  // DELETE_KEY in 2.1, WATCH_KEY before
+
+using Method = wire::HttpStoreRequest::Method;
+
+std::string http_get(KvTable& table, ConnectionId connection, std::string key) {
+    const KvResult there = table.apply(connection, wire::op::Check{{key}});
+    if (there.replies.front().reply != wire::Reply(wire::reply::Byte{wire::reply::kReady})) {
+        return wire::http_reply(404);
+    }
+    const KvResult got = table.apply(connection, wire::op::Get{std::move(key)});
+    return wire::http_reply(200, std::get<wire::reply::Blob>(got.replies.front().reply).value.copy());
+}
+
+// A request of Horovod's rendezvous; keys of TCPStore's clients cannot begin as these do. Each rank deletes its own key
+// of a scope once it is connected to all others, so a scope is empty again when a program begins anew in it.
+std::string answer_http_store(KvTable& table, ConnectionId connection, wire::HttpStoreRequest request) {
+    std::string key = "http:" + request.path;
+    switch (request.method) {
+        case Method::kGet:
+            return http_get(table, connection, std::move(key));
+        case Method::kPut: {
+            const KvResult put = table.apply(connection, wire::op::Set{std::move(key), std::move(request.body)});
+            return wire::http_reply(put.close ? 507 : 200);
+        }
+        case Method::kDelete:
+            static_cast<void>(table.apply(connection, wire::op::DeleteKey{std::move(key)}));
+            break;
+    }
+    return wire::http_reply(200);
+}
 
 }  // namespace
 

@@ -11,6 +11,7 @@
 #include "plan/config/config_builder.hpp"
 #include "plan/config/readable_text.hpp"
 #include "plan/launchers/python_numbers.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
@@ -24,10 +25,6 @@ constexpr std::array<std::string_view, 9> kOff = {"no", "No", "NO", "false", "Fa
 
 bool is_one_of(std::string_view text, const auto& words) {
     return std::find(words.begin(), words.end(), text) != words.end();
-}
-
-bool is_digit(char c) {
-    return c >= '0' && c <= '9';
 }
 
 std::string without_underscores(std::string_view text) {

@@ -32,7 +32,7 @@ public:
         return requested_.is_on(flag);
     }
     [[nodiscard]] std::string text(Flag flag) const {
-        return given(flag) ? requested_[flag]->text : std::string();
+        return requested_.text(flag);
     }
     // A variable as the workers will find it: --env and the like go before the launcher's own environment.
     [[nodiscard]] std::string_view variable(std::string_view name, const std::vector<std::string>& environment) const {

@@ -7,16 +7,13 @@
 #include "base/text.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/quoted.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
 namespace {
 
 constexpr int kMaxPort = 65'535;
-
-bool is_digit(char c) {
-    return c >= '0' && c <= '9';
-}
 
 Result<std::uint16_t> parse_port(std::string_view text) {
     const std::optional<std::int64_t> port = parse_integer(text);

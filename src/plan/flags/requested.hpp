@@ -37,6 +37,9 @@ public:
     [[nodiscard]] const std::optional<Setting>& operator[](Flag flag) const {
         return settings_[static_cast<std::size_t>(flag)];
     }
+    [[nodiscard]] std::string text(Flag flag) const {  // empty where nobody gave one
+        return (*this)[flag] ? (*this)[flag]->text : std::string();
+    }
     [[nodiscard]] bool is_on(Flag flag) const {
         return (*this)[flag].has_value() && (*this)[flag]->text == "1";
     }

@@ -117,10 +117,6 @@ Result<int> parse_slot(std::string_view text, const HostSlots& host) {
     return static_cast<int>(*slot);
 }
 
-std::string without_user(const std::string& host) {
-    return host.substr(host.find('@') + 1);  // npos + 1 is 0
-}
-
 // A filter has @ between hosts, so USER@HOST is named by its host alone.
 Result<const HostSlots*> known_host(const std::vector<HostSlots>& pool, const std::string& name) {
     if (const HostSlots* host = find_host(pool, name)) {
@@ -198,6 +194,10 @@ bool is_name(std::string_view text) {
 
 }  // namespace
 
+std::string without_user(const std::string& host) {
+    return host.substr(host.find('@') + 1);  // npos + 1 is 0
+}
+
 Result<void> check_host_name(std::string_view text) {
     const std::size_t at = text.find('@');
     const std::string_view host = at == std::string_view::npos ? text : text.substr(at + 1);
@@ -244,6 +244,29 @@ Result<std::vector<HostSlots>> include_hosts(const std::vector<HostSlots>& pool,
 
 Result<std::vector<HostSlots>> exclude_hosts(const std::vector<HostSlots>& pool, std::string_view filter) {
     return filtered(pool, filter, false);
+}
+
+Result<std::vector<std::string>> hosts_of_mpi(std::string_view text, const std::string& file) {
+    std::vector<std::string> hosts;
+    int number = 0;
+    std::set<std::string> seen;
+    for (const std::string_view whole : typed_lines(text)) {
+        ++number;
+        const std::string plain = with_plain_blanks(whole);
+        const std::string_view line = plain;
+        const std::string_view entry = trim(line.substr(0, line.find('#')));
+        const std::string_view word = entry.substr(0, entry.find_first_of(" \t"));
+        const bool ipv6 = std::count(word.begin(), word.end(), ':') > 1;
+        const std::string host(ipv6 ? word : word.substr(0, word.find(':')));
+        if (entry.empty() || !seen.insert(host).second) {
+            continue;
+        }
+        if (const Result<void> named = check_host_name(host); !named) {
+            return fail(file + ":" + std::to_string(number) + ": " + named.error().message);
+        }
+        hosts.push_back(host);
+    }
+    return hosts;
 }
 
 }  // namespace ddl::plan

@@ -27,9 +27,13 @@ struct Hostfile {
 // What ssh can be told to reach: a name or address (IPv6 without brackets), maybe with USER@ in front; never what it
 // would take for an option.
 [[nodiscard]] Result<void> check_host_name(std::string_view text);
+[[nodiscard]] std::string without_user(const std::string& host);
 
 // `name` is what messages call the file.
 [[nodiscard]] Result<Hostfile> parse_hostfile(std::string_view text, const std::string& name);
+
+// The names in a hostfile of Open MPI ("h1 slots=4"), Intel MPI or MPICH ("h1:4"), in its order, each once.
+[[nodiscard]] Result<std::vector<std::string>> hosts_of_mpi(std::string_view text, const std::string& file);
 
 // Only what the filter names, or all but that. A bare host means all its slots; hosts left without a slot are dropped.
 [[nodiscard]] Result<std::vector<HostSlots>> include_hosts(const std::vector<HostSlots>& pool, std::string_view filter);

@@ -13,18 +13,14 @@ namespace ddl::plan {
 
 namespace {
 
-std::string text_of(const Requested& requested, Flag flag) {
-    return requested[flag] ? requested[flag]->text : std::string();
-}
-
 Result<int> number_of(const Requested& requested, Flag flag, int most) {
-    const Result<int> number = parse_count(text_of(requested, flag), 1, most);
+    const Result<int> number = parse_count(requested.text(flag), 1, most);
     return number ? number : fail(spelling(flag) + ": " + number.error().message);
 }
 
 Result<std::vector<HostSlots>> filtered(const Requested& requested, const std::vector<HostSlots>& pool) {
-    const std::string include = text_of(requested, Flag::kInclude);
-    const std::string exclude = text_of(requested, Flag::kExclude);
+    const std::string include = requested.text(Flag::kInclude);
+    const std::string exclude = requested.text(Flag::kExclude);
     if (!include.empty() && !exclude.empty()) {
         return fail("--include: contradicts --exclude; leave one of the two out");
     }
@@ -66,7 +62,7 @@ Result<void> cut(const Requested& requested, std::vector<HostSlots>& hosts) {
 }
 
 Result<RemoteHosts> of_hostfile(const Requested& requested, const RemoteFacts& facts) {
-    const std::string name = text_of(requested, Flag::kHostfile);
+    const std::string name = requested.text(Flag::kHostfile);
     const Result<std::string> text = facts.read_file(name);
     if (!text) {
         return fail("--hostfile: " + text.error().message + "; expected a file with lines HOST slots=N");
@@ -149,7 +145,7 @@ Result<RemoteHosts> choose_remote_hosts(const Requested& requested, const HostFa
     if (requested[Flag::kHostfile]) {
         return of_hostfile(requested, facts);
     }
-    const bool by_srun = text_of(requested, Flag::kLauncher) == "srun";
+    const bool by_srun = requested.text(Flag::kLauncher) == "srun";
     const Result<void> sound = check_needs(requested, by_srun);
     return sound ? of_allocation(requested, host) : tl::unexpected(sound.error());
 }

@@ -24,13 +24,9 @@ constexpr std::array kKnown = {
 // A host that is gone for good would never end its session: ssh gives it up after five minutes of silence.
 constexpr std::string_view kAlive = "-o ServerAliveInterval=30 -o ServerAliveCountMax=10";
 
-std::string text_of(const Requested& requested, Flag flag) {
-    return requested[flag] ? requested[flag]->text : std::string();
-}
-
 // A launcher that nobody has typed (a door's default) gives way where it is missing.
 Result<Known> asked_launcher(const Requested& requested, const RemoteFacts& facts, std::string& note) {
-    const std::string name = requested[Flag::kLauncher] ? text_of(requested, Flag::kLauncher) : kKnown.front().name;
+    const std::string name = requested[Flag::kLauncher] ? requested.text(Flag::kLauncher) : kKnown.front().name;
     const auto* known = std::find_if(kKnown.begin(), kKnown.end(), [&name](const Known& k) { return name == k.name; });
     if (known == kKnown.end()) {
         return fail("--launcher: " + quoted(name) + " is not one of ssh, pdsh, srun, mpirun");
@@ -120,11 +116,11 @@ Result<RemoteLauncher> choose_remote_launcher(const Requested& requested, const 
             "--launcher srun: outside a Slurm job every host would wait in a queue of its own; try salloc -N 2 "
             "in front, or srun --ntasks-per-node=1 ddlaunch without a hostfile");
     }
-    Result<std::vector<std::string>> typed = shell_split(text_of(requested, Flag::kLauncherArgs));
+    Result<std::vector<std::string>> typed = shell_split(requested.text(Flag::kLauncherArgs));
     if (!typed) {
         return fail("--launcher-args: " + typed.error().message);
     }
-    const std::string port = text_of(requested, Flag::kSshPort);
+    const std::string port = requested.text(Flag::kSshPort);
     const bool by_ssh = launcher.kind == RemoteKind::kSsh || launcher.kind == RemoteKind::kPdsh;
     if (const Result<int> number = parse_count(port, 1, 65'535); !port.empty() && !number) {
         return fail("--ssh-port: " + number.error().message);

@@ -8,7 +8,6 @@
 #include "plan/flags/grammar.hpp"
 #include "plan/flags/log_level.hpp"
 #include "plan/flags/typed_variables.hpp"
-#include "plan/hosts/meeting_host.hpp"
 #include "plan/hosts/remote_environment.hpp"
 #include "plan/hosts/remote_hosts.hpp"
 #include "plan/hosts/remote_launcher.hpp"
@@ -40,16 +39,47 @@ bool starts_with_any(const std::string& text, auto& prefixes) {
                        [&text](std::string_view prefix) { return text.starts_with(prefix); });
 }
 
+void replace(Requested& requested, Flag flag, std::string text) {
+    Setting setting = *requested[flag];
+    setting.text = std::move(text);
+    requested.set(flag, std::move(setting));
+}
+
+// As the flags say, else `first`; empty where it is a server (etcd) or no single host.
+std::string meeting_host(const Requested& requested, const std::string& first) {
+    if (requested.text(Flag::kRdzvBackend).starts_with("etcd")) {
+        return "";
+    }
+    if (requested[Flag::kRdzvEndpoint]) {
+        const Result<Endpoint> endpoint = parse_endpoint(requested.text(Flag::kRdzvEndpoint), 0);
+        return endpoint ? endpoint->host : "";
+    }
+    const std::string master = requested.text(Flag::kMasterAddr);
+    return master.empty() ? first : master;
+}
+
+// False for a name that means another machine to everybody (localhost), or nothing here: ssh alone knows it then.
+bool may_be_known_to_all(const std::string& name, const RemoteFacts& facts) {
+    if (is_loopback_host(name) || is_numeric_address(name) || !facts.addresses_of) {
+        return !is_loopback_host(name);
+    }
+    const std::vector<std::string> addresses = facts.addresses_of(name);
+    return !std::all_of(addresses.begin(), addresses.end(), is_loopback_host);
+}
+
+// In the flags that say where to meet, whoever has set them.
+void rename_meeting_host(Requested& agent, const std::string& before, const std::string& after) {
+    if (agent[Flag::kMasterAddr] && agent[Flag::kMasterAddr]->text == before) {
+        replace(agent, Flag::kMasterAddr, after);
+    }
+    const Result<Endpoint> endpoint = parse_endpoint(agent.text(Flag::kRdzvEndpoint), 0);
+    if (agent[Flag::kRdzvEndpoint] && endpoint && endpoint->host == before) {
+        replace(agent, Flag::kRdzvEndpoint, endpoint->port == 0 ? after : host_and_port(after, endpoint->port));
+    }
+}
+
 bool contains(const auto& flags, Flag flag) {
     return std::find(flags.begin(), flags.end(), flag) != flags.end();
-}
-
-std::string text_of(const Requested& requested, Flag flag) {
-    return requested[flag] ? requested[flag]->text : std::string();
-}
-
-std::string without_user(const std::string& host) {
-    return host.substr(host.find('@') + 1);  // npos + 1 is 0
 }
 
 constexpr std::string_view kUnknownYet = "FIRST-HOST";  // in the place of an address that has to be asked for
@@ -112,7 +142,7 @@ private:
             return fail(requested_[Flag::kNprocPerNode]->origin + ": contradicts " + from_ +
                         ", which says each host's slots");
         }
-        if (is_said(Flag::kStdin) && text_of(requested_, Flag::kStdin) != "none") {
+        if (is_said(Flag::kStdin) && requested_.text(Flag::kStdin) != "none") {
             return fail(requested_[Flag::kStdin]->origin +
                         ": the input of this command does not reach workers on other hosts; expected none, and a file "
                         "that they can read");
@@ -123,7 +153,7 @@ private:
     // Hosts beyond the most that are wanted are spares. Others could join where the user says that the nodes meet.
     Result<void> count_nodes() {
         places_ = hosts_.size();
-        const Result<NodeRange> wanted = parse_node_range(text_of(requested_, Flag::kNnodes));
+        const Result<NodeRange> wanted = parse_node_range(requested_.text(Flag::kNnodes));
         if (!is_said(Flag::kNnodes) || !wanted) {
             return {};  // a bad one is named by the job's own check
         }
@@ -270,7 +300,7 @@ private:
             set(Flag::kQuiet, "1");  // notes are the first one's
         }
         if (rank > 0 && agent[Flag::kDebugLog]) {  // the hosts may share a folder
-            set(Flag::kDebugLog, text_of(agent, Flag::kDebugLog) + "." + std::to_string(rank));
+            set(Flag::kDebugLog, agent.text(Flag::kDebugLog) + "." + std::to_string(rank));
         }
         if (hosts_.size() == 1) {
             set(Flag::kStandalone, "1");
@@ -288,7 +318,7 @@ private:
         }
         if (!agent[Flag::kRdzvEndpoint] && !agent[Flag::kMasterAddr]) {
             // Known here, whatever the first host's name means on it, and if several hosts are one machine.
-            const std::string typed = text_of(agent, Flag::kRdzvConf);
+            const std::string typed = agent.text(Flag::kRdzvConf);
             set(Flag::kRdzvEndpoint, endpoint());
             set(Flag::kRdzvConf, (rank == 0 ? "is_host=1" : "is_host=0") + (typed.empty() ? "" : "," + typed));
         }
@@ -335,9 +365,9 @@ private:
 
     // What runs there, told by `order`; behind a script that has the say about PATH and the like.
     [[nodiscard]] std::vector<std::string> agent_words(const std::string& order) const {
-        const std::string typed = text_of(requested_, Flag::kRemotePath);
+        const std::string typed = requested_.text(Flag::kRemotePath);
         std::vector<std::string> words = {typed.empty() ? facts_.own_path : typed, order};
-        if (const std::string script = text_of(requested_, Flag::kVenvScript); !script.empty()) {
+        if (const std::string script = requested_.text(Flag::kVenvScript); !script.empty()) {
             words.insert(words.begin(), {"bash", "-c", R"(source "$0" && exec "$@")", absolute(script)});
         }
         return words;
@@ -350,7 +380,7 @@ private:
             host.command = command_for(launcher_, host.name, agent_words("--from-starter"));
             host.ends_with_input = launcher_.ends_with_input();
         } else {
-            const std::string typed = text_of(requested_, Flag::kSharedDir);
+            const std::string typed = requested_.text(Flag::kSharedDir);
             host.job_file =
                 absolute(typed.empty() ? "" : typed + "/") + ".ddlaunch-" + host_.fresh_id + "." + std::to_string(rank);
             host.command = command_for(launcher_, host.name, agent_words("--from-starter=" + host.job_file));
@@ -438,7 +468,7 @@ std::string names_of(const std::vector<std::string>& variables) {
 bool names_hosts(const Requested& requested) {
     // What a file says beside that is for launches of which the hosts are typed.
     const bool by_file = requested.is_in_file(Flag::kHostfile) ||
-                         (requested.is_in_file(Flag::kLauncher) && text_of(requested, Flag::kLauncher) == "srun");
+                         (requested.is_in_file(Flag::kLauncher) && requested.text(Flag::kLauncher) == "srun");
     return by_file || !requested.hosts.empty() ||
            std::any_of(kStarterFlags.begin(), kStarterFlags.end(),
                        [&requested](Flag flag) { return flag != Flag::kDryRun && requested.is_typed(flag); });

@@ -26,16 +26,12 @@ DoorFacts without_shell(const DoorFacts& facts) {
     return bare;
 }
 
-std::string text_of(const Requested& requested, Flag flag) {
-    return requested[flag] ? requested[flag]->text : std::string();
-}
-
 // The machine of rank 0, where the others find it; "" for one machine.
 std::string meeting_point(const Requested& requested) {
-    const std::string host = text_of(requested, Flag::kMasterAddr);
-    return host.empty() ? text_of(requested, Flag::kRdzvEndpoint)
+    const std::string host = requested.text(Flag::kMasterAddr);
+    return host.empty() ? requested.text(Flag::kRdzvEndpoint)
                         : join({host.find(':') == std::string::npos ? host : "[" + host + "]",
-                                text_of(requested, Flag::kMasterPort)},
+                                requested.text(Flag::kMasterPort)},
                                ":");
 }
 
@@ -44,7 +40,7 @@ std::vector<ConfigLine> lines_of(const Requested& requested) {
     const std::string endpoint = meeting_point(requested);
     for (const FlagInfo& entry : flag_table()) {
         const bool master = entry.flag == Flag::kMasterAddr || entry.flag == Flag::kMasterPort;
-        const bool etcd = entry.flag == Flag::kRdzvBackend && text_of(requested, entry.flag).starts_with("etcd");
+        const bool etcd = entry.flag == Flag::kRdzvBackend && requested.text(entry.flag).starts_with("etcd");
         const bool left_out = !etcd && std::find(kLeftOut.begin(), kLeftOut.end(), entry.flag) != kLeftOut.end();
         if (entry.flag == Flag::kRdzvEndpoint && !endpoint.empty()) {
             lines.push_back({entry.flag, endpoint, 0});

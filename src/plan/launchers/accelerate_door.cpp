@@ -8,7 +8,7 @@
 #include "base/text.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
-#include "plan/hosts/mpi_hostfile.hpp"
+#include "plan/hosts/hostfile.hpp"
 #include "plan/launchers/accelerate_choices.hpp"
 #include "plan/launchers/accelerate_environment.hpp"
 #include "plan/launchers/deepspeed_door.hpp"

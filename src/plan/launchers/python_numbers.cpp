@@ -8,16 +8,13 @@
 #include <cstdlib>
 
 #include "base/text.hpp"
+#include "plan/typed_text.hpp"
 
 namespace ddl::plan {
 
 namespace {
 
 constexpr std::string_view kNoBreakSpace = "\u00A0";  // a blank to Python
-
-bool is_digit(char c) {
-    return c >= '0' && c <= '9';
-}
 
 std::string_view without_blanks(std::string_view text) {
     text = trim(text);

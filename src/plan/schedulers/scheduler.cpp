@@ -28,23 +28,20 @@ struct Wishes {
     explicit Wishes(const Requested& typed)
         : alone(typed.is_on(Flag::kStandalone)),
           nodes_said(typed[Flag::kNnodes].has_value()),
-          is_static(text(typed, Flag::kRdzvBackend) == "static"),
-          has_endpoint(!trim(text(typed, Flag::kRdzvEndpoint)).empty()),
-          has_master(!text(typed, Flag::kMasterAddr).empty()),
-          meets_elsewhere(has_endpoint || has_master || text(typed, Flag::kRdzvBackend).starts_with("etcd")) {
-        if (const auto range = parse_node_range(text(typed, Flag::kNnodes)); nodes_said && range) {
+          is_static(typed.text(Flag::kRdzvBackend) == "static"),
+          has_endpoint(!trim(typed.text(Flag::kRdzvEndpoint)).empty()),
+          has_master(!typed.text(Flag::kMasterAddr).empty()),
+          meets_elsewhere(has_endpoint || has_master || typed.text(Flag::kRdzvBackend).starts_with("etcd")) {
+        if (const auto range = parse_node_range(typed.text(Flag::kNnodes)); nodes_said && range) {
             nodes = *range;
         }
         // Node rank 0 will be where the master's address is, so every node must know its rank.
         const bool store_at_master = has_master && typed[Flag::kWorkerStore].has_value();
         needs_rank = is_static || store_at_master || (has_master && !has_endpoint && !typed[Flag::kRdzvBackend]);
-        const Result<RdzvConf> conf = parse_rdzv_conf(text(typed, Flag::kRdzvConf));
+        const Result<RdzvConf> conf = parse_rdzv_conf(typed.text(Flag::kRdzvConf));
         takeover = !is_static && (!conf || conf->takeover.value_or(true));
     }
 
-    static std::string text(const Requested& typed, Flag flag) {
-        return typed[flag] ? typed[flag]->text : std::string();
-    }
     [[nodiscard]] bool one_node_said() const {
         return alone || (nodes_said && nodes.max == 1);
     }

@@ -16,9 +16,24 @@
 #include <string_view>
 
 #include "run/output/console_output.hpp"
-#include "run/output/open_colour.hpp"
 
 namespace ddl::run {
+
+// The colour that a stream has left open at the end of a line, so that it is closed there and comes again on its next.
+class OpenColour {
+public:
+    static constexpr std::string_view kPlain = "\x1b[0m";
+
+    void follow(std::string_view text);
+
+    // What opens it again; empty: none is open. Closed by kPlain.
+    [[nodiscard]] const std::string& codes() const {
+        return codes_;
+    }
+
+private:
+    std::string codes_;
+};
 
 class ConsoleLines {
 public:

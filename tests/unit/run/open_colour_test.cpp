@@ -1,4 +1,4 @@
-#include "run/output/open_colour.hpp"
+#include "run/output/console_lines.hpp"
 
 #include <gtest/gtest.h>
 
