@@ -15,9 +15,9 @@
 #include "plan/flags/compatibility.hpp"
 #include "plan/flags/typed_flag.hpp"
 #include "plan/host_facts.hpp"
-#include "plan/launchers/accelerate_door.hpp"
-#include "plan/launchers/deepspeed_door.hpp"
-#include "plan/launchers/horovod_door.hpp"
+#include "plan/launchers/accelerate_line.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
+#include "plan/launchers/horovod_line.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/program/python_choice.hpp"
@@ -106,20 +106,20 @@ Result<Command> launch_telling_ranks(plan::Requested requested, const std::vecto
 }
 
 // A launcher with flags of its own.
-struct Door {
+struct ForeignLauncher {
     std::string_view name;  // as it is typed
-    Result<plan::Requested> (*through)(const std::vector<std::string>& words, const plan::DoorFacts& facts);
-    std::span<const plan::DoorFlag> (*flags)();
+    Result<plan::Requested> (*through)(const std::vector<std::string>& words, const plan::ForeignFacts& facts);
+    std::span<const plan::ForeignFlag> (*flags)();
 };
 
-constexpr Door kDeepspeedDoor = {"deepspeed", plan::through_deepspeed, plan::deepspeed_flags};
-constexpr Door kHorovodDoor = {"horovodrun", plan::through_horovodrun, plan::horovod_flags};
-constexpr Door kAccelerateDoor = {"accelerate launch", plan::through_accelerate, plan::accelerate_flags};
+constexpr ForeignLauncher kDeepspeedLine = {"deepspeed", plan::through_deepspeed, plan::deepspeed_flags};
+constexpr ForeignLauncher kHorovodLine = {"horovodrun", plan::through_horovodrun, plan::horovod_flags};
+constexpr ForeignLauncher kAccelerateLine = {"accelerate launch", plan::through_accelerate, plan::accelerate_flags};
 
 // Typed in front of the launcher's name, a flag that both have is that launcher's.
-std::vector<std::string> take_shared(plan::Requested& own, std::span<const plan::DoorFlag> flags) {
+std::vector<std::string> take_shared(plan::Requested& own, std::span<const plan::ForeignFlag> flags) {
     std::vector<std::string> words;
-    for (const plan::DoorFlag& flag : flags) {
+    for (const plan::ForeignFlag& flag : flags) {
         const std::vector<Flag> same = plan::flags_for_name(flag.name);
         if (same.size() == 1 && plan::info(same[0]).name.size() == flag.name.size() && own.is_typed(same[0])) {
             words.push_back("--" + std::string(flag.name) + (flag.value.empty() ? "" : "=" + own[same[0]]->text));
@@ -129,25 +129,25 @@ std::vector<std::string> take_shared(plan::Requested& own, std::span<const plan:
     return words;
 }
 
-Result<Command> parse_door(const Door& door, std::vector<std::string> words, plan::Requested own,
-                           const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
-    const std::string name(door.name);
+Result<Command> parse_foreign_line(const ForeignLauncher& launcher, std::vector<std::string> words, plan::Requested own,
+                                   const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
+    const std::string name(launcher.name);
     if (own.is_on(Flag::kHelp)) {
-        return PrintText{plan::door_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", door.flags())};
+        return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags())};
     }
     if (std::optional<PrintText> text = text_asked_for(own)) {
         return std::move(*text);
     }
-    const std::vector<std::string> shared = take_shared(own, door.flags());
+    const std::vector<std::string> shared = take_shared(own, launcher.flags());
     words.insert(words.begin(), shared.begin(), shared.end());
     std::error_code error;
     Result<plan::Requested> requested =
-        door.through(words, {environment, read_small_file, std::filesystem::current_path(error).string(), yaml});
+        launcher.through(words, {environment, read_small_file, std::filesystem::current_path(error).string(), yaml});
     if (!requested) {
         return fail(name + ": " + requested.error().message);
     }
     if (requested->is_on(Flag::kHelp)) {
-        return PrintText{plan::door_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", door.flags())};
+        return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags())};
     }
     if (const Result<void> added = plan::add_own_flags(*requested, own); !added) {
         return tl::unexpected(added.error());
@@ -175,7 +175,7 @@ Result<Command> parse_accelerate(std::vector<std::string> words, const plan::Req
                     "; only accelerate launch is here, the others are accelerate's own");
     }
     words.erase(words.begin());
-    return parse_door(kAccelerateDoor, words, own, environment, yaml);
+    return parse_foreign_line(kAccelerateLine, words, own, environment, yaml);
 }
 
 // The Python of a launcher's own file: that of its first line, or the one next to it.
@@ -233,13 +233,13 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
         return tl::unexpected(added.error());
     }
     if (line.launcher == plan::Launcher::kDeepspeed) {
-        return parse_door(kDeepspeedDoor, line.words, own, environment, yaml);
+        return parse_foreign_line(kDeepspeedLine, line.words, own, environment, yaml);
     }
     if (line.launcher == plan::Launcher::kHorovodrun) {
-        return parse_door(kHorovodDoor, line.words, own, environment, yaml);
+        return parse_foreign_line(kHorovodLine, line.words, own, environment, yaml);
     }
     if (line.launcher == plan::Launcher::kAccelerateLaunch) {
-        return parse_door(kAccelerateDoor, line.words, own, environment, yaml);
+        return parse_foreign_line(kAccelerateLine, line.words, own, environment, yaml);
     }
     if (line.launcher == plan::Launcher::kAccelerate) {
         return parse_accelerate(line.words, own, environment, yaml);

@@ -90,7 +90,7 @@ Result<Command> parse_store(const std::vector<std::string>& words) {
 }
 
 // "accelerate" and maybe a file.
-Result<void> take_over(const std::vector<std::string>& from, const plan::DoorFacts& facts, plan::WriteConfig& wish) {
+Result<void> take_over(const std::vector<std::string>& from, const plan::ForeignFacts& facts, plan::WriteConfig& wish) {
     if (from.front() != "accelerate") {
         return fail("config: --from: " + plan::quoted(from.front()) + " is not accelerate, the only one that is known");
     }

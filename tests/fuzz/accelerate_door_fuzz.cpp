@@ -8,7 +8,7 @@
 
 #include "base/text.hpp"
 #include "fuzz_target.hpp"
-#include "plan/launchers/accelerate_door.hpp"
+#include "plan/launchers/accelerate_line.hpp"
 #include "run/launch.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {

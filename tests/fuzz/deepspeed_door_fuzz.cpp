@@ -8,7 +8,7 @@
 
 #include "base/text.hpp"
 #include "fuzz_target.hpp"
-#include "plan/launchers/deepspeed_door.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
 #include "plan/make_plan.hpp"
 
 namespace {

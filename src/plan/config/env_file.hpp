@@ -1,7 +1,7 @@
 // A file of variables for workers, as DeepSpeed's .deepspeed_env: lines NAME=VALUE.
 //
 // Blank lines and lines that begin with # are skipped; a leading "export ", one pair of quotes around the value, and a
-// comment behind it ("A=0  # why") are taken off; nothing is expanded. Used by doors; reads no file itself.
+// comment behind it ("A=0  # why") are taken off; nothing is expanded. Used by plan/launchers; reads no file itself.
 #pragma once
 
 #include <string>

@@ -28,7 +28,8 @@ struct Devices {
                                                            const char* name);
 [[nodiscard]] DeviceVariables device_variables(const HostFacts& host, const LaunchPlan& plan);
 
-// Needs --virtual-local-rank and a door's variables in `plan`; fills in plan.devices and CUDA_VISIBLE_DEVICES.
+// Needs --virtual-local-rank and another launcher's variables in `plan`; fills in plan.devices and
+// CUDA_VISIBLE_DEVICES.
 [[nodiscard]] Devices derive_devices(Asked& asked, const HostFacts& host, LaunchPlan& plan);
 
 // Needs plan.workers. --bind and --numa-binding: plan.placements, without threads.

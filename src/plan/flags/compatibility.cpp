@@ -5,8 +5,8 @@
 
 #include "plan/flags/flag_table.hpp"
 #include "plan/launchers/accelerate_settings.hpp"
-#include "plan/launchers/deepspeed_door.hpp"
-#include "plan/launchers/horovod_door.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
+#include "plan/launchers/horovod_line.hpp"
 #include "plan/rendezvous/rdzv_conf.hpp"
 
 namespace ddl::plan {
@@ -205,28 +205,28 @@ std::string flag_rows(bool from_torchrun) {
     return text;
 }
 
-std::string_view class_name(DoorClass door_class) {
-    switch (door_class) {
-        case DoorClass::kBetter:
+std::string_view class_name(Support support) {
+    switch (support) {
+        case Support::kBetter:
             return "better";
-        case DoorClass::kNoEffect:
+        case Support::kNoEffect:
             return "no effect here";
-        case DoorClass::kRefused:
+        case Support::kRefused:
             return "refused";
-        case DoorClass::kSame:
+        case Support::kSame:
             break;
     }
     return "same";
 }
 
-std::string door_rows(std::span<const DoorFlag> flags) {
+std::string foreign_rows(std::span<const ForeignFlag> flags) {
     std::string text = "| Flag | Status | Meaning |\n|---|---|---|\n";
-    for (const DoorFlag& flag : flags) {
+    for (const ForeignFlag& flag : flags) {
         text += flag.letter == '\0' ? "| `" : std::string("| `-") + flag.letter + "`, `";
         text += "--" + std::string(flag.name) +
                 (flag.other.empty() || flag.other == flag.name ? "" : "`, `--" + std::string(flag.other));
         text += (flag.value.empty() ? "" : " " + std::string(flag.value)) + "` | ";
-        text += std::string(class_name(flag.door_class)) + " | " + cell(flag.meaning) + " |\n";
+        text += std::string(class_name(flag.support)) + " | " + cell(flag.meaning) + " |\n";
     }
     return text;
 }
@@ -254,7 +254,7 @@ std::string accelerate_rows() {
         text +=
             (key ? "`" + folder + (folder.empty() ? "" : ": ") + name + (flag ? "" : cell(value)) + "`" : "") + " | ";
         text += (setting.variable.empty() ? "" : "`" + std::string(setting.variable) + "`") + " | ";
-        text += std::string(class_name(setting.door_class)) + " | " + cell(setting.meaning) + " |\n";
+        text += std::string(class_name(setting.support)) + " | " + cell(setting.meaning) + " |\n";
     }
     return text;
 }
@@ -365,8 +365,8 @@ std::string compatibility_document() {
     text += "\n## torchrun flags\n\n" + flag_rows(true);
     text += "\n## Keys of --rdzv-conf\n\n" + conf_rows();
     text += "\n## ddlaunch flags\n\n" + flag_rows(false);
-    text += "\n## deepspeed flags\n\n" + door_rows(deepspeed_flags());
-    text += "\n## horovodrun flags\n\n" + door_rows(horovod_flags());
+    text += "\n## deepspeed flags\n\n" + foreign_rows(deepspeed_flags());
+    text += "\n## horovodrun flags\n\n" + foreign_rows(horovod_flags());
     text += std::string(kAccelerateRules) + accelerate_rows();
     text += "\n## Worker environment\n\n" + variable_rows(kGiven);
     text += "\n## Variables read\n\n" + variable_rows(kRead);

@@ -1,6 +1,6 @@
 // The words of a command line, flag by flag: what is a flag, where its value is, where the program begins.
 //
-// Reads ddlaunch's own line (cli/arguments), other launchers' (plan/launchers/door) and that of `ddlaunch ray`
+// Reads ddlaunch's own line (cli/arguments), other launchers' (plan/launchers/foreign_line) and that of `ddlaunch ray`
 // (cli/ray_words); each of those only says what a name means. Pure.
 #pragma once
 

@@ -52,7 +52,7 @@ public:
 
     std::vector<std::string> program;  // script, module or program, then its arguments; untouched
 
-    // What a door (plan/launchers/door.hpp) adds to the flags.
+    // What another launcher's line (plan/launchers/foreign_line.hpp) adds to the flags.
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;
     std::vector<HostSlots> hosts;             // chosen already, to be reached from here; empty: see --hostfile
     std::vector<Variable> environment;        // for every worker

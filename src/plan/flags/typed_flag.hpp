@@ -1,6 +1,6 @@
 // One of ddlaunch's own flags as it was typed, among its own words or among those of another launcher's line.
 //
-// Pure. Called by cli and by the readers of other launchers' lines (plan/launchers/door.hpp).
+// Pure. Called by cli and by the readers of other launchers' lines (plan/launchers/foreign_line.hpp).
 #pragma once
 
 #include <string>

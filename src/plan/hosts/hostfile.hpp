@@ -1,7 +1,7 @@
 // DeepSpeed's hostfile ("worker-0 slots=4") and its --include/--exclude filters ("worker-0@worker-1:0,2").
 //
 // Pure: text in, hosts with the ids of their slots out, in the hostfile's order, which is the order of ranks. Called by
-// the doors. An error says where it is and what was expected there. Never opens a file, never looks up a name.
+// plan/launchers. An error says where it is and what was expected there. Never opens a file, never looks up a name.
 #pragma once
 
 #include <string>

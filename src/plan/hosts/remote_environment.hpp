@@ -14,7 +14,8 @@
 
 namespace ddl::plan {
 
-// NAME=VALUE, each name once: by prefix, then --export, --env-file and what a door has read and made; later ones win.
+// NAME=VALUE, each name once: by prefix, then --export, --env-file and what another launcher's line has read and made;
+// later ones win.
 [[nodiscard]] Result<std::vector<std::string>> variables_for_hosts(const Requested& requested, const HostFacts& host,
                                                                    const RemoteFacts& facts);
 

@@ -1,4 +1,4 @@
-// Which hosts and slots a job for many hosts is for: those that a door has chosen; else those that `--hostfile`,
+// Which hosts and slots a job for many hosts is for: those of another launcher's line; else those that `--hostfile`,
 // `--include`, `--exclude`, `--num-nodes` and `--num-gpus` mean; else, with `--launcher srun`, those of the Slurm job
 // that this shell is in.
 //

@@ -24,7 +24,7 @@ constexpr std::array kKnown = {
 // A host that is gone for good would never end its session: ssh gives it up after five minutes of silence.
 constexpr std::string_view kAlive = "-o ServerAliveInterval=30 -o ServerAliveCountMax=10";
 
-// A launcher that nobody has typed (a door's default) gives way where it is missing.
+// A launcher that nobody has typed (another launcher's default) gives way where it is missing.
 Result<Known> asked_launcher(const Requested& requested, const RemoteFacts& facts, std::string& note) {
     const std::string name = requested[Flag::kLauncher] ? requested.text(Flag::kLauncher) : kKnown.front().name;
     const auto* known = std::find_if(kKnown.begin(), kKnown.end(), [&name](const Known& k) { return name == k.name; });

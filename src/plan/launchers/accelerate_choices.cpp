@@ -16,7 +16,7 @@ constexpr std::array kWays = {"multi_gpu", "use_deepspeed", "use_fsdp", "use_meg
 
 class Gatherer {
 public:
-    Gatherer(const DoorWords& words, const DoorFacts& facts) : words_(words), facts_(facts) {
+    Gatherer(const ForeignWords& words, const ForeignFacts& facts) : words_(words), facts_(facts) {
     }
 
     Result<AccelerateRequest> gather() {
@@ -190,15 +190,15 @@ private:
         return {};
     }
 
-    const DoorWords& words_;
-    const DoorFacts& facts_;
+    const ForeignWords& words_;
+    const ForeignFacts& facts_;
     AccelerateRequest request_;
     std::vector<AccelerateConfig::Fault> faults_;
 };
 
 }  // namespace
 
-Result<AccelerateRequest> gather_accelerate(const DoorWords& words, const DoorFacts& facts) {
+Result<AccelerateRequest> gather_accelerate(const ForeignWords& words, const ForeignFacts& facts) {
     return Gatherer(words, facts).gather();
 }
 

@@ -1,14 +1,15 @@
 // What was typed behind `accelerate launch` and what its configuration file says, as one: what was typed goes first.
 //
-// Called by the door (plan/launchers/accelerate_door), which then decides how many workers start where. Here
-// contradictions are refused, and what is wrong in a section that this launch uses. Reads the file through DoorFacts.
+// Called by plan/launchers/accelerate_line, which then decides how many workers start where. Here
+// contradictions are refused, and what is wrong in a section that this launch uses. Reads the file through
+// ForeignFacts.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "plan/launchers/accelerate_environment.hpp"
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
@@ -21,6 +22,6 @@ struct AccelerateRequest {
     std::vector<std::string> notes;
 };
 
-[[nodiscard]] Result<AccelerateRequest> gather_accelerate(const DoorWords& words, const DoorFacts& facts);
+[[nodiscard]] Result<AccelerateRequest> gather_accelerate(const ForeignWords& words, const ForeignFacts& facts);
 
 }  // namespace ddl::plan

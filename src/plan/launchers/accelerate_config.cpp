@@ -108,7 +108,7 @@ private:
     }
 
     Result<void> take(const AccelerateSetting& setting, const ConfigNode& entry) {
-        if (entry.kind == Kind::kNull || setting.door_class == DoorClass::kNoEffect) {
+        if (entry.kind == Kind::kNull || setting.support == Support::kNoEffect) {
             return {};
         }
         Result<std::string> text = accelerate_written(setting, entry);

@@ -1,8 +1,8 @@
 // The configuration file of HuggingFace accelerate, as `accelerate config` writes it: YAML, or JSON.
 //
-// Read once by whoever was given such a file: the door `accelerate launch`, and `ddlaunch config --from accelerate`.
+// Read once by whoever was given such a file: `accelerate launch`, and `ddlaunch config --from accelerate`.
 // What is in it is checked against the table in plan/launchers/accelerate_settings; what it means for a launch is
-// through_accelerate()'s to decide (plan/launchers/accelerate_door), whose Requested has flags and variables of our
+// through_accelerate()'s to decide (plan/launchers/accelerate_line), whose Requested has flags and variables of our
 // own. Pure: whoever calls reads the file.
 #pragma once
 

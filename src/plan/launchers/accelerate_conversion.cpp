@@ -6,7 +6,7 @@
 
 #include "base/text.hpp"
 #include "plan/launchers/accelerate_config.hpp"
-#include "plan/launchers/accelerate_door.hpp"
+#include "plan/launchers/accelerate_line.hpp"
 
 namespace ddl::plan {
 
@@ -17,8 +17,8 @@ constexpr std::array kLeftOut = {Flag::kNodeRank,    Flag::kRunPath, Flag::kWork
                                  Flag::kRdzvBackend, Flag::kQuiet,   Flag::kRdzvEndpoint};
 
 // Not what is in this shell: a launch will see its own.
-DoorFacts without_shell(const DoorFacts& facts) {
-    DoorFacts bare = facts;
+ForeignFacts without_shell(const ForeignFacts& facts) {
+    ForeignFacts bare = facts;
     bare.folder = ".";
     std::erase_if(bare.environment, [](const std::string& variable) {
         return variable.starts_with("OMP_NUM_THREADS=") || variable.starts_with("PYTHONPATH=");
@@ -56,7 +56,7 @@ std::vector<ConfigLine> lines_of(const Requested& requested) {
 
 }  // namespace
 
-Result<AccelerateConversion> convert_accelerate(std::string file, const DoorFacts& facts) {
+Result<AccelerateConversion> convert_accelerate(std::string file, const ForeignFacts& facts) {
     if (file.empty()) {
         file = default_accelerate_config(facts.environment);
     }

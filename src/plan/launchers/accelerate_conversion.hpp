@@ -1,8 +1,8 @@
 // accelerate's configuration file as one of ours: `ddlaunch config --from accelerate FILE`.
 //
-// What `accelerate launch` would make of the file (plan/launchers/accelerate_door), written down as flags and
+// What `accelerate launch` would make of the file (plan/launchers/accelerate_line), written down as flags and
 // variables. The rank of a machine is left out, so that the same file serves all of them. Called by cli; reads files
-// through DoorFacts.
+// through ForeignFacts.
 #pragma once
 
 #include <string>
@@ -10,7 +10,7 @@
 
 #include "base/result.hpp"
 #include "plan/config/config_file.hpp"
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
@@ -20,6 +20,6 @@ struct AccelerateConversion {
 };
 
 // `file`: empty for the one that accelerate itself would use.
-[[nodiscard]] Result<AccelerateConversion> convert_accelerate(std::string file, const DoorFacts& facts);
+[[nodiscard]] Result<AccelerateConversion> convert_accelerate(std::string file, const ForeignFacts& facts);
 
 }  // namespace ddl::plan

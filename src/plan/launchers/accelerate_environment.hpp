@@ -1,6 +1,6 @@
 // What accelerate's launcher tells its workers by variables, out of what was typed and what the file says.
 //
-// Pure. Used by the door (plan/launchers/accelerate_door), which gathers the choices and adds what depends on the
+// Pure. Used by plan/launchers/accelerate_line, which gathers the choices and adds what depends on the
 // machines.
 #pragma once
 

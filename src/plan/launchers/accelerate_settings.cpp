@@ -11,7 +11,7 @@ using enum AccelerateCase;
 using enum AccelerateKind;
 using enum AcceleratePart;
 using enum AccelerateUse;
-using enum DoorClass;
+using enum Support;
 
 constexpr std::array kParts = {
     AcceleratePartInfo{kTop, "", ""},
@@ -40,14 +40,14 @@ constexpr AccelerateSetting both(AcceleratePart part, std::string_view name, std
     return {name, value, kind, part, told.fallback, told.variable, kFlagAndKey, kSame, meaning, '\0', told.letters};
 }
 
-constexpr AccelerateSetting flag(std::string_view name, std::string_view value, AccelerateKind kind,
-                                 DoorClass door_class, std::string_view meaning, char letter = '\0') {
-    return {name, value, kind, kTop, "", "", kFlag, door_class, meaning, letter, kAsWritten};
+constexpr AccelerateSetting flag(std::string_view name, std::string_view value, AccelerateKind kind, Support support,
+                                 std::string_view meaning, char letter = '\0') {
+    return {name, value, kind, kTop, "", "", kFlag, support, meaning, letter, kAsWritten};
 }
 
-constexpr AccelerateSetting key(std::string_view name, std::string_view value, AccelerateKind kind,
-                                DoorClass door_class, std::string_view meaning, AccelerateCase letters = kAsWritten) {
-    return {name, value, kind, kTop, "", "", kKey, door_class, meaning, '\0', letters};
+constexpr AccelerateSetting key(std::string_view name, std::string_view value, AccelerateKind kind, Support support,
+                                std::string_view meaning, AccelerateCase letters = kAsWritten) {
+    return {name, value, kind, kTop, "", "", kKey, support, meaning, '\0', letters};
 }
 
 constexpr AccelerateSetting idle(std::string_view name, std::string_view value, AccelerateKind kind) {
@@ -270,11 +270,11 @@ constexpr std::array kSettings = {
     flag("help", "", kSwitch, kSame, "print this", 'h'),
 };
 
-std::vector<DoorFlag> make_flags() {
-    std::vector<DoorFlag> flags;
+std::vector<ForeignFlag> make_flags() {
+    std::vector<ForeignFlag> flags;
     for (const AccelerateSetting& setting : kSettings) {
         if (setting.use != kKey) {
-            flags.push_back({setting.name, "", setting.letter, setting.value, setting.door_class,
+            flags.push_back({setting.name, "", setting.letter, setting.value, setting.support,
                              setting.meaning.empty() ? setting.variable : setting.meaning});
         }
     }
@@ -291,8 +291,8 @@ std::span<const AcceleratePartInfo> accelerate_parts() {
     return kParts;
 }
 
-std::span<const DoorFlag> accelerate_flags() {
-    static const std::vector<DoorFlag> kFlags = make_flags();  // a launch by another door doesn't pay for it
+std::span<const ForeignFlag> accelerate_flags() {
+    static const std::vector<ForeignFlag> kFlags = make_flags();  // any other launch doesn't pay for it
     return kFlags;
 }
 

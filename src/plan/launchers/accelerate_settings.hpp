@@ -1,7 +1,7 @@
 // Everything that can be said to `accelerate launch`: flags, keys of its configuration file, and the variables that
 // tell the workers.
 //
-// One table, read by the door (plan/launchers/accelerate_door), the reader of the file
+// One table, read by plan/launchers/accelerate_line, the reader of the file
 // (plan/launchers/accelerate_config) and docs/COMPATIBILITY.md. Names, kinds and defaults are those of accelerate 1.16,
 // with what releases since 1.10 had beside them. Constant data.
 #pragma once
@@ -12,7 +12,7 @@
 #include <string_view>
 
 #include "plan/config/config_tree.hpp"
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
@@ -65,7 +65,7 @@ struct AccelerateSetting {
     std::string_view fallback;  // what workers are told otherwise; empty: nothing
     std::string_view variable;
     AccelerateUse use = AccelerateUse::kFlagAndKey;
-    DoorClass door_class = DoorClass::kSame;
+    Support support = Support::kSame;
     std::string_view meaning;
     char letter = '\0';
     AccelerateCase letters = AccelerateCase::kAsWritten;  // for workers; of a choice also for us
@@ -73,7 +73,7 @@ struct AccelerateSetting {
 
 [[nodiscard]] std::span<const AccelerateSetting> accelerate_settings();
 [[nodiscard]] std::span<const AcceleratePartInfo> accelerate_parts();
-[[nodiscard]] std::span<const DoorFlag> accelerate_flags();
+[[nodiscard]] std::span<const ForeignFlag> accelerate_flags();
 
 [[nodiscard]] const AccelerateSetting* accelerate_setting(std::string_view name);  // nullptr: there is none
 

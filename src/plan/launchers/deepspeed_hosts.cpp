@@ -39,7 +39,7 @@ Result<std::vector<int>> visible_slots(std::string_view value) {
 
 class Choice {
 public:
-    Choice(const DoorWords& words, const DeepspeedNumbers& numbers, const DoorFacts& facts)
+    Choice(const ForeignWords& words, const DeepspeedNumbers& numbers, const ForeignFacts& facts)
         : words_(words), numbers_(numbers), facts_(facts) {
     }
 
@@ -151,15 +151,16 @@ private:
         return {};
     }
 
-    const DoorWords& words_;
+    const ForeignWords& words_;
     const DeepspeedNumbers& numbers_;
-    const DoorFacts& facts_;
+    const ForeignFacts& facts_;
     DeepspeedHosts result_;
 };
 
 }  // namespace
 
-Result<DeepspeedHosts> choose_hosts(const DoorWords& words, const DeepspeedNumbers& numbers, const DoorFacts& facts) {
+Result<DeepspeedHosts> choose_hosts(const ForeignWords& words, const DeepspeedNumbers& numbers,
+                                    const ForeignFacts& facts) {
     return Choice(words, numbers, facts).choose();
 }
 

@@ -1,7 +1,7 @@
 // Which hosts and slots a deepspeed command line asks for: hostfile, filters, --num_nodes and --num_gpus, and the
 // variable that names visible devices.
 //
-// Called by deepspeed_door alone; starts nothing and looks for no device.
+// Called by deepspeed_line alone; starts nothing and looks for no device.
 #pragma once
 
 #include <optional>
@@ -10,7 +10,7 @@
 
 #include "base/result.hpp"
 #include "plan/hosts/hostfile.hpp"
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
@@ -29,7 +29,7 @@ struct DeepspeedHosts {
     std::vector<std::string> notes;
 };
 
-[[nodiscard]] Result<DeepspeedHosts> choose_hosts(const DoorWords& words, const DeepspeedNumbers& numbers,
-                                                  const DoorFacts& facts);
+[[nodiscard]] Result<DeepspeedHosts> choose_hosts(const ForeignWords& words, const DeepspeedNumbers& numbers,
+                                                  const ForeignFacts& facts);
 
 }  // namespace ddl::plan

@@ -118,7 +118,7 @@ const ConfigNode* entry_of(const ConfigNode* map, std::string_view key) {
 
 using Found = Result<std::optional<Variable>>;
 
-Found typed(const HorovodSetting& setting, const DoorWords& words) {
+Found typed(const HorovodSetting& setting, const ForeignWords& words) {
     const bool on = words.has(setting.flag);
     const bool off = !setting.off_flag.empty() && words.has(setting.off_flag);
     if (!on && !off) {
@@ -155,7 +155,7 @@ Found in_file(const HorovodSetting& setting, const ConfigNode* file, const std::
 
 }  // namespace
 
-Result<std::vector<Variable>> horovod_settings(const DoorWords& words, const ConfigNode* file,
+Result<std::vector<Variable>> horovod_settings(const ForeignWords& words, const ConfigNode* file,
                                                const std::string& file_name) {
     std::vector<Variable> variables;
     const auto is_on = [&variables](std::string_view name) {

@@ -9,10 +9,10 @@ ddl_unit_test(plan_test
     config_file_test.cpp
     config_questions_test.cpp
     cpu_shares_test.cpp
-    deepspeed_door_test.cpp
+    deepspeed_line_test.cpp
     deepspeed_remote_test.cpp
     devices_test.cpp
-    door_test.cpp
+    foreign_line_test.cpp
     dry_run_test.cpp
     env_file_test.cpp
     flag_table_test.cpp
@@ -49,7 +49,7 @@ target_compile_definitions(plan_test PRIVATE
 # With the module that reads YAML, which run loads.
 if(TARGET ddlaunch_yaml)
   ddl_unit_test(accelerate_test
-    SOURCES accelerate_config_test.cpp accelerate_conversion_test.cpp accelerate_door_test.cpp config_tree_test.cpp
+    SOURCES accelerate_config_test.cpp accelerate_conversion_test.cpp accelerate_line_test.cpp config_tree_test.cpp
     LINKS ddl_run ddl_plan)
   add_dependencies(accelerate_test ddlaunch_yaml)
   set_tests_properties(unit/accelerate_test PROPERTIES ENVIRONMENT "DDLAUNCH_MODULE_DIR=${PROJECT_BINARY_DIR}")

@@ -17,14 +17,14 @@ using ::testing::Not;
 using ::testing::StartsWith;
 
 std::vector<std::string> converted(const std::string& text, const std::string& file = "f") {
-    const DoorFacts facts{{"HOME=/me", "OMP_NUM_THREADS=7", "PYTHONPATH=/mine"},
-                          [&text](const std::string& path) {
-                              const bool known =
-                                  path == "f" || path == "/me/.cache/huggingface/accelerate/default_config.yaml";
-                              return known ? Result<std::string>(text) : fail("cannot read " + path + ": none");
-                          },
-                          "/here",
-                          run::yaml_module};
+    const ForeignFacts facts{{"HOME=/me", "OMP_NUM_THREADS=7", "PYTHONPATH=/mine"},
+                             [&text](const std::string& path) {
+                                 const bool known =
+                                     path == "f" || path == "/me/.cache/huggingface/accelerate/default_config.yaml";
+                                 return known ? Result<std::string>(text) : fail("cannot read " + path + ": none");
+                             },
+                             "/here",
+                             run::yaml_module};
     const Result<AccelerateConversion> conversion = convert_accelerate(file, facts);
     if (!conversion) {
         return {conversion.error().message};

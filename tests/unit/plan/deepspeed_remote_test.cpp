@@ -4,8 +4,8 @@
 #include <gtest/gtest.h>
 
 #include "plan/hosts/remote_plan.hpp"
-#include "plan/launchers/accelerate_door.hpp"
-#include "plan/launchers/deepspeed_door.hpp"
+#include "plan/launchers/accelerate_line.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
 #include "unit/plan/plan_fixture.hpp"
 
 namespace ddl::plan::testing {

@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "plan/hosts/remote_plan.hpp"
-#include "plan/launchers/horovod_door.hpp"
+#include "plan/launchers/horovod_line.hpp"
 #include "plan/launchers/horovod_settings.hpp"
 #include "plan/worker_environment.hpp"
 #include "unit/plan/plan_fixture.hpp"
@@ -148,7 +148,7 @@ TEST(Horovod, TakesSettingsFromFlagsThenFromTheFile) {
             "stall_check": {"enabled": false, "warning_time_seconds": 120}, "logging": {"with_timestamp": true}})",
         "job.json");
     ASSERT_TRUE(file) << file.error().message;
-    DoorWords words;
+    ForeignWords words;
     words.values = {{"fusion_threshold_mb", "1"}, {"no_hierarchical_allreduce", "1"}};
     const Result<std::vector<Variable>> variables = horovod_settings(words, &*file, "job.json");
     ASSERT_TRUE(variables) << variables.error().message;

@@ -1,5 +1,5 @@
 // `accelerate launch`: how many workers start where, and what they find.
-#include "plan/launchers/accelerate_door.hpp"
+#include "plan/launchers/accelerate_line.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -26,7 +26,7 @@ using Words = std::vector<std::string>;
 
 constexpr const char* kDefault = "/me/.cache/huggingface/accelerate/default_config.yaml";
 
-DoorFacts facts(const Words& environment, const std::string& default_config) {
+ForeignFacts facts(const Words& environment, const std::string& default_config) {
     return {environment,
             [default_config](const std::string& path) {
                 std::map<std::string, std::string> files = {
@@ -92,7 +92,7 @@ Words told(const Words& words, const Words& environment = {}) {
     return found_by_worker(*plan);
 }
 
-TEST(AccelerateDoor, WithoutAnythingSaidThereIsAWorkerForEachGpu) {
+TEST(AccelerateLine, WithoutAnythingSaidThereIsAWorkerForEachGpu) {
     const Result<LaunchPlan> two = planned({"train.py"});
     ASSERT_TRUE(two) << two.error().message;
     EXPECT_EQ(two->workers, 2);
@@ -106,7 +106,7 @@ TEST(AccelerateDoor, WithoutAnythingSaidThereIsAWorkerForEachGpu) {
     EXPECT_THAT(found_by_worker(*lone), Not(Contains(StartsWith("TORCHELASTIC_RUN"))));
 }
 
-TEST(AccelerateDoor, CpuWorkersNeedNoMpi) {
+TEST(AccelerateLine, CpuWorkersNeedNoMpi) {
     const Result<LaunchPlan> plan = planned({"--cpu", "--num_processes=2", "train.py"});
     ASSERT_TRUE(plan) << plan.error().message;
     EXPECT_EQ(plan->workers, 2);
@@ -116,7 +116,7 @@ TEST(AccelerateDoor, CpuWorkersNeedNoMpi) {
     EXPECT_THAT(told({"--config_file=cpus", "train.py"}), Contains("WORLD_SIZE=3"));
 }
 
-TEST(AccelerateDoor, TheLineGoesBeforeTheFile) {
+TEST(AccelerateLine, TheLineGoesBeforeTheFile) {
     const Words by_file = told({"--config_file=fsdp", "train.py"});
     EXPECT_THAT(by_file, IsSupersetOf({"FSDP_VERSION=2", "FSDP_OFFLOAD_PARAMS=true", "ACCELERATE_MIXED_PRECISION=bf16",
                                        "WORLD_SIZE=4", "ACCELERATE_USE_FSDP=true", "FSDP_MIN_NUM_PARAMS=100000000"}));
@@ -125,13 +125,13 @@ TEST(AccelerateDoor, TheLineGoesBeforeTheFile) {
     EXPECT_THAT(told({"--config_file=fsdp", "--multi_gpu", "train.py"}), Not(Contains(StartsWith("FSDP_"))));
 }
 
-TEST(AccelerateDoor, TheDefaultFileIsForGpus) {
+TEST(AccelerateLine, TheDefaultFileIsForGpus) {
     const std::string file = "distributed_type: MULTI_GPU\nnum_processes: 3\n";
     EXPECT_EQ(planned({"train.py"}, {}, file)->workers, 3);
     EXPECT_EQ(planned({"--cpu", "train.py"}, {}, file)->workers, 1);
 }
 
-TEST(AccelerateDoor, Deepspeed) {
+TEST(AccelerateLine, Deepspeed) {
     EXPECT_THAT(told({"--config_file=ds", "train.py"}, {"PYTHONPATH=/lib"}),
                 IsSupersetOf({"ACCELERATE_USE_DEEPSPEED=true", "ACCELERATE_DEEPSPEED_ZERO_STAGE=3",
                               "ACCELERATE_CONFIG_DS_FIELDS=zero_stage,offload_param_nvme_path,mixed_precision",
@@ -140,7 +140,7 @@ TEST(AccelerateDoor, Deepspeed) {
                 IsSupersetOf({"ACCELERATE_GRADIENT_CLIPPING=1.0", "ACCELERATE_CONFIG_DS_FIELDS=", "PYTHONPATH=/here"}));
 }
 
-TEST(AccelerateDoor, MegatronParallelismAndFp8) {
+TEST(AccelerateLine, MegatronParallelismAndFp8) {
     EXPECT_THAT(told({"--use_megatron_lm", "--num_processes=2", "--megatron_lm_tp_degree=2",
                       "--megatron_lm_no_load_optim=false", "train.py"}),
                 IsSupersetOf({"MEGATRON_LM_TP_DEGREE=2", "MEGATRON_LM_NO_LOAD_OPTIM=False",
@@ -155,20 +155,20 @@ TEST(AccelerateDoor, MegatronParallelismAndFp8) {
                               "ACCELERATE_FP8_OVERRIDE_WGRAD=0", "ACCELERATE_FP8_MARGIN=0"}));
 }
 
-TEST(AccelerateDoor, DevicesAreNamedInTheirOwnVariable) {
+TEST(AccelerateLine, DevicesAreNamedInTheirOwnVariable) {
     EXPECT_THAT(told({"--gpu_ids=1,3", "--num_processes=2", "train.py"}), Contains("CUDA_VISIBLE_DEVICES=1,3"));
     EXPECT_THAT(told({"--gpu_ids=all", "train.py"}), Not(Contains(StartsWith("CUDA_VISIBLE"))));
     EXPECT_THAT(told({"--config_file=npu", "train.py"}), Contains("ASCEND_RT_VISIBLE_DEVICES=4,5"));
 }
 
-TEST(AccelerateDoor, ThreadsAreInheritedOrSaid) {
+TEST(AccelerateLine, ThreadsAreInheritedOrSaid) {
     EXPECT_THAT(told({"--num_processes=1", "train.py"}), Contains("OMP_NUM_THREADS=1"));
     EXPECT_THAT(told({"--num_cpu_threads_per_process=5", "train.py"}, {"OMP_NUM_THREADS=3"}),
                 Contains("OMP_NUM_THREADS=5"));
     EXPECT_THAT(told({"train.py"}, {"OMP_NUM_THREADS=3"}), Not(Contains(StartsWith("OMP_NUM_THREADS="))));
 }
 
-TEST(AccelerateDoor, SeveralMachinesMeetAtTheMainProcess) {
+TEST(AccelerateLine, SeveralMachinesMeetAtTheMainProcess) {
     const Words line = {"--multi_gpu",      "--num_processes=4",          "--num_machines=2",
                         "--machine_rank=1", "--main_process_ip=10.0.0.1", "train.py"};
     const Result<LaunchPlan> plan = planned(line);
@@ -185,7 +185,7 @@ TEST(AccelerateDoor, SeveralMachinesMeetAtTheMainProcess) {
     EXPECT_EQ(cpus->store_ports.first, 6000);
 }
 
-TEST(AccelerateDoor, HowManyTheFileMeans) {
+TEST(AccelerateLine, HowManyTheFileMeans) {
     struct Row {
         const char* file;
         Words more;
@@ -213,7 +213,7 @@ TEST(AccelerateDoor, HowManyTheFileMeans) {
                 Contains(HasSubstr("default_config.yaml:1: NO means one process, so num_processes: 4 has no effect")));
 }
 
-TEST(AccelerateDoor, LetterCaseOfTheTypeMakesNoDifference) {
+TEST(AccelerateLine, LetterCaseOfTheTypeMakesNoDifference) {
     const std::string fsdp = "distributed_type: fsdp\nnum_processes: 2\nfsdp_config:\n  fsdp_version: 2\n";
     EXPECT_THAT(found_by_worker(*planned({"train.py"}, {}, fsdp)),
                 IsSupersetOf({"ACCELERATE_USE_FSDP=true", "FSDP_VERSION=2"}));
@@ -221,7 +221,7 @@ TEST(AccelerateDoor, LetterCaseOfTheTypeMakesNoDifference) {
     EXPECT_THAT(found_by_worker(*planned({"train.py"}, {}, deepspeed)), Contains("ACCELERATE_USE_DEEPSPEED=true"));
 }
 
-TEST(AccelerateDoor, OnlyTheSectionInUseHasToBeRight) {
+TEST(AccelerateLine, OnlyTheSectionInUseHasToBeRight) {
     const std::string file =
         "distributed_type: MULTI_GPU\nnum_processes: 2\ndeepspeed_config: ds.json\nfsdp_config:\n"
         "  fsdp_min_num_params: many\n";
@@ -235,7 +235,7 @@ TEST(AccelerateDoor, OnlyTheSectionInUseHasToBeRight) {
                 HasSubstr("yaml:5: fsdp_min_num_params"));
 }
 
-TEST(AccelerateDoor, WorkersAreToldOfDynamicShapesOnlyWhenAsked) {
+TEST(AccelerateLine, WorkersAreToldOfDynamicShapesOnlyWhenAsked) {
     EXPECT_THAT(told({"--dynamo_backend=inductor", "train.py"}),
                 Not(Contains(StartsWith("ACCELERATE_DYNAMO_USE_DYNAMIC"))));
     EXPECT_THAT(told({"--dynamo_use_dynamic", "train.py"}), Contains("ACCELERATE_DYNAMO_USE_DYNAMIC=True"));
@@ -243,7 +243,7 @@ TEST(AccelerateDoor, WorkersAreToldOfDynamicShapesOnlyWhenAsked) {
     EXPECT_THAT(found_by_worker(*planned({"train.py"}, {}, file)), Contains("ACCELERATE_DYNAMO_USE_DYNAMIC=False"));
 }
 
-TEST(AccelerateDoor, TheRendezvousMayStandInItsConfiguration) {
+TEST(AccelerateLine, TheRendezvousMayStandInItsConfiguration) {
     const Words machines = {"--multi_gpu", "--num_processes=4", "--num_machines=2", "--machine_rank=1"};
     const auto endpoint = [&machines](const Words& more) {
         Words words = machines;
@@ -264,7 +264,7 @@ TEST(AccelerateDoor, TheRendezvousMayStandInItsConfiguration) {
                 Contains("WORLD_SIZE=2"));
 }
 
-TEST(AccelerateDoor, OldReleasesAndTheirWorkersAreServed) {
+TEST(AccelerateLine, OldReleasesAndTheirWorkersAreServed) {
     const std::string file =
         "distributed_type: MULTI_CPU\nuse_cpu: true\nnum_processes: 2\nipex_config:\n  ipex: true\n"
         "mpirun_config:\n  mpirun_ccl: 4\n";
@@ -274,7 +274,7 @@ TEST(AccelerateDoor, OldReleasesAndTheirWorkersAreServed) {
     EXPECT_THAT(plan->notes, Contains("no effect here: --use_xpu"));
 }
 
-TEST(AccelerateDoor, ProcessorsOfSeveralMachinesAreReachedFromHere) {
+TEST(AccelerateLine, ProcessorsOfSeveralMachinesAreReachedFromHere) {
     const Words line = {"--cpu", "--num_processes=4", "--num_machines=2", "--mpirun_hostfile=mpi", "train.py"};
     const Result<Requested> requested = through_accelerate(line, facts({"HOME=/me"}, ""));
     ASSERT_TRUE(requested) << requested.error().message;
@@ -285,7 +285,7 @@ TEST(AccelerateDoor, ProcessorsOfSeveralMachinesAreReachedFromHere) {
     EXPECT_THAT(error_in(three), StartsWith("--mpirun_hostfile: mpi names 3 of the 4 machines"));
 }
 
-TEST(AccelerateDoor, HonoursWhatTheToolOverlooksInItsFile) {
+TEST(AccelerateLine, HonoursWhatTheToolOverlooksInItsFile) {
     const Result<LaunchPlan> plan = planned({"--config_file=c10d", "train.py"});
     ASSERT_TRUE(plan) << plan.error().message;
     EXPECT_EQ(plan->rendezvous.kind, Rendezvous::kDynamic);
@@ -293,7 +293,7 @@ TEST(AccelerateDoor, HonoursWhatTheToolOverlooksInItsFile) {
     EXPECT_THAT(plan->notes, Contains(StartsWith("c10d:6: rdzv_backend: c10d is honoured here")));
 }
 
-TEST(AccelerateDoor, PassesOnWhatIsTorchruns) {
+TEST(AccelerateLine, PassesOnWhatIsTorchruns) {
     const Result<LaunchPlan> plan =
         planned({"--max_restarts=2", "--role=r", "-t", "3", "--monitor_interval=5", "-m", "pkg.train", "--lr", "1"});
     ASSERT_TRUE(plan) << plan.error().message;
@@ -304,7 +304,7 @@ TEST(AccelerateDoor, PassesOnWhatIsTorchruns) {
     EXPECT_THAT(plan->program.argv, ElementsAre("/usr/bin/python3", "-u", "-m", "pkg.train", "--lr", "1"));
 }
 
-TEST(AccelerateDoor, RefusesWithAReason) {
+TEST(AccelerateLine, RefusesWithAReason) {
     const std::vector<std::pair<Words, std::string>> lines = {
         {{"--num_processes=two", "x"}, "--num_processes: expected a whole number, not \"two\""},
         {{"--mixed_precision=int8", "x"}, "--mixed_precision: expected one of no, fp16, bf16, fp8"},

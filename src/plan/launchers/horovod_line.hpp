@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
-[[nodiscard]] std::span<const DoorFlag> horovod_flags();
+[[nodiscard]] std::span<const ForeignFlag> horovod_flags();
 
 // `words` without the tool's name.
-[[nodiscard]] Result<Requested> through_horovodrun(const std::vector<std::string>& words, const DoorFacts& facts);
+[[nodiscard]] Result<Requested> through_horovodrun(const std::vector<std::string>& words, const ForeignFacts& facts);
 
 }  // namespace ddl::plan

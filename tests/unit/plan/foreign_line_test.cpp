@@ -1,5 +1,5 @@
 // Reading another launcher's command line by its table.
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 #include "plan/flags/typed_flag.hpp"
 
 #include <gmock/gmock.h>
@@ -16,50 +16,50 @@ using ::testing::IsEmpty;
 using ::testing::Not;
 
 constexpr std::array kTable = {
-    DoorFlag{"num_nodes", "", 'n', "N", DoorClass::kSame, "nodes"},
-    DoorFlag{"num_gpus", "num_accelerators", '\0', "N", DoorClass::kSame, "workers"},
-    DoorFlag{"module", "", '\0', "", DoorClass::kSame, "a module"},
-    DoorFlag{"save_pid", "", '\0', "", DoorClass::kNoEffect, "nothing to save"},
-    DoorFlag{"autotuning", "", '\0', "MODE", DoorClass::kRefused, "elsewhere"},
+    ForeignFlag{"num_nodes", "", 'n', "N", Support::kSame, "nodes"},
+    ForeignFlag{"num_gpus", "num_accelerators", '\0', "N", Support::kSame, "workers"},
+    ForeignFlag{"module", "", '\0', "", Support::kSame, "a module"},
+    ForeignFlag{"save_pid", "", '\0', "", Support::kNoEffect, "nothing to save"},
+    ForeignFlag{"autotuning", "", '\0', "MODE", Support::kRefused, "elsewhere"},
 };
 
 std::string error_of(const std::vector<std::string>& words) {
-    const Result<DoorWords> read = read_door(kTable, words);
+    const Result<ForeignWords> read = read_foreign_line(kTable, words);
     return read ? "no error" : read.error().message;
 }
 
-TEST(Door, ReadsValuesInEverySpelling) {
+TEST(ForeignLine, ReadsValuesInEverySpelling) {
     for (const std::vector<std::string>& words :
          std::vector<std::vector<std::string>>{{"--num_gpus", "2", "x"},
                                                {"--num-gpus=2", "x"},
                                                {"--num_accelerators", "2", "x"},
                                                {"--num_g", "2", "x"},
                                                {"--num_gpus=1", "--num_gpus=2", "x"}}) {
-        const Result<DoorWords> read = read_door(kTable, words);
+        const Result<ForeignWords> read = read_foreign_line(kTable, words);
         ASSERT_TRUE(read) << words.front() << ": " << read.error().message;
         EXPECT_EQ(read->text("num_gpus"), "2") << words.front();
         EXPECT_THAT(read->program, ElementsAre("x"));
     }
 }
 
-TEST(Door, ReadsValuesAttachedToALetter) {
+TEST(ForeignLine, ReadsValuesAttachedToALetter) {
     for (const char* word : {"-n2", "-n=2"}) {
-        EXPECT_EQ(read_door(kTable, {word, "x"})->text("num_nodes"), "2") << word;
+        EXPECT_EQ(read_foreign_line(kTable, {word, "x"})->text("num_nodes"), "2") << word;
     }
-    EXPECT_EQ(read_door(kTable, {"-na=b", "x"})->text("num_nodes"), "a=b");
+    EXPECT_EQ(read_foreign_line(kTable, {"-na=b", "x"})->text("num_nodes"), "a=b");
     EXPECT_THAT(error_of({"-z2", "x"}), HasSubstr("-z2: no such flag"));
 }
 
-TEST(Door, EndsAtTheProgram) {
-    EXPECT_THAT(read_door(kTable, {"--module", "m", "--module", "--nonsense"})->program,
+TEST(ForeignLine, EndsAtTheProgram) {
+    EXPECT_THAT(read_foreign_line(kTable, {"--module", "m", "--module", "--nonsense"})->program,
                 ElementsAre("m", "--module", "--nonsense"));
-    EXPECT_THAT(read_door(kTable, {"--module", "--", "--odd"})->program, ElementsAre("--odd"));
-    EXPECT_THAT(read_door(kTable, {})->program, IsEmpty());
-    EXPECT_EQ(read_door(kTable, {"-n", "-1", "x"})->text("num_nodes"), "-1");
-    EXPECT_FALSE(read_door(kTable, {"x"})->has("module"));
+    EXPECT_THAT(read_foreign_line(kTable, {"--module", "--", "--odd"})->program, ElementsAre("--odd"));
+    EXPECT_THAT(read_foreign_line(kTable, {})->program, IsEmpty());
+    EXPECT_EQ(read_foreign_line(kTable, {"-n", "-1", "x"})->text("num_nodes"), "-1");
+    EXPECT_FALSE(read_foreign_line(kTable, {"x"})->has("module"));
 }
 
-TEST(Door, NamesWhatIsWrong) {
+TEST(ForeignLine, NamesWhatIsWrong) {
     EXPECT_THAT(error_of({"--num_gpu_s", "1"}), HasSubstr("did you mean --num_gpus?"));
     EXPECT_THAT(error_of({"--zzzzzzzz"}), HasSubstr("--zzzzzzzz: no such flag; see --help"));
     EXPECT_THAT(error_of({"--num", "1"}), HasSubstr("can mean --num_nodes or --num_gpus"));
@@ -70,9 +70,10 @@ TEST(Door, NamesWhatIsWrong) {
     EXPECT_EQ(error_of({"--autotuning", "tune", "x"}), "--autotuning: elsewhere");
 }
 
-TEST(Door, TakesOurFlagsByTheirWholeNames) {
-    const Result<DoorWords> read = read_door(kTable, {"--events=e", "--module", "--max_restarts", "2", "--env", "A=1",
-                                                      "--strict", "--num_gpus=2", "x", "--quiet"});
+TEST(ForeignLine, TakesOurFlagsByTheirWholeNames) {
+    const Result<ForeignWords> read = read_foreign_line(
+        kTable,
+        {"--events=e", "--module", "--max_restarts", "2", "--env", "A=1", "--strict", "--num_gpus=2", "x", "--quiet"});
     ASSERT_TRUE(read) << read.error().message;
     EXPECT_EQ(read->own[Flag::kEvents]->text, "e");
     EXPECT_EQ(read->own[Flag::kMaxRestarts]->text, "2");
@@ -86,7 +87,7 @@ TEST(Door, TakesOurFlagsByTheirWholeNames) {
     EXPECT_THAT(error_of({"--num_gpus=2\r"}), HasSubstr("a carriage return"));
 }
 
-TEST(Door, OurFlagsGoBeforeWhatTheLineDoesUnasked) {
+TEST(ForeignLine, OurFlagsGoBeforeWhatTheLineDoesUnasked) {
     Requested line;
     line.set(Flag::kWorkerStore, {"worker", "deepspeed", true});
     line.set(Flag::kNprocPerNode, {"2", "--num_gpus", true});
@@ -102,19 +103,19 @@ TEST(Door, OurFlagsGoBeforeWhatTheLineDoesUnasked) {
     EXPECT_EQ(added.error().message, "--nproc-per-node: on this line --num_gpus says that; try it instead");
 }
 
-TEST(Door, NamesWhatHasNoEffect) {
+TEST(ForeignLine, NamesWhatHasNoEffect) {
     for (const auto& [word, notes] : {std::pair<std::string, std::vector<std::string>>{"--module", {}},
                                       {"--save_pid", {"no effect here: --save_pid"}}}) {
         Requested requested;
-        pass_on_common(kTable, *read_door(kTable, {word, "x"}), requested);
+        pass_on_common(kTable, *read_foreign_line(kTable, {word, "x"}), requested);
         EXPECT_EQ(requested.notes, notes);
     }
 }
 
-TEST(Door, HelpLeavesOutWhatIsRefused) {
-    EXPECT_THAT(door_help("usage", kTable), HasSubstr("-n, --num_nodes N"));
-    EXPECT_THAT(door_help("usage", kTable), HasSubstr("no effect here: nothing to save"));
-    EXPECT_THAT(door_help("usage", kTable), Not(HasSubstr("autotuning")));
+TEST(ForeignLine, HelpLeavesOutWhatIsRefused) {
+    EXPECT_THAT(foreign_help("usage", kTable), HasSubstr("-n, --num_nodes N"));
+    EXPECT_THAT(foreign_help("usage", kTable), HasSubstr("no effect here: nothing to save"));
+    EXPECT_THAT(foreign_help("usage", kTable), Not(HasSubstr("autotuning")));
 }
 
 }  // namespace

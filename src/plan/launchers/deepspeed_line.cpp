@@ -1,4 +1,4 @@
-#include "plan/launchers/deepspeed_door.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
 
 #include <algorithm>
 #include <array>
@@ -17,7 +17,7 @@ namespace ddl::plan {
 
 namespace {
 
-using enum DoorClass;
+using enum Support;
 
 constexpr std::string_view kEnvFile = ".deepspeed_env";
 constexpr int kPort = 29'500;
@@ -33,55 +33,59 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kLauncher
                                                                                       {"mvapich", "mpirun"}}};
 
 constexpr std::array kFlags = {
-    DoorFlag{"hostfile", "", 'H', "FILE", kSame, "hosts and their slots, lines HOST slots=N [/job/hostfile]"},
-    DoorFlag{"include", "", 'i', "FILTER", kSame, "only these: HOST[:N,N...]@HOST..."},
-    DoorFlag{"exclude", "", 'e', "FILTER", kSame, "all but these"},
-    DoorFlag{"num_nodes", "", '\0', "N", kSame, "only the first N hosts"},
-    DoorFlag{"num_gpus", "num_accelerators", '\0', "N", kBetter,
-             "workers on every host, on the first N devices that are visible there"},
-    DoorFlag{"master_port", "", '\0', "PORT", kBetter, "MASTER_PORT [one node: a free one, so jobs do not collide]"},
-    DoorFlag{"master_addr", "", '\0', "HOST", kBetter, "MASTER_ADDR [127.0.0.1; several nodes: the first host]"},
-    DoorFlag{"node_rank", "", '\0', "N", kSame, "place of this node, with --no_ssh"},
-    DoorFlag{"no_ssh", "", '\0', "", kSame, "the same command is started on every node, with its own --node_rank"},
-    DoorFlag{"module", "", '\0', "", kSame, "run a Python module, like python -m"},
-    DoorFlag{"no_python", "", '\0', "", kSame, "execute the program itself"},
-    DoorFlag{"no_local_rank", "", '\0', "", kSame, "do not put --local_rank=N in front of the script's arguments"},
-    DoorFlag{"enable_each_rank_log", "", '\0', "DIR", kBetter,
-             "every rank's output to files in DIR, by rank and round"},
-    DoorFlag{"quiet", "", 'q', "", kSame, "no notes"},
-    DoorFlag{"launcher", "", '\0', "NAME", kBetter,
-             "what starts an agent on each host: pdsh, ssh, slurm (srun), openmpi, mpich, impi, mvapich (mpirun) "
-             "[pdsh, else ssh]"},
-    DoorFlag{"launcher_args", "", '\0', "TEXT", kSame, "further arguments for it, as in a shell"},
-    DoorFlag{"no_ssh_check", "", '\0', "", kNoEffect, "no host is tried out beforehand"},
-    DoorFlag{"ssh_port", "", '\0', "PORT", kSame, "port of the hosts' sshd"},
-    DoorFlag{"venv_script", "", '\0', "FILE", kBetter, "shell script that every host reads first, with any launcher"},
-    DoorFlag{"force_multi", "", '\0', "", kSame, "reach a lone host of the hostfile, too, instead of staying here"},
-    DoorFlag{"save_pid", "", '\0', "", kNoEffect, "a stop signal to the launcher ends all workers"},
-    DoorFlag{"log_level", "", '\0', "LEVEL", kSame,
-             "debug, info, warning, error or critical; the last two are the same as --quiet"},
-    DoorFlag{"autotuning", "", '\0', "MODE", kRefused,
-             "tuning is no launcher's work; run DeepSpeed's own `deepspeed --autotuning`, then launch with its result"},
-    DoorFlag{"bind_cores_to_rank", "", '\0', "", kBetter, "equal shares of the cores, set without numactl"},
-    DoorFlag{"bind_core_list", "", '\0', "LIST", kSame, "the cpus that --bind_cores_to_rank shares out: 0-15,32"},
-    DoorFlag{"elastic_training", "", '\0', "", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
-    DoorFlag{"min_elastic_nodes", "", '\0', "N", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
-    DoorFlag{"max_elastic_nodes", "", '\0', "N", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
-    DoorFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
-    DoorFlag{"help", "", 'h', "", kSame, "print this"},
+    ForeignFlag{"hostfile", "", 'H', "FILE", kSame, "hosts and their slots, lines HOST slots=N [/job/hostfile]"},
+    ForeignFlag{"include", "", 'i', "FILTER", kSame, "only these: HOST[:N,N...]@HOST..."},
+    ForeignFlag{"exclude", "", 'e', "FILTER", kSame, "all but these"},
+    ForeignFlag{"num_nodes", "", '\0', "N", kSame, "only the first N hosts"},
+    ForeignFlag{"num_gpus", "num_accelerators", '\0', "N", kBetter,
+                "workers on every host, on the first N devices that are visible there"},
+    ForeignFlag{"master_port", "", '\0', "PORT", kBetter, "MASTER_PORT [one node: a free one, so jobs do not collide]"},
+    ForeignFlag{"master_addr", "", '\0', "HOST", kBetter, "MASTER_ADDR [127.0.0.1; several nodes: the first host]"},
+    ForeignFlag{"node_rank", "", '\0', "N", kSame, "place of this node, with --no_ssh"},
+    ForeignFlag{"no_ssh", "", '\0', "", kSame, "the same command is started on every node, with its own --node_rank"},
+    ForeignFlag{"module", "", '\0', "", kSame, "run a Python module, like python -m"},
+    ForeignFlag{"no_python", "", '\0', "", kSame, "execute the program itself"},
+    ForeignFlag{"no_local_rank", "", '\0', "", kSame, "do not put --local_rank=N in front of the script's arguments"},
+    ForeignFlag{"enable_each_rank_log", "", '\0', "DIR", kBetter,
+                "every rank's output to files in DIR, by rank and round"},
+    ForeignFlag{"quiet", "", 'q', "", kSame, "no notes"},
+    ForeignFlag{"launcher", "", '\0', "NAME", kBetter,
+                "what starts an agent on each host: pdsh, ssh, slurm (srun), openmpi, mpich, impi, mvapich (mpirun) "
+                "[pdsh, else ssh]"},
+    ForeignFlag{"launcher_args", "", '\0', "TEXT", kSame, "further arguments for it, as in a shell"},
+    ForeignFlag{"no_ssh_check", "", '\0', "", kNoEffect, "no host is tried out beforehand"},
+    ForeignFlag{"ssh_port", "", '\0', "PORT", kSame, "port of the hosts' sshd"},
+    ForeignFlag{"venv_script", "", '\0', "FILE", kBetter,
+                "shell script that every host reads first, with any launcher"},
+    ForeignFlag{"force_multi", "", '\0', "", kSame, "reach a lone host of the hostfile, too, instead of staying here"},
+    ForeignFlag{"save_pid", "", '\0', "", kNoEffect, "a stop signal to the launcher ends all workers"},
+    ForeignFlag{"log_level", "", '\0', "LEVEL", kSame,
+                "debug, info, warning, error or critical; the last two are the same as --quiet"},
+    ForeignFlag{
+        "autotuning", "", '\0', "MODE", kRefused,
+        "tuning is no launcher's work; run DeepSpeed's own `deepspeed --autotuning`, then launch with its result"},
+    ForeignFlag{"bind_cores_to_rank", "", '\0', "", kBetter, "equal shares of the cores, set without numactl"},
+    ForeignFlag{"bind_core_list", "", '\0', "LIST", kSame, "the cpus that --bind_cores_to_rank shares out: 0-15,32"},
+    ForeignFlag{"elastic_training", "", '\0', "", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
+    ForeignFlag{"min_elastic_nodes", "", '\0', "N", kRefused,
+                "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
+    ForeignFlag{"max_elastic_nodes", "", '\0', "N", kRefused,
+                "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
+    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
+    ForeignFlag{"help", "", 'h', "", kSame, "print this"},
 };
 
-class Door {
+class DeepspeedLine {
 public:
-    Door(DoorWords words, const DoorFacts& facts) : words_(std::move(words)), facts_(facts) {
+    DeepspeedLine(ForeignWords words, const ForeignFacts& facts) : words_(std::move(words)), facts_(facts) {
     }
 
     Result<Requested> open() {
         requested_.worker_variables = WorkerVariables::kDeepspeed;
         requested_.alone_flag = "--num_nodes 1";
         set(Flag::kWorkerStore, "worker", "deepspeed");
-        for (const auto step :
-             {&Door::read_numbers, &Door::choose, &Door::place, &Door::bind, &Door::choose_program, &Door::pass_on}) {
+        for (const auto step : {&DeepspeedLine::read_numbers, &DeepspeedLine::choose, &DeepspeedLine::place,
+                                &DeepspeedLine::bind, &DeepspeedLine::choose_program, &DeepspeedLine::pass_on}) {
             if (const Result<void> done = (this->*step)(); !done) {
                 return tl::unexpected(done.error());
             }
@@ -366,8 +370,8 @@ private:
         return {};
     }
 
-    DoorWords words_;
-    const DoorFacts& facts_;
+    ForeignWords words_;
+    const ForeignFacts& facts_;
     Requested requested_;
     std::vector<HostSlots> hosts_;  // empty: this machine, with all its devices
     bool from_hostfile_ = false;
@@ -379,12 +383,13 @@ private:
 
 }  // namespace
 
-std::span<const DoorFlag> deepspeed_flags() {
+std::span<const ForeignFlag> deepspeed_flags() {
     return kFlags;
 }
 
-Result<Requested> through_deepspeed(const std::vector<std::string>& words, const DoorFacts& facts) {
-    return go_through(kFlags, words, [&facts](DoorWords read) { return Door(std::move(read), facts).open(); });
+Result<Requested> through_deepspeed(const std::vector<std::string>& words, const ForeignFacts& facts) {
+    return translate_line(kFlags, words,
+                          [&facts](ForeignWords read) { return DeepspeedLine(std::move(read), facts).open(); });
 }
 
 }  // namespace ddl::plan

@@ -1,5 +1,5 @@
 // deepspeed's command lines: what they mean for this node, and what its workers find.
-#include "plan/launchers/deepspeed_door.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -20,7 +20,7 @@ using ::testing::StartsWith;
 
 using Words = std::vector<std::string>;
 
-DoorFacts facts(const Words& environment = {}) {
+ForeignFacts facts(const Words& environment = {}) {
     return {environment, [](const std::string& path) {
                 const std::map<std::string, std::string> files = {{"two", "w0 slots=2\nw1 slots=4\n"},
                                                                   {"one", "w0 slots=3 # only\n"},
@@ -36,7 +36,7 @@ DoorFacts facts(const Words& environment = {}) {
             }};
 }
 
-std::string door_error(const Words& words) {
+std::string foreign_error(const Words& words) {
     const Result<Requested> requested = through_deepspeed(words, facts());
     return requested ? "no error" : requested.error().message;
 }
@@ -69,7 +69,7 @@ Words environment_of(const LaunchPlan& plan) {
     return texts;
 }
 
-TEST(DeepspeedDoor, GivesItsVariablesAndNoneOfTorchruns) {
+TEST(DeepspeedLine, GivesItsVariablesAndNoneOfTorchruns) {
     const LaunchPlan plan = plan_through({"--num_gpus", "2", "train.py"});
     EXPECT_THAT(environment_of(plan),
                 ::testing::UnorderedElementsAre("LOCAL_RANK=1", "RANK=1", "WORLD_SIZE=2", "MASTER_ADDR=127.0.0.1",
@@ -78,7 +78,7 @@ TEST(DeepspeedDoor, GivesItsVariablesAndNoneOfTorchruns) {
     EXPECT_EQ(plan.worker_store, WorkerStore::kWorker);
 }
 
-TEST(DeepspeedDoor, PutsTheLocalRankBehindTheScript) {
+TEST(DeepspeedLine, PutsTheLocalRankBehindTheScript) {
     EXPECT_THAT(worker_arguments(plan_through({"--num_gpus=2", "train.py", "--lr", "1"}), 1),
                 ElementsAre("/usr/bin/python3", "-u", "train.py", "--local_rank=1", "--lr", "1"));
     EXPECT_THAT(worker_arguments(plan_through({"--num_gpus=2", "--no_local_rank", "train.py"}), 1),
@@ -89,7 +89,7 @@ TEST(DeepspeedDoor, PutsTheLocalRankBehindTheScript) {
                 ElementsAre("/usr/bin/python3", "--local_rank=0"));
 }
 
-TEST(DeepspeedDoor, SharesCoresOut) {
+TEST(DeepspeedLine, SharesCoresOut) {
     const auto asked = [](const Words& words, const Words& environment = {}) {
         const Result<Requested> requested = through_deepspeed(words, facts(environment));
         EXPECT_TRUE(requested) << requested.error().message;
@@ -108,7 +108,7 @@ TEST(DeepspeedDoor, SharesCoresOut) {
     EXPECT_THAT(both.error().message, HasSubstr("KMP_AFFINITY is set"));
 }
 
-TEST(DeepspeedDoor, CountsWorkers) {
+TEST(DeepspeedLine, CountsWorkers) {
     struct Row {
         Words words;
         Words environment;
@@ -150,7 +150,7 @@ TEST(DeepspeedDoor, CountsWorkers) {
     }
 }
 
-TEST(DeepspeedDoor, OneOfSeveralNodes) {
+TEST(DeepspeedLine, OneOfSeveralNodes) {
     const LaunchPlan plan = plan_through({"-H", "two", "--no_ssh", "--node_rank", "1", "--master_addr", "10.0.0.9",
                                           "--master_port", "6000", "train.py"});
     EXPECT_EQ(plan.rendezvous.max_nodes, 2);
@@ -168,7 +168,7 @@ TEST(DeepspeedDoor, OneOfSeveralNodes) {
     EXPECT_EQ(six.rendezvous.endpoint, (Endpoint{"fd00::9", 29503}));
 }
 
-TEST(DeepspeedDoor, TheFirstNodeHosts) {
+TEST(DeepspeedLine, TheFirstNodeHosts) {
     for (const int rank : {0, 1}) {
         const LaunchPlan plan = plan_through(
             {"-H", "two", "--no_ssh", "--node_rank", std::to_string(rank), "--master_addr", "127.0.0.1", "train.py"});
@@ -176,7 +176,7 @@ TEST(DeepspeedDoor, TheFirstNodeHosts) {
     }
 }
 
-TEST(DeepspeedDoor, ReadsFilesOfVariablesForSeveralHosts) {
+TEST(DeepspeedLine, ReadsFilesOfVariablesForSeveralHosts) {
     const Words several = {"-H", "two", "--no_ssh", "--node_rank=1", "--master_addr=10.0.0.9", "train.py"};
     const Words found = environment_of(plan_through(several, {"HOME=/me", "DS_ENV_FILE=vars"}));
     EXPECT_THAT(found, ::testing::IsSupersetOf({"A=home", "B=here", "RANK=1"})) << "the place is the launcher's";
@@ -187,10 +187,10 @@ TEST(DeepspeedDoor, ReadsFilesOfVariablesForSeveralHosts) {
     EXPECT_THAT(bad ? "no error" : bad.error().message, HasSubstr("/me/novars:1: \"A\" is not a variable"));
 }
 
-TEST(DeepspeedDoor, OnlyAFileThatNobodyHasNamedMayBeMissing) {
+TEST(DeepspeedLine, OnlyAFileThatNobodyHasNamedMayBeMissing) {
     const Words several = {"-H", "two", "--no_ssh", "--node_rank=1", "--master_addr=10.0.0.9", "train.py"};
     const auto error = [&several](const Words& environment, const std::string& unreadable) {
-        DoorFacts some = facts(environment);
+        ForeignFacts some = facts(environment);
         some.read_file = [unreadable, read = some.read_file](const std::string& path) {
             return path == unreadable ? Result<std::string>(fail("cannot read " + path + ": Is a directory"))
                                       : read(path);
@@ -205,8 +205,8 @@ TEST(DeepspeedDoor, OnlyAFileThatNobodyHasNamedMayBeMissing) {
               "DS_ENV_FILE: there is no file /me/x or x; expected lines NAME=VALUE");
 }
 
-TEST(DeepspeedDoor, UnreadableDefaultHostfileIsNamed) {
-    DoorFacts some = facts();
+TEST(DeepspeedLine, UnreadableDefaultHostfileIsNamed) {
+    ForeignFacts some = facts();
     some.read_file = [](const std::string& path) {
         return Result<std::string>(fail("cannot read " + path + ": Permission denied"));
     };
@@ -215,7 +215,7 @@ TEST(DeepspeedDoor, UnreadableDefaultHostfileIsNamed) {
                 StartsWith("--hostfile: cannot read /job/hostfile: Permission denied"));
 }
 
-TEST(DeepspeedDoor, InsideSlurm) {
+TEST(DeepspeedLine, InsideSlurm) {
     Result<Requested> requested = through_deepspeed({"--num_gpus=2", "train.py"}, facts());
     ASSERT_TRUE(requested);
     requested->command_line = "ddlaunch deepspeed --num_gpus=2 train.py";
@@ -228,7 +228,7 @@ TEST(DeepspeedDoor, InsideSlurm) {
     EXPECT_EQ(step.workers, 2);
 }
 
-TEST(DeepspeedDoor, PortsAddressesAndLogs) {
+TEST(DeepspeedLine, PortsAddressesAndLogs) {
     const LaunchPlan plan = plan_through({"-H", "one", "--master_port=6000", "--master_addr=10.0.0.5",
                                           "--enable_each_rank_log", "/logs", "-q", "train.py"});
     EXPECT_EQ(plan.store_ports.first, 6000);
@@ -243,7 +243,7 @@ TEST(DeepspeedDoor, PortsAddressesAndLogs) {
     EXPECT_THAT(alone.notes, Contains(StartsWith("no effect here: --master_addr (no hostfile")));
 }
 
-TEST(DeepspeedDoor, ErrorsAloneAreQuiet) {
+TEST(DeepspeedLine, ErrorsAloneAreQuiet) {
     for (const char* level : {"debug", "info", "warning", "error", "critical"}) {
         const bool quiet =
             plan_through({"--num_gpus=1", "--log_level", level, "train.py"}).log_level == LogLevel::kWarning;
@@ -251,7 +251,7 @@ TEST(DeepspeedDoor, ErrorsAloneAreQuiet) {
     }
 }
 
-TEST(DeepspeedDoor, WhatIsVisibleHolds) {
+TEST(DeepspeedLine, WhatIsVisibleHolds) {
     const Words some = {"CUDA_VISIBLE_DEVICES=4,5"};
     EXPECT_THAT(plan_through({"--include=localhost:1", "train.py"}, some).notes,
                 Contains("slots of localhost: 1 of CUDA_VISIBLE_DEVICES=4,5, which are 5"));
@@ -266,7 +266,7 @@ TEST(DeepspeedDoor, WhatIsVisibleHolds) {
     EXPECT_THAT(none ? "no error" : none.error().message, HasSubstr("CUDA_VISIBLE_DEVICES: \"-1\" names no device"));
 }
 
-TEST(DeepspeedDoor, SaysWhatItLeavesOut) {
+TEST(DeepspeedLine, SaysWhatItLeavesOut) {
     EXPECT_THAT(plan_through({"--num_gpus=1", "--save_pid", "--launcher", "pdsh", "train.py"}).notes,
                 Contains("no effect here: --save_pid"));
     EXPECT_THAT(
@@ -276,7 +276,7 @@ TEST(DeepspeedDoor, SaysWhatItLeavesOut) {
     EXPECT_THAT(plan_through({"-H", "here", "train.py"}).notes, ::testing::Not(Contains(StartsWith("the only host"))));
 }
 
-TEST(DeepspeedDoor, Refuses) {
+TEST(DeepspeedLine, Refuses) {
     struct Row {
         Words words;
         std::string message;
@@ -312,11 +312,11 @@ TEST(DeepspeedDoor, Refuses) {
         {{"--num_gpu_s=1", "x"}, "did you mean --num_gpus?"},
     };
     for (const Row& row : rows) {
-        EXPECT_THAT(door_error(row.words), HasSubstr(row.message)) << row.words.front();
+        EXPECT_THAT(foreign_error(row.words), HasSubstr(row.message)) << row.words.front();
     }
 }
 
-TEST(DeepspeedDoor, HelpNeedsNoScript) {
+TEST(DeepspeedLine, HelpNeedsNoScript) {
     const Result<Requested> help = through_deepspeed({"--num_gpus=x", "-h"}, facts());
     ASSERT_TRUE(help);
     EXPECT_TRUE(help->is_on(Flag::kHelp));

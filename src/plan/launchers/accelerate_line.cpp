@@ -1,4 +1,4 @@
-#include "plan/launchers/accelerate_door.hpp"
+#include "plan/launchers/accelerate_line.hpp"
 
 #include <algorithm>
 #include <array>
@@ -11,8 +11,8 @@
 #include "plan/hosts/hostfile.hpp"
 #include "plan/launchers/accelerate_choices.hpp"
 #include "plan/launchers/accelerate_environment.hpp"
-#include "plan/launchers/deepspeed_door.hpp"
 #include "plan/launchers/deepspeed_hosts.hpp"
+#include "plan/launchers/deepspeed_line.hpp"
 #include "plan/quoted.hpp"
 
 namespace ddl::plan {
@@ -21,14 +21,15 @@ namespace {
 
 constexpr int kAgentsBehind = 3;  // as for deepspeed: behind MASTER_PORT and two that programs may take beside it
 
-class Door {
+class AccelerateLine {
 public:
-    Door(DoorWords words, const DoorFacts& facts) : words_(std::move(words)), facts_(facts) {
+    AccelerateLine(ForeignWords words, const ForeignFacts& facts) : words_(std::move(words)), facts_(facts) {
     }
 
     Result<Requested> open() {
         requested_.alone_flag = "--num_machines 1";
-        for (const auto step : {&Door::gather, &Door::count, &Door::place, &Door::choose_program, &Door::pass_on}) {
+        for (const auto step : {&AccelerateLine::gather, &AccelerateLine::count, &AccelerateLine::place,
+                                &AccelerateLine::choose_program, &AccelerateLine::pass_on}) {
             if (const Result<void> done = (this->*step)(); !done) {
                 return tl::unexpected(done.error());
             }
@@ -299,7 +300,7 @@ private:
             return fail("no script to run; try: accelerate launch --num_processes 2 train.py");
         }
         if (requested_.worker_variables == WorkerVariables::kDeepspeed) {
-            return {};  // by DeepSpeed's door
+            return {};  // by DeepSpeed's line
         }
         requested_.program = words_.program;
         const Flag flag = words_.has("module")      ? Flag::kModule
@@ -338,8 +339,8 @@ private:
         }
     }
 
-    DoorWords words_;
-    const DoorFacts& facts_;
+    ForeignWords words_;
+    const ForeignFacts& facts_;
     Requested requested_;
     AccelerateChoices choices_;
     AccelerateWay way_;
@@ -350,9 +351,9 @@ private:
 
 }  // namespace
 
-Result<Requested> through_accelerate(const std::vector<std::string>& words, const DoorFacts& facts) {
-    return go_through(accelerate_flags(), words,
-                      [&facts](DoorWords read) { return Door(std::move(read), facts).open(); });
+Result<Requested> through_accelerate(const std::vector<std::string>& words, const ForeignFacts& facts) {
+    return translate_line(accelerate_flags(), words,
+                          [&facts](ForeignWords read) { return AccelerateLine(std::move(read), facts).open(); });
 }
 
 }  // namespace ddl::plan

@@ -1,4 +1,4 @@
-#include "plan/launchers/horovod_door.hpp"
+#include "plan/launchers/horovod_line.hpp"
 
 #include <algorithm>
 #include <array>
@@ -16,7 +16,7 @@ namespace ddl::plan {
 
 namespace {
 
-using enum DoorClass;
+using enum Support;
 
 constexpr std::string_view kElastic =
     "try ddlaunch --env HOROVOD_CONTROLLER=gloo --nnodes MIN:MAX --rdzv-endpoint HOST:PORT --max-restarts N train.py";
@@ -24,67 +24,67 @@ constexpr std::string_view kNoMpi = "workers meet through Gloo here; to have MPI
 constexpr std::string_view kOwn = "is about Horovod itself; ask horovodrun";
 
 constexpr std::array kFlags = {
-    DoorFlag{"num_proc", "np", '\0', "N", kSame, "workers in all; also -np N"},
-    DoorFlag{"hosts", "", 'H', "HOST:N,...", kSame, "hosts and how many workers each takes [this one]"},
-    DoorFlag{"hostfile", "hostfile", '\0', "FILE", kSame, "the same by a file, lines HOST slots=N"},
-    DoorFlag{"ssh_port", "", 'p', "PORT", kSame, "port of the hosts' sshd"},
-    DoorFlag{"ssh_identity_file", "", 'i', "FILE", kSame, "private key for ssh"},
-    DoorFlag{"start_timeout", "", '\0', "SECONDS", kBetter, "until all hosts are there [600]"},
-    DoorFlag{"network_interfaces", "network_interface", '\0', "NAME,...", kSame,
-             "for Gloo the first, for NCCL all [the way to the first host]"},
-    DoorFlag{"output_filename", "", '\0', "DIR", kBetter, "every rank's output to files in DIR, too"},
-    DoorFlag{"config_file", "", '\0', "FILE", kSame, "YAML file of the settings below; typed flags go first"},
-    DoorFlag{"gloo", "", '\0', "", kSame, "as always here"},
-    DoorFlag{"fusion_threshold_mb", "", '\0', "N", kSame, "HOROVOD_FUSION_THRESHOLD, in bytes"},
-    DoorFlag{"cycle_time_ms", "", '\0', "X", kSame, "HOROVOD_CYCLE_TIME"},
-    DoorFlag{"cache_capacity", "", '\0', "N", kSame, "HOROVOD_CACHE_CAPACITY"},
-    DoorFlag{"hierarchical_allreduce", "", '\0', "", kSame, "HOROVOD_HIERARCHICAL_ALLREDUCE=1"},
-    DoorFlag{"no_hierarchical_allreduce", "", '\0', "", kSame, "and =0"},
-    DoorFlag{"hierarchical_allgather", "", '\0', "", kSame, "HOROVOD_HIERARCHICAL_ALLGATHER=1"},
-    DoorFlag{"no_hierarchical_allgather", "", '\0', "", kSame, "and =0"},
-    DoorFlag{"torus_allreduce", "", '\0', "", kSame, "HOROVOD_TORUS_ALLREDUCE=1"},
-    DoorFlag{"no_torus_allreduce", "", '\0', "", kSame, "and =0"},
-    DoorFlag{"autotune", "", '\0', "", kSame, "HOROVOD_AUTOTUNE=1"},
-    DoorFlag{"no_autotune", "", '\0', "", kSame, "also if the file has it"},
-    DoorFlag{"autotune_log_file", "", '\0', "FILE", kSame, "HOROVOD_AUTOTUNE_LOG"},
-    DoorFlag{"autotune_warmup_samples", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_WARMUP_SAMPLES"},
-    DoorFlag{"autotune_steps_per_sample", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_STEPS_PER_SAMPLE"},
-    DoorFlag{"autotune_bayes_opt_max_samples", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_BAYES_OPT_MAX_SAMPLES"},
-    DoorFlag{"autotune_gaussian_process_noise", "", '\0', "X", kSame, "HOROVOD_AUTOTUNE_GAUSSIAN_PROCESS_NOISE"},
-    DoorFlag{"timeline_filename", "", '\0', "FILE", kSame, "HOROVOD_TIMELINE"},
-    DoorFlag{"timeline_mark_cycles", "", '\0', "", kSame, "HOROVOD_TIMELINE_MARK_CYCLES=1"},
-    DoorFlag{"no_timeline_mark_cycles", "", '\0', "", kSame, "and =0"},
-    DoorFlag{"no_stall_check", "", '\0', "", kSame, "HOROVOD_STALL_CHECK_DISABLE=1"},
-    DoorFlag{"stall_check", "", '\0', "", kSame, "and =0"},
-    DoorFlag{"stall_check_warning_time_seconds", "", '\0', "N", kSame, "HOROVOD_STALL_CHECK_TIME_SECONDS"},
-    DoorFlag{"stall_check_shutdown_time_seconds", "", '\0', "N", kSame, "HOROVOD_STALL_SHUTDOWN_TIME_SECONDS"},
-    DoorFlag{"mpi_threads_disable", "", '\0', "", kSame, "HOROVOD_MPI_THREADS_DISABLE=1"},
-    DoorFlag{"no_mpi_threads_disable", "", '\0', "", kSame, "and =0"},
-    DoorFlag{"tcp", "", '\0', "", kSame, "NCCL_IB_DISABLE=1"},
-    DoorFlag{"num_nccl_streams", "", '\0', "N", kSame, "HOROVOD_NUM_NCCL_STREAMS"},
-    DoorFlag{"thread_affinity", "", '\0', "N", kSame, "HOROVOD_THREAD_AFFINITY"},
-    DoorFlag{"gloo_timeout_seconds", "", '\0', "N", kSame, "HOROVOD_GLOO_TIMEOUT_SECONDS"},
-    DoorFlag{"log_level", "", '\0', "LEVEL", kSame, "HOROVOD_LOG_LEVEL"},
-    DoorFlag{"log_with_timestamp", "no_log_hide_timestamp", '\0', "", kSame, "HOROVOD_LOG_HIDE_TIME=0"},
-    DoorFlag{"log_without_timestamp", "log_hide_timestamp", '\0', "", kSame, "and =1"},
-    DoorFlag{"verbose", "", '\0', "", kNoEffect, "see --dry_run"},
-    DoorFlag{"disable_cache", "", '\0', "", kNoEffect, "no check is remembered"},
-    DoorFlag{"prefix_output_with_timestamp", "prefix_timestamp", '\0', "", kNoEffect, "lines name their rank alone"},
-    DoorFlag{"mpi_args", "", '\0', "TEXT", kNoEffect, "there is no mpirun"},
-    DoorFlag{"binding_args", "", '\0', "TEXT", kNoEffect, "try DDL_BIND=cores"},
-    DoorFlag{"mpi", "", '\0', "", kRefused, kNoMpi},
-    DoorFlag{"jsrun", "", '\0', "", kRefused, kNoMpi},
-    DoorFlag{"min_num_proc", "min_np", '\0', "N", kRefused, kElastic},
-    DoorFlag{"max_num_proc", "max_np", '\0', "N", kRefused, kElastic},
-    DoorFlag{"slots_per_host", "", '\0', "N", kRefused, kElastic},
-    DoorFlag{"elastic_timeout", "", '\0', "N", kRefused, kElastic},
-    DoorFlag{"reset_limit", "", '\0', "N", kRefused, kElastic},
-    DoorFlag{"blacklist_cooldown_range", "", '\0', "N N", kRefused, kElastic},
-    DoorFlag{"host_discovery_script", "", '\0', "FILE", kRefused, kElastic},
-    DoorFlag{"check_build", "cb", '\0', "", kRefused, kOwn},
-    DoorFlag{"version", "", 'v', "", kRefused, kOwn},
-    DoorFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
-    DoorFlag{"help", "", 'h', "", kSame, "print this"},
+    ForeignFlag{"num_proc", "np", '\0', "N", kSame, "workers in all; also -np N"},
+    ForeignFlag{"hosts", "", 'H', "HOST:N,...", kSame, "hosts and how many workers each takes [this one]"},
+    ForeignFlag{"hostfile", "hostfile", '\0', "FILE", kSame, "the same by a file, lines HOST slots=N"},
+    ForeignFlag{"ssh_port", "", 'p', "PORT", kSame, "port of the hosts' sshd"},
+    ForeignFlag{"ssh_identity_file", "", 'i', "FILE", kSame, "private key for ssh"},
+    ForeignFlag{"start_timeout", "", '\0', "SECONDS", kBetter, "until all hosts are there [600]"},
+    ForeignFlag{"network_interfaces", "network_interface", '\0', "NAME,...", kSame,
+                "for Gloo the first, for NCCL all [the way to the first host]"},
+    ForeignFlag{"output_filename", "", '\0', "DIR", kBetter, "every rank's output to files in DIR, too"},
+    ForeignFlag{"config_file", "", '\0', "FILE", kSame, "YAML file of the settings below; typed flags go first"},
+    ForeignFlag{"gloo", "", '\0', "", kSame, "as always here"},
+    ForeignFlag{"fusion_threshold_mb", "", '\0', "N", kSame, "HOROVOD_FUSION_THRESHOLD, in bytes"},
+    ForeignFlag{"cycle_time_ms", "", '\0', "X", kSame, "HOROVOD_CYCLE_TIME"},
+    ForeignFlag{"cache_capacity", "", '\0', "N", kSame, "HOROVOD_CACHE_CAPACITY"},
+    ForeignFlag{"hierarchical_allreduce", "", '\0', "", kSame, "HOROVOD_HIERARCHICAL_ALLREDUCE=1"},
+    ForeignFlag{"no_hierarchical_allreduce", "", '\0', "", kSame, "and =0"},
+    ForeignFlag{"hierarchical_allgather", "", '\0', "", kSame, "HOROVOD_HIERARCHICAL_ALLGATHER=1"},
+    ForeignFlag{"no_hierarchical_allgather", "", '\0', "", kSame, "and =0"},
+    ForeignFlag{"torus_allreduce", "", '\0', "", kSame, "HOROVOD_TORUS_ALLREDUCE=1"},
+    ForeignFlag{"no_torus_allreduce", "", '\0', "", kSame, "and =0"},
+    ForeignFlag{"autotune", "", '\0', "", kSame, "HOROVOD_AUTOTUNE=1"},
+    ForeignFlag{"no_autotune", "", '\0', "", kSame, "also if the file has it"},
+    ForeignFlag{"autotune_log_file", "", '\0', "FILE", kSame, "HOROVOD_AUTOTUNE_LOG"},
+    ForeignFlag{"autotune_warmup_samples", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_WARMUP_SAMPLES"},
+    ForeignFlag{"autotune_steps_per_sample", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_STEPS_PER_SAMPLE"},
+    ForeignFlag{"autotune_bayes_opt_max_samples", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_BAYES_OPT_MAX_SAMPLES"},
+    ForeignFlag{"autotune_gaussian_process_noise", "", '\0', "X", kSame, "HOROVOD_AUTOTUNE_GAUSSIAN_PROCESS_NOISE"},
+    ForeignFlag{"timeline_filename", "", '\0', "FILE", kSame, "HOROVOD_TIMELINE"},
+    ForeignFlag{"timeline_mark_cycles", "", '\0', "", kSame, "HOROVOD_TIMELINE_MARK_CYCLES=1"},
+    ForeignFlag{"no_timeline_mark_cycles", "", '\0', "", kSame, "and =0"},
+    ForeignFlag{"no_stall_check", "", '\0', "", kSame, "HOROVOD_STALL_CHECK_DISABLE=1"},
+    ForeignFlag{"stall_check", "", '\0', "", kSame, "and =0"},
+    ForeignFlag{"stall_check_warning_time_seconds", "", '\0', "N", kSame, "HOROVOD_STALL_CHECK_TIME_SECONDS"},
+    ForeignFlag{"stall_check_shutdown_time_seconds", "", '\0', "N", kSame, "HOROVOD_STALL_SHUTDOWN_TIME_SECONDS"},
+    ForeignFlag{"mpi_threads_disable", "", '\0', "", kSame, "HOROVOD_MPI_THREADS_DISABLE=1"},
+    ForeignFlag{"no_mpi_threads_disable", "", '\0', "", kSame, "and =0"},
+    ForeignFlag{"tcp", "", '\0', "", kSame, "NCCL_IB_DISABLE=1"},
+    ForeignFlag{"num_nccl_streams", "", '\0', "N", kSame, "HOROVOD_NUM_NCCL_STREAMS"},
+    ForeignFlag{"thread_affinity", "", '\0', "N", kSame, "HOROVOD_THREAD_AFFINITY"},
+    ForeignFlag{"gloo_timeout_seconds", "", '\0', "N", kSame, "HOROVOD_GLOO_TIMEOUT_SECONDS"},
+    ForeignFlag{"log_level", "", '\0', "LEVEL", kSame, "HOROVOD_LOG_LEVEL"},
+    ForeignFlag{"log_with_timestamp", "no_log_hide_timestamp", '\0', "", kSame, "HOROVOD_LOG_HIDE_TIME=0"},
+    ForeignFlag{"log_without_timestamp", "log_hide_timestamp", '\0', "", kSame, "and =1"},
+    ForeignFlag{"verbose", "", '\0', "", kNoEffect, "see --dry_run"},
+    ForeignFlag{"disable_cache", "", '\0', "", kNoEffect, "no check is remembered"},
+    ForeignFlag{"prefix_output_with_timestamp", "prefix_timestamp", '\0', "", kNoEffect, "lines name their rank alone"},
+    ForeignFlag{"mpi_args", "", '\0', "TEXT", kNoEffect, "there is no mpirun"},
+    ForeignFlag{"binding_args", "", '\0', "TEXT", kNoEffect, "try DDL_BIND=cores"},
+    ForeignFlag{"mpi", "", '\0', "", kRefused, kNoMpi},
+    ForeignFlag{"jsrun", "", '\0', "", kRefused, kNoMpi},
+    ForeignFlag{"min_num_proc", "min_np", '\0', "N", kRefused, kElastic},
+    ForeignFlag{"max_num_proc", "max_np", '\0', "N", kRefused, kElastic},
+    ForeignFlag{"slots_per_host", "", '\0', "N", kRefused, kElastic},
+    ForeignFlag{"elastic_timeout", "", '\0', "N", kRefused, kElastic},
+    ForeignFlag{"reset_limit", "", '\0', "N", kRefused, kElastic},
+    ForeignFlag{"blacklist_cooldown_range", "", '\0', "N N", kRefused, kElastic},
+    ForeignFlag{"host_discovery_script", "", '\0', "FILE", kRefused, kElastic},
+    ForeignFlag{"check_build", "cb", '\0', "", kRefused, kOwn},
+    ForeignFlag{"version", "", 'v', "", kRefused, kOwn},
+    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
+    ForeignFlag{"help", "", 'h', "", kSame, "print this"},
 };
 
 Result<std::vector<HostSlots>> parse_hosts(std::string_view text) {
@@ -105,15 +105,16 @@ Result<std::vector<HostSlots>> parse_hosts(std::string_view text) {
     return hosts;
 }
 
-class Door {
+class HorovodLine {
 public:
-    Door(DoorWords words, const DoorFacts& facts) : words_(std::move(words)), facts_(facts) {
+    HorovodLine(ForeignWords words, const ForeignFacts& facts) : words_(std::move(words)), facts_(facts) {
     }
 
     Result<Requested> open() {
         requested_.alone_flag = "-H localhost:N";
-        for (const auto step : {&Door::read_file, &Door::choose_hosts, &Door::place, &Door::reach, &Door::add_variables,
-                                &Door::choose_program, &Door::pass_on}) {
+        for (const auto step :
+             {&HorovodLine::read_file, &HorovodLine::choose_hosts, &HorovodLine::place, &HorovodLine::reach,
+              &HorovodLine::add_variables, &HorovodLine::choose_program, &HorovodLine::pass_on}) {
             if (const Result<void> done = (this->*step)(); !done) {
                 return tl::unexpected(done.error());
             }
@@ -265,8 +266,8 @@ private:
         return {};
     }
 
-    DoorWords words_;
-    const DoorFacts& facts_;
+    ForeignWords words_;
+    const ForeignFacts& facts_;
     Requested requested_;
     std::string file_name_;
     std::optional<ConfigNode> file_;
@@ -275,12 +276,13 @@ private:
 
 }  // namespace
 
-std::span<const DoorFlag> horovod_flags() {
+std::span<const ForeignFlag> horovod_flags() {
     return kFlags;
 }
 
-Result<Requested> through_horovodrun(const std::vector<std::string>& words, const DoorFacts& facts) {
-    return go_through(kFlags, words, [&facts](DoorWords read) { return Door(std::move(read), facts).open(); });
+Result<Requested> through_horovodrun(const std::vector<std::string>& words, const ForeignFacts& facts) {
+    return translate_line(kFlags, words,
+                          [&facts](ForeignWords read) { return HorovodLine(std::move(read), facts).open(); });
 }
 
 }  // namespace ddl::plan

@@ -1,8 +1,7 @@
-// A door: the command line of another launcher, read by a table of that launcher's flags.
+// The command line of another launcher, read by a table of that launcher's flags.
 //
-// A door's file holds its table and turns what was typed into plan's own Requested; make_plan() does the rest. Called
-// by cli. Files are read through DoorFacts, so that a door is as pure as the rest of plan. A door never starts
-// anything.
+// Each launcher's file holds its table and turns what was typed into plan's own Requested; make_plan() does the rest.
+// Called by cli. Files are read through ForeignFacts, so that this is as pure as the rest of plan.
 #pragma once
 
 #include <functional>
@@ -21,26 +20,26 @@ namespace ddl::plan {
 
 // kSame: as the tool has it. kBetter: another way to the same end, see `meaning`. kNoEffect: accepted and named in one
 // note. kRefused: exit 2 with `meaning`.
-enum class DoorClass : std::uint8_t { kSame, kBetter, kNoEffect, kRefused };
+enum class Support : std::uint8_t { kSame, kBetter, kNoEffect, kRefused };
 
-struct DoorFlag {
+struct ForeignFlag {
     std::string_view name;   // "num_gpus"; with dashes it is accepted just the same
     std::string_view other;  // a second long name, or empty
     char letter = '\0';
     std::string_view value;  // placeholder; empty for a switch
-    DoorClass door_class = DoorClass::kSame;
+    Support support = Support::kSame;
     std::string_view meaning;
 };
 
-struct DoorFacts {
+struct ForeignFacts {
     std::vector<std::string> environment;                                   // NAME=VALUE
     std::function<Result<std::string>(const std::string& path)> read_file;  // as read_small_file()
     std::string folder = {};                                                // the current one
     std::function<Result<const DdlYamlModule*>()> yaml = {};                // loads what reads YAML
 };
 
-struct DoorWords {
-    std::map<std::string, std::string, std::less<>> values;  // by DoorFlag::name; "1" for a switch
+struct ForeignWords {
+    std::map<std::string, std::string, std::less<>> values;  // by ForeignFlag::name; "1" for a switch
     std::vector<std::string> program;
     Requested own;  // flags of ddlaunch's own that stand among them
 
@@ -56,15 +55,17 @@ struct DoorWords {
 // Reads as argparse does: --flag VALUE, --flag=VALUE, -f VALUE, unambiguous beginnings; ends at the first word that is
 // no flag. What the launcher does not know may be one of ddlaunch's own flags, by its whole name. Refused flags are
 // errors here.
-[[nodiscard]] Result<DoorWords> read_door(std::span<const DoorFlag> table, const std::vector<std::string>& words);
+[[nodiscard]] Result<ForeignWords> read_foreign_line(std::span<const ForeignFlag> table,
+                                                     const std::vector<std::string>& words);
 
 // The same, and then what `open` makes of them, with ddlaunch's own flags; where help is asked for, that alone.
-[[nodiscard]] Result<Requested> go_through(std::span<const DoorFlag> table, const std::vector<std::string>& words,
-                                           const std::function<Result<Requested>(DoorWords)>& open);
+[[nodiscard]] Result<Requested> translate_line(std::span<const ForeignFlag> table,
+                                               const std::vector<std::string>& words,
+                                               const std::function<Result<Requested>(ForeignWords)>& open);
 
-// What all doors have: --quiet, --dry_run, and one note "no effect here: --a, --b".
-void pass_on_common(std::span<const DoorFlag> table, const DoorWords& words, Requested& requested);
+// What all of them have: --quiet, --dry_run, and one note "no effect here: --a, --b".
+void pass_on_common(std::span<const ForeignFlag> table, const ForeignWords& words, Requested& requested);
 
-[[nodiscard]] std::string door_help(std::string_view usage, std::span<const DoorFlag> table);
+[[nodiscard]] std::string foreign_help(std::string_view usage, std::span<const ForeignFlag> table);
 
 }  // namespace ddl::plan

@@ -10,13 +10,13 @@
 #include <string>
 #include <vector>
 
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
-[[nodiscard]] std::span<const DoorFlag> deepspeed_flags();
+[[nodiscard]] std::span<const ForeignFlag> deepspeed_flags();
 
 // `words` without the tool's name.
-[[nodiscard]] Result<Requested> through_deepspeed(const std::vector<std::string>& words, const DoorFacts& facts);
+[[nodiscard]] Result<Requested> through_deepspeed(const std::vector<std::string>& words, const ForeignFacts& facts);
 
 }  // namespace ddl::plan

@@ -10,11 +10,11 @@
 #include <vector>
 
 #include "plan/launchers/accelerate_settings.hpp"
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 namespace ddl::plan {
 
 // `words` without `accelerate launch`.
-[[nodiscard]] Result<Requested> through_accelerate(const std::vector<std::string>& words, const DoorFacts& facts);
+[[nodiscard]] Result<Requested> through_accelerate(const std::vector<std::string>& words, const ForeignFacts& facts);
 
 }  // namespace ddl::plan

@@ -1,4 +1,4 @@
-#include "plan/launchers/door.hpp"
+#include "plan/launchers/foreign_line.hpp"
 
 #include <algorithm>
 
@@ -13,11 +13,11 @@ namespace ddl::plan {
 
 namespace {
 
-Result<const DoorFlag*> by_long_name(std::span<const DoorFlag> table, const std::string& word) {
+Result<const ForeignFlag*> by_long_name(std::span<const ForeignFlag> table, const std::string& word) {
     const std::string name = underscored(word.substr(2));
-    std::vector<const DoorFlag*> shortened;
+    std::vector<const ForeignFlag*> shortened;
     std::vector<std::string> names;
-    for (const DoorFlag& flag : table) {
+    for (const ForeignFlag& flag : table) {
         if (flag.name == name || (!flag.other.empty() && flag.other == name)) {
             return &flag;
         }
@@ -38,14 +38,14 @@ Result<const DoorFlag*> by_long_name(std::span<const DoorFlag> table, const std:
 }
 
 // A second name of several letters (-np) goes before a letter; a value behind that (-Hfile) is split off in `word`.
-Result<const DoorFlag*> by_short_name(std::span<const DoorFlag> table, FlagWord& word) {
+Result<const ForeignFlag*> by_short_name(std::span<const ForeignFlag> table, FlagWord& word) {
     const std::string name = underscored(word.name.substr(1));
-    for (const DoorFlag& flag : table) {
+    for (const ForeignFlag& flag : table) {
         if (name.size() > 1 && flag.other == name) {
             return &flag;
         }
     }
-    for (const DoorFlag& flag : table) {
+    for (const ForeignFlag& flag : table) {
         if (flag.letter == word.text[1] && name.size() == 1) {
             return &flag;
         }
@@ -57,11 +57,12 @@ Result<const DoorFlag*> by_short_name(std::span<const DoorFlag> table, FlagWord&
     return fail(word.name + ": no such flag; see --help");
 }
 
-Result<void> take_foreign(std::span<const DoorFlag> table, FlagWords& line, FlagWord word, DoorWords& result) {
-    const Result<const DoorFlag*> flag = word.is_long() ? by_long_name(table, word.name) : by_short_name(table, word);
+Result<void> take_foreign(std::span<const ForeignFlag> table, FlagWords& line, FlagWord word, ForeignWords& result) {
+    const Result<const ForeignFlag*> flag =
+        word.is_long() ? by_long_name(table, word.name) : by_short_name(table, word);
     // A flag of ours in full goes before one without effect that it would be short for.
     if (const std::string name = word.is_long() ? underscored(word.name.substr(2)) : "";
-        is_flag_in_full(name) && (!flag || ((*flag)->door_class == DoorClass::kNoEffect && (*flag)->name != name))) {
+        is_flag_in_full(name) && (!flag || ((*flag)->support == Support::kNoEffect && (*flag)->name != name))) {
         const Flag own = flags_for_name(name).front();
         Result<std::string> value = line.value_of(word, info(own).value);
         return value ? set_typed(result.own, own, std::move(*value)) : fail(value.error().message);
@@ -69,7 +70,7 @@ Result<void> take_foreign(std::span<const DoorFlag> table, FlagWords& line, Flag
     if (!flag) {
         return fail(flag.error().message);
     }
-    if ((*flag)->door_class == DoorClass::kRefused) {
+    if ((*flag)->support == Support::kRefused) {
         return fail(word.name + ": " + std::string((*flag)->meaning));
     }
     Result<std::string> value = line.value_of(word, (*flag)->value);
@@ -85,9 +86,9 @@ Result<void> take_foreign(std::span<const DoorFlag> table, FlagWords& line, Flag
 
 }  // namespace
 
-Result<DoorWords> read_door(std::span<const DoorFlag> table, const std::vector<std::string>& words) {
+Result<ForeignWords> read_foreign_line(std::span<const ForeignFlag> table, const std::vector<std::string>& words) {
     FlagWords line(words);
-    DoorWords result;
+    ForeignWords result;
     const Result<void> read = line.read(
         [table, &line, &result](FlagWord word) { return take_foreign(table, line, std::move(word), result); });
     if (!read) {
@@ -97,9 +98,9 @@ Result<DoorWords> read_door(std::span<const DoorFlag> table, const std::vector<s
     return result;
 }
 
-Result<Requested> go_through(std::span<const DoorFlag> table, const std::vector<std::string>& words,
-                             const std::function<Result<Requested>(DoorWords)>& open) {
-    Result<DoorWords> read = read_door(table, words);
+Result<Requested> translate_line(std::span<const ForeignFlag> table, const std::vector<std::string>& words,
+                                 const std::function<Result<Requested>(ForeignWords)>& open) {
+    Result<ForeignWords> read = read_foreign_line(table, words);
     if (!read) {
         return tl::unexpected(read.error());
     }
@@ -121,15 +122,15 @@ Result<Requested> go_through(std::span<const DoorFlag> table, const std::vector<
     return requested;
 }
 
-void pass_on_common(std::span<const DoorFlag> table, const DoorWords& words, Requested& requested) {
+void pass_on_common(std::span<const ForeignFlag> table, const ForeignWords& words, Requested& requested) {
     for (const auto& [name, flag] : {std::pair{"quiet", Flag::kQuiet}, std::pair{"dry_run", Flag::kDryRun}}) {
         if (words.has(name)) {
             requested.set(flag, {"1", "--" + std::string(name), true});
         }
     }
     std::vector<std::string> names;
-    for (const DoorFlag& flag : table) {
-        if (flag.door_class == DoorClass::kNoEffect && words.has(flag.name)) {
+    for (const ForeignFlag& flag : table) {
+        if (flag.support == Support::kNoEffect && words.has(flag.name)) {
             names.push_back("--" + std::string(flag.name));
         }
     }
@@ -138,14 +139,14 @@ void pass_on_common(std::span<const DoorFlag> table, const DoorWords& words, Req
     }
 }
 
-std::string door_help(std::string_view usage, std::span<const DoorFlag> table) {
+std::string foreign_help(std::string_view usage, std::span<const ForeignFlag> table) {
     constexpr std::size_t kColumn = 34;
     std::string text = std::string(usage) + "\n\n";
-    for (const DoorFlag& flag : table) {
-        if (flag.door_class == DoorClass::kRefused) {
+    for (const ForeignFlag& flag : table) {
+        if (flag.support == Support::kRefused) {
             continue;
         }
-        const std::string effect = flag.door_class == DoorClass::kNoEffect ? "no effect here: " : "";
+        const std::string effect = flag.support == Support::kNoEffect ? "no effect here: " : "";
         text += help_line(flag.letter, flag.name, flag.value, effect + std::string(flag.meaning), kColumn);
     }
     return text;
