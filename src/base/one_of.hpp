@@ -2,6 +2,7 @@
 // .cpp. Each file that handles such a value would else compile these for all alternatives again.
 #pragma once
 
+#include <new>
 #include <type_traits>
 #include <utility>
 #include <variant>
@@ -20,6 +21,23 @@ public:
 
     template <IsAmong<Alternatives...> T>
     OneOf(T value) : Variant(std::in_place_type<T>, std::move(value)) {  // implicit, as std::variant's
+    }
+
+    OneOf(const OneOf&) = default;
+    OneOf(OneOf&&) noexcept = default;
+    ~OneOf() = default;
+
+    // Destroys and constructs: std::variant's own assignments take as long to compile as all the rest. A class that
+    // derives from this one must therefore add no data.
+    OneOf& operator=(OneOf&& other) noexcept {
+        Variant taken(std::move(other));  // `other` may be this one
+        Variant* const self = this;
+        self->~Variant();
+        new (self) Variant(std::move(taken));
+        return *this;
+    }
+    OneOf& operator=(const OneOf& other) {
+        return *this = OneOf(other);
     }
 };
 

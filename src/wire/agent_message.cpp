@@ -9,6 +9,7 @@
 
 #include "wire/agent_message_fields.hpp"
 #include "wire/json_depth.hpp"
+#include "wire/json_text.hpp"
 
 namespace ddl::wire {
 
@@ -210,7 +211,7 @@ std::string to_text(Message message) {
     object["type"] = kTypeNames[message.index()];
     Writer writer(object);
     std::visit([&](auto& value) { fields(writer, value); }, message);
-    return object.dump(-1, ' ', false, json::error_handler_t::replace);
+    return json_text(object);
 }
 
 // How much of the texts that workers wrote goes into a message; each step is tried until the message fits.
@@ -304,7 +305,7 @@ Result<Message> parse(std::string_view text) {
     if (nested_too_deep(text)) {
         return fail("agent message is nested deeper than " + std::to_string(kMaxJsonDepth) + " levels");
     }
-    const json object = json::parse(text, nullptr, false);
+    const json object = parse_json(text);
     if (!object.is_object()) {
         return fail("agent message is not a JSON object");
     }

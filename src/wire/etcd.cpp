@@ -9,15 +9,12 @@
 
 #include "base/text.hpp"
 #include "wire/json_depth.hpp"
+#include "wire/json_text.hpp"
 
 namespace ddl::wire {
 namespace {
 
 using nlohmann::json;
-
-std::string text_of(const json& value) {
-    return value.dump(-1, ' ', false, json::error_handler_t::replace);
-}
 
 // The first key behind all that begin with `prefix`.
 std::string end_of(std::string prefix) {
@@ -158,14 +155,14 @@ EtcdFound result_of(const json& object, bool& sound) {
     return range == nullptr ? EtcdFound{} : found_of(*range, sound);
 }
 
-Result<json> parse(std::string_view body) {
+Result<json> parse_body(std::string_view body) {
     if (body.size() > kMaxEtcdReply) {
         return fail("etcd's reply is too long: " + std::to_string(body.size()) + " bytes");
     }
     if (nested_too_deep(body)) {
         return fail("etcd's reply is nested deeper than " + std::to_string(kMaxJsonDepth) + " levels");
     }
-    json value = json::parse(body, nullptr, false);
+    json value = parse_json(body);
     if (!value.is_object()) {
         return fail("etcd's reply is no JSON object; is it etcd 3.4 or later that answers there?");
     }
@@ -174,7 +171,7 @@ Result<json> parse(std::string_view body) {
 
 // A reply, or the "result" of one line of a stream; a stream's "error" is one.
 Result<json> parse_result(std::string_view body) {
-    Result<json> value = parse(body);
+    Result<json> value = parse_body(body);
     if (!value) {
         return value;
     }
@@ -207,33 +204,33 @@ constexpr std::array<std::int8_t, 256> kDigitValues = digit_values();
 }  // namespace
 
 std::string encode(const EtcdTxn& request) {
-    return text_of({{"compare", json::array({{{"key", base64(request.key)},
-                                              {"target", "CREATE"},
-                                              {"result", "EQUAL"},
-                                              {"create_revision", std::to_string(request.create_revision)}}})},
-                    {"success", operations_body(request.then)},
-                    {"failure", operations_body(request.otherwise)}});
+    return json_text({{"compare", json::array({{{"key", base64(request.key)},
+                                                {"target", "CREATE"},
+                                                {"result", "EQUAL"},
+                                                {"create_revision", std::to_string(request.create_revision)}}})},
+                      {"success", operations_body(request.then)},
+                      {"failure", operations_body(request.otherwise)}});
 }
 
 std::string encode(const EtcdRange& request) {
-    return text_of(range_body(request));
+    return json_text(range_body(request));
 }
 
 std::string encode(const EtcdWatch& request) {
-    return text_of({{"create_request",
-                     {{"key", base64(request.key)}, {"start_revision", std::to_string(request.start_revision)}}}});
+    return json_text({{"create_request",
+                       {{"key", base64(request.key)}, {"start_revision", std::to_string(request.start_revision)}}}});
 }
 
 std::string encode(const EtcdGrant& request) {
-    return text_of({{"TTL", std::to_string(request.seconds)}});
+    return json_text({{"TTL", std::to_string(request.seconds)}});
 }
 
 std::string encode(const EtcdLeaseId& request) {
-    return text_of({{"ID", std::to_string(request.id)}});
+    return json_text({{"ID", std::to_string(request.id)}});
 }
 
 std::string encode(const EtcdUser& request) {
-    return text_of({{"name", request.name}, {"password", request.password}});
+    return json_text({{"name", request.name}, {"password", request.password}});
 }
 
 Result<EtcdTxnReply> decode_etcd_txn(std::string_view body) {
@@ -311,7 +308,7 @@ Result<std::string> decode_etcd_token(std::string_view body) {
 }
 
 std::string etcd_error(int status, std::string_view body) {
-    if (const Result<json> value = parse(body)) {
+    if (const Result<json> value = parse_body(body)) {
         bool sound = true;
         const json* error = find(*value, "error");
         const json& object = error != nullptr && error->is_object() ? *error : *value;

@@ -6,18 +6,15 @@
 #include <nlohmann/json.hpp>
 
 #include "wire/json_depth.hpp"
+#include "wire/json_text.hpp"
 
 namespace ddl::wire {
 namespace {
 
 using nlohmann::json;
 
-json parse(std::string_view text) {
-    return nested_too_deep(text) ? json() : json::parse(text, nullptr, false);
-}
-
-std::string text_of(const json& value) {
-    return value.dump(-1, ' ', false, json::error_handler_t::replace);
+json parse_record(std::string_view text) {
+    return nested_too_deep(text) ? json() : parse_json(text);
 }
 
 // Takes fields out of an object; remembers whether all were there and of the right kind.
@@ -69,11 +66,11 @@ private:
 }  // namespace
 
 std::string encode(const LeaderRecord& record) {
-    return text_of({{"node", record.node},
-                    {"incarnation", record.incarnation},
-                    {"address", record.address},
-                    {"port", record.port},
-                    {"lease", static_cast<std::uint64_t>(record.lease)}});
+    return json_text({{"node", record.node},
+                      {"incarnation", record.incarnation},
+                      {"address", record.address},
+                      {"port", record.port},
+                      {"lease", static_cast<std::uint64_t>(record.lease)}});
 }
 
 std::string encode(const StoredRound& record) {
@@ -81,14 +78,14 @@ std::string encode(const StoredRound& record) {
     for (const StoredPlace& place : record.places) {
         places.push_back({{"name", place.name}, {"workers", static_cast<unsigned>(place.workers)}});
     }
-    return text_of({{"term", record.generation.term},
-                    {"counter", record.generation.counter},
-                    {"restart_count", static_cast<unsigned>(record.restart_count)},
-                    {"places", std::move(places)}});
+    return json_text({{"term", record.generation.term},
+                      {"counter", record.generation.counter},
+                      {"restart_count", static_cast<unsigned>(record.restart_count)},
+                      {"places", std::move(places)}});
 }
 
 Result<LeaderRecord> decode_leader(std::string_view text) {
-    const json value = parse(text);
+    const json value = parse_record(text);
     Taker taker(value);
     LeaderRecord record;
     taker.take("node", record.node);
@@ -100,7 +97,7 @@ Result<LeaderRecord> decode_leader(std::string_view text) {
 }
 
 Result<StoredRound> decode_round(std::string_view text) {
-    const json value = parse(text);
+    const json value = parse_record(text);
     Taker taker(value);
     StoredRound record;
     taker.take("term", record.generation.term);

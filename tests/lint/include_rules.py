@@ -28,7 +28,7 @@ class Layer:
 LAYERS = {
     # A pipe without a writer can be told only by what POSIX has.
     "base": Layer(headers={header + "@small_file.cpp" for header in ("fcntl.h", "poll.h", "sys/stat.h", "unistd.h")}),
-    "wire": Layer({"base"}, libraries={"nlohmann@agent_message*", "nlohmann@etcd*"}),
+    "wire": Layer({"base"}, libraries={"nlohmann@agent_message*", "nlohmann@etcd*", "nlohmann@json_text.*"}),
     "plan": Layer({"base"}, libraries={"nlohmann@json_tree.cpp"}),
     "core": Layer({"base", "wire", "plan"}),
     "os": Layer({"base"}, posix=True),

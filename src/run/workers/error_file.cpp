@@ -11,6 +11,7 @@
 #include "base/text.hpp"
 #include "os/fd.hpp"
 #include "run/workers/cut_json.hpp"
+#include "wire/json_text.hpp"
 
 namespace ddl::run {
 namespace {
@@ -61,8 +62,7 @@ std::string message_in(const json& root) {
 
 // What any terminal and any JSON writer can take: control characters and bytes that are no UTF-8 are replaced.
 std::string presentable(const std::string& text) {
-    const std::string valid =
-        json::parse(json(text).dump(-1, ' ', false, json::error_handler_t::replace)).get<std::string>();
+    const std::string valid = wire::parse_json(wire::json_text(text)).get<std::string>();
     return std::string(trim(printable(valid, "\n\t")));
 }
 
@@ -74,7 +74,7 @@ std::string read_error_file(const std::string& path) {
         return "";
     }
     const bool is_cut = text.size() == kMaxBytes;
-    const json root = json::parse(is_cut ? close_cut_json(text) : text, nullptr, false);
+    const json root = wire::parse_json(is_cut ? close_cut_json(text) : text);
     const std::string message = root.is_discarded() ? "" : presentable(message_in(root));
     if (!message.empty()) {
         return message;
