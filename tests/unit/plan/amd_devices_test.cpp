@@ -32,13 +32,13 @@ std::string seen(const DeviceVariables& variables, const GpuInventory& inventory
     return join(texts, " ");
 }
 
-struct Row {
+struct AmdRow {
     DeviceVariables variables;  // CUDA's, HIP's, ROCR's
     std::string expected;       // on four GPUs
 };
 
 TEST(AmdDevices, OnFourGpus) {
-    const std::vector<Row> rows = {
+    const std::vector<AmdRow> rows = {
         {{}, "0>0 1>1 2>2 3>3"},
         {{"1,2", {}, {}}, "1>1 2>2"},
         {{{}, "3", {}}, "3>3"},
@@ -56,7 +56,7 @@ TEST(AmdDevices, OnFourGpus) {
         {{{}, "", {}}, ""},
         {{"-1", {}, {}}, ""},
     };
-    for (const Row& row : rows) {
+    for (const AmdRow& row : rows) {
         EXPECT_EQ(seen(row.variables, amd(4)), row.expected) << who_narrows(row.variables, amd(4));
     }
 }

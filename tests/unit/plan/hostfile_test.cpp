@@ -26,13 +26,13 @@ std::string shown(const std::vector<HostSlots>& hosts) {
     return join(texts, " ");
 }
 
-struct Row {
+struct HostfileRow {
     std::string text;
     std::string outcome;  // the hosts, or a part of the error
 };
 
 TEST(Hostfile, TakesAndRefusesWhatDeepspeedDoes) {
-    const std::vector<Row> rows = {
+    const std::vector<HostfileRow> rows = {
         {"h slots=2", "h:0,1"},
         {"h\tslots=1\n", "h:0"},
         {"  h   slots=2  \r\n", "h:0,1"},
@@ -54,7 +54,7 @@ TEST(Hostfile, TakesAndRefusesWhatDeepspeedDoes) {
         {"", "f: names no host"},
         {"# nothing\n\n", "f: names no host"},
     };
-    for (const Row& row : rows) {
+    for (const HostfileRow& row : rows) {
         const Result<Hostfile> file = parse_hostfile(row.text, "f");
         if (file) {
             EXPECT_EQ(shown(file->hosts), row.outcome) << row.text;
@@ -66,7 +66,7 @@ TEST(Hostfile, TakesAndRefusesWhatDeepspeedDoes) {
 
 // Editors, spreadsheets, web pages and other tools: what is clear is taken, the rest is named.
 TEST(Hostfile, AsPeopleSaveIt) {
-    const std::vector<Row> rows = {
+    const std::vector<HostfileRow> rows = {
         {"a slots=1\rb slots=2\r", "a:0 b:0,1"},
         {"a slots=1\r\n\r\nb slots=2\n\n \n", "a:0 b:0,1"},
         {"h Slots = 2", "h:0,1"},
@@ -93,7 +93,7 @@ TEST(Hostfile, AsPeopleSaveIt) {
         {"h\xFC slots=2", "; character 2 is the byte FC"},
         {"```\nh slots=2\n```", "f:1: \"```\" is not a host"},
     };
-    for (const Row& row : rows) {
+    for (const HostfileRow& row : rows) {
         const Result<Hostfile> file = parse_hostfile(row.text, "f");
         EXPECT_THAT(file ? shown(file->hosts) : file.error().message, HasSubstr(row.outcome)) << row.text;
         EXPECT_EQ(file.has_value(), !row.outcome.empty() && row.outcome.find(":0") != std::string::npos) << row.text;
@@ -133,7 +133,7 @@ std::string outcome(const Result<std::vector<HostSlots>>& left) {
 }
 
 TEST(HostFilter, Include) {
-    const std::vector<Row> rows = {
+    const std::vector<HostfileRow> rows = {
         {"worker-0@worker-1:0,2", "worker-0:0,1,2,3 worker-1:0,2"},
         {"worker-1@worker-0:1", "worker-0:1 worker-1:0,1,2,3"},
         {"worker-1:3,1", "worker-1:1,3"},
@@ -150,7 +150,7 @@ TEST(HostFilter, Include) {
         {"worker-0@", "\"\" is no host"},
         {"", "\"\" is no host"},
     };
-    for (const Row& row : rows) {
+    for (const HostfileRow& row : rows) {
         EXPECT_THAT(outcome(include_hosts(pool(), row.text)), HasSubstr(row.outcome)) << row.text;
     }
 }
@@ -158,21 +158,21 @@ TEST(HostFilter, Include) {
 TEST(HostFilter, AHostWithAUserIsNamedWithoutIt) {
     const std::vector<HostSlots> users = {{"root@h1", {0, 1}}, {"me@h2", {0}}, {"h3", {0}},
                                           {"a@h3", {0}},       {"a@h4", {0}},  {"b@h4", {0}}};
-    const std::vector<Row> rows = {
+    const std::vector<HostfileRow> rows = {
         {"h1:1@h2", "root@h1:1 me@h2:0"},
         {"h3", "h3:0"},
         {"root@h1", "\"root\" is a user of the hostfile; @ stands between hosts here, so try h1 alone"},
         {"h4", "\"h4\" is a@h4 and b@h4 in the hostfile"},
         {"h11", "did you mean h1?"},
     };
-    for (const Row& row : rows) {
+    for (const HostfileRow& row : rows) {
         EXPECT_THAT(outcome(include_hosts(users, row.text)), HasSubstr(row.outcome)) << row.text;
     }
     EXPECT_THAT(outcome(exclude_hosts({{"root@h1", {0}}, {"h2", {0}}}, "h1")), "h2:0");
 }
 
 TEST(HostFilter, Exclude) {
-    const std::vector<Row> rows = {
+    const std::vector<HostfileRow> rows = {
         {"worker-1:0", "worker-0:0,1,2,3 worker-1:1,2,3"},
         {"worker-1", "worker-0:0,1,2,3"},
         {"worker-0:0,1@worker-1:3", "worker-0:2,3 worker-1:0,1,2"},
@@ -181,7 +181,7 @@ TEST(HostFilter, Exclude) {
         {"worker-1:9", "worker-1 has no slot 9"},
         {"zzz", "\"zzz\" is no host"},
     };
-    for (const Row& row : rows) {
+    for (const HostfileRow& row : rows) {
         const std::string seen = outcome(exclude_hosts(pool(), row.text));
         EXPECT_TRUE(row.outcome.empty() ? seen.empty() : seen.find(row.outcome) == 0) << row.text << ": " << seen;
     }

@@ -36,20 +36,20 @@ constexpr std::array<EndpointCase, 9> kEndpoints = {{{"node 0's name", {"h0", "h
 
 constexpr Told kNone = {kUnsaid, kUnsaid};
 
-struct Row {
+struct HostingRow {
     const char* backend;  // none: c10d with an endpoint, static with --master-addr
     Told ranks;
     Told is_host;
     const char* right;  // by endpoint; j: one job, -: none, and both say why
 };
 
-const std::vector<Row>& table() {
+const std::vector<HostingRow>& table() {
     static constexpr Told kRight = {"0", "1"};
     static constexpr Told kSame = {"0", "0"};
     static constexpr Told kOne = {"1", "0"};
     static constexpr Told kEvery = {"1", "1"};
     static constexpr Told kNobody = {"0", "0"};
-    static const std::vector<Row> rows = {
+    static const std::vector<HostingRow> rows = {
         {"c10d", kNone, kNone, "jjjjjj---"},     {"c10d", kNone, kOne, "jjjjjjj--"},
         {"c10d", kNone, kEvery, "jjjjjjj--"},    {"c10d", kNone, kNobody, "jjjjjj---"},
         {"c10d", kRight, kNone, "jjjjjj---"},    {"c10d", kRight, kOne, "jjjjjjj--"},
@@ -66,7 +66,7 @@ const std::vector<Row>& table() {
     return rows;
 }
 
-LaunchPlan plan_of(const Row& row, std::size_t node, const char* host, bool name_backend) {
+LaunchPlan plan_of(const HostingRow& row, std::size_t node, const char* host, bool name_backend) {
     const bool is_static = std::string(row.backend) == "static";
     Requested requested = request({{Flag::kNnodes, "2"}, {is_static ? Flag::kMasterAddr : Flag::kRdzvEndpoint, host}});
     const auto set = [&requested](Flag flag, const std::string& text) {
@@ -126,7 +126,7 @@ std::size_t meets_at(const std::array<Node, kNodes>& nodes, std::size_t number) 
     return hosts(node.reaches) ? node.reaches : kNodes;
 }
 
-void check(const Row& row, std::size_t endpoint, bool name_backend) {
+void check(const HostingRow& row, std::size_t endpoint, bool name_backend) {
     const EndpointCase& where = kEndpoints[endpoint];
     const std::string what = std::string(row.backend) + ", node ranks " + row.ranks[0] + "/" + row.ranks[1] +
                              ", is_host " + row.is_host[0] + "/" + row.is_host[1] + ", endpoint: " + where.name;
@@ -143,7 +143,7 @@ void check(const Row& row, std::size_t endpoint, bool name_backend) {
 
 TEST(Hosting, TwoNodesFormOneJobOrBothSayWhyNot) {
     EXPECT_EQ(table().size(), 2U * 3U * 4U);
-    for (const Row& row : table()) {
+    for (const HostingRow& row : table()) {
         ASSERT_EQ(std::string(row.right).size(), kEndpoints.size());
         for (std::size_t endpoint = 0; endpoint < kEndpoints.size(); ++endpoint) {
             check(row, endpoint, true);
