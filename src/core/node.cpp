@@ -3,407 +3,467 @@
 #include <algorithm>
 #include <utility>
 
-namespace ddl::core {
+#include "base/loopback.hpp"
+#include "core/deadline.hpp"
+#include "core/election/service_election.hpp"
+#include "core/election/voter_election.hpp"
+#include "core/rounds/coordinator.hpp"
 
-Node::Node(NodeSettings settings, Instant now)
-    : settings_(std::move(settings)), now_(now), agent_(settings_.agent, now), takeover_(settings_.takeover, now) {
+namespace ddl::core {
+namespace {
+
+template <class... Handlers>
+struct Cases : Handlers... {
+    using Handlers::operator()...;
+};
+template <class... Handlers>
+Cases(Handlers...) -> Cases<Handlers...>;
+
+template <class... Kinds>
+bool is_any_of(const wire::Message& message) {
+    return (std::holds_alternative<Kinds>(message) || ...);
 }
 
-std::vector<NodeEffect> Node::step(const NodeEvent& event, Instant now) {
-    // Measured by what was due, unlike a coordinator's absence: whoever follows a silent one has long pauses itself.
-    const Duration lease = settings_.coordinator.terms.lease;
-    if (const auto deadline = next_deadline(); deadline && now - *deadline > 3 * lease / 10) {
-        absent_until_ = now + lease;
+std::unique_ptr<Election> make_election(const NodeSettings& settings) {
+    if (settings.coordinator.terms.backend == "etcd") {
+        return std::make_unique<ServiceElection>();
     }
-    now_ = now;
-    std::visit([this](const auto& e) { on(e); }, event);
+    return std::make_unique<VoterElection>(settings.coordinator.terms, settings.coordinator.self, settings.endpoints);
+}
+
+}  // namespace
+
+Node::Node(const NodeSettings& settings, Instant now)
+    : settings_(settings), now_(now), agent_(settings.agent, now), election_(make_election(settings)) {
+}
+
+Node::Node(Node&&) noexcept = default;
+Node::~Node() = default;
+
+std::vector<NodeEffect> Node::step(const NodeEvent& event, Instant now) {
+    const Duration lease = settings_.coordinator.terms.lease;
+    if (now - std::exchange(now_, now) > longest_pause(lease) &&
+        now - next_deadline().value_or(now) > longest_pause(lease)) {
+        suspended_until_ = now + lease;
+    }
+    route(event);
     work();
     if (agent_.idle()) {
-        end_kept_connections();
+        close_kept_connections();
     }
     return std::exchange(effects_, {});
 }
 
 std::optional<Instant> Node::next_deadline() const {
-    std::optional<Instant> next = agent_.next_deadline();
-    for (const auto& deadline : {takeover_.next_deadline(), coordinator_ ? coordinator_->next_deadline() : std::nullopt,
-                                 resume_at_, holder_answers_until_}) {
-        if (deadline && (!next || *deadline < *next)) {
-            next = deadline;
-        }
-    }
-    return next;
-}
-
-// The owner of the endpoint has nobody to ask where the coordinator is: after a while without any it is the one again.
-void Node::dial(std::optional<wire::Contact> leader) {
-    dial_when_idle(std::move(leader));
-    effects_.emplace_back(*std::exchange(after_link_, std::nullopt));
-}
-
-void Node::dial_when_idle(std::optional<wire::Contact> leader) {
-    constexpr auto kResume = std::chrono::seconds(3);
-    after_link_ = Dial{std::move(leader)};
-    if (owner_ && !leaving_ && !resume_at_ && !settings_.coordinator.authority_outside) {
-        resume_at_ = now_ + kResume;
-    }
-}
-
-void Node::end_kept_connections() {
-    if (after_link_) {
-        effects_.emplace_back(*std::exchange(after_link_, std::nullopt));
-    }
-    for (const PeerId peer : std::exchange(after_office_, {})) {
-        if (settings_.coordinator.authority_outside) {  // it is not lost, and the election may not have told them yet
-            effects_.emplace_back(ToPort{peer, wire::Retire{0, {}, office_lost_}});
-        }
-        effects_.emplace_back(DropAtPort{peer});
-    }
-}
-
-void Node::put(Inner event) {
-    queue_.push_back(std::move(event));
-}
-
-void Node::work() {
-    while (!queue_.empty()) {
-        const Inner event = std::move(queue_.front());
-        queue_.pop_front();
-        const auto perform_all = [this](const auto& effects) {
-            for (const auto& effect : effects) {
-                std::visit([this](const auto& e) { perform(e); }, effect);
-            }
-        };
-        if (const auto* of_agent = std::get_if<AgentEvent>(&event)) {
-            perform_all(agent_.step(*of_agent, now_));
-        } else if (const auto* of_takeover = std::get_if<TakeoverEvent>(&event)) {
-            perform_all(takeover_.step(*of_takeover, now_));
-        } else if (coordinator_) {
-            const auto effects = coordinator_->step(std::get<CoordinatorEvent>(event), now_);
-            const LeadsIn leads{coordinator_->term(), coordinator_->has_opened()};
-            if (leads.opened) {
-                forget_endpoint();
-            }
-            if (leads.term != leads_.term || leads.opened != leads_.opened) {
-                leads_ = leads;
-                gave_way_ = gave_way_ && !leads.opened;
-                put(TakeoverEvent(leads));
-            }
-            perform_all(effects);
-        }
-    }
+    return earliest({agent_.next_deadline(), election_->next_deadline(),
+                     coordinator_ ? coordinator_->next_deadline() : std::nullopt,
+                     probe_ ? probe_->answer_by : std::nullopt});
 }
 
 // ---- what comes in ----------------------------------------------------------------------------------------------
 
-void Node::on(const AgentEvent& event) {
-    if (const auto* signal = std::get_if<SignalCame>(&event)) {
-        const std::vector<int>& forwarded = settings_.agent.forward_signals;
-        if (std::find(forwarded.begin(), forwarded.end(), signal->signal) == forwarded.end()) {
-            leave();
-        }
-    } else if (const auto* judged = std::get_if<WorkerJudged>(&event)) {
-        if (judged->verdict.kind == wire::VerdictKind::kExcludeNode) {
-            leave();
-        }
-    }
-    put(event);
-}
-
-void Node::leave() {
-    leaving_ = true;  // so it does not coordinate again: others would lose that at once
-    resume_at_.reset();
-    put(TakeoverEvent(LeavingJob{}));
-}
-
-void Node::on(const OwnsEndpoint& event) {
-    owner_ = true;
-    named_ = event.named;
-    takeover_.lead_as_owner(settings_.coordinator.terms.job_id, settings_.coordinator.term);
-    coordinate(settings_.coordinator);
-    put(TakeoverEvent(OwnerBegins{}));
-}
-
-void Node::on(const PortOpened& event) {
-    port_ = event;
+void Node::route(const NodeEvent& event) {
     wire::Contact& self = settings_.coordinator.self;
-    self.port = event.port;
-    self.address = event.host.empty() ? self.address : event.host;
-    takeover_.reached_at(event.port, event.host);
-}
-
-void Node::on(const PortArrived& event) {
-    callers_[event.peer] = event.address;
-    learn_address(event.own_address);
-}
-
-void Node::on(const PortSaid& event) {
-    const bool asks_for_vote = std::holds_alternative<wire::VoteRequest>(event.message);
-    if (callers_.count(event.peer) == 0 || (finished_ && asks_for_vote)) {
-        return;  // it has been dropped since, or this node's vote has gone with its last word
-    }
-    const bool about_office = asks_for_vote || std::holds_alternative<wire::Seek>(event.message) ||
-                              std::holds_alternative<wire::Redirect>(event.message);
-    const auto* hello = std::get_if<wire::Hello>(&event.message);
-    if (hello != nullptr && !coordinator_ && settings_.coordinator.authority_outside) {
-        greeters_[event.peer] = *hello;
-    }
-    if (about_office || !coordinator_) {
-        put(TakeoverEvent(CallerSaid{event.peer, event.message}));
-        return;
-    }
-    if (peers_.insert(event.peer).second) {
-        const std::string& reached_at = settings_.coordinator.self.address;
-        put(CoordinatorEvent(PeerArrived{event.peer, callers_[event.peer], reached_ ? reached_at : ""}));
-    }
-    put(CoordinatorEvent(PeerSaid{event.peer, event.message}));
-}
-
-void Node::on(const PortGone& event) {
-    callers_.erase(event.peer);
-    after_office_.erase(event.peer);
-    greeters_.erase(event.peer);
-    put(TakeoverEvent(CallerGone{event.peer}));
-    if (peers_.erase(event.peer) > 0) {
-        put(CoordinatorEvent(PeerGone{event.peer, event.why}));
-    }
-}
-
-void Node::on(const LinkUp& event) {
-    if (!coordinator_) {
-        linked_ = true;
-        link_ = event;
-        welcomed_in_ = 0;
-        put(AgentEvent(SessionUp{event.own_address, false}));
-    }
-}
-
-void Node::on(const LinkSaid& event) {
-    if (linked_) {
-        from_coordinator(event.message);
-    }
-}
-
-void Node::on(const LinkDown& event) {
-    lose_link(event.why, true);
-}
-
-void Node::lose_link(const std::string& why, bool ended, bool replaced) {
-    if (!std::exchange(linked_, false)) {
-        if (after_link_) {  // there is nothing left to keep
-            dial(after_link_->leader);
-        }
-        return;
-    }
-    put(AgentEvent(SessionDown{why, replaced}));
-    put(TakeoverEvent(LeaderLost{ended}));
-    dial(std::nullopt);
-    if (ended && settings_.coordinator.authority_outside) {
-        effects_.emplace_back(CoordinatorEnded{members_});
-    }
-}
-
-bool Node::of_another_job(const wire::Refused& refused) const {
-    const wire::JobTerms& terms = settings_.coordinator.terms;
-    return settings_.shares_ports && linked_ && terms.job_id_typed && !refused.job_id.empty() &&
-           refused.job_id != terms.job_id;
-}
-
-void Node::from_coordinator(const wire::Message& message) {
-    const bool turned_away =
-        std::holds_alternative<wire::Refused>(message) || std::holds_alternative<wire::JobOver>(message);
-    if (!port_taken_.empty() && turned_away) {
-        fail_for_port();
-        return;
-    }
-    if (const auto* welcome = std::get_if<wire::Welcome>(&message)) {
-        resume_at_.reset();
-        if (!std::exchange(port_taken_, "").empty()) {
-            forget_endpoint();
-        }
-        if (!coordinator_) {
-            followed_ = true;
-            refused_.clear();
-        }
-        link_leader_ = welcome->coordinator.incarnation;
-        welcomed_in_ = welcome->term;
-        former_retired_ = leader_leaves_ = false;
-        settings_.coordinator.terms.job_id = welcome->job_id;  // it stays the job's, whoever coordinates next
-        put(TakeoverEvent(LeaderWelcomed{welcome->job_id, welcome->term, welcome->coordinator}));
-    } else if (std::holds_alternative<wire::Redirect>(message)) {
-        put(TakeoverEvent(CallSaid{"", message}));
-        return;
-    } else if (const auto* refused = std::get_if<wire::Refused>(&message); refused && of_another_job(*refused)) {
-        lose_link("job " + refused->job_id + " has that port", false);
-        return;
-    } else if (const auto* retire = std::get_if<wire::Retire>(&message)) {
-        linked_ = false;
-        former_retired_ = true;
-        dial(std::nullopt);
-        put(AgentEvent(SessionDown{retire->why}));
-        put(TakeoverEvent(LeaderSaid{message}));
-        if (settings_.coordinator.authority_outside) {
-            effects_.emplace_back(CoordinatorEnded{members_});
-        }
-        return;
-    } else if (const auto* assignment = std::get_if<wire::Assignment>(&message)) {
-        members_ = assignment->group_world_size;
-        put(TakeoverEvent(LeaderSaid{message}));
-    } else if (std::holds_alternative<wire::Propose>(message) || std::holds_alternative<wire::Lease>(message)) {
-        const auto* lease = std::get_if<wire::Lease>(&message);
-        leader_leaves_ = lease == nullptr ? leader_leaves_ : lease->leaving;
-        put(TakeoverEvent(LeaderSaid{message}));
-    }
-    put(AgentEvent(FromCoordinator{message}));
-}
-
-void Node::on(const CallUp& event) {
-    refused_.erase(event.incarnation);
-    if (event.incarnation == doubted_) {
-        const wire::Contact& self = settings_.coordinator.self;
-        effects_.emplace_back(SayTo{doubted_, wire::Seek{settings_.coordinator.terms.job_id, self.incarnation}});
-    } else {
-        put(TakeoverEvent(event));
-    }
-}
-
-void Node::on(const CallSaid& event) {
-    if (event.incarnation == doubted_) {
-        judge_endpoint(event.message);
-    } else {
-        put(TakeoverEvent(event));
-    }
-}
-
-void Node::on(const CallDown& event) {
-    if (event.incarnation == doubted_ && holder_answers_until_) {
-        fail_for_port();
-        return;
-    }
-    put(TakeoverEvent(event));
-}
-
-// The time that a new coordinator waits for survivors is also that in which it hears of a job that its endpoint's owner
-// may have begun meanwhile: it is saved only where nobody listens there.
-void Node::on(const CallRefused& event) {
-    if (event.incarnation == doubted_ && holder_answers_until_) {
-        fail_for_port();
-        return;
-    }
-    refused_.insert(event.incarnation);
-    put(TakeoverEvent(CallDown{event.incarnation}));
-    const std::vector<wire::Contact>& endpoints = settings_.takeover.endpoints;
-    if (owner_ || (!endpoints.empty() && refused_.count(endpoints.front().incarnation) > 0)) {
-        for (const std::string& called : refused_) {
-            put(CoordinatorEvent(VoterEnded{called}));
-        }
-    }
-}
-
-void Node::on(const RoundAgreed& event) {
-    put(CoordinatorEvent(event));
-}
-
-void Node::on(const NodeTime& /*event*/) {
-    const auto due = [this](const auto& part) {
-        const std::optional<Instant> deadline = part.next_deadline();
-        return deadline && *deadline <= now_;
+    const auto is_probe = [this](const auto& call) {
+        return probe_ && probe_->call == call.incarnation;
     };
-    if (due(agent_)) {
-        put(AgentEvent(AgentTime{}));
+    const Cases cases{
+        [this](const AgentEvent& e) { on_agent_event(e); },
+        [this](const NodeTime& /*e*/) { on_time(); },
+        [this, &self](const PortOpened& e) {
+            at_an_endpoint_ = e.candidate;
+            self.port = e.port;
+            self.address = e.host.empty() ? self.address : e.host;
+            election_->reached_at(self);
+        },
+        [this](const OwnsEndpoint& e) {
+            known_by_ = e.named ? KnownBy::kEndpoint : KnownBy::kNothingYet;
+            to_election(BecameHost{});
+        },
+        [this](const EndpointElsewhere& e) {
+            if (coordinator_ && !coordinator_->standing().opened) {
+                probe_ = {e.endpoint.incarnation};
+                emit(Call{e.endpoint});
+            }
+        },
+        [this](const PortTaken& e) {
+            port_taken_ = e.why;
+            probe_ = {e.holder.incarnation, now_ + std::chrono::seconds(1)};
+            emit(Call{e.holder});
+        },
+        [this](const PortArrived& e) {
+            callers_[e.peer] = {e.address};
+            learn_address(e.own_address);
+        },
+        [this](const PortSaid& e) { on_port_said(e.peer, e.message); },
+        [this](const PortGone& e) { on_port_gone(e); },
+        [this](const LinkUp& e) {
+            if (!coordinator_) {
+                link_.up = e;
+                to_agent(SessionUp{e.own_address, false});
+            }
+        },
+        [this](const LinkSaid& e) {
+            if (link_.up) {
+                on_coordinator_said(e.message);
+            }
+        },
+        [this](const LinkDown& e) { on_link_down(e.why, true); },
+        [this, &self, is_probe](const CallUp& e) {
+            is_probe(e) ? emit(SayTo{e.incarnation, wire::Seek{settings_.coordinator.terms.job_id, self.incarnation}})
+                        : to_election(e);
+        },
+        [this, is_probe](const CallSaid& e) { is_probe(e) ? on_probe_answer(e.message) : to_election(e); },
+        [this, is_probe](const CallDown& e) { is_probe(e) && probe_->answer_by ? fail_for_port() : to_election(e); },
+        [this](const MayLeadUntil& e) { to_coordinator(e); },
+        [this](const RoundWritten& e) { to_coordinator(e); },
+        [this](const auto& decision_of_a_service) { to_election(decision_of_a_service); },
+    };
+    std::visit(cases, event);
+}
+
+void Node::on_agent_event(const AgentEvent& event) {
+    const std::vector<int>& forwarded = settings_.agent.forward_signals;
+    const auto* signal = std::get_if<SignalCame>(&event);
+    const auto* judged = std::get_if<WorkerJudged>(&event);
+    if ((signal != nullptr && std::find(forwarded.begin(), forwarded.end(), signal->signal) == forwarded.end()) ||
+        (judged != nullptr && judged->verdict.kind == wire::VerdictKind::kExcludeNode)) {
+        to_election(LeavingJob{});
     }
-    if (coordinator_ && due(*coordinator_)) {
-        put(CoordinatorEvent(TimePassed{}));
+    to_agent(event);
+}
+
+void Node::on_port_said(PeerId id, const wire::Message& message) {
+    const auto caller = callers_.find(id);
+    if (caller == callers_.end() || (finished_ && is_any_of<wire::VoteRequest>(message))) {
+        return;
     }
-    if (due(takeover_)) {
-        put(TakeoverEvent(TakeoverTime{}));
+    if (!coordinator_ || is_any_of<wire::VoteRequest, wire::Seek, wire::Redirect>(message)) {
+        to_election(CallerSaid{id, message});
+        return;
     }
-    if (holder_answers_until_ && *holder_answers_until_ <= now_) {
+    if (!std::exchange(caller->second.is_peer, true)) {
+        const bool learned = known_by_ > KnownBy::kNothingYet;
+        to_coordinator(PeerArrived{id, caller->second.address, learned ? settings_.coordinator.self.address : ""});
+    }
+    to_coordinator(PeerSaid{id, message});
+}
+
+void Node::on_port_gone(const PortGone& gone) {
+    callers_.erase(gone.peer);
+    to_election(CallerGone{gone.peer});
+    to_coordinator(PeerGone{gone.peer, gone.why});
+}
+
+void Node::on_link_down(const std::string& why, bool ended) {
+    if (end_session()) {
+        to_agent(SessionDown{why});
+        to_election(LeaderLost{ended});
+        dial();
+    } else if (link_.next) {  // there is nothing left to keep
+        dial(link_.next->leader);
+    }
+}
+
+void Node::on_coordinator_said(const wire::Message& message) {
+    wire::JobTerms& terms = settings_.coordinator.terms;
+    const auto* refused = std::get_if<wire::Refused>(&message);
+    if (!port_taken_.empty() && is_any_of<wire::Refused, wire::JobOver>(message)) {
         fail_for_port();
-    }
-    if (resume_at_ && *resume_at_ <= now_ && !coordinator_) {
-        resume_at_.reset();
-        effects_.emplace_back(StopDialling{});
-        CoordinatorSettings settings = settings_.coordinator;
-        if (settings.terms.takeover) {
-            settings.term = takeover_.term_to_resume();
+    } else if (refused != nullptr && link_.up && settings_.shares_ports && terms.job_id_typed &&
+               !refused->job_id.empty() && refused->job_id != terms.job_id) {
+        on_link_down("job " + refused->job_id + " has that port", false);
+    } else if (is_any_of<wire::Redirect>(message)) {
+        to_election(CallSaid{"", message});
+    } else if (is_any_of<wire::VoteRequest>(message)) {
+        to_election(LeaderSaid{message});
+    } else if (const auto* retire = std::get_if<wire::Retire>(&message)) {
+        link_.up.reset();
+        dial();
+        to_agent(SessionDown{retire->why});
+        to_election(LeaderSaid{message});
+    } else if (const auto* welcome = std::get_if<wire::Welcome>(&message)) {
+        if (!std::exchange(port_taken_, "").empty()) {
+            end_probe();
         }
-        settings.job_runs_elsewhere = followed_;
-        settings.last_elected = takeover_.last_elected();
-        settings.gave_way = gave_way_;
-        takeover_.lead_as_owner(settings.terms.job_id, settings.term);
-        coordinate(std::move(settings));
+        link_.leader = welcome->coordinator.incarnation;
+        link_.leader_leaves = false;
+        terms.job_id = welcome->job_id;  // it stays the job's, whoever coordinates next
+        to_election(*welcome);
+        to_agent(FromCoordinator{message});
+    } else {
+        if (const auto* lease = std::get_if<wire::Lease>(&message)) {
+            link_.leader_leaves = lease->leaving;
+        }
+        if (is_any_of<wire::Lease, wire::Propose, wire::Assignment>(message)) {
+            to_election(LeaderSaid{message});
+        }
+        to_agent(FromCoordinator{message});
+    }
+}
+
+void Node::on_time() {
+    const auto is_due = [this](std::optional<Instant> deadline) {
+        return take_if_due(deadline, now_);
+    };
+    if (is_due(agent_.next_deadline())) {
+        to_agent(AgentTime{});
+    }
+    if (coordinator_ && is_due(coordinator_->next_deadline())) {
+        to_coordinator(TimePassed{});
+    }
+    if (is_due(election_->next_deadline())) {
+        to_election(ElectionTime{});
+    }
+    if (probe_ && is_due(probe_->answer_by)) {
+        fail_for_port();
     }
 }
 
 // ---- between the parts ------------------------------------------------------------------------------------------
 
-void Node::perform(const ToCoordinator& effect) {
-    wire::Message message = effect.message;
+void Node::work() {
+    const auto perform_all = [this](auto effects) {
+        for (auto& effect : effects) {
+            perform(std::move(effect));
+        }
+    };
+    for (; !queue_.empty(); queue_.pop_front()) {
+        if (const auto* for_agent = std::get_if<AgentEvent>(&queue_.front())) {
+            perform_all(agent_.step(*for_agent, now_));
+        } else if (const auto* for_election = std::get_if<ElectionEvent>(&queue_.front())) {
+            perform_all(election_->step(*for_election, now_));
+        } else if (coordinator_) {
+            const LeadsIn before = coordinator_->standing();
+            std::vector<CoordinatorEffect> effects =
+                coordinator_->step(std::get<CoordinatorEvent>(queue_.front()), now_);
+            if (const LeadsIn standing = coordinator_->standing(); standing != before) {
+                end_probe();
+                to_election(standing);
+            }
+            perform_all(std::move(effects));
+        }
+    }
+}
+
+void Node::perform(AgentEffect&& effect) {
+    const Cases cases{
+        [this](ToCoordinator& e) { tell_coordinator(std::move(e.message)); },
+        [this](DropSession& /*e*/) {
+            if (end_session()) {
+                to_election(LeaderLost{false});
+                link_.next = Dial{};
+            }
+        },
+        [this](Finish& e) {
+            finished_ = true;
+            to_coordinator(PeerGone{PeerId::kLocal, "its agent has ended with " + std::to_string(e.exit_code)});
+            emit(e);
+        },
+        [this](auto& outward) { emit(std::move(outward)); },
+    };
+    std::visit(cases, effect);
+}
+
+void Node::tell_coordinator(wire::Message message) {
     if (auto* hello = std::get_if<wire::Hello>(&message)) {
-        takeover_.describe(*hello);
-        hello->node.hub_port = port_.port;
-        hello->node.candidate = port_.candidate;
-        greeted_ = coordinator_.has_value();
+        election_->describe(*hello);
+        hello->node.hub_port = settings_.coordinator.self.port;
+        hello->node.candidate = at_an_endpoint_;
+        greeted_ = coordinates();
     }
-    if (coordinator_ && !greeted_) {
-        return;  // meant for the coordinator before
-    }
-    if (coordinator_) {
-        put(CoordinatorEvent(PeerSaid{PeerId::kLocal, std::move(message)}));
-    } else if (linked_) {
-        effects_.emplace_back(ToLink{std::move(message)});
+    if (coordinator_ && greeted_) {
+        to_coordinator(PeerSaid{PeerId::kLocal, std::move(message)});
+    } else if (link_.up) {
+        emit(ToLink{std::move(message)});
     }
 }
 
-void Node::perform(const DropSession& /*effect*/) {
-    if (std::exchange(linked_, false)) {
-        put(TakeoverEvent(LeaderLost{false}));
-        dial_when_idle(std::nullopt);
+void Node::perform(CoordinatorEffect&& effect) {
+    const Cases cases{
+        [this](SendTo& e) {
+            e.peer == PeerId::kLocal ? on_coordinator_said(e.message) : emit(ToPort{e.peer, std::move(e.message)});
+        },
+        [this](DropPeer& e) {
+            if (callers_.erase(e.peer) > 0) {
+                emit(DropAtPort{e.peer});
+            }
+        },
+        [this](CoordinationEnded& /*e*/) { emit(MayLeave{}); },
+        [this](TermLost& e) { to_election(e); },
+        [this](HandedOver& e) {
+            coordinator_.reset();
+            to_election(e);
+            emit(MayLeave{});
+        },
+        [this](auto& outward) { emit(std::move(outward)); },
+    };
+    std::visit(cases, effect);
+}
+
+void Node::perform(ElectionEffect&& effect) {
+    const Cases cases{
+        [this](Lead& e) { lead(std::move(e)); },
+        [this](Follow& e) { follow(e); },
+        [this](StepDown& e) { step_down(e); },
+        [this](LookElsewhere& /*e*/) {
+            if (link_.next) {
+                link_.next = Dial{};
+            } else if (!link_.up) {
+                dial();
+            }
+        },
+        [this](Abandon& e) {
+            if (end_session()) {
+                to_agent(SessionDown{e.why});
+                link_.next = Dial{};
+            }
+        },
+        [this](Reply& e) {
+            if (callers_.contains(e.caller)) {
+                emit(ToPort{e.caller, std::move(e.message)});
+            }
+        },
+        [this](ToLeader& e) { tell_coordinator(std::move(e.message)); },
+        [this](VoterEnded& e) { to_coordinator(e); },
+        [this](auto& outward) { emit(std::move(outward)); },
+    };
+    std::visit(cases, effect);
+}
+
+// ---- the office -------------------------------------------------------------------------------------------------
+
+void Node::lead(Lead office) {
+    emit(StopDialling{});
+    link_.next.reset();
+    if (end_session()) {
+        to_agent(SessionDown{"this node coordinates now"});
+    }
+    CoordinatorSettings settings = settings_.coordinator;
+    if (!office.own_address.empty()) {
+        settings.endpoint_host = settings.self.address = office.own_address;
+    }
+    office.predecessor.excused |= std::exchange(link_.leader_leaves, false) || now_ < suspended_until_;
+    coordinator_ = std::make_unique<Coordinator>(std::move(settings), election_->mandate(office), now_);
+    greeted_ = false;
+    to_coordinator(PeerArrived{PeerId::kLocal, ""});
+    to_agent(SessionUp{"", true});
+    if (!office.predecessor.rounds.empty()) {
+        to_agent(RoundAwaited{office.predecessor.rounds.back().generation});
+    }
+    for (const auto& [id, hello] : office.waiting) {
+        on_port_said(id, hello);
     }
 }
 
-void Node::perform(const Finish& effect) {
-    put(CoordinatorEvent(PeerGone{PeerId::kLocal, "its agent has ended with " + std::to_string(effect.exit_code)}));
-    finished_ = true;
-    effects_.emplace_back(effect);
-}
-
-void Node::perform(const SendTo& effect) {
-    if (effect.peer == PeerId::kLocal) {
-        from_coordinator(effect.message);
+void Node::follow(const Follow& order) {
+    const wire::Contact& leader = order.leader;
+    if (!order.greet_again && link_.up && link_.up->host == leader.address && link_.up->port == leader.port) {
+        return;
+    }
+    if (end_session()) {
+        to_agent(SessionDown{"node " + leader.name + " coordinates now", true});
+    }
+    if (link_.next && leader.incarnation == link_.leader) {
+        link_.next = Dial{leader};
     } else {
-        effects_.emplace_back(ToPort{effect.peer, effect.message});
+        dial(leader);
+    }
+    to_agent(RoundAwaited{order.awaits});
+}
+
+void Node::step_down(const StepDown& order) {
+    if (!std::exchange(coordinator_, nullptr)) {
+        return;
+    }
+    for (const auto& [id, caller] : callers_) {
+        if (!caller.is_peer) {
+            continue;
+        }
+        if (order.successor) {
+            emit(ToPort{id, *order.successor});
+        }
+        if (order.say_why) {
+            when_idle_.emplace_back(ToPort{id, wire::Retire{0, {}, order.why}});
+        }
+        when_idle_.emplace_back(DropAtPort{id});
+    }
+    std::erase_if(callers_, [](const auto& entry) { return entry.second.is_peer; });
+    dial();
+    to_agent(SessionDown{order.why, order.replaced});
+}
+
+// ---- connections ------------------------------------------------------------------------------------------------
+
+bool Node::end_session() {
+    return std::exchange(link_.up, std::nullopt).has_value();
+}
+
+void Node::dial(std::optional<wire::Contact> leader) {
+    link_.next.reset();
+    emit(Dial{std::move(leader)});
+}
+
+void Node::close_kept_connections() {
+    if (link_.next) {
+        dial(link_.next->leader);
+    }
+    for (NodeEffect& effect : std::exchange(when_idle_, {})) {
+        emit(std::move(effect));
     }
 }
 
-void Node::perform(const DropPeer& effect) {
-    if (effect.peer != PeerId::kLocal) {
-        peers_.erase(effect.peer);
-        callers_.erase(effect.peer);
-        effects_.emplace_back(DropAtPort{effect.peer});
+// The first IPv4 address at which somebody from outside has reached this process, else the first of IPv6.
+void Node::learn_address(const std::string& address) {
+    const KnownBy kind = address.find(':') == std::string::npos ? KnownBy::kIpv4 : KnownBy::kIpv6;
+    if (known_by_ != KnownBy::kEndpoint && kind > known_by_ && !address.empty() && !is_loopback(address)) {
+        known_by_ = kind;
+        settings_.coordinator.self.address = settings_.coordinator.endpoint_host = address;
+        election_->reached_at(settings_.coordinator.self);
     }
 }
 
-void Node::perform(const CoordinationEnded& /*effect*/) {
-    effects_.emplace_back(MayLeave{});
-}
-
-void Node::perform(const Reply& effect) {
-    if (callers_.count(effect.caller) > 0) {
-        effects_.emplace_back(ToPort{effect.caller, effect.message});
+void Node::on_probe_answer(const wire::Message& message) {
+    using Finding = EndpointProbe::Finding;
+    const auto* answer = std::get_if<wire::Redirect>(&message);
+    const Finding finding = answer == nullptr
+                                ? Finding::kNothingYet
+                                : probe_->judge(*answer, settings_.coordinator.terms, settings_.coordinator.self);
+    if (finding != Finding::kNothingYet) {
+        finding == Finding::kStranger ? fail_for_port() : end_probe();
+    }
+    if (finding == Finding::kAnotherHosts) {
+        const std::string why = "node " + answer->leader.name + " hosts the job: this node joins it";
+        emit(Say{Severity::kInfo, why});
+        coordinator_ ? to_election(OtherHosts{why}) : dial();
     }
 }
 
-void Node::perform(const ToLeader& effect) {
-    if (linked_) {
-        effects_.emplace_back(ToLink{effect.message});
+void Node::end_probe() {
+    if (probe_) {
+        emit(HangUp{std::exchange(probe_, std::nullopt)->call});
     }
 }
 
-template <class Outward>
-void Node::perform(const Outward& effect) {
-    effects_.emplace_back(effect);
+void Node::fail_for_port() {
+    end_probe();
+    to_agent(SystemFailed{std::exchange(port_taken_, "")});
+}
+
+void Node::to_agent(AgentEvent event) {
+    queue_.emplace_back(std::move(event));
+}
+
+void Node::to_coordinator(CoordinatorEvent event) {
+    queue_.emplace_back(std::move(event));
+}
+
+void Node::to_election(ElectionEvent event) {
+    queue_.emplace_back(std::move(event));
+}
+
+void Node::emit(NodeEffect effect) {
+    effects_.push_back(std::move(effect));
 }
 
 }  // namespace ddl::core

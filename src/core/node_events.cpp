@@ -1,4 +1,6 @@
-#include "core/node.hpp"
+#include "core/node_events.hpp"
+
+#include "core/election/election.hpp"
 
 namespace ddl::core {
 
@@ -26,28 +28,16 @@ NodeEffect& NodeEffect::operator=(const NodeEffect&) = default;
 NodeEffect& NodeEffect::operator=(NodeEffect&&) noexcept = default;
 NodeEffect::~NodeEffect() = default;
 
-CoordinatorEvent::CoordinatorEvent(const CoordinatorEvent&) = default;
-CoordinatorEvent::CoordinatorEvent(CoordinatorEvent&&) noexcept = default;
-CoordinatorEvent& CoordinatorEvent::operator=(const CoordinatorEvent&) = default;
-CoordinatorEvent& CoordinatorEvent::operator=(CoordinatorEvent&&) noexcept = default;
-CoordinatorEvent::~CoordinatorEvent() = default;
+ElectionEvent::ElectionEvent(const ElectionEvent&) = default;
+ElectionEvent::ElectionEvent(ElectionEvent&&) noexcept = default;
+ElectionEvent& ElectionEvent::operator=(const ElectionEvent&) = default;
+ElectionEvent& ElectionEvent::operator=(ElectionEvent&&) noexcept = default;
+ElectionEvent::~ElectionEvent() = default;
 
-CoordinatorEffect::CoordinatorEffect(const CoordinatorEffect&) = default;
-CoordinatorEffect::CoordinatorEffect(CoordinatorEffect&&) noexcept = default;
-CoordinatorEffect& CoordinatorEffect::operator=(const CoordinatorEffect&) = default;
-CoordinatorEffect& CoordinatorEffect::operator=(CoordinatorEffect&&) noexcept = default;
-CoordinatorEffect::~CoordinatorEffect() = default;
-
-TakeoverEvent::TakeoverEvent(const TakeoverEvent&) = default;
-TakeoverEvent::TakeoverEvent(TakeoverEvent&&) noexcept = default;
-TakeoverEvent& TakeoverEvent::operator=(const TakeoverEvent&) = default;
-TakeoverEvent& TakeoverEvent::operator=(TakeoverEvent&&) noexcept = default;
-TakeoverEvent::~TakeoverEvent() = default;
-
-TakeoverEffect::TakeoverEffect(const TakeoverEffect&) = default;
-TakeoverEffect::TakeoverEffect(TakeoverEffect&&) noexcept = default;
-TakeoverEffect& TakeoverEffect::operator=(const TakeoverEffect&) = default;
-TakeoverEffect& TakeoverEffect::operator=(TakeoverEffect&&) noexcept = default;
-TakeoverEffect::~TakeoverEffect() = default;
+ElectionEffect::ElectionEffect(const ElectionEffect&) = default;
+ElectionEffect::ElectionEffect(ElectionEffect&&) noexcept = default;
+ElectionEffect& ElectionEffect::operator=(const ElectionEffect&) = default;
+ElectionEffect& ElectionEffect::operator=(ElectionEffect&&) noexcept = default;
+ElectionEffect::~ElectionEffect() = default;
 
 }  // namespace ddl::core

@@ -65,7 +65,7 @@ struct AgentLink::Impl {
 
     void begin_try();
     void resolved(Result<std::vector<std::string>> result);
-    void try_next_address();
+    void try_next_address(bool last_refused = false);
     void connected(os::Fd fd);
     void prove(std::string_view bytes);
     void open();
@@ -73,7 +73,7 @@ struct AgentLink::Impl {
     void read(std::string_view bytes);
     void lost(const std::string& why);
     void no_agent();
-    void try_failed(const std::string& why);
+    void try_failed(const std::string& why, bool nobody_listens = false);
     void pause_then_try();
     [[nodiscard]] const std::string& host() const {
         return targets[target].host;
@@ -108,21 +108,21 @@ void AgentLink::Impl::resolved(Result<std::vector<std::string>> result) {
     try_next_address();
 }
 
-void AgentLink::Impl::try_next_address() {
+void AgentLink::Impl::try_next_address(bool last_refused) {
     if (next_address >= addresses.size()) {
-        try_failed("cannot connect to " + target_text() + ": " + join(reasons, "; "));
+        try_failed("cannot connect to " + target_text() + ": " + join(reasons, "; "), last_refused);
         return;
     }
     const std::string address = addresses[next_address++];
-    connector = std::make_unique<Connector>(
-        loop, address, targets[target].port, kConnectLimit, [this, address](Result<os::Fd> fd) {
+    connector =
+        std::make_unique<Connector>(loop, address, targets[target].port, kConnectLimit, [this, address](Connected fd) {
             const auto finished = std::move(connector);
             if (fd.has_value()) {
                 connected(std::move(*fd));
                 return;
             }
-            reasons.push_back(address == host() ? fd.error().message : address + ": " + fd.error().message);
-            try_next_address();
+            reasons.push_back(address == host() ? fd.error().message() : address + ": " + fd.error().message());
+            try_next_address(fd.error() == std::errc::connection_refused);
         });
 }
 
@@ -245,7 +245,7 @@ void AgentLink::Impl::no_agent() {
     }
 }
 
-void AgentLink::Impl::try_failed(const std::string& why) {
+void AgentLink::Impl::try_failed(const std::string& why, bool nobody_listens) {
     failures += (failures.empty() ? "" : "; ") + why;
     target = (target + 1) % targets.size();
     if (target != 0) {
@@ -257,7 +257,7 @@ void AgentLink::Impl::try_failed(const std::string& why) {
     if (all != last_reason) {
         last_reason = all;
         const auto keep = callbacks;
-        keep->retrying(all);
+        keep->retrying(all, nobody_listens);
     }
 }
 

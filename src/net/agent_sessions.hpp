@@ -58,8 +58,9 @@ private:
 struct LinkCallbacks {
     std::function<void(std::string own_address)> up;  // session open; numeric address of the own end
     std::function<void(wire::Message)> received;
-    std::function<void(std::string why)> down;      // after up: the session ended; dialling goes on by itself
-    std::function<void(std::string why)> retrying;  // a try failed; called for the first and when the reason changes
+    std::function<void(std::string why)> down;  // after up: the session ended; dialling goes on by itself
+    // A try failed; called for the first and when the reason changes. nobody_listens: the last address refused it.
+    std::function<void(std::string why, bool nobody_listens)> retrying;
     // Optional: an agent answered, but has no credentials of this job; perhaps since it belongs to another.
     std::function<void(std::string why, bool other_job)> refused{};
 };

@@ -39,13 +39,13 @@ bool met_itself(int fd) {
 }  // namespace
 
 struct Connector::State : std::enable_shared_from_this<Connector::State> {
-    State(Loop& loop, std::function<void(Result<os::Fd>)> call)
+    State(Loop& loop, std::function<void(Connected)> call)
         : stream(loop.context()), limit(loop), done(std::move(call)) {
     }
 
     asio::posix::stream_descriptor stream;
     Timer limit;
-    std::function<void(Result<os::Fd>)> done;  // empty: finished or cancelled
+    std::function<void(Connected)> done;  // empty: finished or cancelled
 
     void begin(const std::string& address, std::uint16_t port, Duration wait);
     void await();
@@ -107,14 +107,14 @@ void Connector::State::finish(int error) {
         error = ECONNREFUSED;
     }
     if (error != 0) {
-        call(fail(std::generic_category().message(error)));
+        call(unexpected(std::error_code(error, std::generic_category())));
     } else {
         call(std::move(fd));
     }
 }
 
 Connector::Connector(Loop& loop, const std::string& address, std::uint16_t port, Duration limit,
-                     std::function<void(Result<os::Fd>)> done)
+                     std::function<void(Connected)> done)
     : state_(std::make_shared<State>(loop, std::move(done))) {
     state_->begin(address, port, limit);
 }

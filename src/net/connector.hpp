@@ -7,6 +7,7 @@
 #include <functional>
 #include <memory>
 #include <string>
+#include <system_error>
 
 #include "base/result.hpp"
 #include "base/time.hpp"
@@ -15,10 +16,12 @@
 
 namespace ddl::net {
 
+using Connected = Expected<os::Fd, std::error_code>;
+
 class Connector {
 public:
     Connector(Loop& loop, const std::string& address, std::uint16_t port, Duration limit,
-              std::function<void(Result<os::Fd>)> done);
+              std::function<void(Connected)> done);
     ~Connector();
     Connector(const Connector&) = delete;
     Connector& operator=(const Connector&) = delete;

@@ -420,7 +420,7 @@ void Driver::perform(const core::Report& effect) {
     parts_.events.write("job_over", {{"exit_code", over.exit_code}, {"restart_count", over.restart_count}},
                         {{"why", over.why}}, over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
     reported_exit_code_ = plan_.exit_code_class ? exit_code_class(over) : over.exit_code;
-    farewell_.settled = !over.doubtful;
+    farewell_.settled = !over.without_quorum;
     if (over.exit_code != 0 && parts_.lifeline && farewell_.settled) {
         farewell_.report = failure_report(over, *reported_exit_code_);  // the same on all hosts: the starter prints one
     } else if (over.exit_code != 0 && effect.told_elsewhere) {

@@ -18,8 +18,8 @@ std::string etcd_text(const plan::RendezvousPlan& rendezvous) {
     return join(members, ",");
 }
 
-core::ElectionSettings election_settings(const plan::LaunchPlan& plan, std::string incarnation) {
-    core::ElectionSettings settings;
+core::EtcdSettings election_settings(const plan::LaunchPlan& plan, std::string incarnation) {
+    core::EtcdSettings settings;
     settings.job_id = plan.rendezvous.job_id;
     settings.node = plan.node_name;
     settings.incarnation = std::move(incarnation);
@@ -72,24 +72,8 @@ Result<void> EtcdRendezvous::begin(std::uint16_t port) {
         return tl::unexpected(http.error());
     }
     http_ = std::move(*http);
-    step(core::ElectionStart{plan_.rendezvous.local_addr, outside_address(), port});
+    step(core::EtcdStart{plan_.rendezvous.local_addr, outside_address(), port});
     return {};
-}
-
-void EtcdRendezvous::commit(const core::RoundRecord& record) {
-    step(core::CommitRound{record});
-}
-
-void EtcdRendezvous::leader_reached() {
-    step(core::LeaderReached{});
-}
-
-void EtcdRendezvous::leader_gone(int members) {
-    step(core::LeaderGone{members});
-}
-
-void EtcdRendezvous::stand_down(bool leaving, bool job_over) {
-    step(core::StandDown{leaving, job_over});
 }
 
 bool EtcdRendezvous::idle() const {
@@ -99,20 +83,20 @@ bool EtcdRendezvous::idle() const {
 void EtcdRendezvous::tick(Instant now) {
     const std::optional<Instant> deadline = next_deadline();
     if (deadline && *deadline <= now) {
-        step(core::ElectionTime{});
+        step(core::EtcdTime{});
     }
 }
 
 // What an effect brings about in the node may come back here at once: it waits for its turn.
-void EtcdRendezvous::step(core::ElectionEvent event) {
+void EtcdRendezvous::step(core::EtcdEvent event) {
     events_.push_back(std::move(event));
     if (std::exchange(working_, true)) {
         return;
     }
     while (!events_.empty()) {
-        const core::ElectionEvent next = std::move(events_.front());
+        const core::EtcdEvent next = std::move(events_.front());
         events_.pop_front();
-        for (const core::ElectionEffect& effect : election_.step(next, os::now())) {
+        for (const core::EtcdEffect& effect : election_.step(next, os::now())) {
             std::visit([this](const auto& e) { perform(e); }, effect);
         }
     }
@@ -132,25 +116,12 @@ void EtcdRendezvous::perform(const core::CancelCall& effect) {
 
 void EtcdRendezvous::perform(const core::WonElection& effect) {
     leader_.reset();
-    callbacks_.happened(core::OutsideElected{effect.term, effect.address, effect.last, effect.until,
-                                             effect.after_outage, effect.leases_over});
-}
-
-void EtcdRendezvous::perform(const core::MayLeadUntil& effect) {
-    callbacks_.happened(core::OutsideUntil{effect.until});
+    callbacks_.happened(effect);
 }
 
 void EtcdRendezvous::perform(const core::FollowLeader& effect) {
     leader_ = effect.leader;
-    callbacks_.happened(core::OutsideFollow{effect.term, effect.leader});
-}
-
-void EtcdRendezvous::perform(const core::LeadLost& effect) {
-    callbacks_.happened(core::OutsideLost{effect.why});
-}
-
-void EtcdRendezvous::perform(const core::RoundWritten& effect) {
-    callbacks_.happened(core::RoundAgreed{effect.generation, effect.written});
+    callbacks_.happened(effect);
 }
 
 void EtcdRendezvous::perform(const core::EtcdTrouble& effect) {

@@ -1,4 +1,4 @@
-// The hands of an election in etcd: turns the election's calls into HTTP calls, and what it decides into NodeEvents.
+// Runs an election in etcd: turns the election's calls into HTTP calls, and what it decides into NodeEvents.
 //
 // Owned by run::Rendezvous in a job with --rdzv-backend=etcd. The decisions are core::EtcdElection's. Loads the module
 // ddlaunch-etcd.so when it begins.
@@ -11,7 +11,7 @@
 #include <string>
 
 #include "core/election/etcd_election.hpp"
-#include "core/node.hpp"
+#include "core/node_events.hpp"
 #include "net/http_client.hpp"
 #include "net/loop.hpp"
 #include "plan/launch_plan.hpp"
@@ -31,10 +31,7 @@ public:
     // Takes part in the election as the agent whose port for others is `port`. Error: the module cannot be loaded.
     [[nodiscard]] Result<void> begin(std::uint16_t port);
 
-    void commit(const core::RoundRecord& record);
-    void leader_reached();
-    void leader_gone(int members);
-    void stand_down(bool leaving, bool job_over);
+    void step(core::EtcdEvent event);
 
     // Whom this agent follows, as far as etcd has said.
     [[nodiscard]] const std::optional<wire::Contact>& leader() const {
@@ -47,16 +44,16 @@ public:
     void tick(Instant now);
 
 private:
-    void step(core::ElectionEvent event);
     void perform(const core::HttpCall& effect);
     void perform(const core::CancelCall& effect);
     void perform(const core::WonElection& effect);
-    void perform(const core::MayLeadUntil& effect);
     void perform(const core::FollowLeader& effect);
-    void perform(const core::LeadLost& effect);
-    void perform(const core::RoundWritten& effect);
     void perform(const core::EtcdTrouble& effect);
     void perform(const core::Say& effect);
+    template <class Decision>
+    void perform(const Decision& effect) {
+        callbacks_.happened(effect);
+    }
 
     net::Loop& loop_;
     const plan::LaunchPlan& plan_;
@@ -64,7 +61,7 @@ private:
     core::EtcdElection election_;
     std::unique_ptr<net::HttpClient> http_;
     std::optional<wire::Contact> leader_;
-    std::deque<core::ElectionEvent> events_;
+    std::deque<core::EtcdEvent> events_;
     bool working_ = false;
 };
 

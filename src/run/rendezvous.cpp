@@ -1,8 +1,6 @@
 #include "run/rendezvous.hpp"
 
 #include <algorithm>
-#include <cerrno>
-#include <system_error>
 #include <utility>
 
 #include "base/text.hpp"
@@ -21,11 +19,6 @@ constexpr auto kHostComes = std::chrono::seconds(5);
 
 std::vector<plan::Endpoint> endpoints_of(const plan::LaunchPlan& plan) {
     return plan.rendezvous.endpoints.empty() ? std::vector{plan.rendezvous.endpoint} : plan.rendezvous.endpoints;
-}
-
-// Nobody listens there.
-bool was_refused(const std::string& why) {
-    return why.ends_with(std::generic_category().message(ECONNREFUSED));
 }
 
 }  // namespace
@@ -150,16 +143,8 @@ void Rendezvous::take_part_in_election() {
     }
 }
 
-void Rendezvous::perform(const core::AgreeOnRound& effect) {
-    etcd_->commit(effect.record);
-}
-
-void Rendezvous::perform(const core::Resign& effect) {
-    etcd_->stand_down(effect.leaving, false);
-}
-
-void Rendezvous::perform(const core::CoordinatorEnded& effect) {
-    etcd_->leader_gone(effect.members);
+void Rendezvous::perform(const core::EtcdEvent& effect) {
+    etcd_->step(effect);
 }
 
 void Rendezvous::perform(const core::ToPort& effect) {
@@ -336,7 +321,7 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
     };
     callbacks.received = [this](wire::Message message) {
         if (etcd_ && std::holds_alternative<wire::Welcome>(message)) {
-            etcd_->leader_reached();
+            etcd_->step(core::LeaderReached{});
         }
         formed_ = formed_ || std::holds_alternative<wire::Assignment>(message) ||
                   std::holds_alternative<wire::Propose>(message);
@@ -345,8 +330,8 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
     callbacks.down = [this](std::string why) {
         callbacks_.happened(core::LinkDown{std::move(why)});
     };
-    callbacks.retrying = [this](std::string why) {
-        if (!formed_ && !etcd_ && !plan_.rendezvous.own_endpoint && was_refused(why)) {
+    callbacks.retrying = [this](std::string why, bool nobody_listens) {
+        if (!formed_ && !etcd_ && !plan_.rendezvous.own_endpoint && nobody_listens) {
             host_after_ = os::now() + (shares_machine_ ? Duration::zero() : Duration(kSomebodyHosts));
             callbacks_.deadlines_changed();
         }
@@ -394,9 +379,9 @@ void Rendezvous::perform(const core::Call& effect) {
     callbacks.down = [this, name](const std::string& /*why*/) {
         callbacks_.happened(core::CallDown{name});
     };
-    callbacks.retrying = [this, name](const std::string& why) {
-        if (was_refused(why)) {
-            callbacks_.happened(core::CallRefused{name});
+    callbacks.retrying = [this, name](const std::string& /*why*/, bool nobody_listens) {
+        if (nobody_listens) {
+            callbacks_.happened(core::CallDown{name, true});
         }
     };
     std::vector<net::LinkTarget> target = {{effect.contact.address, effect.contact.port}};
@@ -435,7 +420,7 @@ void Rendezvous::close_when_sent() {
 
 void Rendezvous::leave(bool job_over) {
     if (etcd_) {
-        etcd_->stand_down(true, job_over);
+        etcd_->step(core::StandDown{true, job_over});
     }
 }
 

@@ -14,7 +14,7 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "core/node.hpp"
+#include "core/node_events.hpp"
 #include "net/agent_sessions.hpp"
 #include "net/loop.hpp"
 #include "plan/launch_plan.hpp"
@@ -48,10 +48,7 @@ public:
     void perform(const core::Call& effect);
     void perform(const core::HangUp& effect);
     void perform(const core::SayTo& effect);
-    // Of an election elsewhere (etcd).
-    void perform(const core::AgreeOnRound& effect);
-    void perform(const core::Resign& effect);
-    void perform(const core::CoordinatorEnded& effect);
+    void perform(const core::EtcdEvent& effect);
 
     void close_when_sent();
     // This process is about to leave. `job_over`: it coordinates, and the job has ended.

@@ -60,6 +60,19 @@ wire::Contact own_contact(const plan::LaunchPlan& plan, const std::string& nonce
     return {plan.node_name, nonce, rendezvous.local_addr.empty() ? rendezvous.endpoint.host : rendezvous.local_addr, 0};
 }
 
+std::vector<wire::Contact> endpoint_contacts(const plan::RendezvousPlan& rendezvous) {
+    std::vector<wire::Contact> contacts;
+    for (const plan::Endpoint& endpoint : rendezvous.endpoints) {
+        for (const std::uint16_t port : {endpoint.port, endpoint.second_port}) {
+            if (rendezvous.takeover && port != 0) {
+                const std::string text = host_and_port(endpoint.host, port);
+                contacts.push_back({text, "endpoint " + text, endpoint.host, port});
+            }
+        }
+    }
+    return contacts;
+}
+
 }  // namespace
 
 core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::string& nonce) {
@@ -114,31 +127,13 @@ core::CoordinatorSettings coordinator_settings(const plan::LaunchPlan& plan, con
     settings.self = own_contact(plan, nonce);
     settings.announced_nodes = plan.rendezvous.announced_nodes;
     settings.node_names = plan.rendezvous.node_names;
-    settings.authority_outside = plan.rendezvous.kind == plan::Rendezvous::kEtcd;
-    return settings;
-}
-
-core::TakeoverSettings takeover_settings(const plan::LaunchPlan& plan, const std::string& nonce) {
-    core::TakeoverSettings settings;
-    settings.terms = job_terms(plan);
-    settings.self = own_contact(plan, nonce);
-    if (plan.rendezvous.takeover) {
-        for (const plan::Endpoint& endpoint : plan.rendezvous.endpoints) {
-            for (const std::uint16_t port : {endpoint.port, endpoint.second_port}) {
-                const std::string text = host_and_port(endpoint.host, port);
-                if (port != 0) {
-                    settings.endpoints.push_back({text, "endpoint " + text, endpoint.host, port});
-                }
-            }
-        }
-    }
     return settings;
 }
 
 core::NodeSettings node_settings(const plan::LaunchPlan& plan, const std::string& nonce,
                                  const wire::ProgramFacts& program, bool by_starter) {
     core::NodeSettings settings{agent_settings(plan, nonce), coordinator_settings(plan, nonce),
-                                takeover_settings(plan, nonce), plan.rendezvous.endpoint.second_port != 0};
+                                endpoint_contacts(plan.rendezvous), plan.rendezvous.endpoint.second_port != 0};
     settings.agent.node.program = program;
     if (by_starter) {  // nobody has typed the endpoint, and all nodes' output comes together
         settings.agent.one_console = true;

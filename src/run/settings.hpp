@@ -11,7 +11,6 @@ namespace ddl::run {
 // Looks up interface addresses unless the job stays on loopback.
 [[nodiscard]] core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::string& nonce);
 [[nodiscard]] core::CoordinatorSettings coordinator_settings(const plan::LaunchPlan& plan, const std::string& nonce);
-[[nodiscard]] core::TakeoverSettings takeover_settings(const plan::LaunchPlan& plan, const std::string& nonce);
 [[nodiscard]] core::NodeSettings node_settings(const plan::LaunchPlan& plan, const std::string& nonce,
                                                const wire::ProgramFacts& program, bool by_starter);
 

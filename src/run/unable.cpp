@@ -56,7 +56,7 @@ void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::
     callbacks.down = [&loop](const std::string& /*why*/) {
         loop.stop();
     };
-    callbacks.retrying = [&loop, all_start_together](const std::string& /*why*/) {
+    callbacks.retrying = [&loop, all_start_together](const std::string& /*why*/, bool /*nobody_listens*/) {
         if (!all_start_together) {
             loop.stop();
         }

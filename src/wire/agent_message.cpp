@@ -287,7 +287,7 @@ void shorten(Message& message, const Cut& cut) {
         shorten(stop->why, 4 * cut.bytes);
     } else if (auto* leaving = std::get_if<Leaving>(&message)) {
         shorten(leaving->unfit, 4 * cut.bytes);
-    } else if (auto* in_vain = std::get_if<InVain>(&message)) {
+    } else if (auto* in_vain = std::get_if<DoNotRetry>(&message)) {
         shorten(in_vain->why, 4 * cut.bytes);
     } else if (auto* retire = std::get_if<Retire>(&message)) {
         shorten(retire->why, 4 * cut.bytes);

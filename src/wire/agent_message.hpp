@@ -23,7 +23,7 @@
 namespace ddl::wire {
 
 inline constexpr std::array<std::uint8_t, 4> kSessionMagic = {0xDD, 0x4C, 0x41, 0x01};  // DD 'L' 'A', version 1
-inline constexpr int kProtocolVersion = 2;
+inline constexpr int kProtocolVersion = 3;
 inline constexpr std::size_t kMaxMessageBytes = 256 * 1024;
 inline constexpr std::size_t kMaxStderrTailLines = 20;
 inline constexpr std::size_t kMaxLineBytes = 2048;
@@ -46,6 +46,11 @@ struct JobTerms {
     bool takeover = false;       // a majority of a round's voters may replace a lost coordinator
     Duration hang_timeout{};     // a round in which no worker writes anything for so long hangs; zero: never
 
+    // Ids that nobody typed differ from process to process.
+    [[nodiscard]] bool names_the_job_of(const JobTerms& other) const {
+        return (job_id == other.job_id || (!job_id_typed && !other.job_id_typed)) &&
+               command_digest == other.command_digest;
+    }
     friend bool operator==(const JobTerms&, const JobTerms&) = default;
 };
 
@@ -94,8 +99,13 @@ struct RoundConfig {
     Generation generation;        // {0,0}: none
     std::vector<Contact> voters;  // the coordinator first, at most kMaxVoters
     int nodes = 0;                // that take part in the round
-    int most = 0;                 // that have taken part in any round: a job that does not grow has room for them
+    int largest_round = 0;        // of the job so far, in nodes: a job that does not grow still fills up to it
+    // The incarnation that opened the job's first round. Numbers of rounds with different origins cannot be compared.
+    std::string origin{};
 
+    [[nodiscard]] bool was_opened_by(const Contact& agent) const {
+        return !voters.empty() && voters.front().incarnation == agent.incarnation;
+    }
     friend bool operator==(const RoundConfig&, const RoundConfig&) = default;
 };
 
@@ -110,10 +120,13 @@ struct Hello {
     int restart_count = 0;               // the job's, as this agent knows it
     std::vector<Duration> restart_ages;  // of the failures that a budget per time window still counts
     RoundConfig config;                  // the last one it knows to be agreed on
-    std::optional<RoundConfig> pending;  // one it has accepted since, agreed on or not
+    std::vector<RoundConfig> accepted;   // later ones that may be, the oldest first
     Term promised = 0;                   // it follows no coordinator of an earlier term
     Term followed = 0;                   // the latest term of a coordinator that it was told of
 
+    [[nodiscard]] Generation latest() const {
+        return accepted.empty() ? config.generation : accepted.back().generation;
+    }
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 
@@ -258,12 +271,12 @@ struct Quiet {
 };
 
 // A worker says that another try would fail in the same way.
-struct InVain {
+struct DoNotRetry {
     Generation generation;
     int rank = 0;
     std::string why;
 
-    friend bool operator==(const InVain&, const InVain&) = default;
+    friend bool operator==(const DoNotRetry&, const DoNotRetry&) = default;
 };
 
 // ---- coordinator -> agent -------------------------------------------------------------------------------------
@@ -272,6 +285,8 @@ struct Welcome {
     std::string job_id;
     Term term = 0;
     Contact coordinator;
+    bool opened = false;   // it has opened a round
+    bool interim = false;  // it is not elected yet: the term is the one that it would ask for
 
     friend bool operator==(const Welcome&, const Welcome&) = default;
 };
@@ -340,7 +355,7 @@ struct Lease {
 // part in it, for their information.
 struct Propose {
     RoundConfig config;
-    Generation previous;  // the latest that the coordinator knows of: who knows of a later one refuses
+    std::vector<RoundConfig> basis;  // the rounds whose voters decide on it; a voter that knows of a later one refuses
     bool agreed = false;
     int restart_count = 0;               // once agreed on: as in Assignment
     std::vector<Duration> restart_ages;  // likewise
@@ -367,8 +382,9 @@ struct Retire {
     Term term = 0;
     Contact successor;
     std::string why;
-    std::vector<std::string> votes = {};  // incarnations of others that have left so: theirs go with it
-    int agents = 0;                       // that are still there, spares included: the successor hears from them all
+    std::vector<std::string> votes = {};   // incarnations of others that have left so: theirs go with it
+    int agents = 0;                        // that are still there, spares included: the successor hears from them all
+    std::vector<RoundConfig> rounds = {};  // as Propose::basis: the votes are for a successor that knows them
 
     friend bool operator==(const Retire&, const Retire&) = default;
 };
@@ -399,7 +415,7 @@ struct JobOver {
     std::vector<Death> deaths;  // first cause first; empty on success
     int restart_count = 0;
     std::vector<Trace> traces{};  // if the last round hung
-    bool doubtful = false;        // who says so had lost the others: the job may go on, or have ended in another way
+    bool without_quorum = false;  // who says so had lost the others: the job may go on, or have ended in another way
 
     friend bool operator==(const JobOver&, const JobOver&) = default;
 };
@@ -422,7 +438,8 @@ struct VoteRequest {
     bool trial = true;
     Generation last;  // the candidate's last accepted configuration
     Contact candidate;
-    std::string voter;  // the incarnation whose vote is asked for: its address may be another process's by now
+    std::string voter;     // the incarnation whose vote is asked for: its address may be another process's by now
+    std::string origin{};  // of that configuration
 
     friend bool operator==(const VoteRequest&, const VoteRequest&) = default;
 };
@@ -440,7 +457,7 @@ struct Vote {
 // owner.
 struct Redirect {
     JobTerms terms;
-    Term term = 0;
+    Term term = 0;        // 0: it was not elected
     bool opened = false;  // a round in that term, so the voters have agreed to it
     Contact leader;
     Generation last;  // it was elected after that round, and waits for its nodes; {0,0}: for nobody
@@ -450,8 +467,8 @@ struct Redirect {
 
 struct Message
     : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone, CheckpointWish,
-            StepReport, InVain, Welcome, Refused, Notice, Assignment, Stop, JobOver, Lease, Propose, StepOrder, Retire,
-            Seek, VoteRequest, Vote, Redirect, Silent, Unable, StillRunning, StoreClients, Quiet, WhoRuns> {
+            StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver, Lease, Propose, StepOrder,
+            Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable, StillRunning, StoreClients, Quiet, WhoRuns> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

@@ -68,7 +68,8 @@ void fields(Archive& archive, RoundConfig& v) {
     archive("generation", v.generation);
     archive("voters", v.voters);
     archive("nodes", v.nodes);
-    archive("most", v.most);
+    archive("most", v.largest_round);
+    archive.since("origin", v.origin);
 }
 
 template <class Archive>
@@ -111,7 +112,9 @@ void fields(Archive& archive, Hello& v) {
     archive("restart_count", v.restart_count);
     archive("restart_ages_ns", v.restart_ages);
     archive("config", v.config);
-    archive("pending", v.pending);
+    std::optional<RoundConfig> none;  // without this key, protocols 1 and 2 could not read far enough to refuse
+    archive("pending", none);
+    archive.since("accepted", v.accepted);
     archive("promised", v.promised);
     archive("followed", v.followed);
 }
@@ -190,7 +193,7 @@ void fields(Archive& archive, StepOrder& v) {
 }
 
 template <class Archive>
-void fields(Archive& archive, InVain& v) {
+void fields(Archive& archive, DoNotRetry& v) {
     archive("generation", v.generation);
     archive("rank", v.rank);
     archive("why", v.why);
@@ -201,6 +204,8 @@ void fields(Archive& archive, Welcome& v) {
     archive("job_id", v.job_id);
     archive("term", v.term);
     archive("coordinator", v.coordinator);
+    archive.since("opened", v.opened);
+    archive.since("interim", v.interim);
 }
 
 template <class Archive>
@@ -290,7 +295,7 @@ void fields(Archive& archive, Lease& v) {
 template <class Archive>
 void fields(Archive& archive, Propose& v) {
     archive("config", v.config);
-    archive("previous", v.previous);
+    archive("basis", v.basis);
     archive("agreed", v.agreed);
     archive("restart_count", v.restart_count);
     archive("restart_ages_ns", v.restart_ages);
@@ -303,6 +308,7 @@ void fields(Archive& archive, Retire& v) {
     archive("why", v.why);
     archive("votes", v.votes);
     archive("agents", v.agents);
+    archive.since("rounds", v.rounds);
 }
 
 template <class Archive>
@@ -319,6 +325,7 @@ void fields(Archive& archive, VoteRequest& v) {
     archive("last", v.last);
     archive("candidate", v.candidate);
     archive("voter", v.voter);
+    archive.since("origin", v.origin);
 }
 
 template <class Archive>
@@ -355,7 +362,7 @@ void fields(Archive& archive, JobOver& v) {
     archive("deaths", v.deaths);
     archive("restart_count", v.restart_count);
     archive("traces", v.traces);
-    archive("doubtful", v.doubtful);
+    archive("doubtful", v.without_quorum);
 }
 
 }  // namespace ddl::wire

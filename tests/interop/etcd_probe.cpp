@@ -27,7 +27,7 @@ using namespace ddl;
 
 class Probe {
 public:
-    Probe(core::ElectionSettings settings, net::HttpSettings http)
+    Probe(core::EtcdSettings settings, net::HttpSettings http)
         : election_(std::move(settings)), http_(std::move(http)) {
     }
 
@@ -41,18 +41,18 @@ public:
         }
         client_ = std::move(*client);
         const auto commands = loop_.watch_readable(STDIN_FILENO, [this] { read(); });
-        step(core::ElectionStart{"", "192.0.2.1", 4711});
+        step(core::EtcdStart{"", "192.0.2.1", 4711});
         loop_.run();
         client_.reset();
         return 0;
     }
 
 private:
-    void step(const core::ElectionEvent& event) {
-        for (const core::ElectionEffect& effect : election_.step(event, os::now())) {
+    void step(const core::EtcdEvent& event) {
+        for (const core::EtcdEffect& effect : election_.step(event, os::now())) {
             std::visit([this](const auto& e) { perform(e); }, effect);
         }
-        loop_.set_alarm(election_.next_deadline(), [this] { step(core::ElectionTime{}); });
+        loop_.set_alarm(election_.next_deadline(), [this] { step(core::EtcdTime{}); });
         if (leaving_ && election_.idle()) {
             loop_.stop();
         }
@@ -149,7 +149,7 @@ int main(int count, char** arguments) {
         const std::string word = arguments[i];
         named[word.substr(0, word.find('='))] = word.substr(word.find('=') + 1);
     }
-    core::ElectionSettings settings;
+    core::EtcdSettings settings;
     settings.job_id = arguments[1];
     settings.node = arguments[2];
     settings.incarnation = settings.node + "-" + std::to_string(::getpid());

@@ -80,7 +80,7 @@ void Cluster::start(const NodeOptions& options) {
         coordinator.terms = agent.terms;
         coordinator.restart_rules.max_restarts = agent.terms.max_restarts;
         coordinator.local_name = options.name;
-        coordinator_.emplace(coordinator, now_);
+        coordinator_.emplace(coordinator, std::make_unique<core::Mandate>(), now_);
         for (auto& [name, other] : nodes_) {
             if (other.agent && !other.connected && !other.finished && !other.link_cut) {
                 connect(other);

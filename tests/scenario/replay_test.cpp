@@ -19,9 +19,8 @@ core::NodeSettings settings_with_everything() {
     settings.agent.node.requested_rank = 0;
     settings.agent.node.role = "";
     settings.agent.ends_at = Instant(12345678901ns);
-    settings.coordinator.term = ~Term{0};
-    settings.coordinator.votes = {"x", "y, z]"};
-    settings.coordinator.last = {{{1, 2}, {{"n0", "i", "10.0.0.1", 5}, {}}, 2, 3}, {}};
+    settings.coordinator.node_names = {"x", "y, z]"};
+    settings.endpoints = {{"n0", "i", "10.0.0.1", 5}, {}};
     settings.coordinator.restart_rules.backoff = -1500ms;
     settings.coordinator.scale_up = plan::ScaleUp::kNever;
     settings.takeover.endpoints = {{}};
@@ -37,8 +36,8 @@ TEST(Record, SettingsComeBackAsTheyWere) {
         EXPECT_EQ(core::record(*back), text);
         EXPECT_EQ(back->agent.terms, settings.agent.terms);
         EXPECT_EQ(back->agent.node, settings.agent.node) << "0 is not the default of all members";
-        EXPECT_EQ(back->coordinator.last, settings.coordinator.last);
-        EXPECT_EQ(back->coordinator.votes, settings.coordinator.votes);
+        EXPECT_EQ(back->endpoints, settings.endpoints);
+        EXPECT_EQ(back->coordinator.node_names, settings.coordinator.node_names);
         EXPECT_EQ(back->coordinator.restart_rules.backoff, settings.coordinator.restart_rules.backoff);
     }
 }
@@ -98,7 +97,6 @@ std::string record_of_a_job() {
     settings.agent.node.incarnation = "i";
     settings.agent.hosts = true;
     settings.coordinator.terms = settings.agent.terms;
-    settings.takeover.terms = settings.agent.terms;
     Instant now(5s);
     core::Node node(settings, now);
     std::string text = core::record(now) + " begin " + core::record(settings) + "\n";

@@ -27,14 +27,16 @@ World::World(WorldSettings settings, std::uint64_t seed)
 // ---- time and events --------------------------------------------------------------------------------------------
 
 void World::at(Instant when, std::function<void()> happen) {
-    events_.push({std::max(when, now_), ++orders_, std::move(happen)});
+    events_.push_back({std::max(when, now_), ++orders_, std::move(happen)});
+    std::push_heap(events_.begin(), events_.end());
 }
 
 void World::run(Duration time) {
     const Instant until = now_ + time;
-    while (!events_.empty() && events_.top().at <= until && violation_.empty()) {
-        Event event = events_.top();
-        events_.pop();
+    while (!events_.empty() && events_.front().at <= until && violation_.empty()) {
+        std::pop_heap(events_.begin(), events_.end());
+        const Event event = std::move(events_.back());
+        events_.pop_back();
         now_ = event.at;
         event.happen();
         check_leases();
@@ -43,12 +45,12 @@ void World::run(Duration time) {
 }
 
 void World::deliver(int slot, const std::string& incarnation, const core::NodeEvent& event) {
-    when_it_runs(slot, [this, slot, incarnation, event] {
-        const Process& process = processes_[static_cast<std::size_t>(slot)];
-        if (process.node && process.incarnation == incarnation) {
-            step(slot, event);
-        }
-    });
+    Process& process = processes_[static_cast<std::size_t>(slot)];
+    if (process.node && process.paused) {
+        process.inbox.emplace_back([this, slot, incarnation, event] { deliver(slot, incarnation, event); });
+    } else if (process.node && process.incarnation == incarnation) {
+        step(slot, event);
+    }
 }
 
 void World::when_it_runs(int slot, std::function<void()> happen) {
@@ -148,10 +150,8 @@ void World::start(int slot) {
     coordinator.restart_grace = seconds(2);
     coordinator.restart_rules.max_restarts = settings_.max_restarts;
     coordinator.self = {host_name(slot), process.incarnation, host_name(slot), 0};
-    settings.takeover.terms = terms;
-    settings.takeover.self = coordinator.self;
     for (int i = 0; i < settings_.endpoints; ++i) {
-        settings.takeover.endpoints.push_back({host_name(i), "endpoint " + host_name(i), host_name(i), kEndpointPort});
+        settings.endpoints.push_back({host_name(i), "endpoint " + host_name(i), host_name(i), kEndpointPort});
     }
     process.node = std::make_unique<core::Node>(settings, now_);
     say(slot, "starts");

@@ -15,7 +15,6 @@
 #include <map>
 #include <memory>
 #include <optional>
-#include <queue>
 #include <random>
 #include <set>
 #include <string>
@@ -195,7 +194,7 @@ private:
     std::mt19937_64 random_;
     Instant now_{};
     std::uint64_t orders_ = 0;
-    std::priority_queue<Event> events_;
+    std::vector<Event> events_;  // a heap: the next one is in front
     std::vector<Process> processes_;
     std::map<int, Connection> connections_;
     int last_connection_ = 0;

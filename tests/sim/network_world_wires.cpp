@@ -29,11 +29,11 @@ Duration World::delay() {
 }
 
 void World::over_network(int from, int to, Instant earliest, std::function<void()> happen) {
-    at(earliest, [this, from, to, happen = std::move(happen)] {
+    at(earliest, [this, from, to, happen = std::move(happen)]() mutable {
         if (blocked_.count({from, to}) > 0) {
-            held_.push_back({from, to, happen});
+            held_.push_back({from, to, std::move(happen)});
         } else {
-            when_it_runs(to, happen);
+            when_it_runs(to, std::move(happen));
         }
     });
 }
@@ -107,7 +107,7 @@ void World::try_to_connect(int slot, const std::string& key, std::uint64_t token
             connect(slot, key, server);
         } else {
             if (!key.empty()) {
-                deliver(slot, process.incarnation, core::CallRefused{key});
+                deliver(slot, process.incarnation, core::CallDown{key, true});
             }
             try_to_connect(slot, key, token, target + 1, pause);
         }

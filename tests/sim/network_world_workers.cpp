@@ -89,10 +89,10 @@ void World::check_round(int slot, const wire::Assignment& assignment) {
                            [&](const Process& process) { return process.node && process.incarnation == incarnation; });
     };
     // The job has ended, or nobody who is left knows of its last rounds: another one begins. An owner of the endpoint
-    // that has heard of the former one (its term is odd) needs all nodes that a job may have.
+    // that has heard of the former one (its term is not 0) needs all nodes that a job may have.
     const Term term = assignment.generation.term;
     const bool all_are_here = assignment.group_world_size == settings_.max_nodes;
-    const bool from_nothing = assignment.generation.counter == 1 && (term == 0 || (term % 2 == 1 && all_are_here));
+    const bool from_nothing = assignment.generation.counter == 1 && (term == 0 || all_are_here);
     const bool begins_anew = from_nothing || !settings_.takeover || stands_in_vain(opener, all_are_here);
     const Process* heir = heir_of_the_job(assignment.config);
     const bool other_job = heir != nullptr && another && heir->life != known->second.life;

@@ -246,7 +246,7 @@ void Agent::on_silence() {
 
 // What the workers have left may still write. Once the job is over nobody goes on without this node.
 void Agent::on_lease_ran_out() {
-    const bool job_is_over = outcome_ && !outcome_->over.doubtful;
+    const bool job_is_over = outcome_ && !outcome_->over.without_quorum;
     const bool families = ending_ && ending_->families_have_grace() && !job_is_over;
     if (!round_.workers().any_working() && !families) {
         return;
@@ -521,7 +521,7 @@ void Agent::on_worker_judged(const WorkerJudged& event) {
     const int rank = round_.rank_of(event.local_rank);
     if (event.verdict.kind == wire::VerdictKind::kDoNotRetry) {
         if (session_ == Session::kGreeted) {
-            context_.send(wire::InVain{round_.generation(), rank, event.verdict.why});
+            context_.send(wire::DoNotRetry{round_.generation(), rank, event.verdict.why});
         }
         return;
     }
@@ -601,7 +601,7 @@ void Agent::finish() {
     for (wire::Death& death : over.deaths) {  // the workers may have taken long to end
         death.age += context_.now - outcome_->known_at;
     }
-    context_.emit(Report{over, is_said_elsewhere() && !over.doubtful});
+    context_.emit(Report{over, is_said_elsewhere() && !over.without_quorum});
     context_.emit(Finish{over.exit_code});
 }
 
@@ -612,7 +612,7 @@ wire::JobOver Agent::own_verdict(int exit_code, std::string why) const {
     over.origin = wire::ExitOrigin::kLauncher;
     over.why = std::move(why);
     over.restart_count = job_.restart_count;
-    over.doubtful = true;
+    over.without_quorum = true;
     return over;
 }
 

@@ -23,11 +23,11 @@ RoundRecord record_of(const wire::StoredRound& stored) {
 
 }  // namespace
 
-EtcdElection::EtcdElection(ElectionSettings settings)
+EtcdElection::EtcdElection(EtcdSettings settings)
     : settings_(std::move(settings)), lease_length_(settings_.lease_timeout) {
 }
 
-std::vector<ElectionEffect> EtcdElection::step(const ElectionEvent& event, Instant now) {
+std::vector<EtcdEffect> EtcdElection::step(const EtcdEvent& event, Instant now) {
     now_ = now;
     check_lease();
     std::visit([this](const auto& e) { on(e); }, event);
@@ -72,7 +72,7 @@ bool EtcdElection::idle() const {
 
 // ---- events -----------------------------------------------------------------------------------------------------
 
-void EtcdElection::on(const ElectionStart& event) {
+void EtcdElection::on(const EtcdStart& event) {
     if (role_ == Role::kOff) {
         start_ = event;
         role_ = Role::kSeeking;
@@ -175,7 +175,7 @@ void EtcdElection::on(const StandDown& event) {
     }
 }
 
-void EtcdElection::on(const ElectionTime& /*event*/) {
+void EtcdElection::on(const EtcdTime& /*event*/) {
     if (complain_at_ && *complain_at_ <= now_ && role_ != Role::kOff && role_ != Role::kLeft) {
         complain_at_ = now_ + std::chrono::minutes(1);
         complained_ = true;
@@ -213,7 +213,7 @@ Result<void> EtcdElection::win(std::int64_t revision, const wire::EtcdFound& rou
     record_written_ = true;
     // The key of the leader before may have outlived the outage by its lease.
     const bool after_outage = returned_at_ && now_ < *returned_at_ + lease_length_ + kReturn;
-    const bool leases_over = record_ && votes && record_->generation.term == former &&
+    const bool leases_over = record_ && votes && record_->generation.term == static_cast<Term>(former) &&
                              2 * *votes <= static_cast<std::int64_t>(record_->places.size());
     effects_.emplace_back(
         WonElection{static_cast<Term>(revision), address_, record_, lease_->until, after_outage, leases_over});

@@ -41,14 +41,14 @@
 #include "base/result.hpp"
 #include "base/time.hpp"
 #include "core/election/http_calls.hpp"
-#include "core/election/round_record.hpp"
+#include "core/election/office_events.hpp"
 #include "core/say.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/etcd.hpp"
 
 namespace ddl::core {
 
-struct ElectionSettings {
+struct EtcdSettings {
     std::string job_id;
     std::string node;
     std::string incarnation;
@@ -60,74 +60,32 @@ struct ElectionSettings {
 
 // ---- events: HttpEvent's, and these -----------------------------------------------------------------------------
 
-struct ElectionStart {
+struct EtcdStart {
     std::string address;           // of this agent's port for others; empty: its end of the connection to etcd
     std::string fallback_address;  // when that end is a loopback address
     std::uint16_t port = 0;
 };
 struct LeaderReached {};  // the session with the leader that is followed is up
-struct LeaderGone {       // the connection ended; not: it is silent
-    int members = 0;      // of the last round that this agent was in
-};
-struct CommitRound {  // answered by RoundWritten
-    RoundRecord record;
-};
-struct StandDown {
-    bool leaving = false;   // for good: no candidate any more
-    bool job_over = false;  // forget the job's last round
-};
-struct ElectionTime {};
-using ElectionEvent = std::variant<ElectionStart, HttpReply, HttpFailed, StreamLine, LeaderReached, LeaderGone,
-                                   CommitRound, StandDown, ElectionTime>;
+struct EtcdTime {};
+using EtcdEvent = std::variant<EtcdStart, HttpReply, HttpFailed, StreamLine, LeaderReached, LeaderGone, CommitRound,
+                               StandDown, EtcdTime>;
 
 // ---- effects ----------------------------------------------------------------------------------------------------
 
-struct WonElection {
-    Term term = 0;
-    std::string address;              // under which others find this agent
-    std::optional<RoundRecord> last;  // of the leaders before
-    Instant until{};
-    bool after_outage = false;  // etcd was away for so long that nobody could keep a lease, and the others return, too
-    bool leases_over = false;   // of the last round: its leader's own has run out, and was not ended by votes
-
-    friend bool operator==(const WonElection&, const WonElection&) = default;
-};
-struct MayLeadUntil {
-    Instant until{};
-
-    friend bool operator==(const MayLeadUntil&, const MayLeadUntil&) = default;
-};
-struct FollowLeader {
-    Term term = 0;
-    wire::Contact leader;
-
-    friend bool operator==(const FollowLeader&, const FollowLeader&) = default;
-};
-struct LeadLost {
-    std::string why;
-
-    friend bool operator==(const LeadLost&, const LeadLost&) = default;
-};
-struct RoundWritten {
-    Generation generation;
-    bool written = false;  // false: another agent leads, or may lead by now
-
-    friend bool operator==(const RoundWritten&, const RoundWritten&) = default;
-};
 struct EtcdTrouble {
     std::string why;
     bool hopeless = false;  // it does not accept the user's name and password
 
     friend bool operator==(const EtcdTrouble&, const EtcdTrouble&) = default;
 };
-using ElectionEffect = std::variant<HttpCall, CancelCall, WonElection, MayLeadUntil, FollowLeader, LeadLost,
-                                    RoundWritten, EtcdTrouble, Say>;
+using EtcdEffect = std::variant<HttpCall, CancelCall, WonElection, MayLeadUntil, FollowLeader, LeadLost, RoundWritten,
+                                EtcdTrouble, Say>;
 
 class EtcdElection {
 public:
-    explicit EtcdElection(ElectionSettings settings);
+    explicit EtcdElection(EtcdSettings settings);
 
-    [[nodiscard]] std::vector<ElectionEffect> step(const ElectionEvent& event, Instant now);
+    [[nodiscard]] std::vector<EtcdEffect> step(const EtcdEvent& event, Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
 
     // Until when this agent may act as the leader; nullopt when it does not lead.
@@ -165,7 +123,7 @@ private:
         Instant keep_at{};
     };
 
-    void on(const ElectionStart& event);
+    void on(const EtcdStart& event);
     void on(const HttpReply& event);
     void on(const HttpFailed& event);
     void on(const StreamLine& event);
@@ -173,7 +131,7 @@ private:
     void on(const LeaderGone& event);
     void on(const CommitRound& event);
     void on(const StandDown& event);
-    void on(const ElectionTime& event);
+    void on(const EtcdTime& event);
 
     // Roles.
     Result<void> win(std::int64_t revision, const wire::EtcdFound& round, std::optional<std::int64_t> votes);
@@ -226,13 +184,13 @@ private:
     [[nodiscard]] std::string votes_key() const;  // about the leader that this agent knows
     [[nodiscard]] std::int64_t lease_seconds() const;
 
-    ElectionSettings settings_;
+    EtcdSettings settings_;
     Role role_ = Role::kOff;
     Instant now_{};
     std::uint64_t calls_ = 0;
     std::array<std::optional<Pending>, static_cast<std::size_t>(Kind::kKinds)> pending_;
 
-    ElectionStart start_;
+    EtcdStart start_;
     std::string address_;
     std::string token_;
     std::uint64_t sign_ins_ = 0;
@@ -265,7 +223,7 @@ private:
     bool complained_ = false;
     std::optional<Instant> retry_at_;
     std::optional<Instant> complain_at_;
-    std::vector<ElectionEffect> effects_;
+    std::vector<EtcdEffect> effects_;
 };
 
 }  // namespace ddl::core

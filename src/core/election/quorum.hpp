@@ -1,16 +1,16 @@
-// Until when a coordinator may act: as long as enough of the last round's voters have promised to follow nobody else.
+// Which voters a coordinator needs, and until when enough of them have promised to vote for nobody else.
 //
-// Owned by core::Coordinator. A voter that hears from the coordinator votes for nobody else until the lease timeout has
-// passed from then on; the coordinator learns of it by the voter's next word, and counts from when it had itself
-// spoken, which is earlier: so its count always ends before the voter's. The sitting coordinator needs half of the
-// voters, itself included; a challenger, until its first round is agreed on, more than half. So one voter at least
-// knows of both, and a cut in two equal halves is won by the side that coordinates.
+// Owned by VoterMandate. A new coordinator needs more than half of the voters of each round that may have been the
+// last. Once it has opened a round it needs half of that round's: so a cut in two equal halves is won by its side. A
+// voter counts its promise from when it heard the coordinator; the coordinator counts from when it spoke, which is
+// earlier.
 #pragma once
 
 #include <map>
 #include <optional>
 #include <set>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "base/time.hpp"
@@ -23,46 +23,43 @@ public:
     Quorum(Duration lease, std::string self) : lease_(lease), self_(std::move(self)) {
     }
 
-    // More than half of these rounds' voters, of each of them, decide about the next round: of the last one that is
-    // known to be agreed on, and of a later one that may be. `inherited`: the incarnations of voters that have
-    // left in order, or are known to be dead because others stand in their place.
-    void challenge(std::vector<wire::RoundConfig> rounds, std::set<std::string> inherited = {});
-    void inherit(const std::set<std::string>& incarnations);
-    void disinherit();
-    [[nodiscard]] const std::set<std::string>& inherited() const {
-        return inherited_;
+    // `proxies`: voters whose processes have ended, and whose votes this coordinator casts.
+    void challenge(std::vector<wire::RoundConfig> rounds, std::set<std::string> proxies = {});
+    void add_proxy(const std::string& voter) {
+        proxies_.insert(voter);
     }
-    // This coordinator's round is agreed on, so half of its voters are enough. None of them has learned of it before
-    // `proposed` without a promise.
+    // This coordinator has opened that round. None of its voters has learned of it before `proposed`.
     void agreed(const wire::RoundConfig& round, Instant proposed);
 
-    void heard(const std::string& incarnation, Instant spoken);  // it has answered what was sent to it at `spoken`
-    void lost(const std::string& incarnation);
+    void heard(const std::string& voter, Instant spoken);  // it has answered what was sent to it at `spoken`
+    void lost(const std::string& voter);
 
-    // The latest round that the voters may know of.
-    [[nodiscard]] Generation latest() const;
-    [[nodiscard]] std::vector<wire::Contact> voters() const;
-    [[nodiscard]] const std::vector<wire::RoundConfig>& rounds() const {  // whose voters decide
+    [[nodiscard]] const std::vector<wire::RoundConfig>& rounds() const {
         return rounds_;
     }
-    [[nodiscard]] bool is_voter(const std::string& incarnation) const;
+    [[nodiscard]] const std::set<std::string>& proxies() const {
+        return proxies_;
+    }
+    [[nodiscard]] Generation latest() const {
+        return rounds_.empty() ? Generation{} : rounds_.back().generation;
+    }
+    [[nodiscard]] const std::string& origin() const {
+        return rounds_.empty() ? self_ : rounds_.back().origin;
+    }
+    [[nodiscard]] bool enough(std::set<std::string> votes) const;  // together with its own and its proxies'
     // nullopt: for ever, since nobody else could be elected. In the past: it has no quorum.
     [[nodiscard]] std::optional<Instant> until() const;
-    [[nodiscard]] bool holds(Instant now) const;
-    // Whether these voters, with itself, are enough to agree on a round.
-    [[nodiscard]] bool enough(const std::set<std::string>& agreeing) const;
     [[nodiscard]] std::string text(Instant now) const;  // "2 of the 5 voters of round 3 are here, 3 are needed"
 
 private:
-    [[nodiscard]] bool is_own(const std::string& incarnation) const;
-    [[nodiscard]] int needed(const wire::RoundConfig& round) const;  // voters, itself included
-    [[nodiscard]] std::optional<Instant> until(const wire::RoundConfig& round) const;
+    [[nodiscard]] int needed(const wire::RoundConfig& round) const;
+    [[nodiscard]] Instant promise_of(const wire::Contact& voter) const;  // when it ends
 
     Duration lease_;
     std::string self_;
     std::vector<wire::RoundConfig> rounds_;
     bool challenger_ = false;
-    std::set<std::string> inherited_;
+    std::set<std::string> proxies_;
     std::map<std::string, Instant> spoken_;
 };
 

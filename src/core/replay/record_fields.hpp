@@ -36,13 +36,10 @@ void fields(Archive& /*archive*/, Empty& /*v*/) {
 DDL_FIELDS(RestartRules, max_restarts, window, no_restart_codes, backoff, crash_loop_window, free_node_loss)
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
            keep_children, join_timeout, rejoin_timeout, restart_grace, shutdown_timeout, ends_at, end_notice)
-DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, term, join_timeout,
+DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
            last_call_timeout, rejoin_timeout, farewell_timeout, restart_rules, restart_grace, scale_up,
-           scale_up_deadline, announced_nodes, node_names, self, authority_outside, authority_until, former_may_come,
-           survivors_come_within, last, job_runs_elsewhere, last_elected, gave_way, handed_over_by, votes, agents,
-           former_excused)
-DDL_FIELDS(TakeoverSettings, terms, self, endpoints)
-DDL_FIELDS(NodeSettings, agent, coordinator, takeover, shares_ports)
+           scale_up_deadline, announced_nodes, node_names, self)
+DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------
 DDL_FIELDS(Hung, local_rank, what, ago, stopped)
@@ -85,13 +82,12 @@ DDL_FIELDS(LinkSaid, message)
 DDL_FIELDS(LinkDown, why)
 DDL_FIELDS(CallUp, incarnation)
 DDL_FIELDS(CallSaid, incarnation, message)
-DDL_FIELDS(CallDown, incarnation)
-DDL_FIELDS(CallRefused, incarnation)
-DDL_FIELDS(OutsideElected, term, address, last, until, after_outage, leases_over)
-DDL_FIELDS(OutsideFollow, term, leader)
-DDL_FIELDS(OutsideUntil, until)
-DDL_FIELDS(OutsideLost, why)
-DDL_FIELDS(RoundAgreed, generation, agreed)
+DDL_FIELDS(CallDown, incarnation, refused)
+DDL_FIELDS(WonElection, term, address, last, until, after_outage, leases_over)
+DDL_FIELDS(FollowLeader, term, leader)
+DDL_FIELDS(MayLeadUntil, until)
+DDL_FIELDS(LeadLost, why)
+DDL_FIELDS(RoundWritten, generation, written)
 
 // ---- effects --------------------------------------------------------------------------------------------------------
 DDL_FIELDS(StartWorkers, assignment, job_id, kept)
@@ -110,9 +106,9 @@ DDL_FIELDS(Dial, leader)
 DDL_FIELDS(Call, contact)
 DDL_FIELDS(HangUp, incarnation)
 DDL_FIELDS(SayTo, incarnation, message)
-DDL_FIELDS(AgreeOnRound, record)
-DDL_FIELDS(Resign, leaving)
-DDL_FIELDS(CoordinatorEnded, members)
+DDL_FIELDS(CommitRound, record)
+DDL_FIELDS(StandDown, leaving, job_over)
+DDL_FIELDS(LeaderGone, members)
 
 }  // namespace ddl::core
 

@@ -5,349 +5,651 @@
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
-#include "core/rounds/first_cause.hpp"
-#include "core/rounds/traces.hpp"
+#include "core/deadline.hpp"
 
 namespace ddl::core {
 namespace {
 
-// Whoever closes its connections before it ends (exit handlers, a `finally`) says within this time what it ends of.
-constexpr auto kCauseIsSaid = std::chrono::seconds(2);
+using wire::StopReason;
+
+constexpr Duration kNoticeInterval = std::chrono::seconds(10);
 
 }  // namespace
 
-Coordinator::Coordinator(CoordinatorSettings settings, Instant now)
-    : settings_(std::move(settings)),
-      now_(now),
-      quorum_(settings_.terms.lease, settings_.self.incarnation),
-      policy_(settings_.restart_rules) {
-    generation_.term = settings_.term;
-    start_leases();
-    if (settings_.agents > 0) {  // a spare that comes a moment after the survivors still gets the hole
-        constexpr auto kAllCome = std::chrono::milliseconds(300);
-        hold_until_ = now_ + kAllCome;
-    }
-    gather(last_counter_ == 0 ? settings_.join_timeout : settings_.rejoin_timeout);
+Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> mandate, Instant now)
+    : job_{std::move(settings), now},
+      mandate_(std::move(mandate)),
+      history_(mandate_->succession().rounds()),
+      policy_(job_.settings.restart_rules),
+      leases_(job_.settings.terms.lease, now) {
+    gather(Duration::zero());
+    mandate_->succession().hold_for_spares(job_, std::get<Gathering>(phase_));
 }
 
 std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, Instant now) {
-    const Duration gap = now - std::exchange(now_, now);
-    if (gap > 3 * settings_.terms.lease / 10) {
-        notice_own_absence();
+    if (now - std::exchange(job_.now, now) > longest_pause(job_.settings.terms.lease)) {
+        leases_.excuse_all(now);
     }
-    std::visit([this](const auto& e) { on(e); }, event);
-    return std::exchange(effects_, {});
+    if (const auto* said = std::get_if<PeerSaid>(&event)) {
+        on_message(said->peer, said->message);
+    } else if (const auto* arrived = std::get_if<PeerArrived>(&event)) {
+        job_.roster.add(arrived->peer, arrived->address);
+        if (!arrived->reached_at.empty()) {
+            job_.settings.endpoint_host = job_.settings.self.address = arrived->reached_at;
+        }
+    } else if (const auto* gone = std::get_if<PeerGone>(&event)) {
+        on_gone(gone->peer, gone->why);
+    } else if (std::holds_alternative<TimePassed>(event)) {
+        on_time();
+    } else {
+        mandate_->on_news(job_, event);
+        advance();
+    }
+    return std::exchange(job_.effects, {});
 }
 
 std::optional<Instant> Coordinator::next_deadline() const {
-    std::optional<Instant> next;
-    for (const auto& deadline :
-         {gathering_until_, hold_until_, last_call_until_, next_notice_, growth_at_, farewell_until_, latecomers_until_,
-          survivors_until_, stopping_until_, look_for_end_at_, cause_until_, lease_tick_, ask_again_at_, too_few_at_,
-          ask_who_runs_at_, name_the_rest_at_, name_the_quiet_at_, steps_ ? steps_->next_deadline() : std::nullopt}) {
-        if (deadline && (!next || *deadline < *next)) {
-            next = deadline;
-        }
+    const std::optional<Instant> tick = leases_.next_deadline();
+    if (const auto* round = std::get_if<Running>(&phase_)) {
+        return earliest({tick, settlement_.next_deadline(), round->growth.next_deadline(),
+                         round->checkpoint.next_deadline(), round->stragglers.next_deadline(),
+                         round->silence.next_deadline()});
     }
-    return next;
+    if (const auto* gathering = std::get_if<Gathering>(&phase_)) {
+        return earliest({tick, notice_at_, gathering->next_deadline(), absences_.next_deadline()});
+    }
+    if (const auto* stopping = std::get_if<Stopping>(&phase_)) {
+        return earliest({tick, notice_at_, stopping->limit, settlement_.next_deadline()});
+    }
+    return is<Farewell>() ? earliest({tick, std::get<Farewell>(phase_).next_deadline()}) : std::nullopt;
 }
 
-void Coordinator::on(const PeerArrived& event) {
-    Peer& peer = peers_[event.peer];
-    peer.address = event.address;
-    peer.heard_at = now_;
-    if (!event.reached_at.empty()) {
-        settings_.endpoint_host = settings_.self.address = event.reached_at;
+LeadsIn Coordinator::standing() const {
+    return {mandate_->is_interim() ? 0 : mandate_->term(), job_.has_opened()};
+}
+
+// ---- messages ---------------------------------------------------------------------------------------------------
+
+void Coordinator::on_message(PeerId id, const wire::Message& message) {
+    if (!job_.roster.contains(id)) {
+        return;
+    }
+    leases_.heard(id, job_.now);
+    if (const auto* hello = std::get_if<wire::Hello>(&message)) {
+        on_hello(id, *hello);
+    } else if (const auto* unable = std::get_if<wire::Unable>(&message)) {
+        on_unable(id, *unable);
+    } else if (!job_.roster.at(id).hello) {
+        drop(id, "it has not said hello");  // it speaks to an earlier coordinator, and will greet anew
+    } else if (const auto* beat = std::get_if<wire::Beat>(&message)) {
+        on_beat(id, *beat);
+    } else if (const auto* ready = std::get_if<wire::Ready>(&message)) {
+        on_ready(id, *ready);
+    } else if (const auto* failed = std::get_if<wire::Failed>(&message)) {
+        on_failed(id, *failed);
+    } else if (const auto* leaving = std::get_if<wire::Leaving>(&message)) {
+        on_leaving(id, *leaving);
+    } else if (const auto* verdict = std::get_if<wire::DoNotRetry>(&message)) {
+        on_do_not_retry(id, *verdict);
+    } else if (Mandate::is_addressed_by(message)) {
+        const std::string dissent = mandate_->on_message(job_, id, message);
+        dissent.empty() ? advance() : drop(id, dissent);
+    } else if (!on_round_report(id, message)) {
+        refuse(id, "an agent", "only a coordinator sends this message");
     }
 }
 
-void Coordinator::on(const PeerSaid& event) {
-    const auto found = peers_.find(event.peer);
-    if (found == peers_.end()) {
-        return;
-    }
-    found->second.heard_at = now_;
-    const bool introduces =
-        std::holds_alternative<wire::Hello>(event.message) || std::holds_alternative<wire::Unable>(event.message);
-    if (!found->second.hello && !introduces) {
-        effects_.emplace_back(DropPeer{event.peer});  // of a session with an earlier coordinator: it will greet anew
-        peers_.erase(found);
-        return;
-    }
-    std::visit([&](const auto& message) { heard(event.peer, found->second, message); }, event.message);
-}
-
-void Coordinator::on(const PeerGone& event) {
-    const auto found = peers_.find(event.peer);
-    if (found == peers_.end()) {
-        return;
-    }
-    const Peer peer = std::move(found->second);
-    peers_.erase(found);
-    if (phase_ == Phase::kOver) {
-        end_if_deserted();
-        return;
-    }
-    if (event.peer == PeerId::kLocal && !retiring_) {
-        local_gone(peer, event.why);
-        return;
-    }
-    lose(peer, event.why);
-    if (event.peer == PeerId::kLocal && phase_ == Phase::kGathering) {
-        hand_over();
-        return;
-    }
-    settle_if_all_ready();
-    finish_if_all_done();
-    open_if_possible();
-}
-
-void Coordinator::on(const TimePassed& /*event*/) {
-    const auto due = [this](std::optional<Instant>& deadline) {
-        if (!deadline || *deadline > now_) {
-            return false;
-        }
-        deadline.reset();
-        return true;
+// What counts only from a member of the round that runs. False: the message is something else.
+bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
+    auto* const round = in<Running>();
+    bool is_report = false;
+    const auto counts = [this, id, round, &is_report](const auto* report) {
+        is_report = is_report || report != nullptr;
+        return report != nullptr && round != nullptr && report->generation == job_.generation &&
+               job_.roster.at(id).member;
     };
-    if (due(lease_tick_)) {
-        lease_tick();
-    }
-    if (due(farewell_until_)) {
-        std::erase_if(peers_, [this](const auto& entry) {
-            const auto& [id, peer] = entry;
-            if (id == PeerId::kLocal) {
-                return false;
-            }
-            say(Severity::kWarning, "node " + (peer.hello ? peer.hello->node.name : peer.address) +
-                                        " did not leave in time: it is not waited for");
-            effects_.emplace_back(DropPeer{id});
-            return true;
-        });
-        end_if_deserted();
-    }
-    const bool no_latecomers = due(latecomers_until_);
-    if (due(survivors_until_) || no_latecomers) {
-        end_if_deserted();
-    }
-    if (due(look_for_end_at_)) {
-        look_for_end();
-    }
-    if (due(cause_until_)) {
-        stop_for_failure(false);
-    }
-    if (due(stopping_until_)) {
-        give_up_stragglers();
-    }
-    checkpoint_time();
-    waiting_time();
-    if (due(growth_at_)) {
-        growth_limit_.reset();
-        const bool still_here =
-            std::any_of(peers_.begin(), peers_.end(), [this](const auto& entry) { return may_grow(entry.second); });
-        if (still_here) {
-            stop_round(wire::StopReason::kMembership, "the job grows: " + roster_text());
+    if (const bool all = counts(std::get_if<wire::Finished>(&message));
+        all || counts(std::get_if<wire::FirstExit>(&message))) {
+        job_.roster.at(id).finished |= all;
+        round->growth.freeze();
+        round->stragglers.on_success(job_.now);
+        advance();
+    } else if (const auto* wish = std::get_if<wire::CheckpointWish>(&message); counts(wish)) {
+        round->checkpoint.request(job_, job_.now + std::max(wish->left, Duration::zero()));
+    } else if (const auto* steps = std::get_if<wire::StepReport>(&message); counts(steps)) {
+        round->growth.on_checkpoint(job_, round->checkpoint.on_report(job_, id, *steps));
+    } else if (counts(std::get_if<wire::CheckpointDone>(&message))) {
+        round->growth.on_checkpoint(job_, round->checkpoint.on_written(job_));
+    } else if (const auto* running = std::get_if<wire::StillRunning>(&message); counts(running)) {
+        round->stragglers.on_answer(job_, id, *running);
+    } else if (const auto* clients = std::get_if<wire::StoreClients>(&message); counts(clients)) {
+        name_those_not_at_the_store(job_, id, *clients);
+    } else if (const auto* quiet = std::get_if<wire::Quiet>(&message); counts(quiet)) {
+        round->silence.on_quiet(job_, id, *quiet);
+    } else if (const auto* silent = std::get_if<wire::Silent>(&message); counts(silent)) {
+        if (const std::optional<wire::Death> hang = round->silence.on_silent(job_, id, silent->lasted)) {
+            settlement_.note(*hang, job_.now);
+            stop_round(StopReason::kFailure, describe(*hang), true);
         }
     }
-    const bool held = due(hold_until_);
-    if (held || (last_call_until_ && *last_call_until_ <= now_)) {
-        open_if_possible();
-    }
-    if (due(gathering_until_)) {
-        expire_gathering();
-    }
-    if (due(next_notice_)) {
-        constexpr auto kNoticeInterval = std::chrono::seconds(10);
-        next_notice_ = now_ + kNoticeInterval;
-        send_notice(progress_text());
-    }
+    return is_report;
 }
 
-void Coordinator::heard(PeerId id, Peer& peer, const wire::Hello& hello) {
-    const bool other_job = hello.terms.job_id_typed && hello.terms.job_id != settings_.terms.job_id;
-    if (phase_ == Phase::kOver && other_job) {
-        refuse(id, hello.node.name, objection(hello));
+void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
+    const bool other_job = hello.terms.job_id_typed && hello.terms.job_id != job_.settings.terms.job_id;
+    if (other_job) {
+        refuse(id, hello.node.name, admission_.objection(job_, hello));
         return;
     }
     greeted_.insert(hello.node.name);
-    if (static_cast<int>(greeted_.size()) >= settings_.announced_nodes) {
-        latecomers_until_.reset();
+    mandate_->succession().note_return(hello);
+    // Its link has broken, and this end has not noticed.
+    if (const auto older = job_.roster.find(hello.node.incarnation);
+        older && older != id && older != PeerId::kLocal && !is_over()) {
+        drop(*older, "it has connected again");
     }
-    if (hello.last_group_rank >= 0) {
-        came_.insert(hello.node.incarnation);
+    if (const auto* farewell = in<Farewell>()) {
+        job_.roster.at(id).hello = hello;
+        farewell->tell(job_, id);
     }
-    if (phase_ == Phase::kOver) {
-        peer.hello = hello;
-        send(id, *over_);
+    if (is_over()) {
         return;
     }
-    replace_older_session(id, hello);
-    if (phase_ == Phase::kOver && !over_) {
-        return;  // the older session was all that a handover had waited for: nobody is known here any more
+    const std::string objection = job_.roster.at(id).hello ? "hello was sent twice" : admission_.objection(job_, hello);
+    if (!objection.empty()) {
+        refuse(id, hello.node.name, objection, is<Gathering>());
+    } else if (!mandate_->admits(job_, hello)) {
+        drop(id, "it has promised to follow a later coordinator");
+    } else {
+        welcome(id, hello);
     }
-    if (phase_ == Phase::kOver) {
-        peer.hello = hello;
-        send(id, *over_);
+}
+
+void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
+    Succession& succession = mandate_->succession();
+    job_.roster.at(id).hello = hello;
+    history_.adopt(job_, id, succession.trusts(job_, hello));
+    if (!job_.has_opened() || hello.restart_count > policy_.restart_count()) {
+        policy_.adopt(hello.restart_count, hello.restart_ages, job_.now);
+    }
+    count_loss(succession.on_welcome(job_, id));
+    if (is_over()) {
         return;
     }
-    const std::string why_not = peer.hello ? "hello was sent twice" : objection(hello);
-    if (!why_not.empty()) {
-        refuse(id, hello.node.name, why_not, !other_job && phase_ == Phase::kGathering);
-        return;
-    }
-    const bool decided = generation_.counter > 0 || !settings_.last.empty();
-    if (settings_.terms.takeover && decided && hello.promised > settings_.term) {  // it could not follow this one
-        effects_.emplace_back(DropPeer{id});
-        effects_.emplace_back(TermLost{hello.promised, hello.config.generation.term > settings_.term});
-        on(PeerGone{id, "it has promised to follow a later coordinator"});
-        return;
-    }
-    peer.hello = hello;
-    adopt(peer, hello);
-    if (phase_ == Phase::kOver) {
-        return;
-    }
-    absent_.erase(hello.node.name);
-    note_shared_rank(id, hello);
-    note_other_command(hello);
-    send(id, wire::Welcome{settings_.terms.job_id, settings_.term, settings_.self});
+    absences_.note_present(hello.node.name);
+    admission_.remark_on_newcomer(job_, id, !history_.has_begun());
+    job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
+                                mandate_->is_interim()});
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
-    if (id != PeerId::kLocal && phase_ == Phase::kGathering && settings_.terms.max_nodes <= kFewNodes) {
-        say(Severity::kInfo, "node " + hello.node.name + " (" + peer.address + ") joined: " + count_text());
+    if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
+        job_.say(Severity::kInfo,
+                 "node " + hello.node.name + " (" + job_.roster.at(id).address + ") joined: " + count_text(job_));
     }
     end_if_too_few_can_come();
 }
 
-void Coordinator::replace_older_session(PeerId id, const wire::Hello& hello) {
-    const auto older = std::find_if(peers_.begin(), peers_.end(), [&](const auto& entry) {
-        const auto& known = entry.second.hello;
-        return entry.first != id && entry.first != PeerId::kLocal && known &&
-               known->node.incarnation == hello.node.incarnation && known->node.name == hello.node.name;
-    });
-    if (older != peers_.end()) {
-        const PeerId older_id = older->first;
-        effects_.emplace_back(DropPeer{older_id});
-        on(PeerGone{older_id, "it has connected again"});
-    }
-}
-
-void Coordinator::heard(PeerId id, Peer& peer, const wire::Ready& ready) {
-    if (phase_ == Phase::kOver || peer.leaving) {
+void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
+    Peer& peer = job_.roster.at(id);
+    const bool of_this_round = ready.ended == job_.generation;
+    if (is_over() || peer.leaving || (peer.member && !of_this_round)) {
         return;
     }
-    if (peer.member && ready.ended == generation_ && phase_ == Phase::kRunning) {
-        stop_round(wire::StopReason::kFailure, "node " + name_of(peer) + " ended its workers for want of a lease");
+    if (peer.member && is<Running>()) {
+        stop_round(StopReason::kFailure, "node " + job_.name_of(peer) + " ended its workers for want of a lease");
     }
-    const bool of_this_round = ready.ended == generation_ && phase_ == Phase::kStopping;
-    if (peer.member && !of_this_round) {
-        return;  // a late word about an older round
+    if (of_this_round && is<Stopping>()) {
+        settlement_.note(job_, id, ready);
     }
-    if (of_this_round) {
-        for (wire::Death death : ready.deaths) {
-            death.node = name_of(peer);
-            note_death(std::move(death));
-        }
-        for (const wire::Trace& trace : ready.traces) {
-            merge(traces_, trace);
-        }
-    }
-    if (phase_ == Phase::kGathering && !peer.ready) {
-        withdraw_proposal();  // to be made again with this node in it
+    if (auto* gathering = in<Gathering>(); gathering != nullptr && !peer.ready) {
+        gathering->note_ready(job_.now);
+        proposal_.reset();  // to be made again with this node in it
     }
     peer.ready = true;
-    came_at_ = now_;
     peer.store_port = ready.store_port;
     const auto lowest = std::min_element(ready.kept.begin(), ready.kept.end());
     peer.kept =
-        lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, peer.hello->node.workers - 1));
-    settle_if_all_ready();
-    open_if_possible();
-    plan_growth(peer);
-    tell_newcomer(id, peer);
+        lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, peer.node().workers - 1));
+    if (auto* round = in<Running>()) {
+        round->growth.on_newcomer(job_, round->checkpoint);
+        tell_spare(id);
+    }
+    advance();
 }
 
-void Coordinator::tell_newcomer(PeerId id, const Peer& peer) {
-    if (phase_ != Phase::kRunning || peer.member || !peer.ready) {
-        return;
+void Coordinator::on_beat(PeerId id, const wire::Beat& beat) {
+    if (const std::optional<Instant> sent_at = leases_.on_beat(id, beat.number, job_.now)) {
+        mandate_->on_lease_confirmed(job_.roster.at(id), *sent_at);
     }
-    if (settings_.terms.takeover && !quorum_config_.voters.empty()) {
-        send(id, wire::Propose{quorum_config_, generation_, true, policy_.restart_count(), policy_.ages(now_)});
-    }
-    if (may_grow(peer)) {
-        const bool at_once = settings_.scale_up != plan::ScaleUp::kAtCheckpoint;
-        send(id, wire::Notice{"the job is running: this node takes part from its next round on, " +
-                              (at_once ? "in a moment"
-                                       : "after the workers' next checkpoint, or in " +
-                                             decimal(seconds(settings_.scale_up_deadline)) + " s at the latest")});
-    } else if (frozen_) {
-        send(id, wire::Notice{"the job is finishing: this node waits as a spare"});
-    } else if (places_.size() < static_cast<std::size_t>(settings_.terms.max_nodes)) {
-        send(id, wire::Notice{"the job does not grow (--scale-up=never): this node waits as a spare"});
-    } else if (settings_.terms.max_nodes == 1) {  // most often nobody has said how many there are
-        const std::string advice = "; for one job of several nodes, try --nnodes 2 on each";
-        send(id,
-             wire::Notice{"the job has one node, " + settings_.local_name + ": this node waits as a spare" + advice});
-        say(Severity::kWarning, "node " + peer.hello->node.name + " waits as a spare, as --nnodes is 1" + advice);
-    } else {
-        send(id, wire::Notice{"all " + std::to_string(settings_.terms.max_nodes) +
-                              " nodes are taken: this node waits as a spare"});
-    }
+    const bool leaves = job_.roster.contains(PeerId::kLocal) && job_.roster.at(PeerId::kLocal).leaving;
+    job_.send(id, wire::Lease{beat.number, leases_.grant(id, mandate_->until(), job_.now), leaves});
 }
 
-void Coordinator::heard(PeerId /*id*/, Peer& peer, const wire::Failed& failed) {
-    if (!peer.member || failed.generation != generation_ || (phase_ != Phase::kRunning && phase_ != Phase::kStopping)) {
+void Coordinator::on_failed(PeerId id, const wire::Failed& failed) {
+    if (!job_.roster.at(id).member || failed.generation != job_.generation || is_over()) {
         return;
     }
     wire::Death death = failed.death;
-    death.node = name_of(peer);
-    note_death(death);
-    if (phase_ != Phase::kRunning) {
+    death.node = job_.name_of(job_.roster.at(id));
+    settlement_.note(death, job_.now);
+    if (is<Running>() && !settlement_.awaits_cause(death, history_.places(), job_.now)) {
+        // A rank that was waited for in vain still runs, and is found by what it does.
+        stop_for_failure(death.kind == wire::DeathKind::kHung || last_words(death).kind == Words::kTimedOut);
+    }
+}
+
+void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
+    if (is_over() || verdict.generation != job_.generation) {
         return;
     }
-    if (has_lost_a_peer(failed.death) && !all_have_died()) {
-        cause_until_ = cause_until_.value_or(now_ + kCauseIsSaid);
+    wire::JobOver over = launcher_verdict(kExitDontRetry, "rank " + std::to_string(verdict.rank) + " on " +
+                                                              job_.roster.at(id).node().name +
+                                                              " says that another try is in vain: " + verdict.why);
+    over.deaths = settlement_.deaths(job_.now);
+    end_job(std::move(over));
+}
+
+// ---- nodes that go ----------------------------------------------------------------------------------------------
+
+void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
+    if (is_over()) {
         return;
     }
-    // Who was waited for in vain still runs, and is found by what it does.
-    stop_for_failure(failed.death.kind == wire::DeathKind::kHung || last_words(failed.death).kind == Words::kTimedOut);
-}
-
-bool Coordinator::all_have_died() const {
-    int workers = 0;
-    for (const FormerPlace& place : places_) {
-        workers += place.workers;
-    }
-    return static_cast<int>(deaths_.size()) >= workers;
-}
-
-void Coordinator::heard(PeerId /*id*/, Peer& peer, const wire::FirstExit& exit) {
-    if (peer.member && exit.generation == generation_ && phase_ == Phase::kRunning) {
-        frozen_ = true;
-        growth_at_.reset();
-        expect_the_rest();
-    }
-}
-
-void Coordinator::heard(PeerId id, Peer& peer, const wire::Finished& finished) {
-    if (!peer.member || finished.generation != generation_ || phase_ != Phase::kRunning) {
+    Peer& peer = job_.roster.at(id);
+    peer.leaving = true;
+    peer.ready = false;
+    if (!leaving.unfit.empty()) {
+        on_unfit(id, leaving.unfit);
         return;
     }
-    heard(id, peer, wire::FirstExit{finished.generation});
-    peer.finished = true;
-    finish_if_all_done();
+    if (is<Stopping>() && settlement_.ends_the_job()) {  // the failure stays the reason
+        if (auto decision = settlement_.judge(job_, policy_, history_.places()); decision && decision->over) {
+            end_job(std::move(*decision->over));
+            return;
+        }
+    }
+    if (peer.finished && is<Running>() && id != PeerId::kLocal) {
+        return;  // its part is done
+    }
+    const std::string how = "was stopped by " + signal_name(leaving.signal);
+    const std::string why = "node " + job_.name_of(peer) + " " + how;
+    const bool begun = history_.has_begun();
+    const bool enough = !begun || peer.survivor_of < 0 || job_.roster.count_present() >= job_.settings.terms.min_nodes;
+    if (!enough || (id == PeerId::kLocal && !(begun && mandate_->successor(job_)))) {
+        end_job(launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why));
+        return;
+    }
+    job_.say(Severity::kWarning, why);
+    absences_.note_left(peer.node().name, how);
+    let_go(id, StopReason::kMembership, why);
 }
 
-template <class Other>
-void Coordinator::heard(PeerId id, Peer& /*peer*/, const Other& /*message*/) {
-    refuse(id, "an agent", "only a coordinator sends this message");
+// It is lost, though it says goodbye.
+void Coordinator::on_unfit(PeerId id, const std::string& why) {
+    wire::Death loss = loss_of_node(job_.roster.at(id).node().name, why);
+    loss.status = kExitTooFewNodes;
+    admission_.ban(loss.node, why);
+    if (!is<Gathering>()) {
+        settlement_.note(loss, job_.now);
+    }
+    if (id == PeerId::kLocal && !mandate_->successor(job_)) {
+        wire::JobOver over =
+            launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over from it");
+        over.deaths = settlement_.deaths(job_.now);
+        end_job(std::move(over));
+        return;
+    }
+    let_go(id, StopReason::kFailure, describe(loss));
 }
 
-void Coordinator::send(PeerId peer, wire::Message message) {
-    effects_.emplace_back(SendTo{peer, std::move(message)});
+void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why) {
+    retiring_ = retiring_ || id == PeerId::kLocal;
+    proposal_.reset();
+    if (is<Running>() && (job_.roster.at(id).member || retiring_)) {
+        stop_round(reason, why);
+    }
+    advance();
 }
 
-void Coordinator::say(Severity severity, std::string text) {
-    effects_.emplace_back(Say{severity, std::move(text)});
+void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
+    const std::string how = "its launcher ended with " + std::to_string(unable.exit_code) + ": " + unable.why;
+    if (job_.roster.at(id).hello) {
+        job_.roster.at(id).why_unable = how;  // its session is about to end
+        return;
+    }
+    drop(id, how);
+    const wire::JobTerms& terms = job_.settings.terms;
+    const bool other_job = terms.job_id_typed && !unable.job_id.empty() && unable.job_id != terms.job_id;
+    if (is<Gathering>() && !other_job && !job_.roster.is_present(unable.node)) {
+        admission_.report_unable(job_, unable.node, how);
+        absences_.note_unable(unable.node, how, unable.exit_code);
+        end_if_too_few_can_come();
+    }
+}
+
+void Coordinator::refuse(PeerId id, const std::string& name, const std::string& reason, bool awaited) {
+    admission_.refuse(job_, id, name, reason, awaited);
+    drop(id, "refused");
+    if (awaited) {
+        absences_.note_unable(name, "it was refused: " + reason, kExitUsage);
+        end_if_too_few_can_come();
+    }
+}
+
+void Coordinator::drop(PeerId id, const std::string& why) {
+    if (job_.roster.contains(id)) {
+        job_.emit(DropPeer{id});
+    }
+    on_gone(id, why);
+}
+
+void Coordinator::on_gone(PeerId id, const std::string& how) {
+    leases_.forget(id);
+    if (!job_.roster.contains(id)) {
+        return;
+    }
+    const Peer peer = job_.roster.remove(id);
+    const std::string& why = peer.why_unable.empty() ? how : peer.why_unable;
+    if (id == PeerId::kLocal && !retiring_ && !is_over()) {
+        const bool successor = mandate_->successor(job_).has_value();
+        // An agent that never said hello was leaving already when this coordinator was elected.
+        retiring_ = is<Gathering>() ? history_.has_begun() && (successor || !peer.hello) : successor && !peer.finished;
+        if (!retiring_) {
+            end_job(launcher_verdict(kExitInternal,
+                                     "the coordinator's node " + job_.settings.local_name + " failed: " + why));
+        }
+    }
+    if (peer.hello && !is_over()) {
+        note_loss(peer, why);
+    }
+    if (retiring_ && is<Running>()) {  // the local node was a spare
+        stop_round(StopReason::kMembership, "node " + job_.settings.local_name + " leaves");
+    }
+    advance();
+}
+
+void Coordinator::note_loss(const Peer& peer, const std::string& why) {
+    mandate_->on_gone(peer);
+    proposal_.reset();
+    if (peer.leaving || peer.finished) {
+        return;
+    }
+    if (is<Gathering>()) {
+        absences_.note_left(peer.node().name, why);
+        job_.say(Severity::kWarning, "node " + job_.name_of(peer) + " left (" + why + "): " + roster_text());
+    } else if (peer.member && (mandate_->is_lapsing(job_) || leases_.are_excused(job_.now))) {
+        // It has left because this coordinator granted no lease, and will be back.
+        mandate_->succession().expect(static_cast<int>(history_.places().size()));
+        stop_without_mandate();
+    } else if (peer.member) {
+        const wire::Death loss = loss_of_node(job_.name_of(peer), why);
+        settlement_.note(loss, job_.now);
+        stop_round(StopReason::kFailure, describe(loss));
+    }
+}
+
+// ---- time -------------------------------------------------------------------------------------------------------
+
+void Coordinator::on_time() {
+    if (leases_.tick(job_.now)) {
+        check_leases();
+    }
+    if (!is_over() && settlement_.on_time(job_, policy_)) {
+        stop_for_failure(false);
+    }
+    if (auto* stopping = in<Stopping>(); stopping != nullptr && take_if_due(stopping->limit, job_.now)) {
+        std::vector<PeerId> slow = job_.roster.remote();
+        std::erase_if(slow, [this](PeerId id) { return !job_.roster.at(id).is_ending_workers(); });
+        for (const PeerId id : slow) {
+            drop(id, "did not end its workers within " + whole_seconds(job_.settings.farewell_timeout));
+        }
+    }
+    if (auto* round = in<Running>()) {
+        round->stragglers.on_time(job_);
+        round->silence.on_time(job_);
+        if (round->growth.on_time(job_, round->checkpoint)) {
+            stop_round(StopReason::kMembership, "the job grows: " + roster_text());
+        }
+    }
+    end_if_too_few_can_come();
+    advance();
+    if (auto* gathering = in<Gathering>(); gathering != nullptr && gathering->has_expired(job_.now)) {
+        give_up_gathering();
+    }
+    if ((is<Gathering>() || is<Stopping>()) && notice_at_ <= job_.now) {
+        notice_at_ = job_.now + kNoticeInterval;
+        job_.notify_all(progress_text());
+    }
+}
+
+void Coordinator::check_leases() {
+    const Duration timeout = job_.settings.terms.lease;
+    for (const PeerId id : leases_.silent(job_.now)) {
+        drop(id, "silent for " + decimal(seconds(timeout)) + " s");
+    }
+    if (is<Running>() && leases_.grant(PeerId::kLocal, mandate_->until(), job_.now) == Duration::zero()) {
+        stop_without_mandate();
+    }
+}
+
+// ---- from phase to phase ----------------------------------------------------------------------------------------
+
+// Takes every step that the state allows by now.
+void Coordinator::advance() {
+    if (is<Running>() && !job_.roster.any(&Peer::is_working)) {
+        end_job({0, wire::ExitOrigin::kSuccess, "all workers have finished", {}});
+    }
+    if (is<Stopping>() && !job_.roster.any(&Peer::is_ending_workers)) {
+        settle();
+    }
+    if (is<Gathering>() && retiring_ && !job_.roster.contains(PeerId::kLocal)) {
+        hand_over();
+    }
+    if (auto* gathering = in<Gathering>()) {
+        const bool allowed = !proposal_ && !retiring_ && mandate_->is_backed(job_);
+        if (gathering->is_complete(mandate_->turnout(job_, history_), allowed, job_.now)) {
+            propose_round();
+        }
+    }
+    if (proposal_ && mandate_->has_agreed(job_)) {
+        open_round();
+    }
+    if (is<Farewell>()) {
+        say_farewell();
+    }
+}
+
+void Coordinator::gather(Duration pause) {
+    constexpr Duration kAloneNotice = std::chrono::seconds(3);
+    const CoordinatorSettings& settings = job_.settings;
+    const bool begun = history_.has_begun();
+    auto& gathering =
+        phase_.emplace<Gathering>(job_.now + pause + (begun ? settings.rejoin_timeout : settings.join_timeout));
+    if (pause > Duration::zero()) {
+        gathering.hold(job_.now + pause);
+    }
+    settlement_ = Settlement();
+    notice_at_ = job_.now + (!begun && !settings.line_for_others.empty() ? kAloneNotice : kNoticeInterval);
+}
+
+void Coordinator::propose_round() {
+    count_loss(mandate_->succession().on_complete(job_));
+    if (!is_over() && mandate_->claim(job_)) {
+        proposal_ = draft_round(job_, history_, history_.next_generation(mandate_->term()), policy_.restart_count());
+        mandate_->propose(job_, *proposal_);
+    }
+}
+
+void Coordinator::open_round() {
+    const Proposal round = *std::exchange(proposal_, std::nullopt);
+    job_.generation = round.config.generation;
+    mandate_->on_opened(round);
+    history_.note_opened(round.config, round.order);
+    settlement_ = Settlement(job_.now);
+    phase_.emplace<Running>(
+        Running{round.config, Growth(job_.settings, static_cast<int>(round.order.size()), history_.largest_round()),
+                RoundSilence(job_.now)});
+    for (auto& [id, peer] : job_.roster) {
+        peer.survivor_of = -1;
+    }
+    for (wire::Assignment& assignment : assignments_of(job_, round)) {
+        const PeerId id = round.order[static_cast<std::size_t>(assignment.group_rank)].peer;
+        Peer& peer = job_.roster.at(id);
+        peer.member = peer.survivor_of = assignment.group_rank;
+        peer.ready = false;
+        assignment.lease_beat = leases_.last_beat(id);
+        assignment.lease_limit = leases_.grant(id, mandate_->until(), job_.now);
+        assignment.restart_count = policy_.restart_count();
+        assignment.restart_ages = policy_.ages(job_.now);
+        job_.send(id, std::move(assignment));
+    }
+    for (const auto& [id, peer] : job_.roster) {
+        if (peer.ready || (id == PeerId::kLocal && !peer.member)) {  // this node has voted for it, ready or not
+            tell_spare(id);
+        }
+    }
+    admission_.compare_programs(job_, round.order);
+}
+
+// A spare may be all that is left of a job: it must know whom to ask, and how much of the budget is used.
+void Coordinator::tell_spare(PeerId id) {
+    const Running& round = std::get<Running>(phase_);
+    if (!round.config.voters.empty()) {
+        job_.send(id, wire::Propose{round.config, {}, true, policy_.restart_count(), policy_.ages(job_.now)});
+    }
+    if (job_.roster.at(id).ready) {
+        round.growth.tell_newcomer(job_, id);
+    }
+}
+
+void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace) {
+    if (is<Running>()) {
+        phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
+        notice_at_ = job_.now + kNoticeInterval;
+        settlement_.stop(job_, policy_, reason, why, trace);
+    }
+}
+
+void Coordinator::stop_for_failure(bool trace) {
+    stop_round(StopReason::kFailure, describe(settlement_.deaths(job_.now).front()), trace);
+}
+
+void Coordinator::stop_without_mandate() {
+    const std::string lack = mandate_->lack_text(job_.now + lease_margin(job_.settings.terms.lease));
+    stop_round(StopReason::kFailure, "this coordinator may have been cut off" + (lack.empty() ? "" : ": " + lack));
+}
+
+void Coordinator::settle() {
+    std::optional<RestartPolicy::Decision> decision = settlement_.judge(job_, policy_, history_.places());
+    for (auto& [id, peer] : job_.roster) {
+        peer.member.reset();
+        peer.finished = false;
+    }
+    gather(decision ? decision->delay : Duration::zero());
+    if (decision) {
+        announce(std::move(*decision));
+    }
+}
+
+// Of the node that had the coordinator before.
+void Coordinator::count_loss(const std::optional<wire::Death>& loss) {
+    if (loss) {
+        announce(judge_deaths(policy_, {*loss}, Duration::zero(), job_.now));
+    }
+}
+
+void Coordinator::announce(RestartPolicy::Decision decision) {
+    decision.over ? end_job(std::move(*decision.over)) : job_.notify_all(decision.text);
+}
+
+void Coordinator::end_if_too_few_can_come() {
+    if (auto verdict = is<Gathering>() ? absences_.give_up(job_) : std::nullopt) {
+        end_job(std::move(*verdict));
+    }
+}
+
+void Coordinator::give_up_gathering() {
+    const CoordinatorSettings& settings = job_.settings;
+    const bool backed = mandate_->is_backed(job_);
+    if (job_.roster.count_ready() >= settings.terms.min_nodes && backed && !proposal_) {
+        // Enough are here. What is left takes a lease at most: the wait for survivors, or the agreement.
+        std::get<Gathering>(phase_).extend(job_.now + settings.terms.lease);
+        if (const Turnout turnout = mandate_->turnout(job_, history_);
+            !turnout.survivors_missing || turnout.ready < turnout.min) {
+            propose_round();
+            advance();
+        }
+        return;
+    }
+    const std::string lack = mandate_->lack_text(job_.now);
+    const std::string where =
+        " at " + settings.endpoint_text + ": " + roster_text() + (lack.empty() ? "" : "; " + lack);
+    wire::JobOver verdict = history_.has_begun()
+                                ? launcher_verdict(kExitTooFewNodes, "too few nodes were left for rejoin_timeout " +
+                                                                         whole_seconds(settings.rejoin_timeout) + where)
+                                : launcher_verdict(kExitJoinTimeout, "nodes did not come within join_timeout " +
+                                                                         whole_seconds(settings.join_timeout) + where);
+    verdict.without_quorum = !backed;
+    end_job(std::move(verdict));
+}
+
+// Nothing runs anywhere: the successor opens the next round.
+void Coordinator::hand_over() {
+    const std::string node = "node " + job_.settings.local_name;
+    std::optional<Handover> handover = mandate_->successor(job_);
+    if (!handover) {
+        end_job(launcher_verdict(kExitStopped, node + " was told to stop, and nobody is left to hand over to"));
+        return;
+    }
+    handover->word.why = node + " leaves and hands over";
+    handover->word.agents = job_.roster.count_present();
+    job_.say(Severity::kWarning, "handing over to node " + job_.roster.at(handover->to).node().name);
+    for (const PeerId id : job_.roster.remote()) {
+        job_.send(id, handover->word);
+        job_.emit(DropPeer{id});
+        job_.roster.remove(id);
+    }
+    proposal_.reset();
+    job_.emit(phase_.emplace<HandedOver>());
+}
+
+void Coordinator::end_job(wire::JobOver verdict) {
+    verdict.restart_count = policy_.restart_count();
+    proposal_.reset();
+    // The survivors of an earlier coordinator's round end their workers before they come.
+    const Duration grace =
+        job_.has_opened() ? Duration::zero() : std::min(job_.settings.restart_grace, job_.settings.terms.lease);
+    phase_.emplace<Farewell>(job_, std::move(verdict), std::chrono::seconds(2) + grace);
+    say_farewell();
+}
+
+void Coordinator::say_farewell() {
+    const Succession& succession = mandate_->succession();
+    const bool began_here = job_.has_opened() && succession.rounds().empty();
+    const bool latecomers = began_here && static_cast<int>(greeted_.size()) < job_.settings.announced_nodes;
+    std::get<Farewell>(phase_).proceed(job_, latecomers || succession.survivors_on_their_way(job_, history_));
+}
+
+// ---- what is waited for -----------------------------------------------------------------------------------------
+
+std::string Coordinator::roster_text() const {
+    const auto* gathering = std::get_if<Gathering>(&phase_);
+    return absences_.roster_text(job_, history_.places(), gathering != nullptr && history_.has_begun()) +
+           (gathering != nullptr ? gathering->time_text(job_.now) : "");
+}
+
+std::string Coordinator::progress_text() const {
+    if (const auto* stopping = std::get_if<Stopping>(&phase_)) {
+        const auto left = std::chrono::ceil<std::chrono::seconds>(stopping->limit.value_or(job_.now) - job_.now);
+        return "waiting for the workers to end on " + peers_text(job_, &Peer::is_ending_workers) + "; " +
+               whole_seconds(left) + " left";
+    }
+    const CoordinatorSettings& settings = job_.settings;
+    const int present = job_.roster.count_present();
+    const std::string lack =
+        present >= settings.terms.min_nodes && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
+    const bool alone = !history_.has_begun() && present < 2 && !settings.line_for_others.empty();
+    return "waiting for nodes at " + settings.endpoint_text + ": " + roster_text() + (lack.empty() ? "" : "; " + lack) +
+           (alone ? "; " + settings.line_for_others : "");
 }
 
 }  // namespace ddl::core

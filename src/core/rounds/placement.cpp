@@ -147,6 +147,15 @@ std::vector<Candidate> place(std::vector<Candidate> candidates, const std::vecto
     return order;
 }
 
+std::vector<FormerPlace> places_of(const std::vector<Candidate>& order) {
+    std::vector<FormerPlace> places;
+    places.reserve(order.size());
+    for (const Candidate& node : order) {
+        places.push_back({node.facts.name, node.facts.workers});
+    }
+    return places;
+}
+
 std::vector<wire::Assignment> assign_ranks(const std::vector<Candidate>& order) {
     int world = 0;
     std::map<std::string, int> role_sizes;

@@ -35,6 +35,8 @@ struct FormerPlace {
 [[nodiscard]] std::vector<Candidate> place(std::vector<Candidate> candidates, const std::vector<FormerPlace>& former,
                                            std::size_t limit);
 
+[[nodiscard]] std::vector<FormerPlace> places_of(const std::vector<Candidate>& order);
+
 // The assignments of nodes in that order: contiguous ranks per node, role ranks counted within each role. Leaves
 // generation, restart count and store fields to the coordinator.
 [[nodiscard]] std::vector<wire::Assignment> assign_ranks(const std::vector<Candidate>& order);

@@ -9,7 +9,7 @@
 #include <optional>
 #include <string>
 
-#include "core/node.hpp"
+#include "core/node_events.hpp"
 
 namespace ddl::run {
 

@@ -36,7 +36,7 @@ Result<std::optional<FileState>> check_result_file(const std::string& path) {
 }
 
 FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start) {
-    return {"--result-file", path, result_json(over) + "\n", over.doubtful ? at_start : std::nullopt};
+    return {"--result-file", path, result_json(over) + "\n", over.without_quorum ? at_start : std::nullopt};
 }
 
 FileText own_error_text(const std::string& path, const wire::JobOver& over) {

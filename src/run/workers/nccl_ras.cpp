@@ -43,7 +43,7 @@ Address address() {
 NcclRas::NcclRas(net::Loop& loop, Duration limit, Done done) : loop_(loop), done_(std::move(done)), timer_(loop) {
     const Address where = address();
     timer_.start(limit, [this] { finish(); });
-    connector_ = std::make_unique<net::Connector>(loop, where.host, where.port, limit, [this](Result<os::Fd> fd) {
+    connector_ = std::make_unique<net::Connector>(loop, where.host, where.port, limit, [this](net::Connected fd) {
         if (fd) {
             connected(std::move(*fd));
         } else {

@@ -27,3 +27,5 @@ ddl_unit_test(etcd_election_test
 ddl_unit_test(step_agreement_test
   SOURCES step_agreement_random_test.cpp step_agreement_test.cpp
   LINKS ddl_core Threads::Threads)
+
+ddl_unit_test(membership_parts_test SOURCES election_parts_test.cpp round_parts_test.cpp LINKS ddl_core)

@@ -67,7 +67,7 @@ TEST(AwaitedCause, IsNotAwaitedAfterTheEnd) {
     C coordinator;
     coordinator.run();
     coordinator.say(0, saying(kClosed, 0));
-    coordinator.say(1, wire::InVain{{0, 1}, 1, "no such data set"});
+    coordinator.say(1, wire::DoNotRetry{{0, 1}, 1, "no such data set"});
     coordinator.advance(seconds(2));
     EXPECT_EQ(coordinator.text(TimePassed{}), "-");
 }

@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "core/election/voter_election.hpp"
 #include "core/rounds/coordinator.hpp"
 #include "unit/core/effect_text.hpp"
 
@@ -27,8 +28,12 @@ inline CoordinatorSettings coordinator_settings() {
 
 class CoordinatorHarness {
 public:
-    explicit CoordinatorHarness(CoordinatorSettings settings = coordinator_settings())
-        : settings_(settings), coordinator_(std::move(settings), Instant{}) {
+    // The job's first coordinator.
+    explicit CoordinatorHarness(const CoordinatorSettings& settings = coordinator_settings())
+        : CoordinatorHarness(settings, VoterElection(settings.terms, settings.self, {}).mandate({})) {
+    }
+    CoordinatorHarness(const CoordinatorSettings& settings, std::unique_ptr<Mandate> mandate)
+        : settings_(settings), coordinator_(settings, std::move(mandate), Instant{}) {
     }
 
     std::vector<CoordinatorEffect> step(const CoordinatorEvent& event) {

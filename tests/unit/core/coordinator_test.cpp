@@ -53,7 +53,7 @@ struct Mismatch {
 TEST(Coordinator, RefusesEachMismatchWithBothNodesAndTheFlagToGive) {
     const Mismatch kCases[] = {
         {[](wire::Hello& h) { h.protocol = 1; },
-         "the agent protocol is 1 on n1 but 2 on n0; run the same ddlaunch release on both"},
+         "the agent protocol is 1 on n1 but 3 on n0; run the same ddlaunch release on both"},
         {[](wire::Hello& h) { h.terms.job_id = "x", h.terms.job_id_typed = true; },
          "--rdzv-id is x on n1 but job on n0; try --rdzv-id job on n1"},
         {[](wire::Hello& h) { h.terms.min_nodes = 1; }, "--nnodes is 1:3 on n1 but 2:3 on n0; try --nnodes 2:3 on n1"},
@@ -287,8 +287,8 @@ TEST(Coordinator, KeepsTheAssignmentOfAHugeJobWithinOneMessage) {
 
 TEST(Coordinator, NumbersRoundsWithItsTerm) {
     CoordinatorSettings settings = for_nodes(1, 1);
-    settings.term = 3;
-    C coordinator(settings);
+    settings.terms.takeover = true;
+    C coordinator(settings, VoterElection(settings.terms, settings.self, {}).mandate({3}));
     coordinator.greet(0);
     coordinator.say(0, C::ready(0));
     EXPECT_EQ(coordinator.sent<wire::Assignment>(0).generation, (Generation{3, 1}));

@@ -31,7 +31,7 @@ TEST(Verdict, InVainNamesWhoSaysSo) {
     CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.say(0, coordinator.failed(0, 1));
-    coordinator.say(1, wire::InVain{{0, 1}, 1, "no data"});
+    coordinator.say(1, wire::DoNotRetry{{0, 1}, 1, "no data"});
     const auto over = coordinator.sent<wire::JobOver>(0);
     EXPECT_EQ(over.why, "rank 1 on n1 says that another try is in vain: no data");
     EXPECT_EQ(over.deaths.size(), 1U) << "what else is known";

@@ -6,7 +6,7 @@
 
 #include "base/text.hpp"
 #include "core/agent/agent.hpp"
-#include "core/rounds/coordinator.hpp"
+#include "core/rounds/coordinator_events.hpp"
 
 namespace ddl::core {
 
@@ -75,7 +75,7 @@ inline std::string text_of(const wire::Message& message) {
             return std::string("steps ") + kActions[static_cast<int>(m.action)] +
                    (m.step == 0 ? "" : " " + std::to_string(m.step));
         }
-        std::string operator()(const wire::InVain& m) const {
+        std::string operator()(const wire::DoNotRetry& m) const {
             return "in vain " + std::to_string(m.rank);
         }
         std::string operator()(const wire::Silent& m) const {
@@ -189,7 +189,7 @@ inline std::string text_of(const CoordinatorEffect& effect) {
         std::string operator()(const CoordinationEnded&) const {
             return "ended";
         }
-        std::string operator()(const AgreeOnRound& e) const {
+        std::string operator()(const CommitRound& e) const {
             return "agree on " + std::to_string(e.record.generation.number());
         }
         std::string operator()(const TermLost&) const {

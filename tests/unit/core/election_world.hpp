@@ -22,8 +22,8 @@ namespace ddl::core::testing_support {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-inline ElectionSettings settings_of(const std::string& node) {
-    ElectionSettings settings;
+inline EtcdSettings settings_of(const std::string& node) {
+    EtcdSettings settings;
     settings.job_id = "j";
     settings.node = node;
     settings.incarnation = node + "-i";
@@ -35,14 +35,14 @@ inline ElectionSettings settings_of(const std::string& node) {
 class World {
 public:
     struct Candidate {
-        explicit Candidate(ElectionSettings settings) : election(std::move(settings)) {
+        explicit Candidate(EtcdSettings settings) : election(std::move(settings)) {
         }
         EtcdElection election;
-        std::vector<ElectionEffect> seen;                           // all but calls
+        std::vector<EtcdEffect> seen;                               // all but calls
         std::vector<HttpCall> calls;                                // all that were made
         std::map<CallId, std::pair<std::string, Instant>> watches;  // key, and when the last line arrives
         std::map<CallId, bool> open;
-        std::deque<ElectionEvent> waiting;  // while it is paused
+        std::deque<EtcdEvent> waiting;  // while it is paused
         bool paused = false;
         bool cut = false;  // its calls reach nobody
     };
@@ -50,19 +50,19 @@ public:
     explicit World(unsigned seed = 1) : random(seed) {
     }
 
-    Candidate& add(const ElectionSettings& settings) {
+    Candidate& add(const EtcdSettings& settings) {
         candidates.push_back(std::make_unique<Candidate>(settings));
         Candidate& made = *candidates.back();
-        step(made, ElectionStart{"10.0.0." + std::to_string(candidates.size()), "", 4711});
+        step(made, EtcdStart{"10.0.0." + std::to_string(candidates.size()), "", 4711});
         return made;
     }
 
-    void step(Candidate& candidate, const ElectionEvent& event) {
+    void step(Candidate& candidate, const EtcdEvent& event) {
         if (candidate.paused) {
             candidate.waiting.push_back(event);
             return;
         }
-        for (const ElectionEffect& effect : candidate.election.step(event, now)) {
+        for (const EtcdEffect& effect : candidate.election.step(event, now)) {
             if (const auto* call = std::get_if<HttpCall>(&effect)) {
                 make(candidate, *call);
             } else if (const auto* cancelled = std::get_if<CancelCall>(&effect)) {
@@ -79,10 +79,10 @@ public:
 
     void resume(Candidate& candidate) {
         candidate.paused = false;
-        for (const ElectionEvent& event : std::exchange(candidate.waiting, {})) {
+        for (const EtcdEvent& event : std::exchange(candidate.waiting, {})) {
             step(candidate, event);
         }
-        step(candidate, ElectionTime{});
+        step(candidate, EtcdTime{});
     }
 
     // Does all that is due until then.
@@ -107,7 +107,7 @@ public:
     template <class T>
     static std::vector<T> all(const Candidate& candidate) {
         std::vector<T> found;
-        for (const ElectionEffect& effect : candidate.seen) {
+        for (const EtcdEffect& effect : candidate.seen) {
             if (const auto* one = std::get_if<T>(&effect)) {
                 found.push_back(*one);
             }
@@ -118,7 +118,7 @@ public:
     FakeEtcd etcd;
     Instant now = Instant{} + seconds(1000);
     std::vector<std::unique_ptr<Candidate>> candidates;
-    std::function<void(Candidate&, const ElectionEffect&)> on_effect;
+    std::function<void(Candidate&, const EtcdEffect&)> on_effect;
     Duration longest_delay{};
     unsigned lost_per_mille = 0;
     std::mt19937 random;
@@ -200,7 +200,7 @@ private:
         }
     }
 
-    void answer(Candidate& candidate, Instant when, const ElectionEvent& event) {
+    void answer(Candidate& candidate, Instant when, const EtcdEvent& event) {
         due.push_back({when, [this, &candidate, event] {
                            step(candidate, event);
                        }});
@@ -244,7 +244,7 @@ private:
         for (const auto& candidate : candidates) {
             const std::optional<Instant> deadline = candidate->election.next_deadline();
             if (deadline && *deadline <= now && !candidate->paused) {
-                step(*candidate, ElectionTime{});
+                step(*candidate, EtcdTime{});
                 return true;
             }
         }

@@ -20,7 +20,7 @@ public:
     explicit Trial(unsigned seed) : world_(seed) {
         world_.longest_delay = 40ms;
         world_.lost_per_mille = 60;
-        world_.on_effect = [this](const World::Candidate& who, const ElectionEffect& effect) {
+        world_.on_effect = [this](const World::Candidate& who, const EtcdEffect& effect) {
             check(who, effect);
         };
         for (int i = 0; i < kCandidates; ++i) {
@@ -69,7 +69,7 @@ private:
                 world_.step(who, LeaderGone{kCandidates});
                 break;
             case 6:
-                world_.step(who, draw(2) == 0 ? ElectionEvent(StandDown{}) : ElectionEvent(LeaderReached{}));
+                world_.step(who, draw(2) == 0 ? EtcdEvent(StandDown{}) : EtcdEvent(LeaderReached{}));
                 break;
             default:
                 commit(who);
@@ -101,7 +101,7 @@ private:
         }
     }
 
-    void check(const World::Candidate& who, const ElectionEffect& effect) {
+    void check(const World::Candidate& who, const EtcdEffect& effect) {
         if (const auto* won = std::get_if<WonElection>(&effect)) {
             EXPECT_TRUE(terms_.insert(won->term).second) << "a term has one leader";
             EXPECT_GT(won->until, world_.now);

@@ -27,10 +27,10 @@ std::unique_ptr<World> world_in(const std::string& role) {
         return world;
     }
     if (role == "following") {
-        world->step(other, ElectionStart{"10.0.0.2", "", 1});
+        world->step(other, EtcdStart{"10.0.0.2", "", 1});
         world->advance(0s);
     }
-    world->step(one, ElectionStart{"10.0.0.1", "", 1});
+    world->step(one, EtcdStart{"10.0.0.1", "", 1});
     if (role != "seeking") {
         world->advance(0s);
     }
@@ -54,10 +54,10 @@ std::string name_of(const HttpCall& call) {
     return call.path.substr(call.path.rfind('/') + 1);
 }
 
-std::string outcome_of(World& world, const ElectionEvent& event, Duration later) {
+std::string outcome_of(World& world, const EtcdEvent& event, Duration later) {
     std::vector<std::string> words;
     EtcdElection& election = world.candidates[0]->election;
-    for (const ElectionEffect& effect : election.step(event, world.now + later)) {
+    for (const EtcdEffect& effect : election.step(event, world.now + later)) {
         if (const auto* call = std::get_if<HttpCall>(&effect)) {
             words.push_back(name_of(*call));
         } else if (std::holds_alternative<LeadLost>(effect)) {
@@ -86,7 +86,7 @@ StreamLine line(const World& world, const std::string& event) {
 struct Row {
     const char* event;
     std::array<const char*, kRoles.size()> outcomes;
-    std::function<ElectionEvent(const World&)> make;
+    std::function<EtcdEvent(const World&)> make;
     Duration later{};
 };
 
@@ -95,7 +95,7 @@ const std::vector<Row>& rows() {
         {"start",
          {"grant", "-", "-", "-", "-"},
          [](const World&) {
-             return ElectionStart{"10.0.0.1", "", 1};
+             return EtcdStart{"10.0.0.1", "", 1};
          }},
         {"leader gone",
          {"-", "-", "vote", "-", "-"},
@@ -152,11 +152,11 @@ const std::vector<Row>& rows() {
          }},
         {"time to keep the lease",
          {"-", "-", "keepalive", "keepalive", "-"},
-         [](const World&) { return ElectionTime{}; },
+         [](const World&) { return EtcdTime{}; },
          2s},
         {"the lease is over",
          {"-", "-", "revoke grant", "lost revoke grant", "-"},
-         [](const World&) { return ElectionTime{}; },
+         [](const World&) { return EtcdTime{}; },
          6s},
     };
     return table;
@@ -166,7 +166,7 @@ TEST(EtcdElectionTable, EveryRoleWithEveryEvent) {
     for (const Row& row : rows()) {
         for (std::size_t i = 0; i < kRoles.size(); ++i) {
             const std::unique_ptr<World> world = world_in(kRoles[i]);
-            const ElectionEvent event = row.make(*world);
+            const EtcdEvent event = row.make(*world);
             EXPECT_EQ(outcome_of(*world, event, row.later), row.outcomes[i]) << kRoles[i] << ": " << row.event;
         }
     }

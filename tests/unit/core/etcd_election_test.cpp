@@ -44,7 +44,7 @@ protected:
         return static_cast<std::size_t>(std::count_if(at(i).calls.begin(), at(i).calls.end(),
                                                       [&path](const HttpCall& call) { return call.path == path; }));
     }
-    void do_step(std::size_t i, const ElectionEvent& event) {
+    void do_step(std::size_t i, const EtcdEvent& event) {
         world.step(at(i), event);
         world.advance(0s);
     }
@@ -66,21 +66,21 @@ TEST_F(Election, TheFirstLeadsAndTheNextFollows) {
 
 TEST_F(Election, NothingIsSaidBeforeTheStart) {
     EtcdElection election(settings_of("a"));
-    EXPECT_THAT(election.step(ElectionTime{}, world.now), IsEmpty());
+    EXPECT_THAT(election.step(EtcdTime{}, world.now), IsEmpty());
     EXPECT_EQ(election.next_deadline(), std::nullopt);
     EXPECT_TRUE(election.idle());
 }
 
 TEST_F(Election, TheAddressIsThatOfTheConnectionToEtcd) {
     world.candidates.push_back(std::make_unique<Candidate>(settings_of("a")));
-    world.step(at(0), ElectionStart{"", "10.1.1.1", 1});
+    world.step(at(0), EtcdStart{"", "10.1.1.1", 1});
     world.advance(0s);
     EXPECT_EQ(all<WonElection>(0)[0].address, "10.9.9.9");
 }
 
 TEST_F(Election, ALoopbackAddressIsOfNoUseToOthers) {
     EtcdElection election(settings_of("a"));
-    (void)election.step(ElectionStart{"", "10.1.1.1", 1}, world.now);
+    (void)election.step(EtcdStart{"", "10.1.1.1", 1}, world.now);
     const auto effects = election.step(HttpReply{CallId{1}, 200, R"({"ID":"7","TTL":"6"})", "127.0.0.1"}, world.now);
     const auto request = wire::decode_etcd_txn("{}");
     ASSERT_TRUE(request.has_value());
@@ -334,14 +334,14 @@ TEST_F(Election, WithoutAFormerRoundThereIsNoVote) {
 
 TEST_F(Election, ACandidacyWhoseReplyWasLostIsWonAllTheSame) {
     EtcdElection election(settings_of("a"));
-    (void)election.step(ElectionStart{"10.0.0.1", "", 1}, world.now);
+    (void)election.step(EtcdStart{"10.0.0.1", "", 1}, world.now);
     const auto granted = world.etcd.post(wire::kEtcdGrant, R"({"TTL":"6"})", "", world.now);
     const auto first = election.step(HttpReply{CallId{1}, 200, granted.body, ""}, world.now);
     const auto& call = std::get<HttpCall>(first.at(0));
     ASSERT_EQ(world.etcd.post(call.path, call.body, "", world.now).status, 200);
     (void)election.step(HttpFailed{call.id, "lost"}, world.now);
     const Instant later = *election.next_deadline();
-    const auto again = election.step(ElectionTime{}, later);
+    const auto again = election.step(EtcdTime{}, later);
     const auto& second = std::get<HttpCall>(again.at(0));
     const auto reply = world.etcd.post(second.path, second.body, "", later);
     const auto effects = election.step(HttpReply{second.id, 200, reply.body, ""}, later);
@@ -520,7 +520,7 @@ TEST_F(Election, LeavingDoesNotWaitForASilentEtcd) {
 class Users : public Election {
 protected:
     void start_user(const std::string& password) {
-        ElectionSettings settings = settings_of("a");
+        EtcdSettings settings = settings_of("a");
         settings.user = "root";
         settings.password = password;
         world.add(settings);

@@ -107,14 +107,14 @@ TEST(AgentLease, WhatANodeSaysOfAJobThatItHasLostIsDoubtful) {
     lost.seek_again();
     lost.advance(seconds(60));
     lost.step(AgentTime{});
-    EXPECT_TRUE(lost.last<Report>().over.doubtful);
+    EXPECT_TRUE(lost.last<Report>().over.without_quorum);
     AgentHarness told;
     told.leave();
     told.hear(wire::JobOver{});
     told.step(AgentHarness::ended(0, 0, true));
     told.step(AgentHarness::ended(1, 0, true));
     told.step(Swept{0, true, ""});
-    EXPECT_FALSE(told.last<Report>().over.doubtful);
+    EXPECT_FALSE(told.last<Report>().over.without_quorum);
 }
 
 // ---- the coordinator --------------------------------------------------------------------------------------------
@@ -296,13 +296,13 @@ TEST(CoordinatorQuorum, WithoutOneItsVerdictIsDoubtful) {
     cut_off.advance(seconds(60));
     cut_off.step(TimePassed{});
     EXPECT_EQ(cut_off.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
-    EXPECT_TRUE(cut_off.sent<wire::JobOver>(0).doubtful);
+    EXPECT_TRUE(cut_off.sent<wire::JobOver>(0).without_quorum);
     C alone;  // nobody else could be elected
     alone.gather_again();
     alone.advance(seconds(60));
     alone.step(TimePassed{});
     EXPECT_EQ(alone.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
-    EXPECT_FALSE(alone.sent<wire::JobOver>(0).doubtful);
+    EXPECT_FALSE(alone.sent<wire::JobOver>(0).without_quorum);
 }
 
 TEST(CoordinatorQuorum, HandsOverOnceNothingRunsAnyMore) {

@@ -121,8 +121,7 @@ private:
         settings.agent.terms = terms_;
         settings.coordinator = coordinator_settings();
         settings.coordinator.terms = terms_;
-        settings.coordinator.self = settings.takeover.self = contact("n1");
-        settings.takeover.terms = terms_;
+        settings.coordinator.self = contact("n1");
         return settings;
     }
 

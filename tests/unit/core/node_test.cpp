@@ -23,8 +23,8 @@ public:
     static NodeSettings settings(bool shares_ports) {
         NodeSettings settings{agent_settings(), coordinator_settings(), {}, shares_ports};
         const wire::JobTerms terms{"77.0", true, 2, 2, 3, "c10d", "digest"};
-        settings.agent.terms = settings.coordinator.terms = settings.takeover.terms = terms;
-        settings.coordinator.self = settings.takeover.self = {"n1", "n1.1", "h0", 0};
+        settings.agent.terms = settings.coordinator.terms = terms;
+        settings.coordinator.self = {"n1", "n1.1", "h0", 0};
         return settings;
     }
     // Hosts, though the name of the endpoint leads to another machine.
@@ -163,7 +163,7 @@ TEST(Node, EndsIfThePortIsAnybodyElses) {
         {"another job", CallSaid{kHolder, answer_of_holder("78.0", false)}},
         {"a job that has all its nodes", CallSaid{kHolder, answer_of_holder("77.0", true)}},
         {"no agent", CallDown{kHolder}},
-        {"nobody who listens", CallRefused{kHolder}},
+        {"nobody who listens", CallDown{kHolder, true}},
     };
     for (const auto& [what, event] : kOthers) {
         Process process = beside_another();

@@ -1,6 +1,7 @@
 // Where an election elsewhere (etcd) decides who coordinates: what its outage costs, and what it does not.
 #include <gmock/gmock.h>
 
+#include "core/election/service_election.hpp"
 #include "core/node.hpp"
 #include "unit/core/agent_harness.hpp"
 #include "unit/core/coordinator_harness.hpp"
@@ -20,15 +21,16 @@ CoordinatorSettings outside() {
     settings.terms.lease = seconds(5);
     settings.restart_rules.max_restarts = 0;
     settings.self = {"n0", "process of n0", "10.0.0.1", 29400};
-    settings.authority_outside = true;
-    settings.authority_until = Instant{} + seconds(5);
+    settings.terms.backend = "etcd";
     return settings;
 }
 
 // The agents n0, n1, … of which n0 coordinates; no restart is allowed.
 class OutsideCoordinator : public CoordinatorHarness {
 public:
-    explicit OutsideCoordinator(const CoordinatorSettings& settings = outside()) : CoordinatorHarness(settings) {
+    explicit OutsideCoordinator(const Predecessor& former = {}, const CoordinatorSettings& settings = outside())
+        : CoordinatorHarness(settings, std::make_unique<ServiceMandate>(former.rounds.empty() ? 0 : 6, former,
+                                                                        Instant{} + seconds(5))) {
     }
     void run_three() {
         for (const int peer : {0, 1, 2}) {
@@ -37,10 +39,10 @@ public:
         agreed(1);
     }
     std::string agreed(std::uint32_t counter, Term term = 0) {
-        return text(RoundAgreed{{term, counter}, true});
+        return text(RoundWritten{{term, counter}, true});
     }
     std::string until(Duration left) {
-        return text(AuthorityUntil{now() + left});
+        return text(MayLeadUntil{now() + left});
     }
     // One of the last round's nodes, after another coordinator.
     std::string survivor(int peer) {
@@ -107,11 +109,8 @@ TEST(OutsideAuthority, ARoundOpensOnlyWithTimeToRunIt) {
 
 // ---- the coordinator after it -----------------------------------------------------------------------------------
 
-CoordinatorSettings after(const std::vector<wire::Contact>& former) {
-    CoordinatorSettings settings = outside();
-    settings.term = 6;
-    settings.last = {{kLast, former, 3}};
-    return settings;
+Predecessor after(const std::vector<wire::Contact>& former) {
+    return {.rounds = {{kLast, former, 3}}, .may_be_alive = true};
 }
 
 wire::Contact contact(int peer) {
@@ -120,9 +119,9 @@ wire::Contact contact(int peer) {
 }
 
 TEST(OutsideAuthority, AfterAnOutageAllAreAwaitedAndNobodyIsLost) {
-    CoordinatorSettings settings = after({contact(1)});
-    settings.former_may_come = true;
-    OutsideCoordinator coordinator(settings);
+    Predecessor former = after({contact(1)});
+    former.is_expected = true;
+    OutsideCoordinator coordinator(former);
     coordinator.survivor(0);
     EXPECT_EQ(coordinator.survivor(2), "-");
     EXPECT_EQ(coordinator.survivor(1), "agree on " + std::to_string(Generation{6, 4}.number()));
@@ -135,17 +134,17 @@ TEST(OutsideAuthority, ACoordinatorThatDoesNotComeBackIsALostNode) {
 }
 
 TEST(OutsideAuthority, ACoordinatorThatHandedOverIsNone) {
-    CoordinatorSettings settings = after({contact(1)});
-    settings.handed_over_by = contact(1).incarnation;
-    OutsideCoordinator coordinator(settings);
+    Predecessor former = after({contact(1)});
+    former.excused = true;
+    OutsideCoordinator coordinator(former);
     coordinator.survivor(0);
     EXPECT_THAT(coordinator.survivor(2), HasSubstr("agree on"));
 }
 
 TEST(OutsideAuthority, ACoordinatorThatNobodyKnowsIsMissedByNumber) {
-    CoordinatorSettings settings = after({});
-    settings.former_may_come = true;
-    OutsideCoordinator all(settings);
+    Predecessor former = after({});
+    former.is_expected = true;
+    OutsideCoordinator all(former);
     all.survivor(0);
     all.survivor(1);
     EXPECT_THAT(all.survivor(2), HasSubstr("agree on"));
@@ -155,12 +154,13 @@ TEST(OutsideAuthority, ACoordinatorThatNobodyKnowsIsMissedByNumber) {
 }
 
 // The time that a survivor of three waits for the second, who does not come.
-Duration waits_alone(Duration within) {
-    CoordinatorSettings settings = after({contact(1)});
+Duration waits_alone(std::optional<Duration> within) {
+    Predecessor former = after({contact(1)});
+    CoordinatorSettings settings = outside();
     settings.terms.min_nodes = 1;
     settings.restart_rules.max_restarts = 3;
-    settings.survivors_come_within = within;
-    OutsideCoordinator coordinator(settings);
+    former.lull = within;
+    OutsideCoordinator coordinator(former, settings);
     coordinator.until(seconds(60));
     const Instant began = coordinator.now();
     std::string text = coordinator.survivor(0);
@@ -230,16 +230,16 @@ protected:
 TEST_F(OutsideNode, WhoeverWaitsAtItsPortIsWelcomedOnceItIsElected) {
     step(PortArrived{peer, "10.0.0.3"});
     EXPECT_EQ(all<ToPort>(PortSaid{peer, hello()}).size(), 0U);
-    const auto said = all<ToPort>(OutsideElected{6, "10.0.0.1", std::nullopt, now + seconds(5)});
+    const auto said = all<ToPort>(WonElection{6, "10.0.0.1", std::nullopt, now + seconds(5)});
     ASSERT_FALSE(said.empty());
     EXPECT_EQ(text_of(said.front().message), "welcome");
 }
 
 TEST_F(OutsideNode, TellsWhyItCoordinatesNoMoreAndSendsNobodyToItself) {
-    step(OutsideElected{6, "10.0.0.1", std::nullopt, now + seconds(5)});
+    step(WonElection{6, "10.0.0.1", std::nullopt, now + seconds(5)});
     step(PortArrived{peer, "10.0.0.3"});
     step(PortSaid{peer, hello()});
-    const auto said = all<ToPort>(OutsideLost{"etcd is away"});
+    const auto said = all<ToPort>(LeadLost{"etcd is away"});
     ASSERT_EQ(said.size(), 1U);
     EXPECT_EQ(std::get<wire::Retire>(said.front().message).why, "etcd is away");
     const PeerId again = static_cast<PeerId>(8);
@@ -248,11 +248,11 @@ TEST_F(OutsideNode, TellsWhyItCoordinatesNoMoreAndSendsNobodyToItself) {
 }
 
 TEST_F(OutsideNode, KeepsTheSessionWithACoordinatorThatEtcdNamesLater) {
-    step(OutsideFollow{4, contact(0)});
+    step(FollowLeader{4, contact(1)});
     step(LinkUp{"10.0.0.2"});
-    step(LinkSaid{wire::Welcome{"job", 6, contact(0)}});
-    EXPECT_EQ(all<Dial>(OutsideFollow{6, contact(0)}).size(), 0U);
-    EXPECT_EQ(all<Dial>(OutsideFollow{8, contact(2)}).size(), 2U) << "the end of the link, and the new leader's";
+    step(LinkSaid{wire::Welcome{"job", 6, contact(1)}});
+    EXPECT_EQ(all<Dial>(FollowLeader{6, contact(1)}).size(), 0U);
+    EXPECT_EQ(all<Dial>(FollowLeader{8, contact(2)}).size(), 1U) << "which ends the link";
 }
 
 }  // namespace

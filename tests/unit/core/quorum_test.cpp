@@ -22,11 +22,15 @@ Instant at(int second) {
     return Instant{} + seconds(second);
 }
 
+bool holds(const Quorum& quorum, Instant now) {
+    return quorum.until().value_or(Instant::max()) > now;
+}
+
 TEST(Quorum, NobodyIsAskedBeforeTheFirstRound) {
     const Quorum quorum(seconds(5), "a");
     EXPECT_TRUE(quorum.enough({}));
     EXPECT_EQ(quorum.until(), std::nullopt);
-    EXPECT_TRUE(quorum.holds(at(1000)));
+    EXPECT_TRUE(holds(quorum, at(1000)));
 }
 
 TEST(Quorum, TheSittingCoordinatorNeedsHalfItselfIncluded) {
@@ -65,7 +69,7 @@ TEST(Quorum, StandsForVotersThatAreKnownToBeDead) {
     quorum.challenge({round_of(1, {"a", "b"})}, {"a"});
     EXPECT_FALSE(quorum.enough({}));
     EXPECT_TRUE(quorum.enough({"b"}));
-    quorum.inherit({"b"});
+    quorum.add_proxy("b");
     EXPECT_TRUE(quorum.enough({}));
 }
 
@@ -79,28 +83,26 @@ TEST(Quorum, LastsAsLongAsTheLatestPromisesThatAreEnough) {
     EXPECT_EQ(quorum.until(), at(23));
     quorum.heard("c", at(12));
     EXPECT_EQ(quorum.until(), at(23)) << "an older word takes nothing back";
-    EXPECT_TRUE(quorum.holds(at(22)));
-    EXPECT_FALSE(quorum.holds(at(23)));
+    EXPECT_TRUE(holds(quorum, at(22)));
+    EXPECT_FALSE(holds(quorum, at(23)));
 }
 
 TEST(Quorum, EndsAtOnceWithTheConnections) {
     Quorum quorum(seconds(5), "a");
     quorum.agreed(round_of(1, {"a", "b", "c"}), at(10));
     quorum.lost("b");
-    EXPECT_TRUE(quorum.holds(at(11)));
+    EXPECT_TRUE(holds(quorum, at(11)));
     quorum.lost("c");
-    EXPECT_FALSE(quorum.holds(at(11)));
+    EXPECT_FALSE(holds(quorum, at(11)));
     EXPECT_EQ(quorum.text(at(11)), "1 of the 3 voters of round 1 are here, 2 are needed");
     quorum.heard("stranger", at(11));
-    EXPECT_FALSE(quorum.holds(at(11)));
+    EXPECT_FALSE(holds(quorum, at(11)));
 }
 
 TEST(Quorum, TellsWhoVotes) {
     Quorum quorum(seconds(5), "a");
     quorum.challenge({round_of(1, {"a", "b"}), round_of(2, {"c"}), wire::RoundConfig{}});
-    EXPECT_TRUE(quorum.is_voter("c"));
-    EXPECT_FALSE(quorum.is_voter("d"));
-    EXPECT_EQ(quorum.voters().size(), 3U);
+    EXPECT_EQ(quorum.rounds(), (std::vector{round_of(1, {"a", "b"}), round_of(2, {"c"})}));
 }
 
 }  // namespace

@@ -25,7 +25,7 @@ RestartRules within(int restarts, Duration window) {
 }
 
 TEST(Window, ForgetsOldRestarts) {
-    Job job(within(2, hours(1)));
+    FailingJob job(within(2, hours(1)));
     EXPECT_EQ(job.fails(any(), minutes(20)).text, "restart 1 of 2 within 1 h");
     EXPECT_EQ(job.fails(any(), minutes(20)).text, "restart 2 of 2 within 1 h");
     EXPECT_EQ(job.fails(any(), minutes(41)).text, "restart 2 of 2 within 1 h");
@@ -38,21 +38,21 @@ TEST(Window, ForgetsOldRestarts) {
 }
 
 TEST(Window, CountsARestartExactlyAsOldAsItself) {
-    Job job(within(1, minutes(10)));
+    FailingJob job(within(1, minutes(10)));
     EXPECT_FALSE(job.fails(any()).over);
-    EXPECT_TRUE(Job(job).fails(any(), minutes(10)).over);
-    EXPECT_FALSE(Job(job).fails(any(), minutes(10) + milliseconds(1)).over);
+    EXPECT_TRUE(FailingJob(job).fails(any(), minutes(10)).over);
+    EXPECT_FALSE(FailingJob(job).fails(any(), minutes(10) + milliseconds(1)).over);
 }
 
 TEST(Window, IsNamedInTheUnitItFits) {
-    EXPECT_EQ(Job(within(2, hours(24))).fails(any()).text, "restart 1 of 2 within 24 h");
-    EXPECT_EQ(Job(within(2, minutes(90))).fails(any()).text, "restart 1 of 2 within 90 min");
-    EXPECT_EQ(Job(within(2, seconds(90))).fails(any()).text, "restart 1 of 2 within 90 s");
-    EXPECT_EQ(Job(within(2, milliseconds(1500))).fails(any()).text, "restart 1 of 2 within 1.5 s");
+    EXPECT_EQ(FailingJob(within(2, hours(24))).fails(any()).text, "restart 1 of 2 within 24 h");
+    EXPECT_EQ(FailingJob(within(2, minutes(90))).fails(any()).text, "restart 1 of 2 within 90 min");
+    EXPECT_EQ(FailingJob(within(2, seconds(90))).fails(any()).text, "restart 1 of 2 within 90 s");
+    EXPECT_EQ(FailingJob(within(2, milliseconds(1500))).fails(any()).text, "restart 1 of 2 within 1.5 s");
 }
 
 TEST(Window, TellsTheAgesOfWhatStillCounts) {
-    Job job(within(5, hours(1)));
+    FailingJob job(within(5, hours(1)));
     EXPECT_THAT(job.policy.ages(job.now), IsEmpty());
     (void)job.fails(any(), minutes(1));
     (void)job.fails(any(), minutes(2));
@@ -62,13 +62,13 @@ TEST(Window, TellsTheAgesOfWhatStillCounts) {
 }
 
 TEST(Window, OfTheWholeJobNeedsNoAges) {
-    Job job(allow(5));
+    FailingJob job(allow(5));
     (void)job.fails(any());
     EXPECT_THAT(job.policy.ages(job.now), IsEmpty());
 }
 
 TEST(Window, KeepsNoMoreAgesThanAMessageHolds) {
-    Job job(within(1000, hours(1)));
+    FailingJob job(within(1000, hours(1)));
     for (int i = 0; i < 150; ++i) {
         (void)job.fails(any(), seconds(6));
     }
@@ -112,7 +112,7 @@ TEST(Adopt, CountsForTheBudgetOfTheWindow) {
 TEST(Backoff, DoublesUpToAMinute) {
     RestartRules rules = allow(99);
     rules.backoff = seconds(4);
-    Job job(rules);
+    FailingJob job(rules);
     std::vector<long> delays;
     for (int i = 0; i < 8; ++i) {
         delays.push_back(job.fails(any()).delay / seconds(1));
@@ -123,7 +123,7 @@ TEST(Backoff, DoublesUpToAMinute) {
 TEST(Backoff, IsSaid) {
     RestartRules rules = allow(3);
     rules.backoff = milliseconds(2500);
-    Job job(rules);
+    FailingJob job(rules);
     EXPECT_EQ(job.fails(any()).text, "restart 1 of 3");
     EXPECT_EQ(job.fails(any()).text, "restart 2 of 3, in 2.5 s (--restart-backoff)");
 }
@@ -131,7 +131,7 @@ TEST(Backoff, IsSaid) {
 TEST(Backoff, LongerThanAMinuteStaysAsItIs) {
     RestartRules rules = allow(9);
     rules.backoff = minutes(3);
-    Job job(rules);
+    FailingJob job(rules);
     (void)job.fails(any());
     EXPECT_EQ(job.fails(any()).delay, minutes(3));
     EXPECT_EQ(job.fails(any()).delay, minutes(3));
@@ -140,7 +140,7 @@ TEST(Backoff, LongerThanAMinuteStaysAsItIs) {
 TEST(Backoff, BeginsAnewAfterASteadyRound) {
     RestartRules rules = allow(99);
     rules.backoff = seconds(4);
-    Job job(rules);
+    FailingJob job(rules);
     (void)job.fails(any());
     EXPECT_EQ(job.fails(any(), minutes(10)).delay, seconds(4));
     EXPECT_EQ(job.fails(any(), minutes(10) + milliseconds(1)).delay, Duration::zero());
@@ -150,7 +150,7 @@ TEST(Backoff, BeginsAnewAfterASteadyRound) {
 TEST(Backoff, LeavesLostNodesOut) {
     RestartRules rules = allow(99);
     rules.backoff = seconds(4);
-    Job job(rules);
+    FailingJob job(rules);
     (void)job.fails(any());
     EXPECT_EQ(job.fails(lost()).delay, Duration::zero());
     EXPECT_EQ(job.fails(any()).delay, seconds(4));

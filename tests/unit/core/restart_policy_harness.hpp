@@ -32,9 +32,9 @@ inline RestartRules allow(int restarts) {
 }
 
 // A policy and a clock: each round lasts as long as said, and ends with this death.
-class Job {
+class FailingJob {
 public:
-    explicit Job(RestartRules rules) : policy(std::move(rules)) {
+    explicit FailingJob(RestartRules rules) : policy(std::move(rules)) {
     }
 
     RestartPolicy::Decision fails(const wire::Death& first, Duration age = kLong) {

@@ -74,7 +74,7 @@ TEST(RestartPolicy, TableIsOfEveryKind) {
 
 TEST(RestartPolicy, StartsAnotherRoundWhileTheBudgetLasts) {
     for (const Row& row : rows()) {
-        Job job(allow(3));
+        FailingJob job(allow(3));
         for (const char* text : {"restart 1 of 3", "restart 2 of 3", "restart 3 of 3"}) {
             const auto decision = job.fails(row.death);
             EXPECT_FALSE(decision.over) << row.text;
@@ -87,7 +87,7 @@ TEST(RestartPolicy, StartsAnotherRoundWhileTheBudgetLasts) {
 
 TEST(RestartPolicy, WithoutABudgetEndsWithTheCulpritsCode) {
     for (const Row& row : rows()) {
-        Job job(allow(0));
+        FailingJob job(allow(0));
         const auto decision = job.fails(row.death);
         ASSERT_TRUE(decision.over) << row.text;
         EXPECT_EQ(decision.over->exit_code, row.exit_code) << row.text;
@@ -100,7 +100,7 @@ TEST(RestartPolicy, WithoutABudgetEndsWithTheCulpritsCode) {
 
 TEST(RestartPolicy, WithTheBudgetUsedUpSaysSo) {
     for (const Row& row : rows()) {
-        Job job(allow(2));
+        FailingJob job(allow(2));
         EXPECT_FALSE(job.fails(row.death).over);
         EXPECT_FALSE(job.fails(row.death).over);
         const auto over = job.fails(row.death).over;
@@ -115,7 +115,7 @@ TEST(RestartPolicy, WithTheBudgetUsedUpSaysSo) {
 
 TEST(RestartPolicy, EndsACrashLoopAtTheSecondTime) {
     for (const Row& row : rows()) {
-        Job job(allow(9));
+        FailingJob job(allow(9));
         EXPECT_FALSE(job.fails(row.death, kShort).over) << row.text;
         const auto over = job.fails(row.death, kShort).over;
         ASSERT_EQ(over.has_value(), row.loops) << row.text;
@@ -147,7 +147,7 @@ TEST(RestartPolicy, TheSameErrorIsTheSameFailureWhoeverDiedOfItFirst) {
     const std::string missing = "ModuleNotFoundError: No module named 'flash_attn'";
     const std::string closed = "RuntimeError: Connection closed by peer";
     const auto loops = [](const wire::Death& one, const wire::Death& next) {
-        Job job(allow(9));
+        FailingJob job(allow(9));
         return !job.fails(one, kShort).over && job.fails(next, kShort).over;
     };
     EXPECT_TRUE(loops(saying(exited, 0, missing), saying(exited, 1, missing)));
@@ -166,7 +166,7 @@ TEST(RestartPolicy, WhoWasEndedBeforeItCouldExitLeavesTheExitCodeToTheNext) {
                                                   {told_to_end(death(DeathKind::kExited, 143)), 7}}) {
         RestartRules rules = allow(9);
         rules.no_restart_codes = {code};
-        Job job(rules);
+        FailingJob job(rules);
         EXPECT_TRUE(job.fails({culprit, death(DeathKind::kExited, 7)}).over) << code;
         EXPECT_EQ(exit_code_of({culprit, death(DeathKind::kExited, 7)}), code);
     }
@@ -185,7 +185,7 @@ TEST(RestartPolicy, NeverRestartsTheCodesThatWereNamed) {
     for (const Row& row : rows()) {
         RestartRules rules = allow(9);
         rules.no_restart_codes = {7, row.exit_code};
-        Job job(rules);
+        FailingJob job(rules);
         const auto over = job.fails(row.death).over;
         ASSERT_EQ(over.has_value(), row.death.kind != DeathKind::kNodeLost) << row.text;
         if (over) {
@@ -201,7 +201,7 @@ TEST(RestartPolicy, FreeNodeLossIsFreeForNodesAlone) {
     for (const Row& row : rows()) {
         RestartRules rules = allow(0);
         rules.free_node_loss = true;
-        Job job(rules);
+        FailingJob job(rules);
         const auto decision = job.fails(row.death);
         const bool free = row.death.kind == DeathKind::kNodeLost;
         EXPECT_EQ(decision.over.has_value(), !free) << row.text;
@@ -214,7 +214,7 @@ TEST(RestartPolicy, BacksOffFromWorkersAlone) {
     for (const Row& row : rows()) {
         RestartRules rules = allow(9);
         rules.backoff = seconds(3);
-        Job job(rules);
+        FailingJob job(rules);
         EXPECT_EQ(job.fails(row.death).delay, Duration::zero()) << row.text;
         const bool node = row.death.kind == DeathKind::kNodeLost;
         EXPECT_EQ(job.fails(row.death).delay, node ? Duration::zero() : Duration(seconds(3))) << row.text;
@@ -233,15 +233,15 @@ TEST(Describe, IsTheTextOfTheDecision) {
 TEST(NoRestartCodes, GoBeforeABudgetOfNone) {
     RestartRules rules = allow(0);
     rules.no_restart_codes = {1};
-    EXPECT_EQ(Job(rules).fails(any()).over->exit_code, kExitDontRetry);
+    EXPECT_EQ(FailingJob(rules).fails(any()).over->exit_code, kExitDontRetry);
 }
 
 TEST(NoRestartCodes, AreAboutTheFirstCause) {
     RestartRules rules = allow(3);
     rules.no_restart_codes = {1};
-    EXPECT_FALSE(Job(rules).fails({death(DeathKind::kExited, 9), any()}).over);
-    EXPECT_FALSE(Job(rules).fails({lost(), any()}).over);
-    EXPECT_TRUE(Job(rules).fails({any(), death(DeathKind::kExited, 9)}).over);
+    EXPECT_FALSE(FailingJob(rules).fails({death(DeathKind::kExited, 9), any()}).over);
+    EXPECT_FALSE(FailingJob(rules).fails({lost(), any()}).over);
+    EXPECT_TRUE(FailingJob(rules).fails({any(), death(DeathKind::kExited, 9)}).over);
 }
 
 // ---- crash loops ------------------------------------------------------------------------------------------------
@@ -252,7 +252,7 @@ TEST(CrashLoop, IsLookedForWithinTheWindowOnly) {
              {seconds(5), milliseconds(5001), false},
              {milliseconds(5001), seconds(5), false},
          }) {
-        Job job(allow(9));
+        FailingJob job(allow(9));
         EXPECT_FALSE(job.fails(any(), first).over);
         EXPECT_EQ(job.fails(any(), second).over.has_value(), loop) << second.count();
     }
@@ -261,14 +261,14 @@ TEST(CrashLoop, IsLookedForWithinTheWindowOnly) {
 TEST(CrashLoop, IsNotLookedForWithAWindowOfZero) {
     RestartRules rules = allow(9);
     rules.crash_loop_window = Duration::zero();
-    Job job(rules);
+    FailingJob job(rules);
     for (int i = 0; i < 9; ++i) {
         EXPECT_FALSE(job.fails(any(), Duration::zero()).over) << i;
     }
 }
 
 TEST(CrashLoop, GivesWayToABudgetThatIsUsedUp) {
-    Job job(allow(1));
+    FailingJob job(allow(1));
     EXPECT_FALSE(job.fails(any(), kShort).over);
     EXPECT_EQ(job.fails(any(), kShort).over->exit_code, 1);
 }
@@ -282,7 +282,7 @@ TEST(CrashLoop, IsTheSameFailureInEveryPart) {
     other_words.stderr_tail = {"loading", "out of luck"};
     for (const wire::Death& other :
          {death(DeathKind::kExited, 2), death(DeathKind::kSignalled, 1), other_rank, other_message, other_words}) {
-        Job job(allow(9));
+        FailingJob job(allow(9));
         EXPECT_FALSE(job.fails(any(), kShort).over);
         EXPECT_FALSE(job.fails(other, kShort).over) << describe(other);
         EXPECT_TRUE(job.fails(other, kShort).over) << describe(other);
@@ -296,7 +296,7 @@ TEST(CrashLoop, LooksAtTheLastLineOnly) {
     second.pid = 500;
     second.age = seconds(1);
     second.stderr_tail = {"10:31:09 loading", "no such config"};
-    Job job(allow(9));
+    FailingJob job(allow(9));
     EXPECT_FALSE(job.fails(first, kShort).over);
     EXPECT_TRUE(job.fails(second, kShort).over);
 }
@@ -316,7 +316,7 @@ TEST(CrashLoop, LeavesOutWordsThatHoldADigit) {
         before.stderr_tail = {first};
         wire::Death after = any();
         after.stderr_tail = {second};
-        Job job(allow(9));
+        FailingJob job(allow(9));
         EXPECT_FALSE(job.fails(before, kShort).over);
         EXPECT_EQ(job.fails(after, kShort).over.has_value(), loop) << second;
     }
@@ -325,14 +325,14 @@ TEST(CrashLoop, LeavesOutWordsThatHoldADigit) {
 TEST(CrashLoop, SeesAFailureOfAllRanksWhoeverWasFirst) {
     wire::Death zero = any();
     zero.rank = 0;
-    Job job(allow(9));
+    FailingJob job(allow(9));
     EXPECT_FALSE(job.fails({any(), zero}, kShort).over);
     EXPECT_TRUE(job.fails({zero, any()}, kShort).over);
 }
 
 TEST(CrashLoop, IsBrokenByAnotherFailureInBetween) {
     for (const wire::Death& between : {lost(), death(DeathKind::kSignalled, SIGKILL), death(DeathKind::kExited, 3)}) {
-        Job job(allow(9));
+        FailingJob job(allow(9));
         EXPECT_FALSE(job.fails(any(), kShort).over);
         EXPECT_FALSE(job.fails(between, kShort).over);
         EXPECT_FALSE(job.fails(any(), kShort).over) << describe(between);
@@ -340,7 +340,7 @@ TEST(CrashLoop, IsBrokenByAnotherFailureInBetween) {
 }
 
 TEST(CrashLoop, IsNotMadeOfConsequences) {
-    Job job(allow(9));
+    FailingJob job(allow(9));
     EXPECT_FALSE(job.fails({lost(), any()}, kShort).over);
     EXPECT_FALSE(job.fails(any(), kShort).over) << "it was not the first cause before";
 }

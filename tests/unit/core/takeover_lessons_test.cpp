@@ -1,7 +1,8 @@
 // What the simulation has taught: one short test for each fault that a random history has shown.
 #include <gmock/gmock.h>
 
-#include "core/election/takeover.hpp"
+#include "core/election/voter_election.hpp"
+#include "core/election/voter_mandate.hpp"
 #include "unit/core/agent_harness.hpp"
 #include "unit/core/coordinator_harness.hpp"
 
@@ -41,7 +42,12 @@ CoordinatorSettings settings_for(int max_nodes) {
 // n0 coordinates, and hears of round 1 by those who were in it.
 class After : public C {
 public:
-    explicit After(CoordinatorSettings settings) : C(std::move(settings)) {
+    explicit After(const CoordinatorSettings& settings) : C(settings) {
+    }
+    After(const CoordinatorSettings& settings, const Predecessor& former,
+          const std::optional<Claim>& elsewhere = std::nullopt)
+        : C(settings,
+            std::make_unique<VoterMandate>(settings.terms.lease, settings.self.incarnation, 2, former, elsewhere)) {
     }
 
     std::string comes(int node, const wire::RoundConfig& config, Term promised = 0, int group_rank = -1) {
@@ -85,17 +91,8 @@ private:
     std::uint64_t beats_ = 0;
 };
 
-CoordinatorSettings settings_after(const std::vector<wire::RoundConfig>& last, int max_nodes) {
-    CoordinatorSettings settings = settings_for(max_nodes);
-    settings.term = 2;
-    settings.last = last;
-    return settings;
-}
-
 After elected(const std::vector<wire::RoundConfig>& last, int max_nodes, const std::string& handed_over_by = "") {
-    CoordinatorSettings settings = settings_after(last, max_nodes);
-    settings.handed_over_by = handed_over_by;
-    return After(settings);
+    return {settings_for(max_nodes), {last, !handed_over_by.empty(), {handed_over_by}}};
 }
 
 After elected(const wire::RoundConfig& last, int max_nodes, const std::string& handed_over_by = "") {
@@ -106,10 +103,7 @@ After elected(const wire::RoundConfig& last, int max_nodes, const std::string& h
 TEST(Lessons, AfterAHandoverTheSparesComeToo) {
     const wire::RoundConfig last = round_of({0, 1});
     for (const int agents : {2, 3}) {
-        CoordinatorSettings settings = settings_after({last}, 3);
-        settings.handed_over_by = last.voters.front().incarnation;
-        settings.agents = agents;
-        After coordinator(settings);
+        After coordinator(settings_for(3), {{last}, true, {last.voters.front().incarnation}, agents});
         coordinator.comes(0, last, 0, 1);
         const std::string second = coordinator.comes(1, last, 0, 2);
         EXPECT_EQ(second.find("assignment") != std::string::npos, agents == 2) << second;
@@ -249,17 +243,19 @@ TEST(Lessons, WhoComesAfterAllStandsForItselfAlone) {
 TEST(Lessons, TheOthersAreToldOfAnEndThatCameBeforeThem) {
     const wire::RoundConfig last = round_of({0, 1, 2});
     CoordinatorSettings settings = settings_for(5);
-    settings.term = 2;
-    settings.last = {last};
     settings.restart_rules.max_restarts = 0;
     settings.restart_grace = seconds(2);
     const std::string over = "job_over 65";
-    After coordinator(settings);
+    After coordinator(settings, {{last}});
     EXPECT_THAT(coordinator.comes(0, last, 0, 1), HasSubstr("0:" + over));
     EXPECT_EQ(coordinator.gone(0), "-") << "its agent leaves, but nobody else knows";
     EXPECT_THAT(coordinator.comes(1, last, 0, 2), HasSubstr("1:" + over));
     EXPECT_EQ(coordinator.gone(1), "-");
-    After alone = coordinator;
+    After alone(settings, {{last}});
+    for (const int node : {0, 1}) {
+        alone.comes(node, last, 0, node + 1);
+        alone.gone(node);
+    }
     coordinator.comes(2, last, 0, 3);
     EXPECT_EQ(coordinator.gone(2), "ended") << "all have heard it";
     EXPECT_EQ(alone.text(VoterEnded{voter(2).incarnation}), "ended") << "the last one died, too";
@@ -268,10 +264,8 @@ TEST(Lessons, TheOthersAreToldOfAnEndThatCameBeforeThem) {
 TEST(Lessons, WhoWasElectedMayHearOfTheEndByAnother) {
     const wire::RoundConfig last = round_of({0, 1});
     CoordinatorSettings settings = settings_for(5);
-    settings.term = 2;
-    settings.last = {last};
     settings.restart_rules.max_restarts = 0;
-    After coordinator(settings);
+    After coordinator(settings, {{last}});
     coordinator.arrive(0);
     EXPECT_THAT(coordinator.comes(1, last, 0, 2), HasSubstr("0:job_over 65, 1:job_over 65"));
     coordinator.gone(0);
@@ -281,10 +275,8 @@ TEST(Lessons, WhoWasElectedMayHearOfTheEndByAnother) {
 TEST(Lessons, AnEndIsNotKeptForThoseWhoDoNotCome) {
     const wire::RoundConfig last = round_of({0, 1});
     CoordinatorSettings settings = settings_for(5);
-    settings.term = 2;
-    settings.last = {last};
     settings.restart_rules.max_restarts = 0;
-    After coordinator(settings);
+    After coordinator(settings, {{last}});
     coordinator.comes(0, last, 0, 1);
     coordinator.gone(0);
     const Instant over = coordinator.now();
@@ -293,6 +285,28 @@ TEST(Lessons, AnEndIsNotKeptForThoseWhoDoNotCome) {
         text = coordinator.time();
     }
     EXPECT_LE(coordinator.now(), over + seconds(2));
+}
+
+TEST(Lessons, AShortRejoinTimeoutDoesNotCutTheWaitForASurvivor) {
+    const wire::RoundConfig last = round_of({0, 1, 2, 3});
+    CoordinatorSettings settings = settings_for(5);
+    settings.rejoin_timeout = seconds(1);
+    After coordinator(settings, {{last}});
+    for (const int node : {0, 1, 2}) {
+        coordinator.comes(node, last, 0, node + 1);
+    }
+    EXPECT_THAT(coordinator.pass(std::chrono::milliseconds(4500)), Not(HasSubstr("propose")));
+    EXPECT_THAT(coordinator.pass(seconds(1)), HasSubstr("propose"));
+}
+
+TEST(Lessons, ACoordinatorsOwnBallotLearnsOfARoundThatItsNodeIsNotReadyFor) {
+    const wire::RoundConfig last = round_of({0, 1});
+    After coordinator = elected(last, 3);
+    coordinator.arrive(0);
+    coordinator.comes(1, last, 0, 2);
+    coordinator.pass(seconds(6));
+    coordinator.say(1, wire::Accepted{{2, 2}, true, 2});
+    EXPECT_TRUE(coordinator.sent<wire::Propose>(0).agreed);
 }
 
 TEST(Lessons, AllSurvivorsGoOnAtOnce) {
@@ -328,10 +342,7 @@ TEST(Lessons, WhenEveryHostIsBackNobodyIsLeftToGoOnElsewhere) {
 TEST(Lessons, WhoeverWasElectedLastMustBeBackToo) {
     const wire::RoundConfig last = round_of({0, 1});
     for (const int elected_last : {1, 5}) {
-        CoordinatorSettings settings = settings_after({last}, 3);
-        settings.term = 3;
-        settings.last_elected = voter(elected_last);
-        After coordinator(settings);
+        After coordinator(settings_for(3), {{last}}, Claim{voter(elected_last), 1});
         coordinator.comes(0, last, 0, 1);
         for (const int node : {9, 1}) {
             coordinator.returns(node, C::address(node));
@@ -365,7 +376,7 @@ TEST(Lessons, AnOwnerAsksNobodyBeforeEnoughVotersAreHere) {
     After coordinator = owner(5);
     coordinator.comes(0, {});
     coordinator.comes(1, last, 0, 1);
-    EXPECT_THAT(coordinator.pass(seconds(50)), Not(HasSubstr("propose"))) << "it and n1 are two of five";
+    EXPECT_THAT(coordinator.pass(seconds(50)), Not(HasSubstr("request"))) << "it and n1 are two of five";
 }
 
 TEST(Lessons, AnOwnerListensBeforeItGoesOnBelowMax) {
@@ -373,8 +384,11 @@ TEST(Lessons, AnOwnerListensBeforeItGoesOnBelowMax) {
     After coordinator = owner(5);
     coordinator.comes(0, {});
     coordinator.comes(1, last, 0, 1);
-    EXPECT_THAT(coordinator.comes(2, last, 0, 2), Not(HasSubstr("propose"))) << "its job may go on elsewhere";
-    EXPECT_THAT(coordinator.pass(seconds(6)), HasSubstr("propose"));
+    EXPECT_THAT(coordinator.comes(2, last, 0, 2), Not(HasSubstr("request"))) << "its job may go on elsewhere";
+    const std::string text = coordinator.pass(seconds(6));
+    EXPECT_THAT(text, HasSubstr("1:request 1, 2:request 1"));
+    EXPECT_THAT(text, Not(HasSubstr("propose"))) << "it is not elected yet";
+    EXPECT_EQ(coordinator.say(1, wire::Vote{1, false, true}), "1:propose 1000002, 2:propose 1000002");
 }
 
 TEST(Lessons, AnOwnerDoesNotStandForAVoteThatMayHaveElectedAnother) {
@@ -384,7 +398,7 @@ TEST(Lessons, AnOwnerDoesNotStandForAVoteThatMayHaveElectedAnother) {
         coordinator.comes(0, {});
         coordinator.comes(1, last, promised, 1);
         const std::string text = coordinator.pass(seconds(9));
-        EXPECT_EQ(text.find("propose") != std::string::npos, promised == 0) << text;
+        EXPECT_EQ(text.find("request") != std::string::npos, promised == 0) << text;
     }
 }
 
@@ -405,7 +419,7 @@ TEST(Lessons, ACoordinatorThatWasReplacedIsNotLost) {
 TEST(Lessons, ASpareThatIsLeftAloneKnowsWhatIsLeftOfTheBudget) {
     AgentHarness spare;
     spare.wait();
-    EXPECT_EQ(spare.hear(wire::Propose{round_of({1}), {0, 1}, true, 2, {seconds(9)}}), "-");
+    EXPECT_EQ(spare.hear(wire::Propose{round_of({1}), {}, true, 2, {seconds(9)}}), "-");
     spare.step(SessionDown{"reset"});
     spare.advance(seconds(1));
     spare.step(SessionUp{"10.0.0.2"});
@@ -430,11 +444,7 @@ TEST(Lessons, AnOwnerThatGaveWayDoesNotGoOnBeside) {
     wire::RoundConfig own = round_of({});
     own.voters = {voter(0)};
     for (const bool gave_way : {false, true}) {
-        CoordinatorSettings settings = settings_for(5);
-        settings.term = 3;
-        settings.job_runs_elsewhere = true;
-        settings.gave_way = gave_way;
-        After coordinator(settings);
+        After coordinator(settings_for(5), {}, Claim{voter(1), 1, gave_way});
         coordinator.comes(0, own, 0, 0);
         const std::string text = coordinator.pass(seconds(40));
         EXPECT_EQ(text.find("assignment") != std::string::npos, !gave_way) << text;
@@ -452,8 +462,8 @@ TEST(Lessons, AnOwnerThatHasBegunAnewIsToldOfTheRestLater) {
     wire::Hello survivor = coordinator.hello(1);
     survivor.last = {0, 7};
     survivor.restart_count = 2;
-    survivor.pending = round_of({1});  // it had agreed to that one, which nobody opened
-    survivor.pending->generation = {0, 9};
+    survivor.accepted = {round_of({1})};  // it had agreed to that one, which nobody opened
+    survivor.accepted.back().generation = {0, 9};
     coordinator.say(1, survivor);
     coordinator.say(1, wire::Ready{{0, 7}, C::port(1), {}, {}});
     coordinator.pass(seconds(2));
@@ -492,20 +502,23 @@ wire::Redirect redirect(int leader, Term term, bool opened) {
     return {settings.terms, term, opened, voter(leader), {}};
 }
 
-Takeover follower_in_term(Term term) {
-    Takeover takeover({settings_for(5).terms, voter(4), {}}, Instant{});
-    static_cast<void>(takeover.step(LeaderWelcomed{"job", term, voter(1)}, Instant{}));
+VoterElection follower_in_term(Term term) {
+    VoterElection takeover(settings_for(5).terms, voter(4), {});
+    static_cast<void>(takeover.step(wire::Welcome{"job", term, voter(1), true}, Instant{}));
     return takeover;
 }
 
 TEST(Lessons, AnOwnerThatHasOpenedNothingTakesNobodyAway) {
-    Takeover takeover = follower_in_term(2);
-    EXPECT_TRUE(takeover.step(CallerSaid{PeerId{7}, redirect(0, 5, false)}, Instant{}).empty());
-    EXPECT_FALSE(takeover.step(CallerSaid{PeerId{7}, redirect(0, 5, true)}, Instant{}).empty());
+    VoterElection takeover = follower_in_term(2);
+    const auto told = takeover.step(CallerSaid{PeerId{7}, redirect(0, 0, false)}, Instant{});
+    ASSERT_EQ(told.size(), 1U);
+    EXPECT_TRUE(std::holds_alternative<Reply>(told.front()));
+    EXPECT_TRUE(
+        std::holds_alternative<Follow>(takeover.step(CallerSaid{PeerId{7}, redirect(0, 5, true)}, Instant{}).back()));
 }
 
 TEST(Lessons, ALeaderOfAnEarlierTermIsToldOfTheLater) {
-    Takeover takeover = follower_in_term(6);
+    VoterElection takeover = follower_in_term(6);
     const auto effects = takeover.step(CallerSaid{PeerId{7}, redirect(2, 2, true)}, Instant{});
     ASSERT_EQ(effects.size(), 1U);
     EXPECT_EQ(std::get<wire::Redirect>(std::get<Reply>(effects[0]).message).leader.name, "n1");
@@ -514,12 +527,12 @@ TEST(Lessons, ALeaderOfAnEarlierTermIsToldOfTheLater) {
 // Two jobs that began apart have elected n1 and n3 in the same term; whoever hears of both decides in the same way.
 TEST(Lessons, OfTwoLeadersInOneTermOneGoesOn) {
     const auto leader = [](int node) {
-        Takeover takeover({settings_for(5).terms, voter(node), {}}, Instant{});
-        takeover.lead_as_owner("job", 2);
+        VoterElection takeover(settings_for(5).terms, voter(node), {});
+        static_cast<void>(takeover.step(BecameHost{}, Instant{}));
         static_cast<void>(takeover.step(LeadsIn{2, true}, Instant{}));
         return takeover;
     };
-    const auto steps_down = [](Takeover takeover, const wire::Redirect& other) {
+    const auto steps_down = [](VoterElection takeover, const wire::Redirect& other) {
         const auto effects = takeover.step(CallSaid{"endpoint", other}, Instant{});
         return !effects.empty() && std::holds_alternative<StepDown>(effects.front());
     };
@@ -527,28 +540,28 @@ TEST(Lessons, OfTwoLeadersInOneTermOneGoesOn) {
     EXPECT_FALSE(steps_down(leader(3), redirect(1, 2, true)));
     EXPECT_FALSE(steps_down(leader(1), redirect(3, 2, false))) << "it has opened no round";
 
-    Takeover of_the_first = follower_in_term(2);
+    VoterElection of_the_first = follower_in_term(2);
     EXPECT_EQ(of_the_first.step(CallerSaid{PeerId{7}, redirect(1, 2, true)}, Instant{}).size(), 0U) << "its own leader";
     const auto told = of_the_first.step(CallerSaid{PeerId{7}, redirect(0, 2, true)}, Instant{});
     ASSERT_EQ(told.size(), 1U) << "n0 must hear of n1, or both go on for ever";
     EXPECT_TRUE(std::holds_alternative<Reply>(told.front()));
     const auto drawn = of_the_first.step(CallerSaid{PeerId{7}, redirect(3, 2, true)}, Instant{});
     EXPECT_TRUE(std::any_of(drawn.begin(), drawn.end(),
-                            [](const TakeoverEffect& effect) { return std::holds_alternative<Follow>(effect); }));
+                            [](const ElectionEffect& effect) { return std::holds_alternative<Follow>(effect); }));
 }
 
 // Neither has opened a round yet.
 TEST(Lessons, OfTwoThatWaitInOneTermTheOneWithTheLaterRoundGoesOn) {
     const auto leader = [](int node, Generation last) {
-        Takeover takeover({settings_for(5).terms, voter(node), {}}, Instant{});
+        VoterElection takeover(settings_for(5).terms, voter(node), {});
         wire::RoundConfig round = round_of({node});
         round.generation = last;
-        static_cast<void>(takeover.step(LeaderWelcomed{"job", 0, voter(9)}, Instant{}));
+        static_cast<void>(takeover.step(wire::Welcome{"job", 0, voter(9)}, Instant{}));
         static_cast<void>(takeover.step(LeaderSaid{wire::Propose{round, {}, true, 0, {}}}, Instant{}));
         static_cast<void>(takeover.step(LeaderSaid{wire::Retire{2, voter(node), "why"}}, Instant{}));
         return takeover;
     };
-    const auto steps_down = [](Takeover takeover, int other, Generation last) {
+    const auto steps_down = [](VoterElection takeover, int other, Generation last) {
         const wire::Redirect theirs{settings_for(5).terms, 2, false, voter(other), last};
         const auto effects = takeover.step(CallSaid{"endpoint", theirs}, Instant{});
         return !effects.empty() && std::holds_alternative<StepDown>(effects.front());
@@ -560,26 +573,26 @@ TEST(Lessons, OfTwoThatWaitInOneTermTheOneWithTheLaterRoundGoesOn) {
 }
 
 TEST(Lessons, WhoAsksTooEarlyIsToldOfTheNextLeader) {
-    Takeover takeover = follower_in_term(2);
+    VoterElection takeover = follower_in_term(2);
     const auto early = takeover.step(CallerSaid{PeerId{7}, wire::Seek{"job", "x"}}, Instant{});
     ASSERT_EQ(early.size(), 1U) << "pointed to the leader that has just ended";
     static_cast<void>(takeover.step(LeaderLost{true}, Instant{}));
     bool told = false;
-    for (const TakeoverEffect& effect : takeover.step(LeaderWelcomed{"job", 4, voter(2)}, Instant{})) {
+    for (const ElectionEffect& effect : takeover.step(wire::Welcome{"job", 4, voter(2)}, Instant{})) {
         const auto* reply = std::get_if<Reply>(&effect);
         told = told || (reply != nullptr && std::get<wire::Redirect>(reply->message).leader.name == "n2");
     }
     EXPECT_TRUE(told);
 }
 
-bool grants(Takeover& takeover, const wire::VoteRequest& request) {
+bool grants(VoterElection& takeover, const wire::VoteRequest& request) {
     const auto effects = takeover.step(CallerSaid{PeerId{7}, request}, Instant{});
     return !effects.empty() && std::get<wire::Vote>(std::get<Reply>(effects[0]).message).granted;
 }
 
 // It listens where a voter did, and has forgotten which rounds that one agreed to.
 TEST(Lessons, AProcessThatWasStartedAnewHasNoVoteOfItsForerunner) {
-    Takeover takeover({settings_for(5).terms, voter(4), {}}, Instant{});
+    VoterElection takeover(settings_for(5).terms, voter(4), {});
     EXPECT_FALSE(grants(takeover, {"job", 2, true, {0, 1}, voter(2), "process of n4 before"}));
     EXPECT_TRUE(grants(takeover, {"job", 2, true, {0, 1}, voter(2), voter(4).incarnation}));
 }
@@ -587,9 +600,9 @@ TEST(Lessons, AProcessThatWasStartedAnewHasNoVoteOfItsForerunner) {
 // The welcome of the coordinator before was on its way when it voted for another.
 TEST(Lessons, AVoteBetweenHelloAndWelcomeIsKept) {
     for (const bool trial : {true, false}) {
-        Takeover takeover({settings_for(5).terms, voter(4), {}}, Instant{});
+        VoterElection takeover(settings_for(5).terms, voter(4), {});
         ASSERT_TRUE(grants(takeover, {"job", 2, trial, {0, 1}, voter(2), voter(4).incarnation}));
-        const auto effects = takeover.step(LeaderWelcomed{"job", 0, voter(1)}, Instant{});
+        const auto effects = takeover.step(wire::Welcome{"job", 0, voter(1)}, Instant{});
         ASSERT_FALSE(effects.empty());
         EXPECT_EQ(std::holds_alternative<Abandon>(effects[0]), !trial) << "else it runs rounds that it cannot agree to";
     }
@@ -600,8 +613,8 @@ TEST(Lessons, AnIdThatNobodyTypedSeparatesNoVoters) {
     for (const bool typed : {false, true}) {
         wire::JobTerms terms = settings_for(5).terms;
         terms.job_id_typed = typed;
-        Takeover takeover({terms, voter(4), {}}, Instant{});
-        static_cast<void>(takeover.step(LeaderWelcomed{"job", 0, voter(1)}, Instant{}));
+        VoterElection takeover(terms, voter(4), {});
+        static_cast<void>(takeover.step(wire::Welcome{"job", 0, voter(1)}, Instant{}));
         static_cast<void>(takeover.step(LeaderLost{true}, Instant{}));
         EXPECT_EQ(grants(takeover, {"another", 2, true, {0, 1}, voter(2), voter(4).incarnation}), !typed);
     }
@@ -609,23 +622,23 @@ TEST(Lessons, AnIdThatNobodyTypedSeparatesNoVoters) {
 
 // Who is not among the voters hears of the next leader by one of them.
 TEST(Lessons, AVoterPassesOnWhomTheNextLeaderAwaits) {
-    Takeover takeover = follower_in_term(0);
+    VoterElection takeover = follower_in_term(0);
     static_cast<void>(takeover.step(LeaderLost{true}, Instant{}));
     wire::Redirect elected = redirect(2, 2, false);
     elected.last = {0, 7};
     Follow follow;
-    for (const TakeoverEffect& effect : takeover.step(CallSaid{"n2", elected}, Instant{})) {
+    for (const ElectionEffect& effect : takeover.step(CallSaid{"n2", elected}, Instant{})) {
         follow = std::holds_alternative<Follow>(effect) ? std::get<Follow>(effect) : follow;
     }
     EXPECT_EQ(follow.awaits, (Generation{0, 7}));
-    static_cast<void>(takeover.step(LeaderWelcomed{"job", 2, voter(2)}, Instant{}));
+    static_cast<void>(takeover.step(wire::Welcome{"job", 2, voter(2)}, Instant{}));
     const auto effects = takeover.step(CallerSaid{PeerId{7}, wire::Seek{"job", "x"}}, Instant{});
     ASSERT_EQ(effects.size(), 1U);
     EXPECT_EQ(std::get<wire::Redirect>(std::get<Reply>(effects[0]).message).last, (Generation{0, 7}));
 }
 
 TEST(Lessons, WhoHasJustComeLooksForTheSuccessorOfALeaderThatRetires) {
-    Takeover takeover = follower_in_term(0);
+    VoterElection takeover = follower_in_term(0);
     const auto effects = takeover.step(LeaderSaid{wire::Retire{2, voter(2), "told to stop"}}, Instant{});
     ASSERT_EQ(effects.size(), 1U) << "else it begins another job with the owner of the endpoint that comes back";
     EXPECT_EQ(std::get<Call>(effects.front()).contact.name, "n2");
@@ -633,14 +646,14 @@ TEST(Lessons, WhoHasJustComeLooksForTheSuccessorOfALeaderThatRetires) {
 
 // It was in a round of a job that the endpoint's owner has forgotten, and is a spare of the one that it has begun.
 TEST(Lessons, AnOldHandAsksTheNewRoundsVoters) {
-    Takeover takeover({settings_for(5).terms, voter(4), {}}, Instant{});
-    static_cast<void>(takeover.step(LeaderWelcomed{"job", 0, voter(0)}, Instant{}));
+    VoterElection takeover(settings_for(5).terms, voter(4), {});
+    static_cast<void>(takeover.step(wire::Welcome{"job", 0, voter(0)}, Instant{}));
     wire::RoundConfig old = round_of({4});
     old.generation = {0, 7};
-    static_cast<void>(takeover.step(LeaderSaid{wire::Propose{old, {0, 6}, true, 0, {}}}, Instant{}));
-    static_cast<void>(takeover.step(LeaderSaid{wire::Propose{round_of({1, 2}), {0, 1}, true, 0, {}}}, Instant{}));
+    static_cast<void>(takeover.step(LeaderSaid{wire::Propose{old, {}, true, 0, {}}}, Instant{}));
+    static_cast<void>(takeover.step(LeaderSaid{wire::Propose{round_of({1, 2}), {}, true, 0, {}}}, Instant{}));
     std::string called;
-    for (const TakeoverEffect& effect : takeover.step(LeaderLost{true}, Instant{})) {
+    for (const ElectionEffect& effect : takeover.step(LeaderLost{true}, Instant{})) {
         if (const auto* call = std::get_if<Call>(&effect)) {
             called += call->contact.name + " ";
         }
@@ -649,8 +662,8 @@ TEST(Lessons, AnOldHandAsksTheNewRoundsVoters) {
 }
 
 TEST(Lessons, WhoHasNeverSeenARoundOpensItsFirstWithoutAFormerCoordinator) {
-    Takeover takeover({settings_for(5).terms, voter(0), {voter(1)}}, Instant{});
-    takeover.lead_as_owner("job", 0);
+    VoterElection takeover(settings_for(5).terms, voter(0), {voter(1)});
+    static_cast<void>(takeover.step(BecameHost{}, Instant{}));
     static_cast<void>(takeover.step(CallUp{"endpoint"}, Instant{}));
     EXPECT_NO_FATAL_FAILURE(static_cast<void>(takeover.step(LeadsIn{0, true}, Instant{})));
 }

@@ -1,7 +1,7 @@
-// One agent's vote and candidacy: the table at the top of core/election/takeover.hpp, row by row.
+// One agent's vote and candidacy: the table at the top of core/election/voter_election.hpp, row by row.
 #include <gmock/gmock.h>
 
-#include "core/election/takeover.hpp"
+#include "core/election/voter_election.hpp"
 #include "unit/core/effect_text.hpp"
 
 namespace ddl::core {
@@ -25,8 +25,8 @@ wire::Contact contact(const std::string& name) {
     return {name, name, "10.0.0." + name.substr(1), 1000};
 }
 
-// "call n1", "n1: trial 2", "reply 7: vote 2", "lead 2", …: what matters of each effect but texts for people.
-std::string text_of(const TakeoverEffect& effect) {
+// "call n1", "n1: trial 1", "reply 7: vote 2", "lead 1", …: what matters of each effect but texts for people.
+std::string text_of(const ElectionEffect& effect) {
     struct Text {
         std::string operator()(const Call& e) const {
             return "call " + e.contact.name;
@@ -44,7 +44,7 @@ std::string text_of(const TakeoverEffect& effect) {
             return "to leader: " + core::text_of(e.message);
         }
         std::string operator()(const Lead& e) const {
-            return std::string("lead ") + std::to_string(e.term) + (!e.handed_over_by.empty() ? " handed over" : "");
+            return std::string("lead ") + std::to_string(e.term) + (e.predecessor.excused ? " handed over" : "");
         }
         std::string operator()(const Follow& e) const {
             return "follow " + e.leader.name;
@@ -57,6 +57,15 @@ std::string text_of(const TakeoverEffect& effect) {
         }
         std::string operator()(const Abandon&) const {
             return "abandon";
+        }
+        std::string operator()(const VoterEnded& e) const {
+            return e.incarnation + " has ended";
+        }
+        std::string operator()(const LeaderGone&) const {
+            return "leader gone";
+        }
+        std::string operator()(const StandDown&) const {
+            return "stand down";
         }
         std::string operator()(const Say&) const {
             return "say";
@@ -71,20 +80,25 @@ constexpr auto kCaller = static_cast<PeerId>(7);
 class Voter {
 public:
     explicit Voter(const std::string& name, int voters = 5)
-        : takeover_({terms(), contact(name), {}}, Instant{}), incarnation_(contact(name).incarnation) {
-        step(LeaderWelcomed{"job", 0, contact("n0")});
+        : takeover_(terms(), contact(name), {}), incarnation_(contact(name).incarnation) {
+        step(wire::Welcome{"job", 0, contact("n0")});
         wire::Assignment assignment;
         assignment.config.generation = {0, 1};
         assignment.config.nodes = voters;
         for (int i = 0; i < voters; ++i) {
             assignment.config.voters.push_back(contact("n" + std::to_string(i)));
         }
+        round_ = assignment.config;
         step(LeaderSaid{assignment});
     }
 
-    std::vector<std::string> step(const TakeoverEvent& event) {
+    [[nodiscard]] const wire::RoundConfig& round() const {
+        return round_;
+    }
+
+    std::vector<std::string> step(const ElectionEvent& event) {
         std::vector<std::string> texts;
-        for (const TakeoverEffect& effect : takeover_.step(event, now_)) {
+        for (const ElectionEffect& effect : takeover_.step(event, now_)) {
             if (const auto* say = std::get_if<Say>(&effect)) {
                 said_ += say->text + "\n";
             } else {
@@ -95,7 +109,7 @@ public:
     }
     std::vector<std::string> time() {
         now_ = std::max(now_, takeover_.next_deadline().value_or(now_));
-        return step(TakeoverTime{});
+        return step(ElectionTime{});
     }
     std::vector<std::string> asked(const std::string& candidate, Term term, bool trial = false,
                                    Generation last = {0, 1}) {
@@ -118,8 +132,9 @@ public:
     }
 
 private:
-    Takeover takeover_;
+    VoterElection takeover_;
     std::string incarnation_;
+    wire::RoundConfig round_;
     std::string said_;
     Instant now_{};
 };
@@ -142,12 +157,12 @@ TEST(Takeover, ATrialComesBeforeTheVoteAndMoreThanHalfMustAgree) {
     voter.step(LeaderLost{true});
     voter.step(CallUp{"n2"});
     voter.step(CallUp{"n3"});
-    EXPECT_THAT(voter.time(), ElementsAre("n2: trial 2", "n3: trial 2"));
-    EXPECT_THAT(voter.voted("n2", 2, true), IsEmpty()) << "two of five";
-    EXPECT_THAT(voter.voted("n3", 2, true), ElementsAre("n2: request 2", "n3: request 2"));
-    EXPECT_THAT(voter.voted("n2", 2, false), IsEmpty());
-    EXPECT_THAT(voter.voted("n2", 2, false), IsEmpty()) << "once each";
-    EXPECT_THAT(voter.voted("n3", 2, false), Contains("lead 2"));
+    EXPECT_THAT(voter.time(), ElementsAre("n2: trial 1", "n3: trial 1"));
+    EXPECT_THAT(voter.voted("n2", 1, true), IsEmpty()) << "two of five";
+    EXPECT_THAT(voter.voted("n3", 1, true), ElementsAre("n2: request 1", "n3: request 1"));
+    EXPECT_THAT(voter.voted("n2", 1, false), IsEmpty());
+    EXPECT_THAT(voter.voted("n2", 1, false), IsEmpty()) << "once each";
+    EXPECT_THAT(voter.voted("n3", 1, false), Contains("lead 1"));
 }
 
 TEST(Takeover, WhoLeadsTellsThoseThatAsk) {
@@ -157,14 +172,14 @@ TEST(Takeover, WhoLeadsTellsThoseThatAsk) {
     voter.step(CallUp{"n2"});
     voter.step(CallUp{"n3"});
     voter.time();
-    voter.voted("n2", 2, true);
-    voter.voted("n3", 2, true);
-    voter.voted("n2", 2, false);
-    const auto led = voter.voted("n3", 2, false);
+    voter.voted("n2", 1, true);
+    voter.voted("n3", 1, true);
+    voter.voted("n2", 1, false);
+    const auto led = voter.voted("n3", 1, false);
     EXPECT_THAT(led, Contains("reply 7: redirect to n1"));
     EXPECT_THAT(led, Contains("n2: redirect to n1"));
     EXPECT_THAT(voter.time(), Contains("n2: redirect to n1")) << "until its first round is open, again and again";
-    EXPECT_THAT(voter.step(LeadsIn{2, true}), Contains("hang up n2"));
+    EXPECT_THAT(voter.step(LeadsIn{1, true}), Contains("hang up n2"));
 }
 
 TEST(Takeover, AFollowerVotesForNobodyAndPointsToItsLeader) {
@@ -222,12 +237,13 @@ TEST(Takeover, AcceptsARoundOnlyFromALeaderThatKnowsEnough) {
     wire::Propose propose;
     propose.config.generation = {0, 2};
     propose.config.voters = {contact("n0"), contact("n2")};
-    propose.previous = {0, 1};
+    propose.basis = {voter.round()};
     EXPECT_THAT(voter.step(LeaderSaid{propose}), ElementsAre("to leader: accepted"));
     wire::Propose stale = propose;
     stale.config.generation = {1, 2};
+    stale.basis = {wire::RoundConfig{}};
     EXPECT_THAT(voter.step(LeaderSaid{stale}), ElementsAre("to leader: not accepted"))
-        << "its coordinator does not know of the round accepted before";
+        << "its coordinator does not know of round 1, which was opened";
     voter.step(LeaderLost{true});
     voter.asked("n1", 4, false, {0, 2});
     propose.config.generation = {0, 3};
@@ -239,16 +255,16 @@ TEST(Takeover, BothRoundsMustElectWhoHasAcceptedOne) {
     wire::Propose propose;
     propose.config.generation = {0, 2};
     propose.config.voters = {contact("n0"), contact("n1"), contact("n8"), contact("n9")};
-    propose.previous = {0, 1};
+    propose.basis = {voter.round()};
     voter.step(LeaderSaid{propose});
     EXPECT_THAT(voter.step(LeaderLost{true}), ElementsAre("call n0", "call n2", "call n8", "call n9"));
     for (const char* other : {"n2", "n8", "n9"}) {
         voter.step(CallUp{other});
     }
     voter.time();
-    EXPECT_THAT(voter.voted("n2", 2, true), IsEmpty()) << "enough of round 1, not of round 2";
-    EXPECT_THAT(voter.voted("n8", 2, true), IsEmpty()) << "half of round 2";
-    EXPECT_THAT(voter.voted("n9", 2, true), Contains("n2: request 2"));
+    EXPECT_THAT(voter.voted("n2", 1, true), IsEmpty()) << "enough of round 1, not of round 2";
+    EXPECT_THAT(voter.voted("n8", 1, true), IsEmpty()) << "half of round 2";
+    EXPECT_THAT(voter.voted("n9", 1, true), Contains("n2: request 1"));
 }
 
 TEST(Takeover, ARetiringCoordinatorsVoteComesWithItsWord) {
@@ -267,6 +283,19 @@ TEST(Takeover, ARetiringCoordinatorHandsOnTheVotesOfThoseThatHaveLeft) {
                 Contains("lead 2 handed over"));
 }
 
+// Its link was down while round 2 opened, whose other voters could elect somebody by themselves.
+TEST(Takeover, ASuccessorNeedsTheVotersOfARoundThatItHasMissed) {
+    const wire::RoundConfig missed{
+        {0, 2}, {contact("n0"), contact("n1"), contact("n2"), contact("n3"), contact("n4")}, 5};
+    Voter voter("n1", 3);
+    EXPECT_THAT(voter.step(LeaderSaid{wire::Retire{1, contact("n1"), "why", {}, 0, {missed}}}),
+                ElementsAre("call n0", "call n2", "call n3", "call n4"));
+    EXPECT_THAT(voter.voted("n4", 1, false), Contains("lead 1 handed over"));
+    Voter unsure("n1", 3);
+    EXPECT_THAT(unsure.step(LeaderSaid{wire::Retire{1, contact("n1"), "why", {}, 0, {unsure.round(), missed}}}),
+                ElementsAre("call n0", "call n2"));
+}
+
 TEST(Takeover, SaysOnceThatTooFewAreLeft) {
     Voter voter("n1");
     voter.step(LeaderLost{true});
@@ -274,7 +303,7 @@ TEST(Takeover, SaysOnceThatTooFewAreLeft) {
     const Instant lost = voter.now();
     while (voter.now() < lost + seconds(20)) {
         voter.time();
-        voter.voted("n2", 2, true);
+        voter.voted("n2", 1, true);
         EXPECT_EQ(voter.said().empty(), voter.now() < lost + seconds(5)) << "by then all have noticed the loss";
     }
     EXPECT_EQ(voter.said(),
@@ -296,7 +325,7 @@ TEST(Takeover, FollowsWhoIsPointedOutUnlessThatOneHasJustEnded) {
     EXPECT_THAT(voter.step(CallSaid{"n3", redirect("n0", 0)}), IsEmpty()) << "n3 has not noticed yet";
     EXPECT_THAT(voter.step(CallSaid{"n3", redirect("n1", 2)}), ElementsAre("follow n1"));
     voter.advance(seconds(3));
-    EXPECT_THAT(voter.step(TakeoverTime{}), Contains("look elsewhere")) << "it did not answer";
+    EXPECT_THAT(voter.step(ElectionTime{}), Contains("look elsewhere")) << "it did not answer";
 }
 
 TEST(Takeover, WhoWasVotedForAndDiesIsNotWaitedFor) {
@@ -324,27 +353,26 @@ TEST(Takeover, WhoWasElectedAndDiesAtOnceIsNotWaitedFor) {
     EXPECT_THAT(voter.step(CallDown{"n1"}), ElementsAre("look elsewhere", "n3: seek"));
     EXPECT_THAT(voter.step(CallSaid{"n3", redirect("n1", 2, false)}), IsEmpty()) << "n3 has not noticed yet";
     EXPECT_EQ(voter.next_deadline(), voter.now() + milliseconds(150));
-    EXPECT_THAT(voter.time(), ElementsAre("n3: trial 4"));
+    EXPECT_THAT(voter.time(), ElementsAre("n3: trial 3"));
 }
 
 // Who has come before the owner of the first endpoint is connected to others that wait, and does not look further.
 TEST(Takeover, AnOwnerTellsThoseWhoWaitAtTheOtherEndpoints) {
-    Takeover takeover({terms(), contact("n0"), {contact("n0"), contact("n1"), contact("n2")}}, Instant{});
-    takeover.lead_as_owner("job", 0);
-    const auto texts = [&](const TakeoverEvent& event) {
+    VoterElection takeover(terms(), contact("n0"), {contact("n0"), contact("n1"), contact("n2")});
+    const auto texts = [&](const ElectionEvent& event) {
         std::vector<std::string> all;
-        for (const TakeoverEffect& effect : takeover.step(event, Instant{})) {
+        for (const ElectionEffect& effect : takeover.step(event, Instant{})) {
             all.push_back(text_of(effect));
         }
         return all;
     };
-    EXPECT_THAT(texts(OwnerBegins{}), ElementsAre("call n1", "call n2"));
+    EXPECT_THAT(texts(BecameHost{}), ElementsAre("lead 0", "call n1", "call n2"));
     EXPECT_THAT(texts(CallUp{"n2"}), ElementsAre("n2: redirect to n0"));
     EXPECT_THAT(texts(LeadsIn{0, true}), ElementsAre("n2: redirect to n0", "hang up n1", "hang up n2"));
 }
 
 TEST(Takeover, WhoHasNotStartedYetFollowsWithoutAWord) {
-    Takeover takeover({terms(), contact("n1"), {}}, Instant{});
+    VoterElection takeover(terms(), contact("n1"), {});
     const auto effects = takeover.step(CallerSaid{kCaller, redirect("n0", 0, false)}, Instant{});
     ASSERT_EQ(effects.size(), 1U) << "this is how a job begins: nothing for people";
     EXPECT_EQ(text_of(effects.front()), "follow n0");
@@ -354,39 +382,39 @@ TEST(Takeover, WhoHasNotStartedYetFollowsWithoutAWord) {
 TEST(Takeover, TheOwnerOfAnotherEndpointIsNotItself) {
     wire::Contact self = contact("n2");
     self.address = contact("n0").address;  // the first endpoint's host, while nothing else is known
-    Takeover takeover({terms(), self, {contact("n0"), contact("n1"), contact("n2")}}, Instant{});
-    takeover.reached_at(contact("n0").port, contact("n2").address);
+    VoterElection takeover(terms(), self, {contact("n0"), contact("n1"), contact("n2")});
+    takeover.reached_at(contact("n2"));
     const auto effects = takeover.step(CallerSaid{kCaller, redirect("n0", 0, false)}, Instant{});
     ASSERT_EQ(effects.size(), 1U);
     EXPECT_EQ(text_of(effects.front()), "follow n0");
 }
 
 TEST(Takeover, OfTwoThatLeadTheLaterGoesOn) {
-    Takeover takeover({terms(), contact("n0"), {}}, Instant{});
-    takeover.lead_as_owner("job", 0);
+    VoterElection takeover(terms(), contact("n0"), {});
+    static_cast<void>(takeover.step(BecameHost{}, Instant{}));
     const auto said = [&](const wire::Redirect& message) {
         std::vector<std::string> texts;
-        for (const TakeoverEffect& effect : takeover.step(CallerSaid{kCaller, message}, Instant{})) {
+        for (const ElectionEffect& effect : takeover.step(CallerSaid{kCaller, message}, Instant{})) {
             texts.push_back(text_of(effect));
         }
         return texts;
     };
     static_cast<void>(takeover.step(LeadsIn{3, true}, Instant{}));
     EXPECT_THAT(said(redirect("n1", 2)), ElementsAre("reply 7: redirect to n0")) << "that one is told";
-    EXPECT_THAT(said(redirect("n1", 5, false)), ElementsAre("reply 7: redirect to n0")) << "an owner that opened none";
+    EXPECT_THAT(said(redirect("n1", 0, false)), ElementsAre("reply 7: redirect to n0")) << "an owner that opened none";
     EXPECT_THAT(said(redirect("n1", 4, false)), Contains("step down")) << "elected";
 }
 
 TEST(Takeover, AnOwnerThatCameBackGivesWayToARunningJob) {
-    Takeover takeover({terms(), contact("n0"), {}}, Instant{});
-    takeover.lead_as_owner("job", 7);
+    VoterElection takeover(terms(), contact("n0"), {});
+    static_cast<void>(takeover.step(BecameHost{}, Instant{}));
     bool stepped_down = false;
-    for (const TakeoverEffect& effect : takeover.step(CallerSaid{kCaller, redirect("n1", 2)}, Instant{})) {
+    for (const ElectionEffect& effect : takeover.step(CallerSaid{kCaller, redirect("n1", 2)}, Instant{})) {
         stepped_down = stepped_down || std::holds_alternative<StepDown>(effect);
     }
     EXPECT_TRUE(stepped_down);
-    EXPECT_EQ(takeover.term_to_resume() % 2, 1U);
-    EXPECT_GT(takeover.term_to_resume(), 7U);
+    const auto again = takeover.step(ElectionTime{}, Instant{} + seconds(3));
+    EXPECT_EQ(text_of(again.back()), "lead 3") << "nobody has answered there";
 }
 
 TEST(Takeover, IgnoresAnotherJob) {

@@ -46,7 +46,7 @@ protected:
                                                              },
                                                          .down = [this](std::string why) { downs.push_back(why); },
                                                          .retrying =
-                                                             [this](std::string why) {
+                                                             [this](std::string why, bool /*nobody_listens*/) {
                                                                  tries.push_back(why);
                                                              }});
     }
@@ -365,7 +365,7 @@ TEST_F(Link, ManyLinksShareAHub) {
                                                                   .received = [&](const auto&) { ++many_received; },
                                                                   .down = [](const std::string&) { FAIL(); },
                                                                   .retrying =
-                                                                      [](const std::string&) {
+                                                                      [](const std::string&, bool /*nobody_listens*/) {
                                                                           FAIL();
                                                                       }}));
     }

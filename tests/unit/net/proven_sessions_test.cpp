@@ -52,7 +52,7 @@ protected:
                                            LinkCallbacks{.up = [this](const std::string&) { ++ups; },
                                                          .received = [this](wire::Message m) { at_link.push_back(m); },
                                                          .down = [this](const std::string&) { ++downs; },
-                                                         .retrying = [](const std::string&) {},
+                                                         .retrying = [](const std::string&, bool /*nobody_listens*/) {},
                                                          .refused =
                                                              [this](std::string why, bool other_job) {
                                                                  refusals.push_back(why);

@@ -91,7 +91,7 @@ TEST(ResultFile, ADoubtfulEndReplacesNobodysWord) {
     const auto at_start = check_result_file(path);
     ASSERT_TRUE(at_start && *at_start);
     wire::JobOver lost = over(65, "no coordinator");
-    lost.doubtful = true;
+    lost.without_quorum = true;
     ASSERT_TRUE(replace_file(result_text(path, lost, *at_start)));
     EXPECT_EQ(nlohmann::json::parse(testing::content_of(path))["exit_code"], 65) << "nobody else has said anything";
     ASSERT_TRUE(replace_file(result_text(path, over(0, ""), *at_start)));

@@ -151,7 +151,7 @@ public:
             case 10:
                 return Stop{generation(), static_cast<StopReason>(below(2)), text()};
             case 11:
-                return InVain{generation(), number(), text()};
+                return DoNotRetry{generation(), number(), text()};
             case 12:
                 return StepReport{generation(), static_cast<std::uint32_t>(random_()), yes(), random_(), yes(), yes()};
             case 13:

@@ -56,7 +56,7 @@ inline Hello sample_hello() {
     hello.node.program = {"train.py", {7, 4'294'967'295}, "00ff", 3201, 1'798'027'200};
     hello.restart_ages = {std::chrono::seconds(9)};
     hello.config = sample_config();
-    hello.pending = RoundConfig{{1, 7}, {sample_contact()}, 1};
+    hello.accepted = {RoundConfig{{1, 7}, {sample_contact()}, 1}};
     hello.promised = 3;
     hello.followed = 2;
     return hello;
@@ -99,7 +99,7 @@ inline std::vector<Message> sample_messages() {
     all.emplace_back(CheckpointDone{{1, 6}});
     all.emplace_back(CheckpointWish{{1, 6}, std::chrono::seconds(25)});
     all.emplace_back(StepReport{{1, 6}, 2, true, 41, true, true});
-    all.emplace_back(InVain{{1, 6}, 3, "no data"});
+    all.emplace_back(DoNotRetry{{1, 6}, 3, "no data"});
     all.emplace_back(Welcome{"job", 1, sample_contact()});
     all.emplace_back(Refused{"--nnodes is 3 on this node but 2 in the running job", "job"});
     all.emplace_back(Notice{"2 of 4 nodes here", true, true});
@@ -107,7 +107,7 @@ inline std::vector<Message> sample_messages() {
     all.emplace_back(Stop{{1, 5}, StopReason::kMembership, "the job grows", true, true});
     all.emplace_back(JobOver{137, ExitOrigin::kWorker, "rank 3 was killed", {sample_death()}, 3, {{{}, "NCCL"}}, true});
     all.emplace_back(Lease{4, std::chrono::milliseconds(3900), true});
-    all.emplace_back(Propose{sample_config(), {1, 5}, true, 3, {std::chrono::seconds(8)}});
+    all.emplace_back(Propose{sample_config(), {sample_config()}, true, 3, {std::chrono::seconds(8)}});
     all.emplace_back(StepOrder{{1, 6}, 3, StepAction::kAgree, 43, std::chrono::seconds(24)});
     all.emplace_back(Retire{2, sample_contact(), "node n0 was stopped by SIGTERM", {"ab"}, 3});
     all.emplace_back(Seek{"job", "abc"});

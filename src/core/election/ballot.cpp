@@ -1,0 +1,81 @@
+#include "core/election/ballot.hpp"
+
+#include <algorithm>
+
+namespace ddl::core {
+
+bool Ballot::would_vote_for(const wire::VoteRequest& request) const {
+    const bool same_job = latest().counter == 0 || request.origin == origin();
+    const bool again = request.term == promised_ && voted_for_ == request.candidate.incarnation;
+    return (request.term > promised_ || again) && same_job && request.last >= latest();
+}
+
+void Ballot::vote(Term term, const std::string& candidate) {
+    promised_ = term;
+    voted_for_ = candidate;
+}
+
+// The proposal's basis says which rounds may have been opened before it. Only the coordinator knows whether it has
+// opened or withdrawn its own earlier proposals, and its election proves that any which it does not know were never
+// opened.
+bool Ballot::accept(const wire::Propose& proposal) {
+    const Generation generation = proposal.config.generation;
+    if (proposal.basis.empty() || generation.term < promised_) {
+        return false;
+    }
+    const bool outdated = generation <= latest() || proposal.basis.back().generation < rounds_.front().generation;
+    if (outdated && proposal.config.origin == origin()) {
+        return false;
+    }
+    const auto known_opened = std::find(proposal.basis.begin(), proposal.basis.end(), rounds_.front());
+    rounds_.assign(known_opened == proposal.basis.end() ? proposal.basis.begin() : known_opened, proposal.basis.end());
+    rounds_.push_back(proposal.config);
+    vote(generation.term, "");
+    return true;
+}
+
+bool Ballot::learn(const wire::RoundConfig& opened) {
+    if (opened.generation.term < promised_ ||
+        (opened.origin == origin() && opened.generation <= rounds_.front().generation)) {
+        return false;
+    }
+    std::erase_if(rounds_, [&opened](const wire::RoundConfig& round) {
+        return round.origin != opened.origin || round.generation <= opened.generation;
+    });
+    rounds_.insert(rounds_.begin(), opened);
+    vote(opened.generation.term, "");
+    return true;
+}
+
+std::vector<wire::RoundConfig> rounds_of(const wire::Hello& hello) {
+    std::vector<wire::RoundConfig> rounds = hello.accepted;
+    rounds.insert(rounds.begin(), hello.config);
+    return rounds;
+}
+
+std::vector<wire::Contact> voters_of(const std::vector<wire::RoundConfig>& rounds) {
+    std::vector<wire::Contact> all;
+    for (const wire::RoundConfig& round : rounds) {
+        for (const wire::Contact& voter : round.voters) {
+            if (std::none_of(all.begin(), all.end(),
+                             [&voter](const wire::Contact& known) { return known.incarnation == voter.incarnation; })) {
+                all.push_back(voter);
+            }
+        }
+    }
+    return all;
+}
+
+int count_votes(const wire::RoundConfig& round, const std::set<std::string>& votes) {
+    return static_cast<int>(
+        std::count_if(round.voters.begin(), round.voters.end(),
+                      [&votes](const wire::Contact& voter) { return votes.contains(voter.incarnation); }));
+}
+
+bool is_majority(const std::vector<wire::RoundConfig>& rounds, const std::set<std::string>& votes) {
+    return std::all_of(rounds.begin(), rounds.end(), [&votes](const wire::RoundConfig& round) {
+        return 2 * count_votes(round, votes) > static_cast<int>(round.voters.size());
+    });
+}
+
+}  // namespace ddl::core

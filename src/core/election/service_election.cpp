@@ -1,0 +1,138 @@
+#include "core/election/service_election.hpp"
+
+#include <utility>
+
+#include "core/rounds/leases.hpp"
+
+namespace ddl::core {
+namespace {
+
+// The agents here are told why: the service may not have told them yet, and this node is not lost.
+StepDown step_down_aloud(std::string why) {
+    return {std::move(why), false, std::nullopt, true};
+}
+
+}  // namespace
+
+std::vector<ElectionEffect> ServiceElection::step(const ElectionEvent& event, Instant /*now*/) {
+    if (const auto* said = std::get_if<LeaderSaid>(&event)) {
+        return on_leader_said(said->message);
+    }
+    if (const auto* won = std::get_if<WonElection>(&event)) {
+        return on_elected(*won);
+    }
+    if (const auto* other = std::get_if<FollowLeader>(&event)) {
+        return on_other_elected(*other);
+    }
+    if (const auto* lost = std::get_if<LeadLost>(&event)) {
+        return {step_down_aloud(lost->why)};
+    }
+    if (std::holds_alternative<TermLost>(event)) {
+        return {step_down_aloud("another node coordinates now"), StandDown{false}};
+    }
+    if (std::holds_alternative<HandedOver>(event)) {
+        return {StandDown{true}};
+    }
+    if (const auto* lost = std::get_if<LeaderLost>(&event)) {
+        session_term_.reset();
+        if (lost->ended) {
+            return {LeaderGone{members_}};
+        }
+    } else if (const auto* welcome = std::get_if<wire::Welcome>(&event)) {
+        leader_retired_ = false;
+        session_term_ =
+            welcome->coordinator.incarnation == self_.incarnation ? std::nullopt : std::optional(welcome->term);
+    } else if (const auto* said = std::get_if<CallerSaid>(&event)) {
+        if (const auto* hello = std::get_if<wire::Hello>(&said->message)) {
+            waiting_[said->caller] = *hello;
+        }
+    } else if (const auto* gone = std::get_if<CallerGone>(&event)) {
+        waiting_.erase(gone->caller);
+    }
+    return {};
+}
+
+std::vector<ElectionEffect> ServiceElection::on_elected(const WonElection& won) {
+    constexpr Duration kSurvivorsCome = std::chrono::milliseconds(200);  // they have all seen the same key go
+    Predecessor former;
+    former.may_be_alive = true;
+    former.excused = std::exchange(leader_retired_, false);
+    if (won.last) {
+        former.rounds = {{won.last->generation, leader_ ? std::vector{*leader_} : std::vector<wire::Contact>(),
+                          static_cast<int>(won.last->places.size())}};
+        former.is_expected = won.after_outage;
+        former.lull = won.leases_over && !won.after_outage ? std::optional(kSurvivorsCome) : std::nullopt;
+    }
+    leader_ = self_;
+    elected_until_ = won.until;
+    session_term_.reset();
+    return {Lead{won.term, std::move(former), won.address, std::exchange(waiting_, {})}};
+}
+
+// That coordinator may have welcomed this node before the service's word about it came: nothing changes then.
+std::vector<ElectionEffect> ServiceElection::on_other_elected(const FollowLeader& other) {
+    leader_ = other.leader;
+    if (session_term_ >= other.term) {
+        return {};
+    }
+    leader_retired_ = false;
+    const std::string text = "node " + other.leader.name + " coordinates now";
+    if (std::exchange(session_term_, std::nullopt)) {
+        return {Say{Severity::kInfo, text}, Follow{other.leader}};
+    }
+    return {step_down_aloud(text), Follow{other.leader}};
+}
+
+std::vector<ElectionEffect> ServiceElection::on_leader_said(const wire::Message& message) {
+    if (const auto* assignment = std::get_if<wire::Assignment>(&message)) {
+        round_ = assignment->config;
+        members_ = assignment->group_world_size;
+    } else if (std::holds_alternative<wire::Retire>(message)) {
+        leader_retired_ = true;
+        session_term_.reset();
+        return {LeaderGone{members_}};
+    }
+    return {};
+}
+
+std::unique_ptr<Mandate> ServiceElection::mandate(const Lead& lead) const {
+    return std::make_unique<ServiceMandate>(lead.term, lead.predecessor, elected_until_);
+}
+
+// ---- the mandate ------------------------------------------------------------------------------------------------
+
+bool ServiceMandate::is_lapsing(const Job& job) const {
+    const Duration lease = job.settings.terms.lease;
+    return until_ - lease_margin(lease) - lease_tick(lease) <= job.now;
+}
+
+void ServiceMandate::propose(Job& job, Proposal& round) {
+    unwritten_ = round.config.generation;
+    job.emit(CommitRound{{round.config.generation, round.restart_count, places_of(round.order)}});
+}
+
+// Nobody could run a round whose leases are used up already.
+bool ServiceMandate::has_agreed(const Job& job) const {
+    return !unwritten_ && !is_lapsing(job);
+}
+
+// The service chooses; somebody must be left to be chosen.
+std::optional<Handover> ServiceMandate::successor(const Job& job) const {
+    for (const PeerId id : job.roster.remote()) {
+        if (job.roster.at(id).is_present()) {
+            return Handover{id, {}};
+        }
+    }
+    return std::nullopt;
+}
+
+void ServiceMandate::on_news(Job& job, const CoordinatorEvent& event) {
+    if (const auto* renewed = std::get_if<MayLeadUntil>(&event)) {
+        until_ = renewed->until;
+    } else if (const auto* round = std::get_if<RoundWritten>(&event);
+               round != nullptr && round->generation == unwritten_) {
+        round->written ? unwritten_.reset() : job.emit(TermLost{});
+    }
+}
+
+}  // namespace ddl::core

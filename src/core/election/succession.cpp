@@ -1,0 +1,155 @@
+#include "core/election/succession.hpp"
+
+#include <algorithm>
+
+#include "core/election/ballot.hpp"
+#include "core/rounds/settlement.hpp"
+
+namespace ddl::core {
+
+Succession::Succession(Predecessor predecessor) : former_(std::move(predecessor)), ended_voters_(former_.left) {
+    for (const wire::RoundConfig& round : former_.rounds) {
+        expected_ = std::max(expected_, former_.is_expected ? round.nodes : round.nodes - 1);
+    }
+}
+
+// A round is known by its number and by who opened it.
+bool Succession::trusts(const Job& job, const wire::Hello& hello) const {
+    const wire::RoundConfig& theirs = hello.config;
+    return job.has_opened() || rounds().empty() ||
+           std::any_of(rounds().begin(), rounds().end(), [&](const wire::RoundConfig& round) {
+               const bool comparable =
+                   theirs.generation == hello.last && !theirs.voters.empty() && !round.voters.empty();
+               return round.generation == hello.last && (!comparable || theirs.was_opened_by(round.voters.front()));
+           });
+}
+
+std::optional<wire::Death> Succession::on_welcome(const Job& job, PeerId id) {
+    const Peer& peer = job.roster.at(id);
+    ended_voters_.erase(peer.node().incarnation);
+    if (job.has_opened()) {
+        return std::nullopt;
+    }
+    if (rounds().empty()) {  // only the agents know of the last round
+        for (const wire::RoundConfig& round : rounds_of(*peer.hello)) {
+            expected_ = std::max(expected_, round.nodes - 1);
+        }
+    }
+    if (peer.survivor_of < 0 || former_.may_be_alive || former_.excused || std::exchange(loss_counted_, true)) {
+        return std::nullopt;
+    }
+    return loss(job);
+}
+
+std::optional<wire::Death> Succession::on_complete(const Job& job) {
+    if (!former_.may_be_alive || rounds().empty() || std::exchange(former_.excused, true)) {
+        return std::nullopt;
+    }
+    const wire::RoundConfig& last = rounds().front();
+    const auto survivors = std::count_if(job.roster.begin(), job.roster.end(),
+                                         [](const auto& entry) { return entry.second.survivor_of >= 0; });
+    const bool is_here =
+        last.voters.empty() ? survivors >= last.nodes : job.roster.find(last.voters.front().incarnation).has_value();
+    return is_here || survivors == 0 ? std::nullopt : std::optional(loss(job));
+}
+
+wire::Death Succession::loss(const Job& job) const {
+    std::string node = job.settings.local_name;  // a host that was started again
+    if (!rounds().empty()) {
+        node = rounds().front().voters.empty() ? "(unknown)" : rounds().front().voters.front().name;
+    }
+    return loss_of_node(node, "it had the coordinator");
+}
+
+void Succession::note_return(const wire::Hello& hello) {
+    if (hello.last_group_rank >= 0) {
+        returned_survivors_.insert(hello.node.incarnation);
+    }
+}
+
+void Succession::note_ended(const std::string& voter) {
+    ended_voters_.insert(voter);
+}
+
+void Succession::on_opened() {
+    expected_ = 0;
+    former_.lull.reset();
+}
+
+void Succession::hold_for_spares(const Job& job, Gathering& gathering) const {
+    constexpr auto kAllCome = std::chrono::milliseconds(300);
+    if (former_.agents > 0) {
+        gathering.hold(job.now + kAllCome, std::min(former_.agents, job.settings.terms.max_nodes));
+    }
+}
+
+Turnout Succession::turnout(const Job& job, const RoundHistory& history) const {
+    const wire::JobTerms& terms = job.settings.terms;
+    Turnout turnout{job.roster.count_ready(), job.roster.count_present(), terms.min_nodes, terms.max_nodes};
+    turnout.survivors_missing = survivors_missing(job, history);
+    turnout.more_expected = !job.has_opened() && expected_ == 0;
+    if (!job.has_opened() || turnout.survivors_missing) {
+        turnout.last_call = expected_ > 0 ? terms.lease : job.settings.last_call_timeout;
+        turnout.lull = expected_ > 0 ? former_.lull : std::nullopt;
+    }
+    return turnout;
+}
+
+bool Succession::survivors_missing(const Job& job, const RoundHistory& history) const {
+    if (expected_ == 0) {
+        return false;
+    }
+    if (job.roster.awaits_local_hello()) {
+        return true;  // this node's own agent greets when its workers have ended
+    }
+    Incarnations here;
+    Incarnations survivors;
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.ready) {
+            here.insert(peer.node().incarnation);
+        }
+        if (peer.ready && peer.survivor_of >= 0) {
+            survivors.insert(peer.node().incarnation);
+        }
+    }
+    return job.has_opened() || rounds().empty() ? static_cast<int>(survivors.size()) < expected_
+                                                : may_run_elsewhere(history, here, survivors);
+}
+
+// Voters are known by name, the other nodes by number. Any of the rounds may have been the last, until somebody comes
+// who was in a later one.
+bool Succession::may_run_elsewhere(const RoundHistory& history, const Incarnations& here,
+                                   const Incarnations& survivors) const {
+    const std::size_t first = former_.is_expected ? 0 : 1;
+    for (const wire::RoundConfig& round : rounds()) {
+        if (round.generation < history.last_run()) {
+            continue;
+        }
+        std::size_t accounted_for = survivors.size() + std::max(round.voters.size(), first);
+        for (std::size_t i = 0; i < round.voters.size(); ++i) {
+            const std::string& voter = round.voters[i].incarnation;
+            if (i >= first && !here.contains(voter) && !ended_voters_.contains(voter)) {
+                return true;
+            }
+            accounted_for -= survivors.count(voter);
+        }
+        if (static_cast<int>(accounted_for) < round.nodes) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool Succession::survivors_on_their_way(const Job& job, const RoundHistory& history) const {
+    if (job.has_opened() || !loss_counted_) {
+        return false;
+    }
+    if (rounds().empty()) {
+        return expected_ == 0 || static_cast<int>(returned_survivors_.size()) < expected_;
+    }
+    Incarnations returned = returned_survivors_;
+    returned.insert(job.settings.self.incarnation);  // it may hear the end without having said hello
+    return may_run_elsewhere(history, returned, returned);
+}
+
+}  // namespace ddl::core

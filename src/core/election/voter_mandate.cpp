@@ -1,0 +1,242 @@
+#include "core/election/voter_mandate.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/election/ballot.hpp"
+
+namespace ddl::core {
+namespace {
+
+// A host is known by its node's name. Its address may have changed: that counts only where voters share a name.
+bool has_new_agent(const Job& job, const wire::Contact& voter, const wire::RoundConfig& round) {
+    const auto namesakes = std::count_if(round.voters.begin(), round.voters.end(),
+                                         [&voter](const wire::Contact& other) { return other.name == voter.name; });
+    return std::any_of(job.roster.begin(), job.roster.end(), [&](const auto& entry) {
+        const Peer& peer = entry.second;
+        const std::string& address = entry.first == PeerId::kLocal ? job.settings.self.address : peer.address;
+        return peer.hello && peer.node().name == voter.name &&
+               (namesakes == 1 || address == voter.address || peer.node().announced_address == voter.address);
+    });
+}
+
+std::vector<PeerId> remote_voters(const Job& job, const Quorum& quorum) {
+    std::vector<PeerId> ids;
+    for (const wire::Contact& voter : voters_of(quorum.rounds())) {
+        if (const auto id = job.roster.find(voter.incarnation); id && id != PeerId::kLocal) {
+            ids.push_back(*id);
+        }
+    }
+    return ids;
+}
+
+}  // namespace
+
+VoterMandate::VoterMandate(Duration lease, const std::string& self, Term term, const Predecessor& predecessor,
+                           std::optional<Claim> elsewhere)
+    : Mandate(predecessor), term_(term), quorum_(lease, self), elsewhere_(std::move(elsewhere)) {
+    quorum_.challenge(predecessor.rounds, predecessor.left);
+    if (predecessor.rounds.empty()) {
+        interim_ = Interim{};
+    }
+}
+
+// ---- a round is agreed on ---------------------------------------------------------------------------------------
+
+// Below MAX an interim coordinator first listens whether the job goes on elsewhere. If it knows that it does, and
+// nobody here was part of that, it waits for all nodes: else it would begin a second job.
+Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const {
+    constexpr Duration kListen = std::chrono::seconds(3);
+    Turnout turnout = Mandate::turnout(job, history);
+    if (interim_) {
+        turnout.more_expected = true;
+        turnout.last_call = std::max(turnout.last_call.value_or(kListen), kListen);
+        const std::vector<wire::RoundConfig>& known = quorum_.rounds();
+        if (elsewhere_ && (known.empty() || (elsewhere_->opened && known.front().was_opened_by(job.settings.self)))) {
+            turnout.min = turnout.max;
+        }
+    }
+    return turnout;
+}
+
+bool VoterMandate::is_backed(const Job& job) const {
+    if (job.has_opened() && until().value_or(Instant::max()) > job.now) {
+        return true;
+    }
+    // A sitting coordinator counts on promises; a new one on the voters that are here to be asked.
+    if (job.has_opened() && replaced_voters(job).empty()) {
+        return false;
+    }
+    std::set<std::string> here;
+    for (const PeerId id : remote_voters(job, quorum_)) {
+        here.insert(job.roster.at(id).node().incarnation);
+    }
+    return are_enough(job, std::move(here));
+}
+
+bool VoterMandate::claim(Job& job) {
+    if (!interim_) {
+        return true;
+    }
+    if (job.roster.awaits_local_hello()) {
+        return false;  // it tells what this node's own vote is bound by
+    }
+    if (std::exchange(interim_->asked_in, term_) != term_) {
+        interim_->asked.clear();
+        votes_.clear();
+    }
+    if (are_enough(job, votes_)) {
+        interim_.reset();
+        return true;
+    }
+    for (const PeerId id : remote_voters(job, quorum_)) {
+        if (interim_->asked.insert(id).second) {
+            job.send(id, wire::VoteRequest{job.settings.terms.job_id, term_, false, quorum_.latest(), job.settings.self,
+                                           job.roster.at(id).node().incarnation, quorum_.origin()});
+        }
+    }
+    return false;
+}
+
+void VoterMandate::propose(Job& job, Proposal& round) {
+    std::vector<wire::Contact>& voters = round.config.voters;
+    voters = {job.settings.self};
+    for (const bool at_an_endpoint : {true, false}) {  // newcomers find these without being told
+        for (const Candidate& node : round.order) {
+            const bool able = node.peer != PeerId::kLocal && node.facts.hub_port != 0 && node.reachable;
+            if (able && node.facts.candidate == at_an_endpoint && voters.size() < wire::kMaxVoters) {
+                voters.push_back(contact_of(job, node.peer));
+            }
+        }
+    }
+    round.config.origin = quorum_.origin();
+    proposed_ = round.config.generation;
+    votes_.clear();
+    if (!has_agreed(job)) {
+        for (const PeerId id : remote_voters(job, quorum_)) {
+            job.send(id, wire::Propose{round.config, quorum_.rounds(), false, 0, {}});
+        }
+    }
+}
+
+bool VoterMandate::has_agreed(const Job& job) const {
+    return are_enough(job, votes_);
+}
+
+void VoterMandate::on_opened(const Proposal& round) {
+    Mandate::on_opened(round);
+    quorum_.agreed(round.config, round.made_at);
+    proposed_ = {};
+    elsewhere_.reset();
+}
+
+bool VoterMandate::are_enough(const Job& job, std::set<std::string> votes) const {
+    votes.merge(replaced_voters(job));
+    return quorum_.enough(std::move(votes));
+}
+
+// All nodes that the job may have are here, and every voter's host is among them: nobody is left who could go on
+// elsewhere. A spare that was elected later is no voter of the rounds that are known here, and must be back, too.
+std::set<std::string> VoterMandate::replaced_voters(const Job& job) const {
+    if (job.roster.count_ready() < job.settings.terms.max_nodes ||
+        (elsewhere_ && !job.roster.is_present(elsewhere_->leader.name))) {
+        return {};
+    }
+    std::set<std::string> replaced;
+    for (const wire::RoundConfig& round : quorum_.rounds()) {
+        for (const wire::Contact& voter : round.voters) {
+            if (voter.incarnation == job.settings.self.incarnation || job.roster.find(voter.incarnation)) {
+                continue;
+            }
+            if (!has_new_agent(job, voter, round)) {
+                return {};
+            }
+            replaced.insert(voter.incarnation);
+        }
+    }
+    return replaced;
+}
+
+std::optional<Handover> VoterMandate::successor(const Job& job) const {
+    for (const wire::Contact& voter : voters_of(quorum_.rounds())) {
+        if (const auto id = job.roster.find(voter.incarnation);
+            id && id != PeerId::kLocal && !job.roster.at(*id).leaving) {
+            return Handover{
+                *id, {term_ + 1, voter, "", {quorum_.proxies().begin(), quorum_.proxies().end()}, 0, quorum_.rounds()}};
+        }
+    }
+    return std::nullopt;
+}
+
+// ---- what agents say --------------------------------------------------------------------------------------------
+
+bool VoterMandate::admits(Job& job, const wire::Hello& hello) {
+    if (interim_) {
+        learn_from(job, hello);
+    } else if (hello.promised > term_) {
+        job.emit(TermLost{hello.promised,
+                          hello.config.generation.term > term_ ? std::optional(hello.config) : std::nullopt});
+        return false;
+    }
+    return true;
+}
+
+void VoterMandate::learn_from(const Job& job, const wire::Hello& hello) {
+    if (hello.promised > 0 || hello.latest().counter > 0) {
+        term_ = std::max(term_, hello.promised + 1);
+    }
+    Term& others = interim_->highest_term_of_others;
+    others = std::max({others, hello.followed, hello.promised == interim_->asked_in ? 0 : hello.promised});
+    if (hello.latest() > quorum_.latest()) {
+        quorum_.challenge(rounds_of(hello));
+        for (const wire::RoundConfig& round : quorum_.rounds()) {
+            const wire::Contact& former = round.voters.front();
+            if (former.port == job.settings.self.port && former.address == job.settings.self.address) {
+                quorum_.add_proxy(former.incarnation);
+            }
+        }
+    }
+    if (others > quorum_.latest().term) {  // those votes may have been cast already
+        quorum_.challenge(quorum_.rounds());
+    }
+}
+
+std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& message) {
+    const Peer& peer = job.roster.at(id);
+    const auto* vote = std::get_if<wire::Vote>(&message);
+    const auto* accepted = std::get_if<wire::Accepted>(&message);
+    if (std::holds_alternative<wire::Retire>(message) && peer.leaving) {
+        quorum_.add_proxy(peer.node().incarnation);
+    } else if (vote != nullptr && interim_ && vote->term == interim_->asked_in) {
+        if (!vote->granted) {
+            return "it has voted for another";  // its next hello says in which term
+        }
+        votes_.insert(peer.node().incarnation);
+    } else if (accepted != nullptr && accepted->promised > term_) {
+        job.emit(TermLost{accepted->promised});
+    } else if (accepted != nullptr && accepted->generation == proposed_) {
+        if (!accepted->agreed) {
+            job.say(Severity::kWarning, "node " + peer.node().name + " did not agree to round " +
+                                            std::to_string(proposed_.number()) + ": it knows of a later one");
+            return "it knows of a later round";
+        }
+        votes_.insert(peer.node().incarnation);
+    }
+    return "";
+}
+
+void VoterMandate::on_lease_confirmed(const Peer& peer, Instant sent_at) {
+    quorum_.heard(peer.node().incarnation, sent_at);
+}
+
+void VoterMandate::on_gone(const Peer& peer) {
+    quorum_.lost(peer.node().incarnation);
+}
+
+void VoterMandate::on_news(Job& /*job*/, const CoordinatorEvent& event) {
+    if (const auto* ended = std::get_if<VoterEnded>(&event)) {
+        succession().note_ended(ended->incarnation);
+    }
+}
+
+}  // namespace ddl::core

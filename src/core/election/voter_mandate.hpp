@@ -1,0 +1,75 @@
+// The mandate that a job's own nodes give: each round names its voters, and these agree to the next round.
+//
+// A coordinator that won a campaign starts with its term and the last rounds. The endpoint's host starts as an interim
+// coordinator, with neither: it learns them from the hellos, and has the voters elect it before it proposes a round.
+// If no hello knows of a round, there are no voters, and the job begins.
+//
+// The coordinator also casts the vote of a voter whose process is known to have ended (a proxy):
+//   - the voter left in order, and said so;
+//   - it listened where this process listens now, and nobody here has heard of an election since;
+//   - MAX nodes are here, and so is every voter or a new agent on its host.
+#pragma once
+
+#include <optional>
+#include <set>
+#include <string>
+
+#include "core/election/claim.hpp"
+#include "core/election/mandate.hpp"
+#include "core/election/quorum.hpp"
+
+namespace ddl::core {
+
+class VoterMandate : public Mandate {
+public:
+    // `elsewhere`: another coordinator that this process has heard of, and cannot reach.
+    VoterMandate(Duration lease, const std::string& self, Term term, const Predecessor& predecessor,
+                 std::optional<Claim> elsewhere);
+
+    [[nodiscard]] Term term() const override {
+        return term_;
+    }
+    [[nodiscard]] bool is_interim() const override {
+        return interim_.has_value();
+    }
+    [[nodiscard]] std::optional<Instant> until() const override {
+        return quorum_.until();
+    }
+    [[nodiscard]] std::string lack_text(Instant at) const override {
+        return quorum_.text(at);
+    }
+
+    [[nodiscard]] Turnout turnout(const Job& job, const RoundHistory& history) const override;
+    [[nodiscard]] bool is_backed(const Job& job) const override;
+    [[nodiscard]] bool claim(Job& job) override;
+    void propose(Job& job, Proposal& round) override;
+    [[nodiscard]] bool has_agreed(const Job& job) const override;
+    void on_opened(const Proposal& round) override;
+    [[nodiscard]] std::optional<Handover> successor(const Job& job) const override;
+
+    [[nodiscard]] bool admits(Job& job, const wire::Hello& hello) override;
+    [[nodiscard]] std::string on_message(Job& job, PeerId id, const wire::Message& message) override;
+    void on_lease_confirmed(const Peer& peer, Instant sent_at) override;
+    void on_gone(const Peer& peer) override;
+    void on_news(Job& job, const CoordinatorEvent& event) override;
+
+private:
+    struct Interim {
+        Term highest_term_of_others = 0;
+        Term asked_in = 0;
+        std::set<PeerId> asked{};
+    };
+
+    void learn_from(const Job& job, const wire::Hello& hello);
+    [[nodiscard]] bool are_enough(const Job& job, std::set<std::string> votes) const;
+    [[nodiscard]] std::set<std::string> replaced_voters(const Job& job) const;
+
+    Term term_;
+    std::optional<Interim> interim_;
+    Quorum quorum_;
+    std::optional<Claim> elsewhere_;
+    Generation proposed_;
+    std::set<std::string> votes_;  // for the election while interim, afterwards for the round proposed
+};
+
+}  // namespace ddl::core

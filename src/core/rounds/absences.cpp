@@ -1,0 +1,162 @@
+#include "core/rounds/absences.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/cpu_list.hpp"
+#include "base/node_list.hpp"
+#include "base/text.hpp"
+
+namespace ddl::core {
+namespace {
+
+std::vector<std::string> not_present(const Job& job, std::vector<std::string> names) {
+    std::erase_if(names, [&job](const std::string& name) { return name.empty() || job.roster.is_present(name); });
+    return names;
+}
+
+// Only where every node has asked for one.
+std::string missing_ranks_text(const Job& job) {
+    std::set<int> wishes;
+    for (const auto& [id, peer] : job.roster) {
+        if (!peer.is_present()) {
+            continue;
+        }
+        if (!peer.node().requested_rank) {
+            return "";
+        }
+        wishes.insert(*peer.node().requested_rank);
+    }
+    std::vector<int> ranks;
+    for (int rank = 0; rank < job.settings.terms.min_nodes; ++rank) {
+        if (!wishes.contains(rank)) {
+            ranks.push_back(rank);
+        }
+    }
+    return ", node rank " + cpu_list_text(ranks);
+}
+
+}  // namespace
+
+void Absences::note_left(const std::string& node, const std::string& how) {
+    absent_[node] = {how, std::nullopt};
+}
+
+void Absences::note_unable(const std::string& node, const std::string& how, int exit_code) {
+    absent_[node] = {how.substr(0, how.find("; ")), exit_code};  // without the advice, which was given once
+}
+
+void Absences::note_present(const std::string& node) {
+    absent_.erase(node);
+}
+
+std::optional<wire::JobOver> Absences::give_up(const Job& job) {
+    constexpr auto kAllHaveCome = std::chrono::seconds(10);
+    const std::vector<std::string>& started = job.settings.node_names;
+    std::size_t unable = 0;
+    int exit_code = kExitTooFewNodes;
+    for (const auto& [name, absence] : absent_) {
+        if (absence.exit_code && std::find(started.begin(), started.end(), name) != started.end() &&
+            !job.roster.is_present(name)) {
+            ++unable;
+            exit_code = absence.exit_code == kExitUsage ? kExitUsage : exit_code;
+        }
+    }
+    if (started.empty() || static_cast<int>(started.size() - unable) >= job.settings.terms.min_nodes) {
+        give_up_at_.reset();
+        return std::nullopt;
+    }
+    give_up_at_ = give_up_at_.value_or(job.now + kAllHaveCome);
+    if (job.now < *give_up_at_ && not_present(job, started).size() > unable) {
+        return std::nullopt;
+    }
+    return launcher_verdict(exit_code, "too few nodes can take part: " + count_text(job) + missing_text(job, {}));
+}
+
+std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>& last_round, bool mark_unready) const {
+    return count_text(job) + ": " + peers_text(job, &Peer::is_present, mark_unready) + missing_text(job, last_round);
+}
+
+// Who is missing is known from the scheduler, from the last round, from a node's own word, or from the ranks asked for.
+std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const {
+    const int missing = job.settings.terms.min_nodes - job.roster.count_present();
+    if (missing <= 0) {
+        return "";
+    }
+    const std::string count = "; missing " + std::to_string(missing);
+    std::vector<std::string> names = not_present(job, job.settings.node_names);
+    if (const auto absent = static_cast<int>(names.size()); absent > 0) {
+        return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " of " : ": ") +
+               why_missing(names);
+    }
+    for (const FormerPlace& place : last_round) {
+        names.push_back(place.name);
+    }
+    if (names = not_present(job, names); !names.empty()) {
+        return count + ", lately lost: " + node_list_text(names, kNamesShown);
+    }
+    for (const auto& [name, absence] : absent_) {
+        names.push_back(name);
+    }
+    if (names = not_present(job, names); !names.empty()) {
+        const bool all = static_cast<int>(names.size()) == missing;
+        return (all && missing == 1 ? "; missing: " : count + (all ? ": " : ", perhaps ")) + why_missing(names);
+    }
+    return count + missing_ranks_text(job);
+}
+
+// Nodes that miss for the same reason are named together: "h2 (its launcher ended with 2: no such file), h[3-5]".
+std::string Absences::why_missing(const std::vector<std::string>& names) const {
+    constexpr std::size_t kReasonsShown = 3;
+    std::vector<std::pair<std::string, std::vector<std::string>>> reasons;
+    std::vector<std::string> silent;
+    for (const std::string& name : names) {
+        const auto absence = absent_.find(name);
+        if (absence == absent_.end()) {
+            silent.push_back(name);
+            continue;
+        }
+        const auto same = std::find_if(reasons.begin(), reasons.end(),
+                                       [&](const auto& reason) { return reason.first == absence->second.how; });
+        if (same != reasons.end()) {
+            same->second.push_back(name);
+        } else if (reasons.size() < kReasonsShown) {
+            reasons.push_back({absence->second.how, {name}});
+        } else {
+            silent.push_back(name);
+        }
+    }
+    std::vector<std::string> texts;
+    texts.reserve(reasons.size() + 1);
+    for (const auto& [how, nodes] : reasons) {
+        texts.push_back(node_list_text(nodes, kNamesShown) + " (" + printable(how) + ")");
+    }
+    if (!silent.empty()) {
+        texts.push_back(node_list_text(silent, kNamesShown));
+    }
+    return join(texts, ", ");
+}
+
+std::string count_text(const Job& job) {
+    const int min = job.settings.terms.min_nodes;
+    const int max = job.settings.terms.max_nodes;
+    return std::to_string(job.roster.count_present()) + " of " + (min == max ? "" : std::to_string(min) + " to ") +
+           std::to_string(max) + " nodes here";
+}
+
+std::string peers_text(const Job& job, bool (Peer::*property)() const, bool mark_unready) {
+    constexpr std::size_t kWithAddresses = 8;
+    std::vector<PeerId> ids;
+    std::vector<std::string> texts;
+    for (const auto& [id, peer] : job.roster) {
+        if ((peer.*property)()) {
+            ids.push_back(id);
+            texts.push_back(peer.node().name + (peer.address.empty() ? "" : " (" + peer.address + ")") +
+                            (mark_unready && !peer.ready ? " not ready" : ""));
+        }
+    }
+    return ids.size() <= kWithAddresses ? join(texts, ", ") : job.names_of(ids);
+}
+
+}  // namespace ddl::core

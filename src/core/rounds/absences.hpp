@@ -1,0 +1,49 @@
+// Nodes that a forming round lacks: why each is not here, whether enough can still come, and the words for it.
+//
+// Part of the coordinator.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "core/rounds/job.hpp"
+
+namespace ddl::core {
+
+class Absences {
+public:
+    void note_left(const std::string& node, const std::string& how);                   // it may come back
+    void note_unable(const std::string& node, const std::string& how, int exit_code);  // it will not
+    void note_present(const std::string& node);
+
+    // A scheduler starts no node again. The job's end, once too few of its nodes are left and these are here to hear
+    // it.
+    [[nodiscard]] std::optional<wire::JobOver> give_up(const Job& job);
+    [[nodiscard]] std::optional<Instant> next_deadline() const {
+        return give_up_at_;
+    }
+
+    // "2 of 3 nodes here: h0, h1 (10.0.0.2); missing: h2 (its launcher ended with 2: no such file)"
+    [[nodiscard]] std::string roster_text(const Job& job, const std::vector<FormerPlace>& last_round,
+                                          bool mark_unready) const;
+
+private:
+    struct Absence {
+        std::string how;
+        std::optional<int> exit_code;  // of a launcher that has ended for good
+    };
+
+    [[nodiscard]] std::string missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const;
+    [[nodiscard]] std::string why_missing(const std::vector<std::string>& names) const;
+
+    std::map<std::string, Absence> absent_;
+    std::optional<Instant> give_up_at_;
+};
+
+[[nodiscard]] std::string count_text(const Job& job);  // "2 of 2 to 4 nodes here"
+// Those that have the property: few with their addresses, many by ranges of their names.
+[[nodiscard]] std::string peers_text(const Job& job, bool (Peer::*property)() const, bool mark_unready = false);
+
+}  // namespace ddl::core

@@ -1,0 +1,187 @@
+#include "core/rounds/admission.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "base/text.hpp"
+#include "core/rounds/program_facts.hpp"
+
+namespace ddl::core {
+namespace {
+
+std::string nodes_text(const wire::JobTerms& terms) {
+    const std::string max = std::to_string(terms.max_nodes);
+    return terms.min_nodes == terms.max_nodes ? max : std::to_string(terms.min_nodes) + ":" + max;
+}
+
+constexpr int kMaxWorkersPerNode = 4096;
+constexpr int kRefusalsSaid = 8;
+
+std::string seconds_text(Duration time) {
+    return decimal(seconds(time)) + " s";
+}
+
+// What a node has to be told instead, with both nodes' names.
+struct Disagreement {
+    const std::string& node;
+    const std::string& host;
+
+    [[nodiscard]] std::string about(const std::string& flag, const std::string& theirs, const std::string& ours) const {
+        return flag + " is " + theirs + " on " + node + " but " + ours + " on " + host;
+    }
+    [[nodiscard]] std::string settled(const std::string& flag, const std::string& theirs, const std::string& ours,
+                                      const std::string& line) const {
+        return about(flag, theirs, ours) + "; try " + line + " on " + node;
+    }
+    [[nodiscard]] std::string settled(const std::string& flag, const std::string& theirs,
+                                      const std::string& ours) const {
+        return settled(flag, theirs, ours, flag + " " + ours);
+    }
+};
+
+// What the agent in this process runs, once it has said hello.
+wire::ProgramFacts local_program(const Roster& roster) {
+    return roster.contains(PeerId::kLocal) && roster.at(PeerId::kLocal).hello ? roster.at(PeerId::kLocal).node().program
+                                                                              : wire::ProgramFacts{};
+}
+
+// Two people, or two jobs of one, have chosen the same port.
+std::string of_another_job(const Job& job, const wire::Hello& hello, const wire::ProgramFacts& own) {
+    constexpr std::uint16_t kLastPort = 65'535;
+    const std::uint16_t port = job.settings.self.port;
+    const std::string free =
+        port == 0 || port == kLastPort
+            ? "another port in --rdzv-endpoint"
+            : "--rdzv-endpoint " + host_and_port(job.settings.endpoint_host, static_cast<std::uint16_t>(port + 1));
+    return "another job runs at this port: " +
+           how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) + "; try " +
+           free + " on all nodes of the new job, or, if both are parts of one, the same --rdzv-id";
+}
+
+}  // namespace
+
+std::string Admission::objection(const Job& job, const wire::Hello& hello) const {
+    const wire::JobTerms& ours = job.settings.terms;
+    const wire::JobTerms& theirs = hello.terms;
+    const Disagreement differs{hello.node.name, job.settings.local_name};
+    if (hello.protocol != wire::kProtocolVersion) {
+        return differs.about("the agent protocol", std::to_string(hello.protocol),
+                             std::to_string(wire::kProtocolVersion)) +
+               "; run the same ddlaunch release on both";
+    }
+    const wire::ProgramFacts own = local_program(job.roster);
+    const bool other_program = are_other_programs(hello.node.program, own);
+    if (theirs.job_id_typed && theirs.job_id != ours.job_id) {
+        return other_program ? of_another_job(job, hello, own)
+                             : differs.settled("--rdzv-id", theirs.job_id, ours.job_id);
+    }
+    // Without an id or a place of its own it may as well be another job's node that found this port.
+    const bool belongs_here = (theirs.job_id_typed && ours.job_id_typed) || ours.backend == "static";
+    if (other_program && !belongs_here) {
+        return of_another_job(job, hello, own);
+    }
+    if (theirs.min_nodes != ours.min_nodes || theirs.max_nodes != ours.max_nodes) {
+        return differs.settled("--nnodes", nodes_text(theirs), nodes_text(ours));
+    }
+    if (theirs.max_restarts != ours.max_restarts) {
+        return differs.settled("--max-restarts", std::to_string(theirs.max_restarts),
+                               std::to_string(ours.max_restarts));
+    }
+    if (theirs.lease != ours.lease) {
+        return differs.settled("lease_timeout", seconds_text(theirs.lease), seconds_text(ours.lease),
+                               "--rdzv-conf lease_timeout=" + decimal(seconds(ours.lease)));
+    }
+    if (theirs.takeover != ours.takeover) {
+        const auto text = [](bool takeover) {
+            return std::string(takeover ? "majority" : "off");
+        };
+        return differs.settled("takeover", text(theirs.takeover), text(ours.takeover),
+                               "--rdzv-conf takeover=" + text(ours.takeover));
+    }
+    if (theirs.hang_timeout != ours.hang_timeout) {
+        return differs.settled("--hang-timeout", seconds_text(theirs.hang_timeout), seconds_text(ours.hang_timeout),
+                               "--hang-timeout " + decimal(seconds(ours.hang_timeout)));
+    }
+    if (theirs.backend != ours.backend) {
+        return differs.settled("--rdzv-backend", theirs.backend, ours.backend);
+    }
+    if (theirs.command_digest != ours.command_digest && !belongs_here) {
+        return how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) +
+               "; type the same there, or, if they are to differ, the same --rdzv-id on all nodes";
+    }
+    if (const auto unfit = banned_.find(hello.node.name); unfit != banned_.end()) {
+        return hello.node.name + " takes no further part in this job: " + unfit->second;
+    }
+    if (hello.node.workers < 1 || hello.node.workers > kMaxWorkersPerNode) {
+        return "--nproc-per-node is " + std::to_string(hello.node.workers) + " on " + hello.node.name +
+               "; possible are 1 to " + std::to_string(kMaxWorkersPerNode);
+    }
+    return "";
+}
+
+void Admission::ban(const std::string& node, const std::string& why) {
+    banned_[node] = why;
+}
+
+void Admission::refuse(Job& job, PeerId id, const std::string& name, const std::string& reason, bool awaited) {
+    const std::string& address = job.roster.at(id).address;
+    const std::string text = name + (address.empty() ? "" : " (" + address + ")") + " was refused: " + reason;
+    if (++refusals_ <= kRefusalsSaid) {
+        job.say(Severity::kWarning, text);
+        for (const PeerId other : job.roster.remote()) {
+            if (awaited && other != id && job.roster.at(other).hello) {
+                job.send(other, wire::Notice{text, true, true});
+            }
+        }
+    }
+    job.send(id, wire::Refused{reason, job.settings.terms.job_id});
+}
+
+void Admission::report_unable(Job& job, const std::string& node, const std::string& how) {
+    if (++refusals_ <= kRefusalsSaid) {
+        job.notify_all("node " + node + " cannot take part: " + how, true);
+    }
+}
+
+void Admission::remark_on_newcomer(Job& job, PeerId id, bool first_round) {
+    const wire::Hello& hello = *job.roster.at(id).hello;
+    // A rank is a wish: one file or one line for all nodes names the same everywhere.
+    if (const std::optional<int> wish = hello.node.requested_rank; wish && first_round && !shared_rank_said_) {
+        const auto other = std::find_if(job.roster.begin(), job.roster.end(), [id, wish](const auto& entry) {
+            return entry.first != id && entry.second.is_present() && entry.second.node().requested_rank == wish;
+        });
+        if (other != job.roster.end()) {
+            shared_rank_said_ = true;
+            job.say(Severity::kInfo, "node rank " + std::to_string(*wish) + " is asked for by " +
+                                         other->second.node().name + " and " + hello.node.name +
+                                         ": one of them gets another");
+        }
+    }
+    // What differs may be meant (a node's own folder, say), or be an old copy of the script.
+    if (hello.terms.command_digest != job.settings.terms.command_digest) {
+        job.say(Severity::kInfo, how_commands_differ({hello.node.name, hello.node.program},
+                                                     {job.settings.local_name, local_program(job.roster)}));
+    }
+}
+
+void Admission::compare_programs(Job& job, const std::vector<Candidate>& order) {
+    const wire::ProgramFacts& first = order.front().facts.program;
+    const bool equal = std::all_of(order.begin(), order.end(), [&first](const Candidate& candidate) {
+        return candidate.facts.program.bytes == first.bytes && candidate.facts.program.digest == first.digest;
+    });
+    if (equal) {
+        return;
+    }
+    std::vector<NodeProgram> programs;
+    programs.reserve(order.size());
+    for (const Candidate& candidate : order) {
+        programs.push_back({job.name_of(job.roster.at(candidate.peer)), candidate.facts.program});
+    }
+    if (const std::optional<std::string> difference = differing_copies(programs);
+        difference && *difference != difference_said_) {
+        difference_said_ = *difference;
+        job.notify_all(*difference, true);
+    }
+}
+
+}  // namespace ddl::core

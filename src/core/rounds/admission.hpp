@@ -1,0 +1,35 @@
+// Who may take part in a job: what all nodes must agree on, and the words for a node that does not.
+//
+// Part of the coordinator. It also remarks on differences that are allowed but may be mistakes. It removes nobody.
+#pragma once
+
+#include <map>
+#include <string>
+#include <vector>
+
+#include "core/rounds/job.hpp"
+
+namespace ddl::core {
+
+class Admission {
+public:
+    // Why this node may not take part; empty: it may.
+    [[nodiscard]] std::string objection(const Job& job, const wire::Hello& hello) const;
+    // A worker holds its node for unfit: it is refused from now on.
+    void ban(const std::string& node, const std::string& why);
+
+    // `awaited`: the other nodes wait for this one, and are told, too.
+    void refuse(Job& job, PeerId id, const std::string& name, const std::string& reason, bool awaited);
+    void report_unable(Job& job, const std::string& node, const std::string& how);
+
+    void remark_on_newcomer(Job& job, PeerId id, bool first_round);
+    void compare_programs(Job& job, const std::vector<Candidate>& order);
+
+private:
+    std::map<std::string, std::string> banned_;  // by name, and why
+    int refusals_ = 0;                           // only the first few are said
+    bool shared_rank_said_ = false;
+    std::string difference_said_;
+};
+
+}  // namespace ddl::core

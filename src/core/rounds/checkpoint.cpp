@@ -1,0 +1,66 @@
+#include "core/rounds/checkpoint.hpp"
+
+#include <algorithm>
+#include <set>
+
+namespace ddl::core {
+namespace {
+
+constexpr wire::StepOrder kStepsDone{{}, 0, wire::StepAction::kDone};
+
+void order_steps(Job& job, wire::StepOrder order) {
+    order.generation = job.generation;
+    for (const PeerId id : job.roster.members()) {
+        job.send(id, order);
+    }
+}
+
+}  // namespace
+
+void Checkpoint::request(Job& job, Instant until) {
+    until_ = steps_ ? std::min(until_, until) : until;
+    if (!steps_) {
+        const std::vector<PeerId> members = job.roster.members();
+        steps_.emplace(std::set(members.begin(), members.end()), job.now);
+        proceed(job);
+    }
+}
+
+Checkpoint::Outcome Checkpoint::on_report(Job& job, PeerId id, const wire::StepReport& report) {
+    if (!steps_) {
+        return Outcome::kNone;
+    }
+    steps_->heard(id, report, job.now);
+    return proceed(job);
+}
+
+Checkpoint::Outcome Checkpoint::on_written(Job& job) {
+    if (steps_ && steps_->phase() == StepAgreement::Phase::kAgreed) {
+        order_steps(job, kStepsDone);
+    }
+    return Outcome::kWritten;
+}
+
+Checkpoint::Outcome Checkpoint::on_time(Job& job) {
+    if (!steps_) {
+        return Outcome::kNone;
+    }
+    steps_->time(job.now);
+    return proceed(job);
+}
+
+Checkpoint::Outcome Checkpoint::proceed(Job& job) {
+    if (std::optional<wire::StepOrder> order = steps_->take_order()) {
+        order->left = until_ - job.now;
+        order_steps(job, *order);
+    }
+    const StepAgreement::Phase phase = steps_->phase();
+    if (phase != StepAgreement::Phase::kPassed && phase != StepAgreement::Phase::kFailed) {
+        return Outcome::kNone;
+    }
+    steps_.reset();
+    order_steps(job, kStepsDone);
+    return phase == StepAgreement::Phase::kPassed ? Outcome::kWritten : Outcome::kFailed;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,34 @@
+// Before a planned end of a round, all its ranks write a checkpoint after the same step.
+//
+// Part of a running round. It carries the orders of a StepAgreement to the members, and tells them when it is over.
+// Requests that overlap share one checkpoint.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "core/rounds/job.hpp"
+#include "core/rounds/step_agreement.hpp"
+
+namespace ddl::core {
+
+class Checkpoint {
+public:
+    enum class Outcome : std::uint8_t { kNone, kWritten, kFailed };
+
+    void request(Job& job, Instant until);  // the round ends then in any case
+    [[nodiscard]] Outcome on_report(Job& job, PeerId id, const wire::StepReport& report);
+    [[nodiscard]] Outcome on_written(Job& job);  // a worker says so, asked or not
+    [[nodiscard]] Outcome on_time(Job& job);
+    [[nodiscard]] std::optional<Instant> next_deadline() const {
+        return steps_ ? steps_->next_deadline() : std::nullopt;
+    }
+
+private:
+    Outcome proceed(Job& job);
+
+    std::optional<StepAgreement> steps_;
+    Instant until_{};
+};
+
+}  // namespace ddl::core

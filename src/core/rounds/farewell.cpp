@@ -1,0 +1,45 @@
+#include "core/rounds/farewell.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/deadline.hpp"
+
+namespace ddl::core {
+
+Farewell::Farewell(Job& job, wire::JobOver verdict, Duration patience)
+    : verdict_(std::move(verdict)), leave_by_(job.now + job.settings.farewell_timeout), come_by_(job.now + patience) {
+    for (const auto& [id, peer] : job.roster) {
+        tell(job, id);
+    }
+}
+
+void Farewell::tell(Job& job, PeerId id) const {
+    job.send(id, verdict_);
+}
+
+void Farewell::proceed(Job& job, bool some_are_on_their_way) {
+    if (take_if_due(leave_by_, job.now)) {
+        for (const PeerId id : job.roster.remote()) {
+            const Peer peer = job.roster.remove(id);
+            job.say(Severity::kWarning, "node " + (peer.hello ? peer.node().name : peer.address) +
+                                            " did not leave in time: it is not waited for");
+            job.emit(DropPeer{id});
+        }
+    }
+    if (!some_are_on_their_way || come_by_ <= job.now) {
+        come_by_.reset();
+    }
+    const bool deserted = std::all_of(job.roster.begin(), job.roster.end(),
+                                      [](const auto& entry) { return entry.first == PeerId::kLocal; });
+    if (deserted && !come_by_ && !std::exchange(ended_, true)) {
+        leave_by_.reset();
+        job.emit(CoordinationEnded{});
+    }
+}
+
+std::optional<Instant> Farewell::next_deadline() const {
+    return earliest({leave_by_, come_by_});
+}
+
+}  // namespace ddl::core

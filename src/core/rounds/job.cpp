@@ -1,0 +1,68 @@
+#include "core/rounds/job.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "base/node_list.hpp"
+#include "base/text.hpp"
+
+namespace ddl::core {
+
+void Job::emit(CoordinatorEffect effect) {
+    effects.push_back(std::move(effect));
+}
+
+void Job::send(PeerId peer, wire::Message message) {
+    effects.emplace_back(SendTo{peer, std::move(message)});
+}
+
+void Job::say(Severity severity, std::string text) {
+    emit(Say{severity, std::move(text)});
+}
+
+void Job::notify_all(const std::string& text, bool warning) {
+    for (const auto& [id, peer] : roster) {
+        if (peer.hello) {
+            send(id, wire::Notice{text, warning, true});
+        }
+    }
+}
+
+// Containers and cloned machines may all be called the same.
+std::string Job::name_of(const Peer& peer) const {
+    const wire::NodeFacts& node = peer.node();
+    const bool unique = std::none_of(roster.begin(), roster.end(), [&node](const auto& entry) {
+        const Peer& other = entry.second;
+        return other.hello && other.node().name == node.name && other.node().incarnation != node.incarnation;
+    });
+    const std::string& address = peer.address.empty() ? settings.self.address : peer.address;
+    return unique || address.empty() ? node.name : node.name + " (" + address + ")";
+}
+
+std::string Job::names_of(const std::vector<PeerId>& ids) const {
+    std::vector<std::string> names;
+    names.reserve(ids.size());
+    for (const PeerId id : ids) {
+        names.push_back(roster.at(id).node().name);
+    }
+    if (names.size() != 1 && std::set(names.begin(), names.end()).size() == names.size()) {
+        return node_list_text(names, kNamesShown);
+    }
+    names.resize(std::min(ids.size(), kNamesShown));
+    for (std::size_t i = 0; i < names.size(); ++i) {
+        names[i] = name_of(roster.at(ids[i]));
+    }
+    const std::size_t rest = ids.size() - names.size();
+    return join(names, ", ") + (rest > 0 ? " and " + std::to_string(rest) + " more" : "");
+}
+
+wire::JobOver launcher_verdict(int exit_code, std::string why) {
+    return {exit_code, wire::ExitOrigin::kLauncher, std::move(why), {}};
+}
+
+std::string whole_seconds(Duration time) {
+    return std::to_string(std::chrono::duration_cast<std::chrono::seconds>(time).count()) + " s";
+}
+
+}  // namespace ddl::core

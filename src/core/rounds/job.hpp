@@ -1,0 +1,43 @@
+// What all parts of a coordinator work on: the job's settings, who is connected, the time, and the effects of this
+// step.
+//
+// The coordinator owns it and lends it to a part for the length of a call. No part keeps a reference to it.
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <vector>
+
+#include "core/rounds/coordinator_events.hpp"
+#include "core/rounds/roster.hpp"
+
+namespace ddl::core {
+
+inline constexpr std::size_t kNamesShown = 16;  // in one line; the other nodes are counted
+
+struct Job {
+    CoordinatorSettings settings;
+    Instant now{};
+    Roster roster{};
+    Generation generation{};  // of this coordinator's current or last round
+    std::vector<CoordinatorEffect> effects{};
+
+    [[nodiscard]] bool has_opened() const {
+        return generation.counter > 0;
+    }
+
+    void emit(CoordinatorEffect effect);
+    void send(PeerId peer, wire::Message message);
+    void say(Severity severity, std::string text);                   // on this node
+    void notify_all(const std::string& text, bool warning = false);  // on every node
+
+    [[nodiscard]] std::string name_of(const Peer& peer) const;  // with its address where others have the same name
+    [[nodiscard]] std::string names_of(const std::vector<PeerId>& ids) const;
+};
+
+// An end of the job that no worker has decided.
+[[nodiscard]] wire::JobOver launcher_verdict(int exit_code, std::string why);
+
+[[nodiscard]] std::string whole_seconds(Duration time);  // "12 s", rounded down
+
+}  // namespace ddl::core

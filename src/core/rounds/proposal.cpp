@@ -1,0 +1,101 @@
+#include "core/rounds/proposal.hpp"
+
+#include <algorithm>
+#include <set>
+#include <string>
+
+#include "base/loopback.hpp"
+
+namespace ddl::core {
+namespace {
+
+// An agent beside this one may have come by 127.0.0.1, which leads others to themselves.
+std::string seen_by_all(const Job& job, const std::string& address) {
+    const std::string& own = job.settings.self.address;
+    return is_loopback(address) && !is_loopback(own) && !own.empty() ? own : address;
+}
+
+std::string master_address(const Job& job, const Candidate& first) {
+    if (!first.facts.announced_address.empty()) {
+        return first.facts.announced_address;
+    }
+    return first.owns_endpoint ? job.settings.endpoint_host : seen_by_all(job, first.facts.connection_address);
+}
+
+std::vector<std::string> store_clients(const Job& job, const std::vector<Candidate>& order) {
+    constexpr std::size_t kMaxBytes = wire::kMaxMessageBytes / 2;  // the assignment must fit into a message
+    std::set<std::string> addresses;
+    std::size_t bytes = 0;
+    const auto add = [&addresses, &bytes](const std::string& address) {
+        constexpr std::size_t kPunctuation = 3;
+        const std::size_t size = address.size() + kPunctuation;
+        if (!address.empty() && bytes + size <= kMaxBytes && addresses.insert(address).second) {
+            bytes += size;
+        }
+    };
+    for (const Candidate& candidate : order) {
+        const std::string& seen = job.roster.at(candidate.peer).address;
+        if (candidate.peer != PeerId::kLocal && seen != candidate.facts.connection_address) {
+            add(std::string(wire::kSeenTranslated));
+        }
+        add(seen);
+    }
+    for (const Candidate& candidate : order) {
+        std::for_each(candidate.facts.addresses.begin(), candidate.facts.addresses.end(), add);
+    }
+    return {addresses.begin(), addresses.end()};
+}
+
+std::vector<Candidate> ready_candidates(const Job& job) {
+    std::vector<Candidate> all;
+    for (const auto& [id, peer] : job.roster) {
+        if (!peer.ready) {
+            continue;
+        }
+        const bool local = id == PeerId::kLocal;
+        const wire::NodeFacts& node = peer.node();
+        const bool reachable = local || !node.announced_address.empty() || node.connection_address == peer.address;
+        all.push_back({id, node, local, reachable, peer.survivor_of, peer.kept});
+        if (job.settings.terms.backend == "static" && (local || node.requested_rank == 0)) {
+            // The workers' store is at the endpoint's own port.
+            all.back().facts.requested_rank = local ? std::optional(0) : std::nullopt;
+        }
+    }
+    return all;
+}
+
+}  // namespace
+
+Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation, int restart_count) {
+    std::vector<Candidate> order =
+        place(ready_candidates(job), history.places(), static_cast<std::size_t>(job.settings.terms.max_nodes));
+    const auto size = static_cast<int>(order.size());
+    const bool takes_part =
+        std::any_of(order.begin(), order.end(), [](const Candidate& node) { return node.peer == PeerId::kLocal; });
+    return {{generation, {}, takes_part ? size : size + 1, std::max(history.largest_round(), size)},
+            std::move(order),
+            restart_count,
+            job.now};
+}
+
+std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& round) {
+    std::vector<wire::Assignment> assignments = assign_ranks(round.order);
+    for (wire::Assignment& assignment : assignments) {
+        assignment.generation = round.config.generation;
+        assignment.config = round.config;
+        assignment.master_addr = master_address(job, round.order.front());
+        assignment.master_port = job.roster.at(round.order.front().peer).store_port;
+    }
+    assignments.front().serves_store = true;
+    assignments.front().store_clients = store_clients(job, round.order);
+    return assignments;
+}
+
+wire::Contact contact_of(const Job& job, PeerId id) {
+    const Peer& peer = job.roster.at(id);
+    const wire::NodeFacts& node = peer.node();
+    return {node.name, node.incarnation,
+            node.announced_address.empty() ? seen_by_all(job, peer.address) : node.announced_address, node.hub_port};
+}
+
+}  // namespace ddl::core

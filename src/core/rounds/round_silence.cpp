@@ -1,0 +1,69 @@
+#include "core/rounds/round_silence.hpp"
+
+#include <algorithm>
+#include <csignal>
+#include <utility>
+
+#include "base/text.hpp"
+#include "core/deadline.hpp"
+
+namespace ddl::core {
+
+// Most jobs write on one rank only, so it counts for how long all nodes were silent at the same time. A node that has
+// written since is known by its report growing old.
+std::optional<wire::Death> RoundSilence::on_silent(const Job& job, PeerId id, Duration lasted) {
+    silent_[id] = {job.now - std::clamp(lasted, Duration::zero(), job.now - opened_at_), job.now};
+    Span common{opened_at_, job.now};
+    for (const auto& [member, peer] : job.roster) {
+        if (!peer.is_working()) {
+            continue;
+        }
+        const auto span = silent_.find(member);
+        if (span == silent_.end()) {
+            return std::nullopt;
+        }
+        common = {std::max(common.since, span->second.since), std::min(common.until, span->second.until)};
+    }
+    const Duration limit = job.settings.terms.hang_timeout;
+    if (limit <= Duration::zero() || common.until - common.since < limit) {
+        return std::nullopt;
+    }
+    wire::Death hang;  // of no rank: it is not known who is to blame
+    hang.kind = wire::DeathKind::kHung;
+    hang.status = SIGABRT;
+    hang.message = "no rank wrote anything within --hang-timeout, " + decimal(seconds(limit)) + " s";
+    return hang;
+}
+
+// Where all nodes write they fall silent together, and one line names them.
+void RoundSilence::on_quiet(Job& job, PeerId id, const wire::Quiet& quiet) {
+    constexpr Duration kOthersFallSilent = std::chrono::seconds(2);
+    if (!quiet.over) {
+        if (quiet_.empty()) {
+            quiet_since_ = job.now - quiet.lasted;
+            usual_pause_ = std::max<Duration>(quiet.usual, std::chrono::seconds(1));
+            say_at_ = job.now + (job.roster.members().size() > 1 ? kOthersFallSilent : Duration::zero());
+        }
+        quiet_.insert(id);
+    } else if (quiet_.erase(id) > 0 && quiet_.empty()) {
+        const bool was_said = !std::exchange(say_at_, std::nullopt);
+        if (was_said) {
+            job.notify_all("the workers write again, after " + whole_seconds(job.now - quiet_since_));
+        }
+    }
+}
+
+void RoundSilence::on_time(Job& job) {
+    if (!take_if_due(say_at_, job.now)) {
+        return;
+    }
+    std::erase_if(quiet_, [&job](PeerId id) { return !job.roster.contains(id); });
+    if (!quiet_.empty()) {
+        job.notify_all("no output from " + job.names_of({quiet_.begin(), quiet_.end()}) + " for " +
+                           whole_seconds(job.now - quiet_since_) + "; the longest pause before was " +
+                           whole_seconds(usual_pause_),
+                       true);
+    }
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,154 @@
+#include "core/rounds/settlement.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/deadline.hpp"
+#include "core/rounds/deadlock.hpp"
+#include "core/rounds/traces.hpp"
+
+namespace ddl::core {
+namespace {
+
+void send_stop(Job& job, const wire::Stop& stop) {
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.member && !peer.leaving) {
+            job.send(id, stop);
+        }
+    }
+}
+
+std::string node_of_rank(const Job& job, const std::vector<FormerPlace>& places, int rank) {
+    for (std::size_t i = 0; i < places.size(); ++i) {
+        rank -= places[i].workers;
+        if (rank < 0) {
+            const auto here = std::find_if(job.roster.begin(), job.roster.end(), [i](const auto& entry) {
+                return entry.second.member == static_cast<int>(i);
+            });
+            return here == job.roster.end() ? places[i].name : job.name_of(here->second);
+        }
+    }
+    return "";
+}
+
+}  // namespace
+
+// A death may be told twice, by Failed and by Ready, delayed differently: the earlier date is nearer to the truth.
+void Settlement::note(wire::Death death, Instant now) {
+    const Instant at = now - std::clamp<Duration>(death.age, Duration::zero(), std::chrono::hours(24));
+    const auto known = std::find_if(deaths_.begin(), deaths_.end(), [&death](const DatedDeath& other) {
+        return death.kind != wire::DeathKind::kNodeLost && other.death.rank == death.rank;
+    });
+    if (known == deaths_.end()) {
+        deaths_.push_back({std::move(death), at});
+    } else {
+        known->at = std::min(known->at, at);
+    }
+}
+
+void Settlement::note(const Job& job, PeerId id, const wire::Ready& ready) {
+    for (wire::Death death : ready.deaths) {
+        death.node = job.name_of(job.roster.at(id));
+        note(std::move(death), job.now);
+    }
+    for (const wire::Trace& trace : ready.traces) {
+        merge(traces_, trace);
+    }
+}
+
+bool Settlement::awaits_cause(const wire::Death& death, const std::vector<FormerPlace>& places, Instant now) {
+    constexpr auto kCauseIsSaid = std::chrono::seconds(2);  // exit handlers may close connections long before the end
+    int workers = 0;
+    for (const FormerPlace& place : places) {
+        workers += place.workers;
+    }
+    if (!has_lost_a_peer(death) || static_cast<int>(deaths_.size()) >= workers) {
+        return false;
+    }
+    cause_until_ = cause_until_.value_or(now + kCauseIsSaid);
+    return true;
+}
+
+void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
+                      bool trace) {
+    constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
+    reason_ = std::exchange(cause_until_, std::nullopt) ? wire::StopReason::kFailure : reason;
+    stopped_at_ = job.now;
+    // Ranks of a job that hangs have nothing more to say. Without a death (a lease was lost) another round follows,
+    // whatever the budget.
+    const bool may_be_last = reason_ == wire::StopReason::kFailure && !trace && !deaths_.empty();
+    last_ = may_be_last && policy.is_used_up(job.now);
+    if (may_be_last && !last_ && policy.cause_matters()) {
+        first_cause_known_at_ = job.now + kEarlierDeathsAreTold;
+    }
+    send_stop(job, {job.generation, reason_, why, trace, last_});
+}
+
+std::vector<wire::Death> Settlement::deaths(Instant now) const {
+    std::vector<DatedDeath> all = deaths_;
+    for (DatedDeath& dated : all) {
+        dated.death.age = now - dated.at;  // they came with messages of different times
+    }
+    return in_causal_order(std::move(all));
+}
+
+std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, RestartPolicy& policy,
+                                                         const std::vector<FormerPlace>& places) {
+    std::vector<wire::Death> ordered = deaths(job.now);
+    if (std::optional<wire::Death> stuck = stuck_rank(ordered, traces_)) {
+        stuck->node = node_of_rank(job, places, stuck->rank);
+        std::erase_if(ordered, [&stuck](const wire::Death& death) {
+            return left_early(death) || (death.kind == wire::DeathKind::kHung && death.rank == stuck->rank);
+        });
+        ordered.insert(ordered.begin(), std::move(*stuck));
+    }
+    // What dies while a round changes its membership dies of that change.
+    const bool failed = std::any_of(ordered.begin(), ordered.end(),
+                                    [](const wire::Death& death) { return !death.told_to_end && !left_early(death); });
+    if (reason_ != wire::StopReason::kFailure || !failed) {
+        return std::nullopt;
+    }
+    RestartPolicy::Decision decision = judge_deaths(policy, ordered, stopped_at_ - opened_at_, stopped_at_);
+    if (decision.over) {
+        put_odd_ones_first(traces_);
+        decision.over->traces = traces_;
+    }
+    return decision;
+}
+
+// Whether an exit code or a crash loop ends the job depends on the first cause. If so, workers get the longer grace.
+bool Settlement::on_time(Job& job, const RestartPolicy& policy) {
+    if (take_if_due(first_cause_known_at_, job.now)) {
+        const std::vector<wire::Death> ordered = deaths(job.now);
+        if (!ordered.empty() && policy.would_end(ordered, stopped_at_ - opened_at_, stopped_at_)) {
+            send_stop(job, {job.generation, reason_, describe(ordered.front()), false, true});
+        }
+    }
+    return take_if_due(cause_until_, job.now);
+}
+
+std::optional<Instant> Settlement::next_deadline() const {
+    return earliest({cause_until_, first_cause_known_at_});
+}
+
+wire::Death loss_of_node(std::string node, std::string why) {
+    wire::Death loss;
+    loss.kind = wire::DeathKind::kNodeLost;
+    loss.node = std::move(node);
+    loss.message = std::move(why);
+    return loss;
+}
+
+RestartPolicy::Decision judge_deaths(RestartPolicy& policy, const std::vector<wire::Death>& deaths, Duration round_age,
+                                     Instant at) {
+    RestartPolicy::Decision decision = policy.judge(deaths, round_age, at);
+    if (decision.over) {
+        decision.over->deaths = deaths;
+    }
+    const wire::Death& first = deaths.front();
+    const std::string log = first.log_file.empty() ? "" : " (" + first.node + ":" + first.log_file + ")";
+    decision.text = describe_with_error(first) + log + "; " + decision.text;
+    return decision;
+}
+
+}  // namespace ddl::core

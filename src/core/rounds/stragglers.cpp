@@ -1,0 +1,142 @@
+#include "core/rounds/stragglers.hpp"
+
+#include <algorithm>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/text.hpp"
+#include "core/deadline.hpp"
+
+namespace ddl::core {
+namespace {
+
+constexpr Duration kFirstQuestion = std::chrono::seconds(60);  // after the others have finished
+
+// "rank 3 on h1 (pid 4711)", "ranks 3, 4 on h1 (pids 4711, 4712)", "12 ranks on h1"
+std::string running_text(const std::string& node, const wire::StillRunning& running) {
+    const auto all = static_cast<std::size_t>(running.count);
+    if (running.first.size() != all) {
+        return std::to_string(running.count) + (all == 1 ? " rank on " : " ranks on ") + node;
+    }
+    std::vector<std::string> ranks;
+    std::vector<std::string> pids;
+    for (const wire::Process& process : running.first) {
+        ranks.push_back(std::to_string(process.rank));
+        pids.push_back(std::to_string(process.pid));
+    }
+    return (all == 1 ? "rank " : "ranks ") + join(ranks, ", ") + " on " + node + (all == 1 ? " (pid " : " (pids ") +
+           join(pids, ", ") + ")";
+}
+
+}  // namespace
+
+void Stragglers::on_success(Instant now) {
+    last_success_ = now;
+    pause_ = kFirstQuestion;
+    ask_at_ = now + kFirstQuestion;
+}
+
+void Stragglers::on_answer(Job& job, PeerId id, wire::StillRunning running) {
+    if (!answers_until_) {
+        return;
+    }
+    running.count = std::clamp(running.count, 0, job.roster.at(id).node().workers);
+    if (running.since_exit > Duration::zero()) {
+        last_success_ = std::max<Instant>(last_success_, job.now - running.since_exit);
+    }
+    answers_[id] = std::move(running);
+    if (std::none_of(job.roster.begin(), job.roster.end(), [this](const auto& entry) {
+            return entry.second.is_working() && !answers_.contains(entry.first);
+        })) {
+        answers_until_.reset();
+        name_them(job);
+    }
+}
+
+void Stragglers::on_time(Job& job) {
+    if (take_if_due(ask_at_, job.now)) {
+        answers_.clear();
+        answers_until_ = job.now + std::chrono::seconds(1);
+        for (const auto& [id, peer] : job.roster) {
+            if (peer.is_working()) {
+                job.send(id, wire::WhoRuns{job.generation});
+            }
+        }
+    }
+    if (take_if_due(answers_until_, job.now)) {
+        name_them(job);
+    }
+}
+
+std::optional<Instant> Stragglers::next_deadline() const {
+    return earliest({ask_at_, answers_until_});
+}
+
+// A program may have ranks that end early by design: it is worth a line once most have ended, then ever more seldom.
+void Stragglers::name_them(Job& job) {
+    constexpr std::size_t kNodesWithRanks = 4;
+    if (last_success_ + kFirstQuestion > job.now) {  // they are just finishing
+        ask_at_ = last_success_ + kFirstQuestion;
+        return;
+    }
+    pause_ = std::min<Duration>(2 * pause_, std::chrono::hours(1));
+    ask_at_ = job.now + pause_;
+    int ranks = 0;
+    int running = 0;
+    std::vector<std::string> texts;
+    std::vector<PeerId> nodes;
+    for (const PeerId id : job.roster.members()) {
+        const Peer& peer = job.roster.at(id);
+        const wire::StillRunning known =
+            answers_.contains(id) ? answers_.at(id) : wire::StillRunning{{}, peer.node().workers, {}};
+        ranks += peer.node().workers;
+        if (peer.finished || known.count == 0) {
+            continue;
+        }
+        running += known.count;
+        nodes.push_back(id);
+        if (texts.size() < kNodesWithRanks) {
+            texts.push_back(running_text(job.name_of(peer), known));
+        }
+    }
+    if (running == 0 || 2 * running > ranks) {
+        return;
+    }
+    const std::string who = nodes.size() <= kNodesWithRanks
+                                ? join(texts, " and ")
+                                : std::to_string(running) + " ranks on " + job.names_of(nodes);
+    job.notify_all("waiting for " + who + ", " + whole_seconds(job.now - last_success_) + " after the others finished");
+}
+
+// Only where some worker uses the store: then all are expected there. An address that was translated on its way says
+// nothing about who it is.
+void name_those_not_at_the_store(Job& job, PeerId server, const wire::StoreClients& clients) {
+    const std::set<std::string> seen(clients.addresses.begin(), clients.addresses.end());
+    const auto was_seen = [&seen](const std::string& address) {
+        return seen.contains(address);
+    };
+    std::vector<PeerId> absent;
+    for (const auto& [id, peer] : job.roster) {
+        if (!peer.is_working() || id == server) {
+            continue;
+        }
+        const wire::NodeFacts& node = peer.node();
+        const bool translated = id != PeerId::kLocal && peer.address != node.connection_address;
+        if (!translated && !was_seen(peer.address) &&
+            std::none_of(node.addresses.begin(), node.addresses.end(), was_seen)) {
+            absent.push_back(id);
+        }
+    }
+    if (seen.empty() || absent.empty()) {
+        return;
+    }
+    const bool own_port = job.settings.terms.backend != "static";  // else agents have come by it
+    job.notify_all("after " + whole_seconds(clients.lasted) + " no worker of " + job.names_of(absent) +
+                       " has connected to the workers' store " + clients.store + ": " +
+                       (own_port ? "still starting, or is the port blocked? (--store-port A-B)" : "still starting?"),
+                   true);
+}
+
+}  // namespace ddl::core
