@@ -23,7 +23,6 @@ core::NodeSettings settings_with_everything() {
     settings.endpoints = {{"n0", "i", "10.0.0.1", 5}, {}};
     settings.coordinator.restart_rules.backoff = -1500ms;
     settings.coordinator.scale_up = plan::ScaleUp::kNever;
-    settings.takeover.endpoints = {{}};
     settings.shares_ports = true;
     return settings;
 }

@@ -406,7 +406,7 @@ TEST(Agent, WaitsForTheCoordinatorUntilTheJoinTimeout) {
 TEST(Agent, ASpareWaitsForALostCoordinatorNoLongerThanOthers) {
     AgentHarness agent;
     agent.wait();
-    agent.hear(wire::Propose{{{0, 1}, {}, 2}, {0, 1}, true, 0, {}});
+    agent.hear(wire::Propose{{{0, 1}, {}, 2}, {}, true, 0, {}});
     agent.step(SessionDown{"closed"});
     agent.advance(seconds(60));
     EXPECT_EQ(agent.text(AgentTime{}), "report, finish 65");

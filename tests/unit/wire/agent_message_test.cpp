@@ -260,9 +260,12 @@ TEST(AgentMessage, WhatEarlierReleasesDoNotSendKeepsItsDefault) {
 
 TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
     const auto came_later = [](const std::string& text, const Message& sample) {
-        constexpr std::array kLater = {"told_to_end", "ran_on", "log_file", "program", "warning", "common"};
+        constexpr std::array kLater = {"told_to_end", "ran_on", "log_file", "program", "warning",
+                                       "common",      "origin", "interim",  "rounds"};
         return std::any_of(kLater.begin(), kLater.end(),
                            [&text](const char* name) { return text.ends_with(std::string("\"") + name); }) ||
+               (std::holds_alternative<Hello>(sample) && text.ends_with("\"accepted")) ||
+               (std::holds_alternative<Welcome>(sample) && text.ends_with("\"opened")) ||
                (std::holds_alternative<Stop>(sample) && text.ends_with("\"last"));
     };
     for (const Message& sample : sample_messages()) {
@@ -276,6 +279,13 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
             renamed.insert(at, "_");
             EXPECT_FALSE(read(framed(renamed)).has_value()) << renamed;
         }
+    }
+}
+
+TEST(AgentMessage, AHelloKeepsTheKeysThatEarlierReleasesNeedToRefuseIt) {
+    const std::string text = text_of(Hello{});
+    for (const char* key : {R"("pending":null)", R"("most":0)", R"("followed":0)"}) {
+        EXPECT_NE(text.find(key), std::string::npos) << key;
     }
 }
 
