@@ -44,7 +44,7 @@ set_property(TEST integration/checkpoint_requested APPEND PROPERTY
 set_property(TEST integration/verdicts APPEND PROPERTY
   ENVIRONMENT "VERDICT_PROBE_BIN=$<TARGET_FILE:verdict_probe>")
 add_executable(hang_probe workers/hang_probe.cpp)
-target_link_libraries(hang_probe PRIVATE ddlaunch::worker ddl_options)
+target_link_libraries(hang_probe PRIVATE ddlaunch::worker_static ddl_options)
 set_property(TEST integration/hangs APPEND PROPERTY ENVIRONMENT "HANG_PROBE_BIN=$<TARGET_FILE:hang_probe>")
 
 # The NCCL tests' programs, against the stand-in and, where it is, the real library; the examples are among them.
