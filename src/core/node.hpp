@@ -3,9 +3,9 @@
 // Owned by run::Driver, which turns sockets, processes, signals and time into NodeEvents and performs the NodeEffects.
 // The simulation (tests/sim) owns many. Pure: step(event, now) -> effects. It routes, and decides nothing else:
 //
-//   from the coordinator (the link)     to the agent; what concerns the office also to the election
-//   from other agents (the port)        to the coordinator here; to the election if there is none, or if it is its
-//   matter on calls                            to the election, or to the EndpointProbe that made the call
+//   from the coordinator (the link)   to the agent; what concerns the office also to the election
+//   from other agents (the port)      to the coordinator here; about votes, or without one, to the election
+//   on calls                          to the election, or to the EndpointProbe that made the call
 //
 // Whoever sees a connection of this node end goes on without it at once. So a connection that this process gives up
 // while workers run here is kept open, in silence, until they are gone. The other end waits no longer than a lease.

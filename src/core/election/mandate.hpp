@@ -2,7 +2,7 @@
 //
 // Made by the election for one term of office, and owned by the coordinator. Each round goes through it in this order:
 //
-//   is_backed() -> claim() -> propose() -> has_agreed() -> on_opened()
+//   is_backed() -> win_election() -> propose() -> has_agreed() -> on_opened()
 //
 // This class itself is the mandate of a coordinator that nobody can replace (one node, or takeover=off): it never ends
 // and asks nobody. VoterMandate asks the last round's voters; ServiceMandate asks etcd.
@@ -62,7 +62,7 @@ public:
         return true;
     }
     // An interim coordinator asks to be elected. False: not yet; it is asked again after each answer.
-    [[nodiscard]] virtual bool claim(Job& /*job*/) {
+    [[nodiscard]] virtual bool win_election(Job& /*job*/) {
         return true;
     }
     // Names the round's voters, and asks for agreement. Replaces any earlier proposal.
@@ -94,6 +94,9 @@ public:
         return "";
     }
     virtual void on_lease_confirmed(const Peer& /*peer*/, Instant /*sent_at*/) {
+    }
+    // Who is ready for a forming round may have changed.
+    virtual void on_turnout(const Job& /*job*/) {
     }
     virtual void on_gone(const Peer& /*peer*/) {
     }

@@ -44,7 +44,7 @@ VoterMandate::VoterMandate(Duration lease, const std::string& self, Term term, c
 // ---- a round is agreed on ---------------------------------------------------------------------------------------
 
 // Below MAX an interim coordinator first listens whether the job goes on elsewhere. If it knows that it does, and
-// nobody here was part of that, it waits for all nodes: else it would begin a second job.
+// nobody here was part of that, it waits for all nodes, until its time limit: else it would begin a second job.
 Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const {
     constexpr Duration kListen = std::chrono::seconds(3);
     Turnout turnout = Mandate::turnout(job, history);
@@ -60,21 +60,18 @@ Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const
 }
 
 bool VoterMandate::is_backed(const Job& job) const {
-    if (job.has_opened() && until().value_or(Instant::max()) > job.now) {
-        return true;
-    }
     // A sitting coordinator counts on promises; a new one on the voters that are here to be asked.
-    if (job.has_opened() && replaced_voters(job).empty()) {
-        return false;
+    if (job.has_opened()) {
+        return until().value_or(Instant::max()) > job.now;
     }
     std::set<std::string> here;
     for (const PeerId id : remote_voters(job, quorum_)) {
         here.insert(job.roster.at(id).node().incarnation);
     }
-    return are_enough(job, std::move(here));
+    return quorum_.enough(std::move(here));
 }
 
-bool VoterMandate::claim(Job& job) {
+bool VoterMandate::win_election(Job& job) {
     if (!interim_) {
         return true;
     }
@@ -85,7 +82,7 @@ bool VoterMandate::claim(Job& job) {
         interim_->asked.clear();
         votes_.clear();
     }
-    if (are_enough(job, votes_)) {
+    if (quorum_.enough(votes_)) {
         interim_.reset();
         return true;
     }
@@ -119,8 +116,8 @@ void VoterMandate::propose(Job& job, Proposal& round) {
     }
 }
 
-bool VoterMandate::has_agreed(const Job& job) const {
-    return are_enough(job, votes_);
+bool VoterMandate::has_agreed(const Job& /*job*/) const {
+    return quorum_.enough(votes_);
 }
 
 void VoterMandate::on_opened(const Proposal& round) {
@@ -128,11 +125,6 @@ void VoterMandate::on_opened(const Proposal& round) {
     quorum_.agreed(round.config, round.made_at);
     proposed_ = {};
     elsewhere_.reset();
-}
-
-bool VoterMandate::are_enough(const Job& job, std::set<std::string> votes) const {
-    votes.merge(replaced_voters(job));
-    return quorum_.enough(std::move(votes));
 }
 
 // All nodes that the job may have are here, and every voter's host is among them: nobody is left who could go on
@@ -227,6 +219,12 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
 
 void VoterMandate::on_lease_confirmed(const Peer& peer, Instant sent_at) {
     quorum_.heard(peer.node().incarnation, sent_at);
+}
+
+void VoterMandate::on_turnout(const Job& job) {
+    for (const std::string& voter : replaced_voters(job)) {
+        quorum_.add_proxy(voter);
+    }
 }
 
 void VoterMandate::on_gone(const Peer& peer) {

@@ -41,7 +41,7 @@ public:
 
     [[nodiscard]] Turnout turnout(const Job& job, const RoundHistory& history) const override;
     [[nodiscard]] bool is_backed(const Job& job) const override;
-    [[nodiscard]] bool claim(Job& job) override;
+    [[nodiscard]] bool win_election(Job& job) override;
     void propose(Job& job, Proposal& round) override;
     [[nodiscard]] bool has_agreed(const Job& job) const override;
     void on_opened(const Proposal& round) override;
@@ -50,6 +50,7 @@ public:
     [[nodiscard]] bool admits(Job& job, const wire::Hello& hello) override;
     [[nodiscard]] std::string on_message(Job& job, PeerId id, const wire::Message& message) override;
     void on_lease_confirmed(const Peer& peer, Instant sent_at) override;
+    void on_turnout(const Job& job) override;
     void on_gone(const Peer& peer) override;
     void on_news(Job& job, const CoordinatorEvent& event) override;
 
@@ -61,7 +62,6 @@ private:
     };
 
     void learn_from(const Job& job, const wire::Hello& hello);
-    [[nodiscard]] bool are_enough(const Job& job, std::set<std::string> votes) const;
     [[nodiscard]] std::set<std::string> replaced_voters(const Job& job) const;
 
     Term term_;

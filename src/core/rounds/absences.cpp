@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <set>
+#include <string_view>
 #include <utility>
 
 #include "base/cpu_list.hpp"
@@ -12,7 +13,13 @@ namespace ddl::core {
 namespace {
 
 std::vector<std::string> not_present(const Job& job, std::vector<std::string> names) {
-    std::erase_if(names, [&job](const std::string& name) { return name.empty() || job.roster.is_present(name); });
+    std::set<std::string_view> present;
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.is_present()) {
+            present.insert(peer.node().name);
+        }
+    }
+    std::erase_if(names, [&present](const std::string& name) { return name.empty() || present.contains(name); });
     return names;
 }
 

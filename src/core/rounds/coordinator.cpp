@@ -445,6 +445,7 @@ void Coordinator::advance() {
         hand_over();
     }
     if (auto* gathering = in<Gathering>()) {
+        mandate_->on_turnout(job_);
         const bool allowed = !proposal_ && !retiring_ && mandate_->is_backed(job_);
         if (gathering->is_complete(mandate_->turnout(job_, history_), allowed, job_.now)) {
             propose_round();
@@ -473,7 +474,7 @@ void Coordinator::gather(Duration pause) {
 
 void Coordinator::propose_round() {
     count_loss(mandate_->succession().on_complete(job_));
-    if (!is_over() && mandate_->claim(job_)) {
+    if (!is_over() && mandate_->win_election(job_)) {
         proposal_ = draft_round(job_, history_, history_.next_generation(mandate_->term()), policy_.restart_count());
         mandate_->propose(job_, *proposal_);
     }
@@ -570,11 +571,11 @@ void Coordinator::end_if_too_few_can_come() {
 void Coordinator::give_up_gathering() {
     const CoordinatorSettings& settings = job_.settings;
     const bool backed = mandate_->is_backed(job_);
-    if (job_.roster.count_ready() >= settings.terms.min_nodes && backed && !proposal_) {
+    if (job_.roster.count_ready() >= settings.terms.min_nodes && backed) {
         // Enough are here. What is left takes a lease at most: the wait for survivors, or the agreement.
         std::get<Gathering>(phase_).extend(job_.now + settings.terms.lease);
         if (const Turnout turnout = mandate_->turnout(job_, history_);
-            !turnout.survivors_missing || turnout.ready < turnout.min) {
+            !proposal_ && (!turnout.survivors_missing || turnout.ready < turnout.min)) {
             propose_round();
             advance();
         }

@@ -1,9 +1,9 @@
 // When a round that is forming has waited long enough. The coordinator has one Gathering for each such round.
 //
-//   MAX nodes are ready, and no survivor is missing      open
-//   fewer than MIN are ready                             wait, until the time limit ends the job
-//   all that are connected are ready, and no more are expected      open
-//   else                                                 open when the last call is over
+//   fewer than MIN are ready                        wait, until the time limit ends the job
+//   a survivor of the last round is missing         open when the last call is over
+//   MAX are ready, or all that can be expected      open
+//   else                                            open when the last call is over
 #pragma once
 
 #include <optional>

@@ -14,12 +14,15 @@ namespace ddl::core {
 std::optional<wire::Death> RoundSilence::on_silent(const Job& job, PeerId id, Duration lasted) {
     silent_[id] = {job.now - std::clamp(lasted, Duration::zero(), job.now - opened_at_), job.now};
     Span common{opened_at_, job.now};
+    auto span = silent_.begin();  // both are ordered by id
     for (const auto& [member, peer] : job.roster) {
         if (!peer.is_working()) {
             continue;
         }
-        const auto span = silent_.find(member);
-        if (span == silent_.end()) {
+        while (span != silent_.end() && span->first < member) {
+            ++span;
+        }
+        if (span == silent_.end() || span->first != member) {
             return std::nullopt;
         }
         common = {std::max(common.since, span->second.since), std::min(common.until, span->second.until)};

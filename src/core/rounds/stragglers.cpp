@@ -47,9 +47,7 @@ void Stragglers::on_answer(Job& job, PeerId id, wire::StillRunning running) {
         last_success_ = std::max<Instant>(last_success_, job.now - running.since_exit);
     }
     answers_[id] = std::move(running);
-    if (std::none_of(job.roster.begin(), job.roster.end(), [this](const auto& entry) {
-            return entry.second.is_working() && !answers_.contains(entry.first);
-        })) {
+    if (answers_.size() >= asked_) {
         answers_until_.reset();
         name_them(job);
     }
@@ -58,9 +56,11 @@ void Stragglers::on_answer(Job& job, PeerId id, wire::StillRunning running) {
 void Stragglers::on_time(Job& job) {
     if (take_if_due(ask_at_, job.now)) {
         answers_.clear();
+        asked_ = 0;
         answers_until_ = job.now + std::chrono::seconds(1);
         for (const auto& [id, peer] : job.roster) {
             if (peer.is_working()) {
+                ++asked_;
                 job.send(id, wire::WhoRuns{job.generation});
             }
         }

@@ -23,6 +23,7 @@ private:
     Duration pause_{};  // between two questions; doubles
     std::optional<Instant> ask_at_;
     std::optional<Instant> answers_until_;
+    std::size_t asked_ = 0;
     std::map<PeerId, wire::StillRunning> answers_;
 };
 

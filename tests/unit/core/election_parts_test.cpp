@@ -116,18 +116,18 @@ TEST(VoterMandate, AnInterimCoordinatorCountsNoVotesOfAnEarlierTerm) {
     wire::Hello hello;
     hello.config = round_with({0, 1}, {9, 1, 2});
     ASSERT_TRUE(mandate.admits(job, hello));
-    EXPECT_FALSE(mandate.claim(job));
-    EXPECT_FALSE(mandate.claim(job));
+    EXPECT_FALSE(mandate.win_election(job));
+    EXPECT_FALSE(mandate.win_election(job));
     EXPECT_EQ(take_effects(job), "1:request 1, 2:request 1");
     EXPECT_EQ(mandate.on_message(job, PeerId{1}, wire::Vote{1, false, true}), "");
     EXPECT_NE(mandate.on_message(job, PeerId{2}, wire::Vote{1, false, false, 4}), "");
     hello.promised = 4;
     ASSERT_TRUE(mandate.admits(job, hello));
     for (const PeerId voter : {PeerId{2}, PeerId{1}}) {
-        EXPECT_FALSE(mandate.claim(job));
+        EXPECT_FALSE(mandate.win_election(job));
         EXPECT_EQ(mandate.on_message(job, voter, wire::Vote{5, false, true}), "");
     }
-    EXPECT_TRUE(mandate.claim(job));
+    EXPECT_TRUE(mandate.win_election(job));
     EXPECT_EQ(mandate.term(), 5U);
 }
 

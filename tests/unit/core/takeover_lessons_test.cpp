@@ -338,6 +338,16 @@ TEST(Lessons, WhenEveryHostIsBackNobodyIsLeftToGoOnElsewhere) {
     EXPECT_THAT(coordinator.pass(seconds(6)), HasSubstr("assignment"));
 }
 
+TEST(Lessons, VotersThatWereReplacedStaySoWhenANodeGoesAgain) {
+    const wire::RoundConfig last = round_of({0, 1});
+    After coordinator = elected(last, 3);
+    coordinator.comes(0, last, 0, 1);
+    coordinator.returns(9, C::address(9));
+    coordinator.returns(1, C::address(1));
+    coordinator.gone(9);
+    EXPECT_THAT(coordinator.pass(seconds(6)), HasSubstr("assignment"));
+}
+
 // A spare that took over later is no voter of the last round that is known here. It may be suspended, and go on.
 TEST(Lessons, WhoeverWasElectedLastMustBeBackToo) {
     const wire::RoundConfig last = round_of({0, 1});
