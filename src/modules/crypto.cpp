@@ -23,6 +23,6 @@ constexpr DdlCryptoModule kModule = {kDdlCryptoVersion, &mac};
 
 }  // namespace
 
-extern "C" __attribute__((visibility("default"))) const DdlCryptoModule* ddlaunch_crypto_module() {
+extern "C" __attribute__((visibility("default"))) const void* ddlaunch_crypto_module() {
     return &kModule;
 }

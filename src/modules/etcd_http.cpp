@@ -273,6 +273,6 @@ constexpr DdlHttpModule kModule = {kDdlHttpVersion, &open_engine,  &close_engine
 
 }  // namespace
 
-extern "C" __attribute__((visibility("default"))) const DdlHttpModule* ddlaunch_http_module() {
+extern "C" __attribute__((visibility("default"))) const void* ddlaunch_http_module() {
     return &kModule;
 }

@@ -156,7 +156,7 @@ void read_topology(const char* const* pci_addresses, std::size_t count, const Dd
 
 }  // namespace
 
-extern "C" __attribute__((visibility("default"))) const DdlTopologyModule* ddlaunch_topology_module() {
+extern "C" __attribute__((visibility("default"))) const void* ddlaunch_topology_module() {
     static const DdlTopologyModule kModule{kDdlTopologyVersion, read_topology};
     return &kModule;
 }

@@ -118,6 +118,6 @@ constexpr DdlYamlModule kModule = {kDdlYamlVersion, read};
 
 }  // namespace
 
-extern "C" __attribute__((visibility("default"))) const DdlYamlModule* ddlaunch_yaml_module() {
+extern "C" __attribute__((visibility("default"))) const void* ddlaunch_yaml_module() {
     return &kModule;
 }

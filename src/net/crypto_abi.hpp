@@ -18,6 +18,4 @@ struct DdlCryptoModule {
     // HMAC-SHA256 of the text, kDdlMacBytes long. 0: done.
     int (*mac)(const char* key, std::size_t key_size, const char* text, std::size_t size, unsigned char* result);
 };
-
-typedef const DdlCryptoModule* (*DdlCryptoEntry)();
 }

@@ -58,6 +58,4 @@ struct DdlHttpModule {
     void (*socket_ready)(void* engine, int fd, int what);
     void (*timer_expired)(void* engine);
 };
-
-typedef const DdlHttpModule* (*DdlHttpEntry)();
 }

@@ -1,12 +1,12 @@
 #include "net/munge_credentials.hpp"
 
-#include <dlfcn.h>
 #include <sys/types.h>
 
 #include <cstdlib>
-#include <cstring>
 #include <optional>
 #include <utility>
+
+#include "os/module.hpp"
 
 namespace ddl::net {
 namespace {
@@ -26,13 +26,6 @@ struct Statement {
     std::string text;
     uid_t user = 0;  // as munged sees it, which may be another number than here in a user namespace
 };
-
-template <class Function>
-bool find(void* library, const char* name, Function& function) {
-    void* address = ::dlsym(library, name);
-    std::memcpy(&function, &address, sizeof function);
-    return address != nullptr;
-}
 
 std::string encoded(const Munge& munge, std::string_view text) {
     char* credential = nullptr;
@@ -59,10 +52,9 @@ std::optional<Statement> decoded(const Munge& munge, const std::string& credenti
 }  // namespace
 
 Result<std::shared_ptr<const wire::Credentials>> munge_credentials(std::string job_id) {
-    void* library = ::dlopen(kLibrary, RTLD_NOW | RTLD_LOCAL);
+    const auto library = os::SharedLibrary::open(kLibrary);
     Munge munge;
-    if (library == nullptr || !find(library, "munge_encode", munge.encode) ||
-        !find(library, "munge_decode", munge.decode)) {
+    if (!library || !library->find("munge_encode", munge.encode) || !library->find("munge_decode", munge.decode)) {
         return fail(std::string("no ") + kLibrary);
     }
     const std::optional<Statement> own = decoded(munge, encoded(munge, "ddlaunch"));

@@ -3,7 +3,6 @@
 #include <sys/random.h>
 
 #include <array>
-#include <cstring>
 #include <utility>
 
 #include "net/crypto_abi.hpp"
@@ -12,25 +11,8 @@
 namespace ddl::net {
 namespace {
 
-const os::ModuleNeed& need() {
-    static const os::ModuleNeed kNeed{"ddlaunch-crypto.so", kDdlCryptoEntry, "a job with a token",
-                                      "libcrypto",          "libssl3",       "libssl-dev"};
-    return kNeed;
-}
-
-Result<const DdlCryptoModule*> load_crypto_module() {
-    const Result<void*> symbol = os::load_module(need(), os::module_folders());
-    if (!symbol) {
-        return tl::unexpected(symbol.error());
-    }
-    DdlCryptoEntry entry = nullptr;
-    std::memcpy(&entry, &*symbol, sizeof entry);
-    const DdlCryptoModule* module = entry();
-    if (module->version != kDdlCryptoVersion) {
-        return fail(os::wrong_release(need(), module->version, kDdlCryptoVersion));
-    }
-    return module;
-}
+constexpr os::ModuleNeed kNeed{"ddlaunch-crypto.so", kDdlCryptoEntry, kDdlCryptoVersion, "a job with a token",
+                               "libcrypto",          "libssl3",       "libssl-dev"};
 
 // Empty if libcrypto refuses to compute it.
 std::string proof_of(const DdlCryptoModule& module, const std::string& token, std::string_view text) {
@@ -42,7 +24,7 @@ std::string proof_of(const DdlCryptoModule& module, const std::string& token, st
 }  // namespace
 
 Result<std::shared_ptr<const wire::Credentials>> token_credentials(std::string token, std::string job_id) {
-    const Result<const DdlCryptoModule*> module = load_crypto_module();
+    const Result<const DdlCryptoModule*> module = os::load_module<DdlCryptoModule>(kNeed);
     if (!module) {
         return tl::unexpected(module.error());
     }

@@ -2,6 +2,7 @@
 
 #include <dlfcn.h>
 #include <limits.h>
+#include <link.h>
 #include <unistd.h>
 
 #include <cstdlib>
@@ -11,15 +12,48 @@
 namespace ddl::os {
 namespace {
 
-std::string why_not(const ModuleNeed& need, const std::string& file) {
-    const char* text = ::dlerror();
-    const std::string why = text != nullptr ? text : "unknown error";
-    const bool library = why.find(need.library) != std::string::npos;
-    return need.purpose + " needs " + file + ", which cannot be loaded: " + why +
-           (library ? "; try: apt-get install " + need.package : "");
+Result<const void*> table_in(const std::string& file, const ModuleNeed& need) {
+    const Result<SharedLibrary> library = SharedLibrary::open(file);
+    const void* (*entry)() = nullptr;
+    if (!library || !library->find(need.entry, entry)) {
+        const std::string why = library ? std::string("it has no ") + need.entry : library.error().message;
+        const bool lacks_library = why.find(need.library) != std::string::npos;
+        return fail(need.purpose + (" needs " + file) + ", which cannot be loaded: " + why +
+                    (lacks_library ? std::string("; try: apt-get install ") + need.package : ""));
+    }
+    const void* const table = entry();
+    const std::uint32_t version = *static_cast<const std::uint32_t*>(table);
+    if (version != need.version) {
+        return fail(std::string(need.file) + " is of another release of ddlaunch (interface " +
+                    std::to_string(version) + ", expected " + std::to_string(need.version) +
+                    "); install both from the same one");
+    }
+    return table;
 }
 
 }  // namespace
+
+Result<SharedLibrary> SharedLibrary::open(const std::string& name) {
+    void* const handle = ::dlopen(name.c_str(), RTLD_NOW | RTLD_LOCAL);
+    if (handle == nullptr) {
+        const char* const why = ::dlerror();
+        return fail(why != nullptr ? why : "unknown error");
+    }
+    return SharedLibrary(handle);
+}
+
+std::string SharedLibrary::path() const {
+    link_map* map = nullptr;
+    return ::dlinfo(handle_, RTLD_DI_LINKMAP, &map) == 0 ? map->l_name : "";
+}
+
+void SharedLibrary::unload() {
+    ::dlclose(handle_);
+}
+
+void* SharedLibrary::address_of(const char* name) const {
+    return ::dlsym(handle_, name);
+}
 
 std::vector<std::string> module_folders() {
     if (const char* named = std::getenv("DDLAUNCH_MODULE_DIR"); named != nullptr && *named != '\0') {
@@ -32,24 +66,16 @@ std::vector<std::string> module_folders() {
     return {folder, folder + "/../lib/ddlaunch"};
 }
 
-Result<void*> load_module(const ModuleNeed& need, const std::vector<std::string>& folders) {
+Result<const void*> module_table(const ModuleNeed& need, const std::vector<std::string>& folders) {
     for (const std::string& folder : folders) {
         const std::string file = folder + "/" + need.file;
-        if (::access(file.c_str(), F_OK) != 0) {
-            continue;
+        if (::access(file.c_str(), F_OK) == 0) {
+            return table_in(file, need);
         }
-        void* handle = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL);
-        void* entry = handle == nullptr ? nullptr : ::dlsym(handle, need.entry.c_str());
-        return entry == nullptr ? Result<void*>(fail(why_not(need, file))) : entry;
     }
-    return fail(need.purpose + " needs " + need.file + ", which is not in " + join(folders, " and ") +
+    return fail(std::string(need.purpose) + " needs " + need.file + ", which is not in " + join(folders, " and ") +
                 "; set DDLAUNCH_MODULE_DIR to its folder, or build with " + need.development + " and run with " +
                 need.package);
-}
-
-std::string wrong_release(const ModuleNeed& need, unsigned version, unsigned expected) {
-    return need.file + " is of another release of ddlaunch (interface " + std::to_string(version) + ", expected " +
-           std::to_string(expected) + "); install both from the same one";
 }
 
 }  // namespace ddl::os

@@ -1,9 +1,10 @@
-// Finds and loads one of the launcher's own modules: what needs another library than libc lives in a file of its own.
+// Loads what is optional: a library of the machine (NVML, munge, NCCL) or one of the launcher's own modules.
 //
-// Called at first use by whoever speaks the module's interface (net/http_module, os/topology), so that a plain launch
-// loads nothing. A loaded module stays loaded. Versions are the caller's to compare.
+// Called at first use, so that a plain launch loads nothing but libc. A module is a file that links one further library
+// and exports one function, which returns a table of functions that begins with the version of its interface.
 #pragma once
 
+#include <cstdint>
 #include <string>
 #include <vector>
 
@@ -11,22 +12,57 @@
 
 namespace ddl::os {
 
+// Stays loaded beyond the life of this object, so that its functions may be kept.
+class SharedLibrary {
+public:
+    // `name`: a path, or a name for the dynamic loader to search. Error: the loader's words.
+    [[nodiscard]] static Result<SharedLibrary> open(const std::string& name);
+
+    // False, and a null `function`, if it has none of that name.
+    template <class Function>
+    bool find(const char* name, Function*& function) const {
+        function = reinterpret_cast<Function*>(address_of(name));
+        return function != nullptr;
+    }
+
+    [[nodiscard]] std::string path() const;
+
+    // Neither this object nor a function that it has found may be used afterwards.
+    void unload();
+
+private:
+    explicit SharedLibrary(void* handle) : handle_(handle) {
+    }
+    [[nodiscard]] void* address_of(const char* name) const;
+
+    void* handle_;
+};
+
 struct ModuleNeed {
-    std::string file;         // "ddlaunch-etcd.so"
-    std::string entry;        // the function that it exports
-    std::string purpose;      // "rendezvous by etcd"
-    std::string library;      // "libcurl"
-    std::string package;      // which brings that library: "libcurl4"
-    std::string development;  // what a build needs for it: "libcurl4-openssl-dev"
+    const char* file;         // "ddlaunch-etcd.so"
+    const char* entry;        // the function that it exports
+    std::uint32_t version;    // of its interface
+    const char* purpose;      // "rendezvous by etcd"
+    const char* library;      // "libcurl"
+    const char* package;      // which brings that library: "libcurl4"
+    const char* development;  // what a build needs for it: "libcurl4-openssl-dev"
 };
 
 // The folder named by DDLAUNCH_MODULE_DIR, if set, else the program's own folder and ../lib/ddlaunch beside that.
 [[nodiscard]] std::vector<std::string> module_folders();
 
-// The address of the entry function. Looks in `folders`, in this order. Error: one line with the file and, if its
+// The table of the module in the first of `folders` that has its file. Error: one line with the file and, if its
 // library is what is missing, the package that has it.
-[[nodiscard]] Result<void*> load_module(const ModuleNeed& need, const std::vector<std::string>& folders);
+[[nodiscard]] Result<const void*> module_table(const ModuleNeed& need, const std::vector<std::string>& folders);
 
-[[nodiscard]] std::string wrong_release(const ModuleNeed& need, unsigned version, unsigned expected);
+template <class Table>
+[[nodiscard]] Result<const Table*> load_module(const ModuleNeed& need,
+                                               const std::vector<std::string>& folders = module_folders()) {
+    const Result<const void*> table = module_table(need, folders);
+    if (!table) {
+        return unexpected(table.error());
+    }
+    return static_cast<const Table*>(*table);
+}
 
 }  // namespace ddl::os

@@ -1,13 +1,11 @@
 #include "os/nvml.hpp"
 
-#include <dlfcn.h>
-
 #include <algorithm>
 #include <array>
-#include <cstring>
 #include <string>
 
 #include "os/gpus.hpp"
+#include "os/module.hpp"
 
 namespace ddl::os {
 namespace {
@@ -29,18 +27,21 @@ struct PciInfo {  // nvmlPciInfo_t, as nvmlDeviceGetPciInfo_v3 fills it
 
 class Nvml {
 public:
-    Nvml() : library_(::dlopen("libnvidia-ml.so.1", RTLD_NOW | RTLD_LOCAL)) {
-        find(init_, "nvmlInit_v2");
-        find(shutdown_, "nvmlShutdown");
-        find(driver_, "nvmlSystemGetDriverVersion");
-        find(count_, "nvmlDeviceGetCount_v2");
-        find(by_index_, "nvmlDeviceGetHandleByIndex_v2");
-        find(uuid_, "nvmlDeviceGetUUID");
-        find(name_, "nvmlDeviceGetName");
-        find(pci_, "nvmlDeviceGetPciInfo_v3");
-        find(mig_mode_, "nvmlDeviceGetMigMode");
-        find(most_instances_, "nvmlDeviceGetMaxMigDeviceCount");
-        find(instance_, "nvmlDeviceGetMigDeviceHandleByIndex");
+    Nvml() : library_(SharedLibrary::open("libnvidia-ml.so.1")) {
+        if (!library_) {
+            return;
+        }
+        library_->find("nvmlInit_v2", init_);
+        library_->find("nvmlShutdown", shutdown_);
+        library_->find("nvmlSystemGetDriverVersion", driver_);
+        library_->find("nvmlDeviceGetCount_v2", count_);
+        library_->find("nvmlDeviceGetHandleByIndex_v2", by_index_);
+        library_->find("nvmlDeviceGetUUID", uuid_);
+        library_->find("nvmlDeviceGetName", name_);
+        library_->find("nvmlDeviceGetPciInfo_v3", pci_);
+        library_->find("nvmlDeviceGetMigMode", mig_mode_);
+        library_->find("nvmlDeviceGetMaxMigDeviceCount", most_instances_);
+        library_->find("nvmlDeviceGetMigDeviceHandleByIndex", instance_);
         started_ = init_ != nullptr && shutdown_ != nullptr && count_ != nullptr && by_index_ != nullptr &&
                    uuid_ != nullptr && init_() == kOk;
     }
@@ -50,8 +51,8 @@ public:
         if (started_) {
             shutdown_();
         }
-        if (library_ != nullptr) {
-            ::dlclose(library_);
+        if (library_) {
+            library_->unload();
         }
     }
 
@@ -77,12 +78,6 @@ public:
     }
 
 private:
-    template <class Function>
-    void find(Function*& function, const char* name) {
-        void* const symbol = library_ == nullptr ? nullptr : ::dlsym(library_, name);
-        std::memcpy(&function, &symbol, sizeof symbol);
-    }
-
     [[nodiscard]] static std::string text(int (*ask)(Device, char*, unsigned), Device device) {
         std::array<char, kTextBytes> bytes{};
         return ask != nullptr && ask(device, bytes.data(), kTextBytes - 1) == kOk ? bytes.data() : std::string();
@@ -111,7 +106,7 @@ private:
         return gpu;
     }
 
-    void* library_;
+    Result<SharedLibrary> library_;
     int (*init_)() = nullptr;
     int (*shutdown_)() = nullptr;
     int (*driver_)(char*, unsigned) = nullptr;

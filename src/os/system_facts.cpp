@@ -1,6 +1,5 @@
 #include "os/system_facts.hpp"
 
-#include <dlfcn.h>
 #include <sys/resource.h>
 #include <sys/statvfs.h>
 #include <sys/utsname.h>
@@ -11,6 +10,7 @@
 
 #include "base/text.hpp"
 #include "os/cgroup.hpp"
+#include "os/module.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::os {
@@ -134,16 +134,13 @@ std::string nccl_version(int number) {
 }
 
 std::optional<Library> nccl_library(const std::string& name) {
-    void* const library = ::dlopen(name.c_str(), RTLD_LAZY | RTLD_LOCAL);
-    void* const symbol = library == nullptr ? nullptr : ::dlsym(library, "ncclGetVersion");
+    const auto library = SharedLibrary::open(name);
     int (*get_version)(int*) = nullptr;
-    std::memcpy(&get_version, &symbol, sizeof symbol);
     int number = 0;
-    Dl_info info{};
-    if (get_version == nullptr || get_version(&number) != 0 || ::dladdr(symbol, &info) == 0) {
+    if (!library || !library->find("ncclGetVersion", get_version) || get_version(&number) != 0) {
         return std::nullopt;
     }
-    return Library{info.dli_fname, nccl_version(number)};
+    return Library{library->path(), nccl_version(number)};
 }
 
 }  // namespace ddl::os

@@ -1,7 +1,6 @@
 #include "os/topology.hpp"
 
 #include <algorithm>
-#include <cstring>
 #include <map>
 #include <utility>
 
@@ -12,11 +11,9 @@
 namespace ddl::os {
 namespace {
 
-const ModuleNeed& need() {
-    static const ModuleNeed kNeed{"ddlaunch-topology.so", kDdlTopologyEntry, "binding to cpus", "libhwloc",
-                                  "libhwloc15",           "libhwloc-dev"};
-    return kNeed;
-}
+constexpr ModuleNeed kNeed{"ddlaunch-topology.so", kDdlTopologyEntry, kDdlTopologyVersion,
+                           "binding to cpus",      "libhwloc",        "libhwloc15",
+                           "libhwloc-dev"};
 
 // What comes in through the module's callbacks.
 struct Reading {
@@ -63,15 +60,9 @@ void take_failure(void* context, const char* why) {
 }  // namespace
 
 Result<Topology> read_topology(const std::vector<std::string>& pci_addresses, const std::vector<std::string>& folders) {
-    const Result<void*> symbol = load_module(need(), folders);
-    if (!symbol) {
-        return tl::unexpected(symbol.error());
-    }
-    DdlTopologyEntry entry = nullptr;
-    std::memcpy(&entry, &*symbol, sizeof entry);
-    const DdlTopologyModule* module = entry();
-    if (module->version != kDdlTopologyVersion) {
-        return fail(wrong_release(need(), module->version, kDdlTopologyVersion));
+    const auto module = load_module<DdlTopologyModule>(kNeed, folders);
+    if (!module) {
+        return tl::unexpected(module.error());
     }
     std::vector<const char*> addresses;
     for (const std::string& address : pci_addresses) {
@@ -80,7 +71,7 @@ Result<Topology> read_topology(const std::vector<std::string>& pci_addresses, co
     Reading read;
     read.topology.gpu_nodes.assign(addresses.size(), -1);
     const DdlTopologySink sink{&read, take_cpu, take_node, take_device, take_made_up, take_failure};
-    module->read(addresses.data(), addresses.size(), &sink);
+    (*module)->read(addresses.data(), addresses.size(), &sink);
     if (!read.trouble.empty() || read.cores.empty()) {
         return fail("hwloc cannot tell the topology: " + (read.trouble.empty() ? "it has no cpu" : read.trouble));
     }

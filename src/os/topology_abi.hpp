@@ -33,6 +33,4 @@ struct DdlTopologyModule {
     std::uint32_t version;  // kDdlTopologyVersion; first in every version
     void (*read)(const char* const* pci_addresses, std::size_t count, const DdlTopologySink* sink);
 };
-
-typedef const DdlTopologyModule* (*DdlTopologyEntry)();
 }

@@ -25,6 +25,4 @@ struct DdlYamlModule {
     std::uint32_t version;  // kDdlYamlVersion; first in every version
     void (*read)(const char* text, std::size_t size, const DdlYamlSink* sink);
 };
-
-typedef const DdlYamlModule* (*DdlYamlEntry)();
 }
