@@ -214,8 +214,13 @@ std::string printable(std::string_view text, std::string_view kept) {
 }
 
 std::string signal_name(int signal) {
-    const char* const name = ::sigabbrev_np(signal);
-    return name == nullptr ? "signal " + std::to_string(signal) : std::string("SIG") + name;
+    // By the numbers of x86-64 and aarch64. glibc has sigabbrev_np only since 2.32.
+    static constexpr char kNames[][7] = {"HUP",  "INT",    "QUIT", "ILL",   "TRAP", "ABRT", "BUS",  "FPE",
+                                         "KILL", "USR1",   "SEGV", "USR2",  "PIPE", "ALRM", "TERM", "STKFLT",
+                                         "CHLD", "CONT",   "STOP", "TSTP",  "TTIN", "TTOU", "URG",  "XCPU",
+                                         "XFSZ", "VTALRM", "PROF", "WINCH", "POLL", "PWR",  "SYS"};
+    const bool named = signal >= 1 && signal <= std::ssize(kNames);
+    return named ? std::string("SIG") + kNames[signal - 1] : "signal " + std::to_string(signal);
 }
 
 std::string digest(std::string_view bytes) {

@@ -1,12 +1,9 @@
 #include "os/by_argument.hpp"
 
-#include <sys/syscall.h>
-#include <unistd.h>
-
 #include <algorithm>
 #include <vector>
 
-#include "os/fd.hpp"
+#include "os/kernel.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::os {
@@ -27,9 +24,9 @@ bool signal_by_argument(const std::string& argument, int signal) {
     for (const ProcessFacts& hit : hits) {
         const bool is_child = std::any_of(hits.begin(), hits.end(),
                                           [&hit](const ProcessFacts& other) { return other.pid == hit.parent; });
-        const Fd pinned(static_cast<int>(::syscall(SYS_pidfd_open, hit.pid, 0)));
-        if (!is_child && pinned && has_argument(hit.pid, argument)) {
-            signalled = ::syscall(SYS_pidfd_send_signal, pinned.get(), signal, nullptr, 0) == 0 || signalled;
+        const PinnedProcess pinned(hit.pid);
+        if (!is_child && has_argument(hit.pid, argument)) {
+            signalled = pinned.signal(signal) || signalled;
         }
     }
     return signalled;

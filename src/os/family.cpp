@@ -1,7 +1,6 @@
 #include "os/family.hpp"
 
 #include <sys/prctl.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -12,6 +11,7 @@
 #include "base/text.hpp"
 #include "os/family_members.hpp"
 #include "os/fd.hpp"
+#include "os/kernel.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::os {
@@ -43,17 +43,14 @@ std::vector<Candidate> look_around(const FamilyQuery& query) {
 
 enum class Reach { kSignalled, kGone, kForbidden };
 
-// The pidfd is opened before the second look: what that confirms is what is signalled.
+// It is pinned before the second look: what that confirms is what is signalled.
 Reach signal_pinned(const ProcessFacts& facts, int signal) {
-    const Fd pidfd(static_cast<int>(::syscall(SYS_pidfd_open, facts.pid, 0U)));
-    if (!pidfd) {
-        return Reach::kGone;
-    }
+    const PinnedProcess pinned(facts.pid);
     const auto again = read_process(facts.pid);
     if (!again || again->ended || again->start_ticks != facts.start_ticks) {
         return Reach::kGone;
     }
-    if (::syscall(SYS_pidfd_send_signal, pidfd.get(), signal, nullptr, 0U) == 0) {
+    if (pinned.signal(signal)) {
         return Reach::kSignalled;
     }
     return errno == EPERM ? Reach::kForbidden : Reach::kGone;

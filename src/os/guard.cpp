@@ -4,7 +4,6 @@
 #include <poll.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include <algorithm>
@@ -21,6 +20,7 @@
 #include "os/cgroup.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
+#include "os/kernel.hpp"
 #include "os/leftovers.hpp"
 #include "os/procfs.hpp"
 #include "os/unseen_child.hpp"
@@ -140,7 +140,7 @@ Result<Guard> Guard::start(const Estate& estate) {
     if (pid < 0) {
         return fail(std::string("cannot start the guard process: ") + std::strerror(error));
     }
-    return Guard(pid, Fd(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0U))), std::move(write_end), std::move(notes));
+    return Guard(pid, watch_child(pid), std::move(write_end), std::move(notes));
 }
 
 void Guard::note_session(pid_t session) {
@@ -166,7 +166,7 @@ void Guard::dismiss() {
     pollfd ended{pidfd_.get(), POLLIN, 0};
     constexpr int kLimitMilliseconds = 1000;
     if (::poll(&ended, 1, kLimitMilliseconds) <= 0) {
-        ::syscall(SYS_pidfd_send_signal, pidfd_.get(), SIGKILL, nullptr, 0U);
+        ::kill(pid_, SIGKILL);
     }
     ::waitpid(pid_, nullptr, __WALL);
     pidfd_.reset();

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <linux/mempolicy.h>
-#include <linux/sched.h>
 #include <sched.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
@@ -20,6 +19,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "os/kernel.hpp"
 
 namespace ddl::os {
 namespace {
@@ -120,18 +120,6 @@ void reset_signals(bool shares_terminal) {
     }
 }
 
-void close_other_descriptors() {
-    if (::syscall(SYS_close_range, 3U, ~0U, 0U) == 0) {
-        return;
-    }
-    rlimit limit{};  // a kernel or a sandbox without close_range
-    ::getrlimit(RLIMIT_NOFILE, &limit);
-    const auto end = static_cast<int>(std::min<rlim_t>(limit.rlim_cur, 65536));
-    for (int fd = 3; fd < end; ++fd) {
-        ::close(fd);
-    }
-}
-
 void place_streams(const Launch& launch) {
     std::array<int, 3> sources = launch.streams;
     constexpr std::array<Stage, 3> kStages{Stage::kStandardIn, Stage::kStandardOut, Stage::kStandardErr};
@@ -177,7 +165,7 @@ int child_main(void* argument) {
     }
     place_memory(launch);
     place_streams(launch);
-    close_other_descriptors();
+    close_from(3);
     if (launch.descriptor_limit != nullptr) {  // not before: those that the agent has open may be more
         rlimit limit{};
         ::getrlimit(RLIMIT_NOFILE, &limit);
@@ -279,18 +267,13 @@ std::string stage_text(Stage stage, const std::string& name, const std::string& 
 // Only clone3 knows cgroups. It returns in the child, so the child needs a copy of the memory; that copy is small.
 // Fails where a sandbox forbids it or the group is gone; the worker is then born beside its agent.
 pid_t clone_into_cgroup(Launch& launch, int& pidfd) {
-    clone_args arguments{};
-    arguments.flags = CLONE_VFORK | CLONE_PIDFD | CLONE_INTO_CGROUP;
-    arguments.pidfd = reinterpret_cast<std::uint64_t>(&pidfd);
-    arguments.exit_signal = SIGCHLD;
-    arguments.cgroup = static_cast<std::uint64_t>(launch.cgroup);
-    const auto pid = static_cast<pid_t>(::syscall(SYS_clone3, &arguments, sizeof arguments));
+    const pid_t pid = fork_into_cgroup(launch.cgroup, pidfd);
     if (pid == 0) {
         ::_exit(child_main(&launch));
     }
     if (pid > 0 && launch.outcome->stage == Stage::kUnborn) {
         ::waitpid(pid, nullptr, 0);
-        ::close(pidfd);
+        ::close(std::exchange(pidfd, -1));
         return -1;
     }
     return pid;
@@ -304,7 +287,7 @@ pid_t clone_and_wait(Launch& launch, const ChildArea& area, int& pidfd) {
     ::pthread_sigmask(SIG_SETMASK, &all, &before);  // no handler of ours may run in the child
     pid_t pid = launch.cgroup < 0 ? -1 : clone_into_cgroup(launch, pidfd);
     if (pid < 0) {
-        const int flags = kMemory | CLONE_VFORK | CLONE_PIDFD | SIGCHLD;
+        const int flags = kMemory | CLONE_VFORK | clone_pidfd_flag() | SIGCHLD;
         pid = ::clone(child_main, area.stack_top(), flags, &launch, &pidfd);
     }
     const int error = errno;
@@ -379,6 +362,15 @@ tl::expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
     if (outcome.stage != Stage::kNone && outcome.stage != Stage::kUnborn) {
         ::waitpid(pid, nullptr, 0);
         return failure(stage_text(outcome.stage, request.arguments[0], *path, outcome.error), outcome.error);
+    }
+    if (!child.pidfd) {
+        child.pidfd = watch_child(pid);
+    }
+    if (!child.pidfd) {
+        const int error = errno;
+        ::kill(pid, SIGKILL);
+        ::waitpid(pid, nullptr, 0);
+        return failure("watch the process", error);
     }
     return child;
 }

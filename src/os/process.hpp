@@ -39,7 +39,7 @@ struct SpawnRequest {
 
 struct Child {
     pid_t pid = -1;
-    Fd pidfd;  // readable when the process has ended
+    Fd pidfd;  // readable when the process has ended; for nothing else, see watch_child()
 };
 
 struct SpawnFailure {

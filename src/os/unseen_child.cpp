@@ -5,6 +5,8 @@
 #include <sys/syscall.h>
 #include <unistd.h>
 
+#include "os/kernel.hpp"
+
 namespace ddl::os {
 namespace {
 
@@ -35,7 +37,7 @@ Fd keep_only(Fd fd) {
         ::dup2(fd.get(), kPlace);
     }
     static_cast<void>(fd.release());
-    ::syscall(SYS_close_range, static_cast<unsigned>(kPlace + 1), ~0U, 0U);
+    close_from(kPlace + 1);
     const int nowhere = ::open("/dev/null", O_RDWR);
     for (int standard = 0; standard < kPlace; ++standard) {
         if (::dup2(nowhere, standard) < 0) {

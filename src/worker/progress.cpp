@@ -2,6 +2,7 @@
 
 #include "ddlaunch/progress.hpp"
 
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include <ctime>
@@ -95,7 +96,7 @@ void enter(const char* name, std::chrono::milliseconds limit) noexcept {
     }
     ProgressPage& page = ddl::worker::progress_page();
     if (this_thread == 0) {
-        this_thread = ::gettid();
+        this_thread = static_cast<pid_t>(::syscall(SYS_gettid));
     }
     page.thread.store(this_thread, memory_order_relaxed);
     const std::size_t index = record_of(page, name == nullptr || *name == '\0' ? "(no name)" : name);

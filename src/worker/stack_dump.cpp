@@ -2,6 +2,7 @@
 
 #include <execinfo.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
 #include <ucontext.h>
 #include <unistd.h>
 
@@ -42,7 +43,7 @@ void dump(int number, siginfo_t* info, void* context) {
     }
     first = first < count ? first : 0;
     std::array<char, ddl::wire::kStackBytes> bytes{};
-    const std::size_t size = ddl::wire::encode_stack(::gettid(), frames.data() + first,
+    const std::size_t size = ddl::wire::encode_stack(static_cast<pid_t>(::syscall(SYS_gettid)), frames.data() + first,
                                                      static_cast<std::size_t>(count - first), bytes.data());
     static_cast<void>(::send(agent.load(), bytes.data(), size, MSG_NOSIGNAL | MSG_DONTWAIT));
     errno = error;

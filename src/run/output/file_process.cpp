@@ -5,7 +5,6 @@
 #include <sys/mman.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/syscall.h>
 #include <sys/wait.h>
 
 #include <algorithm>
@@ -18,6 +17,7 @@
 
 #include "base/text.hpp"
 #include "os/clock.hpp"
+#include "os/kernel.hpp"
 #include "os/unix_socket.hpp"
 #include "os/unseen_child.hpp"
 #include "run/output/file_service.hpp"
@@ -106,7 +106,7 @@ void FileProcess::start() {
         warn_(std::string("cannot start the process that writes files: ") + std::strerror(error));
         return;
     }
-    pidfd_.reset(static_cast<int>(::syscall(SYS_pidfd_open, pid_, 0U)));
+    pidfd_ = os::watch_child(pid_);
     socket_ = std::move(ours);
     watch_ = loop_.watch_readable(socket_.get(), [this] { read_notices(); });
 }
@@ -489,10 +489,10 @@ void FileProcess::let_go(bool kill) {
     socket_.reset();
     if (pidfd_) {
         constexpr int kLimitMilliseconds = 1000;
-        if (kill) {
-            ::syscall(SYS_pidfd_send_signal, pidfd_.get(), SIGKILL, nullptr, 0U);
-        }
         pollfd ended{pidfd_.get(), POLLIN, 0};
+        if (kill && ::poll(&ended, 1, 0) == 0) {  // one that has ended may have been reaped as an orphan
+            ::kill(pid_, SIGKILL);
+        }
         if (::poll(&ended, 1, kLimitMilliseconds) > 0) {
             ::waitpid(pid_, nullptr, __WALL);
         }
