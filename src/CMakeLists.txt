@@ -49,7 +49,7 @@ if(NOT DDLAUNCH_SANITIZE)
     target_link_options(ddlaunch PRIVATE "LINKER:-T,${start_order}")
     set_target_properties(ddlaunch PROPERTIES LINK_DEPENDS ${start_order})
   endif()
-  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND NOT DDLAUNCH_PORTABLE) # whose libm.a is only for static programs
     # Nothing that is kept of libstdc++ needs libm, but g++ names it and the loader would map it at every start.
     target_link_options(ddlaunch PRIVATE -nodefaultlibs)
     set(CMAKE_CXX_STANDARD_LIBRARIES "-Wl,-Bstatic -lstdc++ -lm -Wl,-Bdynamic -lgcc -lgcc_eh -lpthread -ldl -lc")

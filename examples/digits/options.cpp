@@ -14,7 +14,9 @@ namespace {
 std::string beside_program(const std::string& name) {
     std::error_code ignored;
     const auto program = std::filesystem::read_symlink("/proc/self/exe", ignored);
-    return (program.parent_path() / name).string();
+    const auto beside = program.parent_path() / name;
+    const auto installed = program.parent_path().parent_path() / "share/ddlaunch" / name;
+    return (!exists(beside, ignored) && exists(installed, ignored) ? installed : beside).string();
 }
 
 int whole_number(const std::string& flag, const std::string& text, int least) {

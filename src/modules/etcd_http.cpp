@@ -156,7 +156,26 @@ bool set(const Call& call, CURLoption option, T value) {
     return curl_easy_setopt(call.easy.get(), option, value) == CURLE_OK;
 }
 
+// A libcurl that came in a package of ddlaunch does not know where this distribution keeps its authorities.
+// Null: libcurl's own choice is good, or there is no better one.
+const char* authorities_of_host(CURL* easy) {
+    const char* built_in = nullptr;
+    curl_easy_getinfo(easy, CURLINFO_CAINFO, &built_in);
+    if (built_in == nullptr || ::access(built_in, R_OK) == 0) {
+        return nullptr;
+    }
+    for (const char* file :
+         {"/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
+          "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem", "/etc/ssl/ca-bundle.pem", "/etc/ssl/cert.pem"}) {
+        if (::access(file, R_OK) == 0) {
+            return file;
+        }
+    }
+    return nullptr;
+}
+
 bool set_up_connection(const Call& call, const DdlHttpRequest& request) {
+    const char* const authorities = request.ca_file != nullptr ? request.ca_file : authorities_of_host(call.easy.get());
     // No proxy: its name would have to be resolved, and etcd is part of the cluster.
     return set(call, CURLOPT_URL, request.url) && set(call, CURLOPT_PROXY, "") && set(call, CURLOPT_NOSIGNAL, 1L) &&
            set(call, CURLOPT_PROTOCOLS_STR, "http,https") &&
@@ -166,7 +185,7 @@ bool set_up_connection(const Call& call, const DdlHttpRequest& request) {
            set(call, CURLOPT_CLOSESOCKETFUNCTION, &on_close_socket) &&
            set(call, CURLOPT_CLOSESOCKETDATA, static_cast<void*>(call.engine)) &&
            (call.resolve == nullptr || set(call, CURLOPT_RESOLVE, call.resolve.get())) &&
-           (request.ca_file == nullptr || set(call, CURLOPT_CAINFO, request.ca_file)) &&
+           (authorities == nullptr || set(call, CURLOPT_CAINFO, authorities)) &&
            (request.certificate_file == nullptr || set(call, CURLOPT_SSLCERT, request.certificate_file)) &&
            (request.key_file == nullptr || set(call, CURLOPT_SSLKEY, request.key_file));
 }

@@ -14,3 +14,7 @@ add_custom_target(ddlaunch_python ALL DEPENDS ddlaunch_worker_shared
   COMMAND ${CMAKE_COMMAND} -E copy_if_different ${library} ${staged}/libddlaunch_worker.so)
 install(FILES ${modules} DESTINATION ${DDLAUNCH_PYTHON_DIR}/ddlaunch COMPONENT python)
 install(FILES ${library} DESTINATION ${DDLAUNCH_PYTHON_DIR}/ddlaunch COMPONENT python RENAME libddlaunch_worker.so)
+if(NOT SKBUILD)
+  install(CODE "set(DDLAUNCH_PYTHON_DIR [[${DDLAUNCH_PYTHON_DIR}]])" COMPONENT python)
+  install(SCRIPT register.cmake COMPONENT python)
+endif()

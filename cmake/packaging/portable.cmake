@@ -1,0 +1,12 @@
+# CMake's toolchain file for what toolchain.py has put into the folder DDLAUNCH_PORTABLE. Nothing of the host is found.
+set(CMAKE_TRY_COMPILE_PLATFORM_VARIABLES DDLAUNCH_PORTABLE)
+set(triple ${CMAKE_HOST_SYSTEM_PROCESSOR}-conda-linux-gnu)
+set(CMAKE_C_COMPILER ${DDLAUNCH_PORTABLE}/tools/bin/${triple}-gcc)
+set(CMAKE_CXX_COMPILER ${DDLAUNCH_PORTABLE}/tools/bin/${triple}-g++)
+set(CMAKE_CXX_STANDARD_INCLUDE_DIRECTORIES ${DDLAUNCH_PORTABLE}/libraries/include)
+set(CMAKE_FIND_ROOT_PATH ${DDLAUNCH_PORTABLE}/libraries)
+foreach(kind INCLUDE LIBRARY PACKAGE)
+  set(CMAKE_FIND_ROOT_PATH_MODE_${kind} ONLY)
+endforeach()
+set(CMAKE_DISABLE_FIND_PACKAGE_PkgConfig ON)
+set(YAML_CPP_LIBRARY ${DDLAUNCH_PORTABLE}/libraries/lib/libyaml-cpp.a)
