@@ -19,7 +19,10 @@ def texts_under(*names):
 
 
 def is_run_elsewhere(page, block):
-    texts = texts_under(*block.options["by"].split(","))
+    """By a test, or as lines of another page's blocks, which are checked in their turn."""
+    names = block.options["by"].split(",")
+    others = [Page(ROOT / name) for name in names if name.endswith(".md") and ROOT / name != page.path]
+    texts = texts_under(*names) + [one.text for other in others for one in other.blocks if one.language == "sh"]
     if "name" in block.options:
         return any(page.path.name in text and f'"{block.options["name"]}"' in text for text in texts)
     return all(any(command.removeprefix("./") in text for text in texts) for command in block.commands())
