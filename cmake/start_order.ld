@@ -55,32 +55,22 @@ SECTIONS {
     .text._ZN3ddl2os9k*
     .text._ZN3ddl2os9l*
     .text._ZN3ddl3cli10*
+    .text._ZN3ddl3cli12_GLOBAL__N_110*
     .text._ZN3ddl3cli12_GLOBAL__N_114*
-    .text._ZN3ddl3cli12_GLOBAL__N_115*
-    .text._ZN3ddl3cli12_GLOBAL__N_16Reader3*
-    .text._ZN3ddl3cli12_GLOBAL__N_16l*
+    .text._ZN3ddl3cli12_GLOBAL__N_16*
     .text._ZN3ddl3cli12_GLOBAL__N_19*
     .text._ZN3ddl3cli13*
     .text._ZN3ddl3cli14read_a*
-    .text._ZN3ddl3cli15a*
     .text._ZN3ddl3cli16*
     .text._ZN3ddl3cli5*
     .text._ZN3ddl3net10A*
-    .text._ZN3ddl3net11StoreServer1*
-    .text._ZN3ddl3net11StoreServer4Impl7S*
-    .text._ZN3ddl3net11StoreServer4Impl9*
-    .text._ZN3ddl3net11StoreServer4ImplC*
-    .text._ZN3ddl3net11StoreServer4ImplD*
-    .text._ZN3ddl3net11StoreServer4b*
-    .text._ZN3ddl3net11StoreServer5*
-    .text._ZN3ddl3net11StoreServerD*
     .text._ZN3ddl3net12S*
     .text._ZN3ddl3net12_GLOBAL__N_110*
-    .text._ZN3ddl3net12_GLOBAL__N_112b*
     .text._ZN3ddl3net12_GLOBAL__N_113*
     .text._ZN3ddl3net12_GLOBAL__N_17b*
     .text._ZN3ddl3net12_GLOBAL__N_18*
-    .text._ZN3ddl3net14s*
+    .text._ZN3ddl3net12b*
+    .text._ZN3ddl3net14*
     .text._ZN3ddl3net4Loop1*
     .text._ZN3ddl3net4Loop3*
     .text._ZN3ddl3net4Loop4*
@@ -93,10 +83,18 @@ SECTIONS {
     .text._ZN3ddl3net8Listener5c*
     .text._ZN3ddl3net8Listener5w*
     .text._ZN3ddl3net8ListenerC*
+    .text._ZN3ddl3net9StorePort4*
+    .text._ZN3ddl3net9StorePort5r*
+    .text._ZN3ddl3net9StorePort5s*
+    .text._ZN3ddl3net9StorePort6*
+    .text._ZN3ddl3net9StorePort7*
+    .text._ZN3ddl3net9StorePortC*
+    .text._ZN3ddl3net9StorePortD*
     .text._ZN3ddl3run10L*
     .text._ZN3ddl3run10Rendezvous15*
-    .text._ZN3ddl3run10Rendezvous4h*
+    .text._ZN3ddl3run10Rendezvous4*
     .text._ZN3ddl3run10Rendezvous5*
+    .text._ZN3ddl3run10Rendezvous7performERKNS_4core1*
     .text._ZN3ddl3run10RendezvousC*
     .text._ZN3ddl3run10RendezvousD*
     .text._ZN3ddl3run10h*
@@ -118,7 +116,6 @@ SECTIONS {
     .text._ZN3ddl3run12WorkerStream5*
     .text._ZN3ddl3run12WorkerStream6*
     .text._ZN3ddl3run12_GLOBAL__N_110*
-    .text._ZN3ddl3run12_GLOBAL__N_111o*
     .text._ZN3ddl3run12_GLOBAL__N_111w*
     .text._ZN3ddl3run12_GLOBAL__N_112s*
     .text._ZN3ddl3run12_GLOBAL__N_113*
@@ -137,6 +134,7 @@ SECTIONS {
     .text._ZN3ddl3run13C*
     .text._ZN3ddl3run13ProgressWatch1*
     .text._ZN3ddl3run13ProgressWatchC*
+    .text._ZN3ddl3run13ProgressWatchD*
     .text._ZN3ddl3run13S*
     .text._ZN3ddl3run13WorkerChannel1*
     .text._ZN3ddl3run13WorkerChannel4o*
@@ -151,7 +149,6 @@ SECTIONS {
     .text._ZN3ddl3run15w*
     .text._ZN3ddl3run17c*
     .text._ZN3ddl3run17r*
-    .text._ZN3ddl3run17t*
     .text._ZN3ddl3run18t*
     .text._ZN3ddl3run19R*
     .text._ZN3ddl3run19f*
@@ -200,82 +197,88 @@ SECTIONS {
     .text._ZN3ddl4core10LocalRound5*
     .text._ZN3ddl4core10LocalRound9*
     .text._ZN3ddl4core10N*
+    .text._ZN3ddl4core10Settlementa*
+    .text._ZN3ddl4core10Stragglers1*
+    .text._ZN3ddl4core10Su*
     .text._ZN3ddl4core10l*
     .text._ZN3ddl4core11A*
-    .text._ZN3ddl4core11Coordinator10a*
-    .text._ZN3ddl4core11Coordinator10o*
-    .text._ZN3ddl4core11Coordinator11p*
-    .text._ZN3ddl4core11Coordinator12s*
-    .text._ZN3ddl4core11Coordinator13p*
-    .text._ZN3ddl4core11Coordinator13t*
-    .text._ZN3ddl4core11Coordinator14f*
-    .text._ZN3ddl4core11Coordinator15a*
-    .text._ZN3ddl4core11Coordinator15e*
-    .text._ZN3ddl4core11Coordinator16c*
-    .text._ZN3ddl4core11Coordinator16n*
-    .text._ZN3ddl4core11Coordinator16o*
-    .text._ZN3ddl4core11Coordinator17*
-    .text._ZN3ddl4core11Coordinator18*
-    .text._ZN3ddl4core11Coordinator19*
-    .text._ZN3ddl4core11Coordinator21*
-    .text._ZN3ddl4core11Coordinator23*
-    .text._ZN3ddl4core11Coordinator2onERKNS0_11*
-    .text._ZN3ddl4core11Coordinator2onERKNS0_8*
-    .text._ZN3ddl4core11Coordinator4P*
-    .text._ZN3ddl4core11Coordinator4s*
-    .text._ZN3ddl4core11Coordinator5a*
-    .text._ZN3ddl4core11Coordinator5heardENS_6PeerIdERNS1_4PeerERKNS_4wire5*
-    .text._ZN3ddl4core11Coordinator5heardENS_6PeerIdERNS1_4PeerERKNS_4wire8F*
-    .text._ZN3ddl4core11Coordinator5heardENS_6PeerIdERNS1_4PeerERKNS_4wire9*
+    .text._ZN3ddl4core11Coordinator10c*
+    .text._ZN3ddl4core11Coordinator10on_m*
+    .text._ZN3ddl4core11Coordinator10op*
+    .text._ZN3ddl4core11Coordinator12*
+    .text._ZN3ddl4core11Coordinator13*
+    .text._ZN3ddl4core11Coordinator15on_r*
+    .text._ZN3ddl4core11Coordinator2*
+    .text._ZN3ddl4core11Coordinator4*
     .text._ZN3ddl4core11Coordinator6g*
-    .text._ZN3ddl4core11Coordinator7en*
-    .text._ZN3ddl4core11Coordinator8*
+    .text._ZN3ddl4core11Coordinator7R*
+    .text._ZN3ddl4core11Coordinator7a*
+    .text._ZN3ddl4core11Coordinator7e*
+    .text._ZN3ddl4core11Coordinator7on_g*
+    .text._ZN3ddl4core11Coordinator7w*
+    .text._ZN3ddl4core11Coordinator8on_h*
+    .text._ZN3ddl4core11Coordinator8on_r*
     .text._ZN3ddl4core11CoordinatorC*
     .text._ZN3ddl4core11CoordinatorD*
     .text._ZN3ddl4core11O*
     .text._ZN3ddl4core11P*
     .text._ZN3ddl4core11Wor*
+    .text._ZN3ddl4core11d*
+    .text._ZN3ddl4core11t*
     .text._ZN3ddl4core12A*
     .text._ZN3ddl4core12N*
-    .text._ZN3ddl4core12S*
+    .text._ZN3ddl4core12RoundH*
+    .text._ZN3ddl4core12StartWorkersC1*
+    .text._ZN3ddl4core12StartWorkersC2*
+    .text._ZN3ddl4core12StartWorkersD*
     .text._ZN3ddl4core12U*
     .text._ZN3ddl4core12WorkerEnding16*
     .text._ZN3ddl4core12WorkerEnding8*
     .text._ZN3ddl4core12WorkerEndingC*
     .text._ZN3ddl4core12_GLOBAL__N_113l*
-    .text._ZN3ddl4core12_GLOBAL__N_114*
+    .text._ZN3ddl4core12_GLOBAL__N_114l*
+    .text._ZN3ddl4core12_GLOBAL__N_114s*
     .text._ZN3ddl4core12_GLOBAL__N_16f*
     .text._ZN3ddl4core12_GLOBAL__N_19*
     .text._ZN3ddl4core12a*
     .text._ZN3ddl4core13A*
     .text._ZN3ddl4core13RestartPolicy5a*
-    .text._ZN3ddl4core13StoreSessions5r*
-    .text._ZN3ddl4core13StoreSessionsC*
-    .text._ZN3ddl4core13StoreSessionsD*
+    .text._ZN3ddl4core13VoterElection10on_w*
+    .text._ZN3ddl4core13VoterElection11on_s*
+    .text._ZN3ddl4core13VoterElection12s*
+    .text._ZN3ddl4core13VoterElection14on_leader_s*
+    .text._ZN3ddl4core13VoterElection4*
+    .text._ZN3ddl4core13VoterElection7on_h*
+    .text._ZN3ddl4core13VoterElection8*
+    .text._ZN3ddl4core13VoterElectionC*
+    .text._ZN3ddl4core13VoterElectionD*
+    .text._ZN3ddl4core14E*
     .text._ZN3ddl4core14LastCheckpoint12*
     .text._ZN3ddl4core14LastCheckpointC*
+    .text._ZN3ddl4core14a*
     .text._ZN3ddl4core14l*
     .text._ZN3ddl4core14w*
-    .text._ZN3ddl4core15*
-    .text._ZN3ddl4core16T*
-    .text._ZN3ddl4core17CoordinatorE*
+    .text._ZN3ddl4core15i*
     .text._ZN3ddl4core17CoordinatorSearch3*
     .text._ZN3ddl4core17p*
-    .text._ZN3ddl4core18OldReleaseDetector5*
     .text._ZN3ddl4core18a*
     .text._ZN3ddl4core19C*
-    .text._ZN3ddl4core4Node10*
-    .text._ZN3ddl4core4Node15*
+    .text._ZN3ddl4core3J*
+    .text._ZN3ddl4core4LeadC1*
+    .text._ZN3ddl4core4LeadC2*
+    .text._ZN3ddl4core4LeadD*
+    .text._ZN3ddl4core4Node11*
+    .text._ZN3ddl4core4Node14*
     .text._ZN3ddl4core4Node16*
-    .text._ZN3ddl4core4Node20*
-    .text._ZN3ddl4core4Node2onERKNS0_10*
-    .text._ZN3ddl4core4Node2onERKNS0_12*
+    .text._ZN3ddl4core4Node19*
+    .text._ZN3ddl4core4Node2*
     .text._ZN3ddl4core4Node4*
-    .text._ZN3ddl4core4Node7performERKNS0_1*
-    .text._ZN3ddl4core4Node7performERKNS0_6Fi*
-    .text._ZN3ddl4core4Node7performERKNS0_6S*
+    .text._ZN3ddl4core4Node5*
+    .text._ZN3ddl4core4Node7*
+    .text._ZN3ddl4core4Node9e*
     .text._ZN3ddl4core4NodeC*
     .text._ZN3ddl4core4NodeD*
+    .text._ZN3ddl4core4P*
     .text._ZN3ddl4core5Agent10o*
     .text._ZN3ddl4core5Agent11*
     .text._ZN3ddl4core5Agent12*
@@ -289,27 +292,27 @@ SECTIONS {
     .text._ZN3ddl4core5Agent8*
     .text._ZN3ddl4core5AgentC*
     .text._ZN3ddl4core5AgentD*
+    .text._ZN3ddl4core5C*
     .text._ZN3ddl4core5S*
     .text._ZN3ddl4core5p*
-    .text._ZN3ddl4core6Q*
+    .text._ZN3ddl4core6Ballot5*
+    .text._ZN3ddl4core6BallotC*
+    .text._ZN3ddl4core6G*
+    .text._ZN3ddl4core6L*
     .text._ZN3ddl4core6R*
-    .text._ZN3ddl4core7KvTable5c*
-    .text._ZN3ddl4core7KvTableC*
-    .text._ZN3ddl4core7KvTableD*
+    .text._ZN3ddl4core7M*
+    .text._ZN3ddl4core8A*
+    .text._ZN3ddl4core8Campaign4*
+    .text._ZN3ddl4core8F*
     .text._ZN3ddl4core8OwnLease1*
-    .text._ZN3ddl4core8Takeover13*
-    .text._ZN3ddl4core8Takeover2onERKNS0_10L*
-    .text._ZN3ddl4core8Takeover2onERKNS0_11*
-    .text._ZN3ddl4core8Takeover2onERKNS0_14*
-    .text._ZN3ddl4core8Takeover2onERKNS0_7L*
-    .text._ZN3ddl4core8Takeover4s*
-    .text._ZN3ddl4core8Takeover5heardERKNS_4wire1*
-    .text._ZN3ddl4core8Takeover5l*
-    .text._ZN3ddl4core8TakeoverC*
-    .text._ZN3ddl4core8TakeoverD*
+    .text._ZN3ddl4core8P*
     .text._ZN3ddl4core8e*
+    .text._ZN3ddl4core9Admission1*
     .text._ZN3ddl4core9C*
+    .text._ZN3ddl4core9G*
     .text._ZN3ddl4core9N*
+    .text._ZN3ddl4core9p*
+    .text._ZN3ddl4core9r*
     .text._ZN3ddl4f*
     .text._ZN3ddl4j*
     .text._ZN3ddl4plan10L*
@@ -329,7 +332,6 @@ SECTIONS {
     .text._ZN3ddl4plan12_GLOBAL__N_128*
     .text._ZN3ddl4plan12_GLOBAL__N_14W*
     .text._ZN3ddl4plan12_GLOBAL__N_16W*
-    .text._ZN3ddl4plan12_GLOBAL__N_16d*
     .text._ZN3ddl4plan12_GLOBAL__N_16i*
     .text._ZN3ddl4plan12_GLOBAL__N_16o*
     .text._ZN3ddl4plan12_GLOBAL__N_17co*
@@ -374,11 +376,13 @@ SECTIONS {
     .text._ZN3ddl4plan6*
     .text._ZN3ddl4plan7*
     .text._ZN3ddl4plan8E*
+    .text._ZN3ddl4plan8F*
     .text._ZN3ddl4plan8R*
     .text._ZN3ddl4plan8V*
     .text._ZN3ddl4plan8a*
     .text._ZN3ddl4plan8r*
     .text._ZN3ddl4plan8s*
+    .text._ZN3ddl4plan9F*
     .text._ZN3ddl4plan9HostFactsD*
     .text._ZN3ddl4plan9R*
     .text._ZN3ddl4plan9S*
@@ -386,28 +390,31 @@ SECTIONS {
     .text._ZN3ddl4plan9s*
     .text._ZN3ddl4t*
     .text._ZN3ddl4wire10A*
-    .text._ZN3ddl4wire11Ro*
+    .text._ZN3ddl4wire11RoundConfigC*
+    .text._ZN3ddl4wire11RoundConfigD*
+    .text._ZN3ddl4wire11RoundConfigaSERKS1_.isra.0*
     .text._ZN3ddl4wire12P*
-    .text._ZN3ddl4wire5DeathC1*
-    .text._ZN3ddl4wire5DeathC2*
+    .text._ZN3ddl4wire5DeathC*
     .text._ZN3ddl4wire5DeathD*
     .text._ZN3ddl4wire5H*
     .text._ZN3ddl4wire5R*
     .text._ZN3ddl4wire7C*
     .text._ZN3ddl4wire7J*
     .text._ZN3ddl4wire7M*
-    .text._ZN3ddl4wire8J*
+    .text._ZN3ddl4wire7W*
+    .text._ZN3ddl4wire8*
     .text._ZN3ddl4wire9N*
-    .text._ZN3ddl5OneOfIJNS_4c*
+    .text._ZN3ddl5OneOfIJNS_4core1*
+    .text._ZN3ddl5OneOfIJNS_4w*
     .text._ZN3ddl5s*
     .text._ZN3ddl6d*
     .text._ZN3ddl8ExpectedINS_2*
     .text._ZN3ddl8ExpectedINS_3*
+    .text._ZN3ddl8ExpectedINS_4c*
     .text._ZN3ddl8ExpectedINS_4plan10*
     .text._ZN3ddl8ExpectedINS_4plan12*
     .text._ZN3ddl8ExpectedINS_4plan5*
-    .text._ZN3ddl8ExpectedINS_4plan9R*
-    .text._ZN3ddl8ExpectedINS_4plan9S*
+    .text._ZN3ddl8ExpectedINS_4plan9*
     .text._ZN3ddl8ExpectedINSt*
     .text._ZN3ddl8ExpectedIP*
     .text._ZN3ddl8ExpectedISt1*
@@ -419,7 +426,6 @@ SECTIONS {
     .text._ZN3ddl8ExpectedIi*
     .text._ZN3ddl8ExpectedIv*
     .text._ZN3ddl9*
-    .text._ZN3ddle*
     .text._ZN3ddls*
     .text._ZN3fmt2v919basic_memory_bufferIc*
     .text._ZN3fmt2v96detail6*
@@ -459,7 +465,7 @@ SECTIONS {
     .text._ZN4asio6detail16thread_info_base2*
     .text._ZN4asio6detail16thread_info_base8allocateINS1_1*
     .text._ZN4asio6detail17h*
-    .text._ZN4asio6detail18c*
+    .text._ZN4asio6detail18*
     .text._ZN4asio6detail19*
     .text._ZN4asio6detail21*
     .text._ZN4asio6detail22*
@@ -500,7 +506,8 @@ SECTIONS {
     .text._ZN9__gnu_cxx5__ops10_Iter_predIP*
     .text._ZN9__gnu_cxx5__ops10_Iter_predIZN3d*
     .text._ZN9__gnu_cxx5__ops12_Iter_negateIZN3*
-    .text._ZN9__gnu_cxx5__ops16*
+    .text._ZN9__gnu_cxx5__ops16_Iter_equals_valIKN*
+    .text._ZN9__gnu_cxx5__ops16_Iter_equals_valIKb*
     .text._ZNK10__cxxabiv120*
     .text._ZNK10__cxxabiv121__vmi_class_type_info12*
     .text._ZNK3ddl1*
@@ -518,34 +525,35 @@ SECTIONS {
     .text._ZNK3ddl3run9*
     .text._ZNK3ddl4core10LocalRound15*
     .text._ZNK3ddl4core10LocalRound8*
-    .text._ZNK3ddl4core11Coordinator10ca*
-    .text._ZNK3ddl4core11Coordinator11c*
-    .text._ZNK3ddl4core11Coordinator11l*
-    .text._ZNK3ddl4core11Coordinator13h*
+    .text._ZNK3ddl4core10Se*
+    .text._ZNK3ddl4core10St*
+    .text._ZNK3ddl4core10Succession1*
+    .text._ZNK3ddl4core10Succession2*
+    .text._ZNK3ddl4core10Succession6*
+    .text._ZNK3ddl4core10Succession7*
     .text._ZNK3ddl4core11Coordinator13n*
-    .text._ZNK3ddl4core11Coordinator13s*
-    .text._ZNK3ddl4core11Coordinator14m*
-    .text._ZNK3ddl4core11Coordinator15*
-    .text._ZNK3ddl4core11Coordinator17*
-    .text._ZNK3ddl4core11Coordinator8c*
-    .text._ZNK3ddl4core11Coordinator8m*
-    .text._ZNK3ddl4core11Coordinator9*
+    .text._ZNK3ddl4core11Coordinator7*
+    .text._ZNK3ddl4core11Coordinator8*
     .text._ZNK3ddl4core11W*
     .text._ZNK3ddl4core12A*
     .text._ZNK3ddl4core12WorkerEnding12*
     .text._ZNK3ddl4core12WorkerEnding5*
     .text._ZNK3ddl4core13RestartPolicy4*
+    .text._ZNK3ddl4core13V*
     .text._ZNK3ddl4core4*
     .text._ZNK3ddl4core5*
-    .text._ZNK3ddl4core8Takeover13*
-    .text._ZNK3ddl4core8Takeover8*
+    .text._ZNK3ddl4core6Growth13n*
+    .text._ZNK3ddl4core6L*
+    .text._ZNK3ddl4core6R*
+    .text._ZNK3ddl4core7M*
+    .text._ZNK3ddl4core8F*
+    .text._ZNK3ddl4core9*
     .text._ZNK3ddl4plan12_GLOBAL__N_11*
     .text._ZNK3ddl4plan12_GLOBAL__N_19*
     .text._ZNK3ddl4plan5*
     .text._ZNK3ddl4plan6quotedMUlSt17basic_string_viewIcSt11char_traitsIcEEE_clB5cxx11ES4_.isra.0*
     .text._ZNK3ddl4plan9*
     .text._ZNK4asio6*
-    .text._ZNKR*
     .text._ZNKSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_m*
     .text._ZNKSt10_HashtableIc*
     .text._ZNKSt10filesystem7__cxx114path18*
@@ -560,10 +568,12 @@ SECTIONS {
     .text._ZNKSt17basic_string_viewIcSt11char_traitsIcEE7*
     .text._ZNKSt17basic_string_viewIcSt11char_traitsIcEE9*
     .text._ZNKSt17reference_wrapperIP*
+    .text._ZNKSt17reference_wrapperIZN3ddl4core6*
     .text._ZNKSt19_*
     .text._ZNKSt3*
-    .text._ZNKSt4lessINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEclERKS5_S8_.constprop.0*
+    .text._ZNKSt4lessINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEclERKS5_S8_.c*
     .text._ZNKSt5ctypeIwE1*
+    .text._ZNKSt5d*
     .text._ZNKSt6locale2*
     .text._ZNKSt6vectorIN3ddl4c*
     .text._ZNKSt6vectorINS*
@@ -575,23 +585,14 @@ SECTIONS {
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE7*
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE8*
     .text._ZNKSt8_*
-    .text._ZNKSt8f*
+    .text._ZNKSt8functionIFN*
+    .text._ZNKSt8functionIFv*
     .text._ZNKSt9t*
     .text._ZNO*
     .text._ZNSi*
     .text._ZNSo5*
     .text._ZNSo6*
-    .text._ZNSt10_HashtableIN3ddl4core12ConnectionIdESt4pairIKS2_NS0*
-    .text._ZNSt10_HashtableIN3ddl4core12ConnectionIdESt4pairIKS2_NS1_13*
-    .text._ZNSt10_HashtableIN3ddl4core12ConnectionIdESt4pairIKS2_NS1_7*
-    .text._ZNSt10_HashtableIN3ddl4core12ConnectionIdESt4pairIKS2_S*
     .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl3*
-    .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4*
-    .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St1*
-    .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St3mapImN3ddl4core*
-    .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St3setImSt4lessImE*
-    .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St5*
-    .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St8*
     .text._ZNSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_m*
     .text._ZNSt10_HashtableIc*
     .text._ZNSt10e*
@@ -615,6 +616,7 @@ SECTIONS {
     .text._ZNSt10unique_ptrIA*
     .text._ZNSt10unique_ptrIN3ddl3n*
     .text._ZNSt10unique_ptrIN3ddl3r*
+    .text._ZNSt10unique_ptrIN3ddl4*
     .text._ZNSt10unique_ptrIN6*
     .text._ZNSt10unique_ptrINS*
     .text._ZNSt11_D*
@@ -636,13 +638,13 @@ SECTIONS {
     .text._ZNSt12_Vector_baseIN3ddl4plan8*
     .text._ZNSt12_Vector_baseIN3ddl4plan9*
     .text._ZNSt12_Vector_baseIN3ddl4wire1*
-    .text._ZNSt12_Vector_baseIN3ddl4wire7*
+    .text._ZNSt12_Vector_baseIN3ddl4wire5*
     .text._ZNSt12_Vector_baseINSt6*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE11_M_allocateEm.isra*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE13*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EED*
-    .text._ZNSt12_Vector_baseIPKc*
+    .text._ZNSt12_Vector_baseIPK*
     .text._ZNSt12_Vector_baseIPc*
     .text._ZNSt12_Vector_baseISt1*
     .text._ZNSt12_Vector_baseISt4*
@@ -670,6 +672,7 @@ SECTIONS {
     .text._ZNSt17_Function_handlerIFN3ddl4*
     .text._ZNSt17_Function_handlerIFN3ddl8ExpectedINS0*
     .text._ZNSt17_Function_handlerIFN3ddl8ExpectedIP*
+    .text._ZNSt17_Function_handlerIFN3ddl8ExpectedIvNS0_5ErrorEEENS0_4plan8FlagWordEEZNS0*
     .text._ZNSt17_Function_handlerIFNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEN*
     .text._ZNSt17_Function_handlerIFNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEERK*
     .text._ZNSt17_Function_handlerIFNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEERS5_EN*
@@ -691,8 +694,7 @@ SECTIONS {
     .text._ZNSt17_Function_handlerIFvRKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run7*
     .text._ZNSt17_Function_handlerIFvSt17basic_string_viewIcSt11char_traitsIcEEEZN3ddl3r*
     .text._ZNSt17_Function_handlerIFvSt6*
-    .text._ZNSt17_Function_handlerIFviN*
-    .text._ZNSt17_Function_handlerIFviR*
+    .text._ZNSt17_Function_handlerIFvi*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3net4*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3net8L*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3run13*
@@ -717,15 +719,12 @@ SECTIONS {
     .text._ZNSt23_Sp_counted_ptr_inplaceIN3ddl3net5*
     .text._ZNSt23_Sp_counted_ptr_inplaceIN3ddl3r*
     .text._ZNSt23_Sp_counted_ptr_inplaceINSt10filesystem7__cxx112*
-    .text._ZNSt23_Sp_counted_ptr_inplaceIb*
-    .text._ZNSt23_Sp_counted_ptr_inplaceIm*
     .text._ZNSt3_V21*
-    .text._ZNSt3mapIN3ddl6PeerIdENS0_4c*
+    .text._ZNSt3mapIN3*
     .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES*
     .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEi*
     .text._ZNSt3mapIi*
     .text._ZNSt3p*
-    .text._ZNSt3setINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4lessIS5_ESaIS5_EE6*
     .text._ZNSt4pairIN*
     .text._ZNSt5a*
     .text._ZNSt5c*
@@ -739,19 +738,12 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl3net10LinkTargetESaIS2_EED*
     .text._ZNSt6vectorIN3ddl3run12*
     .text._ZNSt6vectorIN3ddl3run7*
-    .text._ZNSt6vectorIN3ddl4core10D*
-    .text._ZNSt6vectorIN3ddl4core10NodeEffectESaIS2_EE12emplace_backIJNS1_8*
-    .text._ZNSt6vectorIN3ddl4core10NodeEffectESaIS2_EE17_M_realloc_insertIJRKNS1_12*
-    .text._ZNSt6vectorIN3ddl4core10NodeEffectESaIS2_EE17_M_realloc_insertIJRKNS1_13*
-    .text._ZNSt6vectorIN3ddl4core10NodeEffectESaIS2_EE17_M_realloc_insertIJRKNS1_6*
-    .text._ZNSt6vectorIN3ddl4core10NodeEffectESaIS2_EED*
+    .text._ZNSt6vectorIN3ddl4core10*
     .text._ZNSt6vectorIN3ddl4core11A*
-    .text._ZNSt6vectorIN3ddl4core11FormerPlaceESaIS2_EE12*
-    .text._ZNSt6vectorIN3ddl4core11FormerPlaceESaIS2_EE15*
     .text._ZNSt6vectorIN3ddl4core11FormerPlaceESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4core12*
-    .text._ZNSt6vectorIN3ddl4core14TakeoverEffectESaIS2_EED*
-    .text._ZNSt6vectorIN3ddl4core17CoordinatorEffectESaIS2_EED*
+    .text._ZNSt6vectorIN3ddl4core14*
+    .text._ZNSt6vectorIN3ddl4core17*
     .text._ZNSt6vectorIN3ddl4core4HungESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4core9*
     .text._ZNSt6vectorIN3ddl4plan13VisibleDeviceESaIS2_EED*
@@ -766,6 +758,10 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl4plan9HostSlotsESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4plan9R*
     .text._ZNSt6vectorIN3ddl4wire10*
+    .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE15*
+    .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE17*
+    .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE6*
+    .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE8*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire5DeathESaIS2_EEC*
@@ -773,13 +769,12 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl4wire5TraceESaIS2_EE14*
     .text._ZNSt6vectorIN3ddl4wire5TraceESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire5TraceESaIS2_EED*
-    .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EE14*
     .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EEa*
     .text._ZNSt6vectorIN4*
     .text._ZNSt6vectorIN6*
-    .text._ZNSt6vectorINSt6chrono10time_pointIN3ddl14MonotonicClockENS0_8durationIlSt5ratioILl1ELl1000000000EE*
+    .text._ZNSt6vectorINSt6chrono1*
     .text._ZNSt6vectorINSt6chrono8durationIlSt5ratioILl1ELl1000000000EEEESaIS4_EEC*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE12emplace_backIJS5_EEERS5_D*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE14*
@@ -787,8 +782,10 @@ SECTIONS {
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17_M_realloc_insertIJRK*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17_M_realloc_insertIJRP*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17_M_realloc_insertIJS*
-    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC1*
-    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC2*
+    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC1E*
+    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC1I*
+    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC2E*
+    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC2I*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC4*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EED*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEaSEOS7_.isra.0*
@@ -836,6 +833,7 @@ SECTIONS {
     .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC1*
     .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC2*
     .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC4EOS4_*
+    .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC4EP*
     .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC4ERKS4_*
     .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC4IS3_EEPKcRKS3_.constprop.0*
     .text._ZNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEC4ISt17basic_string_viewIcS2_EvEERKT_RKS3_*
@@ -855,16 +853,21 @@ SECTIONS {
     .text._ZNSt7__cxx119*
     .text._ZNSt7codecvtIc*
     .text._ZNSt7codecvtIw*
-    .text._ZNSt7v*
-    .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1*
-    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4c*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1_St9_IdentityIS1_ESt4lessIS1_ESaIS1_EE8*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1_St9_IdentityIS1_ESt4lessIS1_ESaIS1_EED*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core1*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core4Node6CallerEESt10_Select1stIS7_ESt4lessIS1_ESaIS7_*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core4P*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core6*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire11VoteRequestEESt10_Select1stIS6_ESt4lessIS1_ESaIS6*
-    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire5*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire12StillRunningEESt10_Select1stIS6_ESt4lessIS1_ESaIS*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire5HelloEESt10_Select1stIS6_ESt4lessIS1_ESaIS6_EE8*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire5HelloEESt10_Select1stIS6_ESt4lessIS1_ESaIS6_EED*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NSt*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES5_St9_IdentityIS5_ESt4lessIS5_ES*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl3run12FileTroubl*
-    .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4core11Coordinat*
-    .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_NSt6chrono10time_poin*
+    .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4core13VoterElec*
+    .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4core8Absences7A*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_S5_ESt10_Select1stIS8*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St10unique_ptrIN3ddl3*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_i*
@@ -876,7 +879,6 @@ SECTIONS {
     .text._ZNSt8_Rb_treeIiSt4pairIKiN3ddl3run12_*
     .text._ZNSt8_Rb_treeIiSt4pairIKiSt1*
     .text._ZNSt8_Rb_treeIiiSt9_IdentityIiESt4lessIiESaIiEE8*
-    .text._ZNSt8_Rb_treeIiiSt9_IdentityIiESt4lessIiESaIiEED*
     .text._ZNSt8_Rb_treeIjSt4pairIKjN3ddl3run11FileProcess3JobEESt10_Select1stIS6_ESt4lessIjESaIS6_EE8*
     .text._ZNSt8_Rb_treeIjSt4pairIKjNS*
     .text._ZNSt8_Rb_treeIjSt4pairIKjS*
@@ -885,22 +887,15 @@ SECTIONS {
     .text._ZNSt8__detail9_Map_baseIc*
     .text._ZNSt8__detail9__variant15_Copy_ctor_baseILb0EJN3ddl4core9*
     .text._ZNSt8__detail9__variant15_Copy_ctor_baseILb0EJN3ddl4w*
-    .text._ZNSt8__detail9__variant15_Move_ctor_baseILb0EJN3ddl4core1*
-    .text._ZNSt8__detail9__variant15_Move_ctor_baseILb0EJN3ddl4core6*
-    .text._ZNSt8__detail9__variant15_Move_ctor_baseILb0EJN3ddl4core9*
-    .text._ZNSt8__detail9__variant15_Move_ctor_baseILb0EJN3ddl4w*
-    .text._ZNSt8__detail9__variant15_Move_ctor_baseILb0EJS*
-    .text._ZNSt8__detail9__variant16_Variant_storageILb0EJN3ddl4c*
-    .text._ZNSt8__detail9__variant16_Variant_storageILb0EJN3ddl4w*
-    .text._ZNSt8__detail9__variant16_Variant_storageILb0EJS*
+    .text._ZNSt8__detail9__variant15_M*
+    .text._ZNSt8__detail9__variant16*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_20__variant_idx_cookieEOZNS0_15*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_21__deduce_visit_resultIvEEOZN3*
-    .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_21__deduce_visit_resultIvEEOZZN*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_21__deduce_visit_resultIvEERKN3*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFvOZNS0_16_Variant_storageILb0EJN3dd*
+    .text._ZNSt8__detail9__variant9*
     .text._ZNSt8functionIFN*
     .text._ZNSt8functionIFbR*
-    .text._ZNSt8functionIFm*
     .text._ZNSt8functionIFvN*
     .text._ZNSt8functionIFvS*
     .text._ZNSt8functionIFvv*
@@ -913,22 +908,18 @@ SECTIONS {
     .text._ZNSt8m*
     .text._ZNSt8numpunctIc*
     .text._ZNSt8numpunctIw*
-    .text._ZNSt8optionalIN3ddl4c*
+    .text._ZNSt8optionalIN3ddl4core5*
     .text._ZNSt8optionalIN3ddl4plan7SettingEEaSIS2_EENSt9enable_ifIX7__and_vISt6__not_ISt7is_sameIS3_NSt9remov*
     .text._ZNSt8optionalIN3ddl4w*
     .text._ZNSt8optionalINS*
     .text._ZNSt9b*
-    .text._ZSt10__do_visitINSt8__detail9__variant20__variant_idx_cookieEZNS1_15_Move_ctor_baseILb0EJN3ddl4core*
+    .text._ZSt10__do_visitINSt8__detail9__variant20__variant_idx_cookieEZNS1_15_Move_ctor_baseILb0EJN3ddl4c*
     .text._ZSt10__e*
     .text._ZSt10from_charsP*
     .text._ZSt11_*
-    .text._ZSt11make_sharedIb*
+    .text._ZSt11make_uniqueIN3ddl4*
     .text._ZSt11make_uniqueIN6spdlog7*
-    .text._ZSt12construct_atIN3ddl3*
-    .text._ZSt12construct_atIN3ddl4core10*
-    .text._ZSt12construct_atIN3ddl4core17*
-    .text._ZSt12construct_atIN3ddl4core9*
-    .text._ZSt12construct_atIN3ddl4wire10*
+    .text._ZSt12c*
     .text._ZSt13__invoke_implIvRZN3ddl3run6*
     .text._ZSt14__relocate_a_1IPN3*
     .text._ZSt14__relocate_a_1IPNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES6_SaIS5_EET0_T_S9_S8_RT1_*
@@ -943,7 +934,8 @@ SECTIONS {
     .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPK*
     .text._ZSt28_R*
     .text._ZSt29*
-    .text._ZSt4copyIN9__gnu_cxx17__normal_iteratorIPK*
+    .text._ZSt3*
+    .text._ZSt4c*
     .text._ZSt4swapIS*
     .text._ZSt9__a*
     .text._ZSt9h*
@@ -959,10 +951,17 @@ SECTIONS {
     .text._ZZN3ddl3c*
     .text._ZZN3ddl3run6*
     .text._ZZN3ddl3run7W*
+    .text._ZZN3ddl4core11*
+    .text._ZZN3ddl4core12_GLOBAL__N_113*
+    .text._ZZN3ddl4core4Node5routeERKNS0_9NodeEventEENKUlRKNS0_12*
+    .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRN*
+    .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRT_E2_clINS0_12*
+    .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRT_E2_clINS0_13*
+    .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRT_E2_clINS0_6*
+    .text._ZZN3ddl4core4Node7performEONS0_17CoordinatorEffectEENKUlRNS0_1*
+    .text._ZZN3ddl4core4Node7performEONS0_17CoordinatorEffectEENKUlRNS0_6*
     .text._ZZN3ddl4plan12_GLOBAL__N_118*
     .text._ZZN3ddl4plan6*
-    .text._ZZNK3ddl4core11Coordinator1*
-    .text._ZZNK3ddl4core8*
     .text._Zd*
     .text._Zn*
   ) }
