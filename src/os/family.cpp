@@ -44,13 +44,14 @@ std::vector<Candidate> look_around(const FamilyQuery& query) {
 enum class Reach { kSignalled, kGone, kForbidden };
 
 // It is pinned before the second look: what that confirms is what is signalled.
-Reach signal_pinned(const ProcessFacts& facts, int signal) {
+Reach signal_pinned(const ProcessFacts& facts, int signal, bool with_its_group) {
     const PinnedProcess pinned(facts.pid);
     const auto again = read_process(facts.pid);
     if (!again || again->ended || again->start_ticks != facts.start_ticks) {
         return Reach::kGone;
     }
-    if (pinned.signal(signal)) {
+    if ((with_its_group && again->group == facts.group && pinned.signal(0) && ::killpg(facts.group, signal) == 0) ||
+        pinned.signal(signal)) {
         return Reach::kSignalled;
     }
     return errno == EPERM ? Reach::kForbidden : Reach::kGone;
@@ -69,14 +70,21 @@ bool has_been_told(const ProcessFacts& facts, const std::vector<Told>& told) {
 std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Member>* out_of_reach) {
     const pid_t self = ::getpid();
     std::vector<Member> members;
-    for (const ProcessFacts& facts : select_family(look_around(query), query, self)) {
+    const std::vector<Candidate> seen = look_around(query);
+    const std::vector<ProcessFacts> family = select_family(seen, query, self);
+    // A look is always behind a family that goes on forking; no fork escapes a signal to its process group. Only a look
+    // at the whole machine shows that a group has no stranger in it.
+    const std::set<pid_t> groups =
+        signal == SIGKILL && !is_subreaper() ? groups_of_members(seen, family, ::getpgrp()) : std::set<pid_t>();
+    for (const ProcessFacts& facts : family) {
         if (facts.ended) {
             if (facts.parent == self) {
                 ::waitpid(facts.pid, nullptr, WNOHANG);
             }
             continue;
         }
-        const Reach reach = signal_pinned(facts, signal != SIGKILL && has_been_told(facts, query.told) ? 0 : signal);
+        const Reach reach = signal_pinned(facts, signal != SIGKILL && has_been_told(facts, query.told) ? 0 : signal,
+                                          groups.contains(facts.group));
         if (reach == Reach::kSignalled) {
             members.push_back(Member{facts.pid, facts.command});
         } else if (reach == Reach::kForbidden && out_of_reach != nullptr) {

@@ -108,4 +108,22 @@ std::vector<ProcessFacts> select_family(const std::vector<Candidate>& candidates
     return Selection(candidates, query, self).members();
 }
 
+std::set<pid_t> groups_of_members(const std::vector<Candidate>& candidates, const std::vector<ProcessFacts>& members,
+                                  pid_t own_group) {
+    std::set<pid_t> pids;
+    std::set<pid_t> groups;
+    for (const ProcessFacts& member : members) {
+        pids.insert(member.pid);
+        if (member.group > 1 && member.group != own_group) {  // 0: it lies outside of this pid namespace
+            groups.insert(member.group);
+        }
+    }
+    for (const Candidate& candidate : candidates) {
+        if (!candidate.facts.ended && !pids.contains(candidate.facts.pid)) {
+            groups.erase(candidate.facts.group);
+        }
+    }
+    return groups;
+}
+
 }  // namespace ddl::os

@@ -4,6 +4,7 @@
 #include <sys/types.h>
 
 #include <optional>
+#include <set>
 #include <vector>
 
 #include "os/family.hpp"
@@ -19,5 +20,9 @@ struct Candidate {
 // Members in the order of `candidates`, ended ones included. `self` is the process that asks.
 [[nodiscard]] std::vector<ProcessFacts> select_family(const std::vector<Candidate>& candidates,
                                                       const FamilyQuery& query, pid_t self);
+
+// Process groups whose living processes are all members; never the caller's own.
+[[nodiscard]] std::set<pid_t> groups_of_members(const std::vector<Candidate>& candidates,
+                                                const std::vector<ProcessFacts>& members, pid_t own_group);
 
 }  // namespace ddl::os

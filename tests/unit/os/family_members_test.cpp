@@ -116,5 +116,22 @@ TEST(SelectFamily, HandlesHugeProcessCounts) {
     EXPECT_EQ(pids(all, of_serials({0})).size(), static_cast<std::size_t>(kCount));
 }
 
+TEST(GroupsOfMembers, HaveNoLivingStrangerInThem) {
+    std::vector<Candidate> seen;
+    std::vector<ProcessFacts> members;
+    const auto add = [&seen](pid_t group) -> ProcessFacts& {
+        ProcessFacts& facts = seen.emplace_back().facts;
+        facts.pid = static_cast<pid_t>(100 + seen.size());
+        facts.group = group;
+        return facts;
+    };
+    for (const pid_t group : {0, 1, 10, 20, 30, 40}) {
+        members.push_back(add(group));
+    }
+    add(20);
+    add(30).ended = true;
+    EXPECT_EQ(groups_of_members(seen, members, 40), (std::set<pid_t>{10, 30}));
+}
+
 }  // namespace
 }  // namespace ddl::os
