@@ -118,6 +118,13 @@ struct LogPlan {
     std::vector<std::string> stderr_filters;
 };
 
+// How the running job is shown. An endpoint's host is numeric, or empty for loopback; port 0 is any free one.
+struct ViewPlan {
+    std::optional<Endpoint> metrics;
+    std::optional<Endpoint> page;
+    bool live_line = false;  // if stderr is a terminal
+};
+
 struct Supervision {
     int max_restarts = 0;
     std::optional<Duration> restart_window;  // max_restarts count within this time; unset: in the whole job
@@ -165,6 +172,7 @@ struct LaunchPlan {
     Program program;
     Supervision supervision;
     LogPlan logs;
+    ViewPlan views;
     WorkerStore worker_store = WorkerStore::kAgent;
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;
     PortRange store_ports;

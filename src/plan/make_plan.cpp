@@ -143,6 +143,25 @@ void plan_logs(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan.debug_log = asked.text(Flag::kDebugLog);
 }
 
+Result<std::optional<Endpoint>> parse_listen_address(std::string_view text) {
+    if (const Result<int> port = parse_count(text, 0, 65'535)) {
+        return std::optional(Endpoint{"", static_cast<std::uint16_t>(*port)});
+    }
+    const Result<Endpoint> given = parse_endpoint(text, 0);
+    const bool has_port = given && parse_endpoint(text, 1)->port == given->port;
+    if (!has_port || !(is_numeric_address(given->host) || given->host == "localhost")) {
+        return fail(quoted(text) + " is not a port or a numeric address with a port; try 9400 or 0.0.0.0:9400");
+    }
+    return std::optional(Endpoint{given->host == "localhost" ? "" : given->host, given->port});
+}
+
+void plan_views(Asked& asked, const HostFacts& host, ViewPlan& views) {
+    views.metrics = asked.value(Flag::kMetricsPort, views.metrics, parse_listen_address);
+    views.page = asked.value(Flag::kStatusPage, views.page, parse_listen_address);
+    const std::string_view terminal = lookup(host.environment, "TERM").value;
+    views.live_line = !asked.on(Flag::kNoLiveLine) && !terminal.empty() && terminal != "dumb";
+}
+
 void plan_stdin(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (host.stdin_is_terminal && plan.rendezvous.max_nodes == 1) {  // rank 0 reads it: a debugger, a question
         plan.stdin_mode = plan.workers == 1 ? StdinMode::kTerminalForSingleRank : StdinMode::kRank;
@@ -303,6 +322,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     } else {
         asked.refuse(Flag::kLogLevel, level.error().message);
     }
+    plan_views(asked, host, plan.views);
     plan_stdin(asked, host, plan);
     plan_ends(asked, plan);
     judge_no_effect(asked, plan);

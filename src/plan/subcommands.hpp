@@ -28,6 +28,12 @@ struct WriteConfig {
     bool force = false;  // replace a file that is there
 };
 
+// `ddlaunch timeline`: pictures of what --events has written.
+struct WriteTimeline {
+    std::vector<std::string> event_files;
+    std::string output = "timeline";  // without ".json" and ".svg"
+};
+
 // `ddlaunch env`: this machine as a block of text for a bug report.
 struct DescribeMachine {
     std::string version;  // of ddlaunch

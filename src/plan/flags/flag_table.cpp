@@ -111,6 +111,11 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
      "copy stderr lines with such a text to one file"},
     {Flag::kEvents, "events", '\0', "FILE", kOutput, kUsed, kOurs, "append one JSON line per event"},
     {Flag::kResultFile, "result-file", '\0', "FILE", kOutput, kUsed, kOurs, "write how the job ended, as JSON"},
+    {Flag::kMetricsPort, "metrics-port", '\0', "[ADDRESS:]PORT", kOutput, kUsed, kOurs,
+     "serve metrics for Prometheus [on loopback]"},
+    {Flag::kStatusPage, "status-page", '\0', "[ADDRESS:]PORT", kOutput, kUsed, kOurs,
+     "serve a live page of the job [on loopback]"},
+    {Flag::kNoLiveLine, "no-live-line", '\0', "", kOutput, kUsed, kOurs, "no status line on a quiet terminal"},
     {Flag::kQuiet, "quiet", 'q', "", kOutput, kUsed, kOurs, "of ddlaunch's own lines only warnings and errors"},
     {Flag::kVerbose, "verbose", 'v', "", kOutput, kUsed, kOursTyped,
      "also who joined, chosen addresses and ports, votes, each round's timing"},
@@ -219,7 +224,8 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr std::array kInFullOnly = {Flag::kVerbose, Flag::kLogLevel, Flag::kDebugLog};
+constexpr std::array kInFullOnly = {Flag::kMetricsPort, Flag::kStatusPage, Flag::kNoLiveLine,
+                                    Flag::kVerbose,     Flag::kLogLevel,   Flag::kDebugLog};
 
 constexpr bool in_order() {
     for (std::size_t i = 0; i < kFlagCount; ++i) {
