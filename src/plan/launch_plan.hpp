@@ -164,12 +164,22 @@ struct Variable {
     friend bool operator==(const Variable&, const Variable&) = default;
 };
 
+// Whether the workers check the nodes: as all that they do (`ddlaunch test`), or before they become the program.
+enum class NodeTest : std::uint8_t { kNone, kOnly, kFirst };
+
+struct TestPlan {
+    NodeTest when = NodeTest::kNone;
+    std::string fail_on;  // error | warning | never
+    std::string python;   // whose packages are compared; empty: none
+};
+
 struct LaunchPlan {
     RendezvousPlan rendezvous;
     int workers = 1;  // on this node
     std::string role = "default";
     std::string node_name;  // host name for people; never used to find anybody
     Program program;
+    TestPlan test;
     Supervision supervision;
     LogPlan logs;
     ViewPlan views;

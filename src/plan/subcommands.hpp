@@ -39,8 +39,10 @@ struct DescribeMachine {
     std::string version;  // of ddlaunch
 };
 
-// One of the workers that `ddlaunch test` starts.
-struct SelfTestWorker {};
+// One of the workers that `ddlaunch test` or --test-first starts.
+struct SelfTestWorker {
+    std::vector<std::string> words;  // see plan/node_test.hpp
+};
 
 // What `ddlaunch ray` starts on each node: its part of a Ray cluster, and on the first one the user's command.
 struct RayNode {

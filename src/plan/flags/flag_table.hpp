@@ -78,6 +78,8 @@ enum class Flag : std::uint8_t {
     kLogLevel,
     kDebugLog,
     kStrict,
+    kTestFirst,
+    kTestFailOn,
     kDryRun,
     kVersion,
     kHelp,
