@@ -1,0 +1,94 @@
+// A running job as a plain value: its nodes, their ranks, its rounds and what has happened to it.
+//
+// Made on request by core/live; shown by `ddlaunch status`, the metrics and the status page. Every text in it may be
+// a user's: whoever shows it escapes it. Times of day are milliseconds since 1970.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/time.hpp"
+
+namespace ddl::wire {
+
+struct RankStatus {
+    int rank = 0;
+    int local_rank = 0;
+    int pid = 0;
+    std::string state{};                    // running, stopped (state T), finished, failed, ended (as it was told to)
+    std::optional<int> exit_code{};         // 128+n for a signal
+    std::optional<Duration> silent_for{};   // since its last output, or its start; unset: the agent does not see it
+    std::string section{};                  // its open progress sections, "epoch/backward"
+    std::optional<Duration> section_for{};  // in the innermost one; without one, since its last heartbeat
+    std::optional<std::int64_t> step{};
+    std::string stack{};  // only if asked for: "(Python stack): inner < outer"
+};
+
+struct NodeStatus {
+    std::string name{};
+    std::string address{};
+    std::string state{};   // running, finished, stopping, waiting, spare, leaving, lost, left
+    bool answered = true;  // false: nothing is known of its ranks
+    bool coordinator = false;
+    int group_rank = -1;  // -1: it has no part in the round
+    int base_rank = -1;
+    int workers = 0;
+    int pid = 0;  // of its agent
+    std::string logs{};
+    std::vector<RankStatus> ranks{};
+};
+
+struct RoundStatus {
+    std::uint64_t generation = 0;
+    int restart_count = 0;
+    int nodes = 0;
+    int world_size = 0;
+    std::int64_t began_ms = 0;
+    std::optional<std::int64_t> ended_ms{};
+    std::string outcome{};  // running, failed, changed (its membership), finished, stopped
+    std::string why{};
+};
+
+struct Happening {
+    std::string event{};  // node_joined, node_left, node_lost, waiting, round_stopping, hang, restart, steered
+    std::string text{};
+    std::string host{};  // that it is about; empty: none
+    std::optional<int> rank{};
+    std::string cause{};          // of a restart: exited, signalled, start_failed, node_lost, out_of_memory, hung
+    std::optional<int> status{};  // exit code or signal, by cause
+    std::uint64_t generation = 0;
+    std::int64_t time_ms = 0;
+};
+
+struct JobStatus {
+    std::string job_id{};
+    std::string endpoint{};  // empty: a job of one node
+    std::string program{};
+    std::string state{};    // gathering, running, stopping, over, no_coordinator (only the asked node is listed)
+    std::string waiting{};  // for what, unless it runs
+    std::string store{};    // "h0:31368"
+    std::uint64_t generation = 0;
+    int world_size = 0;
+    int restart_count = 0;
+    int max_restarts = 0;
+    int min_nodes = 1;
+    int max_nodes = 1;
+    std::optional<int> resized_to{};
+    std::int64_t began_ms = 0;
+    std::int64_t time_ms = 0;
+    std::vector<NodeStatus> nodes{};    // by group rank, then the others
+    std::vector<RoundStatus> rounds{};  // the oldest first; the last 200
+    std::vector<Happening> history{};   // likewise
+};
+
+// How code in an agent's loop asks: run::Driver::status_source(). `done` is called once, from the loop and never from
+// within the call, after 3 s at the latest; not at all if the loop ends first. It costs each node one message.
+using StatusSource = std::function<void(std::function<void(const JobStatus&)> done)>;
+
+// One line of JSON whose keys are the members' names; durations are seconds, with "_s" behind the name.
+[[nodiscard]] std::string status_json(const JobStatus& status);
+
+}  // namespace ddl::wire
