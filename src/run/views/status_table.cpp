@@ -1,0 +1,299 @@
+#include "run/views/status_table.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include "base/node_list.hpp"
+#include "os/wall_clock.hpp"
+#include "run/views/view_text.hpp"
+
+namespace ddl::run {
+namespace {
+
+constexpr std::string_view kBold = "1";
+constexpr std::string_view kDim = "2";
+constexpr std::string_view kRed = "1;31";
+constexpr std::string_view kGreen = "32";
+constexpr std::string_view kYellow = "33";
+constexpr std::size_t kShownHappenings = 8;
+
+enum Column : std::uint8_t { kNode, kAddress, kRank, kPid, kState, kLastOutput, kStep, kSection, kColumns };
+constexpr std::array<const char*, kColumns> kHeadings = {"NODE",  "ADDRESS",     "RANK", "PID",
+                                                         "STATE", "LAST OUTPUT", "STEP", "SECTION"};
+
+struct TableRow {
+    std::array<std::string, kColumns> cells;
+    std::string_view stack;
+};
+
+std::string_view colour_of(std::string_view state) {
+    if (state.starts_with("failed") || state == "lost" || state == "no answer" || state == "no_coordinator") {
+        return kRed;
+    }
+    return state == "running" || state == "finished" ? kGreen : state == "spare" || state == "left" ? kDim : kYellow;
+}
+
+// Lines of coloured pieces, cut at the terminal's edge.
+class Screen {
+public:
+    explicit Screen(const TableStyle& style) : style_(style) {
+    }
+    Screen& add(std::string_view piece, std::string_view colour = {}, bool whole = false) {
+        std::string shown = plain_text(piece);
+        if (style_.width > 0 && !whole) {
+            shown = cut_to_columns(shown, style_.width - std::min(column_, style_.width));
+        }
+        column_ += columns_of(shown);
+        text_ += style_.colour && !colour.empty() ? filled("\x1b[{}m{}\x1b[0m", {colour, shown}) : shown;
+        return *this;
+    }
+    void move_to(std::size_t column) {
+        column = std::max(column_, style_.width > 0 ? std::min(column, style_.width) : column);
+        text_.append(column - column_, ' ');
+        column_ = column;
+    }
+    void end_line() {
+        text_ += '\n';
+        column_ = 0;
+        ++lines_;
+    }
+    [[nodiscard]] std::size_t lines() const {
+        return lines_;
+    }
+    [[nodiscard]] const std::string& text() const {
+        return text_;
+    }
+
+private:
+    const TableStyle& style_;
+    std::string text_;
+    std::size_t column_ = 0;
+    std::size_t lines_ = 0;
+};
+
+// The least and the greatest of some numbers.
+struct NumberRange {
+    std::int64_t least = INT64_MAX;
+    std::int64_t most = INT64_MIN;
+
+    void take_steps(const wire::NodeStatus& node) {
+        for (const wire::RankStatus& rank : node.ranks) {
+            least = std::min(least, rank.step.value_or(least));
+            most = std::max(most, rank.step.value_or(most));
+        }
+    }
+    [[nodiscard]] std::string text() const {
+        return filled(least > most ? "" : least == most ? "{}" : "{}-{}", {least, most});
+    }
+};
+
+std::string duration_text(Duration time) {
+    return span_text(time / std::chrono::milliseconds(1));
+}
+
+TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank) {
+    TableRow row;
+    row.cells[kNode] = node.name;
+    row.cells[kRank] = std::to_string(rank.rank);
+    row.cells[kPid] = std::to_string(rank.pid);
+    const int code = rank.exit_code.value_or(0);
+    row.cells[kState] = filled(code == 0 ? "{}" : "{} ({})", {rank.state, code});
+    row.cells[kLastOutput] = rank.silent_for ? duration_text(*rank.silent_for) + " ago" : "";
+    row.cells[kStep] = rank.step ? std::to_string(*rank.step) : "";
+    row.cells[kSection] = rank.section;
+    if (rank.section_for) {
+        row.cells[kSection] +=
+            filled(rank.section.empty() ? "heartbeat {} ago" : " for {}", {duration_text(*rank.section_for)});
+    }
+    row.stack = rank.stack;
+    return row;
+}
+
+TableRow node_row(const wire::NodeStatus& node) {
+    TableRow row;
+    row.cells[kNode] = node.name;
+    row.cells[kAddress] = node.address;
+    if (node.base_rank >= 0) {
+        row.cells[kRank] = NumberRange{node.base_rank, std::int64_t{node.base_rank} + node.workers - 1}.text();
+    }
+    row.cells[kState] = node.answered || node.state == "lost" || node.state == "left" ? node.state : "no answer";
+    std::optional<Duration> silent;
+    for (const wire::RankStatus& rank : node.ranks) {
+        silent = std::max(silent, rank.silent_for);
+        if (rank.state == "failed" || rank.state == "stopped") {
+            row.cells[kState] = filled("{}: rank {}", {rank.state, rank.rank});
+        }
+    }
+    row.cells[kLastOutput] = silent ? duration_text(*silent) + " ago" : "";
+    NumberRange steps;
+    steps.take_steps(node);
+    row.cells[kStep] = steps.text();
+    return row;
+}
+
+std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room) {
+    std::vector<TableRow> rows;
+    for (const wire::NodeStatus& node : status.nodes) {
+        const std::size_t first = rows.size();
+        for (const wire::RankStatus& rank : node.ranks) {
+            rows.push_back(rank_row(node, rank));
+        }
+        if (node.ranks.empty()) {
+            rows.push_back(node_row(node));
+        }
+        rows[first].cells[kAddress] = node.address;
+    }
+    if (rows.size() <= room) {
+        return rows;
+    }
+    rows.clear();
+    for (const bool healthy : {false, true}) {
+        for (const wire::NodeStatus& node : status.nodes) {
+            if (TableRow row = node_row(node); (colour_of(row.cells[kState]) == kGreen) == healthy) {
+                rows.push_back(std::move(row));
+            }
+        }
+    }
+    return rows;
+}
+
+// Columns that are empty throughout are left out.
+void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t room) {
+    std::array<std::size_t, kColumns + 1> starts{};
+    for (std::size_t column = 0; column < kColumns; ++column) {
+        std::size_t width = 0;
+        for (const TableRow& row : rows) {
+            width = std::max(width, columns_of(plain_text(row.cells[column])));
+        }
+        starts[column + 1] = starts[column];
+        if (width > 0) {
+            starts[column + 1] += std::max(width, columns_of(kHeadings[column])) + 2;
+            screen.move_to(starts[column]);
+            screen.add(kHeadings[column], kBold);
+        }
+    }
+    screen.end_line();
+    const std::size_t shown = rows.size() <= room ? rows.size() : room - 1;
+    for (std::size_t i = 0; i < shown; ++i) {
+        const bool repeats = i > 0 && rows[i - 1].cells[kNode] == rows[i].cells[kNode];
+        for (std::size_t column = 0; column < kColumns; ++column) {
+            if (const std::string& cell = rows[i].cells[column]; !cell.empty()) {
+                screen.move_to(starts[column]);
+                screen.add(cell, column == kState ? colour_of(cell) : column != kNode ? "" : repeats ? kDim : kBold);
+            }
+        }
+        screen.end_line();
+        if (!rows[i].stack.empty()) {
+            screen.add("    ").add(rows[i].stack, {}, true).end_line();
+        }
+    }
+    if (shown < rows.size()) {
+        screen.add(filled("and {} more nodes", {rows.size() - shown}), kDim).end_line();
+    }
+}
+
+std::string round_summary(const wire::JobStatus& status) {
+    std::int64_t nodes = 0;
+    std::int64_t running = 0;
+    for (const wire::NodeStatus& node : status.nodes) {
+        nodes += node.group_rank >= 0 && node.state != "lost" && node.state != "left" ? 1 : 0;
+        for (const wire::RankStatus& rank : node.ranks) {
+            running += rank.state == "running" ? 1 : 0;
+        }
+    }
+    return filled("round {}, {} of {} running on {}",
+                  {status.generation, running, counted_text(status.world_size, "rank"), counted_text(nodes, "node")});
+}
+
+void draw_summary(Screen& screen, const wire::JobStatus& status) {
+    const auto fact = [&screen](const char* name, std::string_view text, std::string_view colour = {}) {
+        if (!text.empty()) {
+            screen.add(name, kDim).move_to(10);
+            screen.add(text, colour).end_line();
+        }
+    };
+    screen.add("job " + status.job_id, kBold).add("  ");
+    screen.add(status.state == "no_coordinator" ? "no coordinator" : status.state, colour_of(status.state));
+    screen.add(filled(", started {} ago", {span_text(status.time_ms - status.began_ms)})).end_line();
+    fact("program", status.program);
+    fact("now", status.generation > 0 ? round_summary(status) : "");
+    fact("waiting", status.waiting, kYellow);
+    fact("restarts", filled("{} of {} allowed", {status.restart_count, status.max_restarts}));
+    fact("resized", status.resized_to ? "to " + counted_text(*status.resized_to, "node") : "");
+    std::vector<std::string> lost;
+    std::vector<std::string> leaving;
+    for (const wire::NodeStatus& node : status.nodes) {
+        if (node.state == "lost" || node.state == "leaving") {
+            (node.state == "lost" ? lost : leaving).push_back(node.name);
+        }
+        if (node.coordinator && !status.endpoint.empty()) {
+            fact("endpoint", filled(status.store.empty() ? "{}, coordinator {}" : "{}, coordinator {}, store {}",
+                                    {status.endpoint, node.name, status.store}));
+        }
+    }
+    fact("logs", status.nodes.empty() ? "" : status.nodes.front().logs);
+    fact("lost", node_list_text(lost), kRed);
+    fact("leaving", node_list_text(leaving), kYellow);
+    screen.end_line();
+}
+
+void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t most, bool whole) {
+    std::vector<const wire::Happening*> notable;
+    for (const wire::Happening& one : status.history) {
+        const bool routine = one.event == "waiting" || one.event == "round_stopping" ||
+                             (one.event == "node_joined" && one.generation == 0);
+        if (!routine) {
+            notable.push_back(&one);
+        }
+    }
+    if (notable.empty()) {
+        return;
+    }
+    screen.end_line();
+    screen.add("TIME      ROUND  EVENT", kBold);
+    screen.add(filled(notable.size() > most ? " (the last {} of {})" : "", {most, notable.size()})).end_line();
+    for (std::size_t i = notable.size() - std::min(most, notable.size()); i < notable.size(); ++i) {
+        const wire::Happening& one = *notable[i];
+        const std::int64_t age = status.time_ms - one.time_ms;
+        constexpr std::int64_t kDayMs = 86'400'000;
+        screen.add(age >= kDayMs ? filled("{}d ago", {age / kDayMs})
+                                 : os::time_of_day(os::WallTime(std::chrono::milliseconds(one.time_ms))));
+        screen.move_to(10);
+        screen.add(std::to_string(one.generation)).move_to(17);
+        std::string name = one.event;
+        std::replace(name.begin(), name.end(), '_', ' ');
+        screen.add(name, name == "node lost" || name == "hang" ? kRed : name == "restart" ? kYellow : "").move_to(30);
+        screen.add(one.text.empty() ? one.host : one.text, {}, whole).end_line();
+    }
+}
+
+}  // namespace
+
+std::string status_table(const wire::JobStatus& status, const TableStyle& style) {
+    Screen top(style);
+    Screen bottom(style);
+    draw_summary(top, status);
+    const bool unlimited = style.height == 0;
+    draw_history(bottom, status, unlimited ? kShownHappenings : std::min(kShownHappenings, style.height / 6),
+                 unlimited);
+    const std::size_t taken = top.lines() + bottom.lines() + 2;  // the headings, and the cursor's line
+    const std::size_t room = unlimited ? SIZE_MAX : std::max(style.height, taken + 2) - taken;
+    draw_rows(top, table_rows(status, room), room);
+    return top.text() + bottom.text();
+}
+
+std::string status_line(const wire::JobStatus& status) {
+    std::string line = filled("ddlaunch {} | ", {span_text(status.time_ms - status.began_ms)});
+    if (status.state != "running") {
+        return line + plain_text(status.waiting.empty() ? status.state : status.waiting);
+    }
+    line += round_summary(status);
+    NumberRange steps;
+    for (const wire::NodeStatus& node : status.nodes) {
+        steps.take_steps(node);
+    }
+    line += steps.text().empty() ? "" : " | step " + steps.text();
+    return line + (status.restart_count > 0 ? " | " + counted_text(status.restart_count, "restart") : "");
+}
+
+}  // namespace ddl::run
