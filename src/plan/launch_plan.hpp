@@ -116,6 +116,7 @@ struct LogPlan {
     std::string prefix_template;     // of tee'd lines, ${role_name} ${local_rank} ${rank} ${hostname} open
     std::vector<std::string> stdout_filters;
     std::vector<std::string> stderr_filters;
+    int kept_rounds = 0;  // --keep-logs; 0: all
 };
 
 // How the running job is shown. An endpoint's host is numeric, or empty for loopback; port 0 is any free one.
@@ -204,6 +205,7 @@ struct LaunchPlan {
     std::string result_file;                                  // --result-file; empty: none
     std::string debug_log;                                    // --debug-log; empty: none
     std::string error_file;  // where whoever started us wants to read why we failed; empty: nowhere
+    bool gather_events = false;
     bool exit_code_class = false;
     std::string store_compat = "auto";     // auto | 1.13 | 2.1: opcode table of pre-2.2 clients
     std::vector<std::string> store_allow;  // --store-allow: CIDRs, or "any"

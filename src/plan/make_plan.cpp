@@ -138,6 +138,12 @@ void plan_logs(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     logs.stdout_filters = parse_text_list(asked.text(Flag::kDuplicateStdoutFilters));
     logs.stderr_filters = parse_text_list(asked.text(Flag::kDuplicateStderrFilters));
     plan.events_file = asked.text(Flag::kEvents);
+    plan.gather_events = asked.on(Flag::kGatherEvents);
+    if (plan.gather_events && plan.events_file.empty()) {
+        asked.refuse(Flag::kGatherEvents, "needs --events FILE");
+    }
+    logs.kept_rounds =
+        asked.value(Flag::kKeepLogs, 0, [](std::string_view text) { return parse_count(text, 1, 1'000'000); });
     plan.result_file = asked.text(Flag::kResultFile);
     plan.error_file = lookup(host.environment, "TORCHELASTIC_ERROR_FILE").value;
     plan.debug_log = asked.text(Flag::kDebugLog);

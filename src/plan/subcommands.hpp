@@ -39,6 +39,19 @@ struct DescribeMachine {
     std::string version;  // of ddlaunch
 };
 
+// `ddlaunch status`, `stop`, `drain` and `resize`.
+struct AskJob {
+    std::string verb;
+    std::string node;  // to drain
+    int nodes = 0;     // to resize to
+    std::string job;   // an endpoint, or the id of a job on this machine; empty: whichever runs here
+    std::string job_id;
+    std::string token_file;
+    bool watch = false;
+    bool json = false;
+    bool stacks = false;
+};
+
 // One of the workers that `ddlaunch test` or --test-first starts.
 struct SelfTestWorker {
     std::vector<std::string> words;  // see plan/node_test.hpp

@@ -301,9 +301,10 @@ struct Refused {
 
 // One line for people on every node: who is missing from a forming round (about every 10 s), why a round was restarted.
 struct Notice {
-    std::string text;      // "2 of 4 nodes: n0, n1; missing 2; 590 s left"
-    bool warning = false;  // it is about something that is wrong
-    bool common = false;   // all nodes are told the same: on a console that they share one line is enough
+    std::string text;              // "2 of 4 nodes: n0, n1; missing 2; 590 s left"
+    bool warning = false;          // it is about something that is wrong
+    bool common = false;           // all nodes are told the same: on a console that they share one line is enough
+    std::optional<Death> cause{};  // of the restart that it announces, without its texts
 
     friend bool operator==(const Notice&, const Notice&) = default;
 };
@@ -465,10 +466,20 @@ struct Redirect {
     friend bool operator==(const Redirect&, const Redirect&) = default;
 };
 
-struct Message
-    : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone, CheckpointWish,
-            StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver, Lease, Propose, StepOrder,
-            Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable, StillRunning, StoreClients, Quiet, WhoRuns> {
+// ---- beside membership ----------------------------------------------------------------------------------------
+
+// A piece of a question, an order or an answer about the running job (wire/live_word.hpp). core::Node never sees one.
+struct Aside {
+    std::string piece;
+    bool more = false;
+
+    friend bool operator==(const Aside&, const Aside&) = default;
+};
+
+struct Message : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone,
+                       CheckpointWish, StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver,
+                       Lease, Propose, StepOrder, Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable,
+                       StillRunning, StoreClients, Quiet, WhoRuns, Aside> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

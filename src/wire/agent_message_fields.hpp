@@ -219,6 +219,13 @@ void fields(Archive& archive, Notice& v) {
     archive("text", v.text);
     archive.since("warning", v.warning);
     archive.since("common", v.common);
+    archive.since("cause", v.cause);
+}
+
+template <class Archive>
+void fields(Archive& archive, Aside& v) {
+    archive("piece", v.piece);
+    archive("more", v.more);
 }
 
 template <class Archive>

@@ -21,6 +21,7 @@ struct RankStatus {
     std::string state{};                    // running, stopped (state T), finished, failed, ended (as it was told to)
     std::optional<int> exit_code{};         // 128+n for a signal
     std::optional<Duration> silent_for{};   // since its last output, or its start; unset: the agent does not see it
+    bool stdout_seen = true;                // false: its stdout bypasses the agent, so only stderr counts as output
     std::string section{};                  // its open progress sections, "epoch/backward"
     std::optional<Duration> section_for{};  // in the innermost one; without one, since its last heartbeat
     std::optional<std::int64_t> step{};

@@ -109,7 +109,10 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
      "copy stdout lines with such a text to one file"},
     {Flag::kDuplicateStderrFilters, "duplicate-stderr-filters", '\0', "TEXT,...", kOutput, kUsed, kTorchrun,
      "copy stderr lines with such a text to one file"},
+    {Flag::kKeepLogs, "keep-logs", '\0', "N", kOutput, kUsed, kOurs, "keep the logs of the last N rounds only [all]"},
     {Flag::kEvents, "events", '\0', "FILE", kOutput, kUsed, kOurs, "append one JSON line per event"},
+    {Flag::kGatherEvents, "gather-events", '\0', "", kOutput, kUsed, kOurs,
+     "all nodes' events go into the coordinator's file"},
     {Flag::kResultFile, "result-file", '\0', "FILE", kOutput, kUsed, kOurs, "write how the job ended, as JSON"},
     {Flag::kMetricsPort, "metrics-port", '\0', "[ADDRESS:]PORT", kOutput, kUsed, kOurs,
      "serve metrics for Prometheus [on loopback]"},
@@ -228,8 +231,8 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr std::array kInFullOnly = {Flag::kMetricsPort, Flag::kStatusPage, Flag::kNoLiveLine,
-                                    Flag::kVerbose,     Flag::kLogLevel,   Flag::kDebugLog};
+constexpr std::array kInFullOnly = {Flag::kMetricsPort, Flag::kStatusPage, Flag::kNoLiveLine, Flag::kVerbose,
+                                    Flag::kLogLevel,    Flag::kDebugLog,   Flag::kKeepLogs,   Flag::kGatherEvents};
 
 constexpr bool in_order() {
     for (std::size_t i = 0; i < kFlagCount; ++i) {
