@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <array>
+#include <filesystem>
 #include <optional>
 
 #include <CLI/App.hpp>
@@ -17,6 +18,7 @@
 #include "cli/ray_words.hpp"
 #include "plan/config/config_questions.hpp"
 #include "plan/flags/grammar.hpp"
+#include "plan/host_facts.hpp"
 #include "plan/launchers/accelerate_conversion.hpp"
 #include "plan/quoted.hpp"
 #include "plan/shell_words.hpp"
@@ -194,6 +196,48 @@ Result<Command> parse_ray(const std::vector<std::string>& words, const std::vect
     return command;
 }
 
+Result<Command> parse_ask_job(const std::vector<std::string>& words) {
+    plan::AskJob wish;
+    const std::string& verb = wish.verb = words.front();
+    CLI::App app("Ends a running job, as a SIGTERM to each of its nodes does.", "ddlaunch " + verb);
+    if (verb == "status") {
+        app.description("Shows a running job: its nodes, its ranks, and what has happened to it.");
+        app.add_flag("--watch", wish.watch, "again every 2 s, until the job ends");
+        app.add_flag("--json", wish.json, "one line of JSON for each job");
+        app.add_flag("--stacks", wish.stacks, "also what each rank is doing");
+    } else if (verb == "drain") {
+        app.description("Takes a node out of a running job, which goes on without it.");
+        app.add_option("NODE", wish.node, "its name, address or group rank")->required();
+    } else if (verb == "resize") {
+        app.description("Sets how many nodes of a running job work. The others wait as spares.");
+        app.add_option("N", wish.nodes, "within the job's --nnodes MIN:MAX")->required();
+    }
+    app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", wish.job,
+                   "HOST:PORT, or the id of a job here [the job on this machine]");
+    app.add_option("--rdzv-id,--rdzv_id", wish.job_id, "only the job with this id")->type_name("ID");
+    app.add_option("--token-file", wish.token_file, "the job's token [DDLAUNCH_TOKEN]")->type_name("FILE");
+    if (std::optional<Result<Command>> other = read_by(app, {words.begin() + 1, words.end()}, verb)) {
+        return std::move(*other);
+    }
+    return wish;
+}
+
+// Some commands came later than programs of their names, which are still launched.
+bool is_no_program(const std::string& word, const std::vector<std::string>& environment) {
+    for (const plan::Flag flag : {plan::Flag::kModule, plan::Flag::kNoPython}) {
+        if (plan::parse_boolean(plan::lookup(environment, plan::variable_name(flag)).value).value_or(false)) {
+            return false;
+        }
+    }
+    std::error_code none;
+    return !std::filesystem::is_regular_file(word, none) && !std::filesystem::exists(word + "/__main__.py", none);
+}
+
+bool asks_a_job(const std::string& word, const std::vector<std::string>& environment) {
+    return (word == "status" || word == "stop" || word == "drain" || word == "resize") &&
+           is_no_program(word, environment);
+}
+
 // The command that the first word names; a program's name is none of these.
 std::string take_command(std::vector<std::string>& words) {
     constexpr std::array<std::string_view, 9> kCommands = {"ray",  kRayNode, "store",         "config", "env",
@@ -218,6 +262,9 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
     std::vector<std::string> words(all.begin() + (all.empty() ? 0 : 1), all.end());
     if (const std::optional<plan::Launcher> link = plan::launcher_of_file(all.empty() ? "" : all.front())) {
         return parse_launcher({*link, "", std::move(words)}, {}, environment, yaml);
+    }
+    if (!words.empty() && asks_a_job(words.front(), environment)) {
+        return parse_ask_job(words);
     }
     const std::string command = take_command(words);
     if (command == "store") {

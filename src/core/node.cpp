@@ -60,6 +60,10 @@ std::optional<Instant> Node::next_deadline() const {
                      probe_ ? probe_->answer_by : std::nullopt});
 }
 
+std::optional<Overview> Node::overview() const {
+    return coordinator_ ? std::optional(coordinator_->overview()) : std::nullopt;
+}
+
 // ---- what comes in ----------------------------------------------------------------------------------------------
 
 void Node::route(const NodeEvent& event) {
@@ -116,6 +120,10 @@ void Node::route(const NodeEvent& event) {
         [this, is_probe](const CallSaid& e) { is_probe(e) ? on_probe_answer(e.message) : to_election(e); },
         [this, is_probe](const CallDown& e) { is_probe(e) && probe_->answer_by ? fail_for_port() : to_election(e); },
         [this](const MayLeadUntil& e) { to_coordinator(e); },
+        [this](const Resized& e) {
+            resized_to_ = e.nodes;
+            to_coordinator(e);
+        },
         [this](const RoundWritten& e) { to_coordinator(e); },
         [this](const auto& decision_of_a_service) { to_election(decision_of_a_service); },
     };
@@ -230,6 +238,7 @@ void Node::work() {
     };
     for (; !queue_.empty(); queue_.pop_front()) {
         if (const auto* for_agent = std::get_if<AgentEvent>(&queue_.front())) {
+            chronicle_.on_event(*for_agent, now_);
             perform_all(agent_.step(*for_agent, now_));
         } else if (const auto* for_election = std::get_if<ElectionEvent>(&queue_.front())) {
             perform_all(election_->step(*for_election, now_));
@@ -241,12 +250,16 @@ void Node::work() {
                 end_probe();
                 to_election(standing);
             }
+            for (const wire::Happening& news : coordinator_->news()) {
+                chronicle_.note(news, now_);
+            }
             perform_all(std::move(effects));
         }
     }
 }
 
 void Node::perform(AgentEffect&& effect) {
+    chronicle_.on_effect(effect, now_);
     const Cases cases{
         [this](ToCoordinator& e) { tell_coordinator(std::move(e.message)); },
         [this](DropSession& /*e*/) {
@@ -346,6 +359,9 @@ void Node::lead(Lead office) {
     office.predecessor.excused |= std::exchange(link_.leader_leaves, false) || now_ < suspended_until_;
     coordinator_ = std::make_unique<Coordinator>(std::move(settings), election_->mandate(office), now_);
     greeted_ = false;
+    if (resized_to_) {
+        to_coordinator(Resized{*resized_to_});
+    }
     to_coordinator(PeerArrived{PeerId::kLocal, ""});
     to_agent(SessionUp{"", true});
     if (!office.predecessor.rounds.empty()) {

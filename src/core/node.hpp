@@ -22,8 +22,10 @@
 #include "core/agent/agent.hpp"
 #include "core/election/election.hpp"
 #include "core/election/endpoint_probe.hpp"
+#include "core/live/chronicle.hpp"
 #include "core/node_events.hpp"
 #include "core/rounds/coordinator_events.hpp"
+#include "core/rounds/overview.hpp"
 
 namespace ddl::core {
 
@@ -46,6 +48,13 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     [[nodiscard]] bool coordinates() const {
         return coordinator_ != nullptr;
+    }
+    [[nodiscard]] std::optional<Overview> overview() const;  // if it coordinates
+    [[nodiscard]] std::optional<int> resized_to() const {
+        return resized_to_;
+    }
+    [[nodiscard]] Chronicle& chronicle() {
+        return chronicle_;
     }
 
 private:
@@ -99,6 +108,8 @@ private:
     bool greeted_ = false;       // the coordinator here, by the agent here
     bool finished_ = false;      // the agent here: its vote has gone with its last word
     Instant suspended_until_{};  // a lease from when this process went on after it had been stopped
+    Chronicle chronicle_;
+    std::optional<int> resized_to_;  // also for a later coordinator here
     Link link_;
     std::map<PeerId, Caller> callers_;
     std::vector<NodeEffect> when_idle_;  // ends the connections of a coordinator that has stepped down

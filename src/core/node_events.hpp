@@ -13,6 +13,7 @@
 #include "core/agent/agent_events.hpp"
 #include "core/election/calls.hpp"
 #include "core/election/office_events.hpp"
+#include "core/rounds/coordinator_events.hpp"
 
 namespace ddl::core {
 
@@ -63,7 +64,7 @@ struct LinkDown {
 struct NodeTime {};
 struct NodeEvent : OneOf<AgentEvent, OwnsEndpoint, PortOpened, EndpointElsewhere, PortTaken, PortArrived, PortSaid,
                          PortGone, LinkUp, LinkSaid, LinkDown, CallUp, CallSaid, CallDown, WonElection, FollowLeader,
-                         MayLeadUntil, LeadLost, RoundWritten, NodeTime> {
+                         MayLeadUntil, LeadLost, RoundWritten, Resized, NodeTime> {
     using OneOf::OneOf;
     NodeEvent() = default;
     NodeEvent(const NodeEvent&);

@@ -44,7 +44,7 @@ Driver::Driver(const plan::LaunchPlan& plan, DriverParts parts, Console& console
                [this](core::AgentEvent event) { happened(std::move(event)); }),
       tracer_(loop_, channel_, [this](core::AgentEvent event) { happened(std::move(event)); }),
       rendezvous_(loop_, plan, parts_.estate.nonce, parts_.credentials,
-                  {.happened = [this](core::NodeEvent event) { happened(std::move(event)); },
+                  {.happened = [this](core::NodeEvent event) { live_.filter(std::move(event)); },
                    .store_client = [this](int fd, std::string bytes) { store_.adopt(fd, std::move(bytes)); },
                    .warn = [this](const std::string& text) { console_.warn(text); },
                    .say = [this](const core::Say& said) { perform(said); },
@@ -54,6 +54,8 @@ Driver::Driver(const plan::LaunchPlan& plan, DriverParts parts, Console& console
                            arm();
                        }}),
       node_(make_node()),
+      journal_(plan, node_, parts_.events, files_),
+      live_(live_parts()),
       terminal_(STDIN_FILENO) {
     parts_.events.write_through(files_);
 #if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
@@ -148,6 +150,41 @@ core::Node Driver::make_node() {
     return {std::move(settings), now};
 }
 
+LiveParts Driver::live_parts() {
+    const auto leave = [this] {
+        if (!stop_signals_.any() && !exit_code_) {  // a second signal would kill
+            pass_signal(SIGTERM);
+            work();
+        }
+    };
+    return {loop_,
+            plan_,
+            node_,
+            rendezvous_,
+            journal_,
+            parts_.events,
+            pump_,
+            channel_,
+            static_cast<bool>(parts_.lifeline),
+            [this](core::NodeEvent event) { happened(std::move(event)); },
+            [this](const std::string& text) { say_once(text); },
+            leave};
+}
+
+wire::StatusSource Driver::status_source() {
+    return [this](std::function<void(const wire::JobStatus&)> done) {
+        live_.ask(std::move(done));
+    };
+}
+
+// What all nodes know: on a console that they share, the coordinator says it.
+void Driver::say_once(const std::string& text) {
+    if (node_.coordinates() || !(plan_.rendezvous.one_console || parts_.lifeline)) {
+        pump_.end_line();
+        console_.note(text);
+    }
+}
+
 void Driver::step(const core::NodeEvent& event) {
     const Instant now = os::now();
     const auto tell = [this, now](const auto& passed) {
@@ -166,6 +203,8 @@ void Driver::step(const core::NodeEvent& event) {
     if (parts_.debug_log.is_open()) {
         parts_.debug_log.step(event, now, effects);
     }
+    live_.flush_events();
+    journal_.write_news();
     for (const core::NodeEffect& effect : effects) {
         std::visit([this](const auto& e) { perform(e); }, effect);
         if (told) {
@@ -341,27 +380,27 @@ void Driver::perform(const core::CloseStore& /*effect*/) {
 }
 
 // launcher.log lies beside this node's workers' logs.
-void Driver::begin_log(const core::StartWorkers& effect) {
+std::string Driver::begin_log(const core::StartWorkers& effect) {
     if (!console_.has_file()) {
-        return;
+        return "";
     }
     plan::RankPlace place;
     place.generation = effect.assignment.generation.number();
     place.group_rank = effect.assignment.group_rank;
     place.job_id = effect.job_id;
-    const std::string folder = LogFiles(plan_.logs.directory, plan_.node_name).node_directory(place);
+    std::string folder = LogFiles(plan_.logs.directory, plan_.node_name).node_directory(place);
     const std::shared_ptr<ByteSink> file =
         files_.append(folder + "/launcher.log", "log files below " + plan_.logs.directory);
     console_.begin_round(place.generation, [file](std::string_view lines) { file->write(lines); });
+    return folder;
 }
 
 void Driver::perform(const core::StartWorkers& effect) {
     const wire::Assignment& round = effect.assignment;
-    parts_.events.begin_round(round.generation.number());
-    begin_log(effect);
-    parts_.events.write(
-        "round",
-        {{"restart_count", round.restart_count}, {"group_rank", round.group_rank}, {"world_size", round.world_size}});
+    journal_.begin_round(effect, begin_log(effect));
+    if (plan_.rendezvous.max_nodes > 1) {
+        say_once(journal_.round_line(round));
+    }
     if (!round.serves_store) {
         store_.withdraw();
     } else if (auto served = store_.serve(round.store_clients, round.world_size); !served) {
@@ -432,7 +471,7 @@ void Driver::perform(const core::Report& effect) {
         console_.print(failure_report(over, *reported_exit_code_));
     }
     if (!plan_.result_file.empty()) {
-        files_.replace(result_text(plan_.result_file, over, parts_.result_file));
+        files_.replace(result_text(plan_.result_file, over, parts_.result_file, live_.whole_history()));
     }
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));
@@ -441,6 +480,8 @@ void Driver::perform(const core::Report& effect) {
 
 void Driver::perform(const core::Finish& effect) {
     exit_code_ = reported_exit_code_.value_or(effect.exit_code);
+    live_.flush_events(true);
+    parts_.events.divert(nullptr);
     rendezvous_.close_when_sent();
 }
 

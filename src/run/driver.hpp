@@ -22,6 +22,7 @@
 #include "os/signals.hpp"
 #include "os/terminal.hpp"
 #include "plan/launch_plan.hpp"
+#include "run/live/live_job.hpp"
 #include "run/output/console.hpp"
 #include "run/output/debug_lines.hpp"
 #include "run/output/debug_log.hpp"
@@ -59,6 +60,7 @@ public:
 
     // Blocks until this node's part of the job is over; returns the process's exit code.
     [[nodiscard]] int run();
+    [[nodiscard]] wire::StatusSource status_source();
 
 private:
     void put(core::NodeEvent event);
@@ -66,6 +68,8 @@ private:
     void work();
     void step(const core::NodeEvent& event);
     [[nodiscard]] core::Node make_node();
+    [[nodiscard]] LiveParts live_parts();
+    void say_once(const std::string& text);
     void arm();
     void alarm();
     void signal_ready();
@@ -76,7 +80,7 @@ private:
     void watch_guard();
     void guard_ended();
 
-    void begin_log(const core::StartWorkers& round);
+    [[nodiscard]] std::string begin_log(const core::StartWorkers& round);  // its folder; empty: none
 
     void perform(const core::PrepareStore& effect);
     void perform(const core::CloseStore& effect);
@@ -119,6 +123,8 @@ private:
     Tracer tracer_;
     Rendezvous rendezvous_;
     core::Node node_;
+    Journal journal_;
+    LiveJob live_;
     os::TerminalSettings terminal_;
     core::StopSignals stop_signals_;  // for the time after core's part
     std::unique_ptr<net::Watch> signal_watch_;

@@ -87,6 +87,7 @@ DDL_FIELDS(WonElection, term, address, last, until, after_outage, leases_over)
 DDL_FIELDS(FollowLeader, term, leader)
 DDL_FIELDS(MayLeadUntil, until)
 DDL_FIELDS(LeadLost, why)
+DDL_FIELDS(Resized, nodes)
 DDL_FIELDS(RoundWritten, generation, written)
 
 // ---- effects --------------------------------------------------------------------------------------------------------

@@ -1,6 +1,7 @@
 #include "core/rounds/coordinator.hpp"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 
 #include "base/text.hpp"
@@ -27,6 +28,7 @@ Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> 
 }
 
 std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, Instant now) {
+    job_.news.clear();
     if (now - std::exchange(job_.now, now) > longest_pause(job_.settings.terms.lease)) {
         leases_.excuse_all(now);
     }
@@ -39,6 +41,8 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         }
     } else if (const auto* gone = std::get_if<PeerGone>(&event)) {
         on_gone(gone->peer, gone->why);
+    } else if (const auto* resized = std::get_if<Resized>(&event)) {
+        on_resized(resized->nodes);
     } else if (std::holds_alternative<TimePassed>(event)) {
         on_time();
     } else {
@@ -66,6 +70,24 @@ std::optional<Instant> Coordinator::next_deadline() const {
 
 LeadsIn Coordinator::standing() const {
     return {mandate_->is_interim() ? 0 : mandate_->term(), job_.has_opened()};
+}
+
+Overview Coordinator::overview() const {
+    constexpr std::array<const char*, std::variant_size_v<Phase>> kStates = {"gathering", "running", "stopping", "over",
+                                                                             "over"};
+    Overview view = overview_of(job_, history_.places(), kStates.at(phase_.index()));
+    view.status.restart_count = policy_.restart_count();
+    view.status.waiting = is<Gathering>() || is<Stopping>() ? progress_text() : "";
+    view.can_hand_over = history_.has_begun() && mandate_->successor(job_);
+    return view;
+}
+
+// A round that is being agreed on opens as it is, and is then asked to change.
+void Coordinator::on_resized(int nodes) {
+    job_.resized_to = nodes;
+    if (auto* round = in<Running>()) {
+        round->growth.on_resized(job_, round->checkpoint);
+    }
 }
 
 // ---- messages ---------------------------------------------------------------------------------------------------
@@ -177,6 +199,9 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
         return;
     }
     absences_.note_present(hello.node.name);
+    if (job_.settings.terms.max_nodes > 1) {
+        job_.note("node_joined", job_.roster.at(id), "joined");
+    }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());
     job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
                                 mandate_->is_interim()});
@@ -368,9 +393,11 @@ void Coordinator::on_gone(PeerId id, const std::string& how) {
 }
 
 void Coordinator::note_loss(const Peer& peer, const std::string& why) {
+    const bool in_order = peer.leaving || peer.finished;
+    job_.note(in_order ? "node_left" : "node_lost", peer, in_order ? "left" : "was lost: " + why);
     mandate_->on_gone(peer);
     proposal_.reset();
-    if (peer.leaving || peer.finished) {
+    if (in_order) {
         return;
     }
     if (is<Gathering>()) {
@@ -407,7 +434,8 @@ void Coordinator::on_time() {
         round->stragglers.on_time(job_);
         round->silence.on_time(job_);
         if (round->growth.on_time(job_, round->checkpoint)) {
-            stop_round(StopReason::kMembership, "the job grows: " + roster_text());
+            stop_round(StopReason::kMembership,
+                       (round->growth.shrinks(job_) ? "the job shrinks: " : "the job grows: ") + roster_text());
         }
     }
     end_if_too_few_can_come();
@@ -417,7 +445,8 @@ void Coordinator::on_time() {
     }
     if ((is<Gathering>() || is<Stopping>()) && notice_at_ <= job_.now) {
         notice_at_ = job_.now + kNoticeInterval;
-        job_.notify_all(progress_text());
+        job_.news.push_back({"waiting", progress_text()});
+        job_.notify_all(job_.news.back().text);
     }
 }
 
@@ -486,9 +515,9 @@ void Coordinator::open_round() {
     mandate_->on_opened(round);
     history_.note_opened(round.config, round.order);
     settlement_ = Settlement(job_.now);
-    phase_.emplace<Running>(
-        Running{round.config, Growth(job_.settings, static_cast<int>(round.order.size()), history_.largest_round()),
-                RoundSilence(job_.now)});
+    phase_.emplace<Running>(Running{round.config,
+                                    Growth(job_, static_cast<int>(round.order.size()), history_.largest_round()),
+                                    RoundSilence(job_.now)});
     for (auto& [id, peer] : job_.roster) {
         peer.survivor_of = -1;
     }
@@ -509,6 +538,9 @@ void Coordinator::open_round() {
         }
     }
     admission_.compare_programs(job_, round.order);
+    if (job_.resized_to) {
+        on_resized(*job_.resized_to);
+    }
 }
 
 // A spare may be all that is left of a job: it must know whom to ask, and how much of the budget is used.
@@ -559,7 +591,8 @@ void Coordinator::count_loss(const std::optional<wire::Death>& loss) {
 }
 
 void Coordinator::announce(RestartPolicy::Decision decision) {
-    decision.over ? end_job(std::move(*decision.over)) : job_.notify_all(decision.text);
+    decision.over ? end_job(std::move(*decision.over))
+                  : job_.notify_all(wire::Notice{decision.text, false, true, decision.cause});
 }
 
 void Coordinator::end_if_too_few_can_come() {

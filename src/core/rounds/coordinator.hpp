@@ -40,6 +40,7 @@
 #include "core/rounds/growth.hpp"
 #include "core/rounds/job.hpp"
 #include "core/rounds/leases.hpp"
+#include "core/rounds/overview.hpp"
 #include "core/rounds/proposal.hpp"
 #include "core/rounds/round_history.hpp"
 #include "core/rounds/round_silence.hpp"
@@ -55,6 +56,10 @@ public:
     [[nodiscard]] std::vector<CoordinatorEffect> step(const CoordinatorEvent& event, Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     [[nodiscard]] LeadsIn standing() const;
+    [[nodiscard]] Overview overview() const;
+    [[nodiscard]] const std::vector<wire::Happening>& news() const {  // of the last step
+        return job_.news;
+    }
 
 private:
     struct Running {
@@ -92,6 +97,7 @@ private:
     void on_unable(PeerId id, const wire::Unable& unable);
     void on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict);
     void on_gone(PeerId id, const std::string& how);
+    void on_resized(int nodes);
     void on_time();
 
     void welcome(PeerId id, const wire::Hello& hello);

@@ -47,8 +47,12 @@ struct PeerGone {  // also of PeerId::kLocal, when the local agent finishes
     PeerId peer{};
     std::string why;
 };
+struct Resized {  // by `ddlaunch resize`: rounds have so many nodes at most, between MIN and MAX
+    int nodes = 0;
+};
 struct TimePassed {};
-struct CoordinatorEvent : OneOf<PeerArrived, PeerSaid, PeerGone, MayLeadUntil, RoundWritten, VoterEnded, TimePassed> {
+struct CoordinatorEvent
+    : OneOf<PeerArrived, PeerSaid, PeerGone, MayLeadUntil, RoundWritten, VoterEnded, Resized, TimePassed> {
     using OneOf::OneOf;
 };
 

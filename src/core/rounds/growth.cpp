@@ -8,20 +8,35 @@
 
 namespace ddl::core {
 
-Growth::Growth(const CoordinatorSettings& settings, int nodes, int largest_round) {
-    if (nodes >= settings.terms.max_nodes) {
+Growth::Growth(const Job& job, int nodes, int largest_round) : nodes_(nodes) {
+    if (nodes >= job.most_nodes()) {
         vacancy_ = Vacancy::kFull;
-    } else if (settings.scale_up == plan::ScaleUp::kNever && nodes >= largest_round) {
+    } else if (job.settings.scale_up == plan::ScaleUp::kNever && nodes >= largest_round && !job.resized_to) {
         vacancy_ = Vacancy::kForbidden;
     }
 }
 
 void Growth::on_newcomer(Job& job, Checkpoint& checkpoint) {
-    constexpr auto kDebounce = std::chrono::seconds(1);
-    constexpr auto kPatience = std::chrono::seconds(5);
-    if (vacancy_ != Vacancy::kFree) {
+    if (vacancy_ == Vacancy::kFree) {
+        plan_change(job, checkpoint);
+    }
+}
+
+void Growth::on_resized(Job& job, Checkpoint& checkpoint) {
+    if (vacancy_ == Vacancy::kFinishing) {
         return;
     }
+    vacancy_ = nodes_ < job.most_nodes() ? Vacancy::kFree : Vacancy::kFull;
+    if (shrinks(job) || (vacancy_ == Vacancy::kFree && job.roster.count_ready() > 0)) {
+        plan_change(job, checkpoint);
+    } else {
+        grow_at_.reset();
+    }
+}
+
+void Growth::plan_change(Job& job, Checkpoint& checkpoint) {
+    constexpr auto kDebounce = std::chrono::seconds(1);
+    constexpr auto kPatience = std::chrono::seconds(5);
     if (job.settings.scale_up == plan::ScaleUp::kAtCheckpoint) {
         grow_at_ = grow_at_.value_or(job.now + job.settings.scale_up_deadline);
         checkpoint.request(job, *grow_at_);
@@ -52,7 +67,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
         job.say(Severity::kWarning,
                 "node " + job.roster.at(id).node().name + " waits as a spare, as --nnodes is 1" + advice);
     } else {
-        tell("all " + std::to_string(settings.terms.max_nodes) + " nodes are taken: this node waits as a spare");
+        tell("all " + std::to_string(job.most_nodes()) + " nodes are taken: this node waits as a spare");
     }
 }
 
@@ -78,7 +93,8 @@ bool Growth::on_time(Job& job, Checkpoint& checkpoint) {
     if (take_if_due(ask_again_at_, job.now) && grow_at_) {
         checkpoint.request(job, *grow_at_);
     }
-    return take_if_due(grow_at_, job.now) && job.roster.count_ready() > 0;  // the newcomers may have left again
+    // The newcomers may have left again.
+    return take_if_due(grow_at_, job.now) && (shrinks(job) || job.roster.count_ready() > 0);
 }
 
 std::optional<Instant> Growth::next_deadline() const {

@@ -22,9 +22,18 @@ void Job::say(Severity severity, std::string text) {
 }
 
 void Job::notify_all(const std::string& text, bool warning) {
+    notify_all(wire::Notice{text, warning, true});
+}
+
+void Job::note(const char* event, const Peer& about, const std::string& what) {
+    const std::string name = name_of(about);
+    news.push_back({event, "node " + name + " " + what, name});
+}
+
+void Job::notify_all(const wire::Notice& notice) {
     for (const auto& [id, peer] : roster) {
         if (peer.hello) {
-            send(id, wire::Notice{text, warning, true});
+            send(id, notice);
         }
     }
 }

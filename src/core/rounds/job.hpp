@@ -5,11 +5,13 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "core/rounds/coordinator_events.hpp"
 #include "core/rounds/roster.hpp"
+#include "wire/job_status.hpp"
 
 namespace ddl::core {
 
@@ -21,7 +23,12 @@ struct Job {
     Roster roster{};
     Generation generation{};  // of this coordinator's current or last round
     std::vector<CoordinatorEffect> effects{};
+    std::vector<wire::Happening> news{};  // of this step, for the node's chronicle
+    std::optional<int> resized_to{};
 
+    [[nodiscard]] int most_nodes() const {  // in a round
+        return resized_to.value_or(settings.terms.max_nodes);
+    }
     [[nodiscard]] bool has_opened() const {
         return generation.counter > 0;
     }
@@ -30,6 +37,8 @@ struct Job {
     void send(PeerId peer, wire::Message message);
     void say(Severity severity, std::string text);                   // on this node
     void notify_all(const std::string& text, bool warning = false);  // on every node
+    void notify_all(const wire::Notice& notice);
+    void note(const char* event, const Peer& about, const std::string& what);
 
     [[nodiscard]] std::string name_of(const Peer& peer) const;  // with its address where others have the same name
     [[nodiscard]] std::string names_of(const std::vector<PeerId>& ids) const;

@@ -47,6 +47,9 @@ std::vector<std::string> store_clients(const Job& job, const std::vector<Candida
 }
 
 std::vector<Candidate> ready_candidates(const Job& job) {
+    // Workers that have sat out a round as spares hold an old state: nobody is to copy it.
+    const bool survivors = std::any_of(job.roster.begin(), job.roster.end(),
+                                       [](const auto& entry) { return entry.second.survivor_of >= 0; });
     std::vector<Candidate> all;
     for (const auto& [id, peer] : job.roster) {
         if (!peer.ready) {
@@ -55,7 +58,8 @@ std::vector<Candidate> ready_candidates(const Job& job) {
         const bool local = id == PeerId::kLocal;
         const wire::NodeFacts& node = peer.node();
         const bool reachable = local || !node.announced_address.empty() || node.connection_address == peer.address;
-        all.push_back({id, node, local, reachable, peer.survivor_of, peer.kept});
+        all.push_back({id, node, local, reachable, peer.survivor_of,
+                       survivors && peer.survivor_of < 0 ? std::nullopt : peer.kept});
         if (job.settings.terms.backend == "static" && (local || node.requested_rank == 0)) {
             // The workers' store is at the endpoint's own port.
             all.back().facts.requested_rank = local ? std::optional(0) : std::nullopt;
@@ -68,7 +72,7 @@ std::vector<Candidate> ready_candidates(const Job& job) {
 
 Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation, int restart_count) {
     std::vector<Candidate> order =
-        place(ready_candidates(job), history.places(), static_cast<std::size_t>(job.settings.terms.max_nodes));
+        place(ready_candidates(job), history.places(), static_cast<std::size_t>(job.most_nodes()));
     const auto size = static_cast<int>(order.size());
     const bool takes_part =
         std::any_of(order.begin(), order.end(), [](const Candidate& node) { return node.peer == PeerId::kLocal; });

@@ -55,9 +55,10 @@ public:
     }
 
     struct Decision {
-        std::optional<wire::JobOver> over;  // unset: another round, counted if it is to be counted
-        Duration delay{};                   // before that round
-        std::string text;                   // "restart 2 of 3 within 1 h", "not counted (--free-node-loss)"
+        std::optional<wire::JobOver> over;   // unset: another round, counted if it is to be counted
+        Duration delay{};                    // before that round
+        std::string text;                    // "restart 2 of 3 within 1 h", "not counted (--free-node-loss)"
+        std::optional<wire::Death> cause{};  // as wire::Notice has it
     };
 
     // A round has ended by failure. `deaths`: the first cause first, not empty. `round_age`: since its workers were

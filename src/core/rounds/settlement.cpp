@@ -148,6 +148,11 @@ RestartPolicy::Decision judge_deaths(RestartPolicy& policy, const std::vector<wi
     const wire::Death& first = deaths.front();
     const std::string log = first.log_file.empty() ? "" : " (" + first.node + ":" + first.log_file + ")";
     decision.text = describe_with_error(first) + log + "; " + decision.text;
+    wire::Death& cause = decision.cause.emplace();
+    cause.kind = first.kind;
+    cause.rank = first.rank;
+    cause.node = first.node;
+    cause.status = first.status;
     return decision;
 }
 

@@ -50,7 +50,27 @@ void EventLog::write(const std::string& name, const std::vector<std::pair<std::s
     for (const auto& [key, text] : texts) {
         line[key] = text;
     }
-    const std::string bytes = line.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace) + "\n";
+    const std::string text = line.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+    taker_ ? taker_(text) : write_line(text);
+}
+
+void EventLog::write(const wire::Happening& happening) {
+    std::vector<std::pair<std::string, std::int64_t>> numbers;
+    for (const auto& [key, number] : {std::pair("rank", happening.rank), std::pair("status", happening.status)}) {
+        if (number) {
+            numbers.emplace_back(key, *number);
+        }
+    }
+    std::vector<std::pair<std::string, std::string>> texts = {
+        {"host", happening.host}, {"cause", happening.cause}, {"text", happening.text}};
+    std::erase_if(texts, [](const auto& entry) { return entry.second.empty(); });
+    const std::string& event = happening.event;
+    const bool bad = event == "node_lost" || event == "hang" || event == "restart";
+    write(event, numbers, texts, bad ? LogLevel::kWarning : LogLevel::kInfo);
+}
+
+void EventLog::write_line(const std::string& line) {
+    const std::string bytes = line + "\n";
     if (sink_) {
         sink_->write(bytes);
         return;

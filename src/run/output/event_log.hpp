@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <utility>
@@ -14,6 +15,7 @@
 #include "base/result.hpp"
 #include "os/fd.hpp"
 #include "run/output/file_process.hpp"
+#include "wire/job_status.hpp"
 
 namespace ddl::run {
 
@@ -38,8 +40,16 @@ public:
     // texts…}, written whole. Before the first round there is no generation.
     void write(const std::string& name, const std::vector<std::pair<std::string, std::int64_t>>& numbers,
                const std::vector<std::pair<std::string, std::string>>& texts = {}, LogLevel level = LogLevel::kInfo);
+    void write(const wire::Happening& happening);
+
+    // From now on write() gives its lines, without their ends, to `taker`. An empty one: to the file again.
+    void divert(std::function<void(const std::string&)> taker) {
+        taker_ = std::move(taker);
+    }
+    void write_line(const std::string& line);
 
 private:
+    std::function<void(const std::string&)> taker_;
     os::Fd file_;  // until write_through()
     std::string path_;
     std::unique_ptr<ByteSink> sink_;

@@ -8,7 +8,7 @@
 //   kOpen     path, …                                           kAnswer + descriptor: error or "", its size; for the
 //                                                               second path with the next number, …
 //   kLook     the words of LookAt                               kAnswer: the words of Seen
-//   kRemove   folder                                            kDone
+//   kRemove   folder, one to remove if empty or ""              kDone
 //
 // Pure. Both ends are forks of one program, so there are no versions.
 #pragma once

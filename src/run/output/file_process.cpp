@@ -148,13 +148,13 @@ void FileProcess::replace(const FileText& file) {
     stream->close();
 }
 
-void FileProcess::remove_directory(const std::string& path) {
+void FileProcess::remove_directory(const std::string& path, const std::string& then_if_empty) {
     if (path.empty()) {
         return;
     }
     start();
     const std::uint32_t number = next_number_++;
-    if (send({Kind::kRemove, number, {path}})) {
+    if (send({Kind::kRemove, number, {path, then_if_empty}})) {
         jobs_[number] = Job{path, path, {}, std::nullopt, nullptr};
     }
 }

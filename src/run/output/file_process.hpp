@@ -72,7 +72,7 @@ public:
 
     // Done some time before finish() returns; a failure is a warning.
     void replace(const FileText& file);
-    void remove_directory(const std::string& path);
+    void remove_directory(const std::string& path, const std::string& then_if_empty = "");
 
     // The following wait for an answer. nullopt: none came in time.
     // Makes the folders and removes the files, of which each folder has one. "" or what went wrong.

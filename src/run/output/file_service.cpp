@@ -106,6 +106,7 @@ private:
                 break;
             case Kind::kRemove:
                 os::remove_private_directory(request.words.at(0));
+                ::rmdir(request.words.at(1).c_str());
                 say({Kind::kDone, number, {""}});
                 break;
             default:

@@ -52,6 +52,7 @@ struct WorkerLogs {
     std::array<std::unique_ptr<Channel>, 2> channels;  // stdout, stderr; null: not through a pipe
     std::string stderr_file;                           // where stderr goes straight into a file
     std::int64_t stderr_start = 0;
+    SeenOutput seen;
     std::optional<bool> folder_is_ready;  // for the worker that is to be opened next; nullopt: nobody has looked
 };
 
@@ -181,6 +182,8 @@ struct LogPump::Impl {
             logs.stderr_file = path;
             logs.stderr_start = (*opened)->size;
         }
+        logs.seen.own_files.push_back(err ? STDERR_FILENO : STDOUT_FILENO);
+        logs.seen.has_stdout |= !err;
         return std::move((*opened)->file);
     }
 
@@ -357,6 +360,7 @@ Result<WorkerStreams> LogPump::open(const plan::RankPlace& place) {
     drain(place.local_rank);  // of the process that had this place before
     WorkerLogs& logs = impl_->workers[place.local_rank];
     logs.channels = {};
+    logs.seen = {os::now(), {}, false};
     logs.stderr_file.clear();
     WorkerStreams streams;
     if (!logs.folder_is_ready) {
@@ -442,6 +446,16 @@ Instant LogPump::last_output() const {
         }
     }
     return impl_->last_output;
+}
+
+SeenOutput LogPump::seen_output(int local_rank) const {
+    const WorkerLogs& logs = impl_->workers[local_rank];
+    SeenOutput seen = logs.seen;
+    seen.has_stdout |= logs.channels[0] != nullptr;
+    for (const std::unique_ptr<Channel>& channel : logs.channels) {
+        seen.last = channel ? std::max(seen.last, channel->read_at) : seen.last;
+    }
+    return seen;
 }
 
 core::UsualSilence& LogPump::usual_silence() {

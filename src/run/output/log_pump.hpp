@@ -40,6 +40,12 @@ struct WorkerStreams {
     std::string stderr_log;  // path of the log that is to have all of its stderr; empty: none
 };
 
+struct SeenOutput {
+    Instant last{};              // of what came through a pipe; else the worker's start
+    std::vector<int> own_files;  // the worker's descriptors that lead straight into its log files
+    bool has_stdout = false;     // in one way or the other
+};
+
 class LogPump {
 public:
     // `warn` gets one line for each kind of trouble that the job survives (log files, console), once per pump.
@@ -71,6 +77,7 @@ public:
 
     // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.
     [[nodiscard]] Instant last_output() const;
+    [[nodiscard]] SeenOutput seen_output(int local_rank) const;  // of a worker that was opened
 
     // Hears all output that passes through here; the caller begins and ends its rounds, and looks.
     [[nodiscard]] core::UsualSilence& usual_silence();

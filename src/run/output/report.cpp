@@ -284,6 +284,25 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
             {"told_to_end", death.told_to_end}};
 }
 
+// With the keys of its event.
+nlohmann::ordered_json json_of(const wire::Happening& happening) {
+    nlohmann::ordered_json entry{{"event", happening.event},
+                                 {"time", os::iso_time(os::WallTime(std::chrono::milliseconds(happening.time_ms)))},
+                                 {"generation", happening.generation},
+                                 {"text", happening.text}};
+    for (const auto& [key, text] : {std::pair("host", happening.host), std::pair("cause", happening.cause)}) {
+        if (!text.empty()) {
+            entry[key] = text;
+        }
+    }
+    for (const auto& [key, number] : {std::pair("rank", happening.rank), std::pair("status", happening.status)}) {
+        if (number) {
+            entry[key] = *number;
+        }
+    }
+    return entry;
+}
+
 }  // namespace
 
 std::string verdict(const wire::JobOver& over, int reported) {
@@ -315,7 +334,7 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
     return report + verdict(over, reported);
 }
 
-std::string result_json(const wire::JobOver& over, os::WallTime now) {
+std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past) {
     nlohmann::ordered_json result{{"time", os::iso_time(now)},           {"exit_code", over.exit_code},
                                   {"origin", origin_name(over.origin)},  {"why", over.why},
                                   {"restart_count", over.restart_count}, {"deaths", nlohmann::ordered_json::array()}};
@@ -325,6 +344,10 @@ std::string result_json(const wire::JobOver& over, os::WallTime now) {
     result["traces"] = nlohmann::ordered_json::array();
     for (const wire::Trace& trace : over.traces) {
         result["traces"].push_back({{"ranks", trace.ranks}, {"what", trace.what}});
+    }
+    result["history"] = nlohmann::ordered_json::array();
+    for (const wire::Happening& happening : past.history) {
+        result["history"].push_back(json_of(happening));
     }
     return result.dump(2, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
 }

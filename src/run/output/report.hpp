@@ -8,6 +8,7 @@
 
 #include "os/wall_clock.hpp"
 #include "wire/agent_message.hpp"
+#include "wire/job_status.hpp"
 
 namespace ddl::run {
 
@@ -21,6 +22,7 @@ namespace ddl::run {
 [[nodiscard]] std::string verdict(const wire::JobOver& over, int reported);
 
 // --result-file: one JSON object (documented in docs/OPERATING.md).
-[[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now());
+[[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
+                                      const wire::JobStatus& past = {});
 
 }  // namespace ddl::run

@@ -35,8 +35,10 @@ Result<std::optional<FileState>> check_result_file(const std::string& path) {
     return state_of(file);
 }
 
-FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start) {
-    return {"--result-file", path, result_json(over) + "\n", over.without_quorum ? at_start : std::nullopt};
+FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start,
+                     const wire::JobStatus& past) {
+    return {"--result-file", path, result_json(over, os::wall_now(), past) + "\n",
+            over.without_quorum ? at_start : std::nullopt};
 }
 
 FileText own_error_text(const std::string& path, const wire::JobOver& over) {

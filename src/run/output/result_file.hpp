@@ -11,6 +11,7 @@
 
 #include "base/result.hpp"
 #include "wire/agent_message.hpp"
+#include "wire/job_status.hpp"
 
 namespace ddl::run {
 
@@ -35,7 +36,7 @@ struct FileText {
 };
 
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,
-                                   const std::optional<FileState>& at_start);
+                                   const std::optional<FileState>& at_start, const wire::JobStatus& past = {});
 
 // As torchrun, in torchelastic's format: the reason, with the whole report.
 [[nodiscard]] FileText own_error_text(const std::string& path, const wire::JobOver& over);

@@ -8,15 +8,12 @@
 #include "os/process.hpp"
 
 namespace ddl::run {
-namespace {
 
 std::uint64_t page_clock() {
     timespec time{};
     ::clock_gettime(CLOCK_MONOTONIC, &time);
     return static_cast<std::uint64_t>(time.tv_sec) * 1000 + static_cast<std::uint64_t>(time.tv_nsec) / 1'000'000;
 }
-
-}  // namespace
 
 ProgressWatch::ProgressWatch(WorkerChannel& channel, Sink sink) : channel_(channel), sink_(std::move(sink)) {
 }

@@ -17,6 +17,8 @@
 
 namespace ddl::run {
 
+[[nodiscard]] std::uint64_t page_clock();  // now, as wire/progress_page.hpp counts
+
 class ProgressWatch {
 public:
     using Sink = std::function<void(std::vector<core::Hung>)>;

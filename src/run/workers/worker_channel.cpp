@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cerrno>
+#include <cstring>
 #include <optional>
 #include <utility>
 #include <vector>
@@ -84,6 +85,13 @@ void WorkerChannel::readable(int fd) {
         }
         return;
     }
+    const auto& magic = wire::kSessionMagic;
+    if (asked_ && workers_.at(fd)->local_rank < 0 && std::memcmp(bytes.data(), magic.data(), magic.size()) == 0) {
+        os::Fd caller = std::move(workers_.at(fd)->fd);
+        drop(fd);
+        asked_(std::move(caller), std::string_view(bytes.data(), static_cast<std::size_t>(count)).substr(magic.size()));
+        return;
+    }
     if (passed) {
         take_memory(*workers_.at(fd), std::move(passed));
     }
@@ -159,8 +167,8 @@ void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
             limits_changed_();
         }
     } else if (const auto* stack = std::get_if<wire::StackTaken>(&message)) {
-        if (stack_came_) {
-            stack_came_(worker.local_rank, *stack);
+        for (const auto& came : stack_came_) {
+            came(worker.local_rank, *stack);
         }
     } else {
         drop(worker.fd.get());  // only agents say the rest

@@ -49,7 +49,11 @@ public:
     // Of all; a worker's helpers may have their own.
     [[nodiscard]] std::vector<SharedPage> pages() const;
     void when_stack_comes(std::function<void(int local_rank, const wire::StackTaken&)> came) {
-        stack_came_ = std::move(came);
+        stack_came_.push_back(std::move(came));
+    }
+    // Takes a connection that opens as a session, with the bytes behind the magic: `ddlaunch status` and its relatives.
+    void when_asked(std::function<void(os::Fd, std::string_view)> asked) {
+        asked_ = std::move(asked);
     }
     void when_limits_change(std::function<void()> changed) {
         limits_changed_ = std::move(changed);
@@ -70,7 +74,8 @@ private:
     net::Loop& loop_;
     Sink sink_;
     std::function<void()> limits_changed_;
-    std::function<void(int, const wire::StackTaken&)> stack_came_;
+    std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
+    std::function<void(os::Fd, std::string_view)> asked_;
     std::string path_;
     os::Fd listener_;
     std::unique_ptr<net::Watch> watch_;

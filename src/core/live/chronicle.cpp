@@ -1,0 +1,186 @@
+#include "core/live/chronicle.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+
+#include "core/rounds/restart_policy.hpp"
+
+namespace ddl::core {
+namespace {
+
+constexpr std::size_t kMostTextBytes = 1024;
+
+std::int64_t ms_of(Instant time) {
+    return time.time_since_epoch() / std::chrono::milliseconds(1);
+}
+
+template <class T>
+void append_bounded(std::vector<T>& all, T one) {
+    if (all.size() == Chronicle::kKept) {
+        all.erase(all.begin());
+    }
+    all.push_back(std::move(one));
+}
+
+template <class T>
+std::vector<T> last_of(const std::vector<T>& all, std::size_t most) {
+    return {all.end() - static_cast<std::ptrdiff_t>(std::min(all.size(), most)), all.end()};
+}
+
+wire::Happening happening_of(const char* event, const wire::Death& cause, const std::string& text) {
+    using wire::DeathKind;
+    constexpr std::array kCauses = {"exited", "signalled", "start_failed", "node_lost", "out_of_memory", "hung"};
+    const bool has_status = cause.kind != DeathKind::kNodeLost && cause.kind != DeathKind::kHung;
+    return {event,
+            text,
+            cause.node,
+            cause.rank < 0 ? std::nullopt : std::optional(cause.rank),
+            kCauses.at(static_cast<std::size_t>(cause.kind)),
+            has_status ? std::optional(cause.status) : std::nullopt};
+}
+
+}  // namespace
+
+void Chronicle::on_event(const AgentEvent& event, Instant now) {
+    if (const auto* said = std::get_if<FromCoordinator>(&event)) {
+        on_message(said->message, now);
+    } else if (const auto* down = std::get_if<SessionDown>(&event)) {
+        welcomed_ = false;
+        stop_round("failed", "lost the coordinator: " + down->why, now);
+    } else if (const auto* started = std::get_if<WorkerStarted>(&event)) {
+        const int local_rank = started->local_rank;
+        rank(local_rank) = {base_rank_ + local_rank, local_rank, started->pid, "running"};
+    } else if (const auto* ended = std::get_if<WorkerEnded>(&event)) {
+        wire::RankStatus& one = rank(ended->local_rank);
+        one.exit_code = ended->status + (ended->signalled ? kExitSignalBase : 0);
+        one.state = ended->stopped ? "ended" : one.exit_code == 0 ? "finished" : "failed";
+    }
+}
+
+void Chronicle::on_message(const wire::Message& message, Instant now) {
+    if (const auto* welcome = std::get_if<wire::Welcome>(&message)) {
+        welcomed_ = true;
+        job_id_ = welcome->job_id;
+    } else if (const auto* stop = std::get_if<wire::Stop>(&message)) {
+        stop_round(stop->reason == wire::StopReason::kFailure ? "failed" : "changed", stop->why, now);
+    } else if (const auto* notice = std::get_if<wire::Notice>(&message); notice != nullptr && notice->cause) {
+        if (!std::exchange(restart_told_, true) && !rounds_.empty() && rounds_.back().outcome == "failed") {
+            rounds_.back().why = notice->text.substr(0, kMostTextBytes);  // the first to be noticed may be a victim
+        }
+        note_cause(*notice->cause, notice->text, now);
+        note(happening_of("restart", *notice->cause, notice->text), now);
+    }
+}
+
+void Chronicle::on_effect(const AgentEffect& effect, Instant now) {
+    if (const auto* start = std::get_if<StartWorkers>(&effect)) {
+        begin_round(*start, now);
+    } else if (const auto* drop = std::get_if<DropSession>(&effect)) {
+        on_event(SessionDown{drop->why}, now);
+    } else if (const auto* report = std::get_if<Report>(&effect)) {
+        const wire::JobOver& over = report->over;
+        if (round_runs()) {
+            wire::RoundStatus& round = rounds_.back();
+            round.ended_ms = ms_of(now);
+            round.outcome = over.exit_code == 0 ? "finished" : over.exit_code == kExitStopped ? "stopped" : "failed";
+            round.why = over.why;
+        }
+        if (!over.deaths.empty()) {
+            note_cause(over.deaths.front(), core::describe(over.deaths.front()), now);
+        }
+    }
+}
+
+void Chronicle::begin_round(const StartWorkers& start, Instant now) {
+    const wire::Assignment& round = start.assignment;
+    stop_round("failed", "no lease was left", now);  // the only end that nobody announces
+    // A new coordinator announces the restart before all nodes have found it.
+    if (!std::exchange(restart_told_, false) && !rounds_.empty() &&
+        round.restart_count > rounds_.back().restart_count) {
+        note({"restart", rounds_.back().why}, now);
+    }
+    append_bounded(rounds_, {round.generation.number(), round.restart_count, round.group_world_size, round.world_size,
+                             ms_of(now), std::nullopt, "running"});
+    base_rank_ = round.base_rank;
+    for (wire::RankStatus& one : ranks_) {
+        one.rank = base_rank_ + one.local_rank;
+    }
+}
+
+void Chronicle::stop_round(const char* outcome, const std::string& why, Instant now) {
+    if (round_runs()) {
+        rounds_.back().ended_ms = ms_of(now);
+        rounds_.back().outcome = outcome;
+        rounds_.back().why = why.substr(0, kMostTextBytes);
+        note({"round_stopping", why}, now);
+    }
+}
+
+void Chronicle::note_cause(const wire::Death& cause, const std::string& text, Instant now) {
+    if (cause.kind == wire::DeathKind::kHung) {
+        note(happening_of("hang", cause, text), now);
+    } else if (cause.kind == wire::DeathKind::kNodeLost) {
+        // A coordinator here has noted it when it happened.
+        for (auto one = history_.rbegin(); one != history_.rend() && one->event != "restart"; ++one) {
+            if (one->event == "node_lost" && one->host == cause.node) {
+                return;
+            }
+        }
+        note({"node_lost", text, cause.node}, now);
+    }
+}
+
+void Chronicle::note(wire::Happening happening, Instant now) {
+    happening.text.resize(std::min(happening.text.size(), kMostTextBytes));
+    happening.generation = rounds_.empty() ? 0 : rounds_.back().generation;
+    happening.time_ms = ms_of(now);
+    if (happening.event == "waiting" && news_ == 0 && !history_.empty() && history_.back().event == "waiting") {
+        history_.pop_back();
+    }
+    append_bounded(history_, std::move(happening));
+    ++news_;
+}
+
+std::vector<wire::Happening> Chronicle::take_news() {
+    return last_of(history_, std::exchange(news_, 0));
+}
+
+void Chronicle::describe(wire::JobStatus& status, std::size_t most, std::int64_t zero_ms) const {
+    status.job_id = job_id_.empty() ? status.job_id : job_id_;
+    status.rounds = last_of(rounds_, most);
+    for (wire::RoundStatus& round : status.rounds) {
+        round.began_ms += zero_ms;
+        round.ended_ms = round.ended_ms ? std::optional(*round.ended_ms + zero_ms) : std::nullopt;
+    }
+    if (status.generation == 0 && !rounds_.empty()) {
+        status.generation = rounds_.back().generation;
+        status.world_size = rounds_.back().world_size;
+        status.restart_count = std::max(status.restart_count, rounds_.back().restart_count);
+    }
+    std::set<std::string> listed;
+    for (const wire::NodeStatus& node : status.nodes) {
+        listed.insert({node.name, node.name + " (" + node.address + ")"});
+    }
+    status.history = last_of(history_, most);
+    for (auto one = status.history.rbegin(); one != status.history.rend(); ++one) {
+        one->time_ms += zero_ms;
+        const bool lost = one->event == "node_lost";
+        if ((lost || one->event == "node_left") && listed.insert(one->host).second) {
+            status.nodes.push_back({.name = one->host, .state = lost ? "lost" : "left", .answered = false});
+        }
+    }
+}
+
+bool Chronicle::round_runs() const {
+    return !rounds_.empty() && !rounds_.back().ended_ms;
+}
+
+wire::RankStatus& Chronicle::rank(int local_rank) {
+    const auto index = static_cast<std::size_t>(local_rank);
+    ranks_.resize(std::max(ranks_.size(), index + 1));
+    return ranks_[index];
+}
+
+}  // namespace ddl::core

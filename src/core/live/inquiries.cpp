@@ -1,0 +1,86 @@
+#include "core/live/inquiries.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "core/deadline.hpp"
+
+namespace ddl::core {
+
+Letters Inquiries::begin(Party asker, const wire::LiveWord& request, Overview view, bool pass_on, Instant now) {
+    using Kind = wire::LiveWord::Kind;
+    constexpr int kAllStacksBytes = 2 << 20;  // the answer shares a connection with the leases
+    constexpr int kStackBytes = 4096;
+    if (open_.size() >= kMostOpen) {
+        return {{asker, {Kind::kRefusal, request.id, "too many are asking at once; try again"}}};
+    }
+    const bool stacks = request.kind == Kind::kStacks;
+    const int stack_bytes = std::min(kStackBytes, kAllStacksBytes / std::max(view.status.world_size, 1));
+    Open& open = open_[++last_id_];
+    open.until = now + std::chrono::seconds((stacks ? 10 : 2) + (pass_on ? 1 : 0));
+    Letters letters;
+    if (request.steers()) {
+        open.answer = {asker, {Kind::kRefusal, request.id, "the coordinator has not answered, but may still do it"}};
+    } else {
+        open.answer = {asker, {.kind = Kind::kAnswer, .id = request.id, .status = std::move(view.status)}};
+        for (std::size_t i = 0; i < view.peers.size(); ++i) {
+            const Party node{Party::Way::kPort, view.peers[i]};
+            open.awaited[node] = i;
+            letters.push_back({node, {Kind::kReport, last_id_, "", stacks && !pass_on ? stack_bytes : 0}});
+        }
+    }
+    if (pass_on) {
+        open.awaited[kRemoteCoordinator] = 0;
+        letters.push_back({kRemoteCoordinator, {request.kind, last_id_, request.text, request.number, "", request.by}});
+    }
+    return letters;
+}
+
+Letters Inquiries::on_answer(Party from, wire::LiveWord answer) {
+    const auto found = open_.find(answer.id);
+    if (found == open_.end() || !found->second.awaited.contains(from)) {
+        return {};
+    }
+    Open& open = found->second;
+    const std::size_t place = open.awaited.extract(from).mapped();
+    if (from == kRemoteCoordinator) {
+        answer.id = open.answer.word.id;
+        open.answer.word = std::move(answer);
+        open.awaited.clear();
+    } else if (!answer.status.nodes.empty()) {
+        wire::JobStatus& status = open.answer.word.status;
+        wire::NodeStatus& node = status.nodes.at(place);
+        wire::NodeStatus& told = answer.status.nodes.front();
+        node.answered = true;
+        node.pid = told.pid;
+        if (answer.status.generation == status.generation) {  // else they are the ranks of another round
+            node.logs = std::move(told.logs);
+            node.ranks = std::move(told.ranks);
+            status.store = answer.status.store;
+        }
+    }
+    return open.awaited.empty() ? Letters{std::move(open_.extract(found).mapped().answer)} : Letters{};
+}
+
+Letters Inquiries::on_time(Instant now) {
+    Letters letters;
+    for (auto one = open_.begin(); one != open_.end();) {
+        if (one->second.until <= now) {
+            letters.push_back(std::move(one->second.answer));
+            one = open_.erase(one);
+        } else {
+            ++one;
+        }
+    }
+    return letters;
+}
+
+std::optional<Instant> Inquiries::next_deadline() const {
+    std::optional<Instant> next;
+    for (const auto& [id, open] : open_) {
+        next = earliest({next, open.until});
+    }
+    return next;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,38 @@
+// Requests that wait for other nodes' answers. Each is answered once, in time, with what has come by then.
+//
+// A coordinator asks every node for its ranks. Another node passes the request on to the coordinator, and tells of
+// itself alone if no answer comes. Owned by run::LiveJob. Pure; membership knows nothing of it.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+
+#include "core/live/letter.hpp"
+#include "core/rounds/overview.hpp"
+
+namespace ddl::core {
+
+class Inquiries {
+public:
+    static constexpr std::size_t kMostOpen = 64;
+
+    // `view`: what this node knows. `pass_on`: it has a coordinator elsewhere.
+    [[nodiscard]] Letters begin(Party asker, const wire::LiveWord& request, Overview view, bool pass_on, Instant now);
+    [[nodiscard]] Letters on_answer(Party from, wire::LiveWord answer);
+    [[nodiscard]] Letters on_time(Instant now);
+    [[nodiscard]] std::optional<Instant> next_deadline() const;
+
+private:
+    struct Open {
+        Letter answer;                         // as it stands
+        std::map<Party, std::size_t> awaited;  // with the place among its nodes
+        Instant until;
+    };
+
+    std::map<std::uint64_t, Open> open_;
+    std::uint64_t last_id_ = 0;
+};
+
+}  // namespace ddl::core

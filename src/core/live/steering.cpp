@@ -1,0 +1,98 @@
+#include "core/live/steering.hpp"
+
+#include "base/node_list.hpp"
+#include "base/text.hpp"
+
+namespace ddl::core {
+namespace {
+
+std::string asked_by(const wire::LiveWord& request) {
+    constexpr std::size_t kMost = 100;
+    return ", as " + printable(request.by.substr(0, kMost)) + " has asked";
+}
+
+Steering::Decision order_for_all(const wire::LiveWord& order, const Overview& view) {
+    Steering::Decision decision{{"steered", order.text}, {}};
+    for (const PeerId peer : view.peers) {
+        decision.orders.push_back({{Party::Way::kPort, peer}, order});
+    }
+    return decision;
+}
+
+Result<Steering::Decision> decide_size(const wire::LiveWord& request, const Overview& view) {
+    const wire::JobStatus& job = view.status;
+    const int nodes = request.number;
+    if (nodes < job.min_nodes || nodes > job.max_nodes) {
+        return fail(std::to_string(nodes) + " is outside the job's --nnodes " + std::to_string(job.min_nodes) + ":" +
+                    std::to_string(job.max_nodes));
+    }
+    std::string text = "the job is resized to " + std::to_string(nodes) + (nodes == 1 ? " node" : " nodes");
+    text += asked_by(request);
+    if (nodes > std::ssize(view.peers)) {
+        text += "; it has only " + std::to_string(view.peers.size()) + " until more are started";
+    }
+    return order_for_all({wire::LiveWord::Kind::kSize, 0, text, nodes}, view);
+}
+
+}  // namespace
+
+Result<Steering::Decision> Steering::decide(const wire::LiveWord& request, const Overview& view) {
+    using Kind = wire::LiveWord::Kind;
+    if (request.kind == Kind::kStop) {
+        stop_ = "the job stops" + asked_by(request);
+        return order_for_all({Kind::kLeave, 0, stop_}, view);
+    }
+    bool ends = !stop_.empty() || view.status.state == "over";
+    for (const wire::NodeStatus& node : view.status.nodes) {
+        ends = ends || node.state == "finished";
+    }
+    if (ends) {
+        return fail("the job is ending");
+    }
+    return request.kind == Kind::kDrain ? drain(request, view) : decide_size(request, view);
+}
+
+Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const Overview& view) {
+    constexpr std::size_t kShown = 16;
+    const std::string& wanted = request.text;
+    std::vector<std::string> names;
+    std::vector<std::size_t> found;
+    int others = 0;
+    for (std::size_t i = 0; i < view.peers.size(); ++i) {
+        const wire::NodeStatus& node = view.status.nodes[i];
+        names.push_back(node.name);
+        if (node.name == wanted || node.name.starts_with(wanted + ".") || node.address == wanted ||
+            (node.group_rank >= 0 && std::to_string(node.group_rank) == wanted)) {
+            found.push_back(i);
+        } else if (node.state != "leaving" && !drained_.contains(view.peers[i])) {
+            ++others;
+        }
+    }
+    if (found.size() != 1) {
+        return fail(found.empty() ? "the job has no node " + wanted + ", but " + node_list_text(names, kShown)
+                                  : "several nodes are called " + wanted + "; give an address or a group rank");
+    }
+    const wire::NodeStatus& node = view.status.nodes[found.front()];
+    if (others < view.status.min_nodes) {
+        return fail("without " + node.name + " the job has fewer nodes than its minimum of " +
+                    std::to_string(view.status.min_nodes) + "; start another one first, or try ddlaunch stop");
+    }
+    if (node.coordinator && !view.can_hand_over) {
+        return fail(node.name + " coordinates the job, and no other node can take over");
+    }
+    const PeerId peer = view.peers[found.front()];
+    drained_.insert(peer);
+    const std::string text = "node " + node.name + " leaves the job" + asked_by(request);
+    return Decision{{"steered", text, node.name},
+                    {{{Party::Way::kPort, peer}, {wire::LiveWord::Kind::kLeave, 0, text}}}};
+}
+
+Letters Steering::standing_orders(PeerId node, std::optional<int> size) const {
+    const Party to{Party::Way::kPort, node};
+    if (!stop_.empty()) {
+        return {{to, {wire::LiveWord::Kind::kLeave, 0, stop_}}};
+    }
+    return size ? Letters{{to, {wire::LiveWord::Kind::kSize, 0, "", *size}}} : Letters{};
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,193 @@
+#include "run/live/job_client.hpp"
+
+#include <dirent.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <array>
+#include <cerrno>
+#include <memory>
+#include <set>
+#include <utility>
+
+#include "base/text.hpp"
+#include "net/agent_sessions.hpp"
+#include "net/timer.hpp"
+#include "net/token_credentials.hpp"
+#include "os/host.hpp"
+#include "os/unix_socket.hpp"
+#include "plan/flags/grammar.hpp"
+
+namespace ddl::run {
+namespace {
+
+constexpr std::uint16_t kUsualPort = 29400;
+
+std::chrono::seconds patience_for(const wire::LiveWord& request) {
+    return std::chrono::seconds(request.kind == wire::LiveWord::Kind::kStacks ? 15 : 5);
+}
+
+// Empty: no agent of this user listens there.
+os::Fd call_agent(const std::string& path, std::chrono::seconds patience) {
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    path.copy(address.sun_path, sizeof address.sun_path - 1);
+    os::Fd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    const timeval limit{patience.count(), 0};
+    ::setsockopt(fd.get(), SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
+    ::setsockopt(fd.get(), SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);
+    struct stat info {};
+    ucred peer{};
+    socklen_t size = sizeof peer;
+    const bool ours = ::lstat(path.c_str(), &info) == 0 && S_ISSOCK(info.st_mode) && info.st_uid == ::geteuid() &&
+                      ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
+                      ::getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == ::geteuid();
+    return ours ? std::move(fd) : os::Fd();
+}
+
+// False: more is to come.
+bool take_answer(wire::LiveReader& reader, const wire::Message& message, Result<wire::LiveWord>& answer) {
+    const auto* piece = std::get_if<wire::Aside>(&message);
+    auto word = reader.take(piece != nullptr ? *piece : wire::Aside());
+    if (!word) {
+        answer = fail("the agent has answered, but " + word.error().message);
+    } else if (*word) {
+        answer = std::move(**word);
+    }
+    return !word || word->has_value();
+}
+
+Result<wire::LiveWord> ask_here(const os::Fd& agent, const wire::LiveWord& request) {
+    Result<wire::LiveWord> answer = fail("the agent on this machine does not answer");
+    const std::string magic(wire::kSessionMagic.begin(), wire::kSessionMagic.end());
+    if (!agent || !os::send_whole(agent.get(), magic + wire::encode(wire::Message(wire::pieces_of(request).front())))) {
+        return answer;
+    }
+    wire::MessageReader messages;
+    wire::LiveReader reader;
+    std::array<char, 16384> bytes{};
+    for (auto message = messages.next(); message; message = messages.next()) {
+        if (*message) {
+            if (take_answer(reader, **message, answer)) {
+                break;
+            }
+        } else if (const ssize_t count = ::recv(agent.get(), bytes.data(), bytes.size(), 0); count > 0) {
+            messages.feed({bytes.data(), static_cast<std::size_t>(count)});
+        } else if (count == 0 || errno != EINTR) {
+            break;
+        }
+    }
+    return answer;
+}
+
+Result<wire::LiveWord> ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
+    Result<std::shared_ptr<const wire::Credentials>> credentials = nullptr;
+    if (const std::string token = std::exchange(request.token, ""); !token.empty()) {
+        credentials = net::token_credentials(token, request.job_id);
+    }
+    if (!credentials) {
+        return fail(credentials.error().message);
+    }
+    const std::string nobody = "no job answers at " + host_and_port(endpoint.host, endpoint.port);
+    Result<wire::LiveWord> answer = fail(nobody);
+    net::Loop loop;
+    wire::LiveReader reader;
+    std::unique_ptr<net::AgentLink> link;
+    const auto end = [&] {
+        link->close_when_sent([] {});
+        loop.stop();
+    };
+    const auto give_up = [&](const std::string& why) {
+        answer = fail(why);
+        end();
+    };
+    net::LinkCallbacks callbacks;
+    callbacks.up = [&](const std::string& /*own*/) {
+        link->send(wire::pieces_of(request).front());
+    };
+    callbacks.received = [&](const wire::Message& message) {
+        if (const auto* refused = std::get_if<wire::Refused>(&message)) {
+            give_up(refused->reason);
+        } else if (take_answer(reader, message, answer)) {
+            end();
+        }
+    };
+    callbacks.down = [&](const std::string& why) {
+        give_up(nobody + " (" + why + ")");
+    };
+    callbacks.retrying = [&](const std::string& why, bool /*nobody_listens*/) {
+        give_up(nobody + " (" + why + "); try it on one of the job's nodes");
+    };
+    callbacks.refused = [&](const std::string& why, bool /*other_job*/) {
+        give_up(why + "; give the token and the --rdzv-id that the job was started with");
+    };
+    net::Timer limit(loop);
+    limit.start(patience_for(request), end);
+    link = std::make_unique<net::AgentLink>(loop, std::vector<net::LinkTarget>{{endpoint.host, endpoint.port}},
+                                            std::move(callbacks), *credentials);
+    loop.run();
+    return answer;
+}
+
+std::set<std::string> agent_sockets() {
+    const std::string folder = os::scratch_base();
+    std::set<std::string> paths;
+    const std::unique_ptr<DIR, int (*)(DIR*)> names(::opendir(folder.c_str()), ::closedir);
+    while (const dirent* const entry = names ? ::readdir(names.get()) : nullptr) {
+        if (const std::string_view name = entry->d_name; name.starts_with("ddlaunch-") && name.ends_with(".sock")) {
+            paths.insert(folder + "/" + std::string(name));
+        }
+    }
+    return paths;
+}
+
+}  // namespace
+
+Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::string& job_id) {
+    const auto endpoints = plan::parse_endpoints(job, kUsualPort).value_or(std::vector<plan::Endpoint>());
+    const std::string first = endpoints.empty() ? job : host_and_port(endpoints.front().host, endpoints.front().port);
+    const wire::LiveWord who{wire::LiveWord::Kind::kIdentify};
+    std::vector<JobAddress> found;
+    std::set<std::string> names;  // several agents of one job may share a machine
+    for (const std::string& path : agent_sockets()) {
+        const os::Fd agent = call_agent(path, patience_for(who));
+        const Result<wire::LiveWord> answer = ask_here(agent, who);
+        if (!answer) {
+            if (agent && job.empty() && job_id.empty()) {  // it may be the one that is meant
+                found.push_back({path, {}, "one that does not answer"});
+            }
+            continue;
+        }
+        const wire::JobStatus& it = answer->status;
+        const std::string name =
+            it.job_id + " (" + it.program + (it.endpoint.empty() ? "" : " at " + it.endpoint) + ")";
+        if ((job.empty() || job == it.job_id || first == it.endpoint) && (job_id.empty() || job_id == it.job_id) &&
+            (names.insert(name).second || it.endpoint.empty())) {
+            found.push_back({path, {}, name});
+        }
+    }
+    if (found.empty() && (job.empty() || endpoints.empty())) {
+        const std::string& wanted = job.empty() ? job_id : job;
+        return fail("no job " + (wanted.empty() ? "" : wanted + " ") +
+                    "of this user runs on this machine; for one elsewhere give its endpoint, HOST:PORT");
+    }
+    return found.empty() ? std::vector<JobAddress>{{"", endpoints, job}} : found;
+}
+
+Result<wire::LiveWord> ask_job(const JobAddress& address, wire::LiveWord request) {
+    Result<wire::LiveWord> answer = fail("no endpoint");
+    if (!address.socket.empty()) {
+        answer = ask_here(call_agent(address.socket, patience_for(request)), request);
+    }
+    for (auto endpoint = address.endpoints.begin(); !answer && endpoint != address.endpoints.end(); ++endpoint) {
+        answer = ask_at(*endpoint, request);
+    }
+    if (answer && answer->kind != wire::LiveWord::Kind::kAnswer) {
+        return fail(answer->text);
+    }
+    return answer;
+}
+
+}  // namespace ddl::run

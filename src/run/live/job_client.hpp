@@ -1,0 +1,27 @@
+// The asking side of `ddlaunch status` and its relatives: finds jobs, and exchanges one word with an agent.
+//
+// Blocks, for a bounded time. On this machine it calls only the sockets of this user's agents.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "base/result.hpp"
+#include "plan/launch_plan.hpp"
+#include "wire/live_word.hpp"
+
+namespace ddl::run {
+
+struct JobAddress {
+    std::string socket{};  // of an agent on this machine; empty: ask at the endpoints
+    std::vector<plan::Endpoint> endpoints{};
+    std::string name{};  // for people
+};
+
+// `job`: an id or an endpoint; both texts may be empty. Jobs on this machine go first. Never an empty list.
+[[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::string& job_id);
+
+// The answer; a refusal is an error. Over the network the request's token is proved, and not sent.
+[[nodiscard]] Result<wire::LiveWord> ask_job(const JobAddress& address, wire::LiveWord request);
+
+}  // namespace ddl::run

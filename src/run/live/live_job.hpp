@@ -1,0 +1,78 @@
+// Carries the words about the running job (wire/live_word.hpp) to and from this agent, and obeys those for it.
+//
+// Owned by Driver. It stands between the sockets and core::Node and takes out what is its own, so membership never
+// learns that somebody has asked. It uses the connections that the job has anyway, and is idle until a word comes.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "core/live/inquiries.hpp"
+#include "core/live/steering.hpp"
+#include "run/live/journal.hpp"
+#include "run/live/local_call.hpp"
+#include "run/live/rank_reports.hpp"
+#include "run/rendezvous.hpp"
+
+namespace ddl::run {
+
+struct LiveParts {
+    net::Loop& loop;
+    const plan::LaunchPlan& plan;
+    core::Node& node;
+    Rendezvous& rendezvous;
+    Journal& journal;
+    EventLog& events;
+    const LogPump& pump;
+    WorkerChannel& channel;
+    bool by_starter;  // then the token may be one that no person knows
+    std::function<void(core::NodeEvent)> happened;
+    std::function<void(const std::string&)> say;
+    std::function<void()> leave;
+};
+
+class LiveJob {
+public:
+    explicit LiveJob(LiveParts parts);
+
+    void filter(core::NodeEvent event);                          // passes on to `happened` what is not its own
+    void ask(std::function<void(const wire::JobStatus&)> done);  // as wire::StatusSource says
+    [[nodiscard]] wire::JobStatus whole_history() const;
+    // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
+    void flush_events(bool last = false);
+
+private:
+    void on_port_said(core::PortSaid said);
+    void on_local_call(os::Fd fd, std::string_view bytes);
+    void on_piece(core::Party from, const wire::Aside& piece);
+    void on_word(core::Party from, wire::LiveWord word);
+    void on_request(core::Party from, const wire::LiveWord& request);
+    void on_event_line(core::Party from, wire::LiveWord word);
+    void obey(core::Party from, const wire::LiveWord& order);
+    void announce(wire::Happening what);
+    void deliver(core::Letters letters);
+    void send(core::Party to, wire::LiveWord word);
+    [[nodiscard]] core::Overview overview() const;
+    [[nodiscard]] bool follows() const;
+
+    LiveParts parts_;
+    Instant began_;
+    core::Inquiries inquiries_;
+    core::Steering steering_;
+    RankReports reports_;
+    net::Timer timer_;
+    std::map<PeerId, core::PortArrived> strangers_;  // at the port; core hears of one when it speaks as an agent
+    std::map<core::Party, wire::LiveReader> readers_;
+    std::map<PeerId, std::unique_ptr<LocalCall>> calls_;
+    std::map<PeerId, std::function<void(const wire::JobStatus&)>> own_questions_;
+    std::uint32_t last_local_ = 0;
+    std::vector<std::string> held_events_;
+};
+
+}  // namespace ddl::run

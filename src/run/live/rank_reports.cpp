@@ -1,0 +1,93 @@
+#include "run/live/rank_reports.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "os/clock.hpp"
+#include "os/wall_clock.hpp"
+#include "run/workers/progress_watch.hpp"
+#include "wire/progress.hpp"
+
+namespace ddl::run {
+namespace {
+
+// Of a file that a worker writes itself. No file server is asked, since it may hang: the descriptor needs no look-up,
+// and cached attributes do.
+Duration time_since_write(int pid, int fd) {
+    const std::string path = "/proc/" + std::to_string(pid) + "/fd/" + std::to_string(fd);
+    struct statx info {};
+    if (::statx(AT_FDCWD, path.c_str(), AT_STATX_DONT_SYNC, STATX_MTIME, &info) != 0) {
+        return Duration::max();
+    }
+    const Duration written = std::chrono::seconds(info.stx_mtime.tv_sec) + Duration(info.stx_mtime.tv_nsec);
+    return std::max<Duration>(os::wall_now().time_since_epoch() - written, Duration::zero());
+}
+
+}  // namespace
+
+RankReports::~RankReports() {
+    if (tracer_) {
+        tracer_->forget();
+    }
+}
+
+void RankReports::complete(Ranks ranks, int stack_bytes, std::function<void(Ranks)> done) {
+    std::vector<TraceTarget> targets;
+    for (wire::RankStatus& rank : ranks) {
+        if (rank.state == "running") {
+            look_at(rank);
+            targets.push_back({rank.local_rank, rank.rank, rank.pid});
+        }
+    }
+    if (stack_bytes <= 0 || targets.empty()) {
+        done(std::move(ranks));
+        return;
+    }
+    if (!tracer_) {
+        tracer_ = std::make_unique<Tracer>(loop_, channel_, [this](const core::AgentEvent& event) {
+            traced(std::get<core::WorkersHung>(event).traces);
+        });
+    }
+    waiting_.push_back({std::move(ranks), stack_bytes, std::move(done)});
+    tracer_->take(targets, {});
+}
+
+void RankReports::look_at(wire::RankStatus& rank) const {
+    rank.state = os::is_stopped(rank.pid) ? "stopped" : "running";
+    const SeenOutput seen = pump_.seen_output(rank.local_rank);
+    rank.stdout_seen = seen.has_stdout;
+    rank.silent_for = os::now() - seen.last;
+    for (const int fd : seen.own_files) {
+        rank.silent_for = std::min(*rank.silent_for, time_since_write(rank.pid, fd));
+    }
+    const wire::ProgressPage* const page = channel_.page(rank.local_rank);
+    if (page == nullptr) {
+        return;
+    }
+    for (const wire::OpenSection& section : wire::read_progress(*page).open) {
+        const std::uint64_t now = page_clock();
+        rank.section.append(rank.section.empty() ? "" : "/").append(section.name);
+        rank.section_for = std::chrono::milliseconds(now - std::min(now, section.since));
+    }
+    if (const std::uint64_t asked = page->steps.asked; asked != 0) {
+        rank.step = static_cast<std::int64_t>(asked - 1);
+    }
+}
+
+void RankReports::traced(const std::vector<wire::Trace>& traces) {
+    for (Waiting& one : std::exchange(waiting_, {})) {
+        for (wire::RankStatus& rank : one.ranks) {
+            for (const wire::Trace& trace : traces) {
+                if (std::binary_search(trace.ranks.begin(), trace.ranks.end(), rank.rank)) {
+                    rank.stack = trace.what.substr(0, static_cast<std::size_t>(one.stack_bytes));
+                }
+            }
+        }
+        one.done(std::move(one.ranks));
+    }
+}
+
+}  // namespace ddl::run

@@ -1,0 +1,83 @@
+#include "wire/job_status.hpp"
+
+#include <algorithm>
+#include <string_view>
+#include <type_traits>
+
+#include "base/unicode.hpp"
+#include "wire/job_status_members.hpp"
+
+namespace ddl::wire {
+namespace {
+
+struct StatusJson {
+    std::string out;
+
+    template <class T>
+    void operator()(const char* name, T& value) {
+        out.append(out.back() == '{' ? "\"" : ",\"").append(name).append("\":");
+        put(value);
+    }
+    template <class T>
+    void put(T& value) {
+        if constexpr (std::is_integral_v<T>) {
+            out += std::to_string(value);
+        } else {
+            out += '{';
+            members(*this, value);
+            out += '}';
+        }
+    }
+    template <class T>
+    void put(std::optional<T>& value) {
+        if (value) {
+            put(*value);
+        } else {
+            out += "null";
+        }
+    }
+    template <class T>
+    void put(std::vector<T>& values) {
+        out += '[';
+        for (T& value : values) {
+            out += out.back() == '[' ? "" : ",";
+            put(value);
+        }
+        out += ']';
+    }
+    void put(bool& value) {
+        out += value ? "true" : "false";
+    }
+    void put(Duration& value) {
+        const auto ms = std::max<std::int64_t>(value / std::chrono::milliseconds(1), 0);
+        out += std::to_string(ms / 1000) + "." + std::to_string(1000 + ms % 1000).substr(1);
+    }
+    // Also escapes what a terminal obeys, and what would end a page's script.
+    void put(std::string& value) {
+        constexpr std::string_view kHex = "0123456789abcdef";
+        out += '"';
+        for (std::string_view rest = value; !rest.empty();) {
+            const Character c = first_character(rest);
+            if (!c.valid) {
+                out += "\\ufffd";
+            } else if (c.value < ' ' || c.value == '<' || (c.value >= 0x7F && c.value < 0xA0)) {
+                out.append("\\u00").append(1, kHex[c.value / 16]).append(1, kHex[c.value % 16]);
+            } else {
+                out.append(c.value == '"' || c.value == '\\' ? "\\" : "").append(rest.substr(0, c.size));
+            }
+            rest.remove_prefix(c.size);
+        }
+        out += '"';
+    }
+};
+
+}  // namespace
+
+std::string status_json(const JobStatus& status) {
+    JobStatus copy = status;
+    StatusJson writer;
+    writer.put(copy);
+    return writer.out;
+}
+
+}  // namespace ddl::wire

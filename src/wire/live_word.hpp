@@ -1,0 +1,68 @@
+// What is said about a running job, between `ddlaunch status` and its relatives, agents and the coordinator.
+//
+// A word travels as text, cut into Aside messages, since a large job's status exceeds one message. The text is the
+// word's members in order, each followed by a comma; docs/PROTOCOL.md has the details. Pure.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.hpp"
+#include "wire/agent_message.hpp"
+#include "wire/job_status.hpp"
+
+namespace ddl::wire {
+
+struct LiveWord {
+    enum class Kind : std::uint8_t {
+        // Requests, to any agent.
+        kIdentify,  // answered at once, with what this agent knows by itself
+        kStatus,
+        kStacks,
+        kStop,
+        kDrain,   // text: the node
+        kResize,  // number: nodes
+        // To whoever has asked, with the id of the question.
+        kAnswer,
+        kRefusal,  // text: why
+        // From the coordinator to an agent.
+        kReport,  // number: bytes of each rank's stack, 0 for none. Answered with a status of one node
+        kLeave,   // text: why
+        kSize,    // number: nodes; text: why
+        // text: a line for --events. A coordinator that gathers none sends it back.
+        kEvent
+    };
+
+    Kind kind = Kind::kIdentify;
+    std::uint64_t id = 0;
+    std::string text{};
+    int number = 0;
+    std::string job_id{};  // of a request: it is for this job only; empty: for any
+    std::string by{};      // of a request: "ann@login1", as the asker says
+    std::string token{};   // of a request at the agent's Unix socket; never passed on
+    JobStatus status{};
+
+    [[nodiscard]] bool is_request() const {
+        return kind <= Kind::kResize;
+    }
+    [[nodiscard]] bool steers() const {
+        return kind >= Kind::kStop && kind <= Kind::kResize;
+    }
+};
+
+[[nodiscard]] std::vector<Aside> pieces_of(LiveWord word);
+
+// Puts one connection's words together again.
+class LiveReader {
+public:
+    // nullopt: more pieces follow. After an error the next piece begins a word.
+    [[nodiscard]] Result<std::optional<LiveWord>> take(const Aside& aside);
+
+private:
+    std::string text_;
+};
+
+}  // namespace ddl::wire
