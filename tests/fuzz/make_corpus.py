@@ -124,6 +124,8 @@ def main():
           b"fsdp_config:\n  fsdp_version: 2\nfp8_config: {override_linear_precision: [yes, no, no]}\n")
     write(corpus / "accelerate_door", "json",
           b"-q\nx.py\n\n{\"distributed_type\": \"NO\", \"dynamo_config\": {\"dynamo_mode\": \"default\"}, \"tpu_vm\": [1.5]}")
+    write(corpus / "live_word", "drain", b"1,4,1,h%2c1,0,job,ann,,")
+    write(corpus / "live_word", "answer", b"1,6," + 120 * b"1,")
     write(corpus / "env_file", "lines", b"# pool\n\nexport A=\"b c\"\nNCCL_DEBUG=INFO\n")
     write(corpus / "config_file", "lines", b"# job\nnnodes: 2:4 # few\nquiet: yes\nenv: A=\"b # c\"\nenv: B='\"'\nrole: 'x y'\n")
     write(corpus / "hostfile", "filter", b"w0@w1:0,2\n# pool\nw0 slots=2\nw1 slots=4 max-slots=8\n")

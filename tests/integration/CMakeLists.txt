@@ -43,6 +43,9 @@ set_property(TEST integration/checkpoint_requested APPEND PROPERTY
   ENVIRONMENT "CHECKPOINT_PROBE_BIN=$<TARGET_FILE:checkpoint_probe>")
 set_property(TEST integration/verdicts APPEND PROPERTY
   ENVIRONMENT "VERDICT_PROBE_BIN=$<TARGET_FILE:verdict_probe>")
+add_executable(live_probe workers/live_probe.cpp)
+target_link_libraries(live_probe PRIVATE ddlaunch::worker ddl_options)
+set_property(TEST integration/live APPEND PROPERTY ENVIRONMENT "LIVE_PROBE_BIN=$<TARGET_FILE:live_probe>")
 add_executable(hang_probe workers/hang_probe.cpp)
 target_link_libraries(hang_probe PRIVATE ddlaunch::worker_static ddl_options)
 set_property(TEST integration/hangs APPEND PROPERTY ENVIRONMENT "HANG_PROBE_BIN=$<TARGET_FILE:hang_probe>")

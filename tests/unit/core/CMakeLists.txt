@@ -28,4 +28,4 @@ ddl_unit_test(step_agreement_test
   SOURCES step_agreement_random_test.cpp step_agreement_test.cpp
   LINKS ddl_core Threads::Threads)
 
-ddl_unit_test(membership_parts_test SOURCES election_parts_test.cpp round_parts_test.cpp LINKS ddl_core)
+ddl_unit_test(membership_parts_test SOURCES election_parts_test.cpp live_test.cpp round_parts_test.cpp LINKS ddl_core)

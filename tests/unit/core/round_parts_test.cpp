@@ -138,7 +138,7 @@ TEST(Checkpoint, IsSharedAndFailsWithoutAnswers) {
 TEST(Growth, IsPutOffByEachNewcomerButNotForEver) {
     Job job = job_of(2, true);
     Checkpoint checkpoint;
-    Growth growth(job.settings, 2, 2);
+    Growth growth(job, 2, 2);
     for (; job.now < second(5); job.now += 500ms) {
         growth.on_newcomer(job, checkpoint);
         EXPECT_EQ(growth.next_deadline(), std::min(job.now + 1s, second(5)));
@@ -147,6 +147,19 @@ TEST(Growth, IsPutOffByEachNewcomerButNotForEver) {
     growth.freeze();
     growth.on_newcomer(job, checkpoint);
     EXPECT_FALSE(growth.next_deadline());
+}
+
+TEST(Growth, AResizeEndsTheRoundUnlessItIsTakenBack) {
+    Job job = job_of(3, true);
+    Checkpoint checkpoint;
+    Growth growth(job, 3, 3);
+    for (const int nodes : {2, 3, 4, 2}) {
+        job.resized_to = nodes;
+        growth.on_resized(job, checkpoint);
+        EXPECT_EQ(growth.next_deadline().has_value(), nodes == 2);
+    }
+    job.now = second(1);
+    EXPECT_TRUE(growth.on_time(job, checkpoint));
 }
 
 TEST(Stragglers, NamesANodeThatDoesNotEvenAnswer) {

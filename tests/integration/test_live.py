@@ -1,0 +1,256 @@
+"""`ddlaunch status`, `stop`, `drain` and `resize` on running jobs, and what a job writes down of its course."""
+import json
+import re
+import signal
+
+import pytest
+
+from harness import procfs
+from harness.elastic import SLEEP, Job
+from harness.etcd import Etcd
+from harness.fixtures import PYTHON, need, program
+from harness.namespaces import run_checked
+from harness.waiting import wait_until
+
+TOKEN = "a token, with 100% of \"odd\" bytes"
+
+
+@pytest.fixture
+def hosts(cluster):
+    """Each with a /dev/shm of its own, so that it sees only its own agents."""
+
+    def make(count):
+        made = cluster(count)
+        for host in made:
+            run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+        return made
+
+    return make
+
+
+@pytest.fixture
+def probe():
+    return [program("LIVE_PROBE_BIN", "build/tests/integration/live_probe")]
+
+
+@pytest.fixture
+def start(ddlaunch, tmp_path):
+    return lambda on, nodes, *flags, lease=10, **options: Job(on, ddlaunch, tmp_path, nodes, *flags, lease=lease, **options)
+
+
+@pytest.fixture
+def ask(ddlaunch):
+    return lambda host, *words, code=0, env=None: host.run([ddlaunch, *words], env=env).expect(code)
+
+
+@pytest.fixture
+def status(ask):
+    """The status, once `ranks` ranks run, if that is given."""
+
+    def get(host, *words, ranks=None):
+        def fitting():
+            job = json.loads(ask(host, "status", "--json", *words).out)
+            runs = job["state"] == "running" and job["world_size"] == ranks == len(ranks_of(job))
+            return job if ranks is None or runs else None
+
+        return wait_until(fitting, f"{ranks} ranks run", 30)
+
+    return get
+
+
+def ranks_of(job):
+    return [rank for node in job["nodes"] for rank in node["ranks"]]
+
+
+def states(job):
+    return {node["name"]: node["state"] for node in job["nodes"]}
+
+
+def of_kind(event, entries):
+    return [entry for entry in entries if entry["event"] == event]
+
+
+def lines_of(path):
+    return [json.loads(line) for line in path.read_text().splitlines()]
+
+
+def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunch, ask, status, mark):
+    h0 = hosts(1)[0]
+    assert "no job of this user" in ask(h0, "status", code=1).err
+    assert "no job answers at h0:29400" in ask(h0, "stop", "h0", code=1).err
+    script = "import time\ndef load_shard():\n print('up'); time.sleep(600)\nload_shard()"
+    line = [ddlaunch, "--standalone", "--nproc-per-node=2", "--no-python", PYTHON, "-c", script]
+    first = h0.run(line)
+    wait_until(lambda: first.out.count("up") == 2, "both run", 30)
+    job = status(h0, "--stacks")
+    assert {rank["rank"]: rank["pid"] for rank in ranks_of(job)} == procfs.workers(mark)
+    assert all("load_shard" in rank["stack"] and not rank["stdout_seen"] for rank in ranks_of(job))
+    table = ask(h0, "status").out
+    assert all(str(rank["pid"]) in table for rank in ranks_of(job)) and "Only stderr counts" in table
+
+    second = h0.run(line)
+    second.wait_for_text("up", 30, "out")
+    assert len(ask(h0, "status", "--json").out.splitlines()) == 2
+    assert job["job_id"] in ask(h0, "stop", code=1).err
+    watch = h0.run([ddlaunch, "status", "--watch", "--json", job["job_id"]])
+    wait_until(lambda: watch.out.count("\n") >= 2, "it is shown again", 30)
+    ask(h0, "stop", job["job_id"], env={"USER": "ann"})
+    assert "the job stops, as ann on h0 has asked" in first.expect(66).err
+    watch.expect(0)
+    assert second.running
+
+
+def test_a_program_called_status_is_launched(hosts, ask, tmp_path):
+    (tmp_path / "status").write_text('#!/bin/sh\necho "rank $RANK $1"\n')
+    (tmp_path / "status").chmod(0o755)
+    assert ask(hosts(1)[0], "status", "--json").out == "rank 0 --json\n"
+
+
+@pytest.mark.parametrize("flag", ["-r3", "-t3"])
+def test_the_silent_rank_stands_out(hosts, start, status, flag):
+    talk = ["--no-python", "sh", "-c", "while sleep 0.1; do [ $RANK = 1 ] || echo; done"]
+    running = start(hosts(1), "1", flag, "--log-dir=logs", program=talk)
+    running.wait_for_round(1)
+
+    def differ():
+        talker, silent = ranks_of(status(running.hosts[0]))
+        return talker["stdout_seen"] and talker["silent_for_s"] + 0.5 < silent["silent_for_s"] < 60
+
+    wait_until(differ, "rank 1 is silent for longer", 30)
+
+
+def test_every_node_tells_of_all_and_of_those_that_do_not_answer(hosts, start, status, mark):
+    on = hosts(4)
+    running = start(on, "3", "-r1", "--log-dir=logs", "--rdzv-id=j", agents=2, lease=60)
+    running.agents[0].wait_for_text("joined", 30)
+    job = status(on[0])
+    assert job["state"] == "gathering" and "2 of 3" in job["waiting"]
+    running.start(2)
+    running.wait_for_round(3)
+    for job in (status(on[0], ranks=6), status(on[2], ranks=6), status(on[3], "h0:29400", ranks=6)):
+        assert {rank["rank"]: rank["pid"] for rank in ranks_of(job)} == procfs.workers(mark)
+    running.agents[0].wait_for_text(f"ranks 0-1 on h0, 2-3 on h1, 4-5 on h2; store {job['store']}; logs in logs/j/gen")
+    running.agents[1].wait_for_text("ranks 2-3 on h1, of 6 on 3 nodes")
+
+    running.agents[1].signal(signal.SIGSTOP)
+    assert [node["answered"] for node in status(on[0])["nodes"]] == [True, False, True]
+    running.agents[0].signal(signal.SIGSTOP)
+    alone = status(on[2])
+    assert alone["state"] == "no_coordinator" and [rank["rank"] for rank in ranks_of(alone)] == [4, 5]
+    for agent in running.agents.values():
+        agent.signal(signal.SIGCONT)
+    assert len(status(on[1], ranks=6)["rounds"]) == 1, "late answers disturb nobody"
+
+
+@pytest.mark.parametrize("election", ["votes", "etcd"])
+def test_size_and_history_outlive_the_coordinator(hosts, start, ask, status, election, tmp_path, environment, request):
+    on = hosts(8 if election == "etcd" else 5)
+    rendezvous = None
+    if election == "etcd":
+        need("etcd")
+        etcd = Etcd(tmp_path, environment, hosts=on.hosts[-3:])
+        request.addfinalizer(etcd.close)
+        rendezvous = ["--rdzv_backend=etcd", f"--rdzv_endpoint={etcd.servers()}", "--rdzv-id=job"]
+    running = start(on, "1:5", agents=5, workers=1, rendezvous=rendezvous, lease=5)
+    number, _ = running.wait_for_round(5)
+    assert "outside the job's --nnodes 1:5" in ask(on[1], "resize", "6", code=1).err
+    ask(on[1], "resize", "3")
+    number, _ = running.wait_for_round(3, number)
+    job = status(on[4], ranks=3)
+    assert list(states(job).values()) == 3 * ["running"] + 2 * ["spare"] and job["restart_count"] == 0
+
+    victim = next(node["name"] for node in job["nodes"] if node["coordinator"])
+    running.agents.pop(int(victim[1])).signal(signal.SIGKILL)
+    running.wait_for_round(3, number)
+    here = on[max(running.agents)]
+    job = status(here, ranks=3)
+    assert states(job)[victim] == "lost" and job["resized_to"] == 3
+    assert [(one["cause"], one["host"]) for one in of_kind("restart", job["history"])] == [("node_lost", victim)]
+    assert of_kind("steered", job["history"])
+    ask(here, "resize", "4")
+    status(here, ranks=4)
+    ask(here, "stop")
+    for agent in running.agents.values():
+        agent.expect(66)
+
+
+def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, ask, status, probe):
+    on = hosts(4)
+    running = start(on, "2:4", workers=1, program=probe)
+    for agent in running.agents.values():
+        agent.wait_for_text("of 4", 30, "out")
+    for rank in ranks_of(status(on[1], "--stacks", ranks=4)):
+        assert rank["section"] == "epoch/load" and rank["step"] > 0 and "signal handler" in rank["stack"]
+    assert "no node h9" in ask(on[1], "drain", "h9", code=1).err
+    for leaves, word, left in ((3, "h3", 3), (0, "0", 2)):
+        ask(on[leaves], "drain", word)
+        assert "checkpoint" in running.agents.pop(leaves).expect(66).out
+        assert status(on[1], ranks=left)["restart_count"] == 0
+        for agent in running.agents.values():
+            agent.wait_for_text(f"of {left}", 30, "out")
+    assert "minimum of 2" in ask(on[1], "drain", "10.77.0.3", code=1).err
+    ask(on[2], "stop")
+    for agent in running.agents.values():
+        assert agent.expect(66).out.endswith("checkpoint\n")
+
+
+def test_nobody_copies_the_state_of_a_former_spare(hosts, start, ask, status, probe, tmp_path):
+    on = hosts(4)
+    running = start(on, "3:4", "-t1", "--log-dir=logs", "--keep-logs=1", workers=1, program=probe)
+    for agent in running.agents.values():
+        agent.wait_for_text("of 4", 30, "out")
+    ask(on[0], "resize", "3")
+    spare = int(status(on[0], ranks=3)["nodes"][-1]["name"][1])
+    running.agents[0].signal(signal.SIGTERM)
+    running.agents[spare].wait_for_text("of 3", 30, "out")
+    rank, source = re.findall(r"rank (\d) of 3 copies from (\d)", running.agents[spare].out)[-1]
+    assert rank != source
+    assert len(list(tmp_path.glob("logs/*/*/*/0/stdout.log"))) == 4, "logs that are still written are not pruned"
+
+
+def test_steering_needs_the_token(hosts, start, ask, status, tmp_path):
+    (tmp_path / "token").write_text(TOKEN)
+    on = hosts(3)
+    running = start(on, "2", "--token-file=token", "--rdzv-id=j", agents=2)
+    running.wait_for_round(2)
+    for env in ({}, {"DDLAUNCH_TOKEN": TOKEN.upper()}):
+        assert "token" in ask(on[1], "stop", code=1, env=env).err
+        for verb in ("status", "stop"):
+            assert "token" in ask(on[2], verb, "h0", "--rdzv-id=j", code=1, env=env).err
+    ask(on[2], "stop", "h0", "--rdzv-id=other", "--token-file=token", code=1)
+    status(on[1], ranks=4)
+    ask(on[1], "resize", "2", env={"DDLAUNCH_TOKEN": TOKEN})
+    ask(on[2], "stop", "h0", "--rdzv-id=j", "--token-file=token")
+    for agent in running.agents.values():
+        agent.expect(66)
+
+
+def test_events_and_result_tell_each_restart_and_old_logs_go(hosts, ask, tmp_path):
+    script = "case $TORCHELASTIC_RESTART_COUNT$RANK in 01) exit 17;; 11) kill -USR1 0;; 3?) ;; *) exec sleep 600;; esac"
+    ask(hosts(1)[0], "--standalone", "--nproc-per-node=2", "--max-restarts=3", "--hang-timeout=2", "--events=events",
+        "--result-file=result", "-r3", "--log-dir=logs", "--keep-logs=2", "--no-python", "sh", "-c", script)
+    for entries in (lines_of(tmp_path / "events"), json.loads((tmp_path / "result").read_text())["history"]):
+        told = [(one["generation"], one["cause"], one.get("rank"), one.get("status")) for one in of_kind("restart", entries)]
+        assert told == [(1, "exited", 1, 17), (2, "signalled", 1, signal.SIGUSR1), (3, "hung", None, None)]
+        assert len(of_kind("hang", entries)) == 1 and len(of_kind("round_stopping", entries)) == 3
+    assert sorted(path.name for path in tmp_path.glob("logs/*/*")) == ["generation_3", "generation_4"]
+
+
+def test_one_file_gathers_the_events_of_all_nodes(hosts, start, ask):
+    on = hosts(3)
+    assert "needs --events" in ask(on[0], "--gather-events", *SLEEP, code=2).err
+    running = start(on, "2:3", "--gather-events", agents=1)
+    wait_until(lambda: running.events("waiting"), "nodes are awaited", 30)
+    running.start(1)
+    running.start(2)
+    number, _ = running.wait_for_round(3)
+    running.agents.pop(2).signal(signal.SIGKILL)
+    running.wait_for_round(2, number)
+    ask(on[1], "stop")
+    for agent in running.agents.values():
+        agent.expect(66)
+    entries, *others = [lines_of(path) for path in running.files]
+    assert others == [[], []]
+    assert sorted(one["host"] for one in of_kind("node_joined", entries)) == ["h0", "h1", "h2"]
+    assert [one["host"] for one in of_kind("node_lost", entries) + of_kind("restart", entries)] == ["h2", "h2"]
+    assert sorted(one["node"] for one in of_kind("job_over", entries)) == ["h0", "h1"]
