@@ -4,7 +4,6 @@ import re
 import signal
 
 import pytest
-
 from harness import procfs
 from harness.elastic import SLEEP, Job
 from harness.etcd import Etcd
@@ -35,7 +34,10 @@ def probe():
 
 @pytest.fixture
 def start(ddlaunch, tmp_path):
-    return lambda on, nodes, *flags, lease=10, **options: Job(on, ddlaunch, tmp_path, nodes, *flags, lease=lease, **options)
+    def job(on, nodes, *flags, lease=10, **options):
+        return Job(on, ddlaunch, tmp_path, nodes, *flags, lease=lease, **options)
+
+    return job
 
 
 @pytest.fixture
@@ -230,7 +232,8 @@ def test_events_and_result_tell_each_restart_and_old_logs_go(hosts, ask, tmp_pat
     ask(hosts(1)[0], "--standalone", "--nproc-per-node=2", "--max-restarts=3", "--hang-timeout=2", "--events=events",
         "--result-file=result", "-r3", "--log-dir=logs", "--keep-logs=2", "--no-python", "sh", "-c", script)
     for entries in (lines_of(tmp_path / "events"), json.loads((tmp_path / "result").read_text())["history"]):
-        told = [(one["generation"], one["cause"], one.get("rank"), one.get("status")) for one in of_kind("restart", entries)]
+        told = [(one["generation"], one["cause"], one.get("rank"), one.get("status"))
+                for one in of_kind("restart", entries)]
         assert told == [(1, "exited", 1, 17), (2, "signalled", 1, signal.SIGUSR1), (3, "hung", None, None)]
         assert len(of_kind("hang", entries)) == 1 and len(of_kind("round_stopping", entries)) == 3
     assert sorted(path.name for path in tmp_path.glob("logs/*/*")) == ["generation_3", "generation_4"]

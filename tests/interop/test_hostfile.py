@@ -138,6 +138,17 @@ def test_signals_end_all(hosts, mark, signals):
     two.assert_nothing_left()
 
 
+@pytest.mark.parametrize("seconds", ["2 + RANK / 2 * 2", "4 - RANK / 2 * 2"], ids=["h1", "h0"])
+def test_the_stop_command_leaves_the_slower_host_its_grace(hosts, run, ddlaunch, mark, seconds):
+    two = hosts()
+    script = f"trap 'sleep $(({seconds})); echo saved; exit 0' TERM; echo set; while :; do sleep 0.1; done"
+    starter = two.start(f"--rdzv-id={mark}", "--no-python", "/bin/sh", "-c", script)
+    wait_until(lambda: starter.out.count("set") == 4, "all traps are set", 30)
+    run([ddlaunch, "stop", f"--rdzv-id={mark}"]).expect(0)
+    assert starter.expect(66).out.count("saved") == 4, starter.describe()
+    assert starter.err.count("round 1 begins") == 1, starter.describe()
+
+
 def test_a_terminal_that_is_closed_leaves_time_for_a_checkpoint(hosts, mark, tmp_path):
     """It sends SIGHUP twice; the agents hear of one."""
     two = hosts()

@@ -2,12 +2,14 @@
 #include <ddlaunch/ddlaunch.h>
 #include <unistd.h>
 
+#include <csignal>
 #include <cstdint>
 #include <cstdio>
 
 #include <ddlaunch/elastic.hpp>
 
 int main() {
+    ddl_enable_stack_dumps(SIGUSR2);
     std::uint64_t step = 0;
     ddlaunch::run_elastic([&step](ddlaunch::Round& round) {
         const ddlaunch::World& world = round.world();
