@@ -20,6 +20,7 @@
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/accelerate_conversion.hpp"
+#include "plan/node_test.hpp"
 #include "plan/quoted.hpp"
 #include "plan/shell_words.hpp"
 
@@ -27,7 +28,7 @@ namespace ddl::cli {
 
 namespace {
 
-constexpr std::string_view kSelfTestWorker = "work-for-test";
+using plan::kSelfTestWorker;
 
 std::string one_line(std::string text) {
     std::replace(text.begin(), text.end(), '\n', ' ');
@@ -173,7 +174,7 @@ Result<Command> parse_test(const std::vector<std::string>& words, const std::vec
     for (const std::string_view name : kStoreTlsVariables) {  // its workers speak no TLS
         requested.inherited.push_back({std::string(name), "", "ddlaunch test"});
     }
-    requested.program = {"/proc/self/exe", std::string(kSelfTestWorker)};
+    requested.program = {std::string(plan::kOwnProgram), std::string(kSelfTestWorker)};
     requested.command_line =
         plan::command_line({"ddlaunch", "test"}) + (words.empty() ? "" : " ") + plan::command_line(words);
     return command;
@@ -286,7 +287,8 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
         return parse_test(words, environment);
     }
     if (command == kSelfTestWorker) {
-        return plan::SelfTestWorker();
+        words.insert(words.begin(), "version=" DDLAUNCH_VERSION);
+        return plan::SelfTestWorker{std::move(words)};
     }
     if (command == "launch") {
         return parse_launcher({plan::Launcher::kTorchLaunch, "", std::move(words)}, {}, environment, yaml);

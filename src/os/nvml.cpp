@@ -15,6 +15,11 @@ using Device = void*;
 constexpr int kOk = 0;
 constexpr unsigned kTextBytes = 96;  // of a name or a UUID, at most
 
+struct ProcessInfo {  // nvmlProcessInfo_v1_t, which belongs to the function without a suffix
+    unsigned pid;
+    unsigned long long bytes;  // all ones: unknown
+};
+
 struct PciInfo {  // nvmlPciInfo_t, as nvmlDeviceGetPciInfo_v3 fills it
     char old_address[16];
     unsigned domain;
@@ -38,6 +43,7 @@ public:
         library_->find("nvmlDeviceGetHandleByIndex_v2", by_index_);
         library_->find("nvmlDeviceGetUUID", uuid_);
         library_->find("nvmlDeviceGetName", name_);
+        library_->find("nvmlDeviceGetComputeRunningProcesses", processes_);
         library_->find("nvmlDeviceGetPciInfo_v3", pci_);
         library_->find("nvmlDeviceGetMigMode", mig_mode_);
         library_->find("nvmlDeviceGetMaxMigDeviceCount", most_instances_);
@@ -69,6 +75,23 @@ public:
             }
         }
         return gpus;
+    }
+
+    [[nodiscard]] std::vector<GpuProcess> processes() const {
+        constexpr unsigned kMost = 1024;
+        std::vector<GpuProcess> found;
+        unsigned gpus = 0;
+        const bool known = started_ && processes_ != nullptr && count_(&gpus) == kOk;
+        for (unsigned index = 0; known && index < gpus; ++index) {
+            Device device = nullptr;
+            std::array<ProcessInfo, kMost> infos{};
+            unsigned count = kMost;
+            const bool told = by_index_(index, &device) == kOk && processes_(device, &count, infos.data()) == kOk;
+            for (unsigned i = 0; told && i < std::min(count, kMost); ++i) {
+                found.push_back({text(uuid_, device), infos[i].pid, static_cast<std::int64_t>(infos[i].bytes)});
+            }
+        }
+        return found;
     }
 
     [[nodiscard]] std::string driver() const {
@@ -114,6 +137,7 @@ private:
     int (*by_index_)(unsigned, Device*) = nullptr;
     int (*uuid_)(Device, char*, unsigned) = nullptr;
     int (*name_)(Device, char*, unsigned) = nullptr;
+    int (*processes_)(Device, unsigned*, ProcessInfo*) = nullptr;
     int (*pci_)(Device, PciInfo*) = nullptr;
     int (*mig_mode_)(Device, unsigned*, unsigned*) = nullptr;
     int (*most_instances_)(Device, unsigned*) = nullptr;
@@ -125,6 +149,10 @@ private:
 
 std::optional<std::vector<Gpu>> gpus_by_nvml() {
     return Nvml().gpus();
+}
+
+std::vector<GpuProcess> nvidia_processes() {
+    return Nvml().processes();
 }
 
 std::string nvidia_driver() {

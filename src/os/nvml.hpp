@@ -4,6 +4,7 @@
 // start untouched. The library is let go again.
 #pragma once
 
+#include <cstdint>
 #include <optional>
 #include <string>
 #include <vector>
@@ -16,5 +17,12 @@ namespace ddl::os {
 [[nodiscard]] std::optional<std::vector<Gpu>> gpus_by_nvml();
 
 [[nodiscard]] std::string nvidia_driver();  // "550.54.15"; "" without NVML
+
+struct GpuProcess {
+    std::string gpu;  // its UUID
+    unsigned pid = 0;
+    std::int64_t bytes = 0;  // negative: unknown
+};
+[[nodiscard]] std::vector<GpuProcess> nvidia_processes();  // that compute; a desktop is not among them
 
 }  // namespace ddl::os

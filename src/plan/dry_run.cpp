@@ -328,6 +328,9 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host) {
     }
     text += line("program", command_line(plan.program.argv));
     text += describe_python(plan.program, host);
+    if (plan.test.when == NodeTest::kFirst) {
+        text += line("test", "of the nodes, before the program; --test-fail-on=" + plan.test.fail_on);
+    }
     text += describe_supervision(plan) + describe_logs(plan.logs) + describe_untyped(plan.untyped);
     if (!plan.rendezvous.token.empty()) {
         text += line("token", "***" + source(plan, "token"));

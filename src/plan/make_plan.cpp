@@ -12,6 +12,7 @@
 #include "plan/flags/asked.hpp"
 #include "plan/flags/log_level.hpp"
 #include "plan/flags/typed_variables.hpp"
+#include "plan/node_test.hpp"
 #include "plan/program/program_choice.hpp"
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
@@ -319,6 +320,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     }
     add_second_ports(plan.rendezvous);
     plan_workers(asked, host, requested, plan);
+    derive_node_test(asked, host, plan);
     take_from_scheduler(*scheduler, host, plan);
     name_sources(asked, plan);
     derive_supervision(asked, host, plan);

@@ -79,7 +79,7 @@ endif()
 set_property(TEST integration/nccl APPEND PROPERTY ENVIRONMENT
   "NCCL_PROGRAMS=${CMAKE_CURRENT_BINARY_DIR};NCCL_EXAMPLES=${PROJECT_BINARY_DIR}/examples")
 
-set_property(TEST integration/binding APPEND PROPERTY
+set_property(TEST integration/binding integration/sick_nodes APPEND PROPERTY
   ENVIRONMENT "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>")
 set_property(TEST integration/nccl_elastic APPEND PROPERTY ENVIRONMENT
   "NCCL_ELASTIC_BIN=${CMAKE_CURRENT_BINARY_DIR}/nccl_elastic_stand_in")

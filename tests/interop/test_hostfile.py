@@ -37,6 +37,18 @@ def test_ranks_variables_and_folder(hosts, tmp_path):
     two.assert_nothing_left()
 
 
+def test_nodes_are_tested_first(hosts):
+    two = hosts()
+    words = ["--test-first", "--no-python", "/bin/sh", "-c", "echo $RANK"]
+    done = two.start(*words).expect(0, 60)
+    assert len(done.out.splitlines()) == 4 and done.err.count("checked 2 nodes: 0 errors") == 1, done.describe()
+    two.cluster[1].run(["ip", "link", "set", "eth0", "mtu", "1400"]).expect(0)
+    done = two.start("--test-fail-on=warning", *words).expect(67, 60)
+    assert len(done.out.splitlines()) == 4, "nothing is added to the first run's lines"
+    assert "warning on h1: the MTU of eth0 is 1400, but 1500 on h0" in done.err
+    two.assert_nothing_left()
+
+
 def test_chosen_slots(hosts):
     two = hosts()
     done = two.start("--include=h1:1@h0", "--no-python", "/bin/sh", "-c", "echo $RANK $CUDA_VISIBLE_DEVICES").expect(0, 60)

@@ -52,6 +52,14 @@ def test_no_flags(slurm, ddlaunch):
     assert sorted(step.out.splitlines()) == expected
 
 
+def test_nodes_are_tested_first(slurm, ddlaunch):
+    step = slurm([*THREE, ddlaunch, "--test-first", *SHOW]).expect(0)
+    assert len(step.out.splitlines()) == 6 and step.err.count("checked 3 nodes: 0 errors") == 1, step.describe()
+    limited = ["sh", "-c", '[ $SLURMD_NODENAME != n2 ] || ulimit -n 256; exec "$@"', "sh"]
+    step = slurm([*THREE, *limited, ddlaunch, "--test-first", "--test-fail-on=warning", *SHOW]).expect(67)
+    assert step.out == "" and "warning on n2: the limit on open files is 256" in step.err, step.describe()
+
+
 def test_gpus_of_the_step_are_the_workers(slurm, ddlaunch):
     step = slurm([*THREE, "--gpus-per-node=3", ddlaunch, *SHOW]).expect(0)
     assert len(step.out.splitlines()) == 3 * GPUS

@@ -231,8 +231,9 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr std::array kInFullOnly = {Flag::kMetricsPort, Flag::kStatusPage, Flag::kNoLiveLine, Flag::kVerbose,
-                                    Flag::kLogLevel,    Flag::kDebugLog,   Flag::kKeepLogs,   Flag::kGatherEvents};
+constexpr std::array kInFullOnly = {Flag::kTestFirst,  Flag::kTestFailOn,  Flag::kMetricsPort, Flag::kStatusPage,
+                                    Flag::kNoLiveLine, Flag::kVerbose,     Flag::kLogLevel,    Flag::kDebugLog,
+                                    Flag::kKeepLogs,   Flag::kGatherEvents};
 
 constexpr bool in_order() {
     for (std::size_t i = 0; i < kFlagCount; ++i) {

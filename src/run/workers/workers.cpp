@@ -14,6 +14,7 @@
 #include "os/route.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
+#include "plan/node_test.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/workers/python_stack.hpp"
 
@@ -118,6 +119,8 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
     interfaces_.clear();
     generation_ = assignment.generation.number();
     base_rank_ = assignment.base_rank;
+    testing_ = plan_.test.when == plan::NodeTest::kOnly ||
+               (plan_.test.when == plan::NodeTest::kFirst && assignment.generation.counter == 1);
     channel_.begin_round(generation_, assignment.base_rank, plan_.workers);
     cgroup_directory_ = cgroup_ ? cgroup_->open_round() : -1;
     std::vector<plan::RankPlace> fresh;
@@ -179,7 +182,8 @@ bool Workers::start_one(const plan::RankPlace& place_without_files) {
     }
     place.error_file = streams->error_file;
     os::SpawnRequest request;
-    request.arguments = plan::worker_arguments(plan_, place.local_rank);
+    request.arguments =
+        testing_ ? plan::test_arguments(plan_, place, inherited_) : plan::worker_arguments(plan_, place.local_rank);
     for (const plan::Variable& variable : plan::worker_environment(plan_, place, inherited_)) {
         request.environment.push_back(variable.name + "=" + variable.value);
     }

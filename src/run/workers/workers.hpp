@@ -104,6 +104,7 @@ private:
     std::vector<os::Told> told_;                     // likewise: who has been asked to end
     std::vector<pid_t> left_alone_;                  // of other users: said once
     std::uint64_t generation_ = 0;
+    bool testing_ = false;  // this round's workers check the nodes
     int base_rank_ = 0;
     int group_signal_ = 0;
     int cgroup_directory_ = -1;

@@ -1,6 +1,7 @@
 // A stand-in for NVIDIA's libnvidia-ml.so.1, for tests on machines without a GPU; found by LD_LIBRARY_PATH alone. The
 // file named by STAND_IN_NVML has one line for each GPU, "UUID DOMAIN:BUS:DEVICE MODEL [MIG-UUID…]" ("-": MIG is on,
 // without instances). Without the file, nvmlInit fails as it does without a driver.
+// STAND_IN_DRIVER is the driver's version, and STAND_IN_PROCESS, "GPU PID BYTES", a process that uses a GPU.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -67,6 +68,24 @@ EXPORT int nvmlDeviceGetHandleByIndex_v2(unsigned index, void** device) {
 
 static int tell(const char* text, char* out, unsigned size) {
     return snprintf(out, size, "%s", text) < (int)size ? kOk : kInvalid;
+}
+
+EXPORT int nvmlSystemGetDriverVersion(char* out, unsigned size) {
+    const char* version = getenv("STAND_IN_DRIVER");
+    return version == NULL ? kNotFound : tell(version, out, size);
+}
+
+struct Process {
+    unsigned pid;
+    unsigned long long bytes;
+};
+
+EXPORT int nvmlDeviceGetComputeRunningProcesses(void* device, unsigned* count, struct Process* out) {
+    const char* text = getenv("STAND_IN_PROCESS");
+    unsigned gpu = 0;
+    const int given = text != NULL && *count > 0 && sscanf(text, "%u %u %llu", &gpu, &out->pid, &out->bytes) == 3;
+    *count = given && gpu < gpu_count && device == &gpus[gpu] ? 1 : 0;
+    return kOk;
 }
 
 EXPORT int nvmlDeviceGetUUID(void* device, char* out, unsigned size) {

@@ -1,0 +1,65 @@
+#include "plan/node_test.hpp"
+
+#include "base/text.hpp"
+#include "plan/program/python_choice.hpp"
+#include "plan/quoted.hpp"
+#include "plan/worker_environment.hpp"
+
+namespace ddl::plan {
+
+void derive_node_test(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    const std::vector<std::string>& argv = plan.program.argv;
+    const bool only = argv.size() == 2 && argv[0] == kOwnProgram && argv[1] == kSelfTestWorker;
+    if (!only && !asked.on(Flag::kTestFirst)) {
+        return asked.note_no_effect(Flag::kTestFailOn);
+    }
+    TestPlan& test = plan.test;
+    test.when = only ? NodeTest::kOnly : NodeTest::kFirst;
+    test.fail_on = asked.given(Flag::kTestFailOn) ? asked.text(Flag::kTestFailOn) : "error";
+    if (test.fail_on != "error" && test.fail_on != "warning" && test.fail_on != "never") {
+        asked.refuse(Flag::kTestFailOn, plan::quoted(test.fail_on) + " is not one of error, warning, never");
+    }
+    if (only) {
+        const std::optional<Python> python = find_python(asked, host);
+        test.python = python ? python->path : "";
+        return;
+    }
+    test.python = plan.program.python_source.empty() ? "" : argv.front();
+    // A node that does not test would leave the others waiting: it has another command line.
+    plan.rendezvous.command_digest = digest(plan.rendezvous.command_digest + spelling(Flag::kTestFirst));
+}
+
+std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace& place,
+                                        const std::vector<std::string>& inherited) {
+    std::vector<std::string> words = {std::string(kOwnProgram), std::string(kSelfTestWorker)};
+    const auto tell = [&words](std::string_view name, std::string_view value) {
+        words.push_back(std::string(name).append("=").append(value));
+    };
+    LaunchPlan plain = plan;  // whose worker knows its place, and sees the devices of the whole node
+    plain.worker_variables = WorkerVariables::kTorchrun;
+    plain.virtual_local_rank = false;
+    for (const Variable& variable : round_environment(plain, place)) {
+        tell(variable.name, variable.value);
+    }
+    std::string devices = "all";
+    for (const Variable& variable : worker_environment(plain, place, inherited)) {
+        devices = variable.name == "CUDA_VISIBLE_DEVICES" ? variable.value : devices;
+    }
+    tell("devices", devices);
+    tell("node", plan.node_name);
+    tell("address", plan.rendezvous.local_addr);
+    tell("fail-on", plan.test.fail_on);
+    tell("python", plan.test.python);
+    if (plan.worker_store == WorkerStore::kWorker) {
+        tell("serve", plan.loopback_only ? "loopback" : "everywhere");
+    }
+    if (plan.test.when == NodeTest::kFirst) {
+        tell("file", plan.program.target);
+        words.emplace_back("--");
+        const std::vector<std::string> program = worker_arguments(plan, place.local_rank);
+        words.insert(words.end(), program.begin(), program.end());
+    }
+    return words;
+}
+
+}  // namespace ddl::plan
