@@ -41,6 +41,7 @@ std::string help_text() {
         "  ddlaunch status [ENDPOINT]     shows a running job; stop, drain NODE and resize N steer it\n"
         "  ddlaunch env                   describes this machine, for a bug report\n"
         "  ddlaunch store --port N        a store for PyTorch's TCPStore clients, nothing else\n"
+        "  ddlaunch timeline EVENTS...    draws what --events has written\n"
         "\n"
         "One machine:    ddlaunch --standalone --nproc-per-node 4 train.py\n"
         "Several nodes:  ddlaunch --nnodes 2 --nproc-per-node 4 --rdzv-endpoint h0:29400 train.py   (on each)\n"

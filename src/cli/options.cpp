@@ -134,6 +134,18 @@ Result<Command> parse_config(const std::vector<std::string>& words, const std::v
     return wish;
 }
 
+Result<Command> parse_timeline(const std::vector<std::string>& words) {
+    plan::WriteTimeline wish;
+    CLI::App app("Draws a job's rounds, ranks and failures: NAME.svg, and NAME.json for Perfetto or chrome://tracing.",
+                 "ddlaunch timeline");
+    app.add_option("EVENTS", wish.event_files, "files that --events has written")->type_name("FILE")->required();
+    app.add_option("-o,--output", wish.output, "the name of both files [timeline]")->type_name("NAME");
+    if (std::optional<Result<Command>> other = read_by(app, words, "timeline")) {
+        return std::move(*other);
+    }
+    return wish;
+}
+
 Result<Command> parse_env(const std::vector<std::string>& words) {
     CLI::App app("Prints what a bug report should say about this machine. Passwords and tokens are left out.",
                  "ddlaunch env");
@@ -266,6 +278,9 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
     }
     if (!words.empty() && asks_a_job(words.front(), environment)) {
         return parse_ask_job(words);
+    }
+    if (!words.empty() && words.front() == "timeline" && is_no_program(words.front(), environment)) {
+        return parse_timeline({words.begin() + 1, words.end()});
     }
     const std::string command = take_command(words);
     if (command == "store") {

@@ -28,7 +28,7 @@ struct PrintText {
 };
 
 using Command = std::variant<Launch, PrintText, plan::ServeStore, plan::WriteConfig, plan::DescribeMachine,
-                             plan::SelfTestWorker, plan::RayNode, plan::AskJob>;
+                             plan::SelfTestWorker, plan::RayNode, plan::AskJob, plan::WriteTimeline>;
 
 // `environment` is NAME=VALUE texts.
 [[nodiscard]] Result<Command> parse(int argc, const char* const* argv, const std::vector<std::string>& environment);

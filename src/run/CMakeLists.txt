@@ -6,3 +6,13 @@ target_link_libraries(ddl_run PRIVATE nlohmann_json::nlohmann_json)
 target_include_directories(ddl_run SYSTEM PRIVATE
   $<TARGET_PROPERTY:spdlog::spdlog_header_only,INTERFACE_INCLUDE_DIRECTORIES>)
 set_source_files_properties(output/console.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+file(READ views/status_page.html page)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS views/status_page.html)
+file(CONFIGURE OUTPUT status_page.cpp @ONLY CONTENT [[
+#include <string_view>
+namespace ddl::run {
+extern constexpr std::string_view kStatusPage = R"page(@page@)page";
+}
+]])
+target_sources(ddl_run PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/status_page.cpp)

@@ -92,11 +92,14 @@ int Driver::run() {
     if (parts_.lifeline) {
         lifeline_watch_ = loop_.watch_readable(parts_.lifeline.get(), [this] { lifeline_ready(); });
     }
+    open_views();
     rendezvous_.begin();
     work();
     if (!loop_stopped_) {
         loop_.run();
     }
+    live_line_.reset();
+    web_views_.reset();
     signal_watch_.reset();
     guard_watch_.reset();
     lifeline_watch_.reset();
@@ -135,6 +138,9 @@ void Driver::work() {
         step(event);
     }
     working_ = false;
+    if (live_line_) {
+        live_line_->wake();
+    }
     leave_when_told();
     arm();
 }
@@ -337,6 +343,17 @@ void Driver::workers_hang(std::vector<core::Hung> hung) {
     tracer_.take(targets, std::move(hung));
 }
 
+void Driver::open_views() {
+    if (plan_.views.metrics || plan_.views.page) {
+        web_views_ = std::make_unique<WebViews>(loop_, plan_.views, status_source(), console_);
+    }
+    if (!parts_.lifeline && LiveLine::is_wanted(plan_)) {
+        live_line_ = std::make_unique<LiveLine>(loop_, outputs_, status_source(), [this] {
+            return pump_.has_shared_stdout() && !workers_.living_ranks().empty();
+        });
+    }
+}
+
 void Driver::watch_guard() {
     guard_watch_ = loop_.watch_readable(parts_.guard.pidfd(), [this] { guard_ended(); });
 }
@@ -411,6 +428,9 @@ void Driver::perform(const core::StartWorkers& effect) {
     progress_.begin_round();
     silence_.begin_round(os::now());
     pump_.usual_silence().begin_round(os::now());
+    if (live_line_) {
+        live_line_->workers_start();
+    }
     workers_.start(round, effect.job_id, effect.kept);
 }
 

@@ -32,6 +32,8 @@
 #include "run/output/result_file.hpp"
 #include "run/rendezvous.hpp"
 #include "run/store_host.hpp"
+#include "run/views/live_line.hpp"
+#include "run/views/web_views.hpp"
 #include "run/workers/progress_watch.hpp"
 #include "run/workers/tracer.hpp"
 #include "run/workers/worker_channel.hpp"
@@ -77,6 +79,7 @@ private:
     void pass_signal(int signal);
     [[nodiscard]] bool is_impatient(int signal);
     void workers_hang(std::vector<core::Hung> hung);
+    void open_views();
     void watch_guard();
     void guard_ended();
 
@@ -130,6 +133,8 @@ private:
     std::unique_ptr<net::Watch> signal_watch_;
     std::unique_ptr<net::Watch> guard_watch_;
     std::unique_ptr<net::Watch> lifeline_watch_;
+    std::unique_ptr<WebViews> web_views_;
+    std::unique_ptr<LiveLine> live_line_;
     int guards_lost_ = 0;
     std::deque<core::NodeEvent> queue_;
     DebugLines debug_lines_;

@@ -150,6 +150,11 @@ def main():
     for number, text in enumerate((b"0,1,2\n1", b"GPU-1a,GPU-1b\nGPU-1b,0", b"MIG-2,MIG-1\n0,MIG-1", b"\n0", b"2,0,-1\n2,0",
                                    b"GPU-1\nGPU-", b"MIG-GPU-2/1/0\n0", b"0,0\n0,0")):
         write(corpus / "devices", str(number), text)
+    write(corpus / "views", "request", b"GET /metrics?a HTTP/1.1\r\nHost: [::1]:9400")
+    for number, time in enumerate((b"", b'"time":"2026-01-02T03:04:05.678+01:00",')):
+        line = b'{"event":"%s",%s"t_ns":%d000000,"node":"a","host":"a","generation":1,"rank":0,"pid":7,"status":1}\n'
+        events = (b"round", b"worker_exec", b"worker_kept", b"worker_reaped", b"node_lost", b"restart", b"job_over")
+        write(corpus / "views", str(number), b"".join(line % (name, time, at) for at, name in enumerate(events, 1)))
     write(corpus / "progress", "page", progress_page())
     write(corpus / "symbols", "file", elf_file())
     write(corpus / "symbols", "map", b"55d0c8a00000-55d0c8a21000 r-xp 00001000 fe:00 1835 /usr/bin/train\n")

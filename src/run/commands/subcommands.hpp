@@ -14,6 +14,7 @@ namespace ddl::run {
 [[nodiscard]] int perform(const plan::ServeStore& wish, const plan::HostFacts& host);  // until SIGINT or SIGTERM
 [[nodiscard]] int perform(const plan::AskJob& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::WriteConfig& wish, const plan::HostFacts& host);
+[[nodiscard]] int perform(const plan::WriteTimeline& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::DescribeMachine& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::SelfTestWorker& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::RayNode& wish, const plan::HostFacts& host);

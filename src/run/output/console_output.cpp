@@ -109,6 +109,9 @@ void ConsoleOutput::say(std::string_view text) {
 
 void ConsoleOutput::append(std::string_view bytes) {
     if (!bytes.empty()) {
+        if (front_) {
+            waiting_ += front_(bytes);
+        }
         waiting_ += bytes;
         last_ = bytes.back();
     }

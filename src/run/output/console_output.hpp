@@ -49,6 +49,15 @@ public:
     // A whole text of the launcher's own, with a newline at its end.
     void say(std::string_view text);
 
+    // For the live line: `front` sees each text, and returns what has to go before it. It does not see write_control().
+    void put_in_front(std::function<std::string(std::string_view)> front) {
+        front_ = std::move(front);
+    }
+    void write_control(std::string_view bytes) {
+        waiting_ += bytes;
+        flush();
+    }
+
     // The reader has taken nothing for a second (run/output/standstill.hpp) and this is full: lines that are in a file
     // as well are not to come here until he has caught up. Ask again for each.
     [[nodiscard]] bool leaves_out();
@@ -88,6 +97,7 @@ private:
     os::Fd own_;  // the same pipe or terminal, opened anew; or the way to a regular file
     bool is_file_ = false;
     std::function<os::Fd(int file)> open_way_;
+    std::function<std::string(std::string_view)> front_;
     Kind kind_ = Kind::kPolled;
     bool failed_ = false;
     std::string waiting_;

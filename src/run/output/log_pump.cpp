@@ -202,6 +202,7 @@ struct LogPump::Impl {
         }
         const bool on_console = shown && (tee || !wants_file);
         if (!err && !tee && !listens && !wants_file) {
+            shared_stdout = shared_stdout || shown;
             return shown ? os::Fd() : os::Fd(::open("/dev/null", O_WRONLY | O_CLOEXEC));
         }
         StreamTargets targets;
@@ -322,6 +323,7 @@ struct LogPump::Impl {
     std::array<ConsoleLines, 2> consoles;
     LogFiles files;
     std::string subject;
+    bool shared_stdout = false;
     bool files_unusable = false;
     bool files_reported = false;
     bool console_reported = false;
@@ -346,6 +348,10 @@ bool LogPump::has_files() const {
         }
     }
     return false;
+}
+
+bool LogPump::has_shared_stdout() const {
+    return impl_->shared_stdout;
 }
 
 void LogPump::keep_error_files_in(std::string private_directory) {

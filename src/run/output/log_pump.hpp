@@ -58,6 +58,8 @@ public:
 
     [[nodiscard]] bool has_files() const;  // any worker is to write log files
 
+    [[nodiscard]] bool has_shared_stdout() const;  // a worker has inherited it
+
     // For all workers that will be opened next, so that their disk is waited for once.
     void prepare(const std::vector<plan::RankPlace>& places);
 

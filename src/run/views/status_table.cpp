@@ -4,6 +4,7 @@
 #include <array>
 
 #include "base/node_list.hpp"
+#include "base/text.hpp"
 #include "os/wall_clock.hpp"
 #include "run/views/view_text.hpp"
 
@@ -38,13 +39,27 @@ class Screen {
 public:
     explicit Screen(const TableStyle& style) : style_(style) {
     }
-    Screen& add(std::string_view piece, std::string_view colour = {}, bool whole = false) {
+    Screen& add(std::string_view piece, std::string_view colour = {}) {
         std::string shown = plain_text(piece);
-        if (style_.width > 0 && !whole) {
+        if (style_.width > 0) {
             shown = cut_to_columns(shown, style_.width - std::min(column_, style_.width));
         }
         column_ += columns_of(shown);
         text_ += style_.colour && !colour.empty() ? filled("\x1b[{}m{}\x1b[0m", {colour, shown}) : shown;
+        return *this;
+    }
+    // Never cut: words that do not fit go below the first one.
+    Screen& add_whole(std::string_view words) {
+        const std::size_t indent = column_;
+        const std::string plain = plain_text(words);
+        for (const std::string_view word : split(plain, ' ')) {
+            if (column_ > indent && style_.width > 0 && column_ + 1 + columns_of(word) > style_.width) {
+                end_line();
+            }
+            move_to(column_ > indent ? column_ + 1 : indent);
+            text_ += word;
+            column_ += columns_of(word);
+        }
         return *this;
     }
     void move_to(std::size_t column) {
@@ -184,7 +199,7 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
         }
         screen.end_line();
         if (!rows[i].stack.empty()) {
-            screen.add("    ").add(rows[i].stack, {}, true).end_line();
+            screen.add("    ").add_whole(rows[i].stack).end_line();
         }
     }
     if (shown < rows.size()) {
@@ -193,6 +208,9 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
 }
 
 std::string round_summary(const wire::JobStatus& status) {
+    if (status.state == "no_coordinator") {
+        return filled("only this node is known; its last round was {}", {status.generation});
+    }
     std::int64_t nodes = 0;
     std::int64_t running = 0;
     for (const wire::NodeStatus& node : status.nodes) {
@@ -263,7 +281,8 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
         std::string name = one.event;
         std::replace(name.begin(), name.end(), '_', ' ');
         screen.add(name, name == "node lost" || name == "hang" ? kRed : name == "restart" ? kYellow : "").move_to(30);
-        screen.add(one.text.empty() ? one.host : one.text, {}, whole).end_line();
+        const std::string& text = one.text.empty() ? one.host : one.text;
+        (whole ? screen.add_whole(text) : screen.add(text)).end_line();
     }
 }
 

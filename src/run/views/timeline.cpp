@@ -1,0 +1,240 @@
+#include "run/views/timeline.hpp"
+
+#include <algorithm>
+#include <csignal>
+#include <map>
+#include <set>
+
+#include "base/text.hpp"
+#include "run/views/view_text.hpp"
+
+namespace ddl::run {
+namespace {
+
+// Clocks that count from boot are set by the first round that a node shares with another: all begin it at once.
+void align_boot_clocks(std::vector<EventLine>& events) {
+    std::multimap<std::int64_t, const EventLine*> rounds;
+    for (const EventLine& event : events) {
+        if (event.event == "round" && event.time.empty()) {
+            rounds.emplace(event.generation, &event);
+        }
+    }
+    std::map<std::string, std::int64_t> shifts;
+    for (auto first = rounds.begin(); first != rounds.end();) {
+        const auto last = rounds.upper_bound(first->first);
+        const auto known =
+            std::find_if(first, last, [&shifts](const auto& one) { return shifts.contains(one.second->node); });
+        const EventLine& model = *(known == last ? first : known)->second;
+        constexpr std::int64_t kLimit = INT64_MAX / 1000;
+        const std::int64_t start = std::clamp(model.at_us + shifts[model.node], -kLimit, kLimit);
+        for (; first != last; ++first) {
+            shifts.try_emplace(first->second->node, start - first->second->at_us);
+        }
+    }
+    // A node that was in no round cannot be placed.
+    std::erase_if(events, [&shifts](const EventLine& event) {
+        return event.time.empty() && !shifts.empty() && !shifts.contains(event.node);
+    });
+    std::int64_t last_by_boot = INT64_MIN;
+    std::int64_t first_by_day = INT64_MAX;
+    for (EventLine& event : events) {
+        if (event.time.empty()) {
+            last_by_boot = std::max(last_by_boot, event.at_us += shifts[event.node]);
+        } else {
+            first_by_day = std::min(first_by_day, event.at_us);
+        }
+    }
+    for (EventLine& event : events) {  // in a file of two releases, the older one's jobs come first
+        event.at_us += event.time.empty() && first_by_day != INT64_MAX ? first_by_day - last_by_boot - 1 : 0;
+    }
+}
+
+class TimelineBuilder {
+public:
+    void take(const EventLine& event, std::int64_t at) {
+        made_.length = at;
+        if (event.event == "round") {
+            begin_round(event, at);
+        } else if (event.event == "worker_exec" || event.event == "worker_kept") {
+            begin_worker(event, at);
+        } else if (event.event == "worker_reaped") {
+            end_worker(event, at);
+        } else if (event.event == "round_stopping") {
+            note("stopping", round_of(event, at), event.node, at);
+        } else if (event.event != "said" && event.event != "waiting") {
+            add_incident(event, at);
+        }
+    }
+
+    Timeline finish() {
+        std::vector<Timeline::Node*> order;
+        for (auto& [name, node] : nodes_) {
+            node.name = name;
+            for (Timeline::Worker& worker : node.workers) {
+                settle(name, worker);
+            }
+            choose_lanes(node);
+            order.push_back(&node);
+        }
+        std::sort(order.begin(), order.end(),
+                  [](const auto* a, const auto* b) { return natural_less(a->name, b->name); });
+        for (Timeline::Node* node : order) {
+            made_.nodes.push_back(std::move(*node));
+        }
+        return std::move(made_);
+    }
+
+private:
+    using End = Timeline::End;
+
+    // Whether this is news.
+    bool note(std::string_view what, std::size_t round, Filling subject, std::int64_t at) {
+        return notes_.try_emplace(filled("{} {} {}", {what, round, subject}), at).second;
+    }
+    [[nodiscard]] const std::int64_t* noted(std::string_view what, std::size_t round, Filling subject) const {
+        const auto found = notes_.find(filled("{} {} {}", {what, round, subject}));
+        return found == notes_.end() ? nullptr : &found->second;
+    }
+
+    std::size_t round_of(const EventLine& event, std::int64_t at) {
+        const auto [place, is_new] = rounds_.try_emplace(event.generation, made_.rounds.size());
+        if (is_new) {
+            made_.rounds.push_back({event.generation, 0, at, at});
+        }
+        return place->second;
+    }
+
+    void begin_round(const EventLine& event, std::int64_t at) {
+        if (const auto known = rounds_.find(event.generation);
+            known != rounds_.end() && (noted("place", known->second, event.group_rank) != nullptr ||
+                                       noted("over", made_.rounds.size(), event.node) != nullptr)) {
+            rounds_.clear();  // another job
+        }
+        const std::size_t round = round_of(event, at);
+        note("place", round, event.group_rank, at);
+        made_.rounds[round].world_size = event.world_size;
+    }
+
+    Timeline::Worker* running_worker(const EventLine& event) {
+        std::vector<Timeline::Worker>& workers = nodes_[event.node].workers;
+        const auto found = std::find_if(workers.rbegin(), workers.rend(), [&event](const Timeline::Worker& one) {
+            return one.end == End::kUnknown && one.pid == event.pid && one.local_rank == event.local_rank;
+        });
+        return found == workers.rend() ? nullptr : &*found;
+    }
+
+    void begin_worker(const EventLine& event, std::int64_t at) {
+        if (Timeline::Worker* before = event.event == "worker_kept" ? running_worker(event) : nullptr) {
+            before->to = at;
+            before->end = End::kKept;
+            before->how = "kept for the next round";
+        }
+        nodes_[event.node].workers.push_back({round_of(event, at), event.rank, event.local_rank, event.pid, at, at});
+    }
+
+    void end_worker(const EventLine& event, std::int64_t at) {
+        Timeline::Worker* worker = running_worker(event);
+        if (worker == nullptr) {
+            return;
+        }
+        const int signal = event.signalled > 0 ? static_cast<int>(event.status) : 0;
+        const bool told = noted("stopping", worker->round, event.node) != nullptr || signal == SIGTERM ||
+                          signal == SIGINT || (signal == SIGKILL && noted("failure", worker->round, "") != nullptr);
+        worker->to = at;
+        worker->end = told ? End::kStopped : event.status == 0 ? End::kFinished : End::kFailed;
+        worker->how = signal != 0 ? signal_name(signal) : filled("exit code {}", {event.status});
+        if (worker->end == End::kFailed) {
+            note("failure", worker->round, "", at);
+        }
+    }
+
+    void add_incident(const EventLine& event, std::int64_t at) {
+        if (event.event == "node_joined" && event.generation <= 0) {
+            return;
+        }
+        const auto known = rounds_.find(event.generation);
+        const std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
+        const bool blames = event.event == "restart" || event.event == "hang";
+        const bool is_end = event.event == "job_over";
+        if (blames) {
+            note("blamed", round, event.rank, at);
+        } else if (is_end) {
+            note("over", made_.rounds.size(), event.node, at);
+        }
+        const std::string subject = event.event == "restart" ? "" : event.event == "steered" ? event.text : event.host;
+        if (!note(event.event, round, subject, at)) {  // every node tells of it
+            return;
+        }
+        Timeline::Incident incident{at, event.event, event.text.empty() ? event.host : event.text,
+                                    blames || event.event == "node_lost" || (is_end && event.status != 0)};
+        std::replace(incident.name.begin(), incident.name.end(), '_', ' ');
+        if (is_end && round + 1 < made_.rounds.size()) {  // the others have gone on
+            incident.name = "node gave up";
+            incident.text = filled("{}: {}", {event.node, event.text});
+        } else if (is_end) {
+            incident.text =
+                filled(event.text.empty() ? "exit code {}" : "exit code {}: {}", {event.status, event.text});
+        }
+        made_.incidents.push_back(std::move(incident));
+    }
+
+    // With what was told only after the worker's end.
+    void settle(const std::string& node, Timeline::Worker& worker) {
+        const std::size_t next = worker.round + 1;
+        const std::int64_t limit = next < made_.rounds.size() ? made_.rounds[next].from : made_.length;
+        const std::int64_t* lost = noted("node_lost", worker.round, node);
+        const bool is_open = worker.end == End::kUnknown;
+        if (is_open) {
+            worker.to = std::max(worker.from, lost != nullptr ? *lost : limit);
+        }
+        if (lost != nullptr && (is_open || worker.how == signal_name(SIGKILL))) {
+            worker.end = End::kLost;
+            worker.how = "node lost";
+        } else if (lost == nullptr && noted("blamed", worker.round, worker.rank) != nullptr) {
+            worker.end = End::kFailed;
+        }
+        Timeline::Round& round = made_.rounds[worker.round];
+        round.to = std::max(round.to, std::min(worker.to, limit));
+    }
+
+    // A lane for each local rank, and further ones where several agents have one name.
+    static void choose_lanes(Timeline::Node& node) {
+        std::vector<const Timeline::Worker*> last;
+        for (Timeline::Worker& worker : node.workers) {
+            const auto lane = std::find_if(last.begin(), last.end(), [&worker](const Timeline::Worker* before) {
+                return before->local_rank == worker.local_rank && before->to <= worker.from;
+            });
+            worker.lane = lane - last.begin();
+            (lane == last.end() ? last.emplace_back() : *lane) = &worker;
+            node.lanes = std::ssize(last);
+        }
+    }
+
+    Timeline made_;
+    std::map<std::string, Timeline::Node> nodes_;
+    std::map<std::int64_t, std::size_t> rounds_;  // of the present job, by generation
+    std::map<std::string, std::int64_t> notes_;   // when something was first told
+};
+
+}  // namespace
+
+Timeline make_timeline(std::vector<EventLine> events) {
+    align_boot_clocks(events);
+    std::multimap<std::int64_t, const EventLine*> by_time;
+    std::set<std::string> seen;
+    for (const EventLine& event : events) {
+        if (seen.insert(filled("{} {} {} {} {}", {event.at_us, event.t_ns, event.pid, event.event, event.node}))
+                .second) {
+            by_time.emplace(event.at_us, &event);
+        }
+    }
+    TimelineBuilder builder;
+    for (const auto& [at, event] : by_time) {
+        builder.take(*event, at - by_time.begin()->first);
+    }
+    Timeline timeline = builder.finish();
+    timeline.began = by_time.empty() ? "" : by_time.begin()->second->time;
+    return timeline;
+}
+
+}  // namespace ddl::run

@@ -1,0 +1,50 @@
+// The job is the first process of the trace, each node a further one, and each lane a thread.
+#include "run/views/timeline.hpp"
+#include "run/views/view_text.hpp"
+
+namespace ddl::run {
+
+std::string timeline_trace(const Timeline& timeline) {
+    std::string events;
+    std::int64_t process = 0;
+    std::int64_t next_id = 1;  // to Perfetto a thread's id is unique among all processes
+    const auto add = [&events, &process](std::string_view name, std::int64_t thread, const std::string& rest) {
+        events += filled(R"({}{"name":{},"pid":{},"tid":{},{}})",
+                         {events.empty() ? "\n" : ",\n", string_literal(name), process, thread, rest});
+    };
+    const auto call = [&add](const char* what, std::int64_t id, std::string_view name) {
+        add(filled("{}_name", {what}), id, filled(R"("ph":"M","args":{"name":{}})", {string_literal(name)}));
+        add(filled("{}_sort_index", {what}), id, filled(R"("ph":"M","args":{"sort_index":{}})", {id}));
+    };
+    call("process", process = next_id, "job");
+    call("thread", next_id++, "rounds");
+    call("thread", next_id++, "events");
+    for (const Timeline::Round& round : timeline.rounds) {
+        add(filled("round {}", {round.generation}), process,
+            filled(R"("cat":"round","ph":"X","ts":{},"dur":{},"args":{"world_size":{}})",
+                   {round.from, round.to - round.from, round.world_size}));
+    }
+    for (const Timeline::Incident& incident : timeline.incidents) {
+        add(incident.name, process + 1,
+            filled(R"("cat":"event","ph":"i","s":"t","ts":{},"args":{"text":{}})",
+                   {incident.at, string_literal(incident.text)}));
+    }
+    for (const Timeline::Node& node : timeline.nodes) {
+        call("process", process = next_id, node.name);
+        for (std::int64_t lane = 0; lane < node.lanes; ++lane) {
+            call("thread", next_id++, filled("worker {}", {lane}));
+        }
+        for (const Timeline::Worker& worker : node.workers) {
+            const char* name = worker.end == Timeline::End::kFailed ? "rank {} failed"
+                               : worker.end == Timeline::End::kLost ? "rank {} lost"
+                                                                    : "rank {}";
+            add(filled(name, {worker.rank}), process + worker.lane,
+                filled(R"("cat":"worker","ph":"X","ts":{},"dur":{},"args":{"generation":{},"pid":{},"end":{}})",
+                       {worker.from, worker.to - worker.from, timeline.rounds[worker.round].generation, worker.pid,
+                        string_literal(worker.how)}));
+        }
+    }
+    return filled("{\"traceEvents\":[{}\n],\"otherData\":{\"began\":{}}}\n", {events, string_literal(timeline.began)});
+}
+
+}  // namespace ddl::run

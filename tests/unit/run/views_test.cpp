@@ -1,0 +1,110 @@
+#include <gmock/gmock.h>
+
+#include "base/text.hpp"
+#include "run/views/metrics.hpp"
+#include "run/views/status_table.hpp"
+#include "run/views/view_text.hpp"
+
+namespace ddl::run {
+namespace {
+
+using namespace std::chrono_literals;
+using testing::HasSubstr;
+using testing::Not;
+
+wire::JobStatus job_of(int nodes, int workers) {
+    wire::JobStatus job{.job_id = "j",
+                        .program = "train.py",
+                        .state = "running",
+                        .generation = 2,
+                        .world_size = nodes * workers,
+                        .restart_count = 1,
+                        .max_restarts = 3,
+                        .time_ms = 185'000};
+    for (int n = 0; n < nodes; ++n) {
+        job.nodes.push_back({.name = filled("h{}", {n}),
+                             .state = "running",
+                             .group_rank = n,
+                             .base_rank = n * workers,
+                             .workers = workers});
+        for (int w = 0; w < workers; ++w) {
+            job.nodes.back().ranks.push_back(
+                {.rank = n * workers + w, .pid = 100 + w, .state = "running", .silent_for = 2050ms, .step = 7 + w});
+        }
+    }
+    return job;
+}
+
+TEST(StatusTable, HasARowForEachRankAndForANodeThatDoesNotAnswer) {
+    wire::JobStatus job = job_of(2, 2);
+    job.nodes[0].ranks[1].stack = "inner < outer";
+    job.nodes[1].ranks.clear();
+    job.nodes[1].answered = false;
+    EXPECT_EQ(status_table(job), R"(job j  running, started 3m 05s ago
+program   train.py
+now       round 2, 2 of 4 ranks running on 2 nodes
+restarts  1 of 3 allowed
+
+NODE  RANK  PID  STATE      LAST OUTPUT  STEP
+h0    0     100  running    2s ago       7
+h0    1     101  running    2s ago       8
+    inner < outer
+h1    2-3        no answer
+)");
+    EXPECT_EQ(status_line(job), "ddlaunch 3m 05s | round 2, 2 of 4 ranks running on 2 nodes | step 7-8 | 1 restart");
+}
+
+TEST(StatusTable, AThousandNodesFitTheWindowAndTroubleStaysVisible) {
+    wire::JobStatus job = job_of(1000, 8);
+    job.nodes[777].ranks[1].state = "failed";
+    job.history.assign(20, {.event = "restart", .text = std::string(300, 'x')});
+    for (const std::size_t width : {1U, 20U, 80U}) {
+        const std::string table = status_table(job, {.width = width, .height = 24});
+        EXPECT_EQ(split(table, '\n').size(), 24U);
+        for (const std::string_view line : split(table, '\n')) {
+            EXPECT_LE(line.size(), width);
+        }
+    }
+    EXPECT_THAT(status_table(job, {.height = 24}), HasSubstr("h777  6216-6223  failed: rank 6217"));
+}
+
+TEST(StatusTable, CausesAreWrappedAndANodeThatIsCutOffSpeaksForItself) {
+    wire::JobStatus job = job_of(1, 1);
+    job.state = "no_coordinator";
+    job.history.push_back({.event = "restart", .text = "the loss is NaN"});
+    const std::string table = status_table(job, {.width = 40});
+    EXPECT_THAT(table, HasSubstr("the loss\n" + std::string(30, ' ') + "is NaN\n"));
+    EXPECT_THAT(table, HasSubstr("only this node is known"));
+}
+
+TEST(StatusTable, UsersTextStaysText) {
+    const std::string odd = "\x1b[2J\r\nnext\x9b{}";
+    wire::JobStatus job = job_of(1, 1);
+    wire::NodeStatus& node = job.nodes[0];
+    job.job_id = job.program = job.state = job.waiting = node.name = node.address = node.logs = odd;
+    node.ranks[0].section = node.ranks[0].stack = odd;
+    job.history.push_back({.event = odd, .text = odd});
+    for (const std::string& shown : {status_table(job), status_line(job), metrics_text(job)}) {
+        EXPECT_EQ(shown.find_first_of("\x1b\r\x9b"), std::string::npos);
+        EXPECT_THAT(shown, Not(HasSubstr("\nnext")));
+        EXPECT_THAT(shown, HasSubstr("\\x1b[2J"));
+    }
+}
+
+TEST(Metrics, ANodeThatCameBackIsOneSeries) {
+    wire::JobStatus job = job_of(1, 1);
+    job.nodes.push_back({.name = "h0", .state = "lost", .answered = false});
+    const std::string text = metrics_text(job);
+    EXPECT_THAT(text, HasSubstr("gauge\nddlaunch_node_up{node=\"h0\"} 1\n#"));
+    EXPECT_THAT(text, HasSubstr("ddlaunch_rank_silent_seconds{node=\"h0\",rank=\"0\"} 2.050\n"));
+    EXPECT_THAT(text, HasSubstr("ddlaunch_rank_step{node=\"h0\",rank=\"0\"} 7\n"));
+}
+
+TEST(ViewText, CutsBetweenCharactersAndCountsWideOnesTwice) {
+    EXPECT_EQ(cut_to_columns("\u8a13\u7df4\u8a13\u7df4", 6), "\u8a13...");
+    EXPECT_EQ(cut_to_columns("\u00e4\u00e4", 2), "\u00e4\u00e4");
+    EXPECT_EQ(span_text(93'600'000), "1d 02h");
+}
+
+}  // namespace
+}  // namespace ddl::run
