@@ -58,7 +58,7 @@ int main(int argc, char** argv) {
         }
     }
     const auto command =
-        orders ? cli::parse(orders->words, os::environment(), run::yaml_module) : tl::unexpected(orders.error());
+        orders ? cli::parse(orders->words, os::environment(), run::yaml_module) : unexpected(orders.error());
     if (command) {
         return std::visit([&](const auto& c) { return perform(c, *orders); }, *command);
     }

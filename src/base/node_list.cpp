@@ -20,7 +20,7 @@ bool is_number(std::string_view text) {
            std::all_of(text.begin(), text.end(), [](char c) { return c >= '0' && c <= '9'; });
 }
 
-tl::unexpected<Error> too_many(std::size_t most) {
+unexpected<Error> too_many(std::size_t most) {
     return fail("more than " + std::to_string(most) + " nodes");
 }
 
@@ -124,7 +124,7 @@ Result<std::vector<std::string>> expand_node_list(std::string_view text, std::si
     while (true) {
         const Result<std::size_t> length = entry_length(text);
         if (!length) {
-            return tl::unexpected(length.error());
+            return unexpected(length.error());
         }
         if (*length == 0) {
             return fail("a name in it is empty");

@@ -25,10 +25,3 @@ using Result = Expected<T, Error>;
 }
 
 }  // namespace ddl
-
-// The names under which most files still know the two.
-namespace tl {
-using ddl::unexpected;
-template <class T, class E>
-using expected = ddl::Expected<T, E>;
-}  // namespace tl

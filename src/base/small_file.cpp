@@ -71,7 +71,7 @@ private:
 
 constexpr std::string_view kClosedFolder = ", as its folder is closed to you";  // who knows whether it is there
 
-tl::unexpected<Error> unreadable(const std::string& path, int error) {
+unexpected<Error> unreadable(const std::string& path, int error) {
     return fail("cannot read " + path + ": " + std::strerror(error));
 }
 

@@ -1,4 +1,4 @@
-// Small text helpers that several rooms need. Pure.
+// Small text helpers that several layers need. Pure.
 #pragma once
 
 #include <cstdint>

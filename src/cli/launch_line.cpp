@@ -74,7 +74,7 @@ Result<Command> completed(plan::Requested requested, const std::vector<std::stri
         added = add_config_file(requested, environment);
     }
     if (!added) {
-        return tl::unexpected(added.error());
+        return unexpected(added.error());
     }
     note_line_end(requested);
     const bool dry_run = requested.is_on(Flag::kDryRun);
@@ -150,7 +150,7 @@ Result<Command> parse_foreign_line(const ForeignLauncher& launcher, std::vector<
         return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags())};
     }
     if (const Result<void> added = plan::add_own_flags(*requested, own); !added) {
-        return tl::unexpected(added.error());
+        return unexpected(added.error());
     }
     if (std::optional<PrintText> text = text_asked_for(*requested)) {
         return std::move(*text);
@@ -224,13 +224,13 @@ Result<void> add_python(plan::Requested& own, const std::string& program, const 
 
 Result<Command> parse_launch(const std::vector<std::string>& words, const std::vector<std::string>& environment) {
     Result<plan::Requested> requested = read_arguments(words);
-    return requested ? launch(std::move(*requested), environment) : tl::unexpected(requested.error());
+    return requested ? launch(std::move(*requested), environment) : unexpected(requested.error());
 }
 
 Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested own,
                                const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
     if (const Result<void> added = add_python(own, line.program, environment); !added) {
-        return tl::unexpected(added.error());
+        return unexpected(added.error());
     }
     if (line.launcher == plan::Launcher::kDeepspeed) {
         return parse_foreign_line(kDeepspeedLine, line.words, own, environment, yaml);
@@ -246,7 +246,7 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
     }
     Result<plan::Requested> requested = read_arguments(line.words, std::move(own));
     if (!requested) {
-        return tl::unexpected(requested.error());
+        return unexpected(requested.error());
     }
     return (line.launcher == plan::Launcher::kTorchLaunch ? launch_telling_ranks : launch)(std::move(*requested),
                                                                                            environment);
@@ -256,13 +256,13 @@ Result<Command> parse_line(const std::vector<std::string>& words, const std::vec
                            const plan::YamlSource& yaml) {
     Result<plan::Requested> own = read_arguments(words);
     if (!own) {
-        return tl::unexpected(own.error());
+        return unexpected(own.error());
     }
     if (!own->is_on(Flag::kNoPython) && !own->is_on(Flag::kRunPath)) {
         const Result<std::optional<plan::LauncherLine>> line =
             plan::find_launcher_line(own->program, own->is_on(Flag::kModule));
         if (!line) {
-            return tl::unexpected(line.error());
+            return unexpected(line.error());
         }
         if (*line) {
             own->program.clear();

@@ -128,7 +128,7 @@ Result<Command> parse_config(const std::vector<std::string>& words, const std::v
     }
     if (!from.empty()) {
         if (const Result<void> taken = take_over(from, {environment, read_small_file, "", yaml}, wish); !taken) {
-            return tl::unexpected(taken.error());
+            return unexpected(taken.error());
         }
     }
     return wish;

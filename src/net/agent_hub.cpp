@@ -341,7 +341,7 @@ Result<std::unique_ptr<AgentHub>> AgentHub::listen(Loop& loop, std::uint16_t por
                                                    Duration first_message_limit) {
     auto listener = Listener::bind(loop, Reach::kEverywhere, port, true);
     if (!listener.has_value()) {
-        return tl::unexpected(listener.error());
+        return unexpected(listener.error());
     }
     auto impl = std::make_unique<Impl>(loop, std::move(callbacks), std::move(credentials), first_message_limit);
     impl->listener = std::move(*listener);
@@ -349,7 +349,7 @@ Result<std::unique_ptr<AgentHub>> AgentHub::listen(Loop& loop, std::uint16_t por
         {.accepted = [hub = impl.get()](os::Fd fd, const std::string& address) { hub->accept(std::move(fd), address); },
          .warn = impl->callbacks->warn});
     if (!opened.has_value()) {
-        return tl::unexpected(opened.error());
+        return unexpected(opened.error());
     }
     return std::unique_ptr<AgentHub>(new AgentHub(std::move(impl)));
 }

@@ -348,7 +348,7 @@ Result<std::unique_ptr<HttpClient>> HttpClient::open(Loop& loop, HttpSettings se
                                                      std::function<void(core::HttpEvent)> happened) {
     const Result<const DdlHttpModule*> module = load_http_module();
     if (!module) {
-        return tl::unexpected(module.error());
+        return unexpected(module.error());
     }
     auto client = std::make_unique<HttpClient>(loop, **module, std::move(settings), std::move(happened));
     if (client->impl_->engine == nullptr) {

@@ -123,7 +123,7 @@ void resolve(Loop& loop, const std::string& host, std::function<void(Addresses)>
     os::Fd watched(::fcntl(lookup->finished.get(), F_DUPFD_CLOEXEC, 0));
     Result<void> started = watched ? start_thread(lookup) : fail("cannot resolve " + host + ": no descriptor is left");
     if (!started.has_value()) {
-        loop.post([done = std::move(done), error = std::move(started.error())] { done(tl::unexpected(error)); });
+        loop.post([done = std::move(done), error = std::move(started.error())] { done(unexpected(error)); });
         return;
     }
     auto finished = std::make_shared<asio::posix::stream_descriptor>(loop.context(), watched.release());

@@ -26,7 +26,7 @@ std::string proof_of(const DdlCryptoModule& module, const std::string& token, st
 Result<std::shared_ptr<const wire::Credentials>> token_credentials(std::string token, std::string job_id) {
     const Result<const DdlCryptoModule*> module = os::load_module<DdlCryptoModule>(kNeed);
     if (!module) {
-        return tl::unexpected(module.error());
+        return unexpected(module.error());
     }
     const auto prove = [&crypto = **module, token = std::move(token)](std::string_view text) {
         return proof_of(crypto, token, text);
@@ -43,7 +43,7 @@ Result<std::shared_ptr<const wire::Credentials>> token_credentials(std::string t
 
 Result<void> can_use_tokens() {
     const auto credentials = token_credentials("any text of some length", "");
-    return credentials ? Result<void>() : tl::unexpected(credentials.error());
+    return credentials ? Result<void>() : unexpected(credentials.error());
 }
 
 std::string fresh_nonce() {

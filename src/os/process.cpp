@@ -205,9 +205,9 @@ bool is_program(const std::string& path) {
     return ::stat(path.c_str(), &info) == 0 && S_ISREG(info.st_mode) && ::access(path.c_str(), X_OK) == 0;
 }
 
-tl::expected<std::string, SpawnFailure> find_program(const SpawnRequest& request) {
+Expected<std::string, SpawnFailure> find_program(const SpawnRequest& request) {
     if (request.arguments.empty() || request.arguments[0].empty()) {
-        return tl::unexpected(SpawnFailure{"exec: no program given", EINVAL});
+        return unexpected(SpawnFailure{"exec: no program given", EINVAL});
     }
     const std::string& name = request.arguments[0];
     if (name.find('/') != std::string::npos) {
@@ -227,7 +227,7 @@ tl::expected<std::string, SpawnFailure> find_program(const SpawnRequest& request
             error = EACCES;
         }
     }
-    return tl::unexpected(SpawnFailure{"find " + name + " in PATH", error});
+    return unexpected(SpawnFailure{"find " + name + " in PATH", error});
 }
 
 std::vector<unsigned long> bit_mask(const std::vector<int>& numbers) {
@@ -296,8 +296,8 @@ pid_t clone_and_wait(Launch& launch, const ChildArea& area, int& pidfd) {
     return pid;
 }
 
-tl::unexpected<SpawnFailure> failure(std::string stage, int error) {
-    return tl::unexpected(SpawnFailure{std::move(stage), error});
+unexpected<SpawnFailure> failure(std::string stage, int error) {
+    return unexpected(SpawnFailure{std::move(stage), error});
 }
 
 }  // namespace
@@ -310,10 +310,10 @@ std::string SpawnFailure::text() const {
     return line;
 }
 
-tl::expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
+Expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
     auto path = find_program(request);
     if (!path) {
-        return tl::unexpected(path.error());
+        return unexpected(path.error());
     }
     Fd null_input;
     if (request.standard_in < 0) {

@@ -62,7 +62,7 @@ void take_failure(void* context, const char* why) {
 Result<Topology> read_topology(const std::vector<std::string>& pci_addresses, const std::vector<std::string>& folders) {
     const auto module = load_module<DdlTopologyModule>(kNeed, folders);
     if (!module) {
-        return tl::unexpected(module.error());
+        return unexpected(module.error());
     }
     std::vector<const char*> addresses;
     for (const std::string& address : pci_addresses) {

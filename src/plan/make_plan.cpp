@@ -302,7 +302,7 @@ Lookup lookup(const std::vector<std::string>& environment, std::string_view name
 Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) {
     const Result<Scheduler> scheduler = ask_scheduler(requested, host);
     if (!scheduler) {
-        return tl::unexpected(scheduler.error());
+        return unexpected(scheduler.error());
     }
     Asked asked(scheduler->requested);
     LaunchPlan plan;
@@ -337,7 +337,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     judge_variables(asked, requested, plan);
     note_timers(host, plan);
     if (asked.error()) {
-        return tl::unexpected(*asked.error());
+        return unexpected(*asked.error());
     }
     return plan;
 }

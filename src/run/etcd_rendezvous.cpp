@@ -69,7 +69,7 @@ Result<void> EtcdRendezvous::begin(std::uint16_t port) {
         std::visit([this](const auto& e) { step(e); }, event);
     });
     if (!http) {
-        return tl::unexpected(http.error());
+        return unexpected(http.error());
     }
     http_ = std::move(*http);
     step(core::EtcdStart{plan_.rendezvous.local_addr, outside_address(), port});

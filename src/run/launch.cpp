@@ -122,27 +122,27 @@ Result<Outputs> open_outputs(const plan::LaunchPlan& plan) {
     Outputs outputs;
     if (writes_logs(plan.logs)) {
         if (const auto writable = check_log_directory(plan.logs.directory); !writable) {
-            return tl::unexpected(writable.error());
+            return unexpected(writable.error());
         }
     }
     if (!plan.result_file.empty()) {
         const auto writable = check_result_file(plan.result_file);
         if (!writable) {
-            return tl::unexpected(writable.error());
+            return unexpected(writable.error());
         }
         outputs.result_file = *writable;
     }
     if (!plan.events_file.empty()) {
         Result<EventLog> events = EventLog::open(plan.events_file, plan.node_name);
         if (!events) {
-            return tl::unexpected(events.error());
+            return unexpected(events.error());
         }
         outputs.events = std::move(*events);
     }
     if (!plan.debug_log.empty()) {
         Result<DebugLog> log = DebugLog::open(plan.debug_log);
         if (!log) {
-            return tl::unexpected(log.error());
+            return unexpected(log.error());
         }
         outputs.debug_log = std::move(*log);
     }
@@ -182,7 +182,7 @@ Result<DriverParts> prepare(const plan::LaunchPlan& plan, Outputs outputs) {
         }
     }
     if (!signals) {
-        return tl::unexpected(signals.error());
+        return unexpected(signals.error());
     }
     // A job of one node does without: births into a group copy page tables, a tenth of its whole start-up time.
     auto cgroup = plan.loopback_only ? std::nullopt : os::WorkerCgroup::create(nonce);
@@ -190,10 +190,10 @@ Result<DriverParts> prepare(const plan::LaunchPlan& plan, Outputs outputs) {
                       os::scratch_base() + "/ddlaunch-" + nonce + ".sock"};
     auto guard = os::Guard::start(estate);
     if (!guard) {
-        return tl::unexpected(guard.error());
+        return unexpected(guard.error());
     }
     if (auto subreaper = os::become_subreaper(); !subreaper) {
-        return tl::unexpected(subreaper.error());
+        return unexpected(subreaper.error());
     }
     return DriverParts{std::move(cgroup),
                        std::move(*signals),
@@ -252,12 +252,12 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
         console.expect_file();
     }
     const auto credentials = load_modules(plan);
-    Result<Outputs> files = credentials ? open_outputs(plan) : tl::unexpected(credentials.error());
+    Result<Outputs> files = credentials ? open_outputs(plan) : unexpected(credentials.error());
     if (const Result<void> names = files ? find_nodes_of_slurm(plan.rendezvous, console) : Result<void>(); !names) {
-        files = tl::unexpected(names.error());
+        files = unexpected(names.error());
     }
     if (const Result<void> address = files ? check_own_address(plan, console) : Result<void>(); !address) {
-        files = tl::unexpected(address.error());
+        files = unexpected(address.error());
     }
     if (!files) {
         console.error(files.error().message);

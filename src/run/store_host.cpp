@@ -48,12 +48,12 @@ Result<std::uint16_t> StoreHost::prepare() {
     }
     if (plan_.worker_store == plan::WorkerStore::kAgent && range.first != 0) {
         if (auto bound = bind_within(range); !bound) {
-            return tl::unexpected(bound.error());
+            return unexpected(bound.error());
         }
         return server_->port();
     }
     if (auto bound = bind_fresh(); !bound) {
-        return tl::unexpected(bound.error());
+        return unexpected(bound.error());
     }
     return reservations_.back().port();
 }
@@ -63,7 +63,7 @@ Result<void> StoreHost::bind_fresh() {
     Result<os::PortReservation> reservation =
         os::PortReservation::take(plan_.store_ports.first, plan_.store_ports.last);
     if (!reservation) {
-        return tl::unexpected(reservation.error());
+        return unexpected(reservation.error());
     }
     reservations_.push_back(std::move(*reservation));
     if (reservations_.size() > kReservationsKept) {
@@ -74,7 +74,7 @@ Result<void> StoreHost::bind_fresh() {
     }
     auto server = net::StorePort::bind(loop_, options(reservations_.back().port()));
     if (!server) {
-        return tl::unexpected(server.error());
+        return unexpected(server.error());
     }
     server_ = std::move(*server);
     return {};
@@ -97,7 +97,7 @@ Result<void> StoreHost::bind_within(plan::PortRange range) {
         }
         last_error = server.error();
     }
-    return tl::unexpected(last_error);
+    return unexpected(last_error);
 }
 
 net::AllowList StoreHost::allowed(const std::vector<std::string>& clients) const {
@@ -130,7 +130,7 @@ Result<void> StoreHost::serve(const std::vector<std::string>& clients, int ranks
     }
     const Result<net::StorePort*> server = on_rendezvous_port() ? rendezvous_store() : server_.get();
     if (!server) {
-        return tl::unexpected(server.error());
+        return unexpected(server.error());
     }
     return (*server)->serve(allowed(clients), ranks_per_node);
 }
@@ -162,7 +162,7 @@ Result<net::StorePort*> StoreHost::rendezvous_store() {
     if (!rendezvous_) {
         auto server = net::StorePort::shared(loop_, options(plan_.rendezvous.endpoint.port));
         if (!server) {
-            return tl::unexpected(server.error());
+            return unexpected(server.error());
         }
         rendezvous_ = std::move(*server);
     }

@@ -380,7 +380,7 @@ Result<std::optional<Message>> MessageReader::next() {
     Result<Message> message = parse(rest.substr(kLengthBytes, length));
     consumed_ += kLengthBytes + length;
     if (!message) {
-        return tl::unexpected<Error>(message.error());
+        return unexpected<Error>(message.error());
     }
     return std::optional<Message>(std::move(*message));
 }

@@ -184,7 +184,7 @@ Result<json> parse_result(std::string_view body) {
     return value;
 }
 
-tl::unexpected<Error> bad(const char* what) {
+unexpected<Error> bad(const char* what) {
     return fail(std::string("etcd's reply has a field of a wrong kind: ") + what);
 }
 
@@ -236,7 +236,7 @@ std::string encode(const EtcdUser& request) {
 Result<EtcdTxnReply> decode_etcd_txn(std::string_view body) {
     const Result<json> value = parse_result(body);
     if (!value) {
-        return tl::unexpected(value.error());
+        return unexpected(value.error());
     }
     bool sound = true;
     const Fields fields(*value, sound);
@@ -252,7 +252,7 @@ Result<EtcdTxnReply> decode_etcd_txn(std::string_view body) {
 Result<EtcdRangeReply> decode_etcd_range(std::string_view body) {
     const Result<json> value = parse_result(body);
     if (!value) {
-        return tl::unexpected(value.error());
+        return unexpected(value.error());
     }
     bool sound = true;
     EtcdRangeReply reply{Fields(*value, sound).revision(), found_of(*value, sound)};
@@ -262,7 +262,7 @@ Result<EtcdRangeReply> decode_etcd_range(std::string_view body) {
 Result<EtcdLease> decode_etcd_lease(std::string_view body) {
     const Result<json> value = parse_result(body);
     if (!value) {
-        return tl::unexpected(value.error());
+        return unexpected(value.error());
     }
     bool sound = true;
     const Fields fields(*value, sound);
@@ -273,7 +273,7 @@ Result<EtcdLease> decode_etcd_lease(std::string_view body) {
 Result<EtcdWatchLine> decode_etcd_watch(std::string_view line) {
     const Result<json> value = parse_result(line);
     if (!value) {
-        return tl::unexpected(value.error());
+        return unexpected(value.error());
     }
     bool sound = true;
     const Fields fields(*value, sound);
@@ -296,7 +296,7 @@ Result<EtcdWatchLine> decode_etcd_watch(std::string_view line) {
 Result<std::string> decode_etcd_token(std::string_view body) {
     const Result<json> value = parse_result(body);
     if (!value) {
-        return tl::unexpected(value.error());
+        return unexpected(value.error());
     }
     bool sound = true;
     std::string token = Fields(*value, sound).text("token");

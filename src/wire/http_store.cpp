@@ -89,7 +89,7 @@ Result<std::optional<HttpStoreRequest>> HttpStoreParser::next() {
             return std::nullopt;
         }
         if (const Result<void> read = read_head(std::string_view(input_).substr(0, end)); !read) {
-            return tl::unexpected(read.error());
+            return unexpected(read.error());
         }
         input_.erase(0, end + kHeadEnd.size());
     }

@@ -126,7 +126,7 @@ Result<StarterJob> decode_starter_job(std::string_view fields) {
             return fail("the starter's message is cut off or damaged");
         }
         if (const Result<void> taken = take(job, fields.front(), fields.substr(1, end - 1)); !taken) {
-            return tl::unexpected(taken.error());
+            return unexpected(taken.error());
         }
         fields.remove_prefix(end + 1);
     }

@@ -41,12 +41,12 @@ Result<std::optional<Reply>> ReplyParser::next() {
         case Shape::kPopped:
         case Shape::kKeys:
             if (const auto counted = read_count(); !counted || !*counted) {
-                return counted ? Result<std::optional<Reply>>(std::nullopt) : tl::unexpected(counted.error());
+                return counted ? Result<std::optional<Reply>>(std::nullopt) : unexpected(counted.error());
             }
     }
     const auto complete = read_blobs();
     if (!complete) {
-        return tl::unexpected(complete.error());
+        return unexpected(complete.error());
     }
     return *complete ? std::optional(build()) : std::nullopt;
 }

@@ -104,7 +104,7 @@ Result<std::optional<Request>> RequestParser::next() {
     if (!kind_) {
         const auto begun = begin();
         if (!begun) {
-            return tl::unexpected(begun.error());
+            return unexpected(begun.error());
         }
         if (*begun == Step::kNeedMore) {
             return std::nullopt;
@@ -112,7 +112,7 @@ Result<std::optional<Request>> RequestParser::next() {
     }
     const auto read = read_fields();
     if (!read) {
-        return tl::unexpected(read.error());
+        return unexpected(read.error());
     }
     if (*read == Step::kNeedMore) {
         return std::nullopt;

@@ -109,7 +109,7 @@ Result<os::Fd> connect_to(const Address& address, const Deadline& deadline) {
 Result<os::Fd> try_all(const std::string& host, std::uint16_t port, const Deadline& deadline) {
     const auto addresses = look_up(host, port);
     if (!addresses) {
-        return tl::unexpected(addresses.error());
+        return unexpected(addresses.error());
     }
     std::vector<std::string> failures;
     for (const Address& address : *addresses) {

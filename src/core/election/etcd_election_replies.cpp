@@ -13,7 +13,7 @@ bool lease_is_gone(const HttpReply& reply) {
     return reply.status == 404 && wire::etcd_error(reply.status, reply.body).find("lease") != std::string::npos;
 }
 
-tl::unexpected<Error> short_reply() {
+unexpected<Error> short_reply() {
     return fail("its reply to a transaction has too few parts");
 }
 
@@ -92,7 +92,7 @@ void EtcdElection::refused(Kind kind, const Pending& call, const HttpReply& repl
 Result<void> EtcdElection::granted(const Pending& call, const HttpReply& reply) {
     const Result<wire::EtcdLease> lease = wire::decode_etcd_lease(reply.body);
     if (!lease || lease->seconds <= 0) {
-        return lease ? fail("it granted a lease of no time") : tl::unexpected(lease.error());
+        return lease ? fail("it granted a lease of no time") : unexpected(lease.error());
     }
     lease_length_ = std::chrono::seconds(std::min<std::int64_t>(lease->seconds, kLongestLease));
     lease_ = Lease{lease->id, call.sent_at + lease_length_, call.sent_at + lease_length_ / 3};
@@ -110,7 +110,7 @@ Result<void> EtcdElection::granted(const Pending& call, const HttpReply& reply) 
 Result<void> EtcdElection::kept(const Pending& call, const std::string& body) {
     const Result<wire::EtcdLease> lease = wire::decode_etcd_lease(body);
     if (!lease) {
-        return tl::unexpected(lease.error());
+        return unexpected(lease.error());
     }
     if (lease->seconds <= 0) {
         lease_over("etcd has ended its lease");
@@ -139,7 +139,7 @@ Result<void> EtcdElection::look_at(std::int64_t revision) {
 Result<void> EtcdElection::campaigned(const std::string& body) {
     const Result<wire::EtcdTxnReply> reply = wire::decode_etcd_txn(body);
     if (!reply || reply->results.size() != (reply->succeeded ? 3 : 2)) {
-        return reply ? short_reply() : tl::unexpected(reply.error());
+        return reply ? short_reply() : unexpected(reply.error());
     }
     if (Result<void> news = look_at(reply->revision); !news) {
         return news;
@@ -161,7 +161,7 @@ Result<void> EtcdElection::campaigned(const std::string& body) {
 Result<void> EtcdElection::read(const std::string& body) {
     const Result<wire::EtcdRangeReply> reply = wire::decode_etcd_range(body);
     if (!reply) {
-        return tl::unexpected(reply.error());
+        return unexpected(reply.error());
     }
     if (Result<void> news = look_at(reply->revision); !news) {
         return news;
@@ -175,7 +175,7 @@ Result<void> EtcdElection::read(const std::string& body) {
 Result<void> EtcdElection::voted(const Pending& call, const std::string& body) {
     const Result<wire::EtcdTxnReply> reply = wire::decode_etcd_txn(body);
     if (!reply || (reply->succeeded && call.vote && reply->results.size() != 2)) {
-        return reply ? short_reply() : tl::unexpected(reply.error());
+        return reply ? short_reply() : unexpected(reply.error());
     }
     voted_ = call.vote;
     if (reply->succeeded && call.vote && members_ > 0 && 2 * reply->results[1].count > members_) {
@@ -187,7 +187,7 @@ Result<void> EtcdElection::voted(const Pending& call, const std::string& body) {
 Result<void> EtcdElection::round_granted(const Pending& call, const std::string& body) {
     const Result<wire::EtcdLease> lease = wire::decode_etcd_lease(body);
     if (!lease) {
-        return tl::unexpected(lease.error());
+        return unexpected(lease.error());
     }
     const Duration length = std::chrono::seconds(std::clamp<std::int64_t>(lease->seconds, 1, kLongestLease));
     round_lease_ = Lease{lease->id, {}, call.sent_at + length / 3};
@@ -197,7 +197,7 @@ Result<void> EtcdElection::round_granted(const Pending& call, const std::string&
 Result<void> EtcdElection::round_kept(const Pending& call, const std::string& body) {
     const Result<wire::EtcdLease> lease = wire::decode_etcd_lease(body);
     if (!lease) {
-        return tl::unexpected(lease.error());
+        return unexpected(lease.error());
     }
     if (lease->seconds > 0) {
         return round_granted(call, body);
@@ -210,7 +210,7 @@ Result<void> EtcdElection::round_kept(const Pending& call, const std::string& bo
 Result<void> EtcdElection::committed(const Pending& call, const std::string& body) {
     const Result<wire::EtcdTxnReply> reply = wire::decode_etcd_txn(body);
     if (!reply) {
-        return tl::unexpected(reply.error());
+        return unexpected(reply.error());
     }
     if (!reply->succeeded) {
         lease_over("another node leads by now");

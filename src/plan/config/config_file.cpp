@@ -59,8 +59,7 @@ Result<std::string> value_of(Flag flag, std::string_view text) {
     }
     if (flag == Flag::kEnv) {
         const Result<Variable> variable = parse_assignment(std::string(name) + *value, "");
-        return variable ? Result<std::string>(variable->name + "=" + variable->value)
-                        : tl::unexpected(variable.error());
+        return variable ? Result<std::string>(variable->name + "=" + variable->value) : unexpected(variable.error());
     }
     if (value->empty()) {
         return fail(info(flag).takes_value() ? "needs a value (" + std::string(info(flag).value) + ")"
@@ -68,7 +67,7 @@ Result<std::string> value_of(Flag flag, std::string_view text) {
     }
     if (!info(flag).takes_value()) {
         const Result<bool> on = parse_boolean(*value);
-        return on ? Result<std::string>(*on ? "1" : "0") : tl::unexpected(on.error());
+        return on ? Result<std::string>(*on ? "1" : "0") : unexpected(on.error());
     }
     return value;
 }
@@ -106,7 +105,7 @@ Result<ConfigLine> parse_line(std::string_view text, int number) {
     }
     const Result<Flag> flag = flag_named(name);
     if (!flag) {
-        return tl::unexpected(flag.error());
+        return unexpected(flag.error());
     }
     Result<std::string> value = value_of(*flag, trim_typed(text.substr(colon + 1)));
     if (!value) {
@@ -222,7 +221,7 @@ Result<void> add_config(Requested& requested, std::string_view text, const std::
                         const std::vector<std::string>& environment) {
     const Result<std::vector<ConfigLine>> lines = parse_config(text, name);
     if (!lines) {
-        return tl::unexpected(lines.error());
+        return unexpected(lines.error());
     }
     const std::vector<Variable> typed = requested.inherited;
     for (const ConfigLine& line : *lines) {

@@ -19,7 +19,7 @@ template <class Parse>
 Check by(Parse parse) {
     return [parse](const std::string& answer) -> Result<void> {
         const auto parsed = parse(answer);
-        return parsed ? Result<void>() : tl::unexpected(parsed.error());
+        return parsed ? Result<void>() : unexpected(parsed.error());
     };
 }
 
@@ -41,7 +41,7 @@ Result<void> check_workers(const std::string& answer) {
 Result<void> check_meeting_point(const std::string& answer) {
     const Result<std::vector<Endpoint>> endpoints = parse_endpoints(answer, 29'400);
     if (!endpoints) {
-        return tl::unexpected(endpoints.error());
+        return unexpected(endpoints.error());
     }
     return is_loopback_host(endpoints->front().host)
                ? fail(quoted(answer) + " is a different machine for each of them; a name or address that all can reach")

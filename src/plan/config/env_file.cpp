@@ -63,7 +63,7 @@ Result<Variable> parse_line(std::string_view line, const std::string& name) {
         return fail("the value of " + std::string(variable) + " has a zero byte in it");
     }
     if (const Result<void> fits = check_variable_size(variable, value); !fits) {
-        return tl::unexpected(fits.error());
+        return unexpected(fits.error());
     }
     return Variable{std::string(variable), std::string(value), name};
 }

@@ -207,13 +207,13 @@ Result<std::vector<WorkerPlacement>> bind_workers(const Topology& topology, cons
     const std::size_t slots = near_gpus && request.for_all_gpus ? std::max(workers, gpus.size()) : workers;
     const Result<Homes> homes = near_gpus ? homes_near_gpus(topology, gpus, slots) : spread(topology, request.workers);
     if (!homes) {
-        return tl::unexpected(homes.error());
+        return unexpected(homes.error());
     }
     std::vector<WorkerPlacement> placements;
     for (std::size_t slot = 0; slot < workers; ++slot) {
         const Result<Cores> cores = cores_for(topology, request.mode, *homes, slot);
         if (!cores) {
-            return tl::unexpected(cores.error());
+            return unexpected(cores.error());
         }
         placements.push_back(place_on(topology, *cores, request.prefer_local_memory));
     }

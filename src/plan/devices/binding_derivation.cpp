@@ -89,7 +89,7 @@ Result<Wish> numa_wish(std::string_view text) {
                                                                          {"core-complex", BindMode::kCoreComplex}}};
     const Result<BindMode> mode = mode_named(text, kNames);
     if (!mode) {
-        return tl::unexpected(mode.error());
+        return unexpected(mode.error());
     }
     Wish wish;
     wish.request.mode = *mode;
@@ -109,7 +109,7 @@ Result<Wish> bind_wish(std::string_view text) {
         const auto cpus =
             text == "list" ? Result<std::vector<int>>(std::vector<int>()) : parse_cpu_list(text.substr(kList.size()));
         if (!cpus) {
-            return tl::unexpected(cpus.error());
+            return unexpected(cpus.error());
         }
         wish.shared_cpus = *cpus;
         return wish;

@@ -144,7 +144,7 @@ Result<std::vector<int>> parse_signals(std::string_view text) {
     for (const std::string_view part : split(text, ',')) {
         const Result<int> number = parse_signal(trim(part));
         if (!number) {
-            return tl::unexpected(number.error());
+            return unexpected(number.error());
         }
         if (std::find(numbers.begin(), numbers.end(), *number) == numbers.end()) {
             numbers.push_back(*number);

@@ -73,7 +73,7 @@ Result<RestartBudget> parse_restart_budget(std::string_view text) {
     if (windowed) {
         const Result<Duration> window = parse_span(text.substr(slash + 1), 1, kYear);
         if (!window) {
-            return tl::unexpected(window.error());
+            return unexpected(window.error());
         }
         budget.window = *window;
     }
@@ -84,7 +84,7 @@ Result<std::vector<int>> parse_exit_codes(std::string_view text) {
     std::set<int> codes;
     for (const std::string_view part : split(text, ',')) {
         if (Result<void> added = add_codes(trim(part), codes); !added) {
-            return tl::unexpected(added.error());
+            return unexpected(added.error());
         }
     }
     return std::vector<int>(codes.begin(), codes.end());

@@ -31,7 +31,7 @@ std::string_view without_last_dot(std::string_view host) {
 Result<Endpoint> with_port(std::string_view host, std::string_view port_text) {
     const Result<std::uint16_t> port = parse_port(trim(port_text));
     if (!port) {
-        return tl::unexpected(port.error());
+        return unexpected(port.error());
     }
     return Endpoint{std::string(host), *port};
 }
@@ -181,7 +181,7 @@ Result<std::vector<Endpoint>> parse_endpoints(std::string_view text, std::uint16
     for (const std::string_view part : parts) {
         Result<Endpoint> endpoint = parse_endpoint(part, last ? last->port : default_port);
         if (!endpoint) {
-            return tl::unexpected(endpoint.error());
+            return unexpected(endpoint.error());
         }
         if (std::find(endpoints.begin(), endpoints.end(), *endpoint) != endpoints.end()) {
             return fail(quoted(text) + " names " + host_and_port(endpoint->host, endpoint->port) +
@@ -238,7 +238,7 @@ Result<std::vector<std::string>> parse_networks(std::string_view text) {
     for (const std::string_view part : split(text, ',')) {
         Result<std::string> network = parse_network(trim(part));
         if (!network) {
-            return tl::unexpected(network.error());
+            return unexpected(network.error());
         }
         networks.push_back(std::move(*network));
     }

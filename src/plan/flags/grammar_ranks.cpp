@@ -48,11 +48,11 @@ Result<std::vector<Streams>> parse_streams(std::string_view text, int workers) {
         const std::size_t colon = part.find(':');
         const Result<RankRange> ranks = parse_ranks(part.substr(0, colon));
         if (!ranks) {
-            return tl::unexpected(ranks.error());
+            return unexpected(ranks.error());
         }
         const Result<Streams> streams = parse_digit(colon == std::string_view::npos ? "" : part.substr(colon + 1));
         if (!streams) {
-            return tl::unexpected(streams.error());
+            return unexpected(streams.error());
         }
         // A rank that this node does not have may be one of a larger node's: not an error.
         for (int rank = ranks->first; rank <= std::min(ranks->last, workers - 1); ++rank) {
@@ -67,7 +67,7 @@ Result<std::vector<bool>> parse_rank_filter(std::string_view text, int workers) 
     for (const std::string_view part : split(text, ',')) {
         const Result<RankRange> ranks = parse_ranks(part);
         if (!ranks) {
-            return tl::unexpected(ranks.error());
+            return unexpected(ranks.error());
         }
         for (int rank = ranks->first; rank <= std::min(ranks->last, workers - 1); ++rank) {
             shown[static_cast<std::size_t>(rank)] = true;

@@ -52,7 +52,7 @@ HostSetting first_setting(std::string_view text) {
 }
 
 // What other tools' lists of hosts look like, and the same here.
-tl::unexpected<Error> no_slots(std::string_view text, std::string_view host, bool has_most) {
+unexpected<Error> no_slots(std::string_view text, std::string_view host, bool has_most) {
     const std::size_t colon = host.find(':');
     const std::string_view number = colon == std::string_view::npos ? "" : host.substr(colon + 1);
     const std::string name(host.substr(0, colon));
@@ -86,7 +86,7 @@ Result<Line> parse_line(std::string_view text) {
         return no_slots(text, host, has_most);
     }
     if (const Result<void> named = check_host_name(host); !named) {
-        return tl::unexpected(named.error());
+        return unexpected(named.error());
     }
     const std::int64_t count = parse_integer(setting.digits).value_or(kMaxWorkersPerNode + 1);
     if (count > kMaxWorkersPerNode) {
@@ -150,7 +150,7 @@ Result<void> add_node(const std::vector<HostSlots>& pool, std::string_view node,
     const std::size_t colon = node.find(':');
     const Result<const HostSlots*> host = known_host(pool, std::string(node.substr(0, colon)));
     if (!host) {
-        return tl::unexpected(host.error());
+        return unexpected(host.error());
     }
     std::set<int>& slots = named[(*host)->host];
     if (colon == std::string_view::npos) {
@@ -160,7 +160,7 @@ Result<void> add_node(const std::vector<HostSlots>& pool, std::string_view node,
     for (const std::string_view text : split(node.substr(colon + 1), ',')) {
         const Result<int> slot = parse_slot(text, **host);
         if (!slot) {
-            return tl::unexpected(slot.error());
+            return unexpected(slot.error());
         }
         slots.insert(*slot);
     }
@@ -171,7 +171,7 @@ Result<std::vector<HostSlots>> filtered(const std::vector<HostSlots>& pool, std:
     Named named;
     for (const std::string_view node : split(filter, '@')) {
         if (const Result<void> added = add_node(pool, node, named); !added) {
-            return tl::unexpected(added.error());
+            return unexpected(added.error());
         }
     }
     std::vector<HostSlots> left;

@@ -86,7 +86,7 @@ Result<void> put_file(const std::string& path, const RemoteFacts& facts, Variabl
     }
     const Result<std::vector<Variable>> read = parse_env_file(*text, path);
     if (!read) {
-        return tl::unexpected(read.error());
+        return unexpected(read.error());
     }
     variables.put(*read);
     return {};
@@ -105,12 +105,12 @@ Result<std::vector<std::string>> variables_for_hosts(const Requested& requested,
     const std::optional<Setting>& exported = requested[Flag::kExport];
     if (exported && !exported->text.empty()) {
         if (const Result<void> done = put_exported(exported->text, host, variables); !done) {
-            return tl::unexpected(done.error());
+            return unexpected(done.error());
         }
     }
     if (const std::optional<Setting>& file = requested[Flag::kEnvFile]) {
         if (const Result<void> done = put_file(file->text, facts, variables); !done) {
-            return tl::unexpected(done.error());
+            return unexpected(done.error());
         }
     }
     variables.put(requested.inherited);

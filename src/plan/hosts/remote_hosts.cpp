@@ -39,7 +39,7 @@ Result<void> cut(const Requested& requested, std::vector<HostSlots>& hosts) {
     if (requested[Flag::kNumNodes]) {
         const Result<int> nodes = number_of(requested, Flag::kNumNodes, kMaxNodes);
         if (!nodes) {
-            return tl::unexpected(nodes.error());
+            return unexpected(nodes.error());
         }
         const auto wanted = static_cast<std::size_t>(*nodes);
         if (wanted > hosts.size()) {
@@ -51,7 +51,7 @@ Result<void> cut(const Requested& requested, std::vector<HostSlots>& hosts) {
     if (requested[Flag::kNumGpus]) {
         const Result<int> slots = number_of(requested, Flag::kNumGpus, kMaxWorkersPerNode);
         if (!slots) {
-            return tl::unexpected(slots.error());
+            return unexpected(slots.error());
         }
         for (HostSlots& host : hosts) {
             host.slots.resize(static_cast<std::size_t>(*slots));
@@ -69,14 +69,14 @@ Result<RemoteHosts> of_hostfile(const Requested& requested, const RemoteFacts& f
     }
     Result<Hostfile> file = parse_hostfile(*text, name);
     if (!file) {
-        return tl::unexpected(file.error());
+        return unexpected(file.error());
     }
     Result<std::vector<HostSlots>> hosts = filtered(requested, file->hosts);
     if (!hosts) {
-        return tl::unexpected(hosts.error());
+        return unexpected(hosts.error());
     }
     if (const Result<void> done = cut(requested, *hosts); !done) {
-        return tl::unexpected(done.error());
+        return unexpected(done.error());
     }
     std::erase_if(*hosts, [](const HostSlots& host) { return host.slots.empty(); });
     if (hosts->empty()) {
@@ -110,7 +110,7 @@ Result<RemoteHosts> of_allocation(const Requested& requested, const HostFacts& h
         chosen.hosts.push_back({name, {}});
     }
     const Result<void> done = cut(requested, chosen.hosts);
-    return done ? Result<RemoteHosts>(std::move(chosen)) : tl::unexpected(done.error());
+    return done ? Result<RemoteHosts>(std::move(chosen)) : unexpected(done.error());
 }
 
 // Without a place to take hosts from.
@@ -147,7 +147,7 @@ Result<RemoteHosts> choose_remote_hosts(const Requested& requested, const HostFa
     }
     const bool by_srun = requested.text(Flag::kLauncher) == "srun";
     const Result<void> sound = check_needs(requested, by_srun);
-    return sound ? of_allocation(requested, host) : tl::unexpected(sound.error());
+    return sound ? of_allocation(requested, host) : unexpected(sound.error());
 }
 
 }  // namespace ddl::plan

@@ -108,7 +108,7 @@ Result<RemoteLauncher> choose_remote_launcher(const Requested& requested, const 
     RemoteLauncher launcher;
     const Result<Known> known = asked_launcher(requested, facts, launcher.note);
     if (!known) {
-        return tl::unexpected(known.error());
+        return unexpected(known.error());
     }
     launcher.kind = known->kind;
     if (launcher.kind == RemoteKind::kSrun && !lookup(host.environment, "SLURM_JOB_ID").found) {

@@ -96,7 +96,7 @@ public:
              {&Maker::choose_hosts, &Maker::refuse, &Maker::choose_launcher, &Maker::name_first_host,
               &Maker::gather_variables, &Maker::share_token, &Maker::instruct_agents, &Maker::check_job}) {
             if (const Result<void> done = (this->*step)(); !done) {
-                return tl::unexpected(done.error());
+                return unexpected(done.error());
             }
         }
         plan_.directory = facts_.directory;
@@ -114,7 +114,7 @@ private:
     Result<void> choose_hosts() {
         Result<RemoteHosts> chosen = choose_remote_hosts(requested_, host_, facts_);
         if (!chosen) {
-            return tl::unexpected(chosen.error());
+            return unexpected(chosen.error());
         }
         hosts_ = std::move(chosen->hosts);
         from_ = std::move(chosen->from);
@@ -173,7 +173,7 @@ private:
         }
         Result<RemoteLauncher> chosen = choose_remote_launcher(requested_, host_, facts_);
         if (!chosen) {
-            return tl::unexpected(chosen.error());
+            return unexpected(chosen.error());
         }
         launcher_ = std::move(*chosen);
         plan_.launcher_environment = launcher_.environment;
@@ -225,7 +225,7 @@ private:
     Result<void> gather_variables() {
         Result<std::vector<std::string>> variables = variables_for_hosts(requested_, host_, facts_);
         if (!variables) {
-            return tl::unexpected(variables.error());
+            return unexpected(variables.error());
         }
         environment_ = std::move(*variables);
         return {};
@@ -236,7 +236,7 @@ private:
         const std::optional<Setting>& file = requested_[Flag::kTokenFile];
         const Result<Token> given = find_token(file ? std::optional(file->text) : std::nullopt, host_);
         if (!given) {
-            return tl::unexpected(given.error());
+            return unexpected(given.error());
         }
         if (given->others_read) {
             plan_.notes.push_back(note_of_readers(*given));
@@ -417,11 +417,11 @@ private:
                                  std::make_move_iterator(first.end()));
         const Result<LaunchPlan> plan = make_plan(agent_flags(0, true), there);
         if (!plan) {
-            return tl::unexpected(plan.error());
+            return unexpected(plan.error());
         }
         const Result<std::vector<std::string>> notes = check_typed_variables(variables, *plan);
         if (!notes) {
-            return tl::unexpected(notes.error());
+            return unexpected(notes.error());
         }
         plan_.notes.insert(plan_.notes.end(), notes->begin(), notes->end());
         plan_.shutdown_timeout = plan->supervision.shutdown_timeout;

@@ -23,7 +23,7 @@ public:
         for (const auto step : {&Gatherer::read_typed, &Gatherer::read_file, &Gatherer::read_rendezvous_conf,
                                 &Gatherer::choose_way, &Gatherer::check, &Gatherer::check_sections}) {
             if (const Result<void> done = (this->*step)(); !done) {
-                return tl::unexpected(done.error());
+                return unexpected(done.error());
             }
         }
         return std::move(request_);
@@ -55,7 +55,7 @@ private:
         }
         Result<AccelerateConfig> config = read_accelerate_config(*text, path, facts_.yaml);
         if (!config) {
-            return tl::unexpected(config.error());
+            return unexpected(config.error());
         }
         for (const auto& [name, value] : config->values) {
             request_.choices.values.try_emplace(name, AccelerateChoices::Value{value.text, config->origin(name)});
@@ -100,7 +100,7 @@ private:
         if (backend && !words_.has("rdzv_backend")) {
             request_.choices.values["rdzv_backend"] = {*backend, "--rdzv_conf"};
         }
-        return backend ? Result<void>() : tl::unexpected(backend.error());
+        return backend ? Result<void>() : unexpected(backend.error());
     }
 
     Result<void> take_endpoint(const std::string& typed) {
@@ -110,7 +110,7 @@ private:
             request_.choices.values.try_emplace(
                 "main_process_port", AccelerateChoices::Value{std::to_string(endpoint->port), "--rdzv_conf"});
         }
-        return endpoint ? Result<void>() : tl::unexpected(endpoint.error());
+        return endpoint ? Result<void>() : unexpected(endpoint.error());
     }
 
     // accelerate's own launch knows these keys, but goes by its flags' defaults.

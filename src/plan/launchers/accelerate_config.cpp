@@ -90,7 +90,7 @@ public:
             if (section != nullptr) {
                 take_section(*section, entry);
             } else if (const Result<void> taken = take_top(entry); !taken) {
-                return tl::unexpected(taken.error());
+                return unexpected(taken.error());
             }
         }
         if (config_.text("fp16") == "True") {  // as it was once said
@@ -103,7 +103,7 @@ public:
     }
 
 private:
-    [[nodiscard]] tl::unexpected<Error> refuse(const ConfigNode& entry, const std::string& why) const {
+    [[nodiscard]] unexpected<Error> refuse(const ConfigNode& entry, const std::string& why) const {
         return fail(file_line(config_.file, entry.line) + ": " + printable(entry.key) + ": " + why);
     }
 
@@ -181,7 +181,7 @@ Result<AccelerateConfig> read_accelerate_config(std::string_view text, const std
         return fail(file + ": " + module.error().message);
     }
     const Result<ConfigNode> root = json ? read_json(text, file) : read_yaml(**module, text, file);
-    return root ? Reader(file).read(*root) : tl::unexpected(root.error());
+    return root ? Reader(file).read(*root) : unexpected(root.error());
 }
 
 std::string default_accelerate_config(const std::vector<std::string>& environment) {

@@ -69,7 +69,7 @@ Result<AccelerateConversion> convert_accelerate(std::string file, const ForeignF
                             "--mpirun_hostfile=", "x"},
                            without_shell(facts));
     if (!requested) {
-        return tl::unexpected(requested.error());
+        return unexpected(requested.error());
     }
     return AccelerateConversion{lines_of(*requested), std::move(requested->notes)};
 }

@@ -122,7 +122,7 @@ std::string AccelerateChoices::origin(std::string_view name) const {
     return value == nullptr ? "--" + std::string(name) : value->origin;
 }
 
-tl::unexpected<Error> AccelerateChoices::refuse(std::string_view name, const std::string& why) const {
+unexpected<Error> AccelerateChoices::refuse(std::string_view name, const std::string& why) const {
     const bool in_file = !origin(name).starts_with("--");
     return fail(origin(name) + ": " + (in_file ? std::string(name) + ": " : "") + why);
 }

@@ -44,7 +44,7 @@ struct AccelerateChoices {
     }
     [[nodiscard]] bool is_on(std::string_view name) const;  // a switch, or a text that means true
     [[nodiscard]] std::string origin(std::string_view name) const;
-    [[nodiscard]] tl::unexpected<Error> refuse(std::string_view name, const std::string& why) const;
+    [[nodiscard]] unexpected<Error> refuse(std::string_view name, const std::string& why) const;
 };
 
 // Whether that section counts for this launch.

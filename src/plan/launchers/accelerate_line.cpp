@@ -31,7 +31,7 @@ public:
         for (const auto step : {&AccelerateLine::gather, &AccelerateLine::count, &AccelerateLine::place,
                                 &AccelerateLine::choose_program, &AccelerateLine::pass_on}) {
             if (const Result<void> done = (this->*step)(); !done) {
-                return tl::unexpected(done.error());
+                return unexpected(done.error());
             }
         }
         tell_workers();
@@ -47,14 +47,14 @@ private:
         return choices_.origin(name);
     }
 
-    [[nodiscard]] tl::unexpected<Error> refuse(std::string_view name, const std::string& why) const {
+    [[nodiscard]] unexpected<Error> refuse(std::string_view name, const std::string& why) const {
         return choices_.refuse(name, why);
     }
 
     Result<void> gather() {
         Result<AccelerateRequest> gathered = gather_accelerate(words_, facts_);
         if (!gathered) {
-            return tl::unexpected(gathered.error());
+            return unexpected(gathered.error());
         }
         choices_ = std::move(gathered->choices);
         way_ = gathered->way;
@@ -86,7 +86,7 @@ private:
         const auto rank = number("machine_rank", 0, kMaxNodes - 1);
         for (const auto* value : {&processes, &machines, &port, &rank}) {
             if (!*value) {
-                return tl::unexpected(value->error());
+                return unexpected(value->error());
             }
         }
         machines_ = machines->value_or(1);
@@ -231,7 +231,7 @@ private:
         }
         const std::string file = choices_.text("mpirun_hostfile");
         const Result<std::string> text = facts_.read_file(file);
-        const Result<std::vector<std::string>> hosts = text ? hosts_of_mpi(*text, file) : tl::unexpected(text.error());
+        const Result<std::vector<std::string>> hosts = text ? hosts_of_mpi(*text, file) : unexpected(text.error());
         if (!hosts) {
             return refuse("mpirun_hostfile", hosts.error().message);
         }

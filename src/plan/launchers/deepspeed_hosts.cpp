@@ -48,7 +48,7 @@ public:
         if (chosen) {
             chosen = choose_from_file();
         }
-        return chosen ? Result<DeepspeedHosts>(std::move(result_)) : tl::unexpected(chosen.error());
+        return chosen ? Result<DeepspeedHosts>(std::move(result_)) : unexpected(chosen.error());
     }
 
 private:
@@ -87,7 +87,7 @@ private:
         }
         Result<Hostfile> file = parse_hostfile(*text, name);
         if (!file) {
-            return tl::unexpected(file.error());
+            return unexpected(file.error());
         }
         result_.from_hostfile = true;
         result_.notes = std::move(file->warnings);

@@ -87,7 +87,7 @@ public:
         for (const auto step : {&DeepspeedLine::read_numbers, &DeepspeedLine::choose, &DeepspeedLine::place,
                                 &DeepspeedLine::bind, &DeepspeedLine::choose_program, &DeepspeedLine::pass_on}) {
             if (const Result<void> done = (this->*step)(); !done) {
-                return tl::unexpected(done.error());
+                return unexpected(done.error());
             }
         }
         return std::move(requested_);
@@ -118,7 +118,7 @@ private:
         const auto port = number("master_port", 0, 65'535);
         for (const auto* value : {&nodes, &gpus, &rank, &port}) {
             if (!*value) {
-                return tl::unexpected(value->error());
+                return unexpected(value->error());
             }
         }
         numbers_ = {*nodes, *gpus};
@@ -130,7 +130,7 @@ private:
     Result<void> choose() {
         Result<DeepspeedHosts> chosen = choose_hosts(words_, numbers_, facts_);
         if (!chosen) {
-            return tl::unexpected(chosen.error());
+            return unexpected(chosen.error());
         }
         hosts_ = std::move(chosen->hosts);
         from_hostfile_ = chosen->from_hostfile;
@@ -295,9 +295,9 @@ private:
                 continue;
             }
             const Result<std::vector<Variable>> variables =
-                text ? parse_env_file(*text, path) : tl::unexpected(text.error());
+                text ? parse_env_file(*text, path) : unexpected(text.error());
             if (!variables) {
-                return tl::unexpected(variables.error());
+                return unexpected(variables.error());
             }
             found = true;
             requested_.inherited.insert(requested_.inherited.end(), variables->begin(), variables->end());

@@ -102,7 +102,7 @@ Result<Requested> translate_line(std::span<const ForeignFlag> table, const std::
                                  const std::function<Result<Requested>(ForeignWords)>& open) {
     Result<ForeignWords> read = read_foreign_line(table, words);
     if (!read) {
-        return tl::unexpected(read.error());
+        return unexpected(read.error());
     }
     if (read->has("help")) {
         Requested help;
@@ -116,7 +116,7 @@ Result<Requested> translate_line(std::span<const ForeignFlag> table, const std::
     Result<Requested> requested = open(std::move(*read));
     if (requested) {
         if (const Result<void> added = add_own_flags(*requested, own); !added) {
-            return tl::unexpected(added.error());
+            return unexpected(added.error());
         }
     }
     return requested;

@@ -116,7 +116,7 @@ public:
              {&HorovodLine::read_file, &HorovodLine::choose_hosts, &HorovodLine::place, &HorovodLine::reach,
               &HorovodLine::add_variables, &HorovodLine::choose_program, &HorovodLine::pass_on}) {
             if (const Result<void> done = (this->*step)(); !done) {
-                return tl::unexpected(done.error());
+                return unexpected(done.error());
             }
         }
         return std::move(requested_);
@@ -139,7 +139,7 @@ private:
         }
         Result<ConfigNode> root = read_yaml(**yaml, *text, file_name_);
         if (!root) {
-            return tl::unexpected(root.error());
+            return unexpected(root.error());
         }
         file_ = std::move(*root);
         for (const ConfigNode& entry : file_->items) {
@@ -165,7 +165,7 @@ private:
             Result<Hostfile> file =
                 text ? parse_hostfile(*text, words_.text("hostfile")) : fail("--hostfile: " + text.error().message);
             if (!file) {
-                return tl::unexpected(file.error());
+                return unexpected(file.error());
             }
             hosts_ = std::move(file->hosts);
             requested_.notes = std::move(file->warnings);
@@ -226,7 +226,7 @@ private:
     Result<void> add_variables() {
         Result<std::vector<Variable>> variables = horovod_settings(words_, file_ ? &*file_ : nullptr, file_name_);
         if (!variables) {
-            return tl::unexpected(variables.error());
+            return unexpected(variables.error());
         }
         requested_.environment = std::move(*variables);
         requested_.environment.push_back({std::string(kHorovodController), "gloo", "horovodrun"});

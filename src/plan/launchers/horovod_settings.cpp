@@ -168,7 +168,7 @@ Result<std::vector<Variable>> horovod_settings(const ForeignWords& words, const 
             found = in_file(setting, file, file_name);
         }
         if (!found) {
-            return tl::unexpected(found.error());
+            return unexpected(found.error());
         }
         const bool means_something = setting.needs.empty() || setting.needs == setting.variable || is_on(setting.needs);
         if (*found && means_something && (setting.variable != kAutotune || (*found)->value == "1")) {

@@ -62,7 +62,7 @@ Result<std::optional<bool>> choose(const std::string& key, std::string_view text
 
 Result<void> set_choice(std::optional<bool>& target, Result<std::optional<bool>> chosen) {
     if (!chosen) {
-        return tl::unexpected(chosen.error());
+        return unexpected(chosen.error());
     }
     target = *chosen;
     return {};
@@ -133,7 +133,7 @@ std::span<const RdzvConfKey> rdzv_conf_keys() {
 Result<RdzvConf> parse_rdzv_conf(std::string_view text) {
     const Result<KeyValues> pairs = parse_key_values(text);
     if (!pairs) {
-        return tl::unexpected(pairs.error());
+        return unexpected(pairs.error());
     }
     std::vector<std::string> names;
     for (const RdzvConfKey& key : kKeys) {
@@ -148,7 +148,7 @@ Result<RdzvConf> parse_rdzv_conf(std::string_view text) {
                 (nearest ? "did you mean " + *nearest + "?" : "try join_timeout, last_call_timeout or is_host"));
         }
         if (Result<void> applied = apply(conf, key, value); !applied) {
-            return tl::unexpected(applied.error());
+            return unexpected(applied.error());
         }
     }
     return conf;

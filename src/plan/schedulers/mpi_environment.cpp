@@ -25,7 +25,7 @@ Result<void> read_local_size(const MpiFamily& family, const std::vector<std::str
             const int most = process.size > 0 ? process.size : kMaxWorkersPerNode;
             const Result<int> local = number(environment, names.size, 1, most);
             if (!local) {
-                return tl::unexpected(local.error());
+                return unexpected(local.error());
             }
             process.local_size = *local;
             process.by_starter = names.by_mpirun;
@@ -42,19 +42,19 @@ Result<std::optional<MpiProcess>> read_place(const MpiFamily& family, const std:
     if (family.size != nullptr) {
         const Result<int> size = number(environment, family.size, 1, highest);
         if (!size) {
-            return tl::unexpected(size.error());
+            return unexpected(size.error());
         }
         process.size = *size;
         highest = *size - 1;
     }
     const Result<int> rank = number(environment, family.rank, 0, highest);
     if (!rank) {
-        return tl::unexpected(rank.error());
+        return unexpected(rank.error());
     }
     process.rank = *rank;
     process.by_starter = false;
     if (const Result<void> local = read_local_size(family, environment, process); !local) {
-        return tl::unexpected(local.error());
+        return unexpected(local.error());
     }
     return process;
 }

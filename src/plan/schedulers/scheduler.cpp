@@ -163,7 +163,7 @@ void describe_start(const SlurmStep& step, const Wishes& wishes, Scheduler& sche
 Result<Scheduler> by_step(const SlurmStep& step, const Requested& typed) {
     const Wishes wishes(typed);
     if (const Result<void> sound = check_step(step, wishes); !sound) {
-        return tl::unexpected(sound.error());
+        return unexpected(sound.error());
     }
     Scheduler scheduler{typed, {}, step.nodes[static_cast<std::size_t>(step.node)], {}, {}, {}};
     scheduler.job_ends = step.job_ends;
@@ -223,7 +223,7 @@ Result<void> check_mpi(const MpiProcess& process, const Wishes& wishes) {
 Result<Scheduler> by_mpi(const MpiProcess& process, const Requested& typed) {
     const Wishes wishes(typed);
     if (const Result<void> sound = check_mpi(process, wishes); !sound) {
-        return tl::unexpected(sound.error());
+        return unexpected(sound.error());
     }
     Scheduler scheduler{typed, {}, {}, {}, {}, {}};
     if (wishes.alone || process.size == 1 || (process.size == 0 && !wishes.nodes_said)) {
@@ -259,7 +259,7 @@ Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
     const Result<std::optional<MpiProcess>> mpi = read_mpi(environment);
     const Wishes wishes(typed);
     if (!mpi) {
-        return wishes.complete() ? Result<Scheduler>(nobody) : tl::unexpected(mpi.error());
+        return wishes.complete() ? Result<Scheduler>(nobody) : unexpected(mpi.error());
     }
     if (*mpi && (*mpi)->by_starter) {
         return by_mpi(**mpi, typed);
@@ -269,7 +269,7 @@ Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
                               [&host](int pid) { return !host.shares_group || host.shares_group(pid); });
     const Result<SlurmPlace> slurm = read_slurm(environment, in_pty_shell);
     if (!slurm) {
-        return wishes.complete() ? Result<Scheduler>(nobody) : tl::unexpected(slurm.error());
+        return wishes.complete() ? Result<Scheduler>(nobody) : unexpected(slurm.error());
     }
     if (const auto* step = std::get_if<SlurmStep>(&*slurm)) {
         return by_step(*step, typed);
@@ -277,7 +277,7 @@ Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
     if (const auto* found = std::get_if<SlurmAllocation>(&*slurm)) {
         Scheduler outside = nobody;
         const Result<void> sound = check_allocation(*found, outside.requested, wishes);
-        return sound ? Result<Scheduler>(std::move(outside)) : tl::unexpected(sound.error());
+        return sound ? Result<Scheduler>(std::move(outside)) : unexpected(sound.error());
     }
     return *mpi ? by_mpi(**mpi, typed) : Result<Scheduler>(nobody);
 }

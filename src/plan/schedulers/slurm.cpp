@@ -38,7 +38,7 @@ public:
         return count ? count : fail(name + ": " + count.error().message);
     }
 
-    static tl::unexpected<Error> missing(const std::string& name) {
+    static unexpected<Error> missing(const std::string& name) {
         return fail(name +
                     ": is not set, though SLURM_STEP_ID is; hand all SLURM_* variables on (into the container, "
                     "through sudo), or unset them and say --nnodes and --rdzv-endpoint");
@@ -99,7 +99,7 @@ Result<void> read_nodes(const Variables& variables, SlurmStep& step) {
     constexpr const char* kList = "SLURM_STEP_NODELIST";
     const Result<int> count = variables.number("SLURM_STEP_NUM_NODES", 1, kMaxNodes);
     if (!count) {
-        return tl::unexpected(count.error());
+        return unexpected(count.error());
     }
     if (variables.text(kList).empty()) {
         return Variables::missing(kList);
@@ -122,7 +122,7 @@ Result<void> read_own_node(const Variables& variables, SlurmStep& step) {
     const auto named = std::find(step.nodes.begin(), step.nodes.end(), variables.text("SLURMD_NODENAME"));
     const Result<int> id = variables.number("SLURM_NODEID", 0, static_cast<int>(step.nodes.size()) - 1);
     if (named == step.nodes.end() && !id) {
-        return tl::unexpected(id.error());
+        return unexpected(id.error());
     }
     step.node = named == step.nodes.end() ? *id : static_cast<int>(named - step.nodes.begin());
     return {};
@@ -135,7 +135,7 @@ Result<SlurmPlace> read_step(const Variables& variables, std::string_view job, s
     }
     const Result<int> tasks = variables.number("SLURM_STEP_NUM_TASKS", 1, kMaxNodes * kMaxWorkersPerNode);
     if (!tasks) {
-        return tl::unexpected(tasks.error());
+        return unexpected(tasks.error());
     }
     SlurmStep step;
     step.name = std::string(job) + "." + std::to_string(number);
@@ -145,10 +145,10 @@ Result<SlurmPlace> read_step(const Variables& variables, std::string_view job, s
     step.job_ends = parse_integer(variables.text("SLURM_JOB_END_TIME")).value_or(0);
     read_gpus(variables, step);
     if (const Result<void> nodes = read_nodes(variables, step); !nodes) {
-        return tl::unexpected(nodes.error());
+        return unexpected(nodes.error());
     }
     if (const Result<void> own = read_own_node(variables, step); !own) {
-        return tl::unexpected(own.error());
+        return unexpected(own.error());
     }
     return step;
 }

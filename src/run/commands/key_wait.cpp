@@ -33,7 +33,7 @@ os::Fd connected(const std::string& host, std::uint16_t port) {
     return {};
 }
 
-tl::unexpected<Error> lost(const std::string& what) {
+unexpected<Error> lost(const std::string& what) {
     return fail("the job's store " + what + ": " + std::generic_category().message(errno));
 }
 

@@ -67,7 +67,7 @@ Result<plan::Program> find_command(const std::vector<std::string>& command, plan
         requested.set(plan::Flag::kNoPython, {"1", "ddlaunch ray", true});
     }
     const Result<plan::LaunchPlan> plan = plan::make_plan(requested, host);
-    return plan ? Result<plan::Program>(plan->program) : tl::unexpected(plan.error());
+    return plan ? Result<plan::Program>(plan->program) : unexpected(plan.error());
 }
 
 // The Python that a script would get; empty: none.
@@ -148,7 +148,7 @@ private:
         command_ = std::move(command->argv);
         Result<os::PortReservation> port = os::PortReservation::take();
         if (!port) {
-            return tl::unexpected(port.error());
+            return unexpected(port.error());
         }
         port_.emplace(std::move(*port));
         token_ = has_token(host_) ? "" : os::random_hex(kTokenBytes);
@@ -160,7 +160,7 @@ private:
         if (wait) {
             wait_.emplace(std::move(*wait));
         }
-        return wait ? Result<void>() : tl::unexpected(wait.error());
+        return wait ? Result<void>() : unexpected(wait.error());
     }
 
     template <class Call>
@@ -177,7 +177,7 @@ private:
             store.set(key, value);
             return store.get(key);  // a set() has no answer: this one says that it has arrived
         });
-        return told ? Result<void>() : tl::unexpected(told.error());
+        return told ? Result<void>() : unexpected(told.error());
     }
 
     [[nodiscard]] std::vector<std::string> environment() const {
@@ -288,7 +288,7 @@ private:
             const Result<std::string> head = ask_store([](ddlaunch::Store& store) { return store.get(kAddress); });
             const std::size_t blank = head ? head->find(' ') : 0;
             token_ = head ? head->substr(blank + 1) : "";
-            check(head ? start_ray(head->substr(0, blank)) : tl::unexpected(head.error()));
+            check(head ? start_ray(head->substr(0, blank)) : unexpected(head.error()));
         } else {
             over_ = ask_store([](ddlaunch::Store& store) { return store.get(kOver); }).value_or("1");
             if (over_ == "0" || signalled_ != 0) {

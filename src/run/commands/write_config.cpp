@@ -73,8 +73,8 @@ int perform(const plan::WriteConfig& wish, const plan::HostFacts& host) {
         std::fprintf(stderr, "ddlaunch: %s\n", note.c_str());
     }
     const auto lines = gather(wish, host);
-    const Result<std::string> text = lines ? plan::config_text(*lines) : tl::unexpected(lines.error());
-    const Result<void> written = text ? write_file(path, *text, wish.force) : tl::unexpected(text.error());
+    const Result<std::string> text = lines ? plan::config_text(*lines) : unexpected(lines.error());
+    const Result<void> written = text ? write_file(path, *text, wish.force) : unexpected(text.error());
     return written ? print("\nWrote " + path + ".\n" + plan::how_to_use(*lines, path)) : complain(written.error());
 }
 

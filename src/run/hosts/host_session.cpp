@@ -58,7 +58,7 @@ Result<void> HostSession::start(const std::string& directory, std::string_view c
     Result<Pipe> err = make_pipe();
     for (const Result<Pipe>* pipe : {&in, &out, &err}) {
         if (!*pipe) {
-            return tl::unexpected(pipe->error());
+            return unexpected(pipe->error());
         }
     }
     const std::string first = wire::encode_starter_fields({directory, host_.arguments, {}});

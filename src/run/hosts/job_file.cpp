@@ -15,7 +15,7 @@
 namespace ddl::run {
 namespace {
 
-tl::unexpected<Error> failed(const std::string& what, const std::string& path, int error) {
+unexpected<Error> failed(const std::string& what, const std::string& path, int error) {
     return fail("cannot " + what + " " + path + ": " + std::strerror(error) +
                 "; with pdsh the hosts must share a folder: --shared-dir or DDL_SHARED_DIR names it, --launcher ssh "
                 "needs none");

@@ -49,7 +49,7 @@ Result<std::string> read_header() {
     while (line.size() < wire::kMaxStarterHeader) {
         char byte = '\0';
         if (const Result<void> got = read_exactly(&byte, 1); !got) {
-            return tl::unexpected(got.error());
+            return unexpected(got.error());
         }
         if (byte == '\n') {
             return line;
@@ -62,12 +62,12 @@ Result<std::string> read_header() {
 Result<wire::StarterJob> read_job_from(const std::string& path) {
     const Result<std::string> bytes = take_job_file(path);
     if (!bytes) {
-        return tl::unexpected(bytes.error());
+        return unexpected(bytes.error());
     }
     const std::size_t end = bytes->find('\n');
     const Result<std::size_t> size = wire::starter_job_size(std::string_view(*bytes).substr(0, end));
     if (!size) {
-        return tl::unexpected(size.error());
+        return unexpected(size.error());
     }
     if (end == std::string::npos || bytes->size() - end - 1 != *size) {
         return fail(path + " is cut off");
@@ -77,13 +77,13 @@ Result<wire::StarterJob> read_job_from(const std::string& path) {
 
 Result<wire::StarterJob> read_job() {
     const Result<std::string> header = read_header();
-    const Result<std::size_t> size = header ? wire::starter_job_size(*header) : tl::unexpected(header.error());
+    const Result<std::size_t> size = header ? wire::starter_job_size(*header) : unexpected(header.error());
     if (!size) {
-        return tl::unexpected(size.error());
+        return unexpected(size.error());
     }
     std::string fields(*size, '\0');
     if (const Result<void> got = read_exactly(fields.data(), fields.size()); !got) {
-        return tl::unexpected(got.error());
+        return unexpected(got.error());
     }
     return wire::decode_starter_job(fields);
 }
@@ -94,7 +94,7 @@ Result<void> look_up_first_host(const std::string& name) {
     if (!found) {
         static_cast<void>(os::write_all(STDOUT_FILENO, wire::kFirstHostUnknown));
     }
-    return found ? Result<void>() : tl::unexpected(found.error());
+    return found ? Result<void>() : unexpected(found.error());
 }
 
 // What a scheduler has allotted on this host holds: slots are places in it.
@@ -164,7 +164,7 @@ Result<Orders> take_orders(std::vector<std::string> words) {
     }
     Result<wire::StarterJob> job = by_file ? read_job_from(order.substr(kFromFile.size())) : read_job();
     if (!job) {
-        return tl::unexpected(job.error());
+        return unexpected(job.error());
     }
     if (::chdir(job->directory.c_str()) != 0) {
         return fail("cannot enter " + job->directory + ": " + std::strerror(errno) +
@@ -172,13 +172,13 @@ Result<Orders> take_orders(std::vector<std::string> words) {
     }
     for (const std::string& variable : job->environment) {
         if (const Result<void> done = put(variable); !done) {
-            return tl::unexpected(done.error());
+            return unexpected(done.error());
         }
     }
     ::setenv("PWD", job->directory.c_str(), 1);
     Result<os::Fd> lifeline = take_input();
     if (!lifeline) {
-        return tl::unexpected(lifeline.error());
+        return unexpected(lifeline.error());
     }
     words.pop_back();
     words.insert(words.end(), job->arguments.begin(), job->arguments.end());

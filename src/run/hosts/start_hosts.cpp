@@ -57,7 +57,7 @@ plan::RemoteFacts remote_facts(const plan::HostFacts& host) {
     const auto draw_token = []() -> Result<std::string> {
         constexpr int kTokenBytes = 32;
         const Result<void> usable = net::can_use_tokens();
-        return usable ? Result<std::string>(os::random_hex(kTokenBytes)) : tl::unexpected(usable.error());
+        return usable ? Result<std::string>(os::random_hex(kTokenBytes)) : unexpected(usable.error());
     };
     const auto addresses_of = [](const std::string& name) {
         return net::resolve_now(name).value_or(std::vector<std::string>());
@@ -75,10 +75,10 @@ struct Refusal {
     std::string message;
     int exit_code = plan::kUsageError;
 };
-using Planned = tl::expected<plan::RemotePlan, Refusal>;
+using Planned = Expected<plan::RemotePlan, Refusal>;
 
 Planned planned(Result<plan::RemotePlan> plan) {
-    return plan ? Planned(std::move(*plan)) : tl::unexpected(Refusal{plan.error().message});
+    return plan ? Planned(std::move(*plan)) : unexpected(Refusal{plan.error().message});
 }
 
 // With the first host's own address in it, where the others need that.
@@ -90,7 +90,7 @@ Planned make_plan_for_all(const plan::Requested& requested, const plan::HostFact
     }
     const AddressAnswer answer = ask_for_address(*plan->first_host, launcher_environment(*plan, host.environment));
     if (answer.address.empty()) {
-        return tl::unexpected(
+        return unexpected(
             Refusal{answer.error, answer.unreached ? core::kExitTooFewNodes : static_cast<int>(plan::kUsageError)});
     }
     facts.first_host = answer.address;
@@ -152,7 +152,7 @@ Attempt start_with_address(const plan::Requested& requested, const plan::HostFac
 int start_hosts(const plan::Requested& requested, const plan::HostFacts& host, bool dry_run) {
     Planned plan = make_plan_for_all(requested, host, dry_run);
     if (const Result<void> room = plan && !dry_run ? make_room_for(plan->hosts.size()) : Result<void>(); !room) {
-        plan = tl::unexpected(Refusal{room.error().message});
+        plan = unexpected(Refusal{room.error().message});
     }
     if (!plan) {
         std::fprintf(stderr, "ddlaunch: %s\n", printable(plan.error().message, "\n").c_str());

@@ -380,7 +380,7 @@ Result<WorkerStreams> LogPump::open(const plan::RankPlace& place) {
     for (const bool err : {false, true}) {
         auto fd = impl_->open_stream(place, err, logs);
         if (!fd) {
-            return tl::unexpected(fd.error());
+            return unexpected(fd.error());
         }
         (err ? streams.err : streams.out) = std::move(*fd);
     }

@@ -47,7 +47,7 @@ void WorkerChannel::close() {
 Result<void> WorkerChannel::open(const std::string& path) {
     auto listener = os::listen_at(path);
     if (!listener) {
-        return tl::unexpected(listener.error());
+        return unexpected(listener.error());
     }
     listener_ = std::move(*listener);
     path_ = path;

@@ -58,7 +58,7 @@ Result<LaunchPlan> planned(const Words& words, const Words& environment = {}, co
     all.emplace_back("HOME=/me");
     const Result<Requested> requested = through_accelerate(words, facts(all, file));
     if (!requested) {
-        return tl::unexpected(requested.error());
+        return unexpected(requested.error());
     }
     HostFacts host = machine({}, all);
     host.gpus = [gpus] {

@@ -20,7 +20,7 @@ using Reader = Result<ConfigNode> (*)(std::string_view, const std::string&);
 
 Result<ConfigNode> yaml_tree(std::string_view text, const std::string& file) {
     const Result<const DdlYamlModule*> module = run::yaml_module();
-    return module ? read_yaml(**module, text, file) : tl::unexpected(module.error());
+    return module ? read_yaml(**module, text, file) : unexpected(module.error());
 }
 
 std::string error_of(Reader read, const std::string& text) {

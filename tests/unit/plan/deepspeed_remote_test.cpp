@@ -32,7 +32,7 @@ Result<RemotePlan> remote(const Words& words, bool pdsh = true,
                                "SSH_TTY=/dev/x", "BASH_FUNC_f%%=() { :; }"};
     const Result<Requested> requested = through(words, {environment, read_file, "/here"});
     if (!requested) {
-        return tl::unexpected(requested.error());
+        return unexpected(requested.error());
     }
     EXPECT_TRUE(names_hosts(*requested));
     Result<RemotePlan> plan = make_remote_plan(
