@@ -14,12 +14,14 @@ SECTIONS {
     .text._ZN3CLI6detail26*
     .text._ZN3CLI9V*
     .text._ZN3ddl12GpuInventoryD*
+    .text._ZN3ddl13h*
     .text._ZN3ddl13p*
     .text._ZN3ddl13t*
     .text._ZN3ddl14pat*
     .text._ZN3ddl15*
     .text._ZN3ddl18*
     .text._ZN3ddl22*
+    .text._ZN3ddl2os10c*
     .text._ZN3ddl2os10is*
     .text._ZN3ddl2os10r*
     .text._ZN3ddl2os11F*
@@ -27,6 +29,7 @@ SECTIONS {
     .text._ZN3ddl2os11f*
     .text._ZN3ddl2os11g*
     .text._ZN3ddl2os11u*
+    .text._ZN3ddl2os11w*
     .text._ZN3ddl2os12Si*
     .text._ZN3ddl2os12Sp*
     .text._ZN3ddl2os12_GLOBAL__N_110*
@@ -35,6 +38,7 @@ SECTIONS {
     .text._ZN3ddl2os12_GLOBAL__N_17i*
     .text._ZN3ddl2os12_GLOBAL__N_18b*
     .text._ZN3ddl2os12sc*
+    .text._ZN3ddl2os13rem*
     .text._ZN3ddl2os14C*
     .text._ZN3ddl2os14r*
     .text._ZN3ddl2os15P*
@@ -42,8 +46,10 @@ SECTIONS {
     .text._ZN3ddl2os15i*
     .text._ZN3ddl2os16T*
     .text._ZN3ddl2os16b*
+    .text._ZN3ddl2os16c*
     .text._ZN3ddl2os16g*
     .text._ZN3ddl2os22*
+    .text._ZN3ddl2os24*
     .text._ZN3ddl2os2F*
     .text._ZN3ddl2os3*
     .text._ZN3ddl2os4*
@@ -71,6 +77,7 @@ SECTIONS {
     .text._ZN3ddl3net12_GLOBAL__N_18*
     .text._ZN3ddl3net12b*
     .text._ZN3ddl3net14*
+    .text._ZN3ddl3net17L*
     .text._ZN3ddl3net4Loop1*
     .text._ZN3ddl3net4Loop3*
     .text._ZN3ddl3net4Loop4*
@@ -99,6 +106,7 @@ SECTIONS {
     .text._ZN3ddl3run10RendezvousD*
     .text._ZN3ddl3run10h*
     .text._ZN3ddl3run10last_l*
+    .text._ZN3ddl3run10p*
     .text._ZN3ddl3run11D*
     .text._ZN3ddl3run11FileProcess13w*
     .text._ZN3ddl3run11FileProcess6f*
@@ -107,6 +115,7 @@ SECTIONS {
     .text._ZN3ddl3run11FileProcessC*
     .text._ZN3ddl3run11FileProcessD*
     .text._ZN3ddl3run11L*
+    .text._ZN3ddl3run11RankReportsD*
     .text._ZN3ddl3run11W*
     .text._ZN3ddl3run11t*
     .text._ZN3ddl3run12ConsoleLines5*
@@ -115,10 +124,9 @@ SECTIONS {
     .text._ZN3ddl3run12WorkerStream1*
     .text._ZN3ddl3run12WorkerStream5*
     .text._ZN3ddl3run12WorkerStream6*
-    .text._ZN3ddl3run12_GLOBAL__N_110*
     .text._ZN3ddl3run12_GLOBAL__N_111w*
     .text._ZN3ddl3run12_GLOBAL__N_112s*
-    .text._ZN3ddl3run12_GLOBAL__N_113*
+    .text._ZN3ddl3run12_GLOBAL__N_113e*
     .text._ZN3ddl3run12_GLOBAL__N_120c*
     .text._ZN3ddl3run12_GLOBAL__N_14S*
     .text._ZN3ddl3run12_GLOBAL__N_14k*
@@ -145,7 +153,7 @@ SECTIONS {
     .text._ZN3ddl3run13n*
     .text._ZN3ddl3run14a*
     .text._ZN3ddl3run14l*
-    .text._ZN3ddl3run15r*
+    .text._ZN3ddl3run15read_er*
     .text._ZN3ddl3run15w*
     .text._ZN3ddl3run17c*
     .text._ZN3ddl3run17r*
@@ -154,6 +162,7 @@ SECTIONS {
     .text._ZN3ddl3run19f*
     .text._ZN3ddl3run2*
     .text._ZN3ddl3run5*
+    .text._ZN3ddl3run6Driver10*
     .text._ZN3ddl3run6Driver11w*
     .text._ZN3ddl3run6Driver12f*
     .text._ZN3ddl3run6Driver12s*
@@ -174,7 +183,13 @@ SECTIONS {
     .text._ZN3ddl3run6TracerD*
     .text._ZN3ddl3run6l*
     .text._ZN3ddl3run7C*
-    .text._ZN3ddl3run7L*
+    .text._ZN3ddl3run7Journal1*
+    .text._ZN3ddl3run7JournalD*
+    .text._ZN3ddl3run7LiveJob12f*
+    .text._ZN3ddl3run7LiveJob6*
+    .text._ZN3ddl3run7LiveJobC*
+    .text._ZN3ddl3run7LiveJobD*
+    .text._ZN3ddl3run7Lo*
     .text._ZN3ddl3run7Workers12*
     .text._ZN3ddl3run7Workers5*
     .text._ZN3ddl3run7Workers6W*
@@ -182,9 +197,14 @@ SECTIONS {
     .text._ZN3ddl3run7WorkersC*
     .text._ZN3ddl3run7WorkersD*
     .text._ZN3ddl3run8DebugLogD*
-    .text._ZN3ddl3run8E*
-    .text._ZN3ddl3run8L*
+    .text._ZN3ddl3run8EventLog1*
+    .text._ZN3ddl3run8EventLog5writeERKNSt*
+    .text._ZN3ddl3run8EventLogC*
+    .text._ZN3ddl3run8EventLogD*
+    .text._ZN3ddl3run8LiveLine9*
+    .text._ZN3ddl3run8Lo*
     .text._ZN3ddl3run8t*
+    .text._ZN3ddl3run9Li*
     .text._ZN3ddl3run9StoreHost10*
     .text._ZN3ddl3run9StoreHost5s*
     .text._ZN3ddl3run9StoreHost7*
@@ -239,6 +259,7 @@ SECTIONS {
     .text._ZN3ddl4core12_GLOBAL__N_114l*
     .text._ZN3ddl4core12_GLOBAL__N_114s*
     .text._ZN3ddl4core12_GLOBAL__N_16f*
+    .text._ZN3ddl4core12_GLOBAL__N_17l*
     .text._ZN3ddl4core12_GLOBAL__N_19*
     .text._ZN3ddl4core12a*
     .text._ZN3ddl4core13A*
@@ -263,7 +284,7 @@ SECTIONS {
     .text._ZN3ddl4core17p*
     .text._ZN3ddl4core18a*
     .text._ZN3ddl4core19C*
-    .text._ZN3ddl4core3J*
+    .text._ZN3ddl4core3Job4*
     .text._ZN3ddl4core4LeadC1*
     .text._ZN3ddl4core4LeadC2*
     .text._ZN3ddl4core4LeadD*
@@ -297,8 +318,9 @@ SECTIONS {
     .text._ZN3ddl4core5p*
     .text._ZN3ddl4core6Ballot5*
     .text._ZN3ddl4core6BallotC*
-    .text._ZN3ddl4core6G*
-    .text._ZN3ddl4core6L*
+    .text._ZN3ddl4core6Growth6*
+    .text._ZN3ddl4core6GrowthC*
+    .text._ZN3ddl4core6Le*
     .text._ZN3ddl4core6R*
     .text._ZN3ddl4core7M*
     .text._ZN3ddl4core8A*
@@ -308,7 +330,12 @@ SECTIONS {
     .text._ZN3ddl4core8P*
     .text._ZN3ddl4core8e*
     .text._ZN3ddl4core9Admission1*
-    .text._ZN3ddl4core9C*
+    .text._ZN3ddl4core9Ca*
+    .text._ZN3ddl4core9Chronicle1*
+    .text._ZN3ddl4core9Chronicle4r*
+    .text._ZN3ddl4core9Chronicle8*
+    .text._ZN3ddl4core9Chronicle9*
+    .text._ZN3ddl4core9ChronicleD*
     .text._ZN3ddl4core9G*
     .text._ZN3ddl4core9N*
     .text._ZN3ddl4core9p*
@@ -390,11 +417,14 @@ SECTIONS {
     .text._ZN3ddl4plan9s*
     .text._ZN3ddl4t*
     .text._ZN3ddl4wire10A*
+    .text._ZN3ddl4wire10R*
     .text._ZN3ddl4wire11RoundConfigC*
     .text._ZN3ddl4wire11RoundConfigD*
     .text._ZN3ddl4wire11RoundConfigaSERKS1_.isra.0*
+    .text._ZN3ddl4wire11RoundS*
     .text._ZN3ddl4wire12P*
-    .text._ZN3ddl4wire5DeathC*
+    .text._ZN3ddl4wire5DeathC1*
+    .text._ZN3ddl4wire5DeathC2*
     .text._ZN3ddl4wire5DeathD*
     .text._ZN3ddl4wire5H*
     .text._ZN3ddl4wire5R*
@@ -402,7 +432,8 @@ SECTIONS {
     .text._ZN3ddl4wire7J*
     .text._ZN3ddl4wire7M*
     .text._ZN3ddl4wire7W*
-    .text._ZN3ddl4wire8*
+    .text._ZN3ddl4wire8J*
+    .text._ZN3ddl4wire8R*
     .text._ZN3ddl4wire9N*
     .text._ZN3ddl5OneOfIJNS_4core1*
     .text._ZN3ddl5OneOfIJNS_4w*
@@ -511,15 +542,17 @@ SECTIONS {
     .text._ZNK10__cxxabiv120*
     .text._ZNK10__cxxabiv121__vmi_class_type_info12*
     .text._ZNK3ddl1*
-    .text._ZNK3ddl2*
+    .text._ZNK3ddl2os16*
     .text._ZNK3ddl3run10Rendezvous1*
     .text._ZNK3ddl3run10Rendezvous4*
     .text._ZNK3ddl3run10S*
-    .text._ZNK3ddl3run11*
+    .text._ZNK3ddl3run11F*
     .text._ZNK3ddl3run12_GLOBAL__N_15*
     .text._ZNK3ddl3run13*
     .text._ZNK3ddl3run7Console3*
-    .text._ZNK3ddl3run7L*
+    .text._ZNK3ddl3run7LogPump1*
+    .text._ZNK3ddl3run7LogPump4*
+    .text._ZNK3ddl3run7LogPump9*
     .text._ZNK3ddl3run7W*
     .text._ZNK3ddl3run8*
     .text._ZNK3ddl3run9*
@@ -540,14 +573,17 @@ SECTIONS {
     .text._ZNK3ddl4core12WorkerEnding5*
     .text._ZNK3ddl4core13RestartPolicy4*
     .text._ZNK3ddl4core13V*
-    .text._ZNK3ddl4core4*
+    .text._ZNK3ddl4core4Node1*
+    .text._ZNK3ddl4core4P*
     .text._ZNK3ddl4core5*
     .text._ZNK3ddl4core6Growth13n*
     .text._ZNK3ddl4core6L*
     .text._ZNK3ddl4core6R*
     .text._ZNK3ddl4core7M*
     .text._ZNK3ddl4core8F*
-    .text._ZNK3ddl4core9*
+    .text._ZNK3ddl4core9A*
+    .text._ZNK3ddl4core9Chronicle1*
+    .text._ZNK3ddl4core9G*
     .text._ZNK3ddl4plan12_GLOBAL__N_11*
     .text._ZNK3ddl4plan12_GLOBAL__N_19*
     .text._ZNK3ddl4plan5*
@@ -571,7 +607,7 @@ SECTIONS {
     .text._ZNKSt17reference_wrapperIZN3ddl4core6*
     .text._ZNKSt19_*
     .text._ZNKSt3*
-    .text._ZNKSt4lessINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEclERKS5_S8_.c*
+    .text._ZNKSt4lessINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEclERKS5_S8_.constprop.0*
     .text._ZNKSt5ctypeIwE1*
     .text._ZNKSt5d*
     .text._ZNKSt6locale2*
@@ -584,7 +620,7 @@ SECTIONS {
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE6*
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE7*
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE8*
-    .text._ZNKSt8_*
+    .text._ZNKSt8__*
     .text._ZNKSt8functionIFN*
     .text._ZNKSt8functionIFv*
     .text._ZNKSt9t*
@@ -615,36 +651,43 @@ SECTIONS {
     .text._ZNSt10unique_ptrI1*
     .text._ZNSt10unique_ptrIA*
     .text._ZNSt10unique_ptrIN3ddl3n*
-    .text._ZNSt10unique_ptrIN3ddl3r*
+    .text._ZNSt10unique_ptrIN3ddl3run1*
+    .text._ZNSt10unique_ptrIN3ddl3run6*
+    .text._ZNSt10unique_ptrIN3ddl3run7*
+    .text._ZNSt10unique_ptrIN3ddl3run8*
     .text._ZNSt10unique_ptrIN3ddl4*
     .text._ZNSt10unique_ptrIN6*
     .text._ZNSt10unique_ptrINS*
     .text._ZNSt11_D*
-    .text._ZNSt11__copy_moveILb0ELb0ESt26random_access_iterator_tagE8__copy_mIPKN*
+    .text._ZNSt11__copy_moveILb0ELb0ESt26random_access_iterator_tagE8__copy_mIPKN3ddl4wire11*
+    .text._ZNSt11__copy_moveILb0ELb0ESt26random_access_iterator_tagE8__copy_mIPKN3ddl4wire7*
+    .text._ZNSt11__copy_moveILb0ELb0ESt26random_access_iterator_tagE8__copy_mIPKNS*
     .text._ZNSt11__copy_moveILb0ELb1*
     .text._ZNSt11__copy_moveILb1ELb1*
     .text._ZNSt11__t*
     .text._ZNSt11c*
-    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3*
+    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl2*
+    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl4c*
+    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl4w*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN6*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPNS*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPS*
     .text._ZNSt12_Vector_baseIN3ddl2*
-    .text._ZNSt12_Vector_baseIN3ddl3*
+    .text._ZNSt12_Vector_baseIN3ddl3n*
     .text._ZNSt12_Vector_baseIN3ddl4c*
-    .text._ZNSt12_Vector_baseIN3ddl4plan1*
     .text._ZNSt12_Vector_baseIN3ddl4plan4*
     .text._ZNSt12_Vector_baseIN3ddl4plan7*
     .text._ZNSt12_Vector_baseIN3ddl4plan8*
     .text._ZNSt12_Vector_baseIN3ddl4plan9*
     .text._ZNSt12_Vector_baseIN3ddl4wire1*
     .text._ZNSt12_Vector_baseIN3ddl4wire5*
+    .text._ZNSt12_Vector_baseIN3ddl4wire9*
     .text._ZNSt12_Vector_baseINSt6*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE11_M_allocateEm.isra*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE13*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EED*
-    .text._ZNSt12_Vector_baseIPK*
+    .text._ZNSt12_Vector_baseIPKc*
     .text._ZNSt12_Vector_baseIPc*
     .text._ZNSt12_Vector_baseISt1*
     .text._ZNSt12_Vector_baseISt4*
@@ -687,22 +730,24 @@ SECTIONS {
     .text._ZNSt17_Function_handlerIFdv*
     .text._ZNSt17_Function_handlerIFi*
     .text._ZNSt17_Function_handlerIFm*
-    .text._ZNSt17_Function_handlerIFvN3ddl2*
+    .text._ZNSt17_Function_handlerIFvN3ddl2os2FdEN*
+    .text._ZNSt17_Function_handlerIFvN3ddl2os2FdES*
     .text._ZNSt17_Function_handlerIFvN3ddl4*
     .text._ZNSt17_Function_handlerIFvNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run6*
     .text._ZNSt17_Function_handlerIFvRKN3*
+    .text._ZNSt17_Function_handlerIFvRKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run6*
     .text._ZNSt17_Function_handlerIFvRKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run7*
     .text._ZNSt17_Function_handlerIFvSt17basic_string_viewIcSt11char_traitsIcEEEZN3ddl3r*
-    .text._ZNSt17_Function_handlerIFvSt6*
+    .text._ZNSt17_Function_handlerIFvSt6vectorIN3*
     .text._ZNSt17_Function_handlerIFvi*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3net4*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3net8L*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3run13*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3run6*
-    .text._ZNSt17_Function_handlerIFvvEZN3ddl3run7L*
+    .text._ZNSt17_Function_handlerIFvvEZN3ddl3run7Lo*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3run7W*
     .text._ZNSt17_R*
-    .text._ZNSt17b*
+    .text._ZNSt17bas*
     .text._ZNSt18_B*
     .text._ZNSt19_S*
     .text._ZNSt20*
@@ -719,13 +764,14 @@ SECTIONS {
     .text._ZNSt23_Sp_counted_ptr_inplaceIN3ddl3net5*
     .text._ZNSt23_Sp_counted_ptr_inplaceIN3ddl3r*
     .text._ZNSt23_Sp_counted_ptr_inplaceINSt10filesystem7__cxx112*
+    .text._ZNSt27__uninitialized_default_n_1ILb0*
     .text._ZNSt3_V21*
     .text._ZNSt3mapIN3*
     .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES*
     .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEi*
     .text._ZNSt3mapIi*
     .text._ZNSt3p*
-    .text._ZNSt4pairIN*
+    .text._ZNSt4pairINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES5*
     .text._ZNSt5a*
     .text._ZNSt5c*
     .text._ZNSt5dequeIN3ddl2*
@@ -736,7 +782,8 @@ SECTIONS {
     .text._ZNSt6l*
     .text._ZNSt6vectorIN3ddl3net10A*
     .text._ZNSt6vectorIN3ddl3net10LinkTargetESaIS2_EED*
-    .text._ZNSt6vectorIN3ddl3run12*
+    .text._ZNSt6vectorIN3ddl3run11R*
+    .text._ZNSt6vectorIN3ddl3run12W*
     .text._ZNSt6vectorIN3ddl3run7*
     .text._ZNSt6vectorIN3ddl4core10*
     .text._ZNSt6vectorIN3ddl4core11A*
@@ -749,7 +796,8 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl4plan13VisibleDeviceESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4plan15*
     .text._ZNSt6vectorIN3ddl4plan7*
-    .text._ZNSt6vectorIN3ddl4plan8E*
+    .text._ZNSt6vectorIN3ddl4plan8EndpointESaIS2_EEC*
+    .text._ZNSt6vectorIN3ddl4plan8EndpointESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4plan8VariableESaIS2_EE12emplace_backIJS2_EEERS2_DpOT_.isra.0*
     .text._ZNSt6vectorIN3ddl4plan8VariableESaIS2_EE17*
     .text._ZNSt6vectorIN3ddl4plan8VariableESaIS2_EEC*
@@ -757,13 +805,17 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl4plan8VariableESaIS2_EEa*
     .text._ZNSt6vectorIN3ddl4plan9HostSlotsESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4plan9R*
-    .text._ZNSt6vectorIN3ddl4wire10*
+    .text._ZNSt6vectorIN3ddl4wire10A*
+    .text._ZNSt6vectorIN3ddl4wire10RankStatusESaIS2_EE1*
+    .text._ZNSt6vectorIN3ddl4wire10RankStatusESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE15*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE17*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE6*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE8*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EED*
+    .text._ZNSt6vectorIN3ddl4wire11RoundStatusESaIS2_EE1*
+    .text._ZNSt6vectorIN3ddl4wire11RoundStatusESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire5DeathESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire5DeathESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire5TraceESaIS2_EE14*
@@ -772,6 +824,7 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire7ContactESaIS2_EEa*
+    .text._ZNSt6vectorIN3ddl4wire9HappeningESaIS2_EED*
     .text._ZNSt6vectorIN4*
     .text._ZNSt6vectorIN6*
     .text._ZNSt6vectorINSt6chrono1*
@@ -782,6 +835,7 @@ SECTIONS {
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17_M_realloc_insertIJRK*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17_M_realloc_insertIJRP*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE17_M_realloc_insertIJS*
+    .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE6insertIN9__gnu_cxx17__norm*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC1E*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC1I*
     .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEC2E*
@@ -804,7 +858,7 @@ SECTIONS {
     .text._ZNSt6vectorISt8*
     .text._ZNSt6vectorIbSaIbEE13_M_ini*
     .text._ZNSt6vectorIiSaIiEE12*
-    .text._ZNSt6vectorIiSaIiEE14*
+    .text._ZNSt6vectorIiSaIiEE14_M_m*
     .text._ZNSt6vectorIiSaIiEE17_M_r*
     .text._ZNSt6vectorIiSaIiEE6*
     .text._ZNSt6vectorIiSaIiEE8*
@@ -853,9 +907,11 @@ SECTIONS {
     .text._ZNSt7__cxx119*
     .text._ZNSt7codecvtIc*
     .text._ZNSt7codecvtIw*
+    .text._ZNSt8_Rb_treeIN3ddl4core5PartyESt4pairIKS2_NS0_4wire10LiveReaderEESt10_Select1stIS7_ESt4lessIS2_ESa*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1_St9_IdentityIS1_ESt4lessIS1_ESaIS1_EE8*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1_St9_IdentityIS1_ESt4lessIS1_ESaIS1_EED*
-    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core1*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core11PortArrivedEESt10_Select1stIS6_ESt4lessIS1_ESaIS6*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core12*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core4Node6CallerEESt10_Select1stIS7_ESt4lessIS1_ESaIS7_*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core4P*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core6*
@@ -864,6 +920,8 @@ SECTIONS {
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire5HelloEESt10_Select1stIS6_ESt4lessIS1_ESaIS6_EE8*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4wire5HelloEESt10_Select1stIS6_ESt4lessIS1_ESaIS6_EED*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NSt*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_St1*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_St8functionIFvRKNS0_4wire9JobStatusEEEESt10_Select1stISB_ESt*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES5_St9_IdentityIS5_ESt4lessIS5_ES*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl3run12FileTroubl*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4core13VoterElec*
@@ -882,22 +940,28 @@ SECTIONS {
     .text._ZNSt8_Rb_treeIjSt4pairIKjN3ddl3run11FileProcess3JobEESt10_Select1stIS6_ESt4lessIjESaIS6_EE8*
     .text._ZNSt8_Rb_treeIjSt4pairIKjNS*
     .text._ZNSt8_Rb_treeIjSt4pairIKjS*
+    .text._ZNSt8_Rb_treeImSt4pairIKmN3ddl4core9Inquiries4OpenEESt10_Select1stIS6_ESt4lessImESaIS6_EE8*
     .text._ZNSt8__detail14*
     .text._ZNSt8__detail18*
     .text._ZNSt8__detail9_Map_baseIc*
     .text._ZNSt8__detail9__variant15_Copy_ctor_baseILb0EJN3ddl4core9*
     .text._ZNSt8__detail9__variant15_Copy_ctor_baseILb0EJN3ddl4w*
     .text._ZNSt8__detail9__variant15_M*
-    .text._ZNSt8__detail9__variant16*
+    .text._ZNSt8__detail9__variant16_Variant_storageILb0EJN3ddl4c*
+    .text._ZNSt8__detail9__variant16_Variant_storageILb0EJN3ddl4w*
+    .text._ZNSt8__detail9__variant16_Variant_storageILb0EJS*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_20__variant_idx_cookieEOZNS0_15*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_21__deduce_visit_resultIvEEOZN3*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFNS0_21__deduce_visit_resultIvEERKN3*
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFvOZNS0_16_Variant_storageILb0EJN3dd*
     .text._ZNSt8__detail9__variant9*
-    .text._ZNSt8functionIFN*
+    .text._ZNSt8functionIFN3*
+    .text._ZNSt8functionIFNS*
     .text._ZNSt8functionIFbR*
     .text._ZNSt8functionIFvN*
+    .text._ZNSt8functionIFvR*
     .text._ZNSt8functionIFvS*
+    .text._ZNSt8functionIFvi*
     .text._ZNSt8functionIFvv*
     .text._ZNSt8ios_base1*
     .text._ZNSt8ios_base2*
@@ -919,9 +983,12 @@ SECTIONS {
     .text._ZSt11_*
     .text._ZSt11make_uniqueIN3ddl4*
     .text._ZSt11make_uniqueIN6spdlog7*
-    .text._ZSt12c*
+    .text._ZSt12construct_atIN3ddl3*
+    .text._ZSt12construct_atIN3ddl4*
     .text._ZSt13__invoke_implIvRZN3ddl3run6*
-    .text._ZSt14__relocate_a_1IPN3*
+    .text._ZSt14__relocate_a_1IPN3ddl3*
+    .text._ZSt14__relocate_a_1IPN3ddl4c*
+    .text._ZSt14__relocate_a_1IPN3ddl4wire10*
     .text._ZSt14__relocate_a_1IPNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES6_SaIS5_EET0_T_S9_S8_RT1_*
     .text._ZSt16__do_uninit_copyIN9*
     .text._ZSt16__do_uninit_copyIPKN*
@@ -931,12 +998,15 @@ SECTIONS {
     .text._ZSt16__introsort_loopIN9__gnu_cxx17__normal_iteratorIPiSt6vectorIiSaIiEEEElNS0_5__ops15_Iter_less_i*
     .text._ZSt18_*
     .text._ZSt18unc*
-    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPK*
+    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKN3ddl4wire1*
+    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKN3ddl4wire5*
+    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKNS*
     .text._ZSt28_R*
     .text._ZSt29*
     .text._ZSt3*
     .text._ZSt4c*
     .text._ZSt4swapIS*
+    .text._ZSt6*
     .text._ZSt9__a*
     .text._ZSt9h*
     .text._ZSt9t*
