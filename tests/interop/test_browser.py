@@ -57,6 +57,7 @@ def test_a_job_from_its_first_node_to_its_timeline(network, browser, ddlaunch, t
     wait_until(lambda: (tmp_path / "h2.jsonl").read_text().count("worker_exec") == 4, "h2's events are written")
     agents[2].signal(signal.SIGKILL)
     browser.wait_for(".fact", "4 of 4")
+    browser.wait_for(".fact", "down from 6")
     browser.wait_for(".mark", "h2 lost")
     browser.wait_for(".node:has(.lost)", "h2")
     browser.save_picture(tmp_path / "page.png")
