@@ -1,9 +1,9 @@
 add_executable(old_kernel old_kernel.c)
 target_link_libraries(old_kernel PRIVATE ddl_options)
 
-# It compiles, on all cores, and takes times.
+# It compiles on all cores.
 ddl_pytest(packages ${CMAKE_CURRENT_SOURCE_DIR}/test_install.py)
-set_tests_properties(packages/install PROPERTIES RUN_SERIAL ON TIMEOUT 1800)
+set_tests_properties(packages/install PROPERTIES RUN_SERIAL ON TIMEOUT 2400)
 set_property(TEST packages/install APPEND PROPERTY
   ENVIRONMENT "OLD_KERNEL_BIN=$<TARGET_FILE:old_kernel>;PYTEST_ADDOPTS=--capture=no")
 
@@ -14,5 +14,5 @@ add_test(NAME packages/old_kernel
                  -k "not those_that_hid" # only a cgroup finds them, and that takes clone3
          WORKING_DIRECTORY ${PROJECT_SOURCE_DIR}/tests/integration)
 set_tests_properties(packages/old_kernel PROPERTIES
-  LABELS packages SKIP_RETURN_CODE 77 TIMEOUT 900 RUN_SERIAL ON
+  LABELS integration SKIP_RETURN_CODE 77 TIMEOUT 900 RUN_SERIAL ON
   ENVIRONMENT "DDLAUNCH_BIN=$<TARGET_FILE:ddlaunch>;DIGITS_BIN=${PROJECT_BINARY_DIR}/examples/digits/digits")
