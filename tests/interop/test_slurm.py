@@ -171,7 +171,7 @@ def test_batch_scripts(slurm, ddlaunch, tmp_path):
 def test_exit_codes(slurm, ddlaunch, tmp_path):
     """The worker's own code is the step's and the job's."""
     step = slurm([*THREE, ddlaunch, "--no-python", "/bin/sh", "-c", "[ $RANK = 4 ] && exit 7; sleep 600"]).expect(7)
-    number = re.search(r"step (\d+)\.0", step.err)[1]
+    number = wait_until(lambda: re.search(r"step (\d+)\.0", step.err), "srun has passed on the first line")[1]
     job = wait_until(lambda: slurm.cluster.job(number).get("JobState") == "FAILED" and slurm.cluster.job(number),
                      "the job has ended")
     assert job["ExitCode"] == "7:0"
@@ -191,7 +191,7 @@ STUBBORN = ["--no-python", "/bin/sh", "-c",
 def test_scancel_ends_everything(slurm, ddlaunch, mark):
     step = slurm([*THREE, ddlaunch, "--shutdown-timeout=1", *STUBBORN])
     wait_for_workers(mark, 6, step)
-    number = re.search(r"step (\d+)\.0", step.err)[1]
+    number = wait_until(lambda: re.search(r"step (\d+)\.0", step.err), "srun has passed on the first line")[1]
     slurm.cluster.ask("scancel", number)
     step.wait(20)
     assert_nothing_left(mark, KILL_WAIT + 3)
