@@ -1,6 +1,14 @@
 # How the tests' C++ programs are declared.
 find_package(GTest REQUIRED)
 
+# In seconds.
+set(ddl_unit_timeout 120)
+set(ddl_simulation_timeout 900)
+if(DDLAUNCH_SANITIZE)
+  set(ddl_unit_timeout 360)
+  set(ddl_simulation_timeout 1800)
+endif()
+
 # Most test code is compiled often and runs for milliseconds: unoptimised, it compiles up to three times faster.
 add_library(ddl_test_options INTERFACE)
 target_compile_options(ddl_test_options INTERFACE -O0)
@@ -31,5 +39,5 @@ function(ddl_unit_test name)
   target_link_libraries(${name} PRIVATE ${ARG_LINKS} GTest::gtest_main)
   ddl_test_code(${name})
   add_test(NAME unit/${name} COMMAND ${name})
-  set_tests_properties(unit/${name} PROPERTIES LABELS unit TIMEOUT $<IF:$<BOOL:${DDLAUNCH_SANITIZE}>,360,120>)
+  set_tests_properties(unit/${name} PROPERTIES LABELS unit TIMEOUT ${ddl_unit_timeout})
 endfunction()

@@ -11,5 +11,5 @@ ddl_test_code(takeover_test OPTIMISED)
 
 foreach(name random_job_test takeover_test)
   add_test(NAME sim/${name} COMMAND ${name})
-  set_tests_properties(sim/${name} PROPERTIES LABELS sim TIMEOUT $<IF:$<BOOL:${DDLAUNCH_SANITIZE}>,1800,900>)
+  set_tests_properties(sim/${name} PROPERTIES LABELS sim TIMEOUT ${ddl_simulation_timeout})
 endforeach()
