@@ -2,4 +2,7 @@
 if(DDLAUNCH_BENCHMARKS)
   add_executable(exit_on_term exit_on_term.c)
   target_link_libraries(exit_on_term PRIVATE ddl_options)
+  add_executable(store_load store_load.c)
+  target_link_libraries(store_load PRIVATE ddl_options)
+  target_compile_definitions(store_load PRIVATE _DEFAULT_SOURCE)
 endif()

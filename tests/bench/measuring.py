@@ -1,16 +1,27 @@
-"""Medians, bootstrap intervals and the table that both benchmarks print."""
+"""What every benchmark uses: medians and ratios with bootstrap intervals, goals, and the way to hand them in.
+
+A benchmark is a script that ends with finish(). With --quick it takes too few samples to judge a goal, and only shows
+that it still runs.
+"""
+import contextlib
+import json
 import os
 import random
 import statistics
 import sys
-from dataclasses import dataclass
+import tempfile
+from dataclasses import asdict, dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests" / "integration"))
-from harness.environment import clean_environment  # noqa: E402,F401
+from harness import namespaces, procfs  # noqa: E402
+from harness.environment import clean_environment  # noqa: E402
 
 RESAMPLES = 2000
+QUICK = "--quick" in sys.argv
+RESULT_VARIABLE = "DDLAUNCH_BENCH_RESULT"  # the file in which tests/bench/run wants the figures
+COLUMNS = ["Measurement", "Result", "95% interval", "Goal"]
 
 
 def launcher():
@@ -18,6 +29,30 @@ def launcher():
     if not os.access(path, os.X_OK):
         sys.exit(f"{path} is not built; set DDLAUNCH_BIN")
     return str(path)
+
+
+def built(name):
+    """A program of the launcher's build folder, such as tests/bench/store_load."""
+    path = Path(launcher()).parent / name
+    if not os.access(path, os.X_OK):
+        sys.exit(f"{path} is not built")
+    return str(path)
+
+
+@contextlib.contextmanager
+def sandbox():
+    """A folder, and an environment whose processes are ended afterwards."""
+    mark = f"bench-{procfs.run_identity()}"
+    with tempfile.TemporaryDirectory(prefix="ddlaunch-bench-") as folder:
+        try:
+            yield Path(folder), clean_environment(**{procfs.MARK_VARIABLE: mark,
+                                                     procfs.RUN_VARIABLE: procfs.run_identity()})
+        finally:
+            procfs.kill_marked(mark)
+
+
+def hosts(count, folder, environment):
+    return contextlib.closing(namespaces.Cluster(count, folder, environment, lambda process: process))
 
 
 def quantile(values, q):
@@ -37,39 +72,68 @@ def ratio_of_medians(upper, lower):
     return statistics.median(upper) / statistics.median(lower)
 
 
+def number(value):
+    """Three significant digits, never with an exponent."""
+    rounded = float(f"{value:.3g}")
+    return f"{rounded:,.0f}" if abs(rounded) >= 100 else f"{rounded:.9f}".rstrip("0").rstrip(".")
+
+
 @dataclass
 class Row:
-    """One goal. It is missed only when the whole interval lies on the wrong side of it."""
+    """One figure. Its goal, if it has one, is missed only when the whole interval lies on the wrong side."""
 
     what: str
     value: float
     low: float
     high: float
-    goal: float
-    at_most: bool
-    unit: str = ""
+    unit: str
+    at_most: float | None = None
+    at_least: float | None = None
+
+    def _meets(self, value):
+        return (self.at_most is None or value <= self.at_most) and (self.at_least is None or value >= self.at_least)
 
     @property
     def missed(self):
-        return self.low > self.goal if self.at_most else self.high < self.goal
+        return not self._meets(self.low) and not self._meets(self.high)
 
     def cells(self):
-        word = "at most" if self.at_most else "at least"
-        return [self.what, f"{self.value:.2f}{self.unit}", f"{self.low:.2f} to {self.high:.2f}",
-                f"{word} {self.goal:g}{self.unit}", "MISSED" if self.missed else "met"]
+        verdict = "met" if self._meets(self.value) else "MISSED" if self.missed else "undecided"
+        bounds = {"at most": self.at_most, "at least": self.at_least}
+        goal = "".join(f"{word} {number(bound)}: {verdict}" for word, bound in bounds.items() if bound is not None)
+        spread = "" if self.low == self.high else f"{number(self.low)} to {number(self.high)}"
+        return [self.what, f"{number(self.value)} {self.unit}".strip(), spread, goal]
+
+
+def median(what, samples, unit, **goal):
+    """`goal`: at_most or at_least."""
+    return Row(what, statistics.median(samples), *interval(statistics.median, samples), unit, **goal)
+
+
+def ratio(what, upper, lower, **goal):
+    return Row(what, ratio_of_medians(upper, lower), *interval(ratio_of_medians, upper, lower), "times", **goal)
+
+
+def chart(title, unit, samples):
+    """Bars of the medians of {label: samples}. Those whose label begins with "ddlaunch" stand out."""
+    return {"title": title, "unit": unit, "bars": {name: statistics.median(some) for name, some in samples.items()}}
 
 
 def print_rows(rows):
-    table = [["what", "measured", "95 % interval", "goal", ""], *[row.cells() for row in rows]]
-    widths = [max(len(line[column]) for line in table) for column in range(5)]
+    table = [COLUMNS, *[row.cells() for row in rows]]
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
     for line in table:
-        print("  ".join(cell.ljust(width) for cell, width in zip(line, widths)).rstrip())
+        print("  ".join(map(str.ljust, line, widths)).rstrip())
 
 
-def finish(rows, notes=()):
+def finish(title, method, rows, charts=(), notes=()):
+    """Ends the script with one section of docs/BENCHMARKS.md. `method` and `notes` are sentences in Markdown."""
     print_rows(rows)
     for note in notes:
         print(note)
+    if path := os.environ.get(RESULT_VARIABLE):
+        section = {"title": title, "method": " ".join(method.split()), "rows": [asdict(row) for row in rows],
+                   "charts": charts, "notes": notes}
+        Path(path).write_text(json.dumps(section), encoding="utf-8")
     missed = [row.what for row in rows if row.missed]
-    print(f"goals missed: {', '.join(missed)}" if missed else f"all {len(rows)} goals met")
-    sys.exit(1 if missed else 0)
+    sys.exit(f"goals missed: {'; '.join(missed)}" if missed and not QUICK else 0)

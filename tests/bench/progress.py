@@ -1,22 +1,17 @@
-"""What a heartbeat and a section cost in a step of the training loop, under an agent that listens.
-
-  progress.py      DDLAUNCH_BIN: the launcher; HANG_PROBE_BIN: the program that counts.
-"""
-import os
-import statistics
+"""What the worker library's calls cost in each step of a training loop."""
 import subprocess
-from pathlib import Path
 
-from measuring import Row, clean_environment, finish, interval, launcher
+from measuring import built, clean_environment, finish, launcher, median
+
+METHOD = "A worker times 200 batches of 2,000 steps, under an agent that watches its limits."
 
 
 def main():
-    program = os.environ.get("HANG_PROBE_BIN") or Path(launcher()).parent / "tests" / "integration" / "hang_probe"
-    done = subprocess.run([launcher(), "--standalone", "--no-python", str(program), "--cost"], check=True,
-                          capture_output=True, text=True, env=clean_environment())
-    times = [float(line) for line in done.stdout.split()]
-    finish([Row("heartbeat and section", statistics.median(times), *interval(statistics.median, times), 1000, True,
-                " ns")])
+    command = [launcher(), "--standalone", built("tests/integration/hang_probe"), "--cost"]
+    output = subprocess.check_output(command, text=True, env=clean_environment())
+    watched, asked = zip(*(map(float, line.split()) for line in output.splitlines()), strict=True)
+    finish("Cost per training step", METHOD, [median("One heartbeat and one section", watched, "ns", at_most=1000),
+                                              median("One `checkpoint_requested`", asked, "ns")])
 
 
 if __name__ == "__main__":

@@ -1,34 +1,30 @@
-"""From the last worker reaped to the last new worker's exec, on one node and on two, from the stamps in --events.
-
-  restart.py [--quick]      DDLAUNCH_BIN: the launcher; EXIT_ON_TERM_BIN: the worker (else built with cc).
-The workers' own time to end is not part of it: they exit at once on SIGTERM. Two nodes are network namespaces (root).
-"""
+"""From a fault to the next round: of a worker, of a node and of the coordinator."""
+import itertools
 import json
 import os
-import statistics
-import subprocess
+import signal
 import sys
-import tempfile
 from pathlib import Path
 
-from measuring import ROOT, Row, clean_environment, finish, interval, launcher, quantile
-from harness import namespaces, procfs
+from measuring import QUICK, Row, built, finish, hosts, interval, launcher, median, quantile, sandbox
+
+# isort: split
+from harness import namespaces
+from harness.elastic import Job, Log, generation, now
 from harness.process import Process
 
+METHOD = """A restart is timed from the exit of the last old worker to the exec of the last new one, which leaves out
+your program's own shutdown and startup. A node's loss is timed from `kill -9` of one of three agents to that exec.
+`run_elastic` is timed from `kill -9` of one of four Gloo workers until all survivors are in their function again. Nodes
+are network namespaces on one machine."""
 FAIL_AFTER_MS = "20"
 WORKERS = 2  # on each node
-
-
-def worker_program(folder):
-    built = Path(os.environ.get("EXIT_ON_TERM_BIN") or ROOT / "build" / "tests" / "bench" / "exit_on_term")
-    if not os.access(built, os.X_OK):
-        built = Path(folder) / "exit_on_term"
-        subprocess.run(["cc", "-O2", "-o", str(built), str(Path(__file__).parent / "exit_on_term.c")], check=True)
-    return str(built)
+RESTARTS = 5 if QUICK else 50
+NODE_LOSSES = 1 if QUICK else 7
 
 
 def stamps(files):
-    """{generation: (first reaped, last reaped, last exec)} in ns, over all nodes."""
+    """{generation: (last reaped, last exec)} in ns, over all nodes."""
     reaped, started = {}, {}
     for path in files:
         for line in Path(path).read_text(encoding="utf-8").splitlines():
@@ -36,17 +32,15 @@ def stamps(files):
             table = {"worker_reaped": reaped, "worker_exec": started}.get(entry["event"])
             if table is not None:
                 table.setdefault(entry["generation"], []).append(entry["t_ns"])
-    return {generation: (min(reaped[generation]), max(reaped[generation]), max(started[generation]))
+    return {generation: (max(reaped[generation]), max(started[generation]))
             for generation in sorted(started) if generation in reaped}
 
 
-def latencies(files, restarts):
+def latencies(files):
     rounds = list(stamps(files).values())
-    if len(rounds) != restarts + 1:
-        sys.exit(f"{restarts + 1} rounds expected in {files}, found {len(rounds)}")
-    after_last = [(new[2] - old[1]) / 1e6 for old, new in zip(rounds, rounds[1:])]
-    after_first = [(new[2] - old[0]) / 1e6 for old, new in zip(rounds, rounds[1:])]
-    return after_last, after_first
+    if len(rounds) != RESTARTS + 1:
+        sys.exit(f"{RESTARTS + 1} rounds expected in {files}, found {len(rounds)}")
+    return [(started - reaped) / 1e6 for (reaped, _), (_, started) in itertools.pairwise(rounds)]
 
 
 def wait_for(processes):
@@ -56,58 +50,71 @@ def wait_for(processes):
             sys.exit(f"exit status {status} instead of 1\n{process.describe()}")
 
 
-def command(worker, restarts, events, *flags):
-    return [launcher(), f"--nproc_per_node={WORKERS}", f"--max_restarts={restarts}", "--crash-loop-window=0",
-            f"--events={events}", *flags, "--no-python", worker, FAIL_AFTER_MS]
+def command(*words, workers=WORKERS):
+    return [launcher(), f"--nproc_per_node={workers}", f"--max_restarts={RESTARTS}", "--crash-loop-window=0", *words]
 
 
-def one_node(worker, restarts, folder, environment):
-    events = Path(folder) / "one.events"
-    wait_for([Process(command(worker, restarts, events, "--standalone"), folder, "one", environment)])
-    return latencies([events], restarts)
+def failing_in_turn(events, *flags):
+    return command(f"--events={events}", *flags, built("tests/bench/exit_on_term"), FAIL_AFTER_MS)
 
 
-def two_nodes(worker, restarts, folder, environment):
-    files = [Path(folder) / f"h{index}.events" for index in range(2)]
-    cluster = namespaces.Cluster(2, folder, environment, lambda process: process)
-    try:
-        wait_for([host.run(command(worker, restarts, path, "--nnodes=2", "--rdzv_backend=c10d",
-                                   "--rdzv_endpoint=h0:29400"), name=f"agent-{host.name}")
-                  for host, path in zip(cluster, files)])
-    finally:
-        procfs.kill_marked(environment[procfs.MARK_VARIABLE])
-        cluster.close()
-    return latencies(files, restarts)
+def one_node():
+    with sandbox() as (folder, environment):
+        wait_for([Process(failing_in_turn(folder / "events", "--standalone"), folder, "one", environment)])
+        return latencies([folder / "events"])
 
 
-def rows_of(name, samples, goal):
-    median = Row(f"{name}, p50 of {len(samples)}", statistics.median(samples), *interval(statistics.median, samples),
-                 goal, True, " ms")
-    late = Row(f"{name}, p95", quantile(samples, 0.95), *interval(lambda s: quantile(s, 0.95), samples), goal, True,
-               " ms")
-    return [median, late]
+def two_nodes():
+    with sandbox() as (folder, environment), hosts(2, folder, environment) as cluster:
+        files = {host: folder / f"{host.name}.events" for host in cluster}
+        wait_for([host.run(failing_in_turn(path, "--nnodes=2", "--rdzv_backend=c10d", "--rdzv_endpoint=h0:29400"))
+                  for host, path in files.items()])
+        return latencies(files.values())
+
+
+def node_loss(victim):
+    with sandbox() as (folder, environment), hosts(3, folder, environment) as cluster:
+        job = Job(cluster, launcher(), folder, "2:3")
+        first, _ = job.wait_for_round(3)
+        fault = now()
+        job.agents[victim].signal(signal.SIGKILL)
+        _, started = job.wait_for_round(2, first)
+        job.end()
+        return (started - fault) / 1e6
+
+
+def survivors():
+    with sandbox() as (folder, environment):
+        log = Log(folder / "entries")
+        program = [built("tests/integration/elastic_probe"), log.path, 100_000, 2]
+        agent = Process(command("--standalone", *program, workers=4), folder, "elastic", environment)
+        ranks = log.in_round("training", 4)
+        for turn in range(RESTARTS):
+            fault = now()
+            os.kill(ranks[turn % 4]["pid"], signal.SIGKILL)
+            entered = log.in_round("entered", 4, generation(ranks))
+            yield (max(entry["t_ns"] for rank, entry in entered.items() if rank != turn % 4) - fault) / 1e6
+            ranks = log.in_round("training", 4, generation(ranks))
+        agent.signal(signal.SIGTERM)
+        agent.wait()
+
+
+def restart_rows(name, samples, goal):
+    def late(some):
+        return quantile(some, 0.95)
+
+    return [median(name, samples, "ms", at_most=goal),
+            Row(f"{name}, 95th percentile", late(samples), *interval(late, samples), "ms", at_most=goal)]
 
 
 def main():
-    restarts = 10 if "--quick" in sys.argv else 50
-    mark = f"bench-{procfs.run_identity()}"
-    environment = clean_environment(**{procfs.MARK_VARIABLE: mark, procfs.RUN_VARIABLE: procfs.run_identity()})
-    notes, rows = [], []
-    with tempfile.TemporaryDirectory(prefix="ddlaunch-bench-") as folder:
-        worker = worker_program(folder)
-        cases = [("one node", one_node, 50)]
-        reason = namespaces.why_not()
-        if reason:
-            notes.append(f"two nodes were not measured: {reason}")
-        else:
-            cases.append(("two nodes", two_nodes, 100))
-        for name, measure, goal in cases:
-            after_last, after_first = measure(worker, restarts, folder, environment)
-            rows += rows_of(name, after_last, goal)
-            notes.append(f"{name}: from the first death to the last new exec, p50 "
-                         f"{statistics.median(after_first):.2f} ms")
-        procfs.kill_marked(mark)
-    finish(rows, notes)
+    rows = restart_rows("Restart on one node", one_node(), 50)
+    if not (reason := namespaces.why_not()):
+        rows += restart_rows("Restart on two nodes", two_nodes(), 100)
+        for name, victim in ("Loss of a node", 2), ("Loss of the coordinator, with the election", 0):
+            rows.append(median(name, [node_loss(victim) for _ in range(NODE_LOSSES)], "ms"))
+    rows.append(median("Survivors under `run_elastic`", list(survivors()), "ms"))
+    finish("Recovery", METHOD, rows, notes=[f"Several nodes were not measured: {reason}."] if reason else [])
 
 
 if __name__ == "__main__":

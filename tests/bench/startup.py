@@ -1,28 +1,34 @@
-"""What a launch costs: whole processes side by side, in turn, so that a slow moment of the machine hits all alike.
-
-  startup.py [--quick]      TORCH_PYTHON: a Python with PyTorch 2.16, for torchrun. DDLAUNCH_BIN: the launcher.
-"""
+"""What a launch costs: whole processes side by side, in turn, so that a slow moment of the machine hits all alike."""
+import contextlib
 import os
 import shutil
 import signal
-import statistics
 import subprocess
 import sys
+import tempfile
 import time
+from pathlib import Path
 
-from measuring import Row, clean_environment, finish, interval, launcher, ratio_of_medians
-from harness import procfs
+from measuring import QUICK, Row, chart, clean_environment, finish, launcher, median, ratio
+
+# isort: split
+from harness import procfs, slurm
 from harness.waiting import wait_until
 
+METHOD = """Each launcher starts two `/bin/true` workers on one node, and is timed until it exits. The shell runs
+`true & true & wait`. srun starts a step in an existing allocation. Each ratio comes from runs that alternate with
+ddlaunch's."""
+FLAGS = ["--standalone", "--nproc_per_node=2", "--no-python"]
 TRUE = "/bin/true"
 SHELL = ["/bin/sh", "-c", "true & true & wait"]
+TIMES_SLOWER = {"mpirun": 5, "srun": None, "torchrun": 100, "accelerate": None, "deepspeed": None}  # the goals
 MEMORY_GOAL = 15.0  # MB, agent and guard together
 
 
 def spawn(command, environment):
     """posix_spawn, so that the cost of starting a process from a large Python does not blur the result."""
     actions = [(os.POSIX_SPAWN_OPEN, fd, "/dev/null", os.O_RDWR, 0) for fd in (0, 1, 2)]
-    return os.posix_spawn(command[0], command, environment, file_actions=actions)
+    return os.posix_spawnp(command[0], command, environment, file_actions=actions)
 
 
 def seconds_of(command, environment):
@@ -34,34 +40,42 @@ def seconds_of(command, environment):
     return taken
 
 
-def side_by_side(first, second, rounds, environment):
-    seconds_of(first, environment)  # warm caches
-    seconds_of(second, environment)
-    pairs = [(seconds_of(first, environment), seconds_of(second, environment)) for _ in range(rounds)]
-    return [pair[0] for pair in pairs], [pair[1] for pair in pairs]
+def beside_ours(theirs, rounds, environment):
+    """Their times and ours, in ms."""
+    commands = theirs, [launcher(), *FLAGS, TRUE]
+    pairs = [[1000 * seconds_of(command, environment) for command in commands]
+             for _ in range(2 if QUICK else rounds + 1)]
+    return zip(*pairs[1:], strict=True)  # the first pair warms the caches
 
 
-def describe(name, times):
-    return f"{name}: median {statistics.median(times) * 1000:.2f} ms of {len(times)} runs"
+def python_launchers(folder):
+    if python := os.environ.get("TORCH_PYTHON"):
+        yield "torchrun", [python, "-m", "torch.distributed.run", *FLAGS, TRUE], 5
+    if python := os.environ.get("DEEPSPEED_PYTHON"):
+        yield "accelerate", [python, "-m", "accelerate.commands.launch", "--multi_gpu", "--num_processes=2",
+                             "--no_python", TRUE], 3
+        hostfile = folder / "hostfile"
+        hostfile.write_text("localhost slots=2\n", encoding="ascii")
+        yield "deepspeed", [python, "-m", "deepspeed.launcher.runner", f"--hostfile={hostfile}", "--no_ssh_check",
+                            "--master_addr=127.0.0.1", "--no_python", TRUE], 3
 
 
-def against_shell(ours, rounds, environment, notes):
-    own, shell = side_by_side(ours, SHELL, rounds, environment)
-    notes += [describe("ddlaunch", own), describe("sh", shell)]
-    return Row("ddlaunch / sh", ratio_of_medians(own, shell), *interval(ratio_of_medians, own, shell), 3, True, "x")
-
-
-def against_slower(name, theirs, ours, rounds, goal, environment, notes):
-    their_times, own = side_by_side(theirs, ours, rounds, environment)
-    notes.append(describe(name, their_times))
-    return Row(f"{name} / ddlaunch", ratio_of_medians(their_times, own),
-               *interval(ratio_of_medians, their_times, own), goal, False, "x")
+def installed_launchers(folder, environment):
+    """Name, command and number of runs. Slurm's daemons live only during srun's turn."""
+    if shutil.which("mpirun"):
+        yield "mpirun", ["mpirun", "-np", "2", "--allow-run-as-root", "--oversubscribe", TRUE], 30
+    if not slurm.why_no_slurm():
+        with contextlib.closing(slurm.Slurm(folder, environment, count=1)) as cluster:
+            cluster.ask("salloc", "--no-shell", "--ntasks=2")
+            job = cluster.ask("squeue", "-h", "-o", "%A").strip()
+            yield "srun", cluster.inside("srun", f"--jobid={job}", "--ntasks=2", TRUE), 30
+    yield from python_launchers(folder)
 
 
 def peak_megabytes(environment):
     """VmHWM of the agent and its helper processes while two workers run, no tee."""
     mark = f"bench-{procfs.run_identity()}"
-    process = subprocess.Popen([launcher(), "--standalone", "--nproc_per_node=2", "--no-python", "/bin/sleep", "60"],
+    process = subprocess.Popen([launcher(), *FLAGS, "/bin/sleep", "60"],
                                env={**environment, procfs.MARK_VARIABLE: mark}, stderr=subprocess.DEVNULL)
     try:
         found = wait_until(lambda: len(procfs.workers(mark)) == 2 and procfs.workers(mark), "two workers run")
@@ -74,28 +88,19 @@ def peak_megabytes(environment):
 
 
 def main():
-    quick = "--quick" in sys.argv
     environment = clean_environment()
-    ours = [launcher(), "--standalone", "--nproc_per_node=2", "--no-python", TRUE]
-    notes, rows = [], []
-    rows.append(against_shell(ours, 30 if quick else 300, environment, notes))
-
-    python = os.environ.get("TORCH_PYTHON")
-    if python:
-        torchrun = [python, "-m", "torch.distributed.run", *ours[1:]]
-        rows.append(against_slower("torchrun", torchrun, ours, 3 if quick else 10, 100, environment, notes))
-    else:
-        notes.append("not compared with torchrun: TORCH_PYTHON is not set")
-    mpirun = shutil.which("mpirun")
-    if mpirun:
-        command = [mpirun, "-np", "2", "--allow-run-as-root", "--oversubscribe", TRUE]
-        rows.append(against_slower("mpirun", command, ours, 5 if quick else 30, 5, environment, notes))
-    else:
-        notes.append("not compared with mpirun: it is not installed (package openmpi-bin)")
-
-    peaks = [peak_megabytes(environment) for _ in range(3 if quick else 10)]
-    rows.append(Row("peak memory", max(peaks), min(peaks), max(peaks), MEMORY_GOAL, True, " MB"))
-    finish(rows, notes)
+    times = {}
+    times["sh"], times["ddlaunch"] = beside_ours(SHELL, 300, environment)
+    ratios = [ratio("ddlaunch / sh", times["ddlaunch"], times["sh"], at_most=3)]
+    with tempfile.TemporaryDirectory(prefix="ddlaunch-bench-") as folder:
+        for name, command, rounds in installed_launchers(Path(folder), environment):
+            times[name], own = beside_ours(command, rounds, {**environment, "SLURM_CONF": f"{folder}/slurm.conf"})
+            ratios.append(ratio(f"{name} / ddlaunch", times[name], own, at_least=TIMES_SLOWER[name]))
+    peaks = [peak_megabytes(environment) for _ in range(10)]
+    memory = Row("Peak memory of agent and guard", max(peaks), max(peaks), max(peaks), "MB", at_most=MEMORY_GOAL)
+    medians = [median(f"{name}, {len(some)} runs", some, "ms") for name, some in times.items()]
+    finish("Launch", METHOD, [*medians, *ratios, memory], [chart("Launching two workers", "ms", times)],
+           [f"{name} was not available." for name in TIMES_SLOWER if name not in times])
 
 
 if __name__ == "__main__":

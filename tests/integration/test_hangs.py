@@ -3,7 +3,6 @@ import os
 import re
 import signal
 import socketserver
-import statistics
 import threading
 import time
 
@@ -162,11 +161,3 @@ def test_nccl_is_asked(run, ddlaunch, probe):
         launcher.expect(HUNG)
         ras.shutdown()
     assert "NCCL's RAS service: NCCL version 2.28.9 | Communicators: 1 INCOMPLETE" in launcher.err, launcher.describe()
-
-
-def test_a_step_costs_a_microsecond_at_most(run, ddlaunch, probe):
-    """With an agent that listens. tests/bench/progress.py says how much it is."""
-    launcher = run(agent(ddlaunch, ["--no-python", probe, "--cost"], workers_here=1))
-    batches = [float(line) for line in launcher.expect(0).out.split()]
-    print(f"heartbeat and section: median {statistics.median(batches):.0f} ns, best {min(batches):.0f} ns")
-    assert min(batches) <= 1000, "the best batch: this machine may be busy"

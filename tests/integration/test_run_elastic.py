@@ -1,5 +1,4 @@
 """run_elastic: survivors of a dead peer keep their processes and what they had learned, and go on within moments."""
-import json
 import os
 import signal
 import statistics
@@ -7,42 +6,13 @@ import time
 
 import pytest
 
-from harness.elastic import Job, now
+from harness.elastic import Job, Log, generation, now
 from harness.fixtures import program
 from harness.launching import agent
 from harness.procfs import assert_nothing_left
 from harness.waiting import TIME_SCALE, wait_until
 
 STEP_MS = 2
-
-
-class Log:
-    """What the workers have noted."""
-
-    def __init__(self, path):
-        self.path = path
-
-    def lines(self, event):
-        text = self.path.read_text() if self.path.exists() else ""
-        return [entry for entry in map(json.loads, filter(lambda line: line.endswith("}"), text.splitlines()))
-                if entry["event"] == event]
-
-    def in_round(self, event, ranks, after=0, seconds=20):
-        """The lines of all ranks of the first round later than `after`."""
-
-        def there():
-            found = {}
-            for entry in self.lines(event):
-                if entry["generation"] > after:
-                    found.setdefault(entry["generation"], {})[entry["rank"]] = entry
-            full = [entries for _, entries in sorted(found.items()) if len(entries) == ranks]
-            return full[0] if full else None
-
-        return wait_until(there, f"{ranks} ranks: {event} after {after}\n{self.lines('entered')}", seconds)
-
-
-def generation(entries):
-    return next(iter(entries.values()))["generation"]
 
 
 @pytest.fixture

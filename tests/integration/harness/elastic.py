@@ -13,6 +13,35 @@ def now():
     return time.clock_gettime_ns(time.CLOCK_BOOTTIME)
 
 
+class Log:
+    """What the workers have noted."""
+
+    def __init__(self, path):
+        self.path = path
+
+    def lines(self, event):
+        text = self.path.read_text() if self.path.exists() else ""
+        return [entry for entry in map(json.loads, filter(lambda line: line.endswith("}"), text.splitlines()))
+                if entry["event"] == event]
+
+    def in_round(self, event, ranks, after=0, seconds=20):
+        """The lines of all ranks of the first round later than `after`."""
+
+        def there():
+            found = {}
+            for entry in self.lines(event):
+                if entry["generation"] > after:
+                    found.setdefault(entry["generation"], {})[entry["rank"]] = entry
+            full = [entries for _, entries in sorted(found.items()) if len(entries) == ranks]
+            return full[0] if full else None
+
+        return wait_until(there, f"{ranks} ranks: {event} after {after}\n{self.lines('entered')}", seconds)
+
+
+def generation(entries):
+    return next(iter(entries.values()))["generation"]
+
+
 class Job:
     """One agent on each host of a cluster, each with its events file."""
 

@@ -10,6 +10,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <ddlaunch/checkpoint.hpp>
 #include <ddlaunch/progress.hpp>
 #include <ddlaunch/worker.hpp>
 #include <thread>
@@ -23,17 +24,26 @@ __attribute__((noinline)) void lost_in_thought() {
     }
 }
 
+template <class Step>
+static double nanoseconds_of(const Step& step) {
+    constexpr int kSteps = 2000;
+    const auto begun = std::chrono::steady_clock::now();
+    for (int i = 0; i < kSteps; ++i) {
+        step();
+    }
+    return std::chrono::duration<double, std::nano>(std::chrono::steady_clock::now() - begun).count() / kSteps;
+}
+
 static int print_cost() {
     constexpr int kBatches = 200;
-    constexpr int kSteps = 2000;
+    std::uint64_t step = 0;
     for (int batch = 0; batch < kBatches; ++batch) {
-        const auto begun = std::chrono::steady_clock::now();
-        for (int i = 0; i < kSteps; ++i) {
+        const double watched = nanoseconds_of([] {
             ddlaunch::heartbeat();
-            const ddlaunch::Section step("step", std::chrono::seconds(10));
-        }
-        const std::chrono::duration<double, std::nano> taken = std::chrono::steady_clock::now() - begun;
-        std::printf("%.1f\n", taken.count() / kSteps);
+            const ddlaunch::Section section("step", std::chrono::seconds(10));
+        });
+        const double asked = nanoseconds_of([&step] { static_cast<void>(ddlaunch::checkpoint_requested(++step)); });
+        std::printf("%.1f %.1f\n", watched, asked);
     }
     return 0;
 }

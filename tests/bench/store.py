@@ -1,0 +1,119 @@
+"""The store's throughput beside PyTorch's server and beside a loop that does nothing but answer."""
+import contextlib
+import ctypes
+import os
+import resource
+import struct
+import subprocess
+import sys
+from pathlib import Path
+
+from measuring import QUICK, built, chart, clean_environment, finish, launcher, median, ratio
+
+# isort: split
+from harness import procfs
+
+RUNS, MILLISECONDS = (1, 50) if QUICK else (15, 200)
+METHOD = f"""One thread keeps one request under way on each of its loopback connections. Client and server have a core
+each. The servers take turns, {RUNS} times {MILLISECONDS} ms each. The bare loop is an epoll server that answers every
+read without looking at it."""
+CLONE_NEWNET = 0x40000000
+CROWD = 15_000
+CLIENT_CORE, SERVER_CORE = min(os.sched_getaffinity(0)), max(os.sched_getaffinity(0))
+TORCH_SERVER = """import signal, torch.distributed
+store = torch.distributed.TCPStore("127.0.0.1", 0, is_master=True, wait_for_workers=False)
+print(torch.__version__.split("+")[0], store.port, flush=True)
+signal.pause()"""
+
+KEY = struct.pack("<Q", 8) + b"/counter"
+VALUE = struct.pack("<Q", 64) + b"0" * 64
+ADD = b"\x04" + KEY + struct.pack("<q", 1)
+LOADS = {  # connections, request, bytes of the reply
+    "`add`, 1 connection": (1, ADD, 8),
+    "`add`, 64 connections": (64, ADD, 8),
+    "`add`, 512 connections": (512, ADD, 8),
+    "`set` + `get`, 64 connections": (64, b"\x01" + KEY + VALUE + b"\x03" + KEY, len(VALUE)),
+}
+
+
+@contextlib.contextmanager
+def running(core, *command, given=b""):
+    """Its pid, and the words of its first line."""
+    with subprocess.Popen(["taskset", "-c", *map(str, (core, *command))], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.DEVNULL, env=clean_environment()) as process:
+        try:
+            process.stdin.write(given)
+            process.stdin.close()
+            yield process.pid, process.stdout.readline().decode().split()
+        finally:
+            process.kill()
+
+
+def our_server():
+    return running(SERVER_CORE, launcher(), "store", "--port=0")
+
+
+def client(port, connections, request, reply_bytes):
+    return running(CLIENT_CORE, built("tests/bench/store_load"), "ask", port, connections, MILLISECONDS, reply_bytes,
+                   given=request)
+
+
+def rates_of(ports, load):
+    """{server: replies a second}, without those that have stopped answering."""
+    rates = {name: [] for name in ports}
+    for _ in range(RUNS):
+        for name in list(rates):
+            with client(ports[name], *load) as (_, words):
+                if words:
+                    rates[name].append(float(words[1]))
+                elif name.startswith("PyTorch"):
+                    del rates[name]
+                else:
+                    sys.exit(f"{name} stopped answering")
+    return rates
+
+
+def crowd():
+    """Seconds until all are served, and the server's bytes for each."""
+    with our_server() as (pid, words):
+        before = procfs.status_value(pid, "VmRSS")
+        with client(words[-1], CROWD, ADD, 8) as (_, (seconds, _)):
+            return float(seconds), (procfs.status_value(pid, "VmRSS") - before) * 1024 / CROWD
+
+
+def enter_own_network():
+    """PyTorch's server looks up each client's name, and connect() is slow once half of the local ports are taken."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNET) != 0:
+        sys.exit("cannot make a network namespace: run as root")
+    subprocess.run(["ip", "link", "set", "lo", "up"], check=True)
+    Path("/proc/sys/net/ipv4/ip_local_port_range").write_text("1024 65535", encoding="ascii")
+
+
+def main():
+    enter_own_network()
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    rows, charts, notes = [], [], []
+    with contextlib.ExitStack() as servers:
+        ports = {"ddlaunch": servers.enter_context(our_server())[1][-1]}
+        for python in filter(None, map(os.environ.get, ("LIBUV_PYTHON", "TORCH_PYTHON"))):
+            _, (version, port) = servers.enter_context(running(SERVER_CORE, python, "-c", TORCH_SERVER))
+            ports[f"PyTorch {version}"] = port
+        for what, load in LOADS.items():
+            with running(SERVER_CORE, built("tests/bench/store_load"), "bare", load[2]) as (_, (port,)):
+                rates = rates_of({"bare loop": port, **ports}, load)
+            rows.append(median(what, rates["ddlaunch"], "/s"))
+            rows += [ratio(f"{what}: ddlaunch / {name}", rates["ddlaunch"], theirs,
+                           at_least=0.9 if name == "bare loop" else 1)
+                     for name, theirs in rates.items() if name != "ddlaunch"]
+            notes += [f"{name} stopped answering: {what}." for name in ports if name not in rates]
+            if load[0] == 512:
+                charts.append(chart("Replies to add on 512 connections", "/s", rates))
+    seconds, sizes = zip(*(crowd() for _ in range(1 if QUICK else 5)), strict=True)
+    rows += [median(f"Opening and serving {CROWD:,} connections", seconds, "s", at_most=1.7),
+             median("Server memory per connection, without the kernel's", sizes, "bytes", at_most=2000)]
+    finish("Store", METHOD, rows, charts, notes)
+
+
+if __name__ == "__main__":
+    main()
