@@ -61,6 +61,16 @@ void fields(Archive& archive, StackTaken& m) {
     archive(m.frames);
 }
 
+template <class Archive>
+void fields(Archive& archive, Raised& m) {
+    archive(m.error);
+    archive(m.own);
+}
+
+template <class Archive>
+void fields(Archive& /*archive*/, PassOn& /*m*/) {
+}
+
 class Writer {
 public:
     template <class Integer>

@@ -5,8 +5,8 @@
 // before them. Pure: bytes in, values out. Unknown types are errors: both ends come from one release, and the hello
 // carries a version for the day when they don't.
 //
-//   worker -> agent   WorkerHello, Released, CheckpointWritten, StepPassed, Verdict, LimitsChanged, StackTaken
-//   agent -> worker   RoundBroken, Place, Verdict (said back once it has been acted on)
+//   worker -> agent   WorkerHello, Released, CheckpointWritten, StepPassed, Verdict, LimitsChanged, StackTaken, Raised
+//   agent -> worker   RoundBroken, Place, PassOn, Verdict (said back once it has been acted on)
 #pragma once
 
 #include <cstddef>
@@ -98,8 +98,22 @@ struct StackTaken {
     friend bool operator==(const StackTaken&, const StackTaken&) = default;
 };
 
+// The function of run_elastic has left by an error. Answered by PassOn or RoundBroken, if at all. It is sent on a
+// connection of its own, because an older agent hangs up on it.
+struct Raised {
+    std::string error;  // empty: the function did not say
+    bool own = false;   // no peer can have caused it
+
+    friend bool operator==(const Raised&, const Raised&) = default;
+};
+
+// Nothing else explains that error: run_elastic is to pass it on to its caller.
+struct PassOn {
+    friend bool operator==(const PassOn&, const PassOn&) = default;
+};
+
 using WorkerMessage = std::variant<WorkerHello, Released, CheckpointWritten, RoundBroken, Place, Verdict, StepPassed,
-                                   LimitsChanged, StackTaken>;
+                                   LimitsChanged, StackTaken, Raised, PassOn>;
 
 // The framed bytes of one message; cannot fail.
 [[nodiscard]] std::string encode(const WorkerMessage& message);

@@ -43,6 +43,8 @@ constexpr std::array kPeerLostWords = {
     "closed by localrank"sv,           // NCCL's service thread
     "remote peer closed"sv,            // TCPStore
     "connection was likely closed"sv,  // TCPStore
+    "socket closed"sv,                 // Gloo
+    "socket unexpectedly closed"sv,    // Gloo
     "reset by peer"sv,
     "broken pipe"sv,
     "connection refused"sv,
@@ -54,6 +56,8 @@ constexpr std::array kPeerLostWords = {
     "horovod has been shut down"sv,                 // "... by an exception on one of the ranks"
     "distributed service detected fatal errors"sv,  // JAX: "... that another task died"
     "the connection was lost before"sv,             // this launcher's worker library
+    "the server closed the connection"sv,
+    "the round is broken"sv,
 };
 
 // What C++ programs, shells and other run times say last.

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/text.hpp"
+#include "os/clock.hpp"
 #include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
 
@@ -31,7 +32,7 @@ struct WorkerChannel::Worker {
     bool stays = false;
 };
 
-WorkerChannel::WorkerChannel(net::Loop& loop, Sink sink) : loop_(loop), sink_(std::move(sink)) {
+WorkerChannel::WorkerChannel(net::Loop& loop, Sink sink) : loop_(loop), sink_(std::move(sink)), raised_timer_(loop) {
 }
 
 WorkerChannel::~WorkerChannel() {
@@ -59,6 +60,22 @@ void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int wor
     generation_ = generation;
     base_rank_ = base_rank;
     count_ = workers;
+    raised_ = {};
+}
+
+void WorkerChannel::on_worker_ended(core::WorkerEnded& ended) {
+    raised_.on_worker_ended(ended, os::now());
+    answer_raised();
+}
+
+void WorkerChannel::answer_raised() {
+    const Instant now = os::now();
+    for (const int local_rank : raised_.take_due(now)) {
+        tell(local_rank, wire::PassOn{});
+    }
+    if (const std::optional<Instant> next = raised_.next_deadline()) {
+        raised_timer_.start(*next - now, [this] { answer_raised(); });
+    }
 }
 
 void WorkerChannel::arrived() {
@@ -151,6 +168,9 @@ void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
         drop(worker.fd.get());
     } else if (const auto* released = std::get_if<wire::Released>(&message)) {
         sink_(core::WorkerReleased{worker.local_rank, released->generation});
+    } else if (const auto* raised = std::get_if<wire::Raised>(&message)) {
+        raised_.on_raised(worker.local_rank, *raised, os::now());
+        answer_raised();
     } else if (const auto* written = std::get_if<wire::CheckpointWritten>(&message)) {
         sink_(core::WorkerWroteCheckpoint{written->generation});
     } else if (const auto* passed = std::get_if<wire::StepPassed>(&message)) {
@@ -183,7 +203,9 @@ void WorkerChannel::hello(Worker& worker, const wire::WorkerHello& hello) {
         drop(worker.fd.get());
         return;
     }
-    worker.local_rank = local_rank;
+    if (std::exchange(worker.local_rank, local_rank) >= 0 && hello.stays) {
+        raised_.forget(local_rank);
+    }
     if (std::exchange(worker.stays, hello.stays) != hello.stays) {
         sink_(core::WorkerRegistered{local_rank, hello.stays});
     }

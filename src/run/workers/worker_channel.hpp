@@ -14,6 +14,7 @@
 
 #include "base/result.hpp"
 #include "core/agent/agent.hpp"
+#include "core/agent/raised_errors.hpp"
 #include "net/loop.hpp"
 #include "os/fd.hpp"
 #include "wire/progress_page.hpp"
@@ -43,6 +44,11 @@ public:
 
     // Hellos are taken for that round, whose local rank 0 has this rank.
     void begin_round(std::uint64_t generation, int base_rank, int workers);
+    void stop_round() {
+        raised_.on_round_stopped();
+    }
+    // Adds what the worker had said of the error that it has ended of.
+    void on_worker_ended(core::WorkerEnded& ended);
     // The memory that this worker shares with its agent; null: it has none (yet, or any more). Good until the next
     // event.
     [[nodiscard]] wire::ProgressPage* page(int local_rank) const;
@@ -69,10 +75,13 @@ private:
     static void take_memory(Worker& worker, os::Fd descriptor);
     void heard(Worker& worker, const wire::WorkerMessage& message);
     void hello(Worker& worker, const wire::WorkerHello& hello);
+    void answer_raised();
     void drop(int fd);
 
     net::Loop& loop_;
     Sink sink_;
+    core::RaisedErrors raised_;
+    net::Timer raised_timer_;
     std::function<void()> limits_changed_;
     std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
     std::function<void(os::Fd, std::string_view)> asked_;

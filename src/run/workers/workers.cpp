@@ -164,6 +164,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
 }
 
 void Workers::break_round(const std::vector<int>& local_ranks, const std::string& why) {
+    channel_.stop_round();
     release_steps();
     for (Worker& worker : workers_) {
         if (contains(local_ranks, worker.local_rank) && !worker.reaped && !os::is_ending(worker.child.pid)) {
@@ -280,6 +281,7 @@ void Workers::ended(int serial) {
             name_python(plan_.program, ended);
         }
     }
+    channel_.on_worker_ended(ended);
     sink_(std::move(ended));
 }
 
@@ -298,6 +300,7 @@ void Workers::release_steps() {
 
 void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded) {
     if (!forwarded) {
+        channel_.stop_round();
         release_steps();
     }
     for (Worker& worker : workers_) {

@@ -15,7 +15,9 @@ std::vector<WorkerMessage> samples() {
             Verdict{VerdictKind::kDoNotRetry, "no data"},
             StepPassed{11},
             LimitsChanged{},
-            StackTaken{411, {0x7fff12345678, 0x401000}}};
+            StackTaken{411, {0x7fff12345678, 0x401000}},
+            Raised{"cannot open shard-17", true},
+            PassOn{}};
 }
 
 // All messages in these bytes, or the error's text.
@@ -54,8 +56,8 @@ TEST(WorkerMessage, EveryKindIsSampled) {
     for (const WorkerMessage& message : samples()) {
         kinds.push_back(message.index());
     }
-    EXPECT_THAT(kinds, testing::ElementsAre(0, 1, 2, 3, 4, 5, 6, 7, 8));
-    EXPECT_EQ(std::variant_size_v<WorkerMessage>, 9U);
+    EXPECT_THAT(kinds, testing::ElementsAre(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10));
+    EXPECT_EQ(std::variant_size_v<WorkerMessage>, 11U);
 }
 
 TEST(WorkerMessage, ASignalHandlerWritesTheSameBytes) {
