@@ -40,39 +40,48 @@ std::uint64_t limit_of(const SectionRecord& record) {
 
 // nullopt: none is open there. One that ends while it is looked at belongs to a worker that gets on: whatever is read
 // then is as good as nothing.
-std::optional<OpenSection> read_open(const ProgressPage& page, std::size_t place) {
+std::optional<OpenSection> read_open(const ProgressPage& page, std::size_t slot, std::size_t place) {
     for (int i = 0; i < kTries; ++i) {
-        const std::uint64_t open = page.open[place].load(std::memory_order_acquire);
+        const std::uint64_t open = page.open_in(slot)[place].load(std::memory_order_acquire);
         if (open == 0) {
             return std::nullopt;
         }
         const std::size_t index = record_of_open(open);
         const SectionRecord& record = page.sections[index];
         const bool learns = record.limit.load(std::memory_order_acquire) == kLearnedLimit;
-        OpenSection section{index == 0 ? "" : name_of(record), since_of_open(open), learns ? 0 : limit_of(record),
-                            learns, times_of(record)};
-        if (page.open[place].load(std::memory_order_acquire) == open) {
+        OpenSection section{place == 0 ? "" : name_of(record),
+                            since_of_open(open),
+                            learns ? 0 : limit_of(record),
+                            learns,
+                            times_of(record),
+                            page.thread_ids[slot]};
+        if (page.open_in(slot)[place].load(std::memory_order_acquire) == open) {
             return section;
         }
     }
     return std::nullopt;
 }
 
+void read_thread(const ProgressPage& page, std::size_t slot, std::vector<OpenSection>& open) {
+    const std::size_t before = open.size();
+    for (std::size_t place = 1; place < kDeepestSection; ++place) {
+        if (std::optional<OpenSection> section = read_open(page, slot, place)) {
+            open.push_back(std::move(*section));
+        }
+    }
+    if (open.size() == before) {
+        if (std::optional<OpenSection> between = read_open(page, slot, 0)) {
+            open.push_back(std::move(*between));
+        }
+    }
+}
+
 }  // namespace
 
 Progress read_progress(const ProgressPage& page) {
     Progress progress;
-    for (std::size_t place = 1; place < page.open.size(); ++place) {
-        std::optional<OpenSection> section = read_open(page, place);
-        if (!section) {
-            break;
-        }
-        progress.open.push_back(std::move(*section));
-    }
-    if (progress.open.empty()) {
-        if (std::optional<OpenSection> between = read_open(page, 0)) {
-            progress.open.push_back(std::move(*between));
-        }
+    for (std::size_t slot = 0; slot < kMostThreads; ++slot) {
+        read_thread(page, slot, progress.open);
     }
     for (const SectionRecord& record : page.sections) {
         const std::uint64_t limit = limit_of(record);

@@ -18,12 +18,13 @@ struct OpenSection {
     std::uint64_t limit = 0;           // milliseconds; 0: none
     bool learns = false;               // its limit, from what follows
     std::vector<std::uint32_t> times;  // that the last ones of this name have taken, in no order; milliseconds
+    std::int32_t thread = 0;           // 0: not known
 
     friend bool operator==(const OpenSection&, const OpenSection&) = default;
 };
 
 struct Progress {
-    std::vector<OpenSection> open;     // outermost first; either sections, or the time between heartbeats, or nothing
+    std::vector<OpenSection> open;  // thread by thread: its sections, outermost first, or the time between heartbeats
     std::uint64_t shortest_limit = 0;  // of any section that may begin at any time; 0: none has one
 
     friend bool operator==(const Progress&, const Progress&) = default;

@@ -20,6 +20,7 @@ namespace ddl::wire {
 inline constexpr std::uint32_t kProgressPageVersion = 1;
 inline constexpr std::size_t kMostSections = 16;   // different names; the first is the time between heartbeats
 inline constexpr std::size_t kDeepestSection = 8;  // sections in sections
+inline constexpr std::size_t kMostThreads = 32;    // that have limits at one time
 inline constexpr std::size_t kSectionNameBytes = 32;
 inline constexpr std::size_t kSectionTimes = 200;
 inline constexpr std::uint64_t kLearnedLimit = ~std::uint64_t{0};  // from the times
@@ -36,16 +37,27 @@ struct SectionRecord {
 // Sent along with stack_signal to a process that was stopped, and had to be continued to answer.
 inline constexpr int kStopAgain = 0x53544F50;
 
+// The sections that one thread is in, outermost first, each as open_section() packs it; 0: none. [0] is the time since
+// its last heartbeat, and doesn't count in sections. A limit is stored before the section that it is for begins.
+using OpenSections = std::array<std::atomic<std::uint64_t>, kDeepestSection>;
+
 struct ProgressPage {
     std::atomic<std::uint32_t> version;
     std::atomic<std::int32_t> stack_signal;  // makes a thread answer with StackTaken; 0: none does
-    std::atomic<std::int32_t> thread;        // that was in sections last; 0: none yet
+    std::atomic<std::int32_t> thread;        // whose stack is wanted; 0: the main one. The agent sets it, too
     alignas(64) StepWords steps;
-    // The sections that the worker is in, outermost first, each as open_section() packs it; 0: none. [0] is the time
-    // since the last heartbeat, and doesn't count in sections. A limit is stored before the section that it is for
-    // begins, and after another one of that name has ended.
-    alignas(64) std::array<std::atomic<std::uint64_t>, kDeepestSection> open;
+    alignas(64) OpenSections open;  // of the thread in slot 0
     std::array<SectionRecord, kMostSections> sections;
+    // Older libraries leave the rest zeroed, and older agents do not read it.
+    std::array<OpenSections, kMostThreads - 1> more_open;
+    std::array<std::atomic<std::int32_t>, kMostThreads> thread_ids;
+
+    [[nodiscard]] OpenSections& open_in(std::size_t slot) {
+        return slot == 0 ? open : more_open[slot - 1];
+    }
+    [[nodiscard]] const OpenSections& open_in(std::size_t slot) const {
+        return slot == 0 ? open : more_open[slot - 1];
+    }
 };
 
 [[nodiscard]] constexpr std::uint64_t open_section(std::size_t record, std::uint64_t since) {

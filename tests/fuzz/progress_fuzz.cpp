@@ -11,7 +11,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto page = std::make_unique<wire::ProgressPage>();
     std::memcpy(static_cast<void*>(page.get()), data, std::min(size, sizeof *page));
     const wire::Progress progress = wire::read_progress(*page);
-    fuzz::promise(progress.open.size() < wire::kDeepestSection, "there is a deepest section");
+    fuzz::promise(progress.open.size() < wire::kMostThreads * wire::kDeepestSection, "there is a deepest section");
     for (const wire::OpenSection& section : progress.open) {
         fuzz::promise(section.name.size() <= wire::kSectionNameBytes, "a name has a limit");
         fuzz::promise(section.times.size() <= wire::kSectionTimes, "there are so many times");

@@ -52,9 +52,8 @@ Look look_at(const wire::Progress& progress, bool stopped, std::uint64_t now, st
             sooner(look.again, limit - lasted);
         } else if (!stopped && lasted < limit + doubt) {
             sooner(look.again, limit + doubt - lasted);
-        } else {
-            look.overdue =
-                Overdue{text(section, lasted, limit), milliseconds(lasted - limit)};  // the innermost tells most
+        } else {  // the innermost tells most
+            look.overdue = Overdue{text(section, lasted, limit), milliseconds(lasted - limit), section.thread};
         }
     }
     // A section may begin right after this look, and nobody will tell.

@@ -20,6 +20,7 @@ inline constexpr auto kBenefitOfDoubt = std::chrono::milliseconds(400);
 struct Overdue {
     std::string what;  // "in section 'step' for 12.0 s, limit 10 s"
     Duration ago{};    // that the limit was missed
+    std::int32_t thread = 0;
 };
 
 struct Look {

@@ -67,7 +67,11 @@ void RankReports::look_at(wire::RankStatus& rank) const {
     if (page == nullptr) {
         return;
     }
-    for (const wire::OpenSection& section : wire::read_progress(*page).open) {
+    const wire::Progress progress = wire::read_progress(*page);
+    for (const wire::OpenSection& section : progress.open) {
+        if (section.thread != progress.open.front().thread) {
+            break;
+        }
         const std::uint64_t now = page_clock();
         rank.section.append(rank.section.empty() ? "" : "/").append(section.name);
         rank.section_for = std::chrono::milliseconds(now - std::min(now, section.since));

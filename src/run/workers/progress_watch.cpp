@@ -34,6 +34,9 @@ void ProgressWatch::tick() {
             again = again ? std::min(*again, *look.again) : *look.again;
         }
         if (look.overdue && named_.insert(shared.local_rank).second) {
+            if (look.overdue->thread != 0) {
+                shared.page->thread = look.overdue->thread;
+            }
             hung.push_back({shared.local_rank, std::move(look.overdue->what), look.overdue->ago, stopped});
         }
     }
