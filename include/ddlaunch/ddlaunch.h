@@ -10,6 +10,7 @@
 #ifndef DDLAUNCH_H
 #define DDLAUNCH_H
 
+#include <ddlaunch/version.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -20,12 +21,15 @@
 extern "C" {
 #endif
 
+/* The release of the library that this program runs with. */
+DDL_API const char* ddl_version(void);
+
 typedef enum ddl_status {
     DDL_OK = 0,
     DDL_TIMEOUT = 1,     /* the time limit passed; the text names the keys waited for */
     DDL_CONNECTION = 2,  /* no connection could be made, or it was lost */
     DDL_PROTOCOL = 3,    /* the server answered something that no TCPStore says */
-    DDL_INVALID = 4,     /* an argument is over a limit, or there is no launcher */
+    DDL_INVALID = 4,     /* an argument is over a limit, or the call is a mistake */
     DDL_UNSUPPORTED = 5, /* the server is too old for this call */
     DDL_NOT_FOUND = 6,   /* of ddl_store_try_get: there is no such key */
     DDL_ENVIRONMENT = 7, /* the environment names a place in a job only in part */
@@ -89,6 +93,10 @@ DDL_API ddl_status ddl_store_try_get(ddl_store* store, const char* key, ddl_byte
 DDL_API ddl_status ddl_store_add(ddl_store* store, const char* key, int64_t delta, int64_t* sum, int64_t timeout_ms);
 DDL_API ddl_status ddl_store_wait(ddl_store* store, const char* const* keys, size_t count, int64_t timeout_ms);
 DDL_API ddl_status ddl_store_delete(ddl_store* store, const char* key, int* existed, int64_t timeout_ms);
+/* Until all ranks have come. After DDL_TIMEOUT the text names those that are missing, and it may be tried again. */
+DDL_API ddl_status ddl_store_barrier_of_rank(ddl_store* store, const char* key, int rank, int world_size,
+                                             int64_t timeout_ms);
+/* The same for callers without ranks, who are only counted. The two forms do not meet. */
 DDL_API ddl_status ddl_store_barrier(ddl_store* store, const char* key, int64_t world_size, int64_t timeout_ms);
 
 /* Why this process fails, for the launcher's report: see report.hpp. Both may be NULL, which says nothing. DDL_FAILED:
@@ -110,13 +118,17 @@ typedef int (*ddl_train)(ddl_round* round, void* context);
 typedef void (*ddl_abort)(void* context);
 
 /* Enters `train`, again and again when a peer has died, until it returns 0 in a round that is not broken. One call at a
- * time in a process. */
+ * time in a process: another one is DDL_INVALID. Sections that `train` leaves open end with the round. */
 DDL_API ddl_status ddl_run_elastic(ddl_train train, void* context, char* message, size_t message_size);
+/* For `return ddl_round_failed(round, why, own);` in `train`: the agent hears why. `own` is 1 if no peer can have
+ * caused the error, else 0. Returns 1. */
+DDL_API int ddl_round_failed(ddl_round* round, const char* why, int own);
 DDL_API const ddl_world* ddl_round_world(const ddl_round* round);
 /* The round's store, connected at the first call; NULL on failure. Not to be closed. */
 DDL_API ddl_store* ddl_round_store(ddl_round* round, int64_t timeout_ms, char* message, size_t message_size);
 DDL_API int ddl_round_broken(const ddl_round* round); /* 1 for NULL, too */
-/* `abort` is called once, by another thread, when the round is broken: it must make blocked operations fail. */
+/* `abort` is called once, by another thread, when the round is broken: it must make blocked operations fail. It is
+ * not called once `train` has returned. */
 DDL_API ddl_status ddl_round_on_broken(ddl_round* round, ddl_abort abort, void* context);
 DDL_API void ddl_round_checkpoint_written(ddl_round* round);
 

@@ -17,8 +17,8 @@
 // World::state_source names a rank that has; broadcast from it, never from a literal 0.
 //
 // Threads: run_elastic starts one thread, all signals blocked, and joins it before it returns. It installs no signal
-// handler. Between two rounds it changes this process's environment (setenv), so other threads must not call getenv
-// then. Python programs take the package ddlaunch, which tells os.environ, too. At most one run_elastic at a time.
+// handler. Between two rounds it replaces this process's environment: other threads may read it then, but not change
+// it. Python programs take the package ddlaunch, which tells os.environ, too.
 #pragma once
 
 #include <chrono>
@@ -43,13 +43,13 @@ public:
     [[nodiscard]] const World& world() const noexcept;
 
     // The round's store, connected at the first call (deadline and errors as Store's constructor). Its calls fail with
-    // kConnection as soon as the round is broken.
+    // kConnection as soon as the round is broken; so do those of its clones, and connecting.
     [[nodiscard]] Store& store(const StoreOptions& options = {});
 
     // `abort` is called once when the round is broken, by the thread of run_elastic, at the same time as the training
     // function runs: it must be safe to call then (nccl::Aborter::abort and gloo::Context::abort are), must not
     // throw, and should return within milliseconds. Called at once, in this thread, if the round is broken already.
-    // Several are called in the order opposite to their registration, none after the training function has returned.
+    // Several are called in the order opposite to their registration, none after the training function has left.
     void on_broken(std::function<void()> abort);
 
     [[nodiscard]] bool broken() const noexcept;  // cheap: one load
@@ -68,15 +68,15 @@ private:
 };
 
 struct ElasticOptions {
-    // A peer's death shows as an exception of the training function a moment before the agent tells of it: how long its
-    // word is waited for before the exception counts as this process's own. A std::logic_error always does.
+    // The agent hears of an exception at once, and answers within a moment if it is this process's own. One that looks
+    // like a peer's doing waits this long for the round to break before it is passed on. A std::logic_error never does.
     std::chrono::milliseconds notice_timeout = std::chrono::seconds(10);
 };
 
 // Returns when the function has returned; then the process should end, in whatever way. (A rank 0 that serves the store
 // itself returns when the others have left it, see World::connect_store.) An exception of the function is passed on
-// unless the round is broken. Throws EnvironmentError like World::from_environment(), and RoundBroken when the agent is
-// gone.
+// unless the round is broken. Throws EnvironmentError like World::from_environment(), RoundBroken when the agent is
+// gone, std::logic_error while another call runs, and std::system_error if its thread cannot start.
 DDLAUNCH_API void run_elastic(const std::function<void(Round&)>& function, const ElasticOptions& options = {});
 
 }  // namespace ddlaunch

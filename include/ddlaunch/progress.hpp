@@ -18,8 +18,11 @@
 // which connects to the agent (and reads the environment, like World::from_environment()), and the first with a new
 // name or a shorter limit, which tell it.
 //
-// Threads: one thread at a time has sections, the one that entered the outermost; what other threads say meanwhile
-// counts for nothing, so a helper's heartbeats hide no hang. A child made by fork() says nothing.
+// Threads: each has its own sections and its own heartbeat limit, so a helper hides no hang; 32 are watched at a time.
+// Until a thread that expects heartbeats sends one itself, those of threads without a limit count for it. A child made
+// by fork() says nothing.
+//
+// Limits end with their thread, and with the round of run_elastic in which they were set.
 #pragma once
 
 #include <chrono>
@@ -50,8 +53,8 @@ public:
     Section& operator=(const Section&) = delete;
 };
 
-// When the round hangs, the agent sends this signal, and a handler answers with where the thread is that was in
-// sections last (else the main thread): into the agent's socket, by nothing that isn't allowed in a handler, and then
+// When the round hangs, the agent sends this signal, and a handler answers with where the thread is that has
+// missed its limit (else the main one): into the agent's socket, by nothing that isn't allowed in a handler, and then
 // calls the handler that was there before. A stopped process is continued for it, and stops again. Without this call
 // the agent tries py-spy and gdb. False: the signal cannot be caught, or there is no agent. Once in a process.
 DDLAUNCH_API bool enable_stack_dumps(int signal) noexcept;

@@ -6,7 +6,8 @@
 //
 // Threads: a Store and all copies and prefixed() views of it share one connection and may be used from any thread; the
 // calls take turns, and waiting for the turn counts against the deadline. A thread that must not be held up by
-// another one's wait takes a clone().
+// another one's wait takes a clone(). So does a child made by fork(): its calls on the parent's connection throw
+// kInvalid.
 //
 // Errors: every call throws StoreError and nothing else but std::bad_alloc. After kConnection, kProtocol, or a kTimeout
 // of a call that is not marked [waits], the connection is closed and all later calls throw kConnection; open a new
@@ -24,6 +25,7 @@
 #include <stdexcept>
 #include <string>
 #include <string_view>
+#include <type_traits>
 #include <utility>
 #include <vector>
 
@@ -35,7 +37,7 @@ enum class StoreErrc {
     kTimeout,      // the deadline passed; the text names the keys waited for
     kConnection,   // no connection could be made, or it was lost
     kProtocol,     // the server answered something that no TCPStore says
-    kInvalid,      // an argument is over a limit; nothing was sent
+    kInvalid,      // an argument is over a limit, or the call is a mistake; nothing was sent
     kUnsupported,  // the server closed the connection on a request that only newer servers know
 };
 
@@ -81,6 +83,10 @@ public:
 
     // A new connection to the same server, with the same prefix.
     [[nodiscard]] Store clone() const;
+
+    // Where the server is, for other clients.
+    [[nodiscard]] const std::string& host() const noexcept;
+    [[nodiscard]] std::uint16_t port() const noexcept;
 
     void set(std::string_view key, std::string_view value, Timeout timeout = kDefault);
 
@@ -130,8 +136,16 @@ public:
     [[nodiscard]] std::optional<std::string> try_queue_pop(std::string_view key, Timeout timeout = kDefault);
     [[nodiscard]] std::int64_t queue_len(std::string_view key, Timeout timeout = kDefault);
 
-    // [waits] Until `world_size` callers have come to the barrier of this name; a name is good for one barrier. Made of
-    // add, set and wait, so that it works with every server and together with PyTorch's store barrier.
+    // [waits] Until all ranks below `world_size` have come to the barrier of this name; a name is good for one barrier.
+    // kTimeout names the ranks that are missing. It may be tried again, on any connection.
+    // (A template, so that barrier(key, world_size, {}) means the form below.)
+    template <class Integer, std::enable_if_t<std::is_integral_v<Integer>, int> = 0>
+    void barrier(std::string_view key, int rank, Integer world_size, Timeout timeout = kDefault) {
+        barrier_of_rank(key, rank, static_cast<std::int64_t>(world_size), timeout);
+    }
+
+    // [waits] The same for callers without ranks, who are only counted: it may be tried again on the same connection.
+    // It meets PyTorch's store barrier, but not the form above.
     void barrier(std::string_view key, std::int64_t world_size, Timeout timeout = kDefault);
 
     // Ends the connection at once, from any thread: the call under way and all later ones throw kConnection. For a
@@ -147,6 +161,7 @@ private:
 
     Store(std::shared_ptr<Connection> connection, std::string prefix);
 
+    void barrier_of_rank(std::string_view key, int rank, std::int64_t world_size, Timeout timeout);
     [[nodiscard]] std::string wire_key(std::string_view key) const;
     [[nodiscard]] std::vector<std::string> wire_keys(const std::vector<std::string>& keys) const;
 

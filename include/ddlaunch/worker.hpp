@@ -11,6 +11,7 @@
 
 #include <ddlaunch/export.hpp>
 #include <ddlaunch/store.hpp>
+#include <ddlaunch/version.hpp>
 
 namespace ddlaunch {
 
@@ -59,7 +60,7 @@ struct DDLAUNCH_API World {
     [[nodiscard]] static World from_environment();
 
     // Connects to the store at master_addr:master_port, waiting for it up to options.connect_timeout. Throws
-    // StoreError; kInvalid if there is no launcher.
+    // StoreError; kInvalid for the World of a past round. Without a launcher the process serves a store of its own.
     // Where store_is_served is false and the launcher is not ddlaunch, rank 0's first call starts a thread (signals
     // blocked) that serves the store, and every rank should call it. If the address is not this machine's or its port
     // is taken, somebody else is expected to serve there; with master_derived that throws, as does a store that turns

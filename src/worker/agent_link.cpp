@@ -135,6 +135,13 @@ bool AgentLink::say_hello(const ddlaunch::World& world, bool stays) {
     return os::send_whole(fd_.get(), wire::encode(hello), passed);
 }
 
+void AgentLink::send_aside(const ddlaunch::World& world, const wire::WorkerMessage& message) const {
+    const std::unique_ptr<AgentLink> aside = connect(path_);
+    if (aside && aside->send(wire::WorkerHello{wire::kWorkerProtocol, world.rank, world.generation, false})) {
+        aside->send(message);
+    }
+}
+
 bool AgentLink::send(const wire::WorkerMessage& message) const {
     return os::send_whole(fd_.get(), wire::encode(message));
 }

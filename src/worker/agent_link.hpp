@@ -33,6 +33,9 @@ public:
     // The same for somebody who doesn't care about rounds: nothing when hello was said before.
     void introduce(const ddlaunch::World& world);
 
+    // Sends on a connection of its own, which an agent that does not know the message may close without harm.
+    void send_aside(const ddlaunch::World& world, const wire::WorkerMessage& message) const;
+
     [[nodiscard]] int fd() const {
         return fd_.get();
     }

@@ -14,6 +14,7 @@
 #include "ddlaunch/report.hpp"
 #include "ddlaunch/store.hpp"
 #include "ddlaunch/worker.hpp"
+#include "worker/rounds.hpp"
 
 struct ddl_store {
     ddlaunch::Store store;
@@ -24,6 +25,7 @@ struct ddl_round {
     ddlaunch::Round& round;
     ddl_world world;
     std::optional<ddl_store> store;
+    ddl::wire::Raised raised;
 };
 
 namespace {
@@ -71,6 +73,9 @@ ddl_status guarded(Action&& action, Tell&& tell) {
     } catch (const ddlaunch::EnvironmentError& error) {
         tell(error.what());
         return DDL_ENVIRONMENT;
+    } catch (const std::logic_error& error) {
+        tell(error.what());
+        return DDL_INVALID;
     } catch (const std::bad_alloc&) {
         tell("no memory");
         return DDL_NO_MEMORY;
@@ -145,6 +150,7 @@ ddlaunch::World world_of(const ddl_world& world) {
     ddlaunch::World result;
     result.rank = world.rank;
     result.world_size = world.world_size;
+    result.generation = world.generation;
     result.launched = world.launched != 0;
     result.source = static_cast<ddlaunch::WorldSource>(world.source);
     result.store_is_served = world.store_is_served != 0;
@@ -167,16 +173,13 @@ ddlaunch::StoreOptions options_for(std::int64_t timeout_ms) {
 static_assert(static_cast<int>(ddlaunch::WorldSource::kSlurm) == DDL_SOURCE_SLURM &&
               static_cast<int>(ddlaunch::WorldSource::kEnvironment) == DDL_SOURCE_ENVIRONMENT);
 
-// Thrown through run_elastic when the C function says that it has failed; never seen outside.
-struct TrainFailed : std::exception {
-    [[nodiscard]] const char* what() const noexcept override {
-        return "the training function has failed";
-    }
-};
-
 }  // namespace
 
 extern "C" {
+
+const char* ddl_version(void) {
+    return ddlaunch::version();
+}
 
 ddl_status ddl_world_from_environment(ddl_world* world, char* message, size_t message_size) {
     return guarded(
@@ -302,6 +305,14 @@ ddl_status ddl_store_delete(ddl_store* store, const char* key, int* existed, int
     });
 }
 
+ddl_status ddl_store_barrier_of_rank(ddl_store* store, const char* key, int rank, int world_size, int64_t timeout_ms) {
+    return on(store, [&] {
+        need(key, "key");
+        store->store.barrier(key, rank, world_size, limit(timeout_ms));
+        return DDL_OK;
+    });
+}
+
 ddl_status ddl_store_barrier(ddl_store* store, const char* key, int64_t world_size, int64_t timeout_ms) {
     return on(store, [&] {
         need(key, "key");
@@ -317,14 +328,25 @@ ddl_status ddl_run_elastic(ddl_train train, void* context, char* message, size_t
         [&] {
             need(train, "train");
             ddlaunch::run_elastic([&](ddlaunch::Round& entered) {
-                ddl_round round{entered, world_of(entered.world()), std::nullopt};
+                ddl_round round{entered, world_of(entered.world()), std::nullopt, {}};
                 if (train(&round, context) != 0) {
-                    throw TrainFailed();
+                    throw ddl::worker::TrainFailed(std::move(round.raised));
                 }
             });
             return DDL_OK;
         },
         [&](const char* text) { put(text, message, message_size); });
+}
+
+int ddl_round_failed(ddl_round* round, const char* why, int own) {
+    guarded(
+        [&] {
+            need(round, "round");
+            round->raised = {why == nullptr ? "" : why, own != 0};
+            return DDL_OK;
+        },
+        [](const char* /*text*/) {});
+    return 1;
 }
 
 const ddl_world* ddl_round_world(const ddl_round* round) {

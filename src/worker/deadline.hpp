@@ -10,8 +10,9 @@ class Deadline {
 public:
     using Clock = std::chrono::steady_clock;
 
-    explicit Deadline(std::chrono::milliseconds from_now)
-        : end_(Clock::now() + std::min<std::chrono::milliseconds>(from_now, kFarAway)) {
+    // `alarm`: a descriptor that ends every wait once it is readable; -1: none.
+    explicit Deadline(std::chrono::milliseconds from_now, int alarm = -1)
+        : end_(Clock::now() + std::min<std::chrono::milliseconds>(from_now, kFarAway)), alarm_(alarm) {
     }
 
     [[nodiscard]] bool passed() const {
@@ -25,12 +26,16 @@ public:
     [[nodiscard]] Clock::time_point end() const {
         return end_;
     }
+    [[nodiscard]] int alarm() const {
+        return alarm_;
+    }
 
 private:
     // Keeps sums of time points, and poll()'s int, from overflowing.
     static constexpr std::chrono::milliseconds kFarAway = std::chrono::hours(24 * 20);
 
     Clock::time_point end_;
+    int alarm_;
 };
 
 }  // namespace ddl::worker

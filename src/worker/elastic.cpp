@@ -4,32 +4,86 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cerrno>
 #include <condition_variable>
-#include <csignal>
-#include <cstdlib>
 #include <exception>
 #include <mutex>
 #include <optional>
+#include <system_error>
 #include <thread>
 #include <utility>
 #include <vector>
 
 #include "worker/agent_link.hpp"
+#include "worker/quiet_thread.hpp"
+#include "worker/round_alarm.hpp"
+#include "worker/rounds.hpp"
 #include "worker/store_host.hpp"
+#include "worker/world_variables.hpp"
 
 namespace ddlaunch {
 
 using ddl::worker::AgentLink;
+using ddl::worker::RoundAlarm;
+using ddl::worker::RoundLimits;
+
+namespace {
+
+// An error that is certainly the process's own waits only until the agent has noted its time.
+constexpr std::chrono::milliseconds kUntilNoted{250};
+
+// Of the exception that is being handled.
+ddl::wire::Raised current_error() {
+    try {
+        throw;
+    } catch (const ddl::worker::TrainFailed& failed) {
+        return failed.raised;
+    } catch (const std::logic_error& error) {
+        return {error.what(), true};
+    } catch (const std::exception& error) {
+        return {error.what(), false};
+    } catch (...) {
+        return {};
+    }
+}
+
+// Two calls would take each other's messages.
+class OnlyCall {
+public:
+    OnlyCall() {
+        if (pid_t other = 0; !caller_.compare_exchange_strong(other, ::getpid())) {
+            throw std::logic_error(other == ::getpid()
+                                       ? "run_elastic is running in this process already; use the round of that call"
+                                       : "run_elastic cannot run in a child that fork() has made within run_elastic");
+        }
+    }
+    ~OnlyCall() {
+        caller_ = 0;
+    }
+    OnlyCall(const OnlyCall&) = delete;
+    OnlyCall& operator=(const OnlyCall&) = delete;
+
+    [[nodiscard]] static bool in_forked_child() {
+        return caller_ != ::getpid();
+    }
+
+private:
+    static inline std::atomic<pid_t> caller_{0};
+};
+
+}  // namespace
 
 struct Round::State {
     World world;
-    AgentLink* agent = nullptr;  // null: none; sends are whole and need no lock
-    std::optional<Store> store;  // the training function's thread only
+    AgentLink* agent = nullptr;               // null: none; sends are whole and need no lock
+    std::optional<Store> store;               // the training function's thread only
+    std::shared_ptr<const RoundAlarm> alarm;  // null: no agent
     std::atomic<bool> broken{false};
 
     std::mutex mutex;  // for all below
     std::string why;
     std::vector<std::function<void()>> aborts;
+    bool left = false;  // what the aborts refer to may be gone
 
     void break_now(const std::string& reason) {
         std::vector<std::function<void()>> now;
@@ -37,8 +91,11 @@ struct Round::State {
             const std::lock_guard<std::mutex> lock(mutex);
             why = reason;
             broken.store(true);
-            now.swap(aborts);
+            if (!left) {
+                now.swap(aborts);
+            }
         }
+        alarm->ring();
         for (auto abort = now.rbegin(); abort != now.rend(); ++abort) {
             (*abort)();
         }
@@ -93,7 +150,24 @@ class ElasticRun {
 public:
     ElasticRun(AgentLink& agent, World world, const ElasticOptions& options)
         : agent_(agent), options_(options), wake_(::eventfd(0, EFD_CLOEXEC)), world_(std::move(world)) {
+        if (!wake_) {
+            throw std::system_error(errno, std::generic_category(), "run_elastic: eventfd");
+        }
+        try {
+            watcher_ = ddl::worker::start_quiet_thread([this] { watch(); });
+        } catch (const std::system_error& error) {
+            throw std::system_error(error.code(), "run_elastic cannot start its thread");
+        }
     }
+
+    ~ElasticRun() {
+        ::eventfd_write(wake_.get(), 1);
+        watcher_.join();
+        RoundAlarm::set_current(nullptr);
+        agent_.hello(world_, false);
+    }
+    ElasticRun(const ElasticRun&) = delete;
+    ElasticRun& operator=(const ElasticRun&) = delete;
 
     // Without an agent that could tell of anything. Rank 0 may have served the store: the program may end as it likes
     // afterwards, so the others leave first.
@@ -111,20 +185,12 @@ public:
         if (!agent_.hello(world_, true)) {
             throw RoundBroken("the agent is gone");
         }
-        auto state = begin();
-        start_watching();
-        try {
-            while (!enter(function, state)) {
-                state->store.reset();
-                agent_.send(ddl::wire::Released{state->world.generation});
-                next_place();
-                state = begin();
-            }
-        } catch (...) {
-            stop_watching();
-            throw;
+        for (auto state = begin(); !enter(function, state); state = begin()) {
+            state->store.reset();
+            agent_.send(ddl::wire::Released{state->world.generation});
+            next_place();
         }
-        stop_watching();
+        RoundLimits::resume();
     }
 
 private:
@@ -132,10 +198,12 @@ private:
         auto state = std::make_shared<Round::State>();
         state->world = world_;
         state->agent = &agent_;
+        state->alarm = std::make_shared<RoundAlarm>(world_.master_addr, world_.master_port);
+        RoundAlarm::set_current(state->alarm);
         const std::lock_guard<std::mutex> lock(mutex_);
         current_ = state;
-        if (broken_generation_ == world_.generation) {
-            state->broken.store(true);  // told before this process got here
+        if (last_broken_ && last_broken_->generation == world_.generation) {
+            state->break_now(last_broken_->why);  // told before this process got here
         }
         return state;
     }
@@ -144,27 +212,45 @@ private:
     bool enter(const std::function<void(Round&)>& function, const std::shared_ptr<Round::State>& state) {
         Round round(state);
         try {
+            const RoundLimits limits;
             function(round);
-        } catch (const std::logic_error&) {
-            if (!state->broken.load()) {
-                throw;
-            }
         } catch (...) {
-            if (!wait_until_broken(*state)) {
+            if (OnlyCall::in_forked_child() || !std::current_exception()) {  // none: the thread is cancelled
                 throw;
             }
+            // They may hold connections, whose end the peers are not to see before the agent has heard of the cause.
+            const auto aborts = leave(*state);
+            if (is_own(current_error(), *state)) {
+                throw;
+            }
+            return false;
         }
-        std::unique_lock<std::mutex> lock(mutex_);
-        aborted_.wait(lock, [this] { return !aborting_; });  // nothing of the round is touched from here on
-        const std::lock_guard<std::mutex> of_state(state->mutex);
-        state->aborts.clear();
+        if (OnlyCall::in_forked_child()) {
+            return true;
+        }
+        leave(*state);
         return !state->broken.load();
     }
 
-    bool wait_until_broken(const Round::State& state) {
+    // Nothing of the round is touched by the watcher from here on. Returns the aborts that were not called.
+    std::vector<std::function<void()>> leave(Round::State& state) {
         std::unique_lock<std::mutex> lock(mutex_);
-        return told_.wait_for(lock, options_.notice_timeout, [&] { return state.broken.load() || gone_; }) &&
-               state.broken.load();
+        told_.wait(lock, [this] { return !aborting_; });
+        pass_on_ = false;
+        const std::lock_guard<std::mutex> of_state(state.mutex);
+        state.left = true;
+        return std::exchange(state.aborts, {});
+    }
+
+    bool is_own(const ddl::wire::Raised& raised, const Round::State& state) {
+        if (state.broken.load()) {
+            return false;
+        }
+        agent_.send_aside(world_, raised);
+        std::unique_lock<std::mutex> lock(mutex_);
+        told_.wait_for(lock, raised.own ? kUntilNoted : options_.notice_timeout,
+                       [&] { return pass_on_ || state.broken.load() || gone_; });
+        return raised.own || pass_on_ || !state.broken.load();
     }
 
     void next_place() {
@@ -173,30 +259,11 @@ private:
         if (!place_) {
             throw RoundBroken("the agent is gone");
         }
-        const ddl::wire::Place place = *std::exchange(place_, std::nullopt);
-        for (const auto& [name, value] : place.environment) {
-            ::setenv(name.c_str(), value.c_str(), 1);
-        }
+        ddl::worker::set_variables(std::exchange(place_, std::nullopt)->environment);
         world_ = World::from_environment();
     }
 
     // ---- the watcher thread ----
-
-    void start_watching() {
-        sigset_t all;
-        sigset_t before;
-        ::sigfillset(&all);
-        ::pthread_sigmask(SIG_SETMASK, &all, &before);
-        watcher_ = std::thread([this] { watch(); });
-        ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
-    }
-
-    void stop_watching() {
-        const std::uint64_t one = 1;
-        static_cast<void>(!::write(wake_.get(), &one, sizeof one));
-        watcher_.join();
-        agent_.hello(world_, false);
-    }
 
     void watch() {
         for (;;) {
@@ -216,6 +283,10 @@ private:
                 const std::lock_guard<std::mutex> lock(mutex_);
                 place_ = std::move(*place);
                 told_.notify_all();
+            } else if (std::holds_alternative<ddl::wire::PassOn>(**message)) {
+                const std::lock_guard<std::mutex> lock(mutex_);
+                pass_on_ = true;
+                told_.notify_all();
             }
         }
     }
@@ -224,8 +295,8 @@ private:
         std::shared_ptr<Round::State> state;
         {
             const std::lock_guard<std::mutex> lock(mutex_);
-            broken_generation_ = message.generation;
-            if (current_->world.generation != message.generation) {
+            last_broken_ = message;
+            if (!current_ || current_->world.generation != message.generation) {
                 return;
             }
             state = current_;
@@ -235,7 +306,6 @@ private:
         const std::lock_guard<std::mutex> lock(mutex_);
         aborting_ = false;
         told_.notify_all();
-        aborted_.notify_all();
     }
 
     AgentLink& agent_;
@@ -246,19 +316,26 @@ private:
 
     std::mutex mutex_;  // for all below
     std::condition_variable told_;
-    std::condition_variable aborted_;
     std::shared_ptr<Round::State> current_;
-    std::optional<std::uint64_t> broken_generation_;
+    std::optional<ddl::wire::RoundBroken> last_broken_;
     std::optional<ddl::wire::Place> place_;
     bool aborting_ = false;
+    bool pass_on_ = false;
     bool gone_ = false;
 };
 
 void run_elastic(const std::function<void(Round&)>& function, const ElasticOptions& options) {
+    const OnlyCall only_call;
     World world = World::from_environment();
     AgentLink* const agent = world.launched ? AgentLink::of_process() : nullptr;
     if (agent != nullptr) {
-        ElasticRun(*agent, std::move(world), options).run(function);
+        const auto end = [](const ElasticRun* run) {
+            if (!OnlyCall::in_forked_child()) {  // the thread and the connection are the parent's
+                delete run;
+            }
+        };
+        const std::unique_ptr<ElasticRun, decltype(end)> run(new ElasticRun(*agent, std::move(world), options), end);
+        run->run(function);
     } else {
         ElasticRun::run_alone(function, std::move(world));
     }

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "base/text.hpp"
 #include "wire/tcpstore.hpp"
 #include "worker/store_connection.hpp"
 
@@ -18,6 +19,7 @@ constexpr std::string_view kPing = "2.5";
 constexpr std::string_view kQueues = "2.8";
 constexpr std::string_view kListKeys = "2.10";
 constexpr std::size_t kBlobHeader = 8;
+constexpr std::int64_t kMostBarrierRanks = 1'000'000;  // their list is one value
 
 [[noreturn]] void refuse(const std::string& why) {
     throw StoreError(StoreErrc::kInvalid, "store: " + why);
@@ -50,6 +52,26 @@ std::string call_text(std::string_view call, const std::vector<std::string>& key
     return std::string(call) + "(" + (keys.empty() ? std::string() : keys.front() + more) + ")";
 }
 
+// "rank 3", "ranks 1, 3": those that are not in the list "0,2,2,". Empty: all are.
+std::string absent_ranks(std::string_view arrived, std::int64_t world_size) {
+    constexpr std::size_t kNamed = 16;
+    std::vector<bool> here(static_cast<std::size_t>(world_size));
+    for (const std::string_view word : ddl::split(arrived, ',')) {
+        if (const auto rank = ddl::parse_integer(word); rank && *rank >= 0 && *rank < world_size) {
+            here[static_cast<std::size_t>(*rank)] = true;
+        }
+    }
+    std::vector<std::string> named;
+    std::size_t absent = 0;
+    for (std::size_t rank = 0; rank < here.size(); ++rank) {
+        if (!here[rank] && ++absent <= kNamed) {
+            named.push_back(std::to_string(rank));
+        }
+    }
+    const std::string more = absent > kNamed ? " and " + std::to_string(absent - kNamed) + " more" : "";
+    return absent == 0 ? "" : (absent == 1 ? "rank " : "ranks ") + ddl::join(named, ", ") + more;
+}
+
 }  // namespace
 
 Store::Store(const std::string& host, std::uint16_t port, const StoreOptions& options)
@@ -71,6 +93,14 @@ Store Store::clone() const {
     Store other(connection_->host, connection_->port, connection_->options);
     other.prefix_ = prefix_;
     return other;
+}
+
+const std::string& Store::host() const noexcept {
+    return connection_->host;
+}
+
+std::uint16_t Store::port() const noexcept {
+    return connection_->port;
 }
 
 std::string Store::wire_key(std::string_view key) const {
@@ -244,11 +274,51 @@ void Store::barrier(std::string_view key, std::int64_t world_size, Timeout timeo
     std::string members = wire_key(base + "/num_members");
     std::string last = wire_key(base + "/last_member");
     Call call(*connection_, timeout, call_text("barrier", key));
-    call.send(op::Add{std::move(members), 1});
-    if (call.integer() == world_size) {
-        call.send(op::Set{last, "1"});
+    call.allow_for_replies();
+    if (connection_->unfinished_barriers.insert(last).second) {
+        call.send(op::Add{std::move(members), 1});
+        if (call.integer() == world_size) {
+            call.send(op::Set{last, "1"});
+        }
     }
-    call.wait({std::move(last)});
+    call.wait({last});
+    connection_->unfinished_barriers.erase(last);
+}
+
+// The list of ranks decides, so coming twice does no harm. The counter only spares the early ones reading it.
+void Store::barrier_of_rank(std::string_view key, int rank, std::int64_t world_size, Timeout timeout) {
+    if (rank < 0 || rank >= world_size || world_size > kMostBarrierRanks) {
+        refuse("a barrier for rank " + std::to_string(rank) + " of " + std::to_string(world_size) +
+               ": the rank must be from 0 to below the size, and the size at most " +
+               std::to_string(kMostBarrierRanks));
+    }
+    const std::string base(key);
+    const std::string ranks = wire_key(base + "/ranks");
+    const std::string arrivals = wire_key(base + "/arrivals");
+    const std::string complete = wire_key(base + "/complete");
+    const std::string entry = std::to_string(rank) + ",";
+    Call call(*connection_, timeout, call_text("barrier", key));
+    const auto open_or_name_absent = [&] {
+        call.send(op::Get{ranks});
+        std::string absent = absent_ranks(call.blob(), world_size);
+        if (absent.empty()) {
+            call.send(op::Set{complete, "1"});
+        }
+        return absent;
+    };
+    call.allow_for_replies();
+    if (connection_->unfinished_barriers.insert(ranks + entry).second) {
+        call.send(op::Append{ranks, entry});
+        call.send(op::Add{arrivals, 1});
+        if (call.integer() >= world_size) {
+            open_or_name_absent();
+        }
+    }
+    if (const std::string absent = call.try_wait({complete}) ? "" : open_or_name_absent(); !absent.empty()) {
+        throw StoreError(StoreErrc::kTimeout,
+                         connection_->name() + ": " + call_text("barrier", key) + ": timed out waiting for " + absent);
+    }
+    connection_->unfinished_barriers.erase(ranks + entry);
 }
 
 void Store::interrupt() noexcept {

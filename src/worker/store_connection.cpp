@@ -30,7 +30,18 @@ std::string some_of(const std::vector<std::string>& keys) {
 
 Store::Connection::Connection(std::string host_name, std::uint16_t port_number, const StoreOptions& wanted)
     : host(std::move(host_name)), port(port_number), options(wanted) {
-    const Deadline end(options.connect_timeout);
+    try {
+        connect();
+    } catch (const StoreError&) {
+        if (round_is_broken()) {
+            throw StoreError(StoreErrc::kConnection, name() + ": the round is broken");
+        }
+        throw;
+    }
+}
+
+void Store::Connection::connect() {
+    const Deadline end = deadline(std::max(options.connect_timeout, Timeout::zero()));
     auto dialled = ddl::worker::dial(host, port, end);
     if (!dialled) {
         throw StoreError(StoreErrc::kTimeout, name() + ": no connection within " +
@@ -71,6 +82,9 @@ void Store::Connection::greet(const Deadline& end) {
 }
 
 void Store::Connection::interrupt() noexcept {
+    if (process != ::getpid()) {
+        return;  // the socket is the parent's
+    }
     const std::lock_guard<std::mutex> lock(closing);
     if (fd) {
         ::shutdown(fd.get(), SHUT_RDWR);
@@ -88,11 +102,17 @@ std::string Store::Connection::name() const {
 }
 
 Deadline Store::Connection::deadline(Timeout timeout) const {
-    return Deadline(timeout.count() < 0 ? options.timeout : timeout);
+    return Deadline(timeout.count() < 0 ? options.timeout : timeout, alarm ? alarm->fd() : -1);
 }
 
 Store::Call::Call(Connection& connection, Timeout timeout, std::string what, std::string_view since)
     : connection_(connection), deadline_(connection.deadline(timeout)), what_(std::move(what)), since_(since) {
+    if (connection_.process != ::getpid()) {
+        throw StoreError(
+            StoreErrc::kInvalid,
+            connection_.name() + ": " + what_ +
+                ": this connection was made before fork() and belongs to the parent; connect again in the child");
+    }
     if (!connection_.turn.take(deadline_)) {
         throw StoreError(StoreErrc::kTimeout, connection_.name() + ": " + what_ +
                                                   ": another thread's call held the connection until the deadline; "
@@ -193,25 +213,31 @@ std::vector<std::string> Store::Call::key_list() {
 
 void Store::Call::wait(std::vector<std::string> keys) {
     const std::string text = some_of(keys);
-    send(wire::op::Wait{std::move(keys)});
-    wire::Reply reply;
-    if (!try_receive(Shape::kByte, 0, reply)) {
-        if (!cancel_wait()) {
-            throw StoreError(StoreErrc::kTimeout,
-                             connection_.name() + ": " + what_ + ": nobody set all of these in time: " + text);
-        }
-        return;
+    if (!try_wait(std::move(keys))) {
+        throw StoreError(StoreErrc::kTimeout,
+                         connection_.name() + ": " + what_ + ": nobody set all of these in time: " + text);
     }
-    if (std::get<wire::reply::Byte>(reply).value != wire::reply::kStopWaiting) {
+}
+
+bool Store::Call::try_wait(std::vector<std::string> keys) {
+    send(wire::op::Wait{std::move(keys)});
+    deadline_ = wait_deadline_;
+    wire::Reply reply;
+    const bool answered = try_receive(Shape::kByte, 0, reply);
+    allow_for_replies();  // what was waited for must not be taken and then lost
+    if (answered && std::get<wire::reply::Byte>(reply).value != wire::reply::kStopWaiting) {
         give_up(StoreErrc::kProtocol, "a wait ended with a byte that means nothing here");
     }
+    return answered || cancel_wait();
+}
+
+void Store::Call::allow_for_replies() {
     if (deadline_.left() < kResyncLimit) {
-        deadline_ = Deadline(kResyncLimit);  // what was waited for is here: it must not be taken and then lost
+        deadline_ = connection_.deadline(kResyncLimit);
     }
 }
 
 bool Store::Call::cancel_wait() {
-    deadline_ = Deadline(kResyncLimit);
     send(wire::op::CancelWait{});
     const std::uint8_t first = byte();
     if (first == wire::reply::kWaitCancelled) {
@@ -229,6 +255,9 @@ void Store::Call::give_up(StoreErrc code, const std::string& why) {
 }
 
 void Store::Call::connection_lost(const std::string& why) {
+    if (connection_.round_is_broken()) {
+        give_up(StoreErrc::kConnection, "the round is broken");
+    }
     if (since_.empty()) {
         give_up(StoreErrc::kConnection, why);
     }

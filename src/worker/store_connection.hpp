@@ -4,9 +4,12 @@
 // receives their replies; whatever leaves the stream out of step closes the connection for good. Throws StoreError.
 #pragma once
 
+#include <unistd.h>
+
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,6 +18,7 @@
 #include "os/fd.hpp"
 #include "wire/tcpstore.hpp"
 #include "worker/deadline.hpp"
+#include "worker/round_alarm.hpp"
 
 namespace ddlaunch {
 
@@ -55,10 +59,17 @@ struct Store::Connection {
     const std::string host;
     const std::uint16_t port;
     const StoreOptions options;
+    const pid_t process = ::getpid();
+    const std::shared_ptr<const ddl::worker::RoundAlarm> alarm = ddl::worker::RoundAlarm::of_store(host, port);
+
+    [[nodiscard]] bool round_is_broken() const {
+        return alarm && alarm->has_rung();
+    }
 
     // From any thread: whoever waits on the connection finds it lost.
     void interrupt() noexcept;
     void close(const std::string& why);
+    void connect();
     void greet(const ddl::worker::Deadline& end);  // is it a store? Throws if it is something else
 
     Turn turn;
@@ -66,7 +77,8 @@ struct Store::Connection {
     std::mutex closing;
     ddl::os::Fd fd;
     ddl::wire::ReplyParser replies;
-    std::string lost;  // why there is no connection any more
+    std::string lost;                           // why there is no connection any more
+    std::set<std::string> unfinished_barriers;  // where this caller has been counted, and has given up waiting
 };
 
 class Store::Call {
@@ -93,6 +105,10 @@ public:
     // Blocks until all keys exist; throws kTimeout naming them. A release that crosses the deadline counts. The rest of
     // the call's work then has kResyncLimit at least.
     void wait(std::vector<std::string> keys);
+    [[nodiscard]] bool try_wait(std::vector<std::string> keys);  // false instead of kTimeout
+
+    // Until the next wait, replies may take kResyncLimit: a deadline that is meant for the wait costs no connection.
+    void allow_for_replies();
 
 private:
     using Shape = ddl::wire::ReplyParser::Shape;
@@ -108,6 +124,7 @@ private:
 
     Connection& connection_;
     ddl::worker::Deadline deadline_;
+    const ddl::worker::Deadline wait_deadline_ = deadline_;
     std::string what_;
     std::string_view since_;
 };

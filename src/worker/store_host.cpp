@@ -130,6 +130,24 @@ public:
         }
     }
 
+    std::uint16_t serve_alone() {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        if (own_port_ == 0) {
+            sockaddr_storage address{};
+            address.ss_family = AF_INET;
+            reinterpret_cast<sockaddr_in&>(address).sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+            os::Fd listener = net::bound_socket(address);
+            if (!listener || ::listen(listener.get(), net::kBacklog) != 0) {
+                throw std::system_error(errno, std::generic_category(), "listening at 127.0.0.1");
+            }
+            const std::uint16_t port = net::own_end(listener.get()).port;
+            running_[port] =
+                std::make_unique<StoreService>(std::move(listener), ServiceOptions{0, {}});  // nobody to wait for
+            own_port_ = port;
+        }
+        return own_port_;
+    }
+
     void let_others_leave() {
         const std::lock_guard<std::mutex> lock(mutex_);
         if (::getpid() == owner_) {
@@ -143,6 +161,7 @@ private:
     const pid_t owner_ = ::getpid();
     std::mutex mutex_;
     std::map<std::uint16_t, std::unique_ptr<StoreService>> running_;
+    std::uint16_t own_port_ = 0;
 };
 
 Services& services() {
@@ -172,6 +191,15 @@ void host_store(const World& world, const Deadline& deadline) {
         services().serve(world, deadline);
     } catch (const std::system_error& error) {
         refuse(world, error.what());
+    }
+}
+
+std::uint16_t host_own_store() {
+    try {
+        return services().serve_alone();
+    } catch (const std::system_error& error) {
+        throw StoreError(StoreErrc::kConnection,
+                         std::string("store: cannot be served by this process: ") + error.what());
     }
 }
 

@@ -18,6 +18,9 @@ namespace ddl::worker {
 // another machine, or its port is taken. Where the master was derived neither can be meant and StoreError is thrown.
 void host_store(const ddlaunch::World& world, const Deadline& deadline);
 
+// The port at 127.0.0.1 of the store of a world of one, which is served from the first call on. Throws StoreError.
+[[nodiscard]] std::uint16_t host_own_store();
+
 // This process's part of the job is done: returns when the other ranks have left the store that it serves, at most the
 // time that draining may take (StoreService). At once where it serves none.
 void leave_last();

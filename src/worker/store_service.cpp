@@ -4,8 +4,6 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
-#include <pthread.h>
-#include <signal.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
 
@@ -19,6 +17,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "worker/quiet_thread.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -45,17 +44,7 @@ StoreService::StoreService(os::Fd listener, const ServiceOptions& options)
     if (!server_ || !wake_) {
         throw std::system_error(errno, std::generic_category(), server_ ? "eventfd" : "epoll_create1");
     }
-    sigset_t all;
-    sigset_t before;
-    ::sigfillset(&all);
-    ::pthread_sigmask(SIG_SETMASK, &all, &before);
-    try {
-        thread_ = std::thread([this] { run(); });
-    } catch (...) {
-        ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
-        throw;
-    }
-    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+    thread_ = start_quiet_thread([this] { run(); });
 }
 
 StoreService::~StoreService() {

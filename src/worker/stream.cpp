@@ -13,7 +13,6 @@
 #include <chrono>
 #include <cstring>
 #include <memory>
-#include <thread>
 #include <vector>
 
 #include "base/host_text.hpp"
@@ -35,10 +34,14 @@ std::string error_text(int number) {
 }
 
 // Whether the descriptor became ready before the end. Errors and hang-ups count as ready: the next call tells.
+// The deadline's alarm ends the connection.
 bool wait_ready(int fd, short events, const Deadline& deadline) {
     while (true) {
-        pollfd entry{fd, events, 0};
-        const int ready = ::poll(&entry, 1, static_cast<int>(deadline.left().count()));
+        std::array<pollfd, 2> entries{{{fd, events, 0}, {deadline.alarm(), POLLIN, 0}}};
+        const int ready = ::poll(entries.data(), entries.size(), static_cast<int>(deadline.left().count()));
+        if (entries[1].revents != 0) {
+            ::shutdown(fd, SHUT_RDWR);
+        }
         if (ready > 0) {
             return true;
         }
@@ -113,7 +116,7 @@ Result<os::Fd> try_all(const std::string& host, std::uint16_t port, const Deadli
     }
     std::vector<std::string> failures;
     for (const Address& address : *addresses) {
-        auto fd = connect_to(address, Deadline(std::min(deadline.left(), kPerAddress)));
+        auto fd = connect_to(address, Deadline(std::min(deadline.left(), kPerAddress), deadline.alarm()));
         if (fd) {
             return fd;
         }
@@ -131,7 +134,9 @@ Result<os::Fd> dial(const std::string& host, std::uint16_t port, const Deadline&
         if (fd || deadline.passed()) {
             return fd;
         }
-        std::this_thread::sleep_for(std::min(pause, deadline.left()));
+        if (wait_ready(deadline.alarm(), POLLIN, Deadline(std::min(pause, deadline.left())))) {
+            return fd;
+        }
         pause = std::min(2 * pause, kLongestPause);
     }
 }

@@ -1,5 +1,6 @@
 #include "ddlaunch/worker.hpp"
 
+#include "base/text.hpp"
 #include "worker/store_host.hpp"
 #include "worker/world_sources.hpp"
 #include "worker/world_variables.hpp"
@@ -49,7 +50,22 @@ World from_plain_environment() {
     return world;
 }
 
+// Its store is closed, and would be waited for until the timeout.
+void refuse_past_round(const World& world) {
+    const auto current = static_cast<std::uint64_t>(ddl::parse_integer(text_of("DDLAUNCH_GENERATION")).value_or(0));
+    const bool moved =
+        text_of("MASTER_PORT") != std::to_string(world.master_port) || text_of("MASTER_ADDR") != world.master_addr;
+    if (world.source == WorldSource::kDdlaunch && world.generation < current && moved) {
+        throw StoreError(StoreErrc::kInvalid, "store: this world is of round " + std::to_string(world.generation) +
+                                                  ", which is over; take the world of the current round");
+    }
+}
+
 }  // namespace
+
+const char* version() noexcept {
+    return DDLAUNCH_VERSION;
+}
 
 World World::from_environment() {
     if (any_of({"LOCAL_WORLD_SIZE", "GROUP_RANK"})) {
@@ -75,10 +91,13 @@ World World::from_environment() {
 }
 
 Store World::connect_store(const StoreOptions& options) const {
-    if (!launched) {
-        throw StoreError(StoreErrc::kInvalid,
-                         "store: this process was started without a launcher, so there is no store to connect to");
+    if (!launched && world_size != 1) {
+        throw StoreError(StoreErrc::kInvalid, "store: a world of several ranks has no store without a launcher");
     }
+    if (!launched) {
+        return {"127.0.0.1", host_own_store(), options};
+    }
+    refuse_past_round(*this);
     const Deadline deadline(options.connect_timeout);
     if (hosts_store(*this)) {
         host_store(*this, deadline);

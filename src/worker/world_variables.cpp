@@ -1,7 +1,10 @@
 #include "worker/world_variables.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <cstdlib>
+#include <list>
 
 #include "base/host_text.hpp"
 #include "base/text.hpp"
@@ -13,6 +16,25 @@ using ddlaunch::EnvironmentError;
 std::optional<std::string> variable(const char* name) {
     const char* value = std::getenv(name);
     return value == nullptr || *value == '\0' ? std::nullopt : std::optional<std::string>(value);
+}
+
+void set_variables(const std::vector<std::pair<std::string, std::string>>& variables) {
+    struct Environment {
+        std::list<std::string> texts;
+        std::vector<char*> entries;
+    };
+    static auto* const all = new std::list<Environment>;
+    auto& [texts, entries] = all->emplace_back();
+    for (char** entry = environ; entry != nullptr && *entry != nullptr; ++entry) {
+        entries.push_back(*entry);
+    }
+    for (const auto& [name, value] : variables) {
+        const std::string start = name + "=";
+        std::erase_if(entries, [&start](std::string_view entry) { return entry.starts_with(start); });
+        entries.push_back(texts.emplace_back(start + value).data());
+    }
+    entries.push_back(nullptr);
+    __atomic_store_n(&environ, entries.data(), __ATOMIC_RELEASE);
 }
 
 std::string text_of(const char* name) {

@@ -1,12 +1,14 @@
 // Reading a World out of environment variables: what all of its sources share.
 //
-// For world*.cpp only. Everything that is wrong is thrown as EnvironmentError, whose text names the variables.
+// For world*.cpp and run_elastic. Everything that is wrong is thrown as EnvironmentError, whose text names the
+// variables.
 #pragma once
 
 #include <cstdint>
 #include <initializer_list>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "ddlaunch/worker.hpp"
@@ -19,6 +21,9 @@ using Names = std::vector<const char*>;
 [[nodiscard]] std::optional<std::string> variable(const char* name);
 [[nodiscard]] std::string text_of(const char* name);  // empty if there is none
 [[nodiscard]] bool any_of(const Names& names);
+
+// Like setenv, but safe beside threads that call getenv: the process gets a new environment, and the old one stays.
+void set_variables(const std::vector<std::pair<std::string, std::string>>& variables);
 
 [[nodiscard]] std::int64_t number(const char* name, std::int64_t least, std::int64_t most);
 [[nodiscard]] std::int64_t number_or(const char* name, std::int64_t otherwise, std::int64_t least, std::int64_t most);

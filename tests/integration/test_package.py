@@ -189,8 +189,8 @@ def test_the_c_program_says_what_is_wrong(prefix, tmp_path, run):
     checked("cc", ROOT / "examples/plain_c/plain.c", "-o", tmp_path / "plain", *flags, cwd=tmp_path)
     path = {"LD_LIBRARY_PATH": str(library(prefix).parent)}
     alone = run([tmp_path / "plain"], env=path)
-    alone.expect(1, 10)
-    assert "started without a launcher" in alone.err, alone.describe()
+    alone.expect(0, 10)
+    assert "rank 0 of 1: all squares are there" in alone.out, alone.describe()
     half = run([tmp_path / "plain"], env={**path, "RANK": "0"})
     half.expect(1, 10)
     assert "WORLD_SIZE" in half.err, half.describe()

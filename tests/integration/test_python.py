@@ -60,6 +60,47 @@ def test_a_failure_of_its_own_does_not_wait_for_the_agent(script):
     assert "NameError: name 'undefined' is not defined" in process.err, process.describe()
 
 
+def test_an_error_that_a_peer_might_have_caused_is_told_to_the_agent(script):
+    process = script("""
+try:
+    ddlaunch.run_elastic(lambda entered: open("shard-17"))
+finally:
+    os._exit(4)
+""").expect(4)
+    assert re.search("FileNotFoundError.*shard-17", process.err), process.describe()
+
+
+def test_mistakes_are_named(script):
+    process = script("""
+def attempt(call):
+    try:
+        call()
+    except ddlaunch.Error as error:
+        print(error, flush=True)
+
+def train(entered):
+    store = entered.store()
+    attempt(lambda: ddlaunch.run_elastic(print))
+    if os.fork() == 0:
+        attempt(lambda: store.get("key"))
+        sys.exit()
+    os.wait()
+    for _ in range(3):
+        attempt(lambda: store.barrier("save", 3, 0.01, rank=1))
+
+ddlaunch.run_elastic(train)
+""").expect(0)
+    nested, forked, *barriers = process.out.splitlines()
+    assert "running in this process already" in nested and "before fork()" in forked
+    assert [line.endswith("timed out waiting for ranks 0, 2") for line in barriers] == [True] * 3
+
+
+def test_version_and_store_without_a_launcher(run, ddlaunch):
+    text = "import ddlaunch as d; print(d.__version__, d.World.from_environment().connect_store().add('key', 7))"
+    version = run([ddlaunch, "--version"]).expect(0).out.split()[1]
+    assert run([PYTHON, "-c", text], env={"PYTHONPATH": python_package()}).expect(0).out == f"{version} 7\n"
+
+
 def test_exit_and_return_are_meant(script):
     script("ddlaunch.run_elastic(lambda entered: sys.exit(7))").expect(7)
     script("ddlaunch.run_elastic(lambda entered: None)").expect(0)

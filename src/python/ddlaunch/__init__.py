@@ -1,12 +1,13 @@
 """ddlaunch's worker library for Python: a process's place in its job, the job's store, and training that outlives the
 death of a peer. Needs nothing but the standard library; docs/WORKER_LIBRARY.md is the guide."""
 from ._elastic import Round, run_elastic
-from ._library import Error, Timeout
+from ._library import Error, Timeout, version
 from ._progress import expect_heartbeats, heartbeat, section
 from ._report import checkpoint_requested, do_not_retry, exclude_this_node, report_error
 from ._world import Store, World
 
 __all__ = [
     "Error", "Round", "Store", "Timeout", "World", "checkpoint_requested", "do_not_retry", "exclude_this_node",
-    "expect_heartbeats", "heartbeat", "report_error", "run_elastic", "section",
+    "expect_heartbeats", "heartbeat", "report_error", "run_elastic", "section", "version",
 ]
+__version__ = version()

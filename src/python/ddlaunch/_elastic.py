@@ -4,6 +4,8 @@ import functools
 import gc
 import itertools
 import os
+import traceback
+from typing import List, Optional
 
 from . import _torch
 from ._library import OK, Abort, Error, Train, library, message_buffer, text_of
@@ -61,13 +63,24 @@ def copy_environment():
             os.environ[name] = value
 
 
-def may_be_a_peers_death(error):
-    """Connections and collectives fail with these types; a NameError is this process's own."""
-    while error is not None:
-        if isinstance(error, (RuntimeError, OSError)):
-            return True
+def chain_of(error: Optional[BaseException]) -> List[BaseException]:
+    """The exception and those that led to it, earliest first."""
+    chain: List[BaseException] = []
+    while error is not None and not any(error is known for known in chain):
+        chain.insert(0, error)
         error = error.__cause__ or error.__context__
-    return False
+    return chain
+
+
+def note_failure(handle: int, error: BaseException) -> int:
+    """What the C library is to get from a function that has left by `error`."""
+    chain = chain_of(error)
+    # Connections and collectives fail with these types; a NameError is this process's own.
+    own = not any(isinstance(one, (RuntimeError, OSError)) for one in chain)
+    if own and not isinstance(error, Exception):
+        return 0  # sys.exit() need not be a failure
+    text = "".join(line for one in chain for line in traceback.format_exception_only(type(one), one))
+    return int(library.ddl_round_failed(handle, text.encode(errors="replace"), own))
 
 
 class _Run:
@@ -75,6 +88,7 @@ class _Run:
 
     def __init__(self, function):
         self.function, self.error, self.entered = function, None, False
+        self.round = None
 
     def enter(self, handle, _context):
         """1: it has failed, perhaps by a peer's death. 0: the end, unless the round is broken."""
@@ -82,6 +96,7 @@ class _Run:
             return 0  # sys.exit() and Ctrl-C are meant, broken round or not
         self.error = KeyboardInterrupt()  # what remains if Ctrl-C comes between the lines here
         try:
+            self.round = None
             if self.entered:
                 gc.collect()  # the model and the groups of the broken round hold each other
             gc.freeze()  # so that the next time only what this round has made is looked through
@@ -90,22 +105,22 @@ class _Run:
             self.error = None
         except BaseException as error:
             self.error = error
-        return 1 if may_be_a_peers_death(self.error) else 0
+        return 0 if self.error is None else note_failure(handle, self.error)
 
     def _enter(self, handle):
         copy_environment()
-        entered = Round(handle)
+        entered = self.round = Round(handle)  # its callbacks live until the library has left the round
         connections = _torch.Connections(entered.world.master_port)
         entered.on_broken(connections.sever_until_left)
         connections.left.clear()
-        left_well = False
+        left_well, process = False, os.getpid()
         try:
             if not entered.broken:  # already: another peer has died since the last one
                 self.function(entered)
                 left_well = not entered.broken
         finally:
             connections.left.set()
-            if not left_well:
+            if not left_well and os.getpid() == process:  # a child of fork() shares its parent's sockets
                 connections.sever()
                 _torch.leave()
             entered._handle = None
@@ -124,7 +139,8 @@ def run_elastic(function):
     """
     run, reason = _Run(function), message_buffer()
     status = library.ddl_run_elastic(Train(run.enter), None, reason, len(reason))
-    gc.unfreeze()
+    if run.entered:
+        gc.unfreeze()
     if run.error is not None:
         raise run.error
     if status != OK:

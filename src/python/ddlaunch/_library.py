@@ -30,6 +30,7 @@ Abort = ctypes.CFUNCTYPE(None, c_void_p)
 
 _REASON = [c_char_p, c_size_t]
 _SIGNATURES = {
+    "ddl_version": (c_char_p, []),
     "ddl_world_from_environment": (c_int, [POINTER(RawWorld), *_REASON]),
     "ddl_bytes_free": (None, [POINTER(RawBytes)]),
     "ddl_world_connect_store": (c_void_p, [POINTER(RawWorld), c_int64, *_REASON]),
@@ -44,6 +45,7 @@ _SIGNATURES = {
     "ddl_store_wait": (c_int, [c_void_p, POINTER(c_char_p), c_size_t, c_int64]),
     "ddl_store_delete": (c_int, [c_void_p, c_char_p, POINTER(c_int), c_int64]),
     "ddl_store_barrier": (c_int, [c_void_p, c_char_p, c_int64, c_int64]),
+    "ddl_store_barrier_of_rank": (c_int, [c_void_p, c_char_p, c_int, c_int, c_int64]),
     "ddl_report_error": (c_int, [c_char_p, c_char_p]),
     "ddl_exclude_this_node": (c_int, [c_char_p]),
     "ddl_do_not_retry": (c_int, [c_char_p]),
@@ -53,6 +55,7 @@ _SIGNATURES = {
     "ddl_section_enter": (None, [c_char_p, c_int64]),
     "ddl_section_leave": (None, []),
     "ddl_run_elastic": (c_int, [Train, c_void_p, *_REASON]),
+    "ddl_round_failed": (c_int, [c_void_p, c_char_p, c_int]),
     "ddl_round_world": (POINTER(RawWorld), [c_void_p]),
     "ddl_round_broken": (c_int, [c_void_p]),
     "ddl_round_on_broken": (c_int, [c_void_p, Abort, c_void_p]),
@@ -83,6 +86,11 @@ def text_of(buffer):
 def milliseconds(seconds):
     """None is the library's own limit of 300 s."""
     return -1 if seconds is None else max(0, round(seconds * 1000))
+
+
+def version() -> str:
+    """The release of the library, as "MAJOR.MINOR.PATCH"."""
+    return str(library.ddl_version(), "ascii")
 
 
 def _load():

@@ -10,8 +10,7 @@ def expect_heartbeats(within):
 
 
 class section:  # noqa: N801  (used like a function)
-    """`with ddlaunch.section("load", 30): …` may take 30 s; without a limit, as long as such sections usually take
-    (ddlaunch --learn-limits)."""
+    """`with ddlaunch.section("load", 30): …` may take 30 s; without a limit, as long as it likes."""
 
     def __init__(self, name, limit=None):
         self._name, self._limit = name.encode(), round((limit or 0) * 1000)

@@ -1,6 +1,7 @@
 """A process's place in its job, and the job's key-value store."""
 import ctypes
 from dataclasses import dataclass, field
+from typing import Optional
 
 from ._library import NOT_FOUND, OK, Error, RawBytes, RawWorld, error_of, library, message_buffer, milliseconds, text_of
 
@@ -58,9 +59,17 @@ class Store:
         self._check(library.ddl_store_delete(self._handle, key.encode(), existed, milliseconds(timeout)))
         return existed.value != 0
 
-    def barrier(self, key, world_size, timeout=None):
-        """Until `world_size` callers have come; a key is good for one barrier."""
-        self._check(library.ddl_store_barrier(self._handle, key.encode(), world_size, milliseconds(timeout)))
+    def barrier(self, key: str, world_size: int, timeout: Optional[float] = None, *,
+                rank: Optional[int] = None) -> None:
+        """Until `world_size` callers have come; a key is good for one barrier. It may be tried again after Timeout.
+
+        Either all callers give their `rank` or none does. With ranks, Timeout names those that are missing.
+        """
+        limit = milliseconds(timeout)
+        if rank is None:
+            self._check(library.ddl_store_barrier(self._handle, key.encode(), world_size, limit))
+        else:
+            self._check(library.ddl_store_barrier_of_rank(self._handle, key.encode(), rank, world_size, limit))
 
     def __del__(self, close=library.ddl_store_close):  # bound here: modules may be gone when an interpreter ends
         close(self._handle)

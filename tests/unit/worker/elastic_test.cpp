@@ -14,6 +14,7 @@
 #include <thread>
 
 #include "ddlaunch/elastic.hpp"
+#include "net/socket.hpp"
 #include "os/fd.hpp"
 #include "wire/worker_message.hpp"
 #include "worker/agent_link.hpp"
@@ -68,6 +69,9 @@ public:
     void say(const wire::WorkerMessage& message) {
         const std::string bytes = wire::encode(message);
         EXPECT_EQ(::send(worker_.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL), static_cast<ssize_t>(bytes.size()));
+    }
+    void turn_away_another() {
+        ::close(::accept(listener_.get(), nullptr, nullptr));
     }
     void hang_up() {
         worker_.reset();
@@ -218,6 +222,43 @@ TEST_F(RunElastic, AnExceptionOfItsOwnIsPassedOn) {
     ElasticOptions options;
     options.notice_timeout = 20ms;
     EXPECT_THROW(run_elastic([](Round& /*round*/) { throw std::runtime_error("file"); }, options), std::runtime_error);
+    agent.join();
+}
+
+TEST_F(RunElastic, NoAbortIsCalledOnceTheFunctionHasLeft) {
+    std::thread agent([this] {
+        agent_.accept();
+        static_cast<void>(agent_.expect<wire::WorkerHello>());
+        agent_.turn_away_another();  // as an agent does that knows no Raised
+        agent_.say(wire::RoundBroken{5, "why"});
+        static_cast<void>(agent_.expect<wire::Released>());
+        agent_.say(place(1, 6, 1));
+    });
+    run_elastic([](Round& round) {
+        if (round.world().generation == 5) {
+            round.on_broken([] { ADD_FAILURE() << "what it refers to is gone"; });
+            throw std::runtime_error("step failed");
+        }
+    });
+    agent.join();
+}
+
+TEST_F(RunElastic, ConnectingToAStoreThatIsGoneEndsWithTheRound) {
+    std::thread agent([this] {
+        agent_.accept();
+        static_cast<void>(agent_.expect<wire::WorkerHello>());
+        agent_.say(wire::RoundBroken{5, "why"});
+        static_cast<void>(agent_.expect<wire::Released>());
+        agent_.say(place(1, 6, 1));
+    });
+    const ddl::os::Fd deaf = ddl::net::bound_socket(ddl::net::Reach::kLoopback, 0);
+    ::setenv("MASTER_PORT", std::to_string(ddl::net::own_end(deaf.get()).port).c_str(), 1);
+    run_elastic([](Round& round) {
+        if (round.world().generation == 5) {
+            EXPECT_THAT([&round] { static_cast<void>(round.store()); },
+                        ::testing::ThrowsMessage<StoreError>(::testing::HasSubstr("the round is broken")));
+        }
+    });
     agent.join();
 }
 

@@ -9,6 +9,7 @@
 #include "ddlaunch/ddlaunch.h"
 #include "wire/progress.hpp"
 #include "worker/agent_link.hpp"
+#include "worker/rounds.hpp"
 
 namespace ddlaunch {
 namespace {
@@ -74,17 +75,49 @@ TEST_F(ProgressCalls, AHeartbeatInASectionBeginsItsTimeAnew) {
     EXPECT_FALSE(innermost().times.empty());
 }
 
-TEST_F(ProgressCalls, OtherThreadsDoNotCount) {
-    const Section step("step");
+TEST_F(ProgressCalls, LimitsBelongToAThreadAndEndWithIt) {
+    expect_heartbeats(5s);
+    heartbeat();
+    const ddl::wire::OpenSection before = innermost();
+    for (std::size_t i = 0; i < 2 * ddl::wire::kMostThreads; ++i) {
+        std::thread([&before] {
+            heartbeat();
+            expect_heartbeats(7s);
+            EXPECT_EQ(innermost().limit, 7'000U);
+            ddl_section_enter("prefetch", 0);
+            EXPECT_THAT(open(), ElementsAre("between heartbeats", "prefetch"));
+            EXPECT_NE(innermost().thread, before.thread);
+        }).join();
+        EXPECT_EQ(innermost(), before);
+    }
+}
+
+TEST_F(ProgressCalls, AThreadMayLeaveItsHeartbeatsToAnother) {
+    expect_heartbeats(5s);
+    const std::size_t before = innermost().times.size();
     std::thread([] {
-        const std::uint64_t before = innermost().since;
-        const Section other("other");
-        std::this_thread::sleep_for(10ms);
         heartbeat();
-        EXPECT_THAT(open(), ElementsAre("step"));
-        EXPECT_EQ(innermost().since, before);
+        const Section save("save");
+        EXPECT_THAT(open(), ElementsAre("save"));
     }).join();
-    EXPECT_THAT(open(), ElementsAre("step"));
+    EXPECT_EQ(innermost().times.size(), before + 1);
+    EXPECT_EQ(innermost().limit, 5'000U);
+}
+
+TEST_F(ProgressCalls, ARoundLeavesTheLimitsAsItFoundThem) {
+    expect_heartbeats(5s);
+    {
+        const Section around("epoch");
+        {
+            const ddl::worker::RoundLimits round;
+            expect_heartbeats(1s);
+            ddl_section_enter("step", 1000);
+        }
+        EXPECT_THAT(open(), ElementsAre("epoch"));
+    }
+    EXPECT_THAT(open(), IsEmpty()) << "until the next heartbeat";
+    heartbeat();
+    EXPECT_EQ(innermost().limit, 5'000U);
 }
 
 TEST_F(ProgressCalls, TooManyAndTooDeep) {

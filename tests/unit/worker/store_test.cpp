@@ -155,6 +155,34 @@ TEST_F(StoreClient, ABarrierHoldsUntilAllHaveCome) {
     EXPECT_EQ(store.get("after"), "3");
 }
 
+TEST_F(StoreClient, ABarrierOfRanksNamesTheMissingAndMayBeTriedAgain) {
+    Store store = connect();
+    const auto missing = [](Store caller, int rank) {
+        const StoreError error = error_of([&] { caller.barrier("save", rank, 3, 0ms); });
+        EXPECT_EQ(error.code(), StoreErrc::kTimeout);
+        return std::string(error.what());
+    };
+    for (int i = 0; i < 3; ++i) {
+        EXPECT_THAT(missing(store, 1), ::testing::EndsWith("barrier(save): timed out waiting for ranks 0, 2"));
+        EXPECT_THAT(missing(connect(), 1), ::testing::EndsWith("ranks 0, 2"));
+    }
+    EXPECT_THAT(missing(store, 2), ::testing::EndsWith("for rank 0"));
+    auto again = std::async(std::launch::async, [&store] { store.barrier("save", 1, 3); });
+    connect().barrier("save", 0, std::size_t{3});
+    again.get();
+    EXPECT_THAT(error_of([&] { store.barrier("many", 0, 100, 0ms); }).what(), HasSubstr("15, 16 and 83 more"));
+    EXPECT_EQ(error_of([&] { store.barrier("save", 3, 3); }).code(), StoreErrc::kInvalid);
+}
+
+TEST_F(StoreClient, ACountingBarrierCountsACallerOnce) {
+    Store store = connect();
+    for (int i = 0; i < 3; ++i) {
+        EXPECT_EQ(error_of([&] { store.barrier("bar", 2, {}); }).code(), StoreErrc::kTimeout) << "{} is no size";
+    }
+    connect().barrier("bar", 2);
+    store.barrier("bar", 2);
+}
+
 TEST_F(StoreClient, AMissedDeadlineLeavesTheConnectionUsable) {
     Store store = connect();
     for (int i = 0; i < 5; ++i) {

@@ -94,7 +94,9 @@ TEST_F(Worlds, WithoutALauncherAWorldOfOne) {
     EXPECT_FALSE(world.launched);
     EXPECT_EQ(world.rank, 0);
     EXPECT_EQ(world.world_size, 1);
-    EXPECT_THROW(static_cast<void>(world.connect_store()), StoreError);
+    EXPECT_EQ(world.connect_store().add("visits", 1), 1);
+    EXPECT_EQ(World().connect_store().add("visits", 1), 2) << "one store for the process";
+    EXPECT_EQ(world.connect_store().host(), "127.0.0.1");
 }
 
 TEST_F(Worlds, AStrayMasterAddressIsNoJob) {

@@ -1,0 +1,12 @@
+/* The release that a program is compiled with, for C and C++.
+ *
+ * ddlaunch::version() and ddl_version() name the one that it runs with. */
+#ifndef DDLAUNCH_VERSION_H
+#define DDLAUNCH_VERSION_H
+
+#define DDLAUNCH_VERSION "0.1.0"
+#define DDLAUNCH_VERSION_MAJOR 0
+#define DDLAUNCH_VERSION_MINOR 1
+#define DDLAUNCH_VERSION_PATCH 0
+
+#endif

@@ -1,0 +1,40 @@
+// What run_elastic has in common with other parts of the library.
+//
+// RoundLimits is implemented beside the heartbeats and sections that it ends, in progress.cpp.
+#pragma once
+
+#include <cstddef>
+#include <exception>
+#include <utility>
+
+#include "wire/worker_message.hpp"
+
+namespace ddl::worker {
+
+// Lives as long as the training function runs, in its thread. At its end no time counts any more in any thread, but for
+// the sections around run_elastic. A heartbeat limit from before run_elastic counts again from the next heartbeat.
+class RoundLimits {
+public:
+    RoundLimits() noexcept;
+    ~RoundLimits();
+    RoundLimits(const RoundLimits&) = delete;
+    RoundLimits& operator=(const RoundLimits&) = delete;
+
+    static void resume() noexcept;  // run_elastic returns: this thread's limit from before counts from now
+
+private:
+    std::size_t outer_sections_;
+};
+
+// How a training function in C leaves with an error; never seen by a program.
+struct TrainFailed : std::exception {
+    explicit TrainFailed(wire::Raised said) : raised(std::move(said)) {
+    }
+    [[nodiscard]] const char* what() const noexcept override {
+        return raised.error.empty() ? "the training function has failed" : raised.error.c_str();
+    }
+
+    wire::Raised raised;
+};
+
+}  // namespace ddl::worker
