@@ -84,10 +84,8 @@ private:
     static Communicator connect(ddlaunch::Round& round) {
         ddlaunch::nccl::Options options;
         options.timeout = kPatience;
-        options.on_start = [&round](const ddlaunch::nccl::Aborter& aborter) {
-            round.on_broken([aborter] { aborter.abort(); });  // from now on, so also while it is being made
-        };
-        return ddlaunch::nccl::make_communicator(round.world(), round.store(), options);
+        options.share_devices = std::getenv("NCCL_MULTI_RANK_GPU_ENABLE") != nullptr;
+        return ddlaunch::nccl::make_communicator(round, options);
     }
 
     template <class Collective>

@@ -1,9 +1,10 @@
 // Gloo for the ranks of a job: a rendezvous store over ddlaunch::Store, and a connected context in one call, for the
 // whole world or for the ranks of one colour.
 //
-// Header only; needs Gloo's headers and library, which nothing else of ddlaunch does. Called once in each round by
-// every rank; blocks until all ranks are connected, at most the timeout. The context starts Gloo's own thread (TCP
-// transport). Never picks an address by host name: a rank listens where the job's store is reached from.
+// Header only; needs Gloo's headers and library, which nothing else of ddlaunch does. Every rank of the group calls it.
+// Blocks at most the timeout until all have come, and as long again until all are connected. Connects in a thread, and
+// the context starts Gloo's own (TCP transport). Never picks an address by host name: a rank listens where the job's
+// store is reached from.
 //
 // Gloo has no version to ask for, and changed in April 2025: what differs is decided by what its classes have.
 #pragma once
@@ -26,7 +27,9 @@
 #include <utility>
 #include <vector>
 
+#include <ddlaunch/elastic.hpp>
 #include <ddlaunch/group.hpp>
+#include <ddlaunch/group_connecting.hpp>
 #include <ddlaunch/route.hpp>
 #include <ddlaunch/store.hpp>
 #include <ddlaunch/worker.hpp>
@@ -34,7 +37,7 @@
 namespace ddlaunch::gloo {
 
 struct Options {
-    std::string name = "world";  // several contexts of one round need different names
+    std::string name = "world";  // contexts that different threads make at once need different names
     Colouring colouring;         // empty: one context of all ranks
     std::string address;         // numeric local address to listen on; empty: the one that leads to the store
     std::chrono::milliseconds timeout = std::chrono::seconds(60);  // to connect, and for each collective afterwards
@@ -277,57 +280,41 @@ private:
     std::shared_ptr<detail::Buffers> buffers_ = std::make_shared<detail::Buffers>();
 };
 
-namespace detail {
-
-// Where this rank listens. On the host of the store its name may mean a loopback address (Debian's 127.0.1.1), which is
-// of no use to other nodes; then the route to the first rank that has a real one decides.
-inline std::string listen_address(const World& world, const Group& group, const ddlaunch::Store& shared,
-                                  const Options& options) {
-    ddlaunch::Store store = shared;
-    const std::string own =
-        options.address.empty() ? local_address_towards(world.master_addr, world.master_port) : options.address;
-    if (world.nodes == 1 || !options.address.empty()) {
-        return own;
-    }
-    store.set("address/" + std::to_string(world.rank), own, options.timeout);
-    if (!is_loopback_address(own)) {
-        return own;
-    }
-    for (const int rank : group.members) {
-        const std::string other = store.get("address/" + std::to_string(rank), options.timeout);
-        if (!is_loopback_address(other)) {
-            return local_address_towards(other, world.master_port);
-        }
-    }
-    return own;
-}
-
-}  // namespace detail
-
 // A Gloo context in which all ranks of the world are connected with each other, or those of this rank's colour;
-// nullptr for a rank without colour. Throws StoreError, gloo::Exception or std::invalid_argument; after any of these
-// the process should end, since the other ranks can't know.
+// nullptr for a rank without colour. Throws StoreError (kTimeout names the missing ranks), gloo::Exception or
+// std::invalid_argument, and may be called again then. Store::interrupt() ends it at any moment.
 [[nodiscard]] inline std::shared_ptr<Context> make_context(const World& world, const ddlaunch::Store& store,
                                                            const Options& options = {}) {
-    const ddlaunch::Store space = ddlaunch::detail::round_space(store, world, "gloo", options.name);
-    const Group group = find_group(world, &space, options.name, options.colouring, options.timeout);
-    if (group.rank < 0) {
+    ddlaunch::detail::Meeting meeting(world, store, "context", options.name, options.colouring, options.timeout);
+    if (meeting.group().rank < 0) {
         return nullptr;
     }
+    meeting.wait_for_all();
     ::gloo::transport::tcp::attr attributes;
-    attributes.hostname = detail::listen_address(world, group, space, options);
+    attributes.hostname = ddlaunch::detail::listen_address(world, meeting, options.address);
     auto device = ::gloo::transport::tcp::CreateDevice(attributes);
-    auto context = std::make_shared<Context>(group.rank, group.size());
+    auto context = std::make_shared<Context>(meeting.group().rank, meeting.group().size());
     context->setTimeout(options.timeout);
-    context->connect(std::make_shared<RendezvousStore>(space.prefixed(group.name), options.timeout), device);
+    const auto keys = std::make_shared<RendezvousStore>(meeting.space().prefixed("gloo"), options.timeout);
+    ddlaunch::detail::connect_together(meeting, [context, keys, device]() mutable { context->connect(keys, device); });
     return context;
 }
 
 // The same with a connection of its own to the job's store.
 [[nodiscard]] inline std::shared_ptr<Context> make_context(const World& world, const Options& options = {}) {
-    StoreOptions store_options;
-    store_options.connect_timeout = options.timeout;
-    return make_context(world, world.connect_store(store_options), options);
+    return make_context(world, world.connect_store(ddlaunch::detail::connect_within(options.timeout)), options);
+}
+
+// The same for run_elastic: when the round breaks, this call and all operations of the context throw. Ignores SIGPIPE
+// from now on unless the program handles it. The round keeps the context until it ends, so that the agent hears of
+// this rank's exception before its peers see closed connections.
+[[nodiscard]] inline std::shared_ptr<Context> make_context(Round& round, const Options& options = {}) {
+    ddlaunch::detail::survive_broken_pipes();
+    auto context = make_context(round.world(), round.store(ddlaunch::detail::connect_within(options.timeout)), options);
+    if (context) {
+        round.on_broken([context] { context->abort(); });
+    }
+    return context;
 }
 
 }  // namespace ddlaunch::gloo

@@ -1,11 +1,11 @@
-// NCCL communicators for the ranks of a job: ddlaunch::nccl::make_communicator(world, options).
+// NCCL communicators for the ranks of a job: ddlaunch::nccl::make_communicator(world or round, options).
 //
 // Exchanges NCCL's unique ids over the job's store, chooses the device by local rank, initialises without blocking and
 // gives up at a deadline with an Error that names the ranks that never came. Every rank of the world (or of the colour,
-// where a rule gives the colours) calls it once per name and round; communicators of one round need different names.
+// where a rule gives the colours) calls it. Communicators that threads make at once need different names.
 //
-// Store: each rank signs two lists and reads ids once: at most five round trips, whatever the number of ranks.
-// Blocks at most the timeout, once for colours that are told over the store and once for the rest. Header only; starts
+// Store: three round trips, whatever the number of ranks. Blocks at most the timeout for each step: for colours that
+// are told over the store, for the ranks to come, and for NCCL to initialise. Header only; starts
 // no thread (NCCL does); must be linked with libnccl (shared, for calls found at run time) and libcudart. Errors:
 // Error; StoreError where the store itself is lost; std::invalid_argument for colours that contradict themselves.
 #pragma once
@@ -18,13 +18,16 @@
 #include <cstring>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
 
+#include <ddlaunch/elastic.hpp>
 #include <ddlaunch/group.hpp>
+#include <ddlaunch/group_meeting.hpp>
 #include <ddlaunch/nccl_communicator.hpp>
 #include <ddlaunch/store.hpp>
 #include <ddlaunch/worker.hpp>
@@ -71,8 +74,7 @@ inline int library_version() {
 }
 
 inline std::string label(const Group& group) {
-    return "communicator " + group.name + " (rank " + std::to_string(group.rank) + " of " +
-           std::to_string(group.size()) + ")";
+    return ddlaunch::detail::label("communicator", group);
 }
 
 inline int number_of_roots(const Group& group, int ranks_per_root, bool scalable) {
@@ -123,106 +125,92 @@ inline int choose_device(const World& world, const Options& options, int count, 
     return world.local_rank % count;
 }
 
-// What the others have to say about a making that failed; nothing if the store can't be asked any more.
-inline std::string blame(const Group& group, Store space) {
-    const std::chrono::milliseconds patience = std::chrono::seconds(2);
-    const auto list = [&](const char* name) {
-        return space.try_get(name, patience).value_or("");
-    };
-    try {
-        const std::vector<int> absent = ddlaunch::detail::not_listed(list("came"), group.members);
-        if (!absent.empty()) {
-            return std::string(absent.size() == 1 ? "rank " : "ranks ") + ddlaunch::detail::rank_text(absent) +
-                   " of the world never came";
-        }
-        const std::vector<int> open = ddlaunch::detail::not_listed(list("ready"), group.members);
-        return open.empty()
-                   ? "all ranks came and got ready"
-                   : "all ranks came, not ready are ranks " + ddlaunch::detail::rank_text(open) + " of the world";
-    } catch (const StoreError&) {
-        return "the store does not tell which ranks came";
-    }
+// Makes this rank's device the current one.
+inline int select_device(const World& world, const Options& options, const std::string& who) {
+    const int device = choose_device(world, options, count_devices(who), who);
+    check_cuda(cudaSetDevice(device), who + ": device " + std::to_string(device));
+    return device;
 }
 
-}  // namespace detail
-
-// The unique ids of a group's roots, in NCCL's order; the first ranks of the blocks make them. A root listens within
-// the process that made it until all ranks have bootstrapped. Part of make_communicator, for those who call NCCL's
-// initialisation themselves. `space` belongs to this communicator and round alone. Throws Error.
-[[nodiscard]] inline std::vector<ncclUniqueId> exchange_ids(const Group& group, Store space, int roots,
-                                                            std::chrono::milliseconds timeout) {
-    Store own = space.prefixed(group.name);
+inline std::vector<std::string> id_keys(int roots) {
     std::vector<std::string> keys;
     for (int root = 0; root < roots; ++root) {
         keys.push_back("id/" + std::to_string(root) + "." + std::to_string(roots));
     }
-    std::vector<ncclUniqueId> ids(keys.size());
-    const int made_here = detail::root_of(group.rank, group.size(), roots);
-    if (made_here >= 0) {
-        ncclUniqueId& id = ids[static_cast<std::size_t>(made_here)];
-        const ncclResult_t result = ncclGetUniqueId(&id);
-        if (result != ncclSuccess) {
-            throw Error(Errc::kNccl, detail::label(group) + ": ncclGetUniqueId: " + ncclGetErrorString(result));
-        }
-        own.set(keys[static_cast<std::size_t>(made_here)], std::string_view(id.internal, sizeof id.internal), timeout);
+    return keys;
+}
+
+// A new unique id with its key, if this rank is a root.
+inline ddlaunch::detail::Meeting::Values own_id(const Group& group, int roots) {
+    const int root = root_of(group.rank, group.size(), roots);
+    if (root < 0) {
+        return {};
     }
-    if (made_here >= 0 && roots == 1) {
-        return ids;
+    ncclUniqueId id{};
+    const ncclResult_t result = ncclGetUniqueId(&id);
+    if (result != ncclSuccess) {
+        throw Error(Errc::kNccl, label(group) + ": ncclGetUniqueId: " + ncclGetErrorString(result));
     }
-    const std::vector<std::string> values = own.multi_get(keys, timeout);
+    return {{id_keys(roots)[static_cast<std::size_t>(root)], std::string(id.internal, sizeof id.internal)}};
+}
+
+inline std::vector<ncclUniqueId> read_ids(const Group& group, const std::vector<std::string>& values) {
+    std::vector<ncclUniqueId> ids(values.size());
     for (std::size_t i = 0; i < values.size(); ++i) {
         if (values[i].size() != sizeof ids[i].internal) {
-            throw Error(Errc::kInvalid, detail::label(group) + ": " + keys[i] + " in the store is no unique id");
+            throw Error(Errc::kInvalid, label(group) + ": the store has no unique id for root " + std::to_string(i));
         }
         std::memcpy(ids[i].internal, values[i].data(), values[i].size());
     }
     return ids;
 }
 
+}  // namespace detail
+
+// The unique ids of a group's roots, in NCCL's order; the first ranks of the blocks make them. A root listens within
+// the process that made it until all ranks have bootstrapped. For those who call NCCL's
+// initialisation themselves. `space` belongs to this communicator and round alone. Throws Error.
+[[nodiscard]] inline std::vector<ncclUniqueId> exchange_ids(const Group& group, Store space, int roots,
+                                                            std::chrono::milliseconds timeout) {
+    Store own = space.prefixed(group.name);
+    for (const auto& [key, id] : detail::own_id(group, roots)) {
+        own.set(key, id, timeout);
+    }
+    return detail::read_ids(group, own.multi_get(detail::id_keys(roots), timeout));
+}
+
 namespace detail {
 
 // What the steps of one making share. Without a store the world is this one process.
 struct Making {
-    const World& world;
     const Options& options;
-    std::optional<Store> space;
-    Group group{};
-    Clock::time_point deadline{};
+    std::optional<ddlaunch::detail::Meeting> meeting;
+    Group group;
 
-    [[nodiscard]] std::chrono::milliseconds left() const {
-        const auto rest = std::chrono::duration_cast<std::chrono::milliseconds>(deadline - Clock::now());
-        return std::max(rest, std::chrono::milliseconds(1));
+    Making(const World& world, const Store* store, const Options& wanted) : options(wanted) {
+        if (store != nullptr) {
+            meeting.emplace(world, *store, "communicator", options.name, options.colouring, options.timeout);
+        }
+        group =
+            meeting ? meeting->group() : find_group(world, nullptr, options.name, options.colouring, options.timeout);
     }
-    [[nodiscard]] std::string blamed() const {
-        return space ? blame(group, *space) : "there are no other ranks";
+
+    [[nodiscard]] std::string blamed() {
+        return meeting ? meeting->blame() : "there are no other ranks";
     }
-    [[noreturn]] void give_up() const {
+    [[noreturn]] void give_up() {
         throw Error(Errc::kTimeout,
                     label(group) + ": not made within " + std::to_string(options.timeout.count()) + " ms: " + blamed());
     }
 };
 
 inline std::vector<ncclUniqueId> ids_of(Making& making, int roots) {
-    if (!making.space) {
-        std::vector<ncclUniqueId> ids(1);
-        const ncclResult_t result = ncclGetUniqueId(ids.data());
-        if (result != ncclSuccess) {
-            throw Error(Errc::kNccl, label(making.group) + ": ncclGetUniqueId: " + ncclGetErrorString(result));
-        }
-        return ids;
-    }
-    ddlaunch::detail::sign_list(*making.space, "came", making.world.rank, making.left());
-    try {
-        return exchange_ids(making.group, *making.space, roots, making.left());
-    } catch (const StoreError& error) {
-        if (error.code() != StoreErrc::kTimeout) {
-            throw;
-        }
-        making.give_up();
-    }
+    const auto own = own_id(making.group, roots);
+    return read_ids(making.group,
+                    making.meeting ? making.meeting->exchange(own, id_keys(roots)) : std::vector{own.at(0).second});
 }
 
-inline void initialise(const Making& making, Handle& handle, std::vector<ncclUniqueId>& ids, InitScalable scalable) {
+inline void initialise(Making& making, Handle& handle, std::vector<ncclUniqueId>& ids, InitScalable scalable) {
     ncclConfig_t config = making.options.config;
     config.blocking = 0;
 #if NCCL_VERSION_CODE >= 22700
@@ -238,7 +226,7 @@ inline void initialise(const Making& making, Handle& handle, std::vector<ncclUni
     });
     bool ready = false;
     try {
-        ready = handle.finished("initialisation", making.left());
+        ready = handle.finished("initialisation", making.options.timeout);
     } catch (const Error& error) {
         throw Error(error.code(), error.what() + (" (" + making.blamed() + ")"));
     }
@@ -247,34 +235,13 @@ inline void initialise(const Making& making, Handle& handle, std::vector<ncclUni
     }
 }
 
-inline Group colour_group(const Making& making) {
-    const Options& options = making.options;
-    try {
-        return find_group(making.world, making.space ? &*making.space : nullptr, options.name, options.colouring,
-                          options.timeout);
-    } catch (const StoreError& error) {
-        if (error.code() != StoreErrc::kTimeout) {
-            throw;
-        }
-    }
-    Making all = making;
-    all.group = find_group(making.world, nullptr, options.name, {}, options.timeout);
-    all.give_up();
-}
-
-inline Communicator make(Making making) {
-    const Options& options = making.options;
-    if (making.space && options.colouring.own) {
-        ddlaunch::detail::sign_list(*making.space, "came", making.world.rank, options.timeout);
-    }
-    making.group = colour_group(making);
+inline Communicator make(const World& world, const Store* store, const Options& options) try {
+    Making making(world, store, options);
     if (making.group.rank < 0) {
         return {};
     }
-    making.deadline = Clock::now() + options.timeout;
     const std::string who = label(making.group);
-    const int device = choose_device(making.world, options, count_devices(who), who);
-    check_cuda(cudaSetDevice(device), who + ": device " + std::to_string(device));
+    const int device = select_device(world, options, who);  // before anybody is waited for
     const InitScalable scalable = find_init_scalable();
     auto ids = ids_of(making, number_of_roots(making.group, options.ranks_per_root, scalable != nullptr));
     auto handle = std::make_shared<Handle>(who, making.group.name);
@@ -282,29 +249,61 @@ inline Communicator make(Making making) {
         options.on_start(Aborter(handle));
     }
     initialise(making, *handle, ids, scalable);
-    if (making.space) {
-        ddlaunch::detail::sign_list(*making.space, "ready", making.world.rank, making.left());
+    if (making.meeting) {
+        making.meeting->say_ready();
     }
     return Communicator(std::move(handle), std::move(making.group), device, options.timeout);
+} catch (const StoreError& error) {
+    if (error.code() != StoreErrc::kTimeout) {
+        throw;
+    }
+    throw Error(Errc::kTimeout, error.what());
+}
+
+// The communicators of a round are aborted as one, see abort_all. Their list lives as long as the round's callbacks.
+inline void abort_with(Round& round, const Aborter& aborter) {
+    static std::mutex mutex;
+    static std::weak_ptr<std::vector<Aborter>> current;
+    std::unique_lock<std::mutex> adding(mutex);
+    auto all = current.lock();
+    if (!all) {
+        current = all = std::make_shared<std::vector<Aborter>>();
+    }
+    all->push_back(aborter);
+    adding.unlock();
+    round.on_broken([all] {
+        const std::lock_guard<std::mutex> aborting(mutex);
+        abort_all(std::exchange(*all, {}));
+    });
 }
 
 }  // namespace detail
 
 // The communicator of this rank, ready for work, its device made the current one; an empty one for a rank without
-// colour. Where this throws, NCCL's half-made communicator is aborted; the other ranks can't know.
+// colour. Where this throws, NCCL's half-made communicator is aborted, and it may be called again.
 [[nodiscard]] inline Communicator make_communicator(const World& world, const Store& store,
                                                     const Options& options = {}) {
-    return detail::make({world, options, ddlaunch::detail::round_space(store, world, "nccl", options.name)});
+    return detail::make(world, &store, options);
 }
 
 // The same with a connection of its own to the job's store; without a launcher, a communicator of one rank.
 [[nodiscard]] inline Communicator make_communicator(const World& world, const Options& options = {}) {
     if (!world.launched) {
-        return detail::make({world, options, std::nullopt});
+        return detail::make(world, nullptr, options);
     }
-    StoreOptions store_options;
-    store_options.connect_timeout = options.timeout;
-    return make_communicator(world, world.connect_store(store_options), options);
+    return make_communicator(world, world.connect_store(ddlaunch::detail::connect_within(options.timeout)), options);
+}
+
+// The same for run_elastic: when the round breaks, this call and all calls of the communicator throw.
+[[nodiscard]] inline Communicator make_communicator(Round& round, const Options& options = {}) {
+    Options watched = options;
+    watched.on_start = [&round, &options](const Aborter& aborter) {
+        detail::abort_with(round, aborter);
+        if (options.on_start) {
+            options.on_start(aborter);
+        }
+    };
+    return make_communicator(round.world(), round.store(ddlaunch::detail::connect_within(options.timeout)), watched);
 }
 
 }  // namespace ddlaunch::nccl

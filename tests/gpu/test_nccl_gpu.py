@@ -7,6 +7,7 @@ import pytest
 
 from harness.fixtures import ROOT
 from harness.launching import agent
+from harness.nccl_calls import OnOneDevice
 
 PROGRAMS = Path(os.environ.get("NCCL_PROGRAMS", ROOT / "build/tests/integration"))
 EXAMPLES = Path(os.environ.get("NCCL_EXAMPLES", ROOT / "build/examples"))
@@ -16,14 +17,16 @@ pytestmark = pytest.mark.skipif(not GPUS, reason="this machine has no NVIDIA GPU
 
 # Several ranks on one device: NCCL 2.30 has a variable for it; the probe tells older ones that each rank is a host of
 # its own (NCCL_HOSTID), and they reach each other over the loopback interface.
-SHARED = {"PROBE_SHARE": "1", "NCCL_MULTI_RANK_GPU_ENABLE": "1", "NCCL_SOCKET_IFNAME": "lo", "NCCL_IB_DISABLE": "1"}
+# NCCL hangs if the ranks' channels do not fit on the device, which by default holds two ranks; NVLS cannot be shared.
+SHARED = {"PROBE_SHARE": "1", "NCCL_MULTI_RANK_GPU_ENABLE": "1", "NCCL_MAX_CTAS": "2", "NCCL_NVLS_ENABLE": "0",
+          "NCCL_SOCKET_IFNAME": "lo", "NCCL_IB_DISABLE": "1", "PROBE_TIMEOUT_MS": "60000"}
 
 
 @pytest.fixture
 def probe(run, ddlaunch):
     def start(*words, ranks=2, **env):
         program = [PROGRAMS / "nccl_probe_real", *words]
-        return run(agent(ddlaunch, program, workers_here=ranks), env={**SHARED, "PROBE_TIMEOUT_MS": "60000", **env})
+        return run(agent(ddlaunch, program, workers_here=ranks), env={**SHARED, **env})
 
     return start
 
@@ -62,3 +65,15 @@ def test_allreduce_on_all_gpus(run, ddlaunch):
 def test_hybrid_grid_alone(run, ddlaunch):
     process = run(agent(ddlaunch, [EXAMPLES / "hybrid_grid", "1"], workers_here=1)).expect(0, 120)
     assert "after 50 steps" in process.out
+
+
+class TestOnOneDevice(OnOneDevice):
+    @pytest.fixture
+    def programs(self, run):
+        if int(run([PROGRAMS / "nccl_probe_real", "version"]).expect(0, 60).out) < 23000:
+            pytest.skip("several ranks on one device need NCCL 2.30")
+        return PROGRAMS / "nccl_probe_real", EXAMPLES / "nccl_elastic"
+
+    @pytest.fixture
+    def one_device(self):
+        return {**SHARED, "CUDA_VISIBLE_DEVICES": os.environ.get("CUDA_VISIBLE_DEVICES", "0").split(",")[0]}

@@ -31,6 +31,10 @@ if(TARGET ddlaunch::gloo)
   ddl_test_code(elastic_probe)
   set_property(TEST integration/run_elastic APPEND PROPERTY
     ENVIRONMENT "ELASTIC_PROBE_BIN=$<TARGET_FILE:elastic_probe>")
+  add_executable(gloo_probe workers/gloo_probe.cpp)
+  target_link_libraries(gloo_probe PRIVATE ddlaunch::gloo)
+  ddl_test_code(gloo_probe)
+  set_property(TEST integration/gloo APPEND PROPERTY ENVIRONMENT "GLOO_PROBE_BIN=$<TARGET_FILE:gloo_probe>")
 endif()
 
 add_executable(verdict_probe workers/verdict_probe.c)

@@ -49,7 +49,7 @@ def test_death_of_a_rank_ends_the_others(ranks, tmp_path, victim):
 def test_rank_that_never_comes(ranks):
     for process in ranks(3, ["--timeout-ms", "700"], leave_out=[2]):
         process.expect(1, 10)
-        one_line(process, "in time")
+        one_line(process, "rank 2 of the world never came")
 
 
 @pytest.mark.parametrize("count", [2, 3, 5])

@@ -10,6 +10,7 @@ import pytest
 from harness.counting import CountingProxy
 from harness.fixtures import ROOT
 from harness.launching import agent, no_trace
+from harness.nccl_calls import OnOneDevice
 from harness.waiting import TIME_SCALE, wait_until
 
 PROGRAMS = Path(os.environ.get("NCCL_PROGRAMS", ROOT / "build/tests/integration"))
@@ -62,7 +63,6 @@ def test_colours_told_over_the_store(probe):
 
 @pytest.mark.parametrize("absent", [0, 2])
 def test_rank_that_never_comes_is_named_in_time(probe, absent):
-    """Rank 0 makes the unique id, so that its absence shows elsewhere than another one's."""
     start = time.monotonic()
     process = probe("without", absent, PROBE_TIMEOUT_MS="1000").expect(3)
     assert time.monotonic() - start < 5 * TIME_SCALE
@@ -75,7 +75,7 @@ def test_rank_that_never_comes_is_named_in_time(probe, absent):
 def test_rank_that_hangs_in_initialisation(probe):
     """All came, so those that are not ready are named."""
     process = probe("steps", 1, PROBE_TIMEOUT_MS="1000", STAND_IN_NCCL_FAULT="absent@1").expect(3)
-    assert "all ranks came, not ready are ranks 0, 1, 2 and 3 of the world" in process.err, process.describe()
+    assert "all ranks came, not ready: ranks 0, 1, 2 and 3 of the world" in process.err, process.describe()
 
 
 def test_asynchronous_error_names_the_communicator(probe):
@@ -108,6 +108,16 @@ def test_fewer_devices_than_ranks(probe):
     assert "3 ranks on this node and 2 visible devices" in process.err and "share_devices" in process.err
     shared = probe("steps", 1, ranks=3, STAND_IN_CUDA_DEVICES="2", PROBE_SHARE="1").expect(0)
     assert said(shared) == {0: "1 sums, device 0", 1: "1 sums, device 1", 2: "1 sums, device 0"}
+
+
+class TestOnOneDevice(OnOneDevice):
+    @pytest.fixture
+    def programs(self):
+        return built(PROGRAMS, "nccl_probe_stand_in"), built(PROGRAMS, "nccl_elastic_stand_in")
+
+    @pytest.fixture
+    def one_device(self):
+        return {"STAND_IN_CUDA_DEVICES": "1", "PROBE_SHARE": "1", "NCCL_MULTI_RANK_GPU_ENABLE": "1"}
 
 
 def test_lost_rank_is_an_error_for_the_others(run, ddlaunch):

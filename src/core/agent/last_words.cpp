@@ -32,6 +32,7 @@ constexpr std::array kTimedOutWords = {
     "barrier timeout after"sv,  // TCPStore
     "store based barrier"sv,    // c10d until 2.1
     "socket timeout"sv,         // TCPStore
+    "not made within"sv,        // ddlaunch's contexts, communicators and process groups
     "wait timeout"sv,
     "timeout waiting for key"sv,
     "waiting for clients"sv,  // "Timed out after 61 seconds ... 1/2 clients joined"

@@ -9,7 +9,6 @@
 #include <unistd.h>
 
 #include <chrono>
-#include <csignal>
 #include <cstdio>
 #include <cstdlib>
 #include <ddlaunch/elastic.hpp>
@@ -59,14 +58,12 @@ int main(int argc, char** argv) {
     }
     const long long last = std::atoll(argv[2]);
     long long steps = 0;
-    std::signal(SIGPIPE, SIG_IGN);  // Gloo writes to peers that may be gone
     try {
         ddlaunch::run_elastic([&](Round& round) {
             note(argv[1], "entered", round.world(), steps);
             ddlaunch::gloo::Options options;
             options.timeout = std::chrono::seconds(30);
-            const auto context = ddlaunch::gloo::make_context(round.world(), round.store(), options);
-            round.on_broken([context] { context->abort(); });
+            const auto context = ddlaunch::gloo::make_context(round, options);
             if (round.world().state_source >= 0) {
                 take_state(context, round.world().state_source, steps);
             }

@@ -25,17 +25,15 @@ Ids ids_of_member(const std::string& host, std::uint16_t port, int rank, int mem
     world.world_size = members;
     ddlaunch::nccl::Options options;
     options.timeout = std::chrono::seconds(60);
-    ddlaunch::nccl::detail::Making making{
-        world, options, ddlaunch::detail::round_space(ddlaunch::Store(host, port), world, "nccl", "world")};
-    making.group = ddlaunch::nccl::detail::colour_group(making);
-    making.deadline = std::chrono::steady_clock::now() + options.timeout;
+    const ddlaunch::Store store(host, port);
+    ddlaunch::nccl::detail::Making making(world, &store, options);
     const bool scalable = ddlaunch::nccl::detail::find_init_scalable() != nullptr;
     const int roots = ddlaunch::nccl::detail::number_of_roots(making.group, 0, scalable);
     Ids ids;
     for (const ncclUniqueId& id : ddlaunch::nccl::detail::ids_of(making, roots)) {
         ids.emplace_back(id.internal, sizeof id.internal);
     }
-    ddlaunch::detail::sign_list(*making.space, "ready", rank, making.left());
+    making.meeting->say_ready();
     return ids;
 }
 

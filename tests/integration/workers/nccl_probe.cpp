@@ -8,6 +8,9 @@
 //   abort-start        a second thread aborts the initialisation, which the stand-in was told never to end
 //   colours            groups by colours that the ranks tell each other: parity, in reversed order, rank 0 in none
 //   several            three communicators, one of them of colours, and all operations of the stand-in
+//   version            prints NCCL's, such as 23000
+//   again              rank 1 comes when the others have timed out twice; then three communicators of one name
+//   rounds N           run_elastic: in each of N rounds a rank dies, by turns during initialisation and after it
 #include <unistd.h>
 
 #include <atomic>
@@ -195,9 +198,52 @@ void several(const ddlaunch::World& world) {
                    std::to_string(moved.size()) + ", " + row.name() + " " + std::to_string(row.size()));
 }
 
+void again(const ddlaunch::World& world) {
+    auto store = world.connect_store();
+    auto hasty = options();
+    hasty.timeout = std::chrono::milliseconds(500);
+    int timeouts = 0;
+    while (world.rank != 1 && timeouts < 2) {
+        try {
+            expect(!ddlaunch::nccl::make_communicator(world, store, hasty), "rank 1 is waited for");
+        } catch (const ddlaunch::nccl::Error& error) {
+            expect(error.code() == Errc::kTimeout, error.what());
+            ++timeouts;
+        }
+    }
+    store.barrier("tried", world.world_size);
+    for (int made = 0; made < 3; ++made) {
+        Communicator comm = ddlaunch::nccl::make_communicator(world, store, options());
+        sum(comm);
+    }
+    say(world, "made after " + std::to_string(timeouts) + " timeouts");
+}
+
+void rounds(int deaths) {
+    ddlaunch::run_elastic([deaths](ddlaunch::Round& round) {
+        const ddlaunch::World& world = round.world();
+        const auto die_if = [&world, deaths](bool now) {
+            if (now && world.restart_count < deaths && world.rank == world.restart_count % world.world_size) {
+                ::_exit(1);
+            }
+        };
+        Communicator first = ddlaunch::nccl::make_communicator(round, options());
+        auto chosen = options();
+        chosen.on_start = [&](const ddlaunch::nccl::Aborter&) {
+            die_if(world.restart_count % 2 == 0);
+        };
+        Communicator second = ddlaunch::nccl::make_communicator(round, chosen);
+        sum(second);
+        die_if(true);
+        sum(first);
+        say(world, "done after " + std::to_string(world.restart_count) + " restarts");
+    });
+}
+
 void run(const std::string& what, int number) {
     const auto world = ddlaunch::World::from_environment();
-    if (std::getenv("PROBE_SHARE") != nullptr) {  // NCCL before 2.30 takes ranks on one device only from several hosts
+    // NCCL before 2.30 takes ranks on one device only from several hosts.
+    if (std::getenv("PROBE_SHARE") != nullptr && ddlaunch::nccl::detail::library_version() < 23000) {
         ::setenv("NCCL_HOSTID", ("probe" + std::to_string(world.rank)).c_str(), 1);
     }
     if (what == "steps") {
@@ -212,6 +258,12 @@ void run(const std::string& what, int number) {
         });
     } else if (what == "abort-start") {
         abort_start(world);
+    } else if (what == "version") {
+        std::printf("%d\n", ddlaunch::nccl::detail::library_version());
+    } else if (what == "again") {
+        again(world);
+    } else if (what == "rounds") {
+        rounds(number);
     } else if (what == "colours") {
         colours(world);
     } else {

@@ -1,6 +1,7 @@
 // <ddlaunch/gloo.hpp> with both forms of Gloo: built twice, with a stand-in for each (tests/support/stand_in_gloo).
 #include "ddlaunch/gloo.hpp"
 
+#include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include "unit/worker/loopback.hpp"
@@ -29,7 +30,7 @@ protected:
 TEST_F(GlooForms, ConnectThroughTheJobsStore) {
     const auto context = connected();
     ASSERT_NE(context, nullptr);
-    EXPECT_EQ(store_.num_keys(), 1);
+    EXPECT_THAT(store_.list_keys(), testing::Contains(testing::EndsWith("/gloo/connected")));
 #ifdef STAND_IN_GLOO_KEEPS_STORE
     ASSERT_NE(context->kept, nullptr);
     EXPECT_EQ(context->kept->get("connected"), std::vector<char>{'y'}) << "Gloo may use the store later on";

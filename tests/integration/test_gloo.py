@@ -1,0 +1,47 @@
+"""ddlaunch::gloo::make_context with the real Gloo. The probe prints the members of a context as bits."""
+import os
+import re
+import signal
+
+import pytest
+from harness.fixtures import program
+from harness.launching import agent
+from harness.survivors import survives
+
+FAULTS = int(os.environ.get("DDLAUNCH_CONNECT_FAULTS", "0"))
+
+
+@pytest.fixture
+def probe():
+    return program("GLOO_PROBE_BIN", "build/tests/integration/gloo_probe")
+
+
+def said(process, rank):
+    return re.findall(rf"rank {rank}: (.*)", process.expect(0, 60).out)
+
+
+def test_absent_rank_is_named_and_may_come_later(run, ddlaunch, probe):
+    process = run(agent(ddlaunch, [probe, "again"], workers_here=4))
+    for rank in (0, 2, 3):
+        error = f"context world (rank {rank} of 4): not made within 1000 ms: rank 1 of the world never came"
+        assert said(process, rank) == [error, error, "15"]
+
+
+def test_connecting_ends_at_the_deadline_and_may_be_repeated(run, ddlaunch, probe):
+    error, bits = said(run(agent(ddlaunch, [probe, "stuck"], workers_here=2)), 0)
+    assert "not made within 2000 ms: all ranks came, not ready: ranks 0 and 1" in error and bits == "3"
+
+
+def test_one_name_for_many_contexts(run, ddlaunch, probe):
+    process = run(agent(ddlaunch, [probe, "names"], workers_here=4))
+    for rank in range(4):
+        row, column = 0b11 << (rank & 2), 0b101 << (rank & 1)
+        assert list(map(int, said(process, rank))) == [15, 15, row, column, row, column, 15]
+
+
+@pytest.mark.parametrize("fault, count, form", [
+    (signal.SIGKILL, 12, "round"), (signal.SIGKILL, 3, "world"), (signal.SIGSTOP, 2, "round")])
+def test_fault_while_connecting_costs_one_process(run, ddlaunch, probe, tmp_path, fault, count, form):
+    count = FAULTS or count
+    process = survives(run, ddlaunch, tmp_path, [probe, "faults", int(fault), count, form], count, ranks=4)
+    assert process.out.count("connected") == 4
