@@ -38,6 +38,8 @@ else()
   set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR})
   target_link_libraries(ddlaunch_worker_shared PRIVATE ddl_hardening)
   target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--as-needed,--gc-sections,--exclude-libs,ALL)
+  # The names of its hidden functions would be more than a third of the file.
+  target_link_options(ddlaunch_worker_shared PRIVATE $<$<CONFIG:Release>:LINKER:--strip-all>)
 endif()
 
 if(NOT DDLAUNCH_INSTALL)
