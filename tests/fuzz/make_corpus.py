@@ -156,6 +156,10 @@ def main():
         events = (b"round", b"worker_exec", b"worker_kept", b"worker_reaped", b"node_lost", b"restart", b"job_over")
         write(corpus / "views", str(number), b"".join(line % (name, time, at) for at, name in enumerate(events, 1)))
     write(corpus / "progress", "page", progress_page())
+    for number, seed in enumerate((b"DDLCKPT\n" + struct.pack("<7Q", 1, 2, 3, 4, 45, 0, 0) + bytes(range(45)),
+                                   b"run2-gen3-step18446744073709551615.ckpt.7.partial", b"DDLHOLD1" + bytes(16),
+                                   struct.pack("<12Q", *12 * [1]) + b"h")):
+        write(corpus / "checkpoint", str(number), seed)
     write(corpus / "symbols", "file", elf_file())
     write(corpus / "symbols", "map", b"55d0c8a00000-55d0c8a21000 r-xp 00001000 fe:00 1835 /usr/bin/train\n")
     for number, message in enumerate(worker_messages()):

@@ -47,6 +47,8 @@ set_property(TEST integration/checkpoint_requested APPEND PROPERTY
   ENVIRONMENT "CHECKPOINT_PROBE_BIN=$<TARGET_FILE:checkpoint_probe>")
 set_property(TEST integration/verdicts APPEND PROPERTY
   ENVIRONMENT "VERDICT_PROBE_BIN=$<TARGET_FILE:verdict_probe>")
+add_executable(state_probe workers/state_probe.cpp)
+target_link_libraries(state_probe PRIVATE ddlaunch::worker ddl_options)
 add_executable(live_probe workers/live_probe.cpp)
 target_link_libraries(live_probe PRIVATE ddlaunch::worker ddl_options)
 set_property(TEST integration/live APPEND PROPERTY ENVIRONMENT "LIVE_PROBE_BIN=$<TARGET_FILE:live_probe>")

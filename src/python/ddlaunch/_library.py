@@ -25,6 +25,14 @@ class RawBytes(ctypes.Structure):
     _fields_ = [("data", c_void_p), ("size", c_size_t)]
 
 
+class RawPart(ctypes.Structure):
+    _fields_ = RawBytes._fields_
+
+
+class RawSampler(ctypes.Structure):
+    _fields_ = [(name, c_uint64) for name in ("samples", "batch_size", "seed", "position")]
+
+
 Train = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
 Abort = ctypes.CFUNCTYPE(None, c_void_p)
 
@@ -50,6 +58,18 @@ _SIGNATURES = {
     "ddl_exclude_this_node": (c_int, [c_char_p]),
     "ddl_do_not_retry": (c_int, [c_char_p]),
     "ddl_checkpoint_requested": (c_int, [c_uint64, POINTER(c_int64)]),
+    "ddl_round_open_checkpoints": (c_void_p, [c_void_p, c_char_p, c_int, *_REASON]),
+    "ddl_world_open_checkpoints": (c_void_p, [POINTER(RawWorld), c_char_p, c_int, *_REASON]),
+    "ddl_checkpoints_close": (None, [c_void_p]),
+    "ddl_checkpoints_load": (c_int, [c_void_p, POINTER(c_void_p), c_int64, *_REASON]),
+    "ddl_checkpoints_save": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
+    "ddl_checkpoints_keep": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
+    "ddl_checkpoint_step": (c_uint64, [c_void_p]),
+    "ddl_checkpoint_bytes": (RawPart, [c_void_p]),
+    "ddl_checkpoint_from_memory": (c_int, [c_void_p]),
+    "ddl_checkpoint_free": (None, [c_void_p]),
+    "ddl_sampler_batch_size": (c_uint64, [POINTER(RawSampler)]),
+    "ddl_sampler_indices": (c_size_t, [POINTER(RawSampler), c_int, c_int, POINTER(c_uint64), c_size_t]),
     "ddl_heartbeat": (None, []),
     "ddl_expect_heartbeats": (None, [c_int64]),
     "ddl_section_enter": (None, [c_char_p, c_int64]),
@@ -91,6 +111,13 @@ def milliseconds(seconds):
 def version() -> str:
     """The release of the library, as "MAJOR.MINOR.PATCH"."""
     return str(library.ddl_version(), "ascii")
+
+
+def unsigned(name: str, value: int, least: int = 0) -> int:
+    """ctypes would silently wrap a number that does not fit."""
+    if not least <= value < 2**64:
+        raise ValueError(f"{name} must be at least {least} and below 2**64, not {value}")
+    return value
 
 
 def _load():

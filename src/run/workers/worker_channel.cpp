@@ -109,6 +109,12 @@ void WorkerChannel::readable(int fd) {
         asked_(std::move(caller), std::string_view(bytes.data(), static_cast<std::size_t>(count)).substr(magic.size()));
         return;
     }
+    const auto request = wire::decode_state_request({bytes.data(), static_cast<std::size_t>(count)});
+    if (request && workers_.at(fd)->local_rank < 0) {
+        held_states_.answer(fd, *request, std::move(passed), generation_);
+        drop(fd);
+        return;
+    }
     if (passed) {
         take_memory(*workers_.at(fd), std::move(passed));
     }

@@ -17,6 +17,7 @@
 #include "core/agent/raised_errors.hpp"
 #include "net/loop.hpp"
 #include "os/fd.hpp"
+#include "run/workers/held_states.hpp"
 #include "wire/progress_page.hpp"
 #include "wire/worker_message.hpp"
 
@@ -85,6 +86,7 @@ private:
     std::function<void()> limits_changed_;
     std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
     std::function<void(os::Fd, std::string_view)> asked_;
+    HeldStates held_states_;
     std::string path_;
     os::Fd listener_;
     std::unique_ptr<net::Watch> watch_;

@@ -1,0 +1,127 @@
+// ddlaunch::Checkpoints: a training's state on disk and in the agents' memory, found again after any crash.
+//
+//   ddlaunch::Checkpoints checkpoints(round, "checkpoints");
+//   if (const auto newest = checkpoints.load()) {
+//       newest->copy_to(weights, momentum);
+//       step = newest->step();
+//   }
+//   checkpoints.keep(step, weights, momentum);    // often: in memory
+//   checkpoints.save(step, weights, momentum);    // now and then: on disk
+//
+// The state is the same on all ranks. An object serves one round and one thread at a time, and starts no thread.
+// Calls throw CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <iterator>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <string_view>
+#include <type_traits>
+#include <vector>
+
+#include <ddlaunch/elastic.hpp>
+#include <ddlaunch/export.hpp>
+
+namespace ddlaunch {
+
+class DDLAUNCH_API CheckpointError : public std::runtime_error {
+public:
+    using std::runtime_error::runtime_error;
+};
+
+namespace detail {
+
+template <class Part, class = void>
+inline constexpr bool kIsContiguous = false;
+template <class Part>
+inline constexpr bool kIsContiguous<Part, std::void_t<decltype(std::data(std::declval<Part&>()))>> = true;
+
+// A part of the state is a plain value, or a vector, array, string or span of plain values.
+template <class Part>
+auto* first_value(Part& part) {
+    if constexpr (kIsContiguous<Part>) {
+        return std::data(part);
+    } else {
+        return std::addressof(part);
+    }
+}
+
+template <class Part>
+std::string_view bytes_of_part(const Part& part) {
+    using Value = std::remove_pointer_t<decltype(first_value(part))>;
+    constexpr bool kPointsElsewhere = std::is_pointer_v<Value> || (kIsContiguous<Value> && !std::is_aggregate_v<Value>);
+    static_assert(std::is_trivially_copyable_v<Value> && !kPointsElsewhere,
+                  "a part of a checkpoint is a plain value, or a vector, array, string or span of plain values");
+    std::size_t count = 1;
+    if constexpr (kIsContiguous<Part>) {
+        count = std::size(part);
+    }
+    return {reinterpret_cast<const char*>(first_value(part)), count * sizeof(Value)};
+}
+
+}  // namespace detail
+
+// What load() has found. Its memory is shared by the ranks of a node, and is held as long as a copy of this object.
+class DDLAUNCH_API Checkpoint {
+public:
+    [[nodiscard]] std::uint64_t step() const noexcept;
+    [[nodiscard]] std::string_view bytes() const noexcept;  // the parts without gaps, starting at a multiple of 64
+    [[nodiscard]] bool from_memory() const noexcept;        // false: a file was read
+
+    // Fills the parts, which must have the sizes they were saved with. If their sum differs, throws and changes none.
+    template <class... Parts>
+    void copy_to(Parts&&... parts) const {
+        expect_size((detail::bytes_of_part(parts).size() + ...));
+        std::size_t offset = 0;
+        ((offset += bytes().copy(reinterpret_cast<char*>(detail::first_value(parts)),
+                                 detail::bytes_of_part(parts).size(), offset)),
+         ...);
+    }
+
+private:
+    friend class Checkpoints;
+    struct State;
+    explicit Checkpoint(std::shared_ptr<const State> state);
+    void expect_size(std::size_t size) const;
+
+    std::shared_ptr<const State> state_;
+};
+
+class DDLAUNCH_API Checkpoints {
+public:
+    // `directory` belongs to one training, and also names its state in memory. It need not exist or be shared between
+    // the nodes. Empty: memory only. The newest `files` checkpoints stay in it.
+    Checkpoints(Round& round, const std::string& directory, int files = 2);
+    Checkpoints(const World& world, const std::string& directory, int files = 2);
+
+    // The newest checkpoint that any node has in memory or on disk. All ranks call it, before they save or keep, and
+    // all get the same. A damaged file is passed over with a line on stderr; it throws if nothing else is left.
+    // `timeout` limits each wait for another rank (300 s). A broken round ends the call.
+    [[nodiscard]] std::optional<Checkpoint> load(Store::Timeout timeout = Store::kDefault);
+
+    // Rank 0 writes a file, and returns when it is durable. Other ranks return at once, and need not call.
+    // `step` is any measure of progress that does not decrease, such as Sampler::position().
+    void save(std::uint64_t step, const std::vector<std::string_view>& parts);
+    template <class... Parts>
+    void save(std::uint64_t step, const Parts&... parts) {
+        save(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
+    }
+
+    // Local rank 0 of each node hands a copy to its agent, in place of the last one. Other ranks return at once, and
+    // need not call. Without an agent of ddlaunch it keeps nothing.
+    void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
+    template <class... Parts>
+    void keep(std::uint64_t step, const Parts&... parts) {
+        keep(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
+    }
+
+private:
+    struct State;
+    std::shared_ptr<State> state_;
+};
+
+}  // namespace ddlaunch

@@ -1,0 +1,69 @@
+"""Sampler: every sample once in each epoch, however often the number of ranks changes."""
+from __future__ import annotations
+
+import copy
+import ctypes
+from typing import Iterator
+
+from ._library import RawSampler, library, unsigned
+from ._world import World
+
+
+class Sampler:
+    """`batch_size` counts the samples of all ranks in one step. The whole state is `position`."""
+
+    def __init__(self, samples: int, batch_size: int, seed: int = 0) -> None:
+        self._raw = RawSampler(unsigned("the number of samples", samples, 1), unsigned("the batch size", batch_size, 1),
+                               unsigned("the seed", seed), 0)
+
+    def indices(self, world: World) -> list[int]:
+        """This rank's share of the current batch; it can be empty. Of `world`, only rank and world_size are read."""
+        if not 0 <= world.rank < world.world_size:
+            raise ValueError("the rank must be at least 0 and below the world size")
+        place = (self._raw, world.rank, world.world_size)
+        share = (ctypes.c_uint64 * library.ddl_sampler_indices(*place, None, 0))()
+        library.ddl_sampler_indices(*place, share, len(share))
+        return list(share)
+
+    def batches(self, world: World) -> Batches:
+        """A DataLoader's batch_sampler. Each pass gives this rank's shares of the rest of the current epoch."""
+        return Batches(self, world)
+
+    def advance(self) -> bool:
+        """Moves to the next batch. True if that has ended an epoch."""
+        self._raw.position += self.batch_size
+        return self._raw.position % self._raw.samples == 0
+
+    def seek(self, position: int) -> None:
+        self._raw.position = unsigned("the position", position)
+
+    @property
+    def batch_size(self) -> int:
+        """Of the current batch, on all ranks together. The last batch of an epoch can be smaller than the others."""
+        return library.ddl_sampler_batch_size(self._raw)
+
+    @property
+    def epoch(self) -> int:
+        return self._raw.position // self._raw.samples
+
+    @property
+    def position(self) -> int:
+        """The samples done, in all epochs."""
+        return self._raw.position
+
+
+class Batches:
+    """Runs ahead on a copy of the sampler, so that what is only prefetched does not count as done."""
+
+    def __init__(self, sampler: Sampler, world: World) -> None:
+        self._sampler, self._world = sampler, world
+
+    def __len__(self) -> int:
+        raw = self._sampler._raw
+        return len(range(raw.position % raw.samples, raw.samples, raw.batch_size))
+
+    def __iter__(self) -> Iterator[list[int]]:
+        ahead = copy.deepcopy(self._sampler)
+        yield ahead.indices(self._world)
+        while not ahead.advance():
+            yield ahead.indices(self._world)

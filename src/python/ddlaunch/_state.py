@@ -1,0 +1,120 @@
+"""Checkpoints: a training's state on disk and in the agents' memory. <ddlaunch/state.hpp> says more."""
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import io
+import os
+import weakref
+from typing import Any, Iterator
+
+from ._elastic import Round
+from ._library import OK, Error, RawPart, error_of, library, message_buffer, milliseconds, text_of, unsigned
+from ._world import World
+
+
+class Checkpoint:
+    """What load() has found: `step`, `from_memory`, and `data`, a memoryview that needs no copy."""
+
+    def __init__(self, handle: ctypes.c_void_p) -> None:
+        part = library.ddl_checkpoint_bytes(handle)
+        memory = (ctypes.c_char * part.size).from_address(part.data)
+        weakref.finalize(memory, library.ddl_checkpoint_free, handle).atexit = False  # views may outlive this object
+        self.data = memoryview(memory).cast("B")
+        self.step: int = library.ddl_checkpoint_step(handle)
+        self.from_memory: bool = library.ddl_checkpoint_from_memory(handle) != 0
+
+    def open(self) -> io.BufferedReader:
+        """The data as a file, for torch.load or pickle.load."""
+        return io.BufferedReader(_MemoryFile(self.data))
+
+
+class Checkpoints:
+    """For one round. The newest `files` checkpoints stay in `directory`; "" means memory only.
+
+    A part of the state is contiguous bytes-like data, or a function that writes to the file it is given. The function
+    is called only on the ranks that write.
+    """
+
+    def __init__(self, place: Round | World, directory: str | os.PathLike, files: int = 2) -> None:
+        path, reason = os.fsencode(directory), message_buffer()
+        if b"\0" in path:
+            raise ValueError("the directory's name contains a null byte")
+        rest = (path, max(0, min(files, 2**31 - 1)), reason, len(reason))
+        if isinstance(place, Round):
+            self._world, self._handle = place.world, library.ddl_round_open_checkpoints(place._live(), *rest)
+        else:
+            self._world, self._handle = place, library.ddl_world_open_checkpoints(place._raw, *rest)
+        if not self._handle:
+            raise Error(text_of(reason))
+        weakref.finalize(self, library.ddl_checkpoints_close, self._handle).atexit = False
+
+    def load(self, timeout: float | None = None) -> Checkpoint | None:
+        """The newest checkpoint that any node has. All ranks call it, before they save or keep."""
+        newest = ctypes.c_void_p()
+        self._call(library.ddl_checkpoints_load, newest, milliseconds(timeout))
+        return Checkpoint(newest) if newest else None
+
+    def save(self, step: int, *parts: Any) -> None:
+        """Rank 0 writes a file, and returns when it is durable."""
+        self._write(library.ddl_checkpoints_save, step, parts if self._world.rank == 0 else ())
+
+    def keep(self, step: int, *parts: Any) -> None:
+        """Local rank 0 of each node hands a copy to its agent."""
+        self._write(library.ddl_checkpoints_keep, step, parts if self._world.local_rank == 0 else ())
+
+    def _write(self, function: Any, step: int, parts: tuple) -> None:
+        with contextlib.ExitStack() as stack:
+            raw = (RawPart * len(parts))(*(stack.enter_context(_borrowed(part)) for part in parts))
+            self._call(function, unsigned("the step", step), raw, len(raw))
+
+    def _call(self, function: Any, *arguments: Any) -> None:
+        reason = message_buffer()
+        status = function(self._handle, *arguments, reason, len(reason))
+        if status != OK:
+            raise error_of(status, text_of(reason))
+
+
+class _Buffer(ctypes.Structure):
+    """Py_buffer. ctypes itself gives only the address of writable data."""
+
+    _fields_ = [("buf", ctypes.c_void_p), ("obj", ctypes.c_void_p), ("len", ctypes.c_ssize_t),
+                ("rest", ctypes.c_void_p * 8)]
+
+
+@contextlib.contextmanager
+def _borrowed(part: Any) -> Iterator[RawPart]:
+    if callable(part):
+        file = io.BytesIO()
+        part(file)
+        part = file.getvalue()
+    buffer = _Buffer()
+    ctypes.pythonapi["PyObject_GetBuffer"](ctypes.py_object(part), ctypes.byref(buffer), 0)  # raises if it is none
+    try:
+        yield RawPart(buffer.buf, buffer.len)
+    finally:
+        ctypes.pythonapi["PyBuffer_Release"](ctypes.byref(buffer))
+
+
+class _MemoryFile(io.RawIOBase):
+    """io.BytesIO would copy the data."""
+
+    def __init__(self, data: memoryview) -> None:
+        self._data, self._offset = data, 0
+
+    def readable(self) -> bool:
+        return True
+
+    def seekable(self) -> bool:
+        return True
+
+    def seek(self, offset: int, whence: int = os.SEEK_SET) -> int:
+        start = {os.SEEK_SET: 0, os.SEEK_CUR: self._offset, os.SEEK_END: len(self._data)}[whence]
+        self._offset = max(0, start + offset)
+        return self._offset
+
+    def readinto(self, buffer: Any) -> int:
+        piece = self._data[self._offset:self._offset + len(buffer)]
+        buffer[:len(piece)] = piece
+        self._offset += len(piece)
+        return len(piece)

@@ -1,0 +1,51 @@
+#include "worker/state/agent_memory.hpp"
+
+#include <cstdlib>
+#include <utility>
+
+#include "os/unix_socket.hpp"
+#include "wire/worker_message.hpp"
+#include "worker/state/checksum.hpp"
+
+namespace ddl::worker {
+
+AgentMemory::AgentMemory(const std::string& name, std::uint64_t generation) : request_{checksum_of(name), generation} {
+    if (const char* const path = std::getenv(wire::kAgentSocketVariable)) {
+        socket_ = path;
+    }
+}
+
+std::optional<Image> AgentMemory::get(const WaitLimit& limit) {
+    os::Fd held = exchange(-1, limit);
+    return held ? std::optional(Image(std::move(held))) : std::nullopt;
+}
+
+void AgentMemory::put(const Image& image, const WaitLimit& limit) {
+    exchange(image.fd(), limit);
+}
+
+os::Fd AgentMemory::exchange(int passed, const WaitLimit& limit) {
+    const os::Fd agent = available() ? connect_locally(socket_) : os::Fd();
+    os::Fd held;
+    char answer = 0;
+    if (agent && os::send_whole(agent.get(), wire::encode_state_request(request_), passed)) {
+        // Up to the connection's end: the agent has then closed a replaced state, and freeing it falls to this process.
+        do {
+            limit.wait(agent.get(), POLLIN, "the agent");
+        } while (os::receive(agent.get(), &answer, 1, held) > 0);
+    }
+    switch (static_cast<wire::StateAnswer>(answer)) {
+        case wire::StateAnswer::kDone:
+            return held;
+        case wire::StateAnswer::kOtherRound:
+            throw_checkpoint_error("generation " + std::to_string(request_.generation) +
+                                   " is over: create Checkpoints anew in each round");
+        case wire::StateAnswer::kTooMany:
+            throw_checkpoint_error("an agent keeps the states of at most " + std::to_string(wire::kMaxHeldStates) +
+                                   " directories");
+    }
+    socket_.clear();
+    return {};
+}
+
+}  // namespace ddl::worker

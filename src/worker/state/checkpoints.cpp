@@ -1,0 +1,200 @@
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+
+#include "ddlaunch/state.hpp"
+#include "worker/state/agent_memory.hpp"
+#include "worker/state/agreement.hpp"
+#include "worker/state/checksum.hpp"
+#include "worker/state/directory.hpp"
+#include "worker/state/transfer.hpp"
+
+namespace ddl::worker {
+namespace {
+
+// mpirun does not number its nodes.
+std::uint64_t node_key(const ddlaunch::World& world) {
+    std::array<char, 256> host{};
+    if (world.nodes > 0 || ::gethostname(host.data(), host.size() - 1) != 0) {
+        return static_cast<std::uint64_t>(world.node);
+    }
+    return checksum_of(host.data());
+}
+
+struct LoadAttempt {
+    LoadTask task;
+    std::optional<Image> image;
+    std::string damage;  // what is wrong with the file that the task names
+};
+
+LoadAttempt try_to_load(const ddlaunch::World& world, const CheckpointDirectory& directory, AgentMemory& memory,
+                        LoadAgreement& agreement, const WaitLimit& limit) {
+    const bool first_on_node = world.local_rank == 0 || world.rank == 0;
+    std::optional<Image> image = first_on_node ? memory.get(limit) : std::nullopt;
+    const ImageServer server(world);
+    const Offer offer{node_key(world), image ? image->stamp() : Stamp(), first_on_node ? directory.newest() : Stamp(),
+                      server.contact()};
+    const LoadTask task = agreement.agree(offer);
+    if (task.newest == Stamp()) {
+        return {task, std::nullopt, {}};
+    }
+    if (task.source != static_cast<std::uint64_t>(world.rank)) {
+        if (const std::string damage = task.from_disk ? agreement.await_damage() : ""; !damage.empty()) {
+            return {task, std::nullopt, damage};
+        }
+        image = fetch_image(world, task, limit);
+    } else if (task.from_disk) {
+        auto file = directory.read(task.newest, limit);
+        agreement.tell_damage(file ? "" : file.error().message);
+        if (!file) {
+            return {task, std::nullopt, file.error().message};
+        }
+        image = std::move(*file);
+    }
+    if (first_on_node && !task.from_disk && offer.in_memory != task.newest) {
+        memory.put(*image, limit);  // the next node to fail may be the source
+    }
+    server.serve(*image, task.receivers, limit);
+    return {task, std::move(image), {}};
+}
+
+}  // namespace
+}  // namespace ddl::worker
+
+namespace ddlaunch {
+
+namespace worker = ddl::worker;
+
+struct __attribute__((visibility("hidden"))) Checkpoint::State {
+    worker::Image image;
+    bool from_memory = false;
+};
+
+Checkpoint::Checkpoint(std::shared_ptr<const State> state) : state_(std::move(state)) {
+}
+
+std::uint64_t Checkpoint::step() const noexcept {
+    return state_->image.stamp().step;
+}
+
+std::string_view Checkpoint::bytes() const noexcept {
+    return state_->image.bytes().substr(worker::kCheckpointHeaderBytes);
+}
+
+bool Checkpoint::from_memory() const noexcept {
+    return state_->from_memory;
+}
+
+void Checkpoint::expect_size(std::size_t size) const {
+    if (size != bytes().size()) {
+        throw std::invalid_argument("checkpoint: step " + std::to_string(step()) + " has " +
+                                    std::to_string(bytes().size()) + " bytes, but the parts to fill have " +
+                                    std::to_string(size));
+    }
+}
+
+struct __attribute__((visibility("hidden"))) Checkpoints::State {
+    World world;
+    worker::CheckpointDirectory directory;
+    worker::AgentMemory memory;
+    std::optional<Round> round{};
+    worker::Stamp last{};  // its run is 0 until a load has succeeded
+    bool warned = false;
+
+    [[nodiscard]] worker::WaitLimit limit() const {
+        return {round ? &*round : nullptr};
+    }
+
+    // Under ddlaunch a single rank asks the store, too: the answer shows that no later round had begun when it listed
+    // the directory.
+    [[nodiscard]] std::optional<Store> connect(Store::Timeout timeout) {
+        if (world.world_size == 1 && !(world.source == WorldSource::kDdlaunch && world.store_is_served)) {
+            return std::nullopt;
+        }
+        StoreOptions options;
+        options.connect_timeout = timeout;
+        return round ? round->store(options) : world.connect_store(options);
+    }
+
+    void move_to(std::uint64_t step) {
+        if (last.run == 0) {
+            throw std::invalid_argument("checkpoint: call load() on all ranks before save() or keep()");
+        }
+        if (step < last.step) {
+            throw std::invalid_argument("checkpoint: step " + std::to_string(step) + " comes after step " +
+                                        std::to_string(last.step) + ", but steps must not decrease");
+        }
+        last.step = step;
+    }
+};
+
+Checkpoints::Checkpoints(const World& world, const std::string& directory, int files)
+    : state_(new State{world, {directory, static_cast<std::size_t>(files)}, {directory, world.generation}}) {
+    if (files < 1) {
+        throw std::invalid_argument("checkpoint: the number of files must be at least 1");
+    }
+}
+
+Checkpoints::Checkpoints(Round& round, const std::string& directory, int files)
+    : Checkpoints(round.world(), directory, files) {
+    state_->round = round;
+}
+
+std::optional<Checkpoint> Checkpoints::load(Store::Timeout timeout) {
+    State& state = *state_;
+    worker::WaitLimit limit = state.limit();
+    limit.timeout = timeout.count() < 0 ? limit.timeout : timeout;
+    state.last = {};
+    worker::LoadAgreement agreement(state.world, state.connect(limit.timeout), limit);
+    std::uint64_t run = 0;  // above the damaged files, too
+    std::string last_damage;
+    for (std::set<worker::Stamp> damaged;;) {
+        state.directory.ignore(damaged);
+        auto [task, image, damage] = worker::try_to_load(state.world, state.directory, state.memory, agreement, limit);
+        if (!damaged.empty() && task.newest == worker::Stamp()) {
+            worker::throw_checkpoint_error(last_damage + ", and no other is left: empty the directory to start over");
+        }
+        if (!damaged.empty() && state.world.rank == 0) {
+            worker::warn_of_checkpoint(last_damage + "; trying step " + std::to_string(task.newest.step));
+        }
+        run = std::max(run, task.run);
+        if (damage.empty()) {
+            state.last = {run, state.world.generation, 0};
+            if (!image) {
+                return std::nullopt;
+            }
+            return Checkpoint(
+                std::make_shared<Checkpoint::State>(Checkpoint::State{std::move(*image), !task.from_disk}));
+        }
+        damaged.insert(task.newest);
+        last_damage = damage;
+    }
+}
+
+void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& parts) {
+    if (state_->directory.path().empty()) {
+        throw std::invalid_argument("checkpoint: save() needs a directory");
+    }
+    state_->move_to(step);
+    if (state_->world.rank == 0) {
+        state_->directory.write(state_->last, parts);
+    }
+}
+
+void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& parts) {
+    State& state = *state_;
+    state.move_to(step);
+    if (state.world.local_rank == 0 && state.memory.available()) {
+        state.memory.put(worker::Image::of(state.last, parts, state.limit()), state.limit());
+    }
+    // Without a launcher nothing restarts this process, so nothing is lost.
+    if (state.world.local_rank == 0 && state.world.launched && !state.memory.available() &&
+        !std::exchange(state.warned, true)) {
+        worker::warn_of_checkpoint("keep() has no effect: no ddlaunch agent that holds state can be reached");
+    }
+}
+
+}  // namespace ddlaunch

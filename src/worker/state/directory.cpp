@@ -1,0 +1,140 @@
+#include "worker/state/directory.hpp"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <memory>
+#include <vector>
+
+namespace ddl::worker {
+namespace {
+
+constexpr char kUnfinished[] = ".partial";
+
+std::vector<std::string> names_in(const std::string& path) {
+    std::vector<std::string> names;
+    const std::unique_ptr<DIR, int (*)(DIR*)> directory(::opendir(path.c_str()), ::closedir);
+    while (directory) {
+        errno = 0;
+        const dirent* const entry = ::readdir(directory.get());
+        if (entry == nullptr) {
+            break;
+        }
+        names.emplace_back(entry->d_name);
+    }
+    if (errno != 0 && errno != ENOENT) {
+        throw_with_errno("cannot list the directory " + path);
+    }
+    return names;
+}
+
+void sync_directory(const std::string& path) {
+    const os::Fd directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    if (!directory || (::fsync(directory.get()) != 0 && errno != EINVAL)) {  // some file systems have no such call
+        throw_with_errno("cannot sync the directory " + path);
+    }
+}
+
+void make_directories(const std::string& path) {
+    for (std::size_t end = 0; end != std::string::npos;) {
+        end = path.find('/', end + 1);
+        const std::string part = path.substr(0, end);
+        if (::mkdir(part.c_str(), 0777) == 0) {
+            sync_directory(part + "/..");
+        } else if (errno != EEXIST) {
+            throw_with_errno("cannot create the directory " + part);
+        }
+    }
+}
+
+// A broken round does not end it: the step is complete, and the disk may soon have its only copy.
+void write_atomically(const std::string& path, const Stamp& stamp, Parts parts) {
+    const std::string unfinished = path + "." + std::to_string(random_word()) + kUnfinished;
+    os::Fd file(::open(unfinished.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    if (!file) {
+        throw_with_errno("cannot write " + path);
+    }
+    try {
+        write_checkpoint(file.get(), path, stamp, parts, WaitLimit());
+        if (::fsync(file.get()) != 0 || ::close(file.release()) != 0 ||
+            std::rename(unfinished.c_str(), path.c_str()) != 0) {
+            throw_with_errno("cannot write " + path);
+        }
+    } catch (...) {
+        ::unlink(unfinished.c_str());
+        throw;
+    }
+}
+
+}  // namespace
+
+std::string CheckpointDirectory::path_of(const Stamp& stamp) const {
+    return path_ + "/" + file_name_of(stamp);
+}
+
+std::set<Stamp> CheckpointDirectory::complete() const {
+    std::set<Stamp> stamps;
+    for (const std::string& name : names_in(path_)) {
+        const auto stamp = stamp_in_name(name);
+        if (stamp && name == file_name_of(*stamp) && !damaged_.contains(*stamp)) {
+            stamps.insert(*stamp);
+        }
+    }
+    return stamps;
+}
+
+Stamp CheckpointDirectory::newest() const {
+    const std::set<Stamp> stamps = complete();
+    return stamps.empty() ? Stamp() : *stamps.rbegin();
+}
+
+Result<Image> CheckpointDirectory::read(const Stamp& stamp, const WaitLimit& limit) const {
+    const std::string path = path_of(stamp);
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+    if (file) {
+        ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_SEQUENTIAL);
+        return Image::read(file.get(), path, stamp, limit);
+    }
+    if (errno != ENOENT) {
+        throw_with_errno("cannot read " + path);
+    }
+    return fail(path + " is gone");
+}
+
+void CheckpointDirectory::write(const Stamp& stamp, Parts parts) {
+    if (const Stamp found = newest(); found > stamp) {
+        throw_checkpoint_error("step " + std::to_string(stamp.step) +
+                               " is not saved: a later round or another job has written " + path_of(found));
+    }
+    make_directories(path_);
+    remove_unfinished(stamp);
+    write_atomically(path_of(stamp), stamp, parts);
+    sync_directory(path_);
+    tidy_up(stamp);
+}
+
+// Also those of later steps: a job that died in its first save has had the same run.
+void CheckpointDirectory::remove_unfinished(const Stamp& up_to) const {
+    for (const std::string& name : names_in(path_)) {
+        const auto stamp = stamp_in_name(name);
+        if (stamp && name.ends_with(kUnfinished) && Stamp{stamp->run, stamp->generation, 0} <= up_to) {
+            ::unlink((path_ + "/" + name).c_str());
+        }
+    }
+}
+
+void CheckpointDirectory::tidy_up(const Stamp& written) {
+    std::set<Stamp> older = complete();
+    older.erase(older.lower_bound(written), older.end());
+    for (; older.size() >= files_; older.erase(older.begin())) {
+        ::unlink(path_of(*older.begin()).c_str());
+    }
+    for (const Stamp& stamp : std::exchange(damaged_, {})) {
+        std::rename(path_of(stamp).c_str(), (path_of(stamp) + ".damaged").c_str());
+    }
+}
+
+}  // namespace ddl::worker

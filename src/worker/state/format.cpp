@@ -1,0 +1,55 @@
+#include "worker/state/format.hpp"
+
+#include <charconv>
+
+#include "wire/words.hpp"
+#include "worker/state/checksum.hpp"
+
+namespace ddl::worker {
+namespace {
+
+constexpr std::string_view kCheckpointMagic = "DDLCKPT\n";
+
+bool take_labelled(std::string_view& text, std::string_view label, std::uint64_t& number) {
+    if (!text.starts_with(label)) {
+        return false;
+    }
+    const auto [end, error] = std::from_chars(text.data() + label.size(), text.data() + text.size(), number);
+    text.remove_prefix(static_cast<std::size_t>(end - text.data()));
+    return error == std::errc();
+}
+
+}  // namespace
+
+std::string encode_header(const CheckpointHeader& header) {
+    const auto [run, generation, step] = header.stamp;
+    const std::string fields = std::string(kCheckpointMagic) +
+                               wire::encode_words({header.format, run, generation, step, header.size, header.checksum});
+    return fields + wire::encode_words({checksum_of(fields)});
+}
+
+std::optional<CheckpointHeader> decode_header(std::string_view bytes) {
+    if (bytes.size() < kCheckpointHeaderBytes) {
+        return std::nullopt;
+    }
+    const auto word = [bytes](std::size_t index) {
+        return wire::word_at(bytes, index);
+    };
+    const CheckpointHeader header{word(1), {word(2), word(3), word(4)}, word(5), word(6)};
+    return bytes.starts_with(encode_header(header)) ? std::optional(header) : std::nullopt;
+}
+
+std::string file_name_of(const Stamp& stamp) {
+    return "run" + std::to_string(stamp.run) + "-gen" + std::to_string(stamp.generation) + "-step" +
+           std::to_string(stamp.step) + ".ckpt";
+}
+
+std::optional<Stamp> stamp_in_name(std::string_view name) {
+    Stamp stamp;
+    std::string_view rest = name;
+    const bool good = take_labelled(rest, "run", stamp.run) && take_labelled(rest, "-gen", stamp.generation) &&
+                      take_labelled(rest, "-step", stamp.step) && name.starts_with(file_name_of(stamp));
+    return good && stamp.run > 0 && stamp.run < UINT64_MAX ? std::optional(stamp) : std::nullopt;
+}
+
+}  // namespace ddl::worker

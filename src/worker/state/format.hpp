@@ -1,0 +1,42 @@
+// A checkpoint's header and its file's name (docs/CHECKPOINTS.md). Pure.
+//
+// The bytes are the same on disk, in memory and on the network: the header, then the user's data. Every later format
+// keeps the places of the magic, the format's number and the header's checksum, so that it is not taken for damage.
+#pragma once
+
+#include <compare>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace ddl::worker {
+
+inline constexpr std::size_t kCheckpointHeaderBytes = 64;
+inline constexpr std::uint64_t kCheckpointFormat = 1;
+
+// The greater one is the newer checkpoint. Generations start again in each job, so the run comes first.
+struct Stamp {
+    std::uint64_t run = 0;  // above that of every file that was there when its writer loaded; 0: no checkpoint
+    std::uint64_t generation = 0;
+    std::uint64_t step = 0;
+
+    friend auto operator<=>(const Stamp&, const Stamp&) = default;
+};
+
+struct CheckpointHeader {
+    std::uint64_t format = kCheckpointFormat;
+    Stamp stamp;
+    std::uint64_t size = 0;      // of the data
+    std::uint64_t checksum = 0;  // of the data
+};
+
+[[nodiscard]] std::string encode_header(const CheckpointHeader& header);
+// Of the first bytes; nullopt: too few, or damaged.
+[[nodiscard]] std::optional<CheckpointHeader> decode_header(std::string_view bytes);
+
+[[nodiscard]] std::string file_name_of(const Stamp& stamp);  // "run2-gen5-step1000.ckpt"
+// Of a name that begins with a file_name_of().
+[[nodiscard]] std::optional<Stamp> stamp_in_name(std::string_view name);
+
+}  // namespace ddl::worker

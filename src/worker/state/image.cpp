@@ -1,0 +1,142 @@
+#include "worker/state/image.hpp"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <utility>
+
+#include "worker/state/checksum.hpp"
+
+namespace ddl::worker {
+namespace {
+
+constexpr int kImageSeals = F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE;
+constexpr char kImageName[] = "the copy in memory";
+
+os::Fd new_memory_file() {
+    os::Fd fd(::memfd_create("ddlaunch-state", MFD_CLOEXEC | MFD_ALLOW_SEALING));
+    if (!fd) {
+        throw_with_errno(kImageName);
+    }
+    return fd;
+}
+
+Image seal(os::Fd fd) {
+    if (::fcntl(fd.get(), F_ADD_SEALS, kImageSeals) != 0) {
+        throw_with_errno(kImageName);
+    }
+    return Image(std::move(fd));
+}
+
+void write_at(int fd, const std::string& name, std::uint64_t offset, std::string_view bytes) {
+    while (!bytes.empty()) {
+        const ssize_t count = ::pwrite(fd, bytes.data(), bytes.size(), static_cast<off_t>(offset));
+        if (count >= 0) {
+            bytes.remove_prefix(static_cast<std::size_t>(count));
+            offset += static_cast<std::size_t>(count);
+        } else if (errno != EINTR) {
+            throw_with_errno("cannot write " + name);
+        }
+    }
+}
+
+// False: the end came first.
+bool fill_from(int fd, const std::string& name, std::string& buffer, const WaitLimit& limit) {
+    limit.check_round();
+    for (std::size_t filled = 0; filled < buffer.size();) {
+        const ssize_t count = ::read(fd, &buffer[filled], buffer.size() - filled);
+        if (count == 0 || (count < 0 && errno == ECONNRESET)) {
+            return false;
+        }
+        if (count > 0) {
+            filled += static_cast<std::size_t>(count);
+        } else if (errno == EAGAIN) {
+            limit.wait(fd, POLLIN, name);
+        } else if (errno != EINTR) {
+            throw_with_errno("cannot read " + name);
+        }
+    }
+    return true;
+}
+
+}  // namespace
+
+void write_checkpoint(int fd, const std::string& name, const Stamp& stamp, Parts parts, const WaitLimit& limit) {
+    Checksum checksum;
+    std::uint64_t size = 0;
+    for (const std::string_view part : parts) {
+        for (std::size_t at = 0; at < part.size(); at += kChunkBytes) {
+            if (size >= kChunkBytes) {  // a small state is worth finishing
+                limit.check_round();
+            }
+            const std::string_view chunk = part.substr(at, kChunkBytes);
+            checksum.add(chunk);
+            write_at(fd, name, kCheckpointHeaderBytes + size, chunk);
+            size += chunk.size();
+        }
+    }
+    write_at(fd, name, 0, encode_header({kCheckpointFormat, stamp, size, checksum.value()}));
+}
+
+Image::Image(os::Fd sealed) : fd_(std::move(sealed)) {
+    struct stat facts {};
+    if (::fstat(fd(), &facts) != 0) {
+        throw_with_errno(kImageName);
+    }
+    const auto size = static_cast<std::size_t>(facts.st_size);
+    // Writable, since a tensor may be made on top of it: a page that is written becomes this process's own.
+    void* const start = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_NORESERVE, fd(), 0);
+    if (start == MAP_FAILED) {
+        throw_with_errno(kImageName);
+    }
+    mapping_ = {static_cast<char*>(start), Unmap{size}};
+    const auto header = decode_header(bytes());
+    if (!header || header->format != kCheckpointFormat) {
+        throw_checkpoint_error("the copy in memory was made by another release of ddlaunch: start the job again");
+    }
+    stamp_ = header->stamp;
+}
+
+void Image::Unmap::operator()(char* start) const {
+    ::munmap(start, size);
+}
+
+Image Image::of(const Stamp& stamp, Parts parts, const WaitLimit& limit) {
+    os::Fd memory = new_memory_file();
+    write_checkpoint(memory.get(), kImageName, stamp, parts, limit);
+    return seal(std::move(memory));
+}
+
+Result<Image> Image::read(int fd, const std::string& name, const Stamp& stamp, const WaitLimit& limit) {
+    std::string chunk(kCheckpointHeaderBytes, '\0');
+    if (!fill_from(fd, name, chunk, limit)) {
+        return fail(name + kCutShort);
+    }
+    const auto header = decode_header(chunk);
+    if (header && header->format != kCheckpointFormat) {
+        throw_checkpoint_error(name + " has format " + std::to_string(header->format) + ": use a newer ddlaunch");
+    }
+    if (!header || header->stamp != stamp) {
+        return fail(name + (header ? " was saved as " + file_name_of(header->stamp) : " has a damaged header"));
+    }
+    os::Fd memory = new_memory_file();
+    write_at(memory.get(), kImageName, 0, chunk);
+    Checksum checksum;
+    for (std::uint64_t at = 0; at < header->size; at += chunk.size()) {
+        chunk.resize(std::min<std::uint64_t>(kChunkBytes, header->size - at));
+        if (!fill_from(fd, name, chunk, limit)) {
+            return fail(name + kCutShort);
+        }
+        checksum.add(chunk);
+        write_at(memory.get(), kImageName, kCheckpointHeaderBytes + at, chunk);
+    }
+    if (checksum.value() != header->checksum) {
+        return fail(name + " has a wrong checksum");
+    }
+    return seal(std::move(memory));
+}
+
+}  // namespace ddl::worker

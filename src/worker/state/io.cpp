@@ -1,0 +1,80 @@
+#include "worker/state/io.hpp"
+
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdio>
+#include <system_error>
+#include <utility>
+
+#include "base/text.hpp"
+#include "ddlaunch/state.hpp"
+
+namespace ddl::worker {
+
+void throw_checkpoint_error(const std::string& what) {
+    throw ddlaunch::CheckpointError("checkpoint: " + printable(what));
+}
+
+void throw_with_errno(const std::string& what) {
+    const int error = errno;
+    throw_checkpoint_error(what + ": " + std::generic_category().message(error));
+}
+
+void warn_of_checkpoint(const std::string& what) {
+    std::fprintf(stderr, "ddlaunch: checkpoint: %s\n", printable(what).c_str());
+}
+
+std::uint64_t random_word() {
+    std::uint64_t word = 0;
+    if (::getentropy(&word, sizeof word) != 0) {
+        throw_with_errno("getentropy");
+    }
+    return word;
+}
+
+os::Fd connect_locally(const std::string& name) {
+    sockaddr_un address{};
+    address.sun_family = AF_UNIX;
+    name.copy(address.sun_path, sizeof address.sun_path - 1);
+    os::Fd fd(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
+    if (!fd) {
+        throw_with_errno("socket");
+    }
+    ucred peer{};
+    socklen_t size = sizeof peer;
+    const bool good = ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
+                      ::getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == ::geteuid();
+    return good ? std::move(fd) : os::Fd();
+}
+
+void WaitLimit::check_round() const {
+    if (round != nullptr) {
+        round->check();
+    }
+}
+
+void WaitLimit::check(const Deadline& deadline, const std::string& awaited) const {
+    check_round();
+    if (deadline.passed()) {
+        const std::string seconds = decimal(std::chrono::duration<double>(timeout).count());
+        throw ddlaunch::StoreError(ddlaunch::StoreErrc::kTimeout,
+                                   "checkpoint: timed out waiting for " + awaited + " (" + seconds + " s)");
+    }
+}
+
+void WaitLimit::wait(int fd, short events, const std::string& awaited) const {
+    pollfd entry{fd, events, 0};
+    wait({&entry, 1}, Deadline(timeout), awaited);
+}
+
+void WaitLimit::wait(std::span<pollfd> any, const Deadline& deadline, const std::string& awaited) const {
+    constexpr int kCheckEveryMs = 20;
+    while (::poll(any.data(), any.size(), kCheckEveryMs) <= 0) {
+        check(deadline, awaited);
+    }
+}
+
+}  // namespace ddl::worker

@@ -1,0 +1,40 @@
+// What the parts of Checkpoints share: how they fail, and how they wait.
+//
+// They throw, as the public calls above them do. A Result is for a failure that the caller can get around.
+#pragma once
+
+#include <poll.h>
+
+#include <chrono>
+#include <cstdint>
+#include <span>
+#include <string>
+
+#include "ddlaunch/elastic.hpp"
+#include "os/fd.hpp"
+#include "worker/deadline.hpp"
+
+namespace ddl::worker {
+
+// Small enough to stay in the processor's cache between checksum and copy.
+inline constexpr std::size_t kChunkBytes = std::size_t{256} << 10U;
+
+[[noreturn]] void throw_checkpoint_error(const std::string& what);
+[[noreturn]] void throw_with_errno(const std::string& what);
+void warn_of_checkpoint(const std::string& what);  // on stderr
+[[nodiscard]] std::uint64_t random_word();
+// To the Unix socket of that name; none unless a process of this user listens there.
+[[nodiscard]] os::Fd connect_locally(const std::string& name);
+
+// What ends a wait: a broken round (RoundBroken), or the time (StoreError, kTimeout).
+struct WaitLimit {
+    const ddlaunch::Round* round = nullptr;
+    std::chrono::milliseconds timeout = ddlaunch::StoreOptions().timeout;
+
+    void check_round() const;
+    void check(const Deadline& deadline, const std::string& awaited) const;
+    void wait(int fd, short events, const std::string& awaited) const;
+    void wait(std::span<pollfd> any, const Deadline& deadline, const std::string& awaited) const;
+};
+
+}  // namespace ddl::worker

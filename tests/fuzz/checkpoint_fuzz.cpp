@@ -1,0 +1,49 @@
+// Arbitrary bytes as a checkpoint's file, as its name, and as what ranks and agents say about checkpoints.
+#include <sys/mman.h>
+
+#include "ddlaunch/state.hpp"
+#include "fuzz_target.hpp"
+#include "wire/state_request.hpp"
+#include "worker/state/checksum.hpp"
+#include "worker/state/image.hpp"
+#include "worker/state/load_plan.hpp"
+
+using namespace ddl;
+using namespace ddl::worker;
+
+namespace {
+
+void read_as_file(std::string_view bytes) {
+    const os::Fd file(::memfd_create("file", 0));
+    fuzz::promise(::pwrite(file.get(), bytes.data(), bytes.size(), 0) == std::ssize(bytes), "the input is written");
+    const CheckpointHeader header = decode_header(bytes).value_or(CheckpointHeader());
+    try {
+        if (const auto image = Image::read(file.get(), "file", header.stamp, {})) {
+            const std::string_view data = image->bytes().substr(kCheckpointHeaderBytes);
+            fuzz::promise(bytes.starts_with(Image::of(header.stamp, {&data, 1}, {}).bytes()), "a writer made this");
+        }
+    } catch (const ddlaunch::CheckpointError&) {
+        fuzz::promise(header.format != kCheckpointFormat, "damage is no exception");
+    }
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+    const std::string_view bytes(reinterpret_cast<const char*>(data), size);
+    read_as_file(bytes);
+    if (size >= kCheckpointHeaderBytes) {  // no mutation gets past the checksums by itself
+        const std::string_view rest = bytes.substr(kCheckpointHeaderBytes);
+        const std::string fields = std::string(bytes.substr(0, 48)) + wire::encode_words({checksum_of(rest)});
+        read_as_file(fields + wire::encode_words({checksum_of(fields)}) + std::string(rest));
+    }
+    const auto stamp = stamp_in_name(bytes);
+    fuzz::promise(!stamp || (stamp->run + 1 > 1 && bytes.starts_with(file_name_of(*stamp))), "a stamp has one name");
+    const auto offer = decode_offer(bytes);
+    fuzz::promise(!offer || bytes.starts_with(encode_offer(*offer)), "an offer has one form");
+    const auto task = decode_task(bytes);
+    fuzz::promise(!task || bytes.starts_with(encode_task(*task)), "a task has one form");
+    const auto request = wire::decode_state_request(bytes);
+    fuzz::promise(!request || bytes == wire::encode_state_request(*request), "a request has one form");
+    return 0;
+}

@@ -1,0 +1,85 @@
+"""Checkpoints and Sampler of the Python package, without PyTorch (with it: tests/interop/test_torch_state.py)."""
+import struct
+from pathlib import Path
+
+import pytest
+
+from harness.fixtures import PYTHON, python_package
+from harness.launching import agent
+
+pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
+
+START = """
+import array, ddlaunch, gc, os, pickle
+from unittest import TestCase
+raises = TestCase().assertRaisesRegex
+world = ddlaunch.World.from_environment()
+checkpoints = ddlaunch.Checkpoints(world, "saved")
+"""
+
+
+@pytest.fixture
+def passes(run, ddlaunch):
+    def start(text, ranks=0):
+        command = [PYTHON, "-c", START + text]
+        command = agent(ddlaunch, ["--no-python", *command], workers_here=ranks) if ranks else command
+        run(command, env={"PYTHONPATH": python_package()}).expect(0, 60)
+
+    return start
+
+
+def test_both_languages_write_the_documented_file(passes, run, ddlaunch, tmp_path):
+    passes("checkpoints.load(); checkpoints.save(1, array.array('Q', [1]), b'\\2', memoryview(bytes(7)))")
+    run([Path(ddlaunch).parent / "tests/integration/state_probe", "plain", "cpp", "16", "save"]).expect(0)
+    expected = b"DDLCKPT\n" + struct.pack("<9Q", 1, 1, 0, 1, 16, 0x4B180FEC3EF3D4AC, 0x43CC0D5F2D8A215B, 1, 2)
+    assert [(tmp_path / name / "run1-gen0-step1.ckpt").read_bytes() for name in ("saved", "cpp")] == 2 * [expected]
+
+
+def test_data_lives_as_long_as_a_view_and_is_the_processes_own(passes):
+    passes("""
+assert checkpoints.load() is None
+checkpoints.keep(1, lambda file: pickle.dump({"a": 1 / (1 - world.rank)}, file))  # rank 1 must not call it
+view = checkpoints.load().data[:2]
+gc.collect()
+view[0] = 0
+newest = checkpoints.load()
+assert (newest.step, newest.from_memory, pickle.load(newest.open())) == (1, True, {"a": 1})
+del view, newest
+assert "memfd:ddlaunch-state" not in open("/proc/self/maps").read()
+""", ranks=2)
+
+
+def test_a_load_can_be_repeated_also_after_a_timeout(passes):
+    passes("""
+store = world.connect_store()
+for early, awaited in ((1, "all ranks"), (0, "rank 1"), (2, "rank 0")):
+    if world.rank == early:
+        raises(ddlaunch.Timeout, f"waiting for {awaited} to call load", checkpoints.load, 1)
+    store.barrier(f"after {early}", 3)
+    assert [checkpoints.load() for _ in range(20)] == 20 * [None]
+""", ranks=3)
+
+
+def test_bad_arguments(passes):
+    passes("""
+raises(ddlaunch.Error, "call load", checkpoints.save, 1, b"")
+checkpoints.load()
+raises(ValueError, "the step must be at least 0", checkpoints.save, -1, b"")
+raises(TypeError, "bytes-like", checkpoints.save, 1, {})
+raises(BufferError, "contiguous", checkpoints.save, 1, memoryview(b"abcd")[::2])
+raises(ddlaunch.Error, "at least 1", ddlaunch.Checkpoints, world, "saved", 0)
+raises(ValueError, "null byte", ddlaunch.Checkpoints, world, "a\\0b")
+raises(ValueError, "the batch size must be at least 1", ddlaunch.Sampler, 5, 0)
+assert not os.path.exists("saved")
+""")
+
+
+def test_the_sampler_has_the_order_of_cpp_and_prefetching_does_not_move_it(passes):
+    passes("""
+sampler = ddlaunch.Sampler(10, 4, seed=7)
+batches = sampler.batches(world)
+sampler.seek(10)
+assert list(batches) == [[8, 5, 3, 9], [1, 0, 6, 2], [4, 7]] and sampler.position == 10
+assert not sampler.advance() and len(batches) == 2 and next(iter(batches)) == sampler.indices(world) == [1, 0, 6, 2]
+assert not sampler.advance() and sampler.batch_size == 2 and sampler.advance() and sampler.epoch == 2
+""")

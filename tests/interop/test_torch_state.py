@@ -1,0 +1,16 @@
+"""Checkpoints and Sampler with torch.save and a DataLoader, under torchrun, whose store outlives a restart."""
+from pathlib import Path
+
+import pytest
+
+from harness.fixtures import python_package
+
+pytestmark = pytest.mark.release_only
+
+
+@pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
+def test_each_sample_counts_once_in_an_epoch_across_a_restart(run, torch_python):
+    done = run([torch_python, "-m", "torch.distributed.run", "--standalone", "--local-addr=127.0.0.1",
+                "--nproc-per-node=2", "--max-restarts=1", Path(__file__).parent / "scripts/counts_samples.py"],
+               env={"PYTHONPATH": python_package()}).expect(0, 180)
+    assert done.out == 2 * "from 16: [2.0]\n", done.describe()
