@@ -3,7 +3,6 @@ import struct
 from pathlib import Path
 
 import pytest
-
 from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
 

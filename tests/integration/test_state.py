@@ -8,7 +8,6 @@ import time
 from pathlib import Path
 
 import pytest
-
 from harness import procfs
 from harness.launching import agent, launch_on
 from harness.namespaces import run_checked
@@ -59,7 +58,8 @@ def test_memory_outlives_workers_and_the_disk_outlives_the_job(run, ddlaunch, pr
 
 @both_restarts
 def test_spares_take_over_without_a_disk_until_no_first_node_is_left(job, probe, tmp_path, mode):
-    running = job(5, "3", "--crash-loop-window=0", agents=3, lease=5, program=probe(mode, "once", "save", "keep", "wait"))
+    running = job(5, "3", "--crash-loop-window=0", agents=3, lease=5,
+                  program=probe(mode, "once", "save", "keep", "wait"))
     loads = next_loads(running.agents.values(), 6)
     shutil.rmtree(tmp_path / "saved")
     for victim, spare in ((1, 3), (2, 4), (0, 1)):
@@ -105,7 +105,8 @@ def test_a_broken_round_ends_a_load(run, ddlaunch, probe, mark):
 
 
 def test_a_broken_round_ends_a_transfer(job, probe):
-    running = job(2, "1:2", "--restart-grace=20", agents=1, workers=1, lease=5, program=probe("elastic", "keep", "wait"))
+    running = job(2, "1:2", "--restart-grace=20", agents=1, workers=1, lease=5,
+                  program=probe("elastic", "keep", "wait"))
     first = next_loads(running.agents.values(), 1)
     slow = ["tc", "qdisc", "add", "dev", "port1n0", "root", "tbf", "rate", "1mbit", "burst", "16k", "latency", "50ms"]
     run_checked(*running.hosts.switch.inside(*slow))
@@ -128,7 +129,8 @@ def test_without_a_launcher_and_with_uninvited_callers(cluster, probe):
         return hosts[rank].run(probe("plain", "keep", "keep")[1:], env=place)
 
     def ports():
-        rows = [row.split() for name in ("tcp", "tcp6") for row in procfs.read(f"/proc/{hosts[0].holder.pid}/net/{name}").splitlines()]
+        rows = [row.split() for name in ("tcp", "tcp6")
+                for row in procfs.read(f"/proc/{hosts[0].holder.pid}/net/{name}").splitlines()]
         return {int(row[1][-4:], 16) for row in rows if row[3] == b"0A"} - {29500}
 
     first = start(0)

@@ -2,7 +2,6 @@
 from pathlib import Path
 
 import pytest
-
 from harness.fixtures import python_package
 
 pytestmark = pytest.mark.release_only

@@ -3,7 +3,7 @@ from __future__ import annotations
 
 import copy
 import ctypes
-from typing import Iterator
+from collections.abc import Iterator
 
 from ._library import RawSampler, library, unsigned
 from ._world import World

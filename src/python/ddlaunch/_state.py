@@ -6,7 +6,8 @@ import ctypes
 import io
 import os
 import weakref
-from typing import Any, Iterator
+from collections.abc import Iterator
+from typing import Any
 
 from ._elastic import Round
 from ._library import OK, Error, RawPart, error_of, library, message_buffer, milliseconds, text_of, unsigned

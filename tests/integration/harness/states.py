@@ -14,10 +14,12 @@ def lines(processes, *events):
 
 def next_loads(processes, ranks, after=None):
     """By rank, the loads of the first round after those loads in which all ranks have become ready."""
+    last = after[0].generation if after else -1
 
     def complete():
-        ready = [line.generation for line in lines(processes, "ready")]
-        return [number for number in ready if ready.count(number) == ranks and (not after or number > after[0].generation)]
+        ready = [line.generation for line in lines(processes, "ready") if line.generation > last]
+        return [number for number in ready if ready.count(number) == ranks]
 
     number = min(wait_until(complete, lambda: "\n".join(process.describe() for process in processes), 60, every=0.02))
-    return sorted((line for line in lines(processes, *SOURCES) if line.generation == number), key=lambda line: line.rank)
+    loads = [line for line in lines(processes, *SOURCES) if line.generation == number]
+    return sorted(loads, key=lambda line: line.rank)
