@@ -190,7 +190,6 @@ public:
             agent_.send(ddl::wire::Released{state->world.generation});
             next_place();
         }
-        RoundLimits::resume();
     }
 
 private:
@@ -212,8 +211,16 @@ private:
     bool enter(const std::function<void(Round&)>& function, const std::shared_ptr<Round::State>& state) {
         Round round(state);
         try {
-            const RoundLimits limits;
+            RoundLimits limits;
             function(round);
+            if (OnlyCall::in_forked_child()) {
+                return true;
+            }
+            leave(*state);
+            if (!state->broken.load()) {
+                limits.training_is_done();
+                return true;
+            }
         } catch (...) {
             if (OnlyCall::in_forked_child() || !std::current_exception()) {  // none: the thread is cancelled
                 throw;
@@ -223,13 +230,8 @@ private:
             if (is_own(current_error(), *state)) {
                 throw;
             }
-            return false;
         }
-        if (OnlyCall::in_forked_child()) {
-            return true;
-        }
-        leave(*state);
-        return !state->broken.load();
+        return false;
     }
 
     // Nothing of the round is touched by the watcher from here on. Returns the aborts that were not called.

@@ -136,9 +136,8 @@ void set_heartbeat_limit(ProgressPage& page, std::size_t slot, std::chrono::mill
     }
 }
 
-// No time of that thread counts any more, but in its outermost `kept` sections.
-void stop_clocks(OpenSections& open, std::size_t kept) noexcept {
-    open[kHeartbeats].store(0, memory_order_release);
+// All but the outermost `kept`.
+void close_sections(OpenSections& open, std::size_t kept) noexcept {
     for (std::size_t place = kept + 1; place < open.size(); ++place) {
         open[place].store(0, memory_order_release);
     }
@@ -147,7 +146,8 @@ void stop_clocks(OpenSections& open, std::size_t kept) noexcept {
 void free_slot(void* /*key's value*/) noexcept {
     const std::size_t slot = std::exchange(this_thread, {}).slot;
     ProgressPage& page = ddl::worker::progress_page();
-    stop_clocks(page.open_in(slot), 0);
+    page.open_in(slot)[kHeartbeats] = 0;
+    close_sections(page.open_in(slot), 0);
     set_heartbeat_limit(page, slot, {});
     std::int32_t id = page.thread_ids[slot];
     page.thread.compare_exchange_strong(id, 0);
@@ -295,15 +295,16 @@ RoundLimits::~RoundLimits() {
     this_thread.depth = std::min(this_thread.depth, outer_sections_);
     ProgressPage& page = progress_page();
     for (std::size_t slot = 0; slot < kMostThreads; ++slot) {
-        stop_clocks(page.open_in(slot), slot == this_thread.slot ? this_thread.depth : 0);
-        set_heartbeat_limit(page, slot, std::chrono::milliseconds(slots[slot].limit_outside_rounds.load()));
-    }
-}
-
-void RoundLimits::resume() noexcept {
-    using namespace ddlaunch;
-    if (this_thread.slot != kNoSlot && slots[this_thread.slot].expects_heartbeats) {
-        await_heartbeat(progress_page(), this_thread.slot);
+        const std::chrono::milliseconds limit(slots[slot].limit_outside_rounds.load());
+        if (done_ && limit.count() != 0) {
+            await_heartbeat(page, slot);
+        } else {
+            page.open_in(slot)[kHeartbeats] = 0;
+        }
+        set_heartbeat_limit(page, slot, limit);
+        if (slot == this_thread.slot || !done_) {
+            close_sections(page.open_in(slot), slot == this_thread.slot ? this_thread.depth : 0);
+        }
     }
 }
 

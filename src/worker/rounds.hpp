@@ -20,10 +20,14 @@ public:
     RoundLimits(const RoundLimits&) = delete;
     RoundLimits& operator=(const RoundLimits&) = delete;
 
-    static void resume() noexcept;  // run_elastic returns: this thread's limit from before counts from now
+    // No round follows, so nobody is waited for: limits from before run_elastic go on without a gap.
+    void training_is_done() noexcept {
+        done_ = true;
+    }
 
 private:
     std::size_t outer_sections_;
+    bool done_ = false;
 };
 
 // How a training function in C leaves with an error; never seen by a program.

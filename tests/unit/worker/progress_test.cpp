@@ -118,6 +118,8 @@ TEST_F(ProgressCalls, ARoundLeavesTheLimitsAsItFoundThem) {
     EXPECT_THAT(open(), IsEmpty()) << "until the next heartbeat";
     heartbeat();
     EXPECT_EQ(innermost().limit, 5'000U);
+    ddl::worker::RoundLimits().training_is_done();
+    EXPECT_THAT(open(), ElementsAre("between heartbeats"));
 }
 
 TEST_F(ProgressCalls, TooManyAndTooDeep) {
