@@ -34,8 +34,8 @@ if(DDLAUNCH_SANITIZE)
 else()
   ddl_worker_library(ddlaunch_worker_shared SHARED worker)
   # A program runs with every later library of the same SONAME. To remove a symbol or to change a public type's layout
-  # takes a new major version, also from 0.
-  set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION ${PROJECT_VERSION_MAJOR})
+  # takes a new SOVERSION: see tests/integration/test_abi.py.
+  set_target_properties(ddlaunch_worker_shared PROPERTIES VERSION ${PROJECT_VERSION} SOVERSION 1)
   target_link_libraries(ddlaunch_worker_shared PRIVATE ddl_hardening)
   target_link_options(ddlaunch_worker_shared PRIVATE LINKER:--as-needed,--gc-sections,--exclude-libs,ALL)
   # The names of its hidden functions would be more than a third of the file.

@@ -90,9 +90,7 @@ int main() {
 """
 
 WITHOUT_PACKAGES = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in ("CLI11", "nlohmann_json", "spdlog", "GTest")]
-RELEASES = ["9aafad0", "946b38d"]  # of libddlaunch_worker.so.0
-PUBLIC_TYPES = ("ddl_world", "ddl_bytes", "CheckpointRequest", "ElasticOptions", "EnvironmentError", "Round",
-                "RoundBroken", "Section", "Store", "StoreError", "StoreOptions", "World")
+RELEASES = ["9aafad0", "946b38d"]
 
 
 def checked(*command, cwd, **environment):
@@ -111,7 +109,7 @@ def prefix(tmp_path_factory):
 
 
 def library(prefix):
-    return next(path for path in prefix.rglob("libddlaunch_worker.so.0"))
+    return next(path for path in prefix.rglob("libddlaunch_worker.so.1"))
 
 
 def test_the_shared_library_is_small_and_stands_alone(prefix):
@@ -120,7 +118,7 @@ def test_the_shared_library_is_small_and_stands_alone(prefix):
     dynamic = checked("readelf", "--dynamic", "--wide", path, cwd=prefix)
     needed = set(re.findall(r"\(NEEDED\).*\[(.*)\]", dynamic))
     assert needed <= {"libstdc++.so.6", "libm.so.6", "libgcc_s.so.1", "libc.so.6", "ld-linux-x86-64.so.2"}, needed
-    assert "[libddlaunch_worker.so.0]" in dynamic, "its own name has the version of its interface"
+    assert "[libddlaunch_worker.so.1]" in dynamic, "its own name has the version of its interface"
     names = checked("nm", "--dynamic", "--defined-only", "--demangle", path, cwd=prefix).splitlines()
     # What templates of the C++ library leave behind is shared by everybody who uses them.
     strangers = [line for line in names if not re.search(r"ddl_\w+$|\bddlaunch::|\bstd::|operator (new|delete)", line)]
@@ -202,7 +200,7 @@ def expect_two_ranks(run, ddlaunch, path, **environment):
 
 
 def is_linked_dynamically(path):
-    return "[libddlaunch_worker.so.0]" in checked("readelf", "--dynamic", path, cwd=ROOT)
+    return "[libddlaunch_worker.so.1]" in checked("readelf", "--dynamic", path, cwd=ROOT)
 
 
 def configure_parent(folder, way, *options):
@@ -249,7 +247,7 @@ def test_a_parent_may_ask_for_more(tmp_path):
 
     build = configure_parent(tmp_path, "add_subdirectory", "-DDDLAUNCH_INSTALL=ON")
     assert has_launcher("ddlaunch") and not has_launcher("all")
-    assert "libddlaunch_worker.so.0" in install_rules() and "bin/ddlaunch" not in install_rules()
+    assert "libddlaunch_worker.so.1" in install_rules() and "bin/ddlaunch" not in install_rules()
     checked("cmake", "-DDDLAUNCH_LAUNCHER=ON", ".", cwd=build)
     assert has_launcher("all") and "bin/ddlaunch" in install_rules()
 
@@ -258,7 +256,7 @@ def test_the_library_is_configured_without_the_launchers_packages(tmp_path):
     checked("cmake", "-S", ROOT, "-B", ".", "-G", "Ninja", "-DDDLAUNCH_LAUNCHER=OFF", *WITHOUT_PACKAGES, cwd=tmp_path)
     commands = checked("ninja", "-t", "commands", "all", cwd=tmp_path)
     assert set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) == {"ddl_headers", "ddl_common", "ddl_worker"}
-    assert "libddlaunch_worker.a" in commands and "libddlaunch_worker.so.0" in commands
+    assert "libddlaunch_worker.a" in commands and "libddlaunch_worker.so.1" in commands
 
 
 def test_linked_statically_by_pkg_config(prefix, tmp_path, run, ddlaunch):
@@ -270,18 +268,8 @@ def test_linked_statically_by_pkg_config(prefix, tmp_path, run, ddlaunch):
 
 
 def test_no_released_symbol_is_gone(prefix):
-    released = set((ROOT / f"tests/data/{library(prefix).name}.symbols").read_text().split())
+    released = set((ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split())
     assert not released - set(checked("nm", "--dynamic", "--defined-only", library(prefix), cwd=prefix).split())
-
-
-def sizes_of_types(include, folder):
-    headers = ("ddlaunch.h", "checkpoint.hpp", "elastic.hpp", "progress.hpp", "store.hpp", "worker.hpp")
-    (folder / "sizes.cpp").write_text(
-        "".join(f"#include <ddlaunch/{name}>\n" for name in headers) +
-        "#include <cstdio>\nusing namespace ddlaunch;\nint main() {" +
-        "".join(f'std::printf("{name} %zu\\n", sizeof({name}));' for name in PUBLIC_TYPES) + "}")
-    checked("c++", "-std=c++17", f"-I{include}", "sizes.cpp", "-o", "sizes", cwd=folder)
-    return checked("./sizes", cwd=folder)
 
 
 @pytest.mark.parametrize("release", RELEASES)
@@ -289,10 +277,18 @@ def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path
     if subprocess.run(["git", "archive", "-o", tmp_path / "old.tar", release, "include"], cwd=ROOT).returncode != 0:
         pytest.skip(f"needs a git clone with the commit {release}")
     checked("tar", "-xf", "old.tar", cwd=tmp_path)
-    assert sizes_of_types(prefix / "include", tmp_path) == sizes_of_types(tmp_path / "include", tmp_path)
     (tmp_path / "train.cpp").write_text(TRAIN)
-    checked("c++", "-std=c++17", "-Iinclude", "train.cpp", library(prefix), "-o", "train", cwd=tmp_path)
-    expect_two_ranks(run, ddlaunch, tmp_path / "train", LD_LIBRARY_PATH=str(library(prefix).parent))
+    # To be linked with, the released library needs only its name and its symbols.
+    old = tmp_path / "libddlaunch_worker.so.0"
+    symbols = (ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split()
+    (tmp_path / "old.c").write_text("".join(f"void {name}(void) {{}}\n" for name in symbols))
+    checked("cc", "-shared", f"-Wl,-soname,{old.name}", "old.c", "-o", old, cwd=tmp_path)
+    checked("c++", "-std=c++17", "-Iinclude", "train.cpp", old, "-o", "train", cwd=tmp_path)
+    old.unlink()
+    refused = run([tmp_path / "train"], env={"LD_LIBRARY_PATH": str(library(prefix).parent)}).expect(127)
+    assert old.name in refused.err
+    old.symlink_to(library(prefix))
+    expect_two_ranks(run, ddlaunch, tmp_path / "train", LD_LIBRARY_PATH=str(tmp_path))
 
 
 def weaknesses(path):
@@ -314,7 +310,7 @@ def test_everything_installed_is_hardened(prefix):
     glibc = tuple(map(int, re.findall(r"\d+", os.confstr("CS_GNU_LIBC_VERSION"))))
     excused = set() if glibc >= (2, 36) and os.uname().machine == "x86_64" else {"packed relocations"}
     files = [path for path in prefix.rglob("*") if path.is_file() and path.read_bytes().startswith(b"\x7fELF")]
-    assert {"ddlaunch", "libddlaunch_worker.so.0", "ddlaunch-etcd.so"} <= {path.name for path in files}
+    assert {"ddlaunch", "libddlaunch_worker.so.1", "ddlaunch-etcd.so"} <= {path.name for path in files}
     for path in files:
         # A module may be too small to have a call that can be fortified.
         small = {"fortified"} if path.name.startswith("ddlaunch-") else set()

@@ -1,0 +1,91 @@
+"""The worker library's binary interface against the last release: layouts, enumerators and signatures, which abidiff
+reads from debug information. To change one of them takes a new SOVERSION in src/worker/CMakeLists.txt."""
+import re
+import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from harness.fixtures import ROOT, need
+from test_package import RELEASES, checked
+
+pytestmark = pytest.mark.release_only
+
+# Exceptions cross the interface without being in any signature.
+THROWN = """
+#include <ddlaunch/elastic.hpp>
+extern "C" void thrown(ddlaunch::StoreError, ddlaunch::EnvironmentError, ddlaunch::RoundBroken) {}
+"""
+
+# Programs have only pointers to these.
+OPAQUE = """
+[suppress_type]
+name_regexp = ^(ddl_round|ddl_store|ddlaunch::.*::(State|Connection))$
+"""
+
+
+def sources(tree):
+    """Those that define something public; the rest of the library may stay undefined."""
+    return [path.relative_to(tree) for path in sorted((tree / "src/worker").rglob("*.cpp"))
+            if re.search(r'^(namespace ddlaunch|extern "C")', path.read_text(), re.MULTILINE)]
+
+
+def build(tree, files):
+    def compile_one(path):
+        checked("c++", "-std=c++20", "-g", "-fPIC", "-Iinclude", "-Isrc", "-c", path, cwd=tree)
+
+    (tree / "thrown.cpp").write_text(THROWN)
+    with ThreadPoolExecutor(2) as pool:
+        list(pool.map(compile_one, [*files, "thrown.cpp"]))
+    symbols = (ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split()
+    (tree / "exports").write_text(f"{{ global: thrown; {'; '.join(symbols)}; local: *; }};")
+    checked("c++", "-shared", "-Wl,--version-script=exports", *sorted(tree.glob("*.o")), "-o", "library.so", cwd=tree)
+    return tree
+
+
+def compare(old, new):
+    (old / "opaque").write_text(OPAQUE)
+    return subprocess.run(["abidiff", "--fail-no-debug-info", "--no-default-suppression", "--leaf-changes-only",
+                           "--suppressions", old / "opaque", old / "library.so", new / "library.so"],
+                          capture_output=True, text=True, check=False)
+
+
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
+    need("abidiff")
+    tree = tmp_path_factory.mktemp("released")
+    archive = ["git", "archive", "-o", tree / "old.tar", RELEASES[-1], "include", "src"]
+    if subprocess.run(archive, cwd=ROOT, check=False).returncode != 0:
+        pytest.skip(f"needs a git clone with the commit {RELEASES[-1]}")
+    checked("tar", "-xf", "old.tar", cwd=tree)
+    return build(tree, sources(tree))
+
+
+@pytest.fixture(scope="module")
+def current(released, tmp_path_factory):
+    tree = tmp_path_factory.mktemp("current")
+    shutil.copytree(ROOT / "include", tree / "include")
+    shutil.copytree(ROOT / "src", tree / "src")
+    return build(tree, sources(tree))
+
+
+def test_nothing_released_has_changed(released, current):
+    done = compare(released, current)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_changes_that_keep_every_size_and_symbol_are_seen(released, current, tmp_path):
+    tree = shutil.copytree(current, tmp_path / "changed")
+    for name, old, new in [
+        ("include/ddlaunch/ddlaunch.h", "int node, nodes;", "int nodes, node;"),
+        ("include/ddlaunch/worker.hpp", "int rank = 0;\n    int world_size = 1;", "int world_size = 1, rank = 0;"),
+        ("include/ddlaunch/store.hpp", "    kUnsupported,", "    kNew, kUnsupported,"),
+        ("include/ddlaunch/ddlaunch.h", "int64_t delta", "int delta"),
+        ("src/worker/c_api.cpp", "int64_t delta", "int delta"),
+    ]:
+        (tree / name).write_text((tree / name).read_text().replace(old, new))
+    done = compare(released, build(tree, ["src/worker/c_api.cpp", "src/worker/world.cpp"]))
+    assert done.returncode != 0
+    for change in ("nodes' offset changed", "rank' offset changed", "kUnsupported' from value", "ddl_store_add"):
+        assert change in done.stdout, done.stdout + done.stderr
