@@ -21,7 +21,7 @@ extern "C" void thrown(ddlaunch::StoreError, ddlaunch::EnvironmentError, ddlaunc
 # Programs have only pointers to these.
 OPAQUE = """
 [suppress_type]
-name_regexp = ^(ddl_round|ddl_store|ddlaunch::.*::(State|Connection))$
+name_regexp = ^(ddl_round|ddl_store|ddl_checkpoints?|ddlaunch::.*::(State|Connection))$
 """
 
 
@@ -53,6 +53,7 @@ def compare(old, new):
 
 @pytest.fixture(scope="module")
 def released(tmp_path_factory):
+    """Its sources need libexpected-dev."""
     need("abidiff")
     tree = tmp_path_factory.mktemp("released")
     archive = ["git", "archive", "-o", tree / "old.tar", RELEASES[-1], "include", "src"]
