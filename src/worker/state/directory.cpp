@@ -96,7 +96,11 @@ Result<Image> CheckpointDirectory::read(const Stamp& stamp, const WaitLimit& lim
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
     if (file) {
         ::posix_fadvise(file.get(), 0, 0, POSIX_FADV_SEQUENTIAL);
-        return Image::read(file.get(), path, stamp, limit);
+        auto image = Image::read(file.get(), path, stamp, limit);
+        if (image && ::lseek(file.get(), 0, SEEK_END) > static_cast<off_t>(image->bytes().size())) {
+            return fail(path + " is longer than its header says");
+        }
+        return image;
     }
     if (errno != ENOENT) {
         throw_with_errno("cannot read " + path);
