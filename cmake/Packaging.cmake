@@ -6,7 +6,7 @@ endif()
 
 if(SKBUILD)
   # Something to train for whoever has only a package: the digits example, without Gloo.
-  set(sources checkpoint.cpp dataset.cpp group_by_store.cpp main.cpp model.cpp options.cpp trainer.cpp)
+  set(sources dataset.cpp main.cpp model.cpp options.cpp sum_by_store.cpp)
   list(TRANSFORM sources PREPEND examples/digits/)
   add_executable(ddlaunch-digits ${sources})
   target_link_libraries(ddlaunch-digits PRIVATE ddlaunch::worker_static ddl_options ddl_hardening)

@@ -3,11 +3,8 @@
 #include <cerrno>
 #include <cstring>
 #include <fstream>
-#include <numeric>
 #include <sstream>
 #include <stdexcept>
-
-#include "random.hpp"
 
 namespace digits {
 namespace {
@@ -56,23 +53,6 @@ Dataset load_dataset(const std::string& path) {
         throw std::runtime_error("data file " + path + ": no images to train on");
     }
     return data;
-}
-
-std::vector<std::size_t> epoch_order(std::size_t count, int epoch) {
-    std::vector<std::size_t> order(count);
-    std::iota(order.begin(), order.end(), std::size_t{0});
-    Random random(static_cast<std::uint64_t>(epoch) + 1);
-    for (std::size_t left = count; left > 1; --left) {
-        std::swap(order[left - 1], order[random.below(left)]);
-    }
-    return order;
-}
-
-Range share(Range whole, int rank, int size) {
-    const std::size_t count = whole.end - whole.begin;
-    const auto r = static_cast<std::size_t>(rank);
-    const auto n = static_cast<std::size_t>(size);
-    return {whole.begin + count * r / n, whole.begin + count * (r + 1) / n};
 }
 
 }  // namespace digits

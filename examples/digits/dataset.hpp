@@ -24,14 +24,4 @@ struct Dataset {
 // Throws std::runtime_error naming file and line.
 [[nodiscard]] Dataset load_dataset(const std::string& path);
 
-// The order in which `count` images are visited in an epoch: depends on nothing else.
-[[nodiscard]] std::vector<std::size_t> epoch_order(std::size_t count, int epoch);
-
-// The part of [begin, end) that is `rank`'s; parts differ by at most one in size and may be empty.
-struct Range {
-    std::size_t begin = 0;
-    std::size_t end = 0;
-};
-[[nodiscard]] Range share(Range whole, int rank, int size);
-
 }  // namespace digits

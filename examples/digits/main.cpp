@@ -1,106 +1,160 @@
 // Trains a small network on handwritten digits, data-parallel over the ranks that a launcher has started.
 //
 // Exit codes: 0 done, 1 something broke while training (a file, another rank), 2 bad flags or environment.
-#include <chrono>
-#include <csignal>
+#include <sys/stat.h>
+
+#include <algorithm>
 #include <cstdio>
-#include <cstdlib>
-#include <ddlaunch/elastic.hpp>
-#include <exception>
-#include <optional>
-#include <stdexcept>
+#include <ddlaunch/sampler.hpp>
+#include <ddlaunch/state.hpp>
+#include <thread>
 
-#include "checkpoint.hpp"
-#include "dataset.hpp"
-#include "group.hpp"
 #include "options.hpp"
-#include "trainer.hpp"
+#include "single_file.hpp"
+#include "sum.hpp"
 
+namespace digits {
 namespace {
 
-using namespace digits;
+// One round of stochastic gradient descent with momentum.
+struct Training {
+    const Options& options;
+    const Dataset& data;
+    ddlaunch::Round& round;
+    const ddlaunch::World& world = round.world();
+    std::chrono::milliseconds timeout{options.timeout_ms};
+    Sum sum = make_sum(round, timeout);
+    ddlaunch::Sampler sampler{data.training.size(), static_cast<std::uint64_t>(options.batch)};
+    Numbers parameters = initial_parameters();
+    Numbers momentum = Numbers(kParameters);
 
-State own_state(const Options& options) {
-    if (!options.checkpoint.empty()) {
-        if (auto saved = load_checkpoint(options.checkpoint)) {
-            return *saved;
+    void run() {
+        ddlaunch::Checkpoints checkpoints = resume();
+        if (world.rank == 0 && epochs_done() > 0) {
+            std::printf("going on after epoch %d with %d ranks\n", epochs_done(), world.world_size);
+        }
+        while (epochs_done() < options.epochs) {
+            double loss = 0;
+            do {
+                loss += step();
+            } while (!sampler.advance());
+            if (world.rank == 0) {
+                report_epoch(loss / static_cast<double>(data.training.size()));
+            }
+            if (!options.checkpoint.empty()) {
+                checkpoints.save(sampler.epoch(), parameters, momentum);
+            }
+            Numbers barrier(1);
+            sum(barrier);  // no node keeps an epoch that rank 0 has not reported
+            if (world.source == ddlaunch::WorldSource::kDdlaunch) {
+                checkpoints.keep(sampler.epoch(), parameters, momentum);
+            }
+        }
+        round.store().barrier("end " + std::to_string(world.restart_count), world.rank, world.world_size, timeout);
+        if (world.rank == 0) {
+            report_result();
         }
     }
-    return {0, initial_parameters(), Numbers(kParameters, 0.0)};
-}
 
-void append_loss(const std::string& path, int epoch, double loss) {
-    std::FILE* file = std::fopen(path.c_str(), "a");
-    if (file == nullptr || std::fprintf(file, "{\"epoch\": %d, \"loss\": %.12f}\n", epoch, loss) < 0 ||
-        std::fclose(file) != 0) {
-        throw std::runtime_error("loss log " + path + ": cannot be written");
-    }
-}
-
-void report_epoch(const Options& options, const State& state, double loss) {
-    std::printf("epoch %d/%d loss=%.6f\n", state.epochs_done, options.epochs, loss);
-    std::fflush(stdout);
-    if (!options.loss_log.empty()) {
-        append_loss(options.loss_log, state.epochs_done, loss);
-    }
-    if (!options.checkpoint.empty()) {
-        save_checkpoint(options.checkpoint, state);
-    }
-}
-
-// One round. `newest` is the state after the last epoch that this process knows to be reported; a round that breaks
-// within an epoch is taken up from there.
-void train(const Options& options, const Dataset& data, std::optional<State>& newest, Group& group) {
-    Trainer trainer(options, data, group);
-    trainer.start_from(newest ? *newest : own_state(options));
-    const bool speaks = group.rank() == 0;
-    if (speaks && trainer.state().epochs_done > 0) {
-        std::printf("going on after epoch %d with %d ranks\n", trainer.state().epochs_done, group.size());
-    }
-    while (trainer.state().epochs_done < options.epochs) {
-        const double loss = trainer.train_epoch();
-        if (speaks) {
-            report_epoch(options, trainer.state(), loss);
+    ddlaunch::Checkpoints resume() {
+        struct stat found {};
+        const bool is_file = ::stat(options.checkpoint.c_str(), &found) == 0 && S_ISREG(found.st_mode);
+        ddlaunch::Checkpoints checkpoints(round, options.checkpoint + (is_file ? ".d" : ""));
+        auto newest = checkpoints.load(timeout);
+        if (!newest && is_file && world.rank == 0) {
+            checkpoints.save(read_single_file(options.checkpoint, parameters, momentum), parameters, momentum);
         }
-        group.wait_for_all();  // if rank 0 dies before it has reported, nobody goes on without the report
-        newest = trainer.state();
+        if (newest || (newest = checkpoints.load(timeout))) {
+            newest->copy_to(parameters, momentum);
+            sampler.seek(newest->step() * data.training.size());
+        }
+        return checkpoints;
     }
-    const Score score = trainer.evaluate();
-    if (speaks) {
-        std::printf("accuracy=%.4f loss=%.9f ranks=%d\n", score.accuracy, score.loss, group.size());
-    }
-    group.leave();
-}
 
-void run(const Options& options, Group& group) {
-    const Dataset data = load_dataset(options.data);
-    std::optional<State> newest;
-    ddlaunch::run_elastic([&](ddlaunch::Round& round) {
-        group = Group();  // the one of the round before, whose ranks are gone
-        group = Group::of(round, std::chrono::milliseconds(options.timeout_ms));
-        train(options, data, newest, group);
-    });
-}
+    // Adds up gradients, not their averages, so the ranks' shares may differ in size. Returns the sum of the losses.
+    double step() {
+        Numbers sums = gradient(sampler.indices(world));
+        sum(sums);
+        for (std::size_t i = 0; i < kParameters; ++i) {
+            momentum[i] = options.momentum * momentum[i] + sums[i] / static_cast<double>(sampler.batch_size());
+            parameters[i] -= options.rate * momentum[i];
+        }
+        std::this_thread::sleep_for(std::chrono::milliseconds(options.step_delay_ms));
+        return sums.back();
+    }
+
+    // The gradient of these images, followed by their loss.
+    [[nodiscard]] Numbers gradient(const std::vector<std::uint64_t>& images) const {
+        const auto threads = std::clamp<std::size_t>(images.size(), 1, static_cast<std::size_t>(options.threads));
+        std::vector<Numbers> sums(threads, Numbers(kParameters + 1));
+        const auto work = [&](std::size_t thread) {
+            for (std::size_t i = thread; i < images.size(); i += threads) {
+                sums[thread].back() += add_gradient(parameters, data.training[images[i]], sums[thread]).loss;
+            }
+        };
+        std::vector<std::thread> others;
+        for (std::size_t thread = 1; thread < threads; ++thread) {
+            others.emplace_back(work, thread);
+        }
+        work(0);
+        for (std::size_t thread = 1; thread < threads; ++thread) {
+            others[thread - 1].join();
+            std::transform(sums[0].begin(), sums[0].end(), sums[thread].begin(), sums[0].begin(), std::plus<>());
+        }
+        return sums[0];
+    }
+
+    [[nodiscard]] int epochs_done() const {
+        return static_cast<int>(sampler.epoch());
+    }
+
+    void report_epoch(double loss) const {
+        std::printf("epoch %d/%d loss=%.6f\n", epochs_done(), options.epochs, loss);
+        std::fflush(stdout);
+        if (options.loss_log.empty()) {
+            return;
+        }
+        std::FILE* log = std::fopen(options.loss_log.c_str(), "a");
+        if (log == nullptr || std::fprintf(log, "{\"epoch\": %d, \"loss\": %.12f}\n", epochs_done(), loss) < 0 ||
+            std::fclose(log) != 0) {
+            throw std::runtime_error("loss log " + options.loss_log + ": cannot be written");
+        }
+    }
+
+    void report_result() const {
+        double right = 0;
+        double loss = 0;
+        for (const Image& image : data.held_out) {
+            const Outcome outcome = judge(parameters, image);
+            right += outcome.right ? 1 : 0;
+            loss += outcome.loss;
+        }
+        const auto count = static_cast<double>(data.held_out.size());
+        std::printf("accuracy=%.4f loss=%.9f ranks=%d\n", right / count, loss / count, world.world_size);
+    }
+};
 
 }  // namespace
+}  // namespace digits
 
 int main(int argc, char** argv) {
-    std::signal(SIGPIPE, SIG_IGN);  // a rank that died shows as an error of the exchange
-    Group group;
-    int code = 0;
+    ddlaunch::World world;
     try {
-        const Options options = parse_options(argc, argv);
+        const auto options = digits::parse_options(argc, argv);
         if (options.help) {
-            std::fputs(usage().c_str(), stdout);
-        } else {
-            run(options, group);
+            std::fputs(digits::usage().c_str(), stdout);
+            return 0;
         }
+        const auto data = digits::load_dataset(options.data);
+        ddlaunch::run_elastic([&](ddlaunch::Round& round) {
+            world = round.world();
+            digits::Training{options, data, round}.run();
+        });
     } catch (const std::invalid_argument& error) {
         std::fprintf(stderr, "digits: %s\n", error.what());
-        code = 2;
+        return 2;
     } catch (const std::exception& error) {
-        std::fprintf(stderr, "digits: rank %d of %d: %s\n", group.rank(), group.size(), error.what());
-        code = 1;
+        std::fprintf(stderr, "digits: rank %d of %d: %s\n", world.rank, world.world_size, error.what());
+        return 1;
     }
-    return code;
 }

@@ -3,8 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cmath>
-
-#include "random.hpp"
+#include <cstdlib>
 
 namespace digits {
 namespace {
@@ -61,14 +60,14 @@ Outcome outcome(const Activations& a, std::size_t digit) {
 
 Numbers initial_parameters() {
     Numbers p(kParameters, 0.0);
-    Random random(1797);
+    unsigned short seed[] = {1797, 0, 0};  // POSIX fixes this generator, so all machines start alike
     const double first = std::sqrt(6.0 / kPixels);
     const double second = std::sqrt(6.0 / kHidden);
     for (std::size_t i = 0; i < kHiddenBias; ++i) {
-        p[i] = first * random.symmetric();
+        p[i] = first * (2 * ::erand48(seed) - 1);
     }
     for (std::size_t i = kOutWeights; i < kOutBias; ++i) {
-        p[i] = second * random.symmetric();
+        p[i] = second * (2 * ::erand48(seed) - 1);
     }
     return p;
 }

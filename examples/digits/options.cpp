@@ -1,22 +1,22 @@
 #include "options.hpp"
 
+#include <unistd.h>
+
 #include <cerrno>
+#include <climits>
 #include <cstdlib>
-#include <filesystem>
-#include <functional>
-#include <map>
 #include <stdexcept>
-#include <system_error>
 
 namespace digits {
 namespace {
 
 std::string beside_program(const std::string& name) {
-    std::error_code ignored;
-    const auto program = std::filesystem::read_symlink("/proc/self/exe", ignored);
-    const auto beside = program.parent_path() / name;
-    const auto installed = program.parent_path().parent_path() / "share/ddlaunch" / name;
-    return (!exists(beside, ignored) && exists(installed, ignored) ? installed : beside).string();
+    char program[PATH_MAX] = "";
+    const std::string path = ::readlink("/proc/self/exe", program, sizeof program - 1) > 0 ? program : "";
+    const std::string folder = path.substr(0, path.rfind('/') + 1);
+    const std::string beside = folder + name;
+    const std::string installed = folder + "../share/ddlaunch/" + name;
+    return ::access(beside.c_str(), F_OK) != 0 && ::access(installed.c_str(), F_OK) == 0 ? installed : beside;
 }
 
 int whole_number(const std::string& flag, const std::string& text, int least) {
@@ -39,80 +39,45 @@ double fraction(const std::string& flag, const std::string& text, double below) 
     return value;
 }
 
-using Setter = std::function<void(const std::string& flag, const std::string& value)>;
-
-std::map<std::string, Setter> setters(Options& o) {
-    return {
-        {"--data",
-         [&o](const auto&, const auto& v) {
-             o.data = v;
-         }},
-        {"--checkpoint",
-         [&o](const auto&, const auto& v) {
-             o.checkpoint = v;
-         }},
-        {"--loss-log",
-         [&o](const auto&, const auto& v) {
-             o.loss_log = v;
-         }},
-        {"--epochs",
-         [&o](const auto& f, const auto& v) {
-             o.epochs = whole_number(f, v, 1);
-         }},
-        {"--batch",
-         [&o](const auto& f, const auto& v) {
-             o.batch = whole_number(f, v, 1);
-         }},
-        {"--threads",
-         [&o](const auto& f, const auto& v) {
-             o.threads = whole_number(f, v, 1);
-         }},
-        {"--step-delay-ms",
-         [&o](const auto& f, const auto& v) {
-             o.step_delay_ms = whole_number(f, v, 0);
-         }},
-        {"--timeout-ms",
-         [&o](const auto& f, const auto& v) {
-             o.timeout_ms = whole_number(f, v, 1);
-         }},
-        {"--rate",
-         [&o](const auto& f, const auto& v) {
-             o.rate = fraction(f, v, 100);
-         }},
-        {"--momentum",
-         [&o](const auto& f, const auto& v) {
-             o.momentum = fraction(f, v, 1);
-         }},
-    };
-}
-
 }  // namespace
 
 Options parse_options(int argc, char** argv) {
     Options options;
     options.data = beside_program("digits.csv");
-    const auto known = setters(options);
-    for (int i = 1; i < argc; ++i) {
-        std::string flag = argv[i];
-        if (flag == "-h" || flag == "--help") {
-            options.help = true;
-            return options;
-        }
-        const auto equals = flag.find('=');
-        const bool joined = equals != std::string::npos;
-        std::string value = joined ? flag.substr(equals + 1) : "";
-        flag = flag.substr(0, equals);
-        const auto found = known.find(flag);
-        if (found == known.end()) {
-            throw std::invalid_argument(flag + ": unknown flag; see --help");
-        }
-        if (!joined) {
-            if (++i == argc) {
+    for (int i = 1; i < argc && !options.help; ++i) {
+        const std::string word = argv[i];
+        const std::string flag = word.substr(0, word.find('='));
+        const auto value = [&]() -> std::string {
+            if (flag == word && ++i == argc) {
                 throw std::invalid_argument(flag + ": a value is missing");
             }
-            value = argv[i];
+            return flag == word ? argv[i] : word.substr(flag.size() + 1);
+        };
+        if (word == "-h" || word == "--help") {
+            options.help = true;
+        } else if (flag == "--data") {
+            options.data = value();
+        } else if (flag == "--checkpoint") {
+            options.checkpoint = value();
+        } else if (flag == "--loss-log") {
+            options.loss_log = value();
+        } else if (flag == "--epochs") {
+            options.epochs = whole_number(flag, value(), 1);
+        } else if (flag == "--batch") {
+            options.batch = whole_number(flag, value(), 1);
+        } else if (flag == "--threads") {
+            options.threads = whole_number(flag, value(), 1);
+        } else if (flag == "--step-delay-ms") {
+            options.step_delay_ms = whole_number(flag, value(), 0);
+        } else if (flag == "--timeout-ms") {
+            options.timeout_ms = whole_number(flag, value(), 1);
+        } else if (flag == "--rate") {
+            options.rate = fraction(flag, value(), 100);
+        } else if (flag == "--momentum") {
+            options.momentum = fraction(flag, value(), 1);
+        } else {
+            throw std::invalid_argument(flag + ": unknown flag; see --help");
         }
-        found->second(flag, value);
     }
     return options;
 }
@@ -120,7 +85,7 @@ Options parse_options(int argc, char** argv) {
 std::string usage() {
     return "digits: trains a small network on 8x8 images of handwritten digits, data-parallel over all ranks\n"
            "  --data FILE          images (default: digits.csv beside the program)\n"
-           "  --checkpoint FILE    written by rank 0 after each epoch; training goes on from it\n"
+           "  --checkpoint DIR     written by rank 0 after each epoch; training goes on from it\n"
            "  --loss-log FILE      one JSON line for each epoch, written by rank 0\n"
            "  --epochs N           default 30\n"
            "  --batch N            images of one step over all ranks, default 64\n"

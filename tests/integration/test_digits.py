@@ -3,6 +3,7 @@
 Ranks are started by hand around `ddlaunch store`, so that nobody but the program itself reacts."""
 import os
 import signal
+import struct
 
 import pytest
 
@@ -12,17 +13,17 @@ from harness.waiting import wait_until
 
 @pytest.fixture
 def ranks(run, ddlaunch, digits):
-    """ranks(n, flags for all or a list of flags for each): n ranks around one store."""
+    """ranks(n, flags for all or a list of flags for each): n ranks around one store, each a node of its own."""
     store = run([ddlaunch, "store", "--port", "0"])
     store.wait_for_text("listening on port", stream="out")
     port = store.out.split()[-1]
 
     def start(count, flags, leave_out=()):
         each = flags if flags and isinstance(flags[0], list) else [flags] * count
-        place = {"WORLD_SIZE": count, "LOCAL_WORLD_SIZE": count, "GROUP_RANK": 0, "GROUP_WORLD_SIZE": 1,
+        place = {"WORLD_SIZE": count, "LOCAL_WORLD_SIZE": 1, "LOCAL_RANK": 0, "GROUP_WORLD_SIZE": count,
                  "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": port}
         return [run([digits, *each[rank]], name=f"rank{rank}",
-                    env={n: str(v) for n, v in {**place, "RANK": rank, "LOCAL_RANK": rank}.items()})
+                    env={n: str(v) for n, v in {**place, "RANK": rank, "GROUP_RANK": rank}.items()})
                 for rank in range(count) if rank not in leave_out]
 
     return start
@@ -95,8 +96,23 @@ def test_newest_checkpoint_wins_wherever_it_is(ranks, run, digits, reference, tm
 def test_damaged_checkpoint_is_refused(run, digits, tmp_path, damage):
     training = Training(tmp_path, digits, epochs=1)
     run(training.command).expect(0, 30)
-    training.checkpoint.write_bytes(damage(training.checkpoint.read_bytes()))
+    saved = max(training.checkpoint.iterdir(), key=lambda path: path.stat().st_size)
+    saved.write_bytes(damage(saved.read_bytes()))
     one_line(run(training.command).expect(1, 10), str(training.checkpoint))
+
+
+def test_goes_on_from_a_single_file(ranks, run, digits, tmp_path):
+    """The released format. Its weights are zero here, so all ten digits are equally likely."""
+    saved, checksum = struct.pack("8sQ", b"digits01", 3) + bytes(2 * 2410 * 8), 0xcbf29ce484222325
+    for byte in saved:
+        checksum = (checksum ^ byte) * 0x100000001b3 % 2**64
+    file = tmp_path / "file"
+    file.write_bytes(saved + bytes(8))
+    one_line(run([digits, "--checkpoint", file]).expect(1, 10), str(file))
+    file.write_bytes(saved + struct.pack("Q", checksum))
+    first, _ = (one.expect(0, 30) for one in ranks(2, ["--epochs=4", "--rate=0", "--checkpoint", file]))
+    assert "going on after epoch 3 with 2 ranks\nepoch 4/4 loss=2.302585" in first.out
+    assert "going on after epoch 4" in run([digits, "--epochs=4", "--checkpoint", file]).expect(0, 30).out
 
 
 def test_killed_while_saving_leaves_a_whole_checkpoint(run, digits, tmp_path):
