@@ -123,7 +123,7 @@ void train(ddlaunch::Round& round, Model& model, int last, std::chrono::millisec
         model.weights.back() += 1;
         loss = sums.back();
     }
-    round.store().barrier("end", world.world_size);
+    round.store().barrier("end", world.rank, world.world_size);
     peers.close();
     std::printf("rank %d of %d, pid %d: done, loss %.6f after %d steps\n", world.rank, world.world_size,
                 static_cast<int>(::getpid()), static_cast<double>(loss), model.steps());

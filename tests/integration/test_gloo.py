@@ -20,6 +20,10 @@ def said(process, rank):
     return re.findall(rf"rank {rank}: (.*)", process.expect(0, 60).out)
 
 
+def test_without_a_launcher(run, probe):
+    assert said(run([probe, "sum"]), 0) == ["1"]
+
+
 def test_absent_rank_is_named_and_may_come_later(run, ddlaunch, probe):
     process = run(agent(ddlaunch, [probe, "again"], workers_here=4))
     for rank in (0, 2, 3):

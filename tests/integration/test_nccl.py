@@ -110,6 +110,15 @@ def test_fewer_devices_than_ranks(probe):
     assert said(shared) == {0: "1 sums, device 0", 1: "1 sums, device 1", 2: "1 sums, device 0"}
 
 
+def test_missing_gpu_is_told_at_once(run, ddlaunch):
+    """Neither the rank that keeps away nor the notice timeout of run_elastic, 10 s, is waited for."""
+    script = f'[ $RANK = 0 ] || exec sleep 60; exec {built(PROGRAMS, "nccl_elastic_stand_in")}'
+    process = run(agent(ddlaunch, ["/bin/sh", "-c", script], "--no-python", workers_here=2),
+                  env={"STAND_IN_CUDA_DEVICES": "0"})
+    process.wait_for_text("nccl_elastic: communicator world (rank 0 of 2): ", seconds=8)
+    assert "device" in process.expect(1).err
+
+
 class TestOnOneDevice(OnOneDevice):
     @pytest.fixture
     def programs(self):

@@ -22,3 +22,9 @@ class OnOneDevice:
     def test_a_round_aborts_its_communicators(self, run, ddlaunch, programs, one_device, tmp_path):
         process = survives(run, ddlaunch, tmp_path, [programs[0], "rounds", 4], faults=4, ranks=3, env=one_device)
         assert process.out.count("done after 4 restarts") == 3, process.describe()
+
+    def test_the_elastic_example(self, run, ddlaunch, programs, one_device):
+        alone = run([programs[1], 20], env=one_device).expect(0, 120)
+        shared = run(agent(ddlaunch, [programs[1], 20], workers_here=2), env=one_device).expect(0, 120)
+        losses = [float(loss) for loss in re.findall(r"loss ([\d.]+) after 20", alone.out + shared.out)]
+        assert losses == pytest.approx([losses[0]] * 3, abs=1e-4)

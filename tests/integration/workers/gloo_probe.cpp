@@ -8,7 +8,6 @@
 //                         argument of make_context: round or world
 #include <gloo/allreduce.h>
 #include <gloo/math.h>
-#include <unistd.h>
 
 #include <csignal>
 #include <cstdio>
@@ -112,7 +111,7 @@ void faults(ddlaunch::Round& round, int signal, int count, const std::string& fo
     const int turn = world.restart_count;
     const auto fail = [signal] {
         ddlaunch::expect_heartbeats(300ms);  // by which the agent notices a stopped process
-        ::kill(::getpid(), signal);
+        std::raise(signal);
     };
     round.store().barrier("here", world.world_size);
     if (turn < count && world.rank == turn % world.world_size) {
