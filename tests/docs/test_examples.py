@@ -167,7 +167,8 @@ def test_commands(page, block, folder, request):
 
 def test_cpp_compiles():
     """Each block is the body of a function. One file for all of them reads the headers once."""
-    blocks = [block for page in all_pages() for block in page.blocks if block.language == "cpp"]
+    blocks = [block for page in all_pages() for block in page.blocks
+              if block.language == "cpp" and "by" not in block.options]
     include = re.compile(r"^#include.*\n", re.MULTILINE)
     source = "".join(line for block in blocks for line in include.findall(block.text)) + READERS_CODE
     for number, block in enumerate(blocks):

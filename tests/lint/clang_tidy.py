@@ -67,7 +67,7 @@ def main() -> None:
     if named := {Path(word).resolve(strict=True) for word in sys.argv[1:]} - {top}:
         changed = {name: lines for name, lines in changed.items() if top / name in named}
     names = [name for name in tree.code_files(top, "src", "include", "tests", "examples")
-             if name in changed and name.suffix in {".cpp", ".hpp"}]
+             if name in changed and name.suffix in {".cpp", ".hpp"} and not tree.needs_libtorch(name)]
     print(f"{len(names)} changed files", flush=True)
     build = prepare(top)
     with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:

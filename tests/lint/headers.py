@@ -51,7 +51,7 @@ def main() -> None:
     jobs = []
     for name in tree.code_files(top, "src", "include"):
         needed = OPTIONAL.get(name.name) if name.parts[0] == "include" else None
-        if name.suffix not in {".hpp", ".h"} or is_first_in_its_source(top, name):
+        if name.suffix not in {".hpp", ".h"} or is_first_in_its_source(top, name) or tree.needs_libtorch(name):
             continue
         if needed and not has_header(needed):
             print(f"{name}: left out, {needed} is not installed")

@@ -14,7 +14,7 @@ import tree
 POSIX = re.compile(r"(sys|netinet|arpa|net|linux|asm)/.+|(unistd|fcntl|poll|pthread|signal|sched|dirent|netdb|ifaddrs|"
                    r"pwd|grp|termios|dlfcn|spawn|syslog|wait|sysexits)\.h")
 THIRD_PARTY = re.compile(r"(asio|CLI|spdlog|fmt|nlohmann|yaml-cpp|gloo|nccl|cuda_runtime_api|cuda|gtest|gmock|"
-                         r"benchmark|curl|openssl|hwloc)(/|\.h)|nccl\.h|asio\.hpp")
+                         r"benchmark|curl|openssl|hwloc|torch)(/|\.h)|nccl\.h|asio\.hpp")
 
 
 @dataclass
@@ -47,7 +47,7 @@ LAYERS = {
     "main.cpp": Layer({"base", "cli", "plan", "run", "net", "os"}),
     # dlfcn.h: a call that only newer NCCL libraries have is looked for at run time.
     "ddlaunch": Layer(headers={"dlfcn.h@nccl.hpp"}, libraries={"nccl@nccl*.hpp", "cuda_runtime_api@nccl*.hpp",
-                                                              "gloo@gloo.hpp"}),
+                                                              "gloo@gloo.hpp", "torch@c10d*.hpp"}),
 }
 
 # The core is told the time and draws no numbers; a log line there would be an effect nobody sees.

@@ -32,6 +32,11 @@ def files(top: Path) -> list[Path]:
     return sorted(name for name in set(names) if (top / name).is_file())
 
 
+def needs_libtorch(name: Path) -> bool:
+    """No build has flags for these; tests/interop/test_libtorch.py compiles them, with warnings as errors."""
+    return name.name in {"c10d.hpp", "c10d_store.hpp", "c10d_probe.cpp"} or name.parent == Path("examples/libtorch")
+
+
 def code_files(top: Path, *folders: str) -> list[Path]:
     return [name for name in files(top) if name.suffix in CODE_SUFFIXES and name.parts[0] in folders]
 

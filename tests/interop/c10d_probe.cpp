@@ -1,0 +1,111 @@
+// A worker for test_libtorch.py. libtorch's headers are slow to compile, so it contains the example as well.
+//
+//   gloo|nccl [STEPS]  the example
+//   dying N            the example's training; in each of N rounds a rank dies after 100 more steps
+//   faults SIGNAL N    in each of N rounds a rank raises SIGNAL, by turns while it connects and in a large all-reduce
+//   groups             a timeout, groups by colour, and the store adapter
+#include <ATen/record_function.h>
+
+#include <ddlaunch/c10d.hpp>
+#include <ddlaunch/progress.hpp>
+
+#define main example_main
+#include "../../examples/libtorch/train.cpp"
+#undef main
+
+namespace {
+
+using namespace std::chrono_literals;
+using namespace ddlaunch;  // must leave c10d:: unambiguous
+
+bool is_victim(const World& world, int faults) {
+    return world.restart_count < faults && world.rank == world.restart_count % world.world_size;
+}
+
+void dying(Round& round, Model& model, int deaths) {
+    if (is_victim(round.world(), deaths)) {
+        at::addThreadLocalCallback(
+            at::RecordFunctionCallback([](const at::RecordFunction& operation) -> std::unique_ptr<at::ObserverContext> {
+                static int steps = 0;
+                if (std::string_view(operation.name()) == "aten::square" && ++steps > 100) {  // once in each step
+                    std::raise(SIGKILL);
+                }
+                return nullptr;
+            }));
+    }
+    train(round, model, "gloo", 500);
+}
+
+int sum(c10d::Backend& group, int value, std::int64_t count = 1) {
+    std::vector<at::Tensor> tensors{at::full({count}, value, at::kInt)};
+    group.allreduce(tensors)->wait();
+    return tensors[0][0].item<int>();
+}
+
+void faults(Round& round, int signal, int count) {
+    const int turn = round.world().restart_count;
+    const auto fail_after = [&](std::chrono::microseconds delay) {
+        if (is_victim(round.world(), count)) {
+            std::thread([delay, signal] {
+                std::this_thread::sleep_for(delay);
+                expect_heartbeats(300ms);  // by which the agent notices a stopped process
+                std::raise(signal);
+            }).detach();
+        }
+    };
+    round.store().barrier("here", round.world().world_size);
+    if (turn % 2 == 1) {
+        fail_after(turn * 700us % 8ms);
+    }
+    const auto group = libtorch::make_gloo_group(round);
+    if (turn % 2 == 0) {
+        fail_after(100ms + turn * 7ms % 50ms);
+    }
+    while (round.world().restart_count < count) {
+        sum(*group, 1, 4'000'000);
+    }
+    std::printf("sum %d\n", sum(*group, 1));
+    round.store().barrier("done", round.world().world_size);
+}
+
+void groups(Round& round) {
+    const int rank = round.world().rank;
+    libtorch::Options options;
+    options.timeout = 1s;
+    round.store().barrier("here", round.world().world_size);
+    try {
+        static_cast<void>(rank == 1 || libtorch::make_gloo_group(round, options));
+    } catch (const StoreError& error) {
+        std::puts(error.what());
+    }
+    round.store().barrier("tried", round.world().world_size);
+    options.timeout = 60s;
+    options.colouring.own = Colour{rank == 0 ? Colour::kNoColour : 0, 0};
+    const auto group = libtorch::make_gloo_group(round, options);
+    std::printf("rank %d: sum %d\n", rank, group ? sum(*group, rank) : -1);
+
+    const auto store = libtorch::StoreAdapter(round.store().prefixed(std::to_string(rank)), 0ms).clone();
+    store->set("key", "1");
+    store->append("key", {'2'});
+    TORCH_CHECK(store->add("key", 1) == 13 && store->compareSet("key", "13", "x") == "x");
+    TORCH_CHECK(store->get_to_str("key") == "x" && store->getNumKeys() > 0);
+    TORCH_CHECK(store->deleteKey("key") && !store->check({"key"}));
+    round.store().barrier("done", round.world().world_size);
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    const std::vector<std::string> words(argv + 1, argv + argc);
+    if (words.at(0) == "dying") {
+        Model model;
+        run_elastic([&](Round& round) { dying(round, model, std::stoi(words.at(1))); });
+    } else if (words[0] == "faults") {
+        enable_stack_dumps(SIGUSR2);  // gdb would read libtorch for seconds
+        run_elastic([&](Round& round) { faults(round, std::stoi(words.at(1)), std::stoi(words.at(2))); });
+    } else if (words[0] == "groups") {
+        run_elastic(groups);
+    } else {
+        return example_main(argc, argv);
+    }
+}

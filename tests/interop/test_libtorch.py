@@ -1,0 +1,66 @@
+"""<ddlaunch/c10d.hpp> and examples/libtorch with the libtorch of the newest PyTorch wheel."""
+import os
+import re
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from harness.fixtures import ROOT
+from harness.launching import agent
+from harness.survivors import survives
+
+sys.path.append(str(ROOT / "tests/docs"))
+from pages import named_block
+
+pytestmark = [pytest.mark.release_only, pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
+FAULTS = int(os.environ.get("DDLAUNCH_CONNECT_FAULTS", "0"))
+
+
+@pytest.fixture(scope="module")
+def probe(ddlaunch, torch_python, tmp_path_factory):
+    """Compiled by the manual's command, unless C10D_PROBE_BIN names one."""
+    if "C10D_PROBE_BIN" in os.environ:
+        return os.environ["C10D_PROBE_BIN"]
+    folder, library = tmp_path_factory.mktemp("libtorch"), Path(ddlaunch).absolute().parent / "src/worker"
+    (folder / "examples").symlink_to(ROOT / "examples")
+    (folder / "ddlaunch.pc").write_text(f"Name: ddlaunch\nDescription: as built\nVersion: 0\n"
+                                        f"Cflags: -I{ROOT}/include -Wall -Wextra -Wshadow -Wconversion -Werror\n"
+                                        f"Libs: -L{library} -Wl,-rpath,{library} -lddlaunch_worker\n")
+    source = Path(__file__).with_name("c10d_probe.cpp")
+    (folder / "all.cpp").write_text(named_block("docs/LIBTORCH.md", "usage").text + f'#include "{source}"\n')
+    command = named_block("docs/LIBTORCH.md", "compile").text.replace("examples/libtorch/train.cpp", "all.cpp")
+    path = f"{Path(torch_python).parent}:{os.environ['PATH']}"
+    subprocess.run(["bash", "-ec", command], cwd=folder, check=True,
+                   env={**os.environ, "PATH": path, "PKG_CONFIG_PATH": str(folder)})
+    return folder / "train"
+
+
+def errors(process):
+    return [float(error) for error in re.findall(r"error ([\d.]+) after 500 steps", process.out)]
+
+
+def test_the_example_survives_kills_and_ends_like_one_process(run, ddlaunch, probe, tmp_path):
+    (alone,) = errors(run([probe, "gloo"]).expect(0, 60))
+    process = survives(run, ddlaunch, tmp_path, [probe, "dying", 3], faults=3, ranks=3)
+    assert 0.001 < alone < 0.2 and errors(process) == pytest.approx([alone] * 3, abs=1e-4)
+    starts = [int(step) for step in re.findall(r"rank 0 of 3 starts at step (\d+)", process.out)]
+    assert starts == pytest.approx([0, 100, 200, 300], abs=1)
+
+
+@pytest.mark.parametrize("fault, count", [(signal.SIGKILL, 4), (signal.SIGSTOP, 2)])
+def test_fault_in_connecting_or_in_a_transfer_costs_one_process(run, ddlaunch, probe, tmp_path, fault, count):
+    count = FAULTS or count
+    assert survives(run, ddlaunch, tmp_path, [probe, "faults", int(fault), count], count, 3).out.count("sum 3") == 3
+
+
+def test_absent_rank_colours_and_store(run, ddlaunch, probe):
+    said = run(agent(ddlaunch, [probe, "groups"], workers_here=3)).expect(0, 60).out
+    assert said.count("not made within 1000 ms: rank 1 of the world never came") == 2
+    assert dict(re.findall(r"rank (\d): sum (.*)", said)) == {"0": "-1", "1": "3", "2": "3"}
+
+
+def test_nccl_links_and_says_that_there_is_no_gpu(run, probe):
+    process = run([probe, "nccl"], env={"CUDA_VISIBLE_DEVICES": ""}).expect(1, 60)
+    assert "train: NCCL group world (rank 0 of 1): counting the devices: " in process.err
