@@ -21,6 +21,11 @@ void RaisedErrors::forget(int local_rank) {
     std::erase_if(entries_, [local_rank](const Entry& entry) { return entry.local_rank == local_rank; });
 }
 
+void RaisedErrors::on_caught(int local_rank) {
+    std::erase_if(entries_,
+                  [local_rank](const Entry& entry) { return entry.local_rank == local_rank && entry.passed_on; });
+}
+
 void RaisedErrors::on_round_stopped() {
     cause_known_ = true;
 }
@@ -30,7 +35,10 @@ void RaisedErrors::on_worker_ended(WorkerEnded& ended, Instant now) {
     const Words said = last_words(ended.message, ended.stderr_tail).kind;
     cause_known_ = cause_known_ || (!succeeded && said != Words::kPeerLost);
     for (const Entry& entry : entries_) {
-        if (entry.local_rank == ended.local_rank && entry.passed_on && !succeeded && now - entry.at <= kSlowestExit) {
+        // The peer that it has lost may be no rank at all, so the report is to have its words.
+        const bool unexplained = entry.origin == Origin::kPeer && ended.stopped && now - entry.at >= kLossLag;
+        if (entry.local_rank == ended.local_rank && (entry.passed_on || unexplained) && !succeeded &&
+            now - entry.at <= kSlowestExit) {
             ended.error_age = std::max(now - entry.at, ended.error_age.value_or(Duration::zero()));
             ended.ran_on = false;
             if (said == Words::kNoError) {

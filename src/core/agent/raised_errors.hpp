@@ -21,7 +21,7 @@ inline constexpr Duration kWaitWithoutText = std::chrono::seconds(2);
 class RaisedErrors {
 public:
     void on_raised(int local_rank, const wire::Raised& raised, Instant now);
-    void forget(int local_rank);  // it has caught its error
+    void on_caught(int local_rank);  // it calls run_elastic again; that call's error may have been heard already
     void on_round_stopped();
     void on_worker_ended(WorkerEnded& ended, Instant now);
 
@@ -38,6 +38,7 @@ private:
         Origin origin = Origin::kUnknown;
         bool passed_on = false;
     };
+    void forget(int local_rank);
     [[nodiscard]] std::optional<Instant> due_at(const Entry& entry) const;
 
     std::vector<Entry> entries_;  // earliest first, one for each worker

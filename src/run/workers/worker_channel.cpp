@@ -30,6 +30,7 @@ struct WorkerChannel::Worker {
     std::optional<os::SharedMemory> memory;
     int local_rank = -1;  // until its hello
     bool stays = false;
+    bool has_run_elastic = false;
 };
 
 WorkerChannel::WorkerChannel(net::Loop& loop, Sink sink) : loop_(loop), sink_(std::move(sink)), raised_timer_(loop) {
@@ -209,8 +210,9 @@ void WorkerChannel::hello(Worker& worker, const wire::WorkerHello& hello) {
         drop(worker.fd.get());
         return;
     }
-    if (std::exchange(worker.local_rank, local_rank) >= 0 && hello.stays) {
-        raised_.forget(local_rank);
+    worker.local_rank = local_rank;
+    if (hello.stays && std::exchange(worker.has_run_elastic, true)) {
+        raised_.on_caught(local_rank);
     }
     if (std::exchange(worker.stays, hello.stays) != hello.stays) {
         sink_(core::WorkerRegistered{local_rank, hello.stays});

@@ -133,7 +133,7 @@ int main() try {
     ddlaunch::enable_stack_dumps(SIGUSR2);
     ddlaunch::expect_heartbeats(std::chrono::milliseconds(number("LIMIT_MS")));
     reach("starting", World::from_environment());
-    ddlaunch::run_elastic(train);
+    ddlaunch::run_elastic(train, {std::chrono::hours(1)});  // no run may depend on this timeout
     if (doomed) {
         for (;;) {
             ::pause();

@@ -59,6 +59,24 @@ TEST_F(RaisedErrorsTest, AMistakeComesBeforeAnEarlierError) {
     EXPECT_FALSE(errors_.next_deadline());
 }
 
+TEST_F(RaisedErrorsTest, OnlyWhatWasPassedOnCanHaveBeenCaught) {
+    errors_.on_raised(0, {"no shard"}, start_);
+    errors_.on_caught(0);
+    EXPECT_THAT(errors_.take_due(start_ + 1s), ElementsAre(0));
+    errors_.on_caught(0);
+    EXPECT_EQ(end(0, 1, 2s).message, "");
+}
+
+TEST_F(RaisedErrorsTest, ALostPeerThatNothingExplainedIsReported) {
+    for (const auto waited : {10ms, 3000ms}) {
+        errors_.on_raised(0, {"data server: Connection refused"}, start_);
+        WorkerEnded ended;
+        ended.stopped = true;
+        errors_.on_worker_ended(ended, start_ + waited);
+        EXPECT_EQ(ended.message, waited == 10ms ? "" : "data server: Connection refused");
+    }
+}
+
 TEST_F(RaisedErrorsTest, WhatWasCaughtIsNoFailure) {
     errors_.on_raised(0, {"stop early"}, start_);
     errors_.on_raised(1, {"stop early"}, start_);
