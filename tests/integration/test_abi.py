@@ -6,7 +6,6 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-
 from harness.fixtures import ROOT, need
 from test_package import RELEASES, checked
 

@@ -1,4 +1,4 @@
-"""One rank of a training with run_elastic, Gloo, checkpoints and the sampler fails at a random moment. It must be named,
+"""One rank of a training with run_elastic, Gloo, checkpoints and a sampler fails at a random moment. It must be named,
 one restart must be enough, and every sample must count once, also where a node leaves before or after the fault.
 
 DDLAUNCH_FAULT_RUNS runs of each kind, with the seeds from DDLAUNCH_FAULT_FIRST on."""
@@ -11,7 +11,6 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
 import pytest
-
 from harness.fixtures import program
 from harness.launching import agent
 from harness.procfs import assert_nothing_left

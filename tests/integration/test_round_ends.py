@@ -3,7 +3,6 @@ import json
 import signal
 
 import pytest
-
 from harness.fixtures import program
 from harness.launching import agent
 

@@ -1,11 +1,12 @@
 """run_elastic: the training function is entered again, in the same process, when a peer has died."""
+from __future__ import annotations
+
 import ctypes
 import functools
 import gc
 import itertools
 import os
 import traceback
-from typing import List, Optional
 
 from . import _torch
 from ._library import OK, Abort, Error, Train, library, message_buffer, text_of
@@ -63,9 +64,9 @@ def copy_environment():
             os.environ[name] = value
 
 
-def chain_of(error: Optional[BaseException]) -> List[BaseException]:
+def chain_of(error: BaseException | None) -> list[BaseException]:
     """The exception and those that led to it, earliest first."""
-    chain: List[BaseException] = []
+    chain: list[BaseException] = []
     while error is not None and not any(error is known for known in chain):
         chain.insert(0, error)
         error = error.__cause__ or error.__context__

@@ -1,7 +1,8 @@
 """A process's place in its job, and the job's key-value store."""
+from __future__ import annotations
+
 import ctypes
 from dataclasses import dataclass, field
-from typing import Optional
 
 from ._library import NOT_FOUND, OK, Error, RawBytes, RawWorld, error_of, library, message_buffer, milliseconds, text_of
 
@@ -59,8 +60,7 @@ class Store:
         self._check(library.ddl_store_delete(self._handle, key.encode(), existed, milliseconds(timeout)))
         return existed.value != 0
 
-    def barrier(self, key: str, world_size: int, timeout: Optional[float] = None, *,
-                rank: Optional[int] = None) -> None:
+    def barrier(self, key: str, world_size: int, timeout: float | None = None, *, rank: int | None = None) -> None:
         """Until `world_size` callers have come; a key is good for one barrier. It may be tried again after Timeout.
 
         Either all callers give their `rank` or none does. With ranks, Timeout names those that are missing.
