@@ -248,7 +248,11 @@ void Agent::on_silence() {
 void Agent::on_lease_ran_out() {
     const bool job_is_over = outcome_ && !outcome_->over.without_quorum;
     const bool families = ending_ && ending_->families_have_grace() && !job_is_over;
-    if (!round_.workers().any_working() && !families) {
+    bool starting = false;  // a preloader's imports take seconds
+    for (int rank = 0; state_ == State::kInRound && rank < static_cast<int>(round_.workers().size()); ++rank) {
+        starting = starting || round_.workers().state(rank) == WorkerGroup::State::kNotStarted;
+    }
+    if (!round_.workers().any_working() && !families && !starting) {
         return;
     }
     context_.say(Severity::kWarning,

@@ -95,6 +95,20 @@ TEST(AgentLease, TheCoordinatorInThisProcessMayTakeALeaseBack) {
     EXPECT_EQ(agent.text(AgentHarness::ended(0, 9, true)).find("drop session"), std::string::npos);
 }
 
+TEST(AgentLease, EndsARoundWhoseWorkersHaveYetToStart) {
+    LeasedAgent agent;
+    agent.step(SessionUp{"", true});
+    agent.hear(wire::Welcome{"job", 0, {}});
+    agent.step(StorePrepared{40101});
+    agent.lease(1, seconds(1));
+    wire::Assignment round = LeasedAgent::assignment(1);
+    round.lease_beat = 2;
+    round.lease_limit = seconds(1);
+    EXPECT_THAT(agent.hear(round), HasSubstr("start"));
+    agent.advance(seconds(1));
+    EXPECT_THAT(agent.text(AgentTime{}), HasSubstr("sweep")) << "which calls the starts off";
+}
+
 TEST(AgentLease, LooksElsewhereWhenNobodyWelcomesIt) {
     LeasedAgent agent;
     agent.join();
