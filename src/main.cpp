@@ -17,6 +17,7 @@
 #include "run/hosts/orders.hpp"
 #include "run/launch.hpp"
 #include "run/own_address.hpp"
+#include "run/preload/preloader.hpp"
 #include "run/unable.hpp"
 
 namespace {
@@ -44,7 +45,8 @@ int perform(const cli::Launch& command, run::Orders& orders) {
         return exit_code;
     }
     plan = run::with_quick_name(std::move(*plan), read_small_file("/etc/hosts").value_or(""));
-    return command.dry_run ? run::print(plan::describe(*plan, facts)) : run::launch(*plan, std::move(orders.lifeline));
+    return command.dry_run ? run::print(plan::describe(*plan, facts, run::try_preload(*plan)))
+                           : run::launch(*plan, std::move(orders.lifeline));
 }
 
 }  // namespace

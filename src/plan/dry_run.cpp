@@ -315,7 +315,7 @@ std::string describe_python(const Program& program, const HostFacts& host) {
 
 }  // namespace
 
-std::string describe(const LaunchPlan& plan, const HostFacts& host) {
+std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::string& preload) {
     const std::vector<std::string>& inherited = host.environment;
     std::string text = "plan for " + printable(plan.node_name) + "\n" + describe_rendezvous(plan);
     text +=
@@ -328,6 +328,9 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host) {
     }
     text += line("program", command_line(plan.program.argv));
     text += describe_python(plan.program, host);
+    if (!preload.empty()) {
+        text += line("preload", preload);
+    }
     if (plan.test.when == NodeTest::kFirst) {
         text += line("test", "of the nodes, before the program; --test-fail-on=" + plan.test.fail_on);
     }

@@ -12,7 +12,7 @@
 
 namespace ddl::plan {
 
-// `host.environment` is what workers inherit.
-[[nodiscard]] std::string describe(const LaunchPlan& plan, const HostFacts& host);
+// `host.environment` is what workers inherit. `preload`: what a trial of the imports has shown; empty: none was made.
+[[nodiscard]] std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::string& preload = "");
 
 }  // namespace ddl::plan

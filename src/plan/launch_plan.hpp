@@ -108,6 +108,11 @@ struct Program {
     std::string target{};           // of argv: what is run, a script, module or program
 };
 
+struct PreloadPlan {
+    bool allowed = true;
+    std::string modules;  // between commas; empty: those that the program begins with
+};
+
 struct LogPlan {
     std::string directory;           // empty: no files
     std::vector<Streams> redirects;  // by local rank: to files (tee included)
@@ -180,6 +185,7 @@ struct LaunchPlan {
     std::string role = "default";
     std::string node_name;  // host name for people; never used to find anybody
     Program program;
+    PreloadPlan preload;
     TestPlan test;
     Supervision supervision;
     LogPlan logs;

@@ -13,6 +13,7 @@
 #include "plan/flags/log_level.hpp"
 #include "plan/flags/typed_variables.hpp"
 #include "plan/node_test.hpp"
+#include "plan/program/preload.hpp"
 #include "plan/program/program_choice.hpp"
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
@@ -83,7 +84,11 @@ void plan_workers(Asked& asked, const HostFacts& host, const Requested& requeste
     if (!asked.text(Flag::kRole).empty()) {
         plan.role = asked.text(Flag::kRole);
     }
+    plan.preload = asked.value(Flag::kPreload, PreloadPlan{}, parse_preload);
     plan.program = choose_program(asked, host);
+    if (plan.program.python_source.empty() && !plan.preload.modules.empty()) {
+        asked.note_no_effect(Flag::kPreload);
+    }
     plan.rendezvous.command_digest = command_digest(plan.program);
     if (std::string note = note_of_idle_environment(plan.program, host); !note.empty()) {
         plan.notes.push_back(std::move(note));

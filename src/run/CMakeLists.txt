@@ -16,3 +16,22 @@ extern constexpr std::string_view kStatusPage = R"page(@page@)page";
 }
 ]])
 target_sources(ddl_run PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/status_page.cpp)
+
+# The preloader is one argument of `python -c`: the texts of its modules, then the program that unpacks them.
+file(GLOB modules CONFIGURE_DEPENDS preload/python/*.py)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${modules} preload/unpack.py)
+set(texts "")
+foreach(module ${modules})
+  file(READ ${module} text)
+  cmake_path(GET module FILENAME name)
+  string(APPEND texts "'${name}': r'''${text}''',\n")
+endforeach()
+file(READ preload/unpack.py unpack)
+file(CONFIGURE OUTPUT preloader_source.cpp @ONLY CONTENT [[
+#include <string_view>
+namespace ddl::run {
+extern constexpr std::string_view kPreloaderSource = R"python(@unpack@
+unpack({@texts@}))python";
+}
+]])
+target_sources(ddl_run PRIVATE ${CMAKE_CURRENT_BINARY_DIR}/preloader_source.cpp)

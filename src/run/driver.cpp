@@ -92,6 +92,7 @@ int Driver::run() {
     if (parts_.lifeline) {
         lifeline_watch_ = loop_.watch_readable(parts_.lifeline.get(), [this] { lifeline_ready(); });
     }
+    workers_.preload([this](LogLevel level, const std::string& text) { console_.say(level, text); });
     open_views();
     rendezvous_.begin();
     work();

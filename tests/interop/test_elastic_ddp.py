@@ -7,6 +7,7 @@ import pytest
 
 from harness.fixtures import DDP_SCRIPT, Reference, Training, assert_same_curve, python_package, result_of
 from harness.launching import agent, wait_for_workers
+from harness.preloading import preloaded
 from harness.procfs import assert_nothing_left, read, workers
 from harness.waiting import wait_until
 
@@ -36,4 +37,16 @@ def test_survivors_train_on(run, ddlaunch, torch_python, tmp_path, mark):
     curve, alone = Reference(tmp_path, [torch_python, DDP_SCRIPT])(epochs=EPOCHS)
     assert_same_curve(training.losses(), curve)
     assert result_of(launcher.out)["loss"] == pytest.approx(alone["loss"], abs=1e-4)
+    assert_nothing_left(mark)
+
+
+def test_the_replacement_is_a_fork(run, ddlaunch, torch_python, tmp_path, mark):
+    script = DDP_SCRIPT.with_name("train_elastic.py")
+    training = Training(tmp_path, [torch_python, script], epochs=EPOCHS, step_delay_ms=10)
+    launcher = run(agent(ddlaunch, training.command, "--max-restarts=1", "--restart-grace=20", "--events=events"),
+                   env={"PYTHONPATH": python_package()})
+    wait_until(lambda: training.epochs_done() >= 1, "an epoch is done", 120)
+    os.kill(workers(mark, VICTIM), signal.SIGKILL)
+    launcher.expect(0, 120)
+    assert (training.epochs_done(), preloaded(tmp_path / "events")) == (EPOCHS, [1, 1, 1])
     assert_nothing_left(mark)

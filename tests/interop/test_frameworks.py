@@ -3,6 +3,7 @@ import json
 from pathlib import Path
 
 import pytest
+from harness.preloading import preloaded
 
 SCRIPTS = Path(__file__).parent / "scripts"
 # PyTorch's own Adam: DeepSpeed's is compiled first, which takes minutes.
@@ -29,10 +30,39 @@ def assert_trained(told, local_ranks):
         assert one["losses"][1] < 0.1 * one["losses"][0]
 
 
-def test_deepspeed_trains(run, ddlaunch, deepspeed_python, tmp_path):
-    process = run(deepspeed_command(ddlaunch, tmp_path, "--num_gpus", "2"),
-                  env={"PYTHON_EXEC": deepspeed_python, "DS_ACCELERATOR": "cpu"}).expect(0, 120)
-    assert_trained(said_by_ranks([process]), [0, 1])
+@pytest.fixture
+def both_ways(run, tmp_path):
+    """What two ranks say as forks of the preloader, and what they say when started as usual."""
+
+    def launch(command, **variables):
+        variables.update(DDL_EVENTS=str(tmp_path / "events"), DDL_LOG_LEVEL="debug")
+        processes = [run(command, env={**variables, "DDL_PRELOAD": mode}).expect(0, 120) for mode in ("auto", "off")]
+        assert preloaded(tmp_path / "events") == [1, 1, 0, 0], processes[0].describe()
+        assert "; no more: " not in processes[0].err
+        return [said_by_ranks([process]) for process in processes]
+
+    return launch
+
+
+def test_ddp_trains_and_draws_its_own_numbers(both_ways, ddlaunch, torch_python):
+    forks, usual = both_ways([ddlaunch, "--nproc-per-node=2", SCRIPTS / "ddp_draws.py"], PYTHON_EXEC=torch_python,
+                             OMP_NUM_THREADS="2")
+    assert len({number for told in forks + usual for number in told.pop("unseeded")}) == 12
+    assert forks == usual
+
+
+def test_accelerate_trains(both_ways, ddlaunch, accelerate_python):
+    forks, usual = both_ways([ddlaunch, "--nproc-per-node=2", SCRIPTS / "accelerate_train.py"],
+                             PYTHON_EXEC=accelerate_python)
+    assert [told["rank"] for told in forks] == [0, 1]
+    assert forks == usual
+
+
+def test_deepspeed_trains(both_ways, ddlaunch, deepspeed_python, tmp_path):
+    forks, usual = both_ways(deepspeed_command(ddlaunch, tmp_path, "--num_gpus", "2"), PYTHON_EXEC=deepspeed_python,
+                             DS_ACCELERATOR="cpu")
+    assert_trained(forks, [0, 1])
+    assert forks == usual
 
 
 def test_deepspeed_trains_on_two_hosts(cluster, ddlaunch, deepspeed_python, tmp_path):
@@ -48,14 +78,17 @@ def test_deepspeed_trains_on_two_hosts(cluster, ddlaunch, deepspeed_python, tmp_
     assert_trained(said_by_ranks(agents), [0, 0])
 
 
-def test_megatron_builds_its_grid(cluster, ddlaunch, deepspeed_python):
-    """On two hosts, with the flags of Megatron-LM's own example scripts."""
+def test_megatron_builds_its_grid(cluster, ddlaunch, deepspeed_python, tmp_path):
+    """On two hosts, with the flags of Megatron-LM's own example scripts. Only the first host preloads."""
     command = [ddlaunch, "torchrun", "--nproc_per_node", "2", "--nnodes", "2", "--master_addr", "h0",
                "--master_port", "6000"]
     agents = [host.run([*command, "--node_rank", str(rank), str(SCRIPTS / "megatron_grid.py")],
-                       env={"PYTHON_EXEC": deepspeed_python}) for rank, host in enumerate(cluster(2))]
+                       env={"PYTHON_EXEC": deepspeed_python, "DDL_EVENTS": str(tmp_path / f"{host.name}.events"),
+                            "DDL_PRELOAD": "off" if rank else "torch,torch._dynamo"})
+              for rank, host in enumerate(cluster(2))]
     for process in agents:
         process.expect(0, 120)
+    assert [preloaded(tmp_path / f"{name}.events") for name in ("h0", "h1")] == [[1, 1], [0, 0]]
     assert said_by_ranks(agents) == [
         {"rank": 0, "joined": True, "tensor": [0, 1], "pipeline": [0, 2]},
         {"rank": 1, "joined": True, "tensor": [1, 1], "pipeline": [0, 4]},

@@ -48,6 +48,8 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
     {Flag::kRunPath, "run-path", '\0', "", kWorkers, kUsed, kTorchrun, "run the script with Python, whatever its name"},
     {Flag::kPython, "python", '\0', "FILE", kWorkers, kUsed, kOursTyped,
      "what runs scripts and modules [the first Python in PATH]"},
+    {Flag::kPreload, "preload", '\0', "MODULES", kWorkers, kUsed, kOurs,
+     "import once, then fork the workers: auto, off or a list [auto]"},
     {Flag::kRole, "role", '\0', "NAME", kWorkers, kUsed, kTorchrun, "role of this node's workers [default]"},
     {Flag::kVirtualLocalRank, "virtual-local-rank", '\0', "", kWorkers, kUsed, kTorchrun,
      "LOCAL_RANK=0 and one visible GPU for each worker"},
@@ -132,7 +134,7 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
     {Flag::kTestFailOn, "test-fail-on", '\0', "error|warning|never", kThisCommand, kUsed, kOurs,
      "which findings about the nodes fail that test [error]"},
     {Flag::kDryRun, "dry-run", '\0', "", kThisCommand, kUsed, kOursTyped,
-     "print the plan and each worker's environment; start nothing"},
+     "print the plan and each worker's environment; start no worker"},
     {Flag::kVersion, "version", '\0', "", kThisCommand, kUsed, kOursTyped, "print the version"},
     {Flag::kHelp, "help", 'h', "", kThisCommand, kUsed, kTorchrunTyped, "print this"},
     {Flag::kPrintCompatibility, "print-compatibility", '\0', "", kHidden, kUsed, kOursTyped,
@@ -231,9 +233,9 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr std::array kInFullOnly = {Flag::kTestFirst,  Flag::kTestFailOn,  Flag::kMetricsPort, Flag::kStatusPage,
-                                    Flag::kNoLiveLine, Flag::kVerbose,     Flag::kLogLevel,    Flag::kDebugLog,
-                                    Flag::kKeepLogs,   Flag::kGatherEvents};
+constexpr std::array kInFullOnly = {Flag::kTestFirst,  Flag::kTestFailOn,   Flag::kMetricsPort, Flag::kStatusPage,
+                                    Flag::kNoLiveLine, Flag::kVerbose,      Flag::kLogLevel,    Flag::kDebugLog,
+                                    Flag::kKeepLogs,   Flag::kGatherEvents, Flag::kPreload};
 
 constexpr bool in_order() {
     for (std::size_t i = 0; i < kFlagCount; ++i) {

@@ -36,6 +36,7 @@ enum class Flag : std::uint8_t {
     kNoPython,
     kRunPath,
     kPython,
+    kPreload,
     kRole,
     kVirtualLocalRank,
     kDevices,

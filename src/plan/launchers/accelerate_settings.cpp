@@ -266,7 +266,7 @@ constexpr std::array kSettings = {
     key("tpu_env", "", kList, kNoEffect, "for TPUs"),
     key("command_file", "FILE", kText, kNoEffect, "for TPUs"),
     key("commands", "", kList, kNoEffect, "for TPUs"),
-    flag("dry_run", "", kSwitch, kBetter, "ours: print the plan and start nothing"),
+    flag("dry_run", "", kSwitch, kBetter, "ours: print the plan and start no worker"),
     flag("help", "", kSwitch, kSame, "print this", 'h'),
 };
 

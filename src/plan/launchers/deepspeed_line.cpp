@@ -71,7 +71,7 @@ constexpr std::array kFlags = {
                 "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
     ForeignFlag{"max_elastic_nodes", "", '\0', "N", kRefused,
                 "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
-    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
+    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start no worker"},
     ForeignFlag{"help", "", 'h', "", kSame, "print this"},
 };
 

@@ -83,7 +83,7 @@ constexpr std::array kFlags = {
     ForeignFlag{"host_discovery_script", "", '\0', "FILE", kRefused, kElastic},
     ForeignFlag{"check_build", "cb", '\0', "", kRefused, kOwn},
     ForeignFlag{"version", "", 'v', "", kRefused, kOwn},
-    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start nothing"},
+    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start no worker"},
     ForeignFlag{"help", "", 'h', "", kSame, "print this"},
 };
 

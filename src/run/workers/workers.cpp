@@ -16,6 +16,7 @@
 #include "plan/launchers/horovod_environment.hpp"
 #include "plan/node_test.hpp"
 #include "plan/worker_environment.hpp"
+#include "run/preload/preloader.hpp"
 #include "run/workers/python_stack.hpp"
 
 namespace ddl::run {
@@ -113,8 +114,23 @@ Workers::Workers(net::Loop& loop, const plan::LaunchPlan& plan, std::string nonc
 
 Workers::~Workers() = default;
 
+void Workers::preload(std::function<void(LogLevel, const std::string&)> say) {
+    if (plan_.program.python_source.empty() || plan_.test.when == plan::NodeTest::kOnly) {
+        return;
+    }
+    const auto tell = [this, say = std::move(say)](const PreloadNews& news) {
+        const bool disappoints = !plan_.preload.modules.empty() && !news.why.empty();
+        if (disappoints || plan_.log_level == LogLevel::kDebug) {
+            pump_.end_line();
+        }
+        say(disappoints ? LogLevel::kWarning : LogLevel::kDebug, "preloaded " + news.text());
+    };
+    preloader_ = std::make_unique<Preloader>(loop_, plan_, nonce_, descriptor_limit_, tell);
+}
+
 void Workers::start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept) {
     std::erase_if(workers_, [&](const Worker& worker) { return worker.reaped || !contains(kept, worker.local_rank); });
+    call_off_starts();
     told_.clear();
     interfaces_.clear();
     generation_ = assignment.generation.number();
@@ -130,15 +146,53 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
         }
     }
     pump_.prepare(fresh);
+    const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round();
     for (int local_rank = 0; local_rank < plan_.workers; ++local_rank) {
         plan::RankPlace place = place_of(assignment, job_id, local_rank);
         place.agent_socket = channel_.path();
         if (contains(kept, local_rank)) {
             keep_one(place);
-        } else if (!start_one(place)) {
+        } else if (std::optional<Start> one = prepare_one(place); one && forks) {
+            awaited_.push_back(std::move(*one));
+        } else if (!one || !start_one(*one)) {
             return;
         }
     }
+    if (forks) {
+        fork_awaited();
+    }
+    count_kills_soon();
+}
+
+void Workers::fork_awaited() {
+    std::vector<os::SpawnRequest> requests;
+    for (const Start& one : awaited_) {
+        requests.push_back(one.request);
+    }
+    preloader_->fork(std::move(requests), [this](std::vector<os::Child> children) {
+        const std::vector<Start> starts = std::exchange(awaited_, {});
+        count_kills_soon();
+        for (std::size_t i = 0; i < starts.size(); ++i) {  // those that run already, before anything can fail
+            if (children[i].pidfd) {
+                static_cast<void>(start_one(starts[i], {children[i].pid, std::move(children[i].pidfd)}));
+            }
+        }
+        for (std::size_t i = 0; i < starts.size(); ++i) {
+            if (children[i].pid < 0 && !start_one(starts[i])) {
+                return;
+            }
+        }
+    });
+}
+
+void Workers::call_off_starts() {
+    if (preloader_) {
+        preloader_->cancel();
+        awaited_.clear();
+    }
+}
+
+void Workers::count_kills_soon() {
     count_kills_.start(kBeforeAnyKill, [this] { oom_.begin_round(); });
 }
 
@@ -165,6 +219,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
 
 void Workers::break_round(const std::vector<int>& local_ranks, const std::string& why) {
     channel_.stop_round();
+    call_off_starts();
     release_steps();
     for (Worker& worker : workers_) {
         if (contains(local_ranks, worker.local_rank) && !worker.reaped && !os::is_ending(worker.child.pid)) {
@@ -174,12 +229,11 @@ void Workers::break_round(const std::vector<int>& local_ranks, const std::string
     }
 }
 
-bool Workers::start_one(const plan::RankPlace& place_without_files) {
-    plan::RankPlace place = place_without_files;
+std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
     Result<WorkerStreams> streams = pump_.open(place);
     if (!streams) {
         sink_(core::StartFailed{place.local_rank, streams.error().message, EIO});
-        return false;
+        return std::nullopt;
     }
     place.error_file = streams->error_file;
     os::SpawnRequest request;
@@ -203,21 +257,29 @@ bool Workers::start_one(const plan::RankPlace& place_without_files) {
         request.cpus = plan_.placements[index].cpus;
         request.memory = memory_policy(plan_.placements[index]);
     }
-    auto child = os::spawn(request);
+    return Start{place.local_rank, serial, std::move(*streams), std::move(request)};
+}
+
+bool Workers::start_one(const Start& start, os::Child forked) {
+    const bool is_fork = forked.pid > 0;
+    auto child = is_fork ? Expected<os::Child, os::SpawnFailure>(std::move(forked)) : os::spawn(start.request);
     if (!child) {
-        sink_(core::StartFailed{place.local_rank, child.error().text(), child.error().error});
+        sink_(core::StartFailed{start.local_rank, child.error().text(), child.error().error});
         return false;
     }
     guard_.note_session(child->pid);
-    events_.write("worker_exec", {{"local_rank", place.local_rank}, {"rank", place.rank}, {"pid", child->pid}});
+    events_.write("worker_exec", {{"local_rank", start.local_rank},
+                                  {"rank", base_rank_ + start.local_rank},
+                                  {"pid", child->pid},
+                                  {"preloaded", is_fork ? 1 : 0}});
     Worker& worker = workers_.emplace_back();
-    worker.local_rank = place.local_rank;
-    worker.serial = serial;
-    worker.error_file = place.error_file;
-    worker.log_file = streams->stderr_log;
+    worker.local_rank = start.local_rank;
+    worker.serial = start.serial;
+    worker.error_file = start.streams.error_file;
+    worker.log_file = start.streams.stderr_log;
     worker.child = std::move(*child);
-    worker.watch = loop_.watch_readable(worker.child.pidfd.get(), [this, serial] { ended(serial); });
-    sink_(core::WorkerStarted{place.local_rank, worker.child.pid});
+    worker.watch = loop_.watch_readable(worker.child.pidfd.get(), [this, serial = start.serial] { ended(serial); });
+    sink_(core::WorkerStarted{start.local_rank, worker.child.pid});
     return true;
 }
 
@@ -301,6 +363,7 @@ void Workers::release_steps() {
 void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded) {
     if (!forwarded) {
         channel_.stop_round();
+        call_off_starts();
         release_steps();
     }
     for (Worker& worker : workers_) {
@@ -393,6 +456,9 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
     if (files_.pid() > 0) {
         query.spared.push_back(files_.pid());
     }
+    if (preloader_ && preloader_->pid() > 0) {
+        query.spared.push_back(preloader_->pid());
+    }
     query.told = told_;
     for (const Worker& worker : workers_) {
         if (worker.reaped && (local_ranks == nullptr || contains(*local_ranks, worker.local_rank))) {
@@ -404,6 +470,7 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
 }
 
 void Workers::sweep(int signal, const std::vector<int>& at_once) {
+    call_off_starts();
     const os::FamilyQuery all = families(nullptr);
     if (os::reap_strangers(all.spared) == 0) {
         sink_(core::Swept{0, true, ""});

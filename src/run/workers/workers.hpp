@@ -30,6 +30,8 @@
 
 namespace ddl::run {
 
+class Preloader;
+
 class Workers {
 public:
     using Sink = std::function<void(core::AgentEvent)>;
@@ -39,6 +41,9 @@ public:
             WorkerChannel& channel, Sink sink);
     ~Workers();
 
+    // Begins a Python program's imports, ahead of the first round. start() may then return before its workers run;
+    // whatever ends the round calls them off.
+    void preload(std::function<void(LogLevel, const std::string&)> say);
     // Tells the `kept` local ranks their place and starts the others; stops at the first that cannot be started.
     void start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept = {});
     // What they do from now on is what they were asked for, as after a signal.
@@ -78,7 +83,19 @@ private:
         Instant kept_at{};       // what it said before was of another round
     };
 
-    [[nodiscard]] bool start_one(const plan::RankPlace& place);
+    struct Start {
+        int local_rank = 0;
+        int serial = 0;
+        WorkerStreams streams;
+        os::SpawnRequest request;
+    };
+
+    [[nodiscard]] std::optional<Start> prepare_one(plan::RankPlace place);
+    // Takes `forked` as the worker if it has a pid, else spawns one.
+    [[nodiscard]] bool start_one(const Start& start, os::Child forked = {});
+    void fork_awaited();
+    void call_off_starts();
+    void count_kills_soon();
     void release_steps();
     void keep_one(const plan::RankPlace& place);
     void ended(int serial);
@@ -110,6 +127,8 @@ private:
     int cgroup_directory_ = -1;
     os::OomWatch oom_;
     int next_serial_ = 1;
+    std::unique_ptr<Preloader> preloader_;  // null unless Python runs the program
+    std::vector<Start> awaited_;            // from the preloader
 };
 
 }  // namespace ddl::run

@@ -1,0 +1,160 @@
+#include "plan/program/preload.hpp"
+
+#include <algorithm>
+#include <set>
+
+#include "base/text.hpp"
+#include "plan/config/env_file.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/launchers/horovod_environment.hpp"
+#include "plan/program/python_call.hpp"
+#include "plan/quoted.hpp"
+#include "plan/worker_environment.hpp"
+
+namespace ddl::plan {
+namespace {
+
+bool is_listed(std::string_view list, std::string_view word) {
+    const std::vector<std::string_view> words = split(list, ',');
+    return std::find(words.begin(), words.end(), word) != words.end();
+}
+
+bool begins_with_heavy(std::string_view text) {
+    return is_listed(kHeavyPackages, text.substr(0, text.find_first_of(". ;#")));
+}
+
+// A glance that saves other scripts the start of an interpreter.
+bool imports_heavy(std::string_view source) {
+    for (const std::string_view line : split(source, '\n')) {
+        if (line.starts_with("import ") || line.starts_with("from ")) {
+            for (const std::string_view name : split(line.substr(line.find(' ')), ',')) {
+                if (begins_with_heavy(trim(name))) {
+                    return true;
+                }
+            }
+        }
+    }
+    return false;
+}
+
+bool looks_heavy(const PythonCall& call, std::string_view python_path, const ReadBeginning& read) {
+    if (call.kind == PythonCall::Kind::kScript) {
+        return imports_heavy(read(call.target));
+    }
+    std::string file = "/" + call.target;
+    std::replace(file.begin(), file.end(), '.', '/');
+    const std::string folders = ".:" + std::string(python_path);
+    for (const std::string_view folder : split(folders, ':')) {
+        for (const char* ending : {".py", "/__main__.py"}) {
+            if (!folder.empty() && imports_heavy(read(std::string(folder) + file + ending))) {
+                return true;
+            }
+        }
+    }
+    return begins_with_heavy(call.target);
+}
+
+// Compares rank 0 of one round with each worker of a round that has nothing in common with it.
+PreloadEnvironment divide_environment(const LaunchPlan& plan, const std::vector<std::string>& inherited) {
+    const std::vector<Variable> first = worker_environment(plan, {}, inherited);
+    RankPlace other;
+    other.generation = 1;
+    other.master_port = 1;
+    other.restart_count = other.rank = other.group_rank = other.role_rank = other.state_source = 1;
+    other.world_size = other.group_world_size = other.role_world_size = 2;
+    other.master_addr = other.error_file = other.job_id = other.agent_socket = "other";
+    std::set<std::string> varying = {std::string(kGlooInterface)};
+    for (; other.local_rank < plan.workers; ++other.local_rank) {
+        for (const Variable& variable : worker_environment(plan, other, inherited)) {
+            if (std::find(first.begin(), first.end(), variable) == first.end()) {
+                varying.insert(variable.name);
+            }
+        }
+    }
+    PreloadEnvironment environment{{}, {varying.begin(), varying.end()}};
+    for (const Variable& variable : first) {
+        if (!varying.contains(variable.name)) {
+            environment.common.push_back(variable.name + "=" + variable.value);
+        }
+    }
+    return environment;
+}
+
+// OpenMP and OpenBLAS count and choose their cpus while they are loaded.
+std::string why_binding_forbids(const LaunchPlan& plan, const std::vector<std::string>& environment) {
+    for (const WorkerPlacement& placement : plan.placements) {
+        const WorkerPlacement& first = plan.placements.front();
+        if (placement.cpus.size() != first.cpus.size() || placement.threads != first.threads) {
+            return "the workers are bound to different numbers of cpus";
+        }
+        for (const char* name : {"OMP_PROC_BIND", "OMP_PLACES", "GOMP_CPU_AFFINITY", "KMP_AFFINITY"}) {
+            if (placement.cpus != first.cpus && lookup(environment, name).found) {
+                return std::string(name) + " would bind every worker to the same cpus";
+            }
+        }
+    }
+    return "";
+}
+
+std::string why_command_forbids(const std::vector<std::string>& words, const PythonCall& call) {
+    if (call.kind != PythonCall::Kind::kScript && call.kind != PythonCall::Kind::kModule) {
+        return "the program is neither a script nor a module";
+    }
+    if (call.target.find('$') != std::string::npos) {
+        return "the program's name may differ between workers";
+    }
+    for (std::size_t i = 1; i + 1 < call.behind; ++i) {
+        if (!is_listed("-u,-m,-B,-O,-OO,-s", words[i])) {
+            return "Python is given the option " + words[i];
+        }
+    }
+    return "";
+}
+
+}  // namespace
+
+Result<PreloadPlan> parse_preload(std::string_view text) {
+    if (text == "auto" || text == "off") {
+        return PreloadPlan{text == "auto", ""};
+    }
+    for (const std::string_view name : split(text, ',')) {
+        const std::vector<std::string_view> parts = split(name, '.');
+        if (!std::all_of(parts.begin(), parts.end(), is_variable_name) || name.ends_with(".py") ||
+            is_listed(",auto,off,on,true,false,yes,no,none", name)) {
+            return fail(quoted(text) + " is not auto, off or a list of modules such as torch,numpy");
+        }
+    }
+    return PreloadPlan{true, std::string(text)};
+}
+
+Result<PreloadEnvironment> prepare_preload(const LaunchPlan& plan, const std::vector<std::string>& inherited,
+                                           const ReadBeginning& read) {
+    const bool automatic = plan.preload.modules.empty();
+    if (!plan.preload.allowed) {
+        return fail("--preload=off");
+    }
+    if (plan.stdin_mode == StdinMode::kTerminalForSingleRank) {
+        return fail("the worker keeps the terminal");
+    }
+    if (automatic && plan.workers == 1 && plan.supervision.max_restarts == 0 &&
+        plan.rendezvous.min_nodes == plan.rendezvous.max_nodes) {
+        return fail("one worker without restarts gains nothing");
+    }
+    const PythonCall call = read_python_call(plan.program.argv);
+    if (const std::string why = why_command_forbids(plan.program.argv, call); !why.empty()) {
+        return fail(why);
+    }
+    PreloadEnvironment environment = divide_environment(plan, inherited);
+    if (automatic && !looks_heavy(call, lookup(environment.common, "PYTHONPATH").value, read)) {
+        return fail("no import of a heavy package was found in " + call.target);
+    }
+    if (!read(plan.program.argv.front()).starts_with("\177ELF")) {
+        return fail(plan.program.argv.front() + " is a wrapper, not Python itself");
+    }
+    if (const std::string why = why_binding_forbids(plan, environment.common); !why.empty()) {
+        return fail(why);
+    }
+    return environment;
+}
+
+}  // namespace ddl::plan
