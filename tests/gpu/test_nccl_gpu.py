@@ -7,6 +7,7 @@ import pytest
 
 from harness.fixtures import ROOT
 from harness.launching import agent
+from harness.libtorch import compile_probe, errors
 from harness.nccl_calls import OnOneDevice
 
 PROGRAMS = Path(os.environ.get("NCCL_PROGRAMS", ROOT / "build/tests/integration"))
@@ -65,6 +66,16 @@ def test_allreduce_on_all_gpus(run, ddlaunch):
 def test_hybrid_grid_alone(run, ddlaunch):
     process = run(agent(ddlaunch, [EXAMPLES / "hybrid_grid", "1"], workers_here=1)).expect(0, 120)
     assert "after 50 steps" in process.out
+
+
+def test_libtorch_example_ends_as_with_gloo(run, ddlaunch, tmp_path):
+    python = os.environ.get("TORCH_PYTHON") or ROOT / ".venvs/torch/bin/python"
+    if not os.access(python, os.X_OK):
+        pytest.skip("set TORCH_PYTHON, or run tests/run --full")
+    example = compile_probe(ddlaunch, python, tmp_path)
+    (expected,) = errors(run([example, "gloo"]).expect(0, 60))
+    process = run(agent(ddlaunch, [example, "nccl"], workers_here=len(GPUS))).expect(0, 180)
+    assert errors(process) == pytest.approx([expected] * len(GPUS), abs=1e-3)
 
 
 class TestOnOneDevice(OnOneDevice):

@@ -2,17 +2,11 @@
 import os
 import re
 import signal
-import subprocess
-import sys
-from pathlib import Path
 
 import pytest
-from harness.fixtures import ROOT
 from harness.launching import agent
+from harness.libtorch import compile_probe, errors
 from harness.survivors import survives
-
-sys.path.append(str(ROOT / "tests/docs"))
-from pages import named_block
 
 pytestmark = [pytest.mark.release_only, pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
 FAULTS = int(os.environ.get("DDLAUNCH_CONNECT_FAULTS", "0"))
@@ -20,25 +14,7 @@ FAULTS = int(os.environ.get("DDLAUNCH_CONNECT_FAULTS", "0"))
 
 @pytest.fixture(scope="module")
 def probe(ddlaunch, torch_python, tmp_path_factory):
-    """Compiled by the manual's command, unless C10D_PROBE_BIN names one."""
-    if "C10D_PROBE_BIN" in os.environ:
-        return os.environ["C10D_PROBE_BIN"]
-    folder, library = tmp_path_factory.mktemp("libtorch"), Path(ddlaunch).absolute().parent / "src/worker"
-    (folder / "examples").symlink_to(ROOT / "examples")
-    (folder / "ddlaunch.pc").write_text(f"Name: ddlaunch\nDescription: as built\nVersion: 0\n"
-                                        f"Cflags: -I{ROOT}/include -Wall -Wextra -Wshadow -Wconversion -Werror\n"
-                                        f"Libs: -L{library} -Wl,-rpath,{library} -lddlaunch_worker\n")
-    source = Path(__file__).with_name("c10d_probe.cpp")
-    (folder / "all.cpp").write_text(named_block("docs/LIBTORCH.md", "usage").text + f'#include "{source}"\n')
-    command = named_block("docs/LIBTORCH.md", "compile").text.replace("examples/libtorch/train.cpp", "all.cpp")
-    path = f"{Path(torch_python).parent}:{os.environ['PATH']}"
-    subprocess.run(["bash", "-ec", command], cwd=folder, check=True,
-                   env={**os.environ, "PATH": path, "PKG_CONFIG_PATH": str(folder)})
-    return folder / "train"
-
-
-def errors(process):
-    return [float(error) for error in re.findall(r"error ([\d.]+) after 500 steps", process.out)]
+    return compile_probe(ddlaunch, torch_python, tmp_path_factory.mktemp("libtorch"))
 
 
 def test_the_example_survives_kills_and_ends_like_one_process(run, ddlaunch, probe, tmp_path):
