@@ -21,9 +21,6 @@
 extern "C" {
 #endif
 
-/* The release of the library that this program runs with. */
-DDL_API const char* ddl_version(void);
-
 typedef enum ddl_status {
     DDL_OK = 0,
     DDL_TIMEOUT = 1,     /* the time limit passed; the text names the keys waited for */

@@ -9,4 +9,14 @@
 #define DDLAUNCH_VERSION_MINOR 1
 #define DDLAUNCH_VERSION_PATCH 0
 
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+__attribute__((visibility("default"))) const char* ddl_version(void);
+
+#ifdef __cplusplus
+}
+#endif
+
 #endif

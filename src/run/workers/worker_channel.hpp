@@ -16,6 +16,7 @@
 #include "core/agent/agent.hpp"
 #include "core/agent/raised_errors.hpp"
 #include "net/loop.hpp"
+#include "net/timer.hpp"
 #include "os/fd.hpp"
 #include "run/workers/held_states.hpp"
 #include "wire/progress_page.hpp"
