@@ -56,14 +56,27 @@ inline constexpr bool is_text = std::is_same_v<T, std::string>;
 
 // ---- values to JSON ---------------------------------------------------------------------------------------------
 
+void append_text(std::string& out, std::string_view text) {
+    const auto is_plain = [](char c) {
+        return c >= ' ' && c <= '~' && c != '"' && c != '\\';
+    };
+    if (std::all_of(text.begin(), text.end(), is_plain)) {
+        out.append(1, '"').append(text).append(1, '"');
+    } else {
+        out += json_text(text);
+    }
+}
+
+// Writes the text at once, without a tree of values: a coordinator sends thousands of messages in one step.
 class Writer {
 public:
-    explicit Writer(json& object) : object_(object) {
+    explicit Writer(std::string& out) : out_(out) {
     }
 
     template <class T>
     void operator()(const char* name, T& value) {
-        object_[name] = to_json(value);
+        out_.append(out_.back() == '{' ? "\"" : ",\"").append(name).append("\":");
+        write(value);
     }
     template <class T>
     void since(const char* name, T& value) {
@@ -72,35 +85,43 @@ public:
 
 private:
     template <class T>
-    static json to_json(T& value) {
+    void write(T& value) {
         if constexpr (std::is_enum_v<T>) {
-            return names_of(value)[static_cast<std::size_t>(value)];
-        } else if constexpr (std::is_arithmetic_v<T> || is_text<T>) {
-            return value;
+            append_text(out_, names_of(value)[static_cast<std::size_t>(value)]);
+        } else if constexpr (std::is_same_v<T, bool>) {
+            out_ += value ? "true" : "false";
+        } else if constexpr (std::is_integral_v<T>) {
+            out_ += std::to_string(value);
+        } else if constexpr (is_text<T>) {
+            append_text(out_, value);
         } else {
-            json object = json::object();
-            Writer writer(object);
-            fields(writer, value);
-            return object;
+            out_ += '{';
+            fields(*this, value);
+            out_ += '}';
         }
     }
-    static json to_json(Duration& value) {
-        return value.count();
+    void write(Duration& value) {
+        out_ += std::to_string(value.count());
     }
     template <class T>
-    static json to_json(std::optional<T>& value) {
-        return value ? to_json(*value) : json(nullptr);
+    void write(std::optional<T>& value) {
+        if (value) {
+            write(*value);
+        } else {
+            out_ += "null";
+        }
     }
     template <class T>
-    static json to_json(std::vector<T>& values) {
-        json array = json::array();
+    void write(std::vector<T>& values) {
+        out_ += '[';
         for (T& value : values) {
-            array.push_back(to_json(value));
+            out_ += out_.back() == '[' ? "" : ",";
+            write(value);
         }
-        return array;
+        out_ += ']';
     }
 
-    json& object_;
+    std::string& out_;
 };
 
 // ---- JSON to values ---------------------------------------------------------------------------------------------
@@ -207,12 +228,12 @@ private:
 
 // ---- messages ---------------------------------------------------------------------------------------------------
 
-std::string to_text(Message message) {
-    json object = json::object();
-    object["type"] = kTypeNames[message.index()];
-    Writer writer(object);
+std::string to_text(Message& message) {
+    std::string text = R"({"type":)";
+    append_text(text, kTypeNames[message.index()]);
+    Writer writer(text);
     std::visit([&](auto& value) { fields(writer, value); }, message);
-    return json_text(object);
+    return std::move(text) + '}';
 }
 
 // How much of the texts that workers wrote goes into a message; each step is tried until the message fits.

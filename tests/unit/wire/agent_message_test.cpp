@@ -111,7 +111,7 @@ TEST(AgentMessage, ThereIsASampleOfEachType) {
 }
 
 TEST(AgentMessage, LeavingHasTheseBytes) {
-    EXPECT_EQ(encode(Leaving{15, ""}), framed(R"({"signal":15,"type":"leaving","unfit":""})"));
+    EXPECT_EQ(encode(Leaving{15, ""}), framed(R"({"type":"leaving","signal":15,"unfit":""})"));
 }
 
 TEST(AgentMessage, OptionalRanksMayBeAbsent) {
