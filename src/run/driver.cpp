@@ -158,8 +158,9 @@ core::Node Driver::make_node() {
 }
 
 LiveParts Driver::live_parts() {
-    const auto leave = [this] {
+    const auto leave = [this](const std::string& why) {
         if (!stop_signals_.any() && !exit_code_) {  // a second signal would kill
+            steered_away_ = why;
             pass_signal(SIGTERM);
             work();
         }
@@ -475,7 +476,10 @@ void Driver::perform(const core::Say& effect) {
 }
 
 void Driver::perform(const core::Report& effect) {
-    const wire::JobOver& over = effect.over;
+    wire::JobOver over = effect.over;
+    if (!steered_away_.empty() && over.why.ends_with("stopped by SIGTERM")) {  // which nobody has sent
+        over.why = steered_away_;
+    }
     pump_.close_round();
     parts_.events.write("job_over", {{"exit_code", over.exit_code}, {"restart_count", over.restart_count}},
                         {{"why", over.why}}, over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);

@@ -141,6 +141,7 @@ private:
     bool working_ = false;
     std::optional<Instant> leave_by_;  // with what is still to be sent
     std::optional<int> reported_exit_code_;
+    std::string steered_away_;      // why this node leaves, if a command has told it to
     wire::Farewell farewell_;       // for a starter
     bool over_elsewhere_ = false;   // the starter says that the job has ended without this node
     std::optional<int> exit_code_;  // set once this node's part is over

@@ -34,7 +34,7 @@ struct LiveParts {
     bool by_starter;  // then the token may be one that no person knows
     std::function<void(core::NodeEvent)> happened;
     std::function<void(const std::string&)> say;
-    std::function<void()> leave;
+    std::function<void(const std::string& why)> leave;
 };
 
 class LiveJob {
