@@ -5,7 +5,6 @@
 #include <netinet/in.h>
 
 #include <algorithm>
-#include <cstring>
 
 #include "base/text.hpp"
 
@@ -14,6 +13,7 @@ namespace {
 
 using Bits = std::array<std::uint8_t, 16>;
 constexpr int kMappedPrefix = 96;
+constexpr int kAddressBits = 128;
 
 // IPv4 addresses become v4-mapped ones, so that one comparison serves both families.
 std::optional<Bits> bits_of(const std::string& address) {
@@ -28,13 +28,32 @@ std::optional<Bits> bits_of(const std::string& address) {
     return std::nullopt;
 }
 
-bool same_prefix(const Bits& a, const Bits& b, int prefix) {
-    const auto whole = static_cast<std::size_t>(prefix / 8);
-    const int rest = prefix % 8;
-    if (std::memcmp(a.data(), b.data(), whole) != 0) {
-        return false;
+Bits network_of(Bits bits, int prefix) {
+    for (std::uint8_t& byte : bits) {
+        byte &= static_cast<std::uint8_t>(0xFF00U >> std::clamp(prefix, 0, 8));
+        prefix -= 8;
     }
-    return rest == 0 || ((a[whole] ^ b[whole]) >> (8 - rest)) == 0;
+    return bits;
+}
+
+std::string network_text(const Bits& bits, int prefix, bool is_v4) {
+    std::array<char, INET6_ADDRSTRLEN> text{};
+    ::inet_ntop(is_v4 ? AF_INET : AF_INET6, bits.data() + (is_v4 ? kMappedPrefix / 8 : 0), text.data(), text.size());
+    return text.data() + (prefix == kAddressBits ? "" : "/" + std::to_string(prefix - (is_v4 ? kMappedPrefix : 0)));
+}
+
+// Returns the length of their prefix.
+int widen(std::vector<Bits>& networks, std::size_t most) {
+    std::sort(networks.begin(), networks.end());
+    int prefix = kAddressBits;
+    while (networks.size() > most && prefix > 0) {
+        --prefix;
+        for (Bits& network : networks) {
+            network[static_cast<std::size_t>(prefix / 8)] &= static_cast<std::uint8_t>(0xFF00U >> (prefix % 8));
+        }
+        networks.erase(std::unique(networks.begin(), networks.end()), networks.end());
+    }
+    return prefix;
 }
 
 }  // namespace
@@ -82,6 +101,24 @@ socklen_t size_of(const sockaddr_storage& address) {
     return address.ss_family == AF_INET6 ? sizeof(sockaddr_in6) : sizeof(sockaddr_in);
 }
 
+std::vector<std::string> covering_networks(const std::vector<std::string>& addresses, std::size_t most) {
+    std::vector<std::string> texts;
+    for (const bool is_v4 : {true, false}) {
+        std::vector<Bits> networks;
+        for (const std::string& address : addresses) {
+            const std::string plain = plain_address(address);
+            if (const auto bits = bits_of(plain); bits && (plain.find(':') == std::string::npos) == is_v4) {
+                networks.push_back(*bits);
+            }
+        }
+        const int prefix = widen(networks, most);
+        for (const Bits& network : networks) {
+            texts.push_back(network_text(network, prefix, is_v4));
+        }
+    }
+    return texts;
+}
+
 std::optional<AddressSet::Network> AddressSet::parse_network(std::string_view text) {
     const std::size_t slash = text.find('/');
     const std::string address = std::string(text.substr(0, std::min(slash, text.find('%'))));
@@ -109,15 +146,15 @@ Result<AddressSet> AddressSet::parse(const std::vector<std::string>& networks) {
             return fail("allowed address '" + text + "' is neither an address nor a network: write it like 10.0.0.5, " +
                         "10.0.0.0/24 or fd00::/64");
         }
-        set.networks_.push_back(*network);
+        set.networks_[network->prefix].insert(network_of(network->bits, network->prefix));
     }
     return set;
 }
 
 bool AddressSet::contains(const std::string& address) const {
     const auto bits = bits_of(plain_address(address));
-    return bits.has_value() && std::any_of(networks_.begin(), networks_.end(), [&bits](const Network& network) {
-               return same_prefix(network.bits, *bits, network.prefix);
+    return bits.has_value() && std::any_of(networks_.begin(), networks_.end(), [&bits](const auto& of_one_size) {
+               return of_one_size.second.contains(network_of(*bits, of_one_size.first));
            });
 }
 

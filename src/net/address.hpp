@@ -8,7 +8,9 @@
 
 #include <array>
 #include <cstdint>
+#include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,6 +25,10 @@ namespace ddl::net {
 // The socket address of a numeric address (a scope "%eth0" is understood); nullopt if it isn't one.
 [[nodiscard]] std::optional<sockaddr_storage> socket_address(const std::string& numeric, std::uint16_t port);
 [[nodiscard]] socklen_t size_of(const sockaddr_storage& address);
+
+// At most `most` entries for each family that hold all these numeric addresses: the addresses themselves if they are so
+// few, else networks of one size, the smallest that will do.
+[[nodiscard]] std::vector<std::string> covering_networks(const std::vector<std::string>& addresses, std::size_t most);
 
 // A set of addresses and CIDR networks of both families.
 class AddressSet {
@@ -39,7 +45,7 @@ private:
     };
     [[nodiscard]] static std::optional<Network> parse_network(std::string_view text);
 
-    std::vector<Network> networks_;
+    std::map<int, std::set<std::array<std::uint8_t, 16>>> networks_;  // by the length of their prefix
 };
 
 }  // namespace ddl::net

@@ -55,8 +55,9 @@ struct AgentHub::Impl {
     std::unique_ptr<Listener> listener;
     std::map<std::uint64_t, Newcomer> newcomers;  // oldest first
     std::unordered_map<PeerId, std::shared_ptr<Session>> sessions;
-    std::vector<std::shared_ptr<Connection>> lingering;
+    std::size_t lingering = 0;  // sessions that were dropped, and are not closed yet
     SilentConnections silent{silent_limit(kRanksPerAddress)};
+    std::size_t most_unproven = kMostUnproven;
     Refusals refusals;
     std::uint64_t last_newcomer = 0;
     std::uint32_t last_peer = 0;
@@ -112,7 +113,7 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
                            }});
     silent.add(address, id);
     drop_silent(address);
-    if (credentials != nullptr && newcomers.size() > kMostUnproven) {
+    if (credentials != nullptr && newcomers.size() > most_unproven) {
         forget(newcomers.begin()->first);
     }
 }
@@ -315,25 +316,20 @@ void AgentHub::Impl::lose(PeerId peer, const std::string& why) {
 }
 
 void AgentHub::Impl::let_go(const std::shared_ptr<Connection>& connection) {
-    std::erase_if(lingering, [](const auto& earlier) { return !earlier->is_open(); });
-    lingering.push_back(connection);
     connection->close_when_sent([this, still = std::weak_ptr(alive)] {
-        if (!still.expired() && callbacks->became_idle && idle()) {
+        if (!still.expired() && --lingering == 0 && callbacks->became_idle && idle()) {
             const auto keep = callbacks;
             keep->became_idle();
         }
     });
+    lingering += connection->is_open() ? 1U : 0U;
 }
 
 bool AgentHub::Impl::idle() const {
     const auto sent = [](const auto& entry) {
         return entry.second->connection->unsent() == 0;
     };
-    const auto ended = [](const auto& connection) {
-        return !connection->is_open();
-    };
-    return std::all_of(sessions.begin(), sessions.end(), sent) &&
-           std::all_of(lingering.begin(), lingering.end(), ended);
+    return lingering == 0 && std::all_of(sessions.begin(), sessions.end(), sent);
 }
 
 Result<std::unique_ptr<AgentHub>> AgentHub::listen(Loop& loop, std::uint16_t port, HubCallbacks callbacks,
@@ -358,6 +354,10 @@ AgentHub::AgentHub(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {
 }
 
 AgentHub::~AgentHub() = default;
+
+void AgentHub::expect(int agents) {
+    impl_->most_unproven = std::max(kMostUnproven, static_cast<std::size_t>(agents));
+}
 
 std::uint16_t AgentHub::port() const {
     return impl_->listener->port();

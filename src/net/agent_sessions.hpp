@@ -43,6 +43,8 @@ public:
         Duration first_message_limit = std::chrono::seconds(10));
     ~AgentHub();
 
+    void expect(int agents);  // so many may prove themselves at the same time
+
     [[nodiscard]] std::uint16_t port() const;
     [[nodiscard]] std::string own_address(PeerId peer) const;  // where it has reached this host, numeric
     void send(PeerId peer, const wire::Message& message);      // queued; dropped when the peer is gone

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "net/address.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
 #include "plan/flags/grammar.hpp"
@@ -16,6 +17,17 @@ constexpr auto kLookAgain = std::chrono::milliseconds(500);
 constexpr auto kSomebodyHosts = std::chrono::seconds(3);
 // Whoever refuses this agent at a port that jobs share may belong to another job; by then its own host is there, too.
 constexpr auto kHostComes = std::chrono::seconds(5);
+
+constexpr std::size_t kMostAddressesSent = 1024;  // in one message, of each family
+
+std::vector<std::string> as_networks(std::vector<std::string> addresses) {
+    const bool translated = std::erase(addresses, wire::kSeenTranslated) > 0;
+    std::vector<std::string> networks = net::covering_networks(addresses, kMostAddressesSent);
+    if (translated) {
+        networks.emplace_back(wire::kSeenTranslated);
+    }
+    return networks;
+}
 
 std::vector<plan::Endpoint> endpoints_of(const plan::LaunchPlan& plan) {
     return plan.rendezvous.endpoints.empty() ? std::vector{plan.rendezvous.endpoint} : plan.rendezvous.endpoints;
@@ -60,7 +72,11 @@ Result<std::unique_ptr<net::AgentHub>> Rendezvous::listen(std::uint16_t port) {
     callbacks.store_client = callbacks_.store_client;
     callbacks.warn = callbacks_.warn;
     callbacks.became_idle = callbacks_.became_idle;
-    return net::AgentHub::listen(loop_, port, std::move(callbacks), credentials_);
+    auto hub = net::AgentHub::listen(loop_, port, std::move(callbacks), credentials_);
+    if (hub) {
+        (*hub)->expect(plan_.rendezvous.max_nodes);
+    }
+    return hub;
 }
 
 Result<std::unique_ptr<net::AgentHub>> Rendezvous::listen_at(const plan::Endpoint& endpoint) {
@@ -148,9 +164,23 @@ void Rendezvous::perform(const core::EtcdEvent& effect) {
 }
 
 void Rendezvous::perform(const core::ToPort& effect) {
-    if (hub_) {
-        hub_->send(effect.peer, effect.message);
+    if (!hub_) {
+        return;
     }
+    const auto* round = std::get_if<wire::Assignment>(&effect.message);
+    if (round == nullptr || round->store_clients.size() <= kMostAddressesSent) {
+        hub_->send(effect.peer, effect.message);
+        return;
+    }
+    wire::Assignment shorter = *round;
+    const std::vector<std::string>& networks = shorter.store_clients = as_networks(round->store_clients);
+    const auto wider = std::find_if(networks.begin(), networks.end(),
+                                    [](const std::string& one) { return one.find('/') != std::string::npos; });
+    if (wider != networks.end()) {
+        callbacks_.warn(
+            "the nodes have too many addresses to list: the workers' store accepts their networks, such as " + *wider);
+    }
+    hub_->send(effect.peer, shorter);
 }
 
 void Rendezvous::perform(const core::DropAtPort& effect) {
@@ -346,7 +376,8 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
 }
 
 void Rendezvous::perform(const core::ToLink& effect) {
-    if (link_) {
+    const auto* visitors = std::get_if<wire::StoreClients>(&effect.message);  // only good for a hint
+    if (link_ && (visitors == nullptr || visitors->addresses.size() <= kMostAddressesSent)) {
         link_->send(effect.message);
     }
 }

@@ -109,6 +109,28 @@ TEST(AddressSet, AnEmptySetHoldsNothing) {
     EXPECT_FALSE(set_of({"10.0.0.0/8"}).contains("h0"));
 }
 
+TEST(CoveringNetworks, AreNoWiderThanEachFamilyNeeds) {
+    using Texts = std::vector<std::string>;
+    const Texts all = {"10.0.0.1", "10.0.0.6", "10.0.9.9", "fd00::1", "fd00::1:2"};
+    EXPECT_EQ(covering_networks(all, 3), all);
+    EXPECT_EQ(covering_networks(all, 2), (Texts{"10.0.0.0/29", "10.0.9.8/29", "fd00::1", "fd00::1:2"}));
+    EXPECT_EQ(covering_networks(all, 1), (Texts{"10.0.0.0/20", "fd00::/111"}));
+}
+
+TEST(CoveringNetworks, HoldTenThousandNodesButNotTheirNeighbour) {
+    std::vector<std::string> all;
+    for (int node = 0; node < 10'000; ++node) {
+        all.push_back("10.0." + std::to_string(node / 256) + "." + std::to_string(node % 256));
+    }
+    const std::vector<std::string> networks = covering_networks(all, 1024);
+    EXPECT_EQ(networks.size(), 625U);
+    const AddressSet set = set_of(networks);
+    for (const std::string& address : all) {
+        ASSERT_TRUE(set.contains(address)) << address;
+    }
+    EXPECT_FALSE(set.contains("10.0.39.16"));
+}
+
 TEST(AddressSet, BadEntriesAreNamed) {
     for (const char* text : {"h0", "10.0.0.0/33", "fd00::/129", "10.0.0.0/", "10.0.0.0/-1", "10.0.0.0/x", "/8", ""}) {
         const auto set = AddressSet::parse({"10.0.0.1", text});
