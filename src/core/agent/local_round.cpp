@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <csignal>
 
+#include "core/rounds/large_job.hpp"
 #include "core/rounds/traces.hpp"
 
 namespace ddl::core {
@@ -12,8 +13,8 @@ void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port) {
     for (auto& [death, at] : deaths_) {
         death.age = context.now - at;
     }
-    // A message has room for the first deaths only.
-    context.send(wire::Ready{generation_, store_port, in_causal_order(deaths_), promised_, traces_});
+    std::vector<wire::Death> told = deaths_to_tell(context.settings.terms, in_causal_order(deaths_));
+    context.send(wire::Ready{generation_, store_port, std::move(told), promised_, traces_});
 }
 
 // A worker that has died since it was promised leaves its rank to nobody: the round fails at once, and the next is told
@@ -154,7 +155,13 @@ bool LocalRound::died_of_stop_signal(int local_rank) const {
 }
 
 void LocalRound::note_death(AgentContext& context, wire::Death death) {
-    send_if_running(context, wire::Failed{generation_, death});
+    // The coordinator acts on the first rank that has lost a peer, and on the first that has failed by itself.
+    const auto tells_the_same = [&death](const DatedDeath& earlier) {
+        return !left_early(earlier.death) && has_lost_a_peer(earlier.death) == has_lost_a_peer(death);
+    };
+    if (!is_large(context.settings.terms) || std::none_of(deaths_.begin(), deaths_.end(), tells_the_same)) {
+        send_if_running(context, wire::Failed{generation_, death});
+    }
     const Instant at = context.now - death.age;
     deaths_.push_back({std::move(death), at});
 }

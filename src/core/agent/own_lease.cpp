@@ -11,7 +11,11 @@ constexpr int kMostBeatsPerLease = 25;
 constexpr int kFewestBeatsPerLease = 5;
 constexpr int kBeatsOfAllNodes = 2500;  // per lease: what the coordinator of very many answers
 
-int beats_per_lease(int nodes) {
+// The leases of all nodes rest on the voters' beats, so these never slow down.
+int beats_per_lease(int nodes, bool votes) {
+    if (votes) {
+        return kMostBeatsPerLease;
+    }
     return std::clamp(kBeatsOfAllNodes / std::max(1, nodes), kFewestBeatsPerLease, kMostBeatsPerLease);
 }
 
@@ -59,7 +63,7 @@ void OwnLease::on_lease(AgentContext& context, const wire::Lease& lease, bool re
         send_beat(context);
     } else {
         const wire::JobTerms& terms = context.settings.terms;
-        beat_at_ = std::max(context.now, last_.at + terms.lease / beats_per_lease(terms.max_nodes));
+        beat_at_ = std::max(context.now, last_.at + terms.lease / beats_per_lease(terms.max_nodes, votes_));
     }
 }
 
@@ -78,6 +82,10 @@ bool OwnLease::begin_round(const AgentContext& context, const wire::Assignment& 
     if (!context.leased()) {
         return true;
     }
+    const std::vector<wire::Contact>& voters = assignment.config.voters;
+    votes_ = std::any_of(voters.begin(), voters.end(), [&context](const wire::Contact& voter) {
+        return voter.incarnation == context.settings.node.incarnation;
+    });
     take(assignment.lease_beat, assignment.lease_limit, revocable);
     if (granted_until_ <= context.now) {
         return false;

@@ -45,6 +45,7 @@ private:
     void send_beat(AgentContext& context);
     void take(std::uint64_t beat, Duration limit, bool revocable);
 
+    bool votes_ = false;  // in its last round
     SentBeat last_;
     Instant previous_sent_at_{};  // an assignment may cross the last beat on its way
     Instant granted_until_{};

@@ -85,7 +85,7 @@ void Succession::hold_for_spares(const Job& job, Gathering& gathering) const {
 
 Turnout Succession::turnout(const Job& job, const RoundHistory& history) const {
     const wire::JobTerms& terms = job.settings.terms;
-    Turnout turnout{job.roster.count_ready(), job.roster.count_present(), terms.min_nodes, terms.max_nodes};
+    Turnout turnout{job.roster.counts().ready, job.roster.counts().present, terms.min_nodes, terms.max_nodes};
     turnout.survivors_missing = survivors_missing(job, history);
     turnout.more_expected = !job.has_opened() && expected_ == 0;
     if (!job.has_opened() || turnout.survivors_missing) {
@@ -102,36 +102,35 @@ bool Succession::survivors_missing(const Job& job, const RoundHistory& history) 
     if (job.roster.awaits_local_hello()) {
         return true;  // this node's own agent greets when its workers have ended
     }
-    Incarnations here;
-    Incarnations survivors;
-    for (const auto& [id, peer] : job.roster) {
-        if (peer.ready) {
-            here.insert(peer.node().incarnation);
-        }
-        if (peer.ready && peer.survivor_of >= 0) {
-            survivors.insert(peer.node().incarnation);
-        }
+    const int survivors = job.roster.counts().ready_survivors;
+    if (job.has_opened() || rounds().empty()) {
+        return survivors < expected_;
     }
-    return job.has_opened() || rounds().empty() ? static_cast<int>(survivors.size()) < expected_
-                                                : may_run_elsewhere(history, here, survivors);
+    return may_run_elsewhere(history, static_cast<std::size_t>(survivors), [&job](const std::string& voter) {
+        const std::optional<PeerId> id = job.roster.find(voter);
+        if (!id || !job.roster.at(*id).ready) {
+            return Seen::kNot;
+        }
+        return job.roster.at(*id).is_ready_survivor() ? Seen::kAsSurvivor : Seen::kAsSpare;
+    });
 }
 
 // Voters are known by name, the other nodes by number. Any of the rounds may have been the last, until somebody comes
 // who was in a later one.
-bool Succession::may_run_elsewhere(const RoundHistory& history, const Incarnations& here,
-                                   const Incarnations& survivors) const {
+bool Succession::may_run_elsewhere(const RoundHistory& history, std::size_t survivors,
+                                   const std::function<Seen(const std::string& voter)>& seen) const {
     const std::size_t first = former_.is_expected ? 0 : 1;
     for (const wire::RoundConfig& round : rounds()) {
         if (round.generation < history.last_run()) {
             continue;
         }
-        std::size_t accounted_for = survivors.size() + std::max(round.voters.size(), first);
+        std::size_t accounted_for = survivors + std::max(round.voters.size(), first);
         for (std::size_t i = 0; i < round.voters.size(); ++i) {
             const std::string& voter = round.voters[i].incarnation;
-            if (i >= first && !here.contains(voter) && !ended_voters_.contains(voter)) {
+            if (i >= first && seen(voter) == Seen::kNot && !ended_voters_.contains(voter)) {
                 return true;
             }
-            accounted_for -= survivors.count(voter);
+            accounted_for -= seen(voter) == Seen::kAsSurvivor ? 1U : 0U;
         }
         if (static_cast<int>(accounted_for) < round.nodes) {
             return true;
@@ -147,9 +146,11 @@ bool Succession::survivors_on_their_way(const Job& job, const RoundHistory& hist
     if (rounds().empty()) {
         return expected_ == 0 || static_cast<int>(returned_survivors_.size()) < expected_;
     }
-    Incarnations returned = returned_survivors_;
-    returned.insert(job.settings.self.incarnation);  // it may hear the end without having said hello
-    return may_run_elsewhere(history, returned, returned);
+    const std::string& self = job.settings.self.incarnation;  // it may hear the end without having said hello
+    const std::size_t returned = returned_survivors_.size() + 1 - returned_survivors_.count(self);
+    return may_run_elsewhere(history, returned, [this, &self](const std::string& voter) {
+        return voter == self || returned_survivors_.contains(voter) ? Seen::kAsSurvivor : Seen::kNot;
+    });
 }
 
 }  // namespace ddl::core

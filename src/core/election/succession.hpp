@@ -5,6 +5,8 @@
 // waits for it that long. The former coordinator's own node is not waited for: its lease ended with its mandate.
 #pragma once
 
+#include <cstdint>
+#include <functional>
 #include <optional>
 #include <set>
 #include <string>
@@ -48,10 +50,11 @@ public:
 
 private:
     using Incarnations = std::set<std::string>;
+    enum class Seen : std::uint8_t { kNot, kAsSpare, kAsSurvivor };
 
     [[nodiscard]] bool survivors_missing(const Job& job, const RoundHistory& history) const;
-    [[nodiscard]] bool may_run_elsewhere(const RoundHistory& history, const Incarnations& here,
-                                         const Incarnations& survivors) const;
+    [[nodiscard]] bool may_run_elsewhere(const RoundHistory& history, std::size_t survivors,
+                                         const std::function<Seen(const std::string& voter)>& seen) const;
     [[nodiscard]] wire::Death loss(const Job& job) const;
 
     Predecessor former_;

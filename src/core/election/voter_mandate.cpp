@@ -12,11 +12,11 @@ namespace {
 bool has_new_agent(const Job& job, const wire::Contact& voter, const wire::RoundConfig& round) {
     const auto namesakes = std::count_if(round.voters.begin(), round.voters.end(),
                                          [&voter](const wire::Contact& other) { return other.name == voter.name; });
-    return std::any_of(job.roster.begin(), job.roster.end(), [&](const auto& entry) {
-        const Peer& peer = entry.second;
-        const std::string& address = entry.first == PeerId::kLocal ? job.settings.self.address : peer.address;
-        return peer.hello && peer.node().name == voter.name &&
-               (namesakes == 1 || address == voter.address || peer.node().announced_address == voter.address);
+    const std::set<PeerId>& ids = job.roster.named(voter.name);
+    return std::any_of(ids.begin(), ids.end(), [&](PeerId id) {
+        const Peer& peer = job.roster.at(id);
+        const std::string& address = id == PeerId::kLocal ? job.settings.self.address : peer.address;
+        return namesakes == 1 || address == voter.address || peer.node().announced_address == voter.address;
     });
 }
 
@@ -130,7 +130,7 @@ void VoterMandate::on_opened(const Proposal& round) {
 // All nodes that the job may have are here, and every voter's host is among them: nobody is left who could go on
 // elsewhere. A spare that was elected later is no voter of the rounds that are known here, and must be back, too.
 std::set<std::string> VoterMandate::replaced_voters(const Job& job) const {
-    if (job.roster.count_ready() < job.settings.terms.max_nodes ||
+    if (job.roster.counts().ready < job.settings.terms.max_nodes ||
         (elsewhere_ && !job.roster.is_present(elsewhere_->leader.name))) {
         return {};
     }

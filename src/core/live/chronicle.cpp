@@ -17,15 +17,15 @@ std::int64_t ms_of(Instant time) {
 }
 
 template <class T>
-void append_bounded(std::vector<T>& all, T one) {
+void append_bounded(std::deque<T>& all, T one) {
     if (all.size() == Chronicle::kKept) {
-        all.erase(all.begin());
+        all.pop_front();
     }
     all.push_back(std::move(one));
 }
 
 template <class T>
-std::vector<T> last_of(const std::vector<T>& all, std::size_t most) {
+std::vector<T> last_of(const std::deque<T>& all, std::size_t most) {
     return {all.end() - static_cast<std::ptrdiff_t>(std::min(all.size(), most)), all.end()};
 }
 

@@ -6,6 +6,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <deque>
 #include <string>
 #include <vector>
 
@@ -47,8 +48,8 @@ private:
     int base_rank_ = 0;
     bool restart_told_ = false;  // since the last round began
     std::vector<wire::RankStatus> ranks_;
-    std::vector<wire::RoundStatus> rounds_;  // times count from Instant{}
-    std::vector<wire::Happening> history_;   // likewise
+    std::deque<wire::RoundStatus> rounds_;  // times count from Instant{}
+    std::deque<wire::Happening> history_;   // likewise
     std::size_t news_ = 0;
 };
 

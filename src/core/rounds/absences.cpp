@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <set>
-#include <string_view>
 #include <utility>
 
 #include "base/cpu_list.hpp"
@@ -13,13 +12,7 @@ namespace ddl::core {
 namespace {
 
 std::vector<std::string> not_present(const Job& job, std::vector<std::string> names) {
-    std::set<std::string_view> present;
-    for (const auto& [id, peer] : job.roster) {
-        if (peer.is_present()) {
-            present.insert(peer.node().name);
-        }
-    }
-    std::erase_if(names, [&present](const std::string& name) { return name.empty() || present.contains(name); });
+    std::erase_if(names, [&job](const std::string& name) { return name.empty() || job.roster.is_present(name); });
     return names;
 }
 
@@ -47,38 +40,39 @@ std::string missing_ranks_text(const Job& job) {
 }  // namespace
 
 void Absences::note_left(const std::string& node, const std::string& how) {
-    absent_[node] = {how, std::nullopt};
+    absent_[node] = how;
 }
 
-void Absences::note_unable(const std::string& node, const std::string& how, int exit_code) {
-    absent_[node] = {how.substr(0, how.find("; ")), exit_code};  // without the advice, which was given once
+void Absences::note_unable(const Job& job, const std::string& node, const std::string& how, int exit_code) {
+    absent_[node] = how.substr(0, how.find("; "));  // without the advice, which was given once
+    const std::vector<std::string>& started = job.settings.node_names;
+    if (!job.roster.is_present(node) && std::find(started.begin(), started.end(), node) != started.end()) {
+        unable_[node] = exit_code;
+    }
 }
 
 void Absences::note_present(const std::string& node) {
     absent_.erase(node);
+    unable_.erase(node);
 }
 
 std::optional<wire::JobOver> Absences::give_up(const Job& job) {
     constexpr auto kAllHaveCome = std::chrono::seconds(10);
     const std::vector<std::string>& started = job.settings.node_names;
-    std::size_t unable = 0;
-    int exit_code = kExitTooFewNodes;
-    for (const auto& [name, absence] : absent_) {
-        if (absence.exit_code && std::find(started.begin(), started.end(), name) != started.end() &&
-            !job.roster.is_present(name)) {
-            ++unable;
-            exit_code = absence.exit_code == kExitUsage ? kExitUsage : exit_code;
-        }
-    }
-    if (started.empty() || static_cast<int>(started.size() - unable) >= job.settings.terms.min_nodes) {
+    const auto able = static_cast<int>(started.size() - unable_.size());
+    if (started.empty() || able >= job.settings.terms.min_nodes) {
         give_up_at_.reset();
         return std::nullopt;
     }
     give_up_at_ = give_up_at_.value_or(job.now + kAllHaveCome);
-    if (job.now < *give_up_at_ && not_present(job, started).size() > unable) {
+    if (job.now < *give_up_at_ &&
+        (job.roster.counts().present < able || not_present(job, started).size() > unable_.size())) {
         return std::nullopt;
     }
-    return launcher_verdict(exit_code, "too few nodes can take part: " + count_text(job) + missing_text(job, {}));
+    const bool usage =
+        std::any_of(unable_.begin(), unable_.end(), [](const auto& one) { return one.second == kExitUsage; });
+    return launcher_verdict(usage ? kExitUsage : kExitTooFewNodes,
+                            "too few nodes can take part: " + count_text(job) + missing_text(job, {}));
 }
 
 std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>& last_round, bool mark_unready) const {
@@ -87,7 +81,7 @@ std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>
 
 // Who is missing is known from the scheduler, from the last round, from a node's own word, or from the ranks asked for.
 std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const {
-    const int missing = job.settings.terms.min_nodes - job.roster.count_present();
+    const int missing = job.settings.terms.min_nodes - job.roster.counts().present;
     if (missing <= 0) {
         return "";
     }
@@ -125,11 +119,11 @@ std::string Absences::why_missing(const std::vector<std::string>& names) const {
             continue;
         }
         const auto same = std::find_if(reasons.begin(), reasons.end(),
-                                       [&](const auto& reason) { return reason.first == absence->second.how; });
+                                       [&](const auto& reason) { return reason.first == absence->second; });
         if (same != reasons.end()) {
             same->second.push_back(name);
         } else if (reasons.size() < kReasonsShown) {
-            reasons.push_back({absence->second.how, {name}});
+            reasons.push_back({absence->second, {name}});
         } else {
             silent.push_back(name);
         }
@@ -148,7 +142,7 @@ std::string Absences::why_missing(const std::vector<std::string>& names) const {
 std::string count_text(const Job& job) {
     const int min = job.settings.terms.min_nodes;
     const int max = job.settings.terms.max_nodes;
-    return std::to_string(job.roster.count_present()) + " of " + (min == max ? "" : std::to_string(min) + " to ") +
+    return std::to_string(job.roster.counts().present) + " of " + (min == max ? "" : std::to_string(min) + " to ") +
            std::to_string(max) + " nodes here";
 }
 

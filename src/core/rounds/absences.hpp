@@ -14,8 +14,8 @@ namespace ddl::core {
 
 class Absences {
 public:
-    void note_left(const std::string& node, const std::string& how);                   // it may come back
-    void note_unable(const std::string& node, const std::string& how, int exit_code);  // it will not
+    void note_left(const std::string& node, const std::string& how);  // it may come back
+    void note_unable(const Job& job, const std::string& node, const std::string& how, int exit_code);  // it will not
     void note_present(const std::string& node);
 
     // A scheduler starts no node again. The job's end, once too few of its nodes are left and these are here to hear
@@ -30,15 +30,11 @@ public:
                                           bool mark_unready) const;
 
 private:
-    struct Absence {
-        std::string how;
-        std::optional<int> exit_code;  // of a launcher that has ended for good
-    };
-
     [[nodiscard]] std::string missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const;
     [[nodiscard]] std::string why_missing(const std::vector<std::string>& names) const;
 
-    std::map<std::string, Absence> absent_;
+    std::map<std::string, std::string> absent_;  // by name, and why
+    std::map<std::string, int> unable_;          // the exit codes of those that a scheduler has started
     std::optional<Instant> give_up_at_;
 };
 

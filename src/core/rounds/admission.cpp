@@ -147,13 +147,11 @@ void Admission::remark_on_newcomer(Job& job, PeerId id, bool first_round) {
     const wire::Hello& hello = *job.roster.at(id).hello;
     // A rank is a wish: one file or one line for all nodes names the same everywhere.
     if (const std::optional<int> wish = hello.node.requested_rank; wish && first_round && !shared_rank_said_) {
-        const auto other = std::find_if(job.roster.begin(), job.roster.end(), [id, wish](const auto& entry) {
-            return entry.first != id && entry.second.is_present() && entry.second.node().requested_rank == wish;
-        });
-        if (other != job.roster.end()) {
+        const PeerId other = std::exchange(wishes_.try_emplace(*wish, id).first->second, id);
+        if (other != id && job.roster.contains(other) && job.roster.at(other).is_present()) {
             shared_rank_said_ = true;
             job.say(Severity::kInfo, "node rank " + std::to_string(*wish) + " is asked for by " +
-                                         other->second.node().name + " and " + hello.node.name +
+                                         job.roster.at(other).node().name + " and " + hello.node.name +
                                          ": one of them gets another");
         }
     }

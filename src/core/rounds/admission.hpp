@@ -28,6 +28,7 @@ public:
 private:
     std::map<std::string, std::string> banned_;  // by name, and why
     int refusals_ = 0;                           // only the first few are said
+    std::map<int, PeerId> wishes_;               // who has last asked for each node rank
     bool shared_rank_said_ = false;
     std::string difference_said_;
 };

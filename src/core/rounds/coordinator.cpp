@@ -7,6 +7,7 @@
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
+#include "core/rounds/large_job.hpp"
 
 namespace ddl::core {
 namespace {
@@ -132,7 +133,7 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
     };
     if (const bool all = counts(std::get_if<wire::Finished>(&message));
         all || counts(std::get_if<wire::FirstExit>(&message))) {
-        job_.roster.at(id).finished |= all;
+        job_.roster.update(id, [all](PeerState& peer) { peer.finished |= all; });
         round->growth.freeze();
         round->stragglers.on_success(job_.now);
         advance();
@@ -171,7 +172,7 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
         drop(*older, "it has connected again");
     }
     if (const auto* farewell = in<Farewell>()) {
-        job_.roster.at(id).hello = hello;
+        job_.roster.greet(id, hello);
         farewell->tell(job_, id);
     }
     if (is_over()) {
@@ -189,7 +190,7 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
 
 void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     Succession& succession = mandate_->succession();
-    job_.roster.at(id).hello = hello;
+    job_.roster.greet(id, hello);
     history_.adopt(job_, id, succession.trusts(job_, hello));
     if (!job_.has_opened() || hello.restart_count > policy_.restart_count()) {
         policy_.adopt(hello.restart_count, hello.restart_ages, job_.now);
@@ -214,7 +215,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
 }
 
 void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
-    Peer& peer = job_.roster.at(id);
+    const Peer& peer = job_.roster.at(id);
     const bool of_this_round = ready.ended == job_.generation;
     if (is_over() || peer.leaving || (peer.member && !of_this_round)) {
         return;
@@ -227,13 +228,14 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
     }
     if (auto* gathering = in<Gathering>(); gathering != nullptr && !peer.ready) {
         gathering->note_ready(job_.now);
-        proposal_.reset();  // to be made again with this node in it
+        withdraw_proposal();  // to be made again with this node in it
     }
-    peer.ready = true;
-    peer.store_port = ready.store_port;
-    const auto lowest = std::min_element(ready.kept.begin(), ready.kept.end());
-    peer.kept =
-        lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, peer.node().workers - 1));
+    job_.roster.update(id, [&ready, workers = peer.node().workers](PeerState& state) {
+        state.ready = true;
+        state.store_port = ready.store_port;
+        const auto lowest = std::min_element(ready.kept.begin(), ready.kept.end());
+        state.kept = lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, workers - 1));
+    });
     if (auto* round = in<Running>()) {
         round->growth.on_newcomer(job_, round->checkpoint);
         tell_spare(id);
@@ -279,9 +281,11 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     if (is_over()) {
         return;
     }
-    Peer& peer = job_.roster.at(id);
-    peer.leaving = true;
-    peer.ready = false;
+    const Peer& peer = job_.roster.at(id);
+    job_.roster.update(id, [](PeerState& state) {
+        state.leaving = true;
+        state.ready = false;
+    });
     if (!leaving.unfit.empty()) {
         on_unfit(id, leaving.unfit);
         return;
@@ -298,7 +302,7 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     const std::string how = "was stopped by " + signal_name(leaving.signal);
     const std::string why = "node " + job_.name_of(peer) + " " + how;
     const bool begun = history_.has_begun();
-    const bool enough = !begun || peer.survivor_of < 0 || job_.roster.count_present() >= job_.settings.terms.min_nodes;
+    const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.settings.terms.min_nodes;
     if (!enough || (id == PeerId::kLocal && !(begun && mandate_->successor(job_)))) {
         end_job(launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why));
         return;
@@ -328,7 +332,7 @@ void Coordinator::on_unfit(PeerId id, const std::string& why) {
 
 void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why) {
     retiring_ = retiring_ || id == PeerId::kLocal;
-    proposal_.reset();
+    withdraw_proposal();
     if (is<Running>() && (job_.roster.at(id).member || retiring_)) {
         stop_round(reason, why);
     }
@@ -338,7 +342,7 @@ void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why) {
 void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
     const std::string how = "its launcher ended with " + std::to_string(unable.exit_code) + ": " + unable.why;
     if (job_.roster.at(id).hello) {
-        job_.roster.at(id).why_unable = how;  // its session is about to end
+        job_.roster.update(id, [&how](PeerState& peer) { peer.why_unable = how; });  // its session is about to end
         return;
     }
     drop(id, how);
@@ -346,7 +350,7 @@ void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
     const bool other_job = terms.job_id_typed && !unable.job_id.empty() && unable.job_id != terms.job_id;
     if (is<Gathering>() && !other_job && !job_.roster.is_present(unable.node)) {
         admission_.report_unable(job_, unable.node, how);
-        absences_.note_unable(unable.node, how, unable.exit_code);
+        absences_.note_unable(job_, unable.node, how, unable.exit_code);
         end_if_too_few_can_come();
     }
 }
@@ -355,7 +359,7 @@ void Coordinator::refuse(PeerId id, const std::string& name, const std::string& 
     admission_.refuse(job_, id, name, reason, awaited);
     drop(id, "refused");
     if (awaited) {
-        absences_.note_unable(name, "it was refused: " + reason, kExitUsage);
+        absences_.note_unable(job_, name, "it was refused: " + reason, kExitUsage);
         end_if_too_few_can_come();
     }
 }
@@ -396,13 +400,14 @@ void Coordinator::note_loss(const Peer& peer, const std::string& why) {
     const bool in_order = peer.leaving || peer.finished;
     job_.note(in_order ? "node_left" : "node_lost", peer, in_order ? "left" : "was lost: " + why);
     mandate_->on_gone(peer);
-    proposal_.reset();
+    withdraw_proposal();
     if (in_order) {
         return;
     }
     if (is<Gathering>()) {
         absences_.note_left(peer.node().name, why);
-        job_.say(Severity::kWarning, "node " + job_.name_of(peer) + " left (" + why + "): " + roster_text());
+        const std::string others = is_large(job_.settings.terms) ? count_text(job_) : roster_text();
+        job_.say(Severity::kWarning, "node " + job_.name_of(peer) + " left (" + why + "): " + others);
     } else if (peer.member && (mandate_->is_lapsing(job_) || leases_.are_excused(job_.now))) {
         // It has left because this coordinator granted no lease, and will be back.
         mandate_->succession().expect(static_cast<int>(history_.places().size()));
@@ -464,10 +469,10 @@ void Coordinator::check_leases() {
 
 // Takes every step that the state allows by now.
 void Coordinator::advance() {
-    if (is<Running>() && !job_.roster.any(&Peer::is_working)) {
+    if (is<Running>() && job_.roster.counts().working == 0) {
         end_job({0, wire::ExitOrigin::kSuccess, "all workers have finished", {}});
     }
-    if (is<Stopping>() && !job_.roster.any(&Peer::is_ending_workers)) {
+    if (is<Stopping>() && job_.roster.counts().ending_workers == 0) {
         settle();
     }
     if (is<Gathering>() && retiring_ && !job_.roster.contains(PeerId::kLocal)) {
@@ -492,6 +497,7 @@ void Coordinator::gather(Duration pause) {
     constexpr Duration kAloneNotice = std::chrono::seconds(3);
     const CoordinatorSettings& settings = job_.settings;
     const bool begun = history_.has_begun();
+    first_gathering_ = !begun;
     auto& gathering =
         phase_.emplace<Gathering>(job_.now + pause + (begun ? settings.rejoin_timeout : settings.join_timeout));
     if (pause > Duration::zero()) {
@@ -509,6 +515,14 @@ void Coordinator::propose_round() {
     }
 }
 
+// A draft takes time for every node. In a large job they come and go by the rack, and one draft is enough for that.
+void Coordinator::withdraw_proposal() {
+    constexpr auto kOthersFollow = std::chrono::milliseconds(250);
+    if (std::exchange(proposal_, std::nullopt) && is_large(job_.settings.terms)) {
+        std::get<Gathering>(phase_).hold(job_.now + kOthersFollow);
+    }
+}
+
 void Coordinator::open_round() {
     const Proposal round = *std::exchange(proposal_, std::nullopt);
     job_.generation = round.config.generation;
@@ -518,14 +532,13 @@ void Coordinator::open_round() {
     phase_.emplace<Running>(Running{round.config,
                                     Growth(job_, static_cast<int>(round.order.size()), history_.largest_round()),
                                     RoundSilence(job_.now)});
-    for (auto& [id, peer] : job_.roster) {
-        peer.survivor_of = -1;
-    }
+    job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
     for (wire::Assignment& assignment : assignments_of(job_, round)) {
         const PeerId id = round.order[static_cast<std::size_t>(assignment.group_rank)].peer;
-        Peer& peer = job_.roster.at(id);
-        peer.member = peer.survivor_of = assignment.group_rank;
-        peer.ready = false;
+        job_.roster.update(id, [&assignment](PeerState& peer) {
+            peer.member = peer.survivor_of = assignment.group_rank;
+            peer.ready = false;
+        });
         assignment.lease_beat = leases_.last_beat(id);
         assignment.lease_limit = leases_.grant(id, mandate_->until(), job_.now);
         assignment.restart_count = policy_.restart_count();
@@ -573,10 +586,10 @@ void Coordinator::stop_without_mandate() {
 
 void Coordinator::settle() {
     std::optional<RestartPolicy::Decision> decision = settlement_.judge(job_, policy_, history_.places());
-    for (auto& [id, peer] : job_.roster) {
+    job_.roster.update_all([](PeerState& peer) {
         peer.member.reset();
         peer.finished = false;
-    }
+    });
     gather(decision ? decision->delay : Duration::zero());
     if (decision) {
         announce(std::move(*decision));
@@ -604,7 +617,7 @@ void Coordinator::end_if_too_few_can_come() {
 void Coordinator::give_up_gathering() {
     const CoordinatorSettings& settings = job_.settings;
     const bool backed = mandate_->is_backed(job_);
-    if (job_.roster.count_ready() >= settings.terms.min_nodes && backed) {
+    if (job_.roster.counts().ready >= settings.terms.min_nodes && backed) {
         // Enough are here. What is left takes a lease at most: the wait for survivors, or the agreement.
         std::get<Gathering>(phase_).extend(job_.now + settings.terms.lease);
         if (const Turnout turnout = mandate_->turnout(job_, history_);
@@ -617,11 +630,11 @@ void Coordinator::give_up_gathering() {
     const std::string lack = mandate_->lack_text(job_.now);
     const std::string where =
         " at " + settings.endpoint_text + ": " + roster_text() + (lack.empty() ? "" : "; " + lack);
+    const std::string limit = first_gathering_ ? "join_timeout " + whole_seconds(settings.join_timeout)
+                                               : "rejoin_timeout " + whole_seconds(settings.rejoin_timeout);
     wire::JobOver verdict = history_.has_begun()
-                                ? launcher_verdict(kExitTooFewNodes, "too few nodes were left for rejoin_timeout " +
-                                                                         whole_seconds(settings.rejoin_timeout) + where)
-                                : launcher_verdict(kExitJoinTimeout, "nodes did not come within join_timeout " +
-                                                                         whole_seconds(settings.join_timeout) + where);
+                                ? launcher_verdict(kExitTooFewNodes, "too few nodes were left for " + limit + where)
+                                : launcher_verdict(kExitJoinTimeout, "nodes did not come within " + limit + where);
     verdict.without_quorum = !backed;
     end_job(std::move(verdict));
 }
@@ -635,7 +648,7 @@ void Coordinator::hand_over() {
         return;
     }
     handover->word.why = node + " leaves and hands over";
-    handover->word.agents = job_.roster.count_present();
+    handover->word.agents = job_.roster.counts().present;
     job_.say(Severity::kWarning, "handing over to node " + job_.roster.at(handover->to).node().name);
     for (const PeerId id : job_.roster.remote()) {
         job_.send(id, handover->word);
@@ -678,7 +691,7 @@ std::string Coordinator::progress_text() const {
                whole_seconds(left) + " left";
     }
     const CoordinatorSettings& settings = job_.settings;
-    const int present = job_.roster.count_present();
+    const int present = job_.roster.counts().present;
     const std::string lack =
         present >= settings.terms.min_nodes && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
     const bool alone = !history_.has_begun() && present < 2 && !settings.line_for_others.empty();

@@ -110,6 +110,7 @@ private:
     void advance();
     void gather(Duration pause);
     void propose_round();
+    void withdraw_proposal();
     void open_round();
     void tell_spare(PeerId id);
     void stop_round(wire::StopReason reason, const std::string& why, bool trace = false);
@@ -139,6 +140,7 @@ private:
     Absences absences_;
     std::set<std::string> greeted_;  // names of all nodes that have ever said hello
     Instant notice_at_{};            // all nodes are told what they wait for
+    bool first_gathering_ = false;   // it has join_timeout, even if the hellos tell of earlier rounds
     bool retiring_ = false;          // the local node leaves: hand over instead of opening a round
 };
 

@@ -3,12 +3,15 @@
 #include <algorithm>
 #include <array>
 #include <csignal>
+#include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
 #include "base/cpu_list.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
+#include "core/rounds/traces.hpp"
 
 namespace ddl::core {
 namespace {
@@ -57,10 +60,25 @@ std::string where_it_gave_up(const wire::Death& death) {
            std::string(path.substr(path.rfind('/') + 1)) + ":";
 }
 
+struct GivenUp {
+    std::set<int> ranks;
+    std::set<std::string> places;
+};
+
+GivenUp who_gave_up(const std::vector<wire::Death>& deaths) {
+    GivenUp given_up;
+    for (const wire::Death& death : deaths) {
+        if (gave_up(death)) {
+            given_up.ranks.insert(death.rank);
+            given_up.places.insert(where_it_gave_up(death));
+        }
+    }
+    return given_up;
+}
+
 // Where others have given up, or in a call that is known to end only when all ranks have come.
-bool waits_for_others(std::string_view what, const std::vector<wire::Death>& deaths) {
-    const bool is_with_others = std::any_of(deaths.begin(), deaths.end(), [what](const wire::Death& death) {
-        const std::string place = gave_up(death) ? where_it_gave_up(death) : "";
+bool waits_for_others(std::string_view what, const std::set<std::string>& places) {
+    const bool is_with_others = std::any_of(places.begin(), places.end(), [what](const std::string& place) {
         return !place.empty() && what.find(place) != std::string_view::npos;
     });
     if (is_with_others) {
@@ -91,23 +109,17 @@ struct Places {
     std::vector<wire::Trace> elsewhere;  // the fewest first
 };
 
-Places places_of(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
+Places places_of(const GivenUp& given_up, const std::vector<wire::Trace>& traces) {
     Places places;
+    std::map<std::string, std::size_t> known;  // of places.elsewhere
     for (wire::Trace trace : traces) {
-        std::erase_if(trace.ranks, [&deaths](int rank) {
-            return std::any_of(deaths.begin(), deaths.end(),
-                               [rank](const wire::Death& death) { return death.rank == rank && gave_up(death); });
-        });
-        const auto same = std::find_if(places.elsewhere.begin(), places.elsewhere.end(), [&](const wire::Trace& other) {
-            return place_of(other.what) == place_of(trace.what);
-        });
-        if (waits_for_others(trace.what, deaths)) {
+        std::erase_if(trace.ranks, [&given_up](int rank) { return given_up.ranks.contains(rank); });
+        if (waits_for_others(trace.what, given_up.places)) {
             places.waiting += trace.ranks.size();
-        } else if (same != places.elsewhere.end()) {
-            same->ranks.insert(same->ranks.end(), trace.ranks.begin(), trace.ranks.end());
-            std::sort(same->ranks.begin(), same->ranks.end());
         } else if (!trace.ranks.empty()) {
-            places.elsewhere.push_back(std::move(trace));
+            const auto [same, is_new] = known.try_emplace(place_of(trace.what), places.elsewhere.size());
+            is_new ? places.elsewhere.push_back(std::move(trace))
+                   : add_ranks(places.elsewhere[same->second], trace.ranks);
         }
     }
     std::stable_sort(places.elsewhere.begin(), places.elsewhere.end(),
@@ -136,9 +148,9 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
         (!fell_silent(*first) && !is_overdue(*first) && last_words(*first).kind != Words::kTimedOut)) {
         return std::nullopt;
     }
-    const Places places = places_of(deaths, traces);
-    const auto given_up = static_cast<std::size_t>(std::count_if(deaths.begin(), deaths.end(), gave_up));
-    const wire::Trace* const odd = odd_one(places, given_up);
+    const GivenUp given_up = who_gave_up(deaths);
+    const Places places = places_of(given_up, traces);
+    const wire::Trace* const odd = odd_one(places, given_up.ranks.size());
     if (odd == nullptr || (fell_silent(*first) && places.waiting == 0)) {  // nobody has said that it waits for another
         return std::nullopt;
     }
@@ -152,8 +164,7 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     const bool others_may_be_stuck =
         std::any_of(places.elsewhere.begin() + 1, places.elsewhere.end(), [&](const auto& other) {
             return std::any_of(deaths.begin(), deaths.end(), [&other](const wire::Death& death) {
-                return is_overdue(death) &&
-                       std::find(other.ranks.begin(), other.ranks.end(), death.rank) != other.ranks.end();
+                return is_overdue(death) && std::binary_search(other.ranks.begin(), other.ranks.end(), death.rank);
             });
         });
     if (others_may_be_stuck) {

@@ -4,18 +4,22 @@
 #include <utility>
 
 #include "core/deadline.hpp"
+#include "core/rounds/large_job.hpp"
 
 namespace ddl::core {
 
 Farewell::Farewell(Job& job, wire::JobOver verdict, Duration patience)
-    : verdict_(std::move(verdict)), leave_by_(job.now + job.settings.farewell_timeout), come_by_(job.now + patience) {
+    : verdict_(std::move(verdict)),
+      for_others_(verdict_to_tell(job.settings.terms, verdict_)),
+      leave_by_(job.now + job.settings.farewell_timeout),
+      come_by_(job.now + patience) {
     for (const auto& [id, peer] : job.roster) {
         tell(job, id);
     }
 }
 
 void Farewell::tell(Job& job, PeerId id) const {
-    job.send(id, verdict_);
+    job.send(id, id == PeerId::kLocal ? verdict_ : for_others_);
 }
 
 void Farewell::proceed(Job& job, bool some_are_on_their_way) {

@@ -22,6 +22,7 @@ public:
 
 private:
     wire::JobOver verdict_;
+    wire::JobOver for_others_;
     std::optional<Instant> leave_by_;
     std::optional<Instant> come_by_;
     bool ended_ = false;

@@ -4,6 +4,7 @@
 #include <array>
 #include <csignal>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "core/agent/last_words.hpp"
@@ -11,15 +12,22 @@
 namespace ddl::core {
 namespace {
 
-Instant loss_began(const DatedDeath& loss, const std::vector<DatedDeath>& reported) {
-    Instant began = loss.at - kLossLag;
-    for (const DatedDeath& other : reported) {
-        const bool own = other.death.kind != wire::DeathKind::kNodeLost && other.death.node == loss.death.node;
-        if (own && other.at <= loss.at) {
-            began = std::max(began, other.at);
+using TimesByNode = std::set<std::pair<std::string, Instant>>;
+
+TimesByNode deaths_of_workers(const std::vector<DatedDeath>& deaths) {
+    TimesByNode times;
+    for (const auto& [death, at] : deaths) {
+        if (death.kind != wire::DeathKind::kNodeLost) {
+            times.emplace(death.node, at);
         }
     }
-    return began;
+    return times;
+}
+
+Instant loss_began(const DatedDeath& loss, const TimesByNode& reported) {
+    const auto last = std::make_reverse_iterator(reported.upper_bound({loss.death.node, loss.at}));
+    const Instant began = loss.at - kLossLag;
+    return last != reported.rend() && last->first == loss.death.node ? std::max(began, last->second) : began;
 }
 
 bool hangs(const wire::Death& death) {
@@ -106,8 +114,8 @@ void keep_one_that_left(std::vector<wire::Death>& order) {
 }  // namespace
 
 std::vector<wire::Death> in_causal_order(std::vector<DatedDeath> deaths) {
-    const std::vector<DatedDeath> reported = deaths;
-    const Instant stopped_at = last_stop(reported);
+    const TimesByNode reported = deaths_of_workers(deaths);
+    const Instant stopped_at = last_stop(deaths);
     for (DatedDeath& dated : deaths) {
         if (dated.death.kind == wire::DeathKind::kNodeLost) {
             dated.at = loss_began(dated, reported);

@@ -27,7 +27,7 @@ void Growth::on_resized(Job& job, Checkpoint& checkpoint) {
         return;
     }
     vacancy_ = nodes_ < job.most_nodes() ? Vacancy::kFree : Vacancy::kFull;
-    if (shrinks(job) || (vacancy_ == Vacancy::kFree && job.roster.count_ready() > 0)) {
+    if (shrinks(job) || (vacancy_ == Vacancy::kFree && job.roster.counts().ready > 0)) {
         plan_change(job, checkpoint);
     } else {
         grow_at_.reset();
@@ -94,7 +94,7 @@ bool Growth::on_time(Job& job, Checkpoint& checkpoint) {
         checkpoint.request(job, *grow_at_);
     }
     // The newcomers may have left again.
-    return take_if_due(grow_at_, job.now) && (shrinks(job) || job.roster.count_ready() > 0);
+    return take_if_due(grow_at_, job.now) && (shrinks(job) || job.roster.counts().ready > 0);
 }
 
 std::optional<Instant> Growth::next_deadline() const {

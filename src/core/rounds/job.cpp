@@ -41,9 +41,9 @@ void Job::notify_all(const wire::Notice& notice) {
 // Containers and cloned machines may all be called the same.
 std::string Job::name_of(const Peer& peer) const {
     const wire::NodeFacts& node = peer.node();
-    const bool unique = std::none_of(roster.begin(), roster.end(), [&node](const auto& entry) {
-        const Peer& other = entry.second;
-        return other.hello && other.node().name == node.name && other.node().incarnation != node.incarnation;
+    const std::set<PeerId>& namesakes = roster.named(node.name);
+    const bool unique = std::all_of(namesakes.begin(), namesakes.end(), [this, &node](PeerId other) {
+        return roster.at(other).node().incarnation == node.incarnation;
     });
     const std::string& address = peer.address.empty() ? settings.self.address : peer.address;
     return unique || address.empty() ? node.name : node.name + " (" + address + ")";

@@ -27,7 +27,8 @@ bool comes_before(const Candidate& a, const Candidate& b, const std::string& fir
     const auto near = [&first](const Candidate& c) {
         return std::tuple(!c.owns_endpoint, -shared_switches(c.facts.switches, first), c.facts.switches.empty());
     };
-    if (near(a) != near(b)) {
+    const bool same_place = a.owns_endpoint == b.owns_endpoint && a.facts.switches == b.facts.switches;
+    if (!same_place && near(a) != near(b)) {
         return near(a) < near(b);
     }
     if (a.facts.switches != b.facts.switches) {
@@ -85,28 +86,27 @@ std::vector<Candidate> first_order(std::vector<Candidate> candidates) {
 // How well a newcomer suits a hole. Who comes back to its own place goes before strangers of the right size.
 enum class Fit : std::uint8_t { kSameName, kSameWorkers, kAny };
 
-bool suits(const Candidate& newcomer, const FormerPlace& hole, Fit fit) {
-    switch (fit) {
-        case Fit::kSameName:
-            return newcomer.facts.name == hole.name;
-        case Fit::kSameWorkers:
-            return newcomer.facts.workers == hole.workers;
-        case Fit::kAny:
-            break;
-    }
-    return true;
+// What a newcomer and its hole must have in common.
+std::string key_of(const FormerPlace& place, Fit fit) {
+    return fit == Fit::kSameName ? place.name : fit == Fit::kSameWorkers ? std::to_string(place.workers) : "";
 }
 
 // Moves the newcomers that suit a hole into it; the others stay, in their order.
 void fill_holes(Slots& slots, const std::vector<FormerPlace>& former, std::vector<Candidate>& newcomers, Fit fit) {
-    std::erase_if(newcomers, [&](Candidate& newcomer) {
-        for (std::size_t i = 0; i < slots.size(); ++i) {
-            if (!slots[i] && suits(newcomer, former[i], fit)) {
-                slots[i] = std::move(newcomer);
-                return true;
-            }
+    std::map<std::string, std::vector<std::size_t>> holes;  // the first at the back
+    for (std::size_t i = slots.size(); i > 0; --i) {
+        if (!slots[i - 1]) {
+            holes[key_of(former[i - 1], fit)].push_back(i - 1);
         }
-        return false;
+    }
+    std::erase_if(newcomers, [&](Candidate& newcomer) {
+        std::vector<std::size_t>& suitable = holes[key_of({newcomer.facts.name, newcomer.facts.workers}, fit)];
+        if (suitable.empty()) {
+            return false;
+        }
+        slots[suitable.back()] = std::move(newcomer);
+        suitable.pop_back();
+        return true;
     });
 }
 

@@ -23,26 +23,16 @@ std::string master_address(const Job& job, const Candidate& first) {
 }
 
 std::vector<std::string> store_clients(const Job& job, const std::vector<Candidate>& order) {
-    constexpr std::size_t kMaxBytes = wire::kMaxMessageBytes / 2;  // the assignment must fit into a message
     std::set<std::string> addresses;
-    std::size_t bytes = 0;
-    const auto add = [&addresses, &bytes](const std::string& address) {
-        constexpr std::size_t kPunctuation = 3;
-        const std::size_t size = address.size() + kPunctuation;
-        if (!address.empty() && bytes + size <= kMaxBytes && addresses.insert(address).second) {
-            bytes += size;
-        }
-    };
     for (const Candidate& candidate : order) {
         const std::string& seen = job.roster.at(candidate.peer).address;
         if (candidate.peer != PeerId::kLocal && seen != candidate.facts.connection_address) {
-            add(std::string(wire::kSeenTranslated));
+            addresses.emplace(wire::kSeenTranslated);
         }
-        add(seen);
+        addresses.insert(seen);
+        addresses.insert(candidate.facts.addresses.begin(), candidate.facts.addresses.end());
     }
-    for (const Candidate& candidate : order) {
-        std::for_each(candidate.facts.addresses.begin(), candidate.facts.addresses.end(), add);
-    }
+    addresses.erase("");
     return {addresses.begin(), addresses.end()};
 }
 

@@ -9,7 +9,17 @@ void Roster::add(PeerId id, std::string address) {
     peers_[id].address = std::move(address);
 }
 
+void Roster::greet(PeerId id, wire::Hello hello) {
+    forget(id);
+    Peer& peer = peers_.at(id);
+    peer.hello = std::move(hello);
+    by_name_[peer.node().name].insert(id);
+    by_incarnation_[peer.node().incarnation].insert(id);
+    count(peer, 1);
+}
+
 Peer Roster::remove(PeerId id) {
+    forget(id);
     Peer peer = std::move(peers_.at(id));
     peers_.erase(id);
     return peer;
@@ -19,21 +29,19 @@ bool Roster::contains(PeerId id) const {
     return peers_.contains(id);
 }
 
-Peer& Roster::at(PeerId id) {
-    return peers_.at(id);
-}
-
 const Peer& Roster::at(PeerId id) const {
     return peers_.at(id);
 }
 
 std::optional<PeerId> Roster::find(const std::string& incarnation) const {
-    for (const auto& [id, peer] : peers_) {
-        if (peer.hello && peer.node().incarnation == incarnation) {
-            return id;
-        }
-    }
-    return std::nullopt;
+    const auto found = by_incarnation_.find(incarnation);
+    return found == by_incarnation_.end() ? std::nullopt : std::optional(*found->second.begin());
+}
+
+const std::set<PeerId>& Roster::named(const std::string& name) const {
+    static const std::set<PeerId> kNobody;
+    const auto found = by_name_.find(name);
+    return found == by_name_.end() ? kNobody : found->second;
 }
 
 std::vector<PeerId> Roster::remote() const {
@@ -56,22 +64,34 @@ std::vector<PeerId> Roster::members() const {
     return ids;
 }
 
-int Roster::count_ready() const {
-    return static_cast<int>(std::count_if(begin(), end(), [](const auto& entry) { return entry.second.ready; }));
-}
-
-int Roster::count_present() const {
-    return static_cast<int>(std::count_if(begin(), end(), [](const auto& entry) { return entry.second.is_present(); }));
-}
-
-bool Roster::any(bool (Peer::*property)() const) const {
-    return std::any_of(begin(), end(), [property](const auto& entry) { return (entry.second.*property)(); });
-}
-
 bool Roster::is_present(const std::string& name) const {
-    return std::any_of(begin(), end(), [&name](const auto& entry) {
-        return entry.second.is_present() && entry.second.node().name == name;
-    });
+    const std::set<PeerId>& ids = named(name);
+    return std::any_of(ids.begin(), ids.end(), [this](PeerId id) { return at(id).is_present(); });
+}
+
+void Roster::count(const Peer& peer, int sign) {
+    counts_.present += peer.is_present() ? sign : 0;
+    counts_.ready += peer.ready ? sign : 0;
+    counts_.ready_survivors += peer.is_ready_survivor() ? sign : 0;
+    counts_.working += peer.is_working() ? sign : 0;
+    counts_.ending_workers += peer.is_ending_workers() ? sign : 0;
+}
+
+// Takes it out of the counts and the indexes.
+void Roster::forget(PeerId id) {
+    const auto erase_from = [id](Index& index, const std::string& key) {
+        const auto found = index.find(key);
+        found->second.erase(id);
+        if (found->second.empty()) {
+            index.erase(found);
+        }
+    };
+    const Peer& peer = at(id);
+    count(peer, -1);
+    if (peer.hello) {
+        erase_from(by_name_, peer.node().name);
+        erase_from(by_incarnation_, peer.node().incarnation);
+    }
 }
 
 }  // namespace ddl::core

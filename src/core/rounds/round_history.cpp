@@ -23,9 +23,7 @@ void RoundHistory::adopt(Job& job, PeerId id, bool trusted) {
     if (std::pair(hello.last.counter, hello.last.term) > std::pair(last_run_.counter, last_run_.term)) {
         last_run_ = hello.last;
         last_counter_ = std::max(last_counter_, last_run_.counter);
-        for (auto& [other, peer] : job.roster) {
-            peer.survivor_of = -1;
-        }
+        job.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
         if (!job.has_opened()) {
             places_.clear();
         }
@@ -34,7 +32,7 @@ void RoundHistory::adopt(Job& job, PeerId id, bool trusted) {
     if (hello.last.counter == 0 || hello.last != last_run_ || !placed) {
         return;
     }
-    job.roster.at(id).survivor_of = hello.last_group_rank;
+    job.roster.update(id, [&hello](PeerState& peer) { peer.survivor_of = hello.last_group_rank; });
     if (!job.has_opened()) {
         const auto rank = static_cast<std::size_t>(hello.last_group_rank);
         places_.resize(std::max(places_.size(), rank + 1));

@@ -12,21 +12,13 @@ namespace ddl::core {
 // Most jobs write on one rank only, so it counts for how long all nodes were silent at the same time. A node that has
 // written since is known by its report growing old.
 std::optional<wire::Death> RoundSilence::on_silent(const Job& job, PeerId id, Duration lasted) {
-    silent_[id] = {job.now - std::clamp(lasted, Duration::zero(), job.now - opened_at_), job.now};
-    Span common{opened_at_, job.now};
-    auto span = silent_.begin();  // both are ordered by id
-    for (const auto& [member, peer] : job.roster) {
-        if (!peer.is_working()) {
-            continue;
+    if (silent_.empty()) {
+        for (const PeerId member : job.roster.members()) {
+            note_span(member, {opened_at_, opened_at_});
         }
-        while (span != silent_.end() && span->first < member) {
-            ++span;
-        }
-        if (span == silent_.end() || span->first != member) {
-            return std::nullopt;
-        }
-        common = {std::max(common.since, span->second.since), std::min(common.until, span->second.until)};
     }
+    note_span(id, {job.now - std::clamp(lasted, Duration::zero(), job.now - opened_at_), job.now});
+    const Span common = common_span(job);
     const Duration limit = job.settings.terms.hang_timeout;
     if (limit <= Duration::zero() || common.until - common.since < limit) {
         return std::nullopt;
@@ -36,6 +28,28 @@ std::optional<wire::Death> RoundSilence::on_silent(const Job& job, PeerId id, Du
     hang.status = SIGABRT;
     hang.message = "no rank wrote anything within --hang-timeout, " + decimal(seconds(limit)) + " s";
     return hang;
+}
+
+void RoundSilence::note_span(PeerId id, Span span) {
+    const Span before = std::exchange(silent_[id], span);
+    beginnings_.erase({before.since, id});
+    beginnings_.emplace(span.since, id);
+    ends_.erase({before.until, id});
+    ends_.emplace(span.until, id);
+}
+
+// From the last beginning to the first end, of the nodes that still work.
+RoundSilence::Span RoundSilence::common_span(const Job& job) {
+    const auto works = [&job](PeerId id) {
+        return job.roster.contains(id) && job.roster.at(id).is_working();
+    };
+    while (!beginnings_.empty() && !works(beginnings_.rbegin()->second)) {
+        beginnings_.erase(std::prev(beginnings_.end()));
+    }
+    while (!ends_.empty() && !works(ends_.begin()->second)) {
+        ends_.erase(ends_.begin());
+    }
+    return ends_.empty() ? Span{} : Span{beginnings_.rbegin()->first, ends_.begin()->first};
 }
 
 // Where all nodes write they fall silent together, and one line names them.

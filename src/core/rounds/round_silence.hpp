@@ -5,6 +5,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 
 #include "core/rounds/job.hpp"
 
@@ -30,8 +31,13 @@ private:
         Instant until{};
     };
 
+    void note_span(PeerId id, Span span);
+    [[nodiscard]] Span common_span(const Job& job);
+
     Instant opened_at_;
     std::map<PeerId, Span> silent_;
+    std::set<std::pair<Instant, PeerId>> beginnings_;  // of those spans
+    std::set<std::pair<Instant, PeerId>> ends_;
     std::set<PeerId> quiet_;
     Instant quiet_since_{};
     Duration usual_pause_{};

@@ -1,8 +1,10 @@
 #include "core/rounds/settlement.hpp"
 
 #include <algorithm>
+#include <numeric>
 #include <utility>
 
+#include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
 #include "core/rounds/deadlock.hpp"
 #include "core/rounds/traces.hpp"
@@ -31,18 +33,38 @@ std::string node_of_rank(const Job& job, const std::vector<FormerPlace>& places,
     return "";
 }
 
+bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
+    const auto add_workers = [](std::size_t sum, const FormerPlace& place) {
+        return sum + static_cast<std::size_t>(place.workers);
+    };
+    return count >= places.size() &&
+           count >= std::accumulate(places.begin(), places.end(), std::size_t{0}, add_workers);
+}
+
+// The traceback of a rank that has only lost a peer tells nothing. Thousands of them make judging the round slow.
+void drop_survivors_traceback(wire::Death& death) {
+    const auto [kind, line] = last_words(death);
+    if (kind == Words::kPeerLost && death.kind == wire::DeathKind::kExited &&
+        last_words(death.message, {line}).kind == kind) {
+        death.stderr_tail = std::vector{line};
+    }
+}
+
 }  // namespace
 
 // A death may be told twice, by Failed and by Ready, delayed differently: the earlier date is nearer to the truth.
 void Settlement::note(wire::Death death, Instant now) {
     const Instant at = now - std::clamp<Duration>(death.age, Duration::zero(), std::chrono::hours(24));
-    const auto known = std::find_if(deaths_.begin(), deaths_.end(), [&death](const DatedDeath& other) {
-        return death.kind != wire::DeathKind::kNodeLost && other.death.rank == death.rank;
-    });
-    if (known == deaths_.end()) {
+    const auto [known, is_new] = death_of_rank_.try_emplace(death.rank, deaths_.size());
+    if (is_new || death.kind == wire::DeathKind::kNodeLost) {
+        constexpr std::size_t kKeptWhole = 256;
+        if (deaths_.size() >= kKeptWhole) {
+            drop_survivors_traceback(death);
+        }
         deaths_.push_back({std::move(death), at});
     } else {
-        known->at = std::min(known->at, at);
+        Instant& date = deaths_[known->second].at;
+        date = std::min(date, at);
     }
 }
 
@@ -58,11 +80,7 @@ void Settlement::note(const Job& job, PeerId id, const wire::Ready& ready) {
 
 bool Settlement::awaits_cause(const wire::Death& death, const std::vector<FormerPlace>& places, Instant now) {
     constexpr auto kCauseIsSaid = std::chrono::seconds(2);  // exit handlers may close connections long before the end
-    int workers = 0;
-    for (const FormerPlace& place : places) {
-        workers += place.workers;
-    }
-    if (!has_lost_a_peer(death) || static_cast<int>(deaths_.size()) >= workers) {
+    if (!has_lost_a_peer(death) || are_all_ranks(deaths_.size(), places)) {
         return false;
     }
     cause_until_ = cause_until_.value_or(now + kCauseIsSaid);

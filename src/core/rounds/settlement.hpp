@@ -5,6 +5,7 @@
 // core/rounds/restart_policy.hpp's decision.
 #pragma once
 
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -43,6 +44,7 @@ private:
     Instant opened_at_;
     Instant stopped_at_{};
     std::vector<DatedDeath> deaths_;
+    std::map<int, std::size_t> death_of_rank_;  // its place in deaths_
     std::vector<wire::Trace> traces_;
     wire::StopReason reason_ = wire::StopReason::kFailure;
     bool last_ = false;  // no round follows, whatever the first cause turns out to be

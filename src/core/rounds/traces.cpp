@@ -7,6 +7,12 @@
 
 namespace ddl::core {
 
+void add_ranks(wire::Trace& trace, const std::vector<int>& ranks) {
+    for (const int rank : ranks) {
+        trace.ranks.insert(std::upper_bound(trace.ranks.begin(), trace.ranks.end(), rank), rank);
+    }
+}
+
 void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
     const auto same = std::find_if(all.begin(), all.end(), [&trace](const wire::Trace& other) {
         return other.what == trace.what && other.ranks.empty() == trace.ranks.empty();
@@ -15,8 +21,7 @@ void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
         all.push_back(std::move(trace));
         return;
     }
-    same->ranks.insert(same->ranks.end(), trace.ranks.begin(), trace.ranks.end());
-    std::sort(same->ranks.begin(), same->ranks.end());
+    add_ranks(*same, trace.ranks);
 }
 
 void put_odd_ones_first(std::vector<wire::Trace>& all) {

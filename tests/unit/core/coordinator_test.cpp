@@ -20,7 +20,6 @@ using std::chrono::seconds;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
-using ::testing::Le;
 using ::testing::Not;
 using ::testing::SizeIs;
 
@@ -262,7 +261,7 @@ TEST(Coordinator, MarksThatANodeIsSeenUnderAnotherAddress) {
                 ElementsAre(std::string(wire::kSeenTranslated), "10.0.0.2"));
 }
 
-TEST(Coordinator, KeepsTheAssignmentOfAHugeJobWithinOneMessage) {
+TEST(Coordinator, LeavesNoAddressOfAHugeJobOut) {
     constexpr int kNodes = 2000;
     C coordinator(for_nodes(kNodes, kNodes));
     coordinator.join(0);
@@ -276,13 +275,20 @@ TEST(Coordinator, KeepsTheAssignmentOfAHugeJobWithinOneMessage) {
         coordinator.say(peer, hello);
         coordinator.say(peer, C::ready(peer));
     }
-    const auto assignment = coordinator.sent<wire::Assignment>(0);
-    EXPECT_THAT(wire::encode(assignment), SizeIs(Le(wire::kMaxMessageBytes)));
-    int connections = 0;
-    for (const std::string& address : assignment.store_clients) {
-        connections += address.starts_with("fd00") ? 1 : 0;
-    }
-    EXPECT_EQ(connections, kNodes - 1) << "the addresses that agents were seen at go first";
+    EXPECT_THAT(coordinator.sent<wire::Assignment>(0).store_clients, SizeIs(3 * (kNodes - 1)));
+}
+
+TEST(Coordinator, ARestartedHostNamesTheTimeoutThatItHasWaited) {
+    C coordinator(for_nodes(3, 3));
+    coordinator.join(0);
+    coordinator.arrive(1);
+    wire::Hello survivor = coordinator.hello(1);
+    survivor.last = {0, 1};
+    survivor.last_group_rank = 1;
+    coordinator.say(1, survivor);
+    coordinator.advance(std::chrono::seconds(600));
+    coordinator.time();
+    EXPECT_THAT(coordinator.sent<wire::JobOver>(1).why, HasSubstr("too few nodes were left for join_timeout 600 s"));
 }
 
 TEST(Coordinator, NumbersRoundsWithItsTerm) {

@@ -102,10 +102,10 @@ TEST(Succession, CountsTheLossOnceAndWaitsForNodesThatAreNoVoters) {
     Job job = job_of(3);
     const RoundHistory history({last});
     Succession succession({{last}});
-    job.roster.at(PeerId{1}).survivor_of = 2;
+    job.roster.update(PeerId{1}, [](PeerState& peer) { peer.survivor_of = 2; });
     EXPECT_EQ(succession.on_welcome(job, PeerId{1}).value().node, "n9");
     EXPECT_TRUE(succession.turnout(job, history).survivors_missing) << "n2 is only a spare";
-    job.roster.at(PeerId{2}).survivor_of = 3;
+    job.roster.update(PeerId{2}, [](PeerState& peer) { peer.survivor_of = 3; });
     EXPECT_FALSE(succession.on_welcome(job, PeerId{2}));
     EXPECT_FALSE(succession.turnout(job, history).survivors_missing);
 }

@@ -28,13 +28,15 @@ inline Job job_of(int nodes, bool running = false) {
     for (int node = 0; node < nodes; ++node) {
         const auto id = static_cast<PeerId>(node);
         job.roster.add(id, node == 0 ? "" : agent_on(node).address);
-        Peer& peer = job.roster.at(id);
-        wire::Hello& hello = peer.hello.emplace();
+        wire::Hello hello;
         hello.terms = job.settings.terms;
         hello.node.name = hello.node.incarnation = agent_on(node).name;
-        hello.node.connection_address = peer.address;
-        peer.ready = !running;
-        peer.member = running ? std::optional(node) : std::nullopt;
+        hello.node.connection_address = job.roster.at(id).address;
+        job.roster.greet(id, hello);
+        job.roster.update(id, [running, node](PeerState& peer) {
+            peer.ready = !running;
+            peer.member = running ? std::optional(node) : std::nullopt;
+        });
     }
     return job;
 }

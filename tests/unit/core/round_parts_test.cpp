@@ -21,8 +21,8 @@ std::string last_notice(const Job& job) {
 TEST(Roster, CountsNeitherStrangersNorThoseWhoLeave) {
     Job job = job_of(3);
     job.roster.add(PeerId{9}, "10.0.0.9");
-    job.roster.at(kN2).leaving = true;
-    EXPECT_EQ(job.roster.count_present(), 2);
+    job.roster.update(kN2, [](PeerState& peer) { peer.leaving = true; });
+    EXPECT_EQ(job.roster.counts().present, 2);
     EXPECT_FALSE(job.roster.is_present("n2"));
     EXPECT_EQ(job.roster.find("n2"), kN2);
     EXPECT_EQ(job.roster.remove(kN2).node().name, "n2");
@@ -67,7 +67,7 @@ TEST(Absences, WaitsForThoseOnTheirWayBeforeItGivesUp) {
     job.settings.node_names = {"n0", "n1", "n2"};
     job.settings.terms.min_nodes = 3;
     Absences absences;
-    absences.note_unable("n2", "no such file; try this", kExitUsage);
+    absences.note_unable(job, "n2", "no such file; try this", kExitUsage);
     EXPECT_FALSE(absences.give_up(job));
     job.now = absences.next_deadline().value();
     EXPECT_EQ(absences.give_up(job).value().why,
@@ -103,10 +103,11 @@ TEST(RoundHistory, IsRebuiltFromTheLatestHellos) {
     Job job = job_of(3);
     RoundHistory history({});
     for (const PeerId id : {kN1, kN2}) {
-        wire::Hello& hello = job.roster.at(id).hello.value();
+        wire::Hello hello = job.roster.at(id).hello.value();
         hello.last = {0, static_cast<std::uint32_t>(id)};
         hello.last_group_rank = 0;
         hello.config.largest_round = 4;
+        job.roster.greet(id, hello);
         history.adopt(job, id, true);
     }
     EXPECT_EQ(job.roster.at(kN1).survivor_of, -1);
@@ -117,7 +118,7 @@ TEST(RoundHistory, IsRebuiltFromTheLatestHellos) {
 
 TEST(Proposal, CountsACoordinatorThatTakesNoPart) {
     Job job = job_of(3);
-    job.roster.at(PeerId::kLocal).ready = false;
+    job.roster.update(PeerId::kLocal, [](PeerState& peer) { peer.ready = false; });
     const Proposal round = draft_round(job, RoundHistory({}), {0, 1}, 0);
     EXPECT_EQ(round.config.nodes, 3);
     EXPECT_EQ(round.config.largest_round, 2);
@@ -164,7 +165,7 @@ TEST(Growth, AResizeEndsTheRoundUnlessItIsTakenBack) {
 
 TEST(Stragglers, NamesANodeThatDoesNotEvenAnswer) {
     Job job = job_of(2, true);
-    job.roster.at(PeerId::kLocal).finished = true;
+    job.roster.update(PeerId::kLocal, [](PeerState& peer) { peer.finished = true; });
     Stragglers stragglers;
     stragglers.on_success(job.now);
     for (int i = 0; i < 2; ++i) {
