@@ -6,3 +6,8 @@ if(DDLAUNCH_BENCHMARKS)
   target_link_libraries(store_load PRIVATE ddl_options)
   target_compile_definitions(store_load PRIVATE _DEFAULT_SOURCE)
 endif()
+
+# Also for tests/integration/test_many_nodes.py.
+add_executable(many_nodes many_nodes.cpp)
+target_link_libraries(many_nodes PRIVATE ddl_net)
+ddl_product_code(many_nodes)

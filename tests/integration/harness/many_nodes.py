@@ -1,0 +1,51 @@
+"""A real coordinator on loopback, with all other nodes of its job in one process (tests/bench/many_nodes.cpp)."""
+import json
+import secrets
+import select
+import subprocess
+from pathlib import Path
+
+from .etcd import free_ports
+from .process import Process, die_with_parent
+
+
+class LargeJob:
+    def __init__(self, ddlaunch, nodes, folder, environment, *flags):
+        port, = free_ports(1)
+        build = Path(ddlaunch).parent
+        self._folder = folder
+        self._environment = {**environment, "DDLAUNCH_TOKEN": secrets.token_hex(16), "DDLAUNCH_MODULE_DIR": str(build)}
+        self._command = [ddlaunch, f"--nnodes={nodes}", "--nproc-per-node=1", f"--rdzv-endpoint=127.0.0.1:{port}",
+                         "--rdzv-id=large", *flags, "--no-python", "/bin/sleep", "1000"]
+        self.start_coordinator()
+        self._others = subprocess.Popen([build / "tests" / "bench" / "many_nodes", str(port)], text=True,
+                                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, env=self._environment,
+                                        preexec_fn=die_with_parent)
+
+    def start_coordinator(self):
+        self.coordinator = Process(self._command, self._folder, "coordinator", self._environment)
+
+    def do(self, command):
+        """The figures of one of the commands of many_nodes."""
+        self.ask(command)
+        return self.answer()
+
+    def ask(self, command):
+        print(command, file=self._others.stdin, flush=True)
+
+    def answer(self):
+        answer = select.select([self._others.stdout], [], [], 90)[0] and self._others.stdout.readline()
+        assert answer, f"no round has begun\n{self.coordinator.err[-3000:]}"
+        return json.loads(answer)
+
+    def kill_coordinator(self):
+        self.coordinator.signal(9)
+        self.coordinator.wait()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.kill_coordinator()
+        self._others.kill()
+        self._others.communicate()

@@ -1,0 +1,37 @@
+"""A real coordinator with up to 2,000 nodes. Nothing is timed here: tests/bench/scale.py does that."""
+import pytest
+from harness.many_nodes import LargeJob
+
+pytestmark = pytest.mark.release_only  # only that build has tests/bench
+
+PATIENT = "--rdzv-conf=lease_timeout=120"
+
+
+# `slack`, in bytes: numbers get longer, and the stack of the one real worker may or may not be taken in time.
+@pytest.mark.parametrize(("last", "said", "slack"), [("cascade", "exited with", 100), ("hang", "made no", 1000)])
+def test_no_message_grows_with_the_job(ddlaunch, tmp_path, environment, last, said, slack):
+    sizes = {}
+    for nodes in (300, 2000):
+        with LargeJob(ddlaunch, nodes, tmp_path, environment, PATIENT, "--max-restarts=2") as job:
+            results = [job.do(command) for command in ("join", "fail", "lose", last)]
+            report = job.coordinator.expect(results[-1]["exit_code"]).err
+        assert [result["round"] for result in results] == [1, 2, 3, 0]
+        assert results[0]["links_lost"] == 0, "all may prove the token at once"
+        assert f"first failure: rank {8 * (nodes - 2) + 1} on node{nodes - 1} (pid 1000) {said}" in report
+        sizes[nodes] = max(result["largest"] for result in results)
+    assert sizes[2000] < sizes[300] + slack < 4000
+
+
+def test_a_store_on_another_node_is_told_networks(ddlaunch, tmp_path, environment):
+    with LargeJob(ddlaunch, 2000, tmp_path, environment, PATIENT, "--node-rank=1") as job:
+        assert 5_000 < job.do("join")["largest"] < 20_000
+        job.coordinator.wait_for_text("the workers' store accepts their networks")
+
+
+def test_all_find_a_coordinator_that_is_started_again(ddlaunch, tmp_path, environment):
+    with LargeJob(ddlaunch, 2000, tmp_path, environment, PATIENT, "--max-restarts=1") as job:
+        job.do("join")
+        job.kill_coordinator()
+        job.ask("wait")
+        job.start_coordinator()
+        assert job.answer()["round"] == 2
