@@ -485,7 +485,7 @@ void Coordinator::advance() {
             propose_round();
         }
     }
-    if (proposal_ && mandate_->has_agreed(job_)) {
+    if (proposal_ && mandate_->has_agreed(job_) && !awaits_beats()) {
         open_round();
     }
     if (is<Farewell>()) {
@@ -521,6 +521,13 @@ void Coordinator::withdraw_proposal() {
     if (std::exchange(proposal_, std::nullopt) && is_large(job_.settings.terms)) {
         std::get<Gathering>(phase_).hold(job_.now + kOthersFollow);
     }
+}
+
+// A round's first leases count from the last beats. In a large job these may have queued behind thousands of reports,
+// and the round would end as it begins.
+bool Coordinator::awaits_beats() const {
+    const wire::JobTerms& terms = job_.settings.terms;
+    return is_large(terms) && job_.now < proposal_->made_at + terms.lease && !leases_.are_fresh(job_.now);
 }
 
 void Coordinator::open_round() {

@@ -111,6 +111,7 @@ private:
     void gather(Duration pause);
     void propose_round();
     void withdraw_proposal();
+    [[nodiscard]] bool awaits_beats() const;
     void open_round();
     void tell_spare(PeerId id);
     void stop_round(wire::StopReason reason, const std::string& why, bool trace = false);

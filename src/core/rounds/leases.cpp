@@ -18,9 +18,9 @@ void Leases::heard(PeerId id, Instant now) {
 
 std::optional<Instant> Leases::on_beat(PeerId id, std::uint64_t number, Instant now) {
     Holder& holder = holders_[id];
-    const Holder before = holder;
-    holder = {now, number, now};
-    return before.beat > 0 && number == before.beat + 1 ? std::optional(before.answered_at) : std::nullopt;
+    const bool follows = holder.beat > 0 && number == holder.beat + 1;
+    holder = {now, number, now, follows ? std::optional(holder.answered_at) : std::nullopt};
+    return holder.sent_after;
 }
 
 void Leases::forget(PeerId id) {
@@ -54,6 +54,12 @@ std::vector<PeerId> Leases::silent(Instant now) const {
         }
     }
     return ids;
+}
+
+bool Leases::are_fresh(Instant now) const {
+    return std::all_of(holders_.begin(), holders_.end(), [this, now](const auto& entry) {
+        return now - entry.second.sent_after.value_or(now) <= timeout_ / 2;
+    });
 }
 
 bool Leases::tick(Instant now) {

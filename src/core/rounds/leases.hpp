@@ -43,6 +43,7 @@ public:
     [[nodiscard]] Duration grant(PeerId id, std::optional<Instant> mandate, Instant now) const;
     [[nodiscard]] std::uint64_t last_beat(PeerId id) const;
     [[nodiscard]] std::vector<PeerId> silent(Instant now) const;
+    [[nodiscard]] bool are_fresh(Instant now) const;  // no last beat can be older than half of the timeout
     [[nodiscard]] bool are_excused(Instant now) const {
         return now < excused_until_;
     }
@@ -57,6 +58,7 @@ private:
         Instant heard_at{};
         std::uint64_t beat = 0;
         Instant answered_at{};
+        std::optional<Instant> sent_after{};  // that beat, however long it has waited to be read
     };
 
     Duration timeout_;

@@ -167,6 +167,24 @@ TEST(LargeJob, OnlyVotersBeatOften) {
     }
 }
 
+TEST(LargeJob, NoRoundOpensOnBeatsThatMayHaveQueued) {
+    CoordinatorSettings settings = coordinator_settings();
+    settings.terms.min_nodes = settings.terms.max_nodes = kLarge;
+    settings.terms.lease = 5s;
+    CoordinatorHarness coordinator(settings);
+    coordinator.join(0);
+    coordinator.join(1);
+    coordinator.say(1, wire::Beat{1});
+    coordinator.advance(3s);
+    coordinator.say(1, wire::Beat{2});
+    for (int peer = 2; peer < kLarge; ++peer) {
+        coordinator.join(peer);
+    }
+    coordinator.say(1, wire::Beat{3});
+    coordinator.time();
+    EXPECT_EQ(coordinator.sent<wire::Assignment>(1).lease_beat, 3U);
+}
+
 TEST(LargeJob, NodesThatAreLostTogetherCostOneMoreDraft) {
     CoordinatorSettings settings = coordinator_settings();
     settings.terms.max_nodes = kLarge;
