@@ -2,21 +2,23 @@
 import contextlib
 import ctypes
 import os
+import random
 import resource
 import struct
 import subprocess
 import sys
+from operator import truediv
 from pathlib import Path
 
-from measuring import QUICK, built, chart, clean_environment, finish, launcher, median, ratio
+from measuring import QUICK, built, chart, clean_environment, finish, launcher, median
 
 # isort: split
 from harness import procfs
 
-RUNS, MILLISECONDS = (1, 50) if QUICK else (15, 200)
+RUNS, MILLISECONDS = 2 if QUICK else 100, 30
 METHOD = f"""One thread keeps one request under way on each of its loopback connections. Client and server have a core
-each. The servers take turns, {RUNS} times {MILLISECONDS} ms each. The bare loop is an epoll server that answers every
-read without looking at it."""
+each. The servers take {RUNS} turns of {MILLISECONDS} ms in random order, and ratios are taken within a turn. The bare
+loop is an epoll server that answers every read without looking at it."""
 CLONE_NEWNET = 0x40000000
 CROWD = 15_000
 CLIENT_CORE, SERVER_CORE = min(os.sched_getaffinity(0)), max(os.sched_getaffinity(0))
@@ -36,15 +38,21 @@ LOADS = {  # connections, request, bytes of the reply
 }
 
 
+def answer(process, given):
+    """The words of the line that it prints next."""
+    process.stdin.write(given)
+    process.stdin.flush()
+    return process.stdout.readline().decode().split() or sys.exit(f"{process.args} has ended")
+
+
 @contextlib.contextmanager
 def running(core, *command, given=b""):
-    """Its pid, and the words of its first line."""
+    """The process, and the words of its first line."""
+    environment = clean_environment(TORCH_CPP_LOG_LEVEL="ERROR", PYTHONWARNINGS="ignore")
     with subprocess.Popen(["taskset", "-c", *map(str, (core, *command))], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                          stderr=subprocess.DEVNULL, env=clean_environment()) as process:
+                          env=environment) as process:
         try:
-            process.stdin.write(given)
-            process.stdin.close()
-            yield process.pid, process.stdout.readline().decode().split()
+            yield process, answer(process, given)
         finally:
             process.kill()
 
@@ -54,31 +62,27 @@ def our_server():
 
 
 def client(port, connections, request, reply_bytes):
-    return running(CLIENT_CORE, built("tests/bench/store_load"), "ask", port, connections, MILLISECONDS, reply_bytes,
+    return running(CLIENT_CORE, built("tests/bench/store_load"), "ask", port, connections, len(request), reply_bytes,
                    given=request)
 
 
 def rates_of(ports, load):
-    """{server: replies a second}, without those that have stopped answering."""
+    """{server: replies a second in each turn}"""
     rates = {name: [] for name in ports}
-    for _ in range(RUNS):
-        for name in list(rates):
-            with client(ports[name], *load) as (_, words):
-                if words:
-                    rates[name].append(float(words[1]))
-                elif name.startswith("PyTorch"):
-                    del rates[name]
-                else:
-                    sys.exit(f"{name} stopped answering")
+    with contextlib.ExitStack() as stack:
+        clients = {name: stack.enter_context(client(port, *load))[0] for name, port in ports.items()}
+        for turn in range(RUNS):
+            for name in random.Random(turn).sample(list(ports), len(ports)):
+                rates[name].append(float(*answer(clients[name], bytes([MILLISECONDS]))))
     return rates
 
 
 def crowd():
     """Seconds until all are served, and the server's bytes for each."""
-    with our_server() as (pid, words):
-        before = procfs.status_value(pid, "VmRSS")
-        with client(words[-1], CROWD, ADD, 8) as (_, (seconds, _)):
-            return float(seconds), (procfs.status_value(pid, "VmRSS") - before) * 1024 / CROWD
+    with our_server() as (server, words):
+        before = procfs.status_value(server.pid, "VmRSS")
+        with client(words[-1], CROWD, ADD, 8) as (_, (seconds,)):
+            return float(seconds), (procfs.status_value(server.pid, "VmRSS") - before) * 1024 / CROWD
 
 
 def enter_own_network():
@@ -93,7 +97,7 @@ def main():
     enter_own_network()
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
-    rows, charts, notes = [], [], []
+    rows, charts = [], []
     with contextlib.ExitStack() as servers:
         ports = {"ddlaunch": servers.enter_context(our_server())[1][-1]}
         for python in filter(None, map(os.environ.get, ("LIBUV_PYTHON", "TORCH_PYTHON"))):
@@ -103,16 +107,15 @@ def main():
             with running(SERVER_CORE, built("tests/bench/store_load"), "bare", load[2]) as (_, (port,)):
                 rates = rates_of({"bare loop": port, **ports}, load)
             rows.append(median(what, rates["ddlaunch"], "/s"))
-            rows += [ratio(f"{what}: ddlaunch / {name}", rates["ddlaunch"], theirs,
-                           at_least=0.9 if name == "bare loop" else 1)
+            rows += [median(f"{what}: ddlaunch / {name}", list(map(truediv, rates["ddlaunch"], theirs)), "times",
+                            at_least=0.9 if name == "bare loop" else 1)
                      for name, theirs in rates.items() if name != "ddlaunch"]
-            notes += [f"{name} stopped answering: {what}." for name in ports if name not in rates]
             if load[0] == 512:
                 charts.append(chart("Replies to add on 512 connections", "/s", rates))
     seconds, sizes = zip(*(crowd() for _ in range(1 if QUICK else 5)), strict=True)
     rows += [median(f"Opening and serving {CROWD:,} connections", seconds, "s", at_most=1.7),
              median("Server memory per connection, without the kernel's", sizes, "bytes", at_most=2000)]
-    finish("Store", METHOD, rows, charts, notes)
+    finish("Store", METHOD, rows, charts)
 
 
 if __name__ == "__main__":

@@ -1,8 +1,9 @@
 /* Load for a TCPStore on loopback, from one thread, and the simplest server to compare with.
  *
- * store_load ask PORT CONNECTIONS MS REPLY_BYTES < request
- *     Connects and gets one reply on each connection; then each repeats the request for MS, one at a time. Prints the
- *     seconds of the first part and the replies a second of the other, and keeps the connections until it is killed.
+ * store_load ask PORT CONNECTIONS REQUEST_BYTES REPLY_BYTES
+ *     Reads a request from stdin, connects, gets one reply on each connection, and prints the seconds that this took.
+ *     For each further byte on stdin, the connections repeat the request for that many milliseconds, each one at a
+ *     time, and the replies a second are printed.
  * store_load bare REPLY_BYTES
  *     Prints a port, and answers each read with that many bytes without looking at it. */
 #include <arpa/inet.h>
@@ -15,7 +16,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { kEvents = 64, kBufferBytes = 65536, kPatienceMs = 2000 };
+enum { kEvents = 64, kBufferBytes = 65536, kPatienceMs = 2000, kConnectingAtOnce = 256 };
 
 static const char kGreeting[] = {0, '\xCE', '\xF7', '\x85', '\x3C'};
 
@@ -95,7 +96,6 @@ static int connected(const struct Load* load, size_t port) {
     require(connect(fd, (const struct sockaddr*)&address, sizeof address) == 0, "cannot connect");
     send_all(fd, kGreeting, sizeof kGreeting);
     send_all(fd, load->request, load->request_bytes);
-    await_reply(load, fd);
     return fd;
 }
 
@@ -123,19 +123,25 @@ static double replies_a_second(const struct Load* load, const int* fds, size_t c
     return replies / (seconds() - begun);
 }
 
-static void ask(size_t port, size_t count, size_t milliseconds, size_t reply_bytes) {
+static void ask(size_t port, size_t count, size_t request_bytes, size_t reply_bytes) {
     struct Load load = {.epoll = epoll_create1(0), .reply_bytes = reply_bytes};
-    load.request_bytes = fread(load.request, 1, sizeof load.request, stdin);
+    load.request_bytes = fread(load.request, 1, request_bytes, stdin);
     int* fds = calloc(count, sizeof *fds);
     require(fds != NULL, "no memory");
     const double begun = seconds();
-    for (size_t i = 0; i < count; ++i) {
-        fds[i] = connected(&load, port);
+    for (size_t i = 0; i < count + kConnectingAtOnce; ++i) {
+        if (i < count) {
+            fds[i] = connected(&load, port);
+        }
+        if (i >= kConnectingAtOnce) {
+            await_reply(&load, fds[i - kConnectingAtOnce]);
+        }
     }
-    const double connecting = seconds() - begun;
-    dprintf(STDOUT_FILENO, "%f %f\n", connecting, replies_a_second(&load, fds, count, (double)milliseconds / 1000));
+    dprintf(STDOUT_FILENO, "%f\n", seconds() - begun);
+    for (int milliseconds = getchar(); milliseconds != EOF; milliseconds = getchar()) {
+        dprintf(STDOUT_FILENO, "%f\n", replies_a_second(&load, fds, count, milliseconds / 1000.0));
+    }
     free(fds);
-    pause();
 }
 
 static size_t number(const char* text) {
@@ -148,6 +154,7 @@ int main(int argc, char** argv) {
     if (argc == 3 && strcmp(argv[1], "bare") == 0) {
         serve_bare(number(argv[2]));
     }
-    require(argc == 6 && strcmp(argv[1], "ask") == 0, "ask PORT CONNECTIONS MS REPLY_BYTES | bare REPLY_BYTES");
+    require(argc == 6 && strcmp(argv[1], "ask") == 0,
+            "ask PORT CONNECTIONS REQUEST_BYTES REPLY_BYTES | bare REPLY_BYTES");
     ask(number(argv[2]), number(argv[3]), number(argv[4]), number(argv[5]));
 }
