@@ -41,3 +41,17 @@ function(ddl_unity target)
     set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${batch})
   endforeach()
 endfunction()
+
+# ddl_fast_batch(<target> <name> <some of its sources…>): one batch, optimised for speed. CMake's own batches cannot have
+# options of their own.
+function(ddl_fast_batch target name)
+  if(NOT DDLAUNCH_UNITY)
+    return()
+  endif()
+  list(JOIN ARGN "\"\n#include \"" includes)
+  set(batch ${CMAKE_CURRENT_BINARY_DIR}/${name}.cpp)
+  file(CONFIGURE OUTPUT ${batch} CONTENT "#include \"${includes}\"\n")
+  target_sources(${target} PRIVATE ${batch})
+  set_source_files_properties(${ARGN} PROPERTIES HEADER_FILE_ONLY ON)
+  set_source_files_properties(${batch} PROPERTIES COMPILE_OPTIONS $<$<CONFIG:Release>:-O2> SKIP_PRECOMPILE_HEADERS ON)
+endfunction()

@@ -8,6 +8,9 @@ foreach(name base/host_text base/node_list base/slurm_step base/text base/unicod
 endforeach()
 add_library(ddl_common STATIC ${common_sources})
 ddl_product_code(ddl_common)
+ddl_fast_batch(ddl_common store_requests
+  core/store/kv_table.cpp core/store/store_session.cpp net/send_queue.cpp net/store_server.cpp
+  wire/byte_queue.cpp wire/tcpstore_opcodes.cpp wire/tcpstore_requests.cpp)
 
 add_subdirectory(worker)
 

@@ -7,8 +7,27 @@
 #include <array>
 #include <cerrno>
 #include <climits>
+#include <span>
 
 namespace ddl::net {
+namespace {
+
+constexpr int kSendFlags = MSG_NOSIGNAL | MSG_DONTWAIT;
+
+// Inlined, its large frame would be probed on the way to every send().
+[[gnu::noinline]] ssize_t send_several(int fd, std::span<const wire::SharedBytes> pieces, std::size_t skipped) {
+    std::array<iovec, IOV_MAX> parts;
+    msghdr message{};
+    message.msg_iov = parts.data();
+    message.msg_iovlen = std::min(pieces.size(), parts.size());
+    for (std::size_t i = 0; i < message.msg_iovlen; ++i) {
+        const std::string_view bytes = pieces[i].view().substr(i == 0 ? skipped : 0);
+        parts[i] = {const_cast<char*>(bytes.data()), bytes.size()};  // sendmsg only reads
+    }
+    return ::sendmsg(fd, &message, kSendFlags);
+}
+
+}  // namespace
 
 void SendQueue::push(wire::SharedBytes piece) {
     if (!piece.empty()) {
@@ -18,15 +37,9 @@ void SendQueue::push(wire::SharedBytes piece) {
 
 bool SendQueue::flush(int fd) {
     while (!empty()) {
-        std::array<iovec, IOV_MAX> parts;
-        msghdr message{};
-        message.msg_iov = parts.data();
-        message.msg_iovlen = std::min(pieces_.size() - front_, parts.size());
-        for (std::size_t i = 0; i < message.msg_iovlen; ++i) {
-            const std::string_view bytes = pieces_[front_ + i].view().substr(i == 0 ? front_sent_ : 0);
-            parts[i] = {const_cast<char*>(bytes.data()), bytes.size()};  // sendmsg only reads
-        }
-        const ssize_t sent = ::sendmsg(fd, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+        const std::string_view first = pieces_[front_].view().substr(front_sent_);
+        const ssize_t sent = first.size() == bytes_ ? ::send(fd, first.data(), first.size(), kSendFlags)
+                                                    : send_several(fd, std::span(pieces_).subspan(front_), front_sent_);
         if (sent < 0) {
             return errno == EAGAIN || errno == EINTR;
         }

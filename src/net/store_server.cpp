@@ -7,18 +7,23 @@
 #include <array>
 #include <cerrno>
 #include <new>
+#include <span>
 
+#include "base/prefetch.hpp"
 #include "os/clock.hpp"
 
 namespace ddl::net {
 namespace {
 
 constexpr core::ConnectionId kTimerId{0};
-constexpr std::size_t kBytesPerRead = std::size_t{64} << 10U;
-constexpr int kReadsPerClient = 16;  // then others get their turn
 constexpr int kClientsPerTurn = 64;
-constexpr std::chrono::milliseconds kRunGap{1};  // the shortest wait that epoll_wait() has
+constexpr std::chrono::milliseconds kRunGap{1};
+constexpr std::chrono::milliseconds kLongestServing{2};
+constexpr int kNoWait = 0;
+constexpr int kWait = -1;
 constexpr int kLongRun = 64;
+// The watch of a client with nothing queued. Level-triggered, the kernel would poll its socket twice for each request.
+constexpr std::uint32_t kNextRequest = EPOLLIN | EPOLLRDHUP | EPOLLET;
 
 std::uint64_t number(core::ConnectionId id) {
     return static_cast<std::uint64_t>(id);
@@ -52,13 +57,15 @@ void StoreServer::adopt(os::Fd fd, const SocketEnd& peer, std::string_view first
                         std::optional<Duration> handshake_limit) {
     run_length_ = 0;  // more may be about to connect, which only the owner sees
     const Id id{++last_id_};
-    if (!change_watch(epoll_, EPOLL_CTL_ADD, fd, id, EPOLLIN)) {
+    if (!change_watch(epoll_, EPOLL_CTL_ADD, fd, id, kNextRequest)) {
         return;
     }
-    Client& client = clients_.emplace(id, Client{std::move(fd), peer, handshake_limit, EPOLLIN}).first->second;
+    Client& client = clients_.emplace(id, Client{std::move(fd), peer, handshake_limit, kNextRequest}).first->second;
     sessions_.opened(id, peer.address, os::now());
     if (!first_bytes.empty()) {
+        note_speech(id, client);
         received(id, client, first_bytes);
+        flush_answered();
         return;
     }
     silent_.add(peer.address, number(id));
@@ -74,12 +81,25 @@ void StoreServer::adopt(os::Fd fd, const SocketEnd& peer, std::string_view first
 void StoreServer::serve() {
     const Instant begin = os::now();
     run_length_ = begin - served_at_ < kRunGap ? std::min(run_length_ + 1, kLongRun) : 0;
-    do {
-        if (!turn(run_length_ == kLongRun ? kRunGap : std::chrono::milliseconds::zero())) {
-            run_length_ = 0;
-        }
-        served_at_ = os::now();
-    } while (run_length_ == kLongRun && served_at_ - begin < kRunGap);
+    bool busy = turn(kNoWait);
+    while (busy && run_length_ == kLongRun && os::now() < begin + kLongestServing) {
+        busy = turn(kNoWait) || serve_until(os::now() + kRunGap);
+    }
+    run_length_ = busy ? run_length_ : 0;
+    served_at_ = os::now();
+}
+
+// The timer ends the waiting: a timeout of epoll_wait() would start and cancel a kernel timer for each request.
+bool StoreServer::serve_until(Instant end) {
+    serving_until_ = end;
+    arm_timer();
+    bool busy = false;
+    while (os::now() < end) {
+        busy |= turn(kWait);
+    }
+    serving_until_.reset();
+    arm_timer();
+    return busy;
 }
 
 bool StoreServer::has_active_client(const std::set<SocketEnd>& except) const {
@@ -89,48 +109,78 @@ bool StoreServer::has_active_client(const std::set<SocketEnd>& except) const {
     return static_cast<std::size_t>(others) > sessions_.table().waiting();
 }
 
-bool StoreServer::turn(std::chrono::milliseconds wait) {
+// All are read, then all are answered, then all are written to: each stage finds its code in the processor's caches.
+bool StoreServer::turn(int timeout) {
     std::array<epoll_event, kClientsPerTurn> events;
-    const int ready = ::epoll_wait(epoll_.get(), events.data(), kClientsPerTurn, static_cast<int>(wait.count()));
-    for (int i = 0; i < ready; ++i) {
-        const epoll_event& event = events[static_cast<std::size_t>(i)];
+    const int ready = ::epoll_wait(epoll_.get(), events.data(), kClientsPerTurn, timeout);
+    const auto arrived = std::span(events).first(static_cast<std::size_t>(std::max(ready, 0)));
+    // With many clients their state is not in the cache. Fetched together, the waits for it overlap.
+    for (const epoll_event& event : arrived) {
+        prefetch(clients_, Id{event.data.u64});
+        sessions_.expect(Id{event.data.u64});
+    }
+    for (const epoll_event& event : arrived) {
         const Id id{event.data.u64};
         if (id == kTimerId) {
             on_timer();
         }
         if ((event.events & (EPOLLIN | EPOLLERR | EPOLLHUP)) != 0) {
-            on_readable(id);
+            on_readable(id, (event.events & (EPOLLRDHUP | EPOLLERR | EPOLLHUP)) != 0);
         }
         if ((event.events & (EPOLLOUT | EPOLLERR | EPOLLHUP)) != 0) {
+            answer_arrivals();
             on_writable(id);
         }
     }
-    return ready > 0;
+    answer_arrivals();
+    flush_answered();
+    return std::any_of(arrived.begin(), arrived.end(),
+                       [](const epoll_event& event) { return Id{event.data.u64} != kTimerId; });
 }
 
 // Serving one client may end any other, so ids are passed and looked up again.
-StoreServer::Client* StoreServer::find(Id id) {
+[[gnu::flatten]] StoreServer::Client* StoreServer::find(Id id) {
     const auto found = clients_.find(id);
     return found == clients_.end() ? nullptr : &found->second;
 }
 
-void StoreServer::on_readable(Id id) {
-    std::array<char, kBytesPerRead> bytes;  // not initialised: it is written before it is read
-    for (int reads = 0; reads < kReadsPerClient; ++reads) {
-        Client* client = find(id);
-        if (client == nullptr || (client->events & EPOLLIN) == 0) {
-            return;
-        }
-        const ssize_t got = ::recv(client->fd.get(), bytes.data(), bytes.size(), MSG_DONTWAIT);
-        if (got == 0 || (got < 0 && errno != EAGAIN && errno != EINTR)) {
-            close(id);
-        } else if (got > 0 && !client->lingering) {
-            received(id, *client, {bytes.data(), static_cast<std::size_t>(got)});
-        }
-        if (got < std::ssize(bytes)) {
-            return;
+void StoreServer::on_readable(Id id, bool ended) {
+    if (input_.size() - input_used_ < kBytesPerRead) {
+        answer_arrivals();
+    }
+    Client* client = find(id);
+    if (client == nullptr || (client->events & EPOLLIN) == 0) {
+        return;
+    }
+    const auto room = std::span(input_).subspan(input_used_, kBytesPerRead);
+    const ssize_t got = ::recv(client->fd.get(), room.data(), room.size(), MSG_DONTWAIT);
+    // No further edge would announce what is left behind this read. Renewing the watch does, after the others' turns.
+    const bool more = ended || got == std::ssize(room);
+    if (got == 0 || (got < 0 && errno != EAGAIN) ||
+        (more && !change_watch(epoll_, EPOLL_CTL_MOD, client->fd, id, client->events))) {
+        close(id);
+    } else if (got > 0 && !client->lingering) {
+        arrivals_.emplace_back(id, std::string_view(room.data(), static_cast<std::size_t>(got)));
+        input_used_ += static_cast<std::size_t>(got);
+        note_speech(id, *client);
+    }
+}
+
+void StoreServer::answer_arrivals() {
+    for (const auto& [id, bytes] : arrivals_) {
+        if (Client* client = find(id)) {
+            received(id, *client, bytes);
         }
     }
+    arrivals_.clear();
+    input_used_ = 0;
+}
+
+void StoreServer::flush_answered() {
+    for (const Id id : answered_) {
+        flush(id);
+    }
+    answered_.clear();
 }
 
 void StoreServer::on_writable(Id id) {
@@ -147,11 +197,14 @@ void StoreServer::on_timer() {
     arm_timer();
 }
 
-void StoreServer::received(Id id, Client& client, std::string_view bytes) {
+void StoreServer::note_speech(Id id, Client& client) {
     if (!std::exchange(client.spoke, true)) {
         silent_.spoke(client.peer.address, number(id));
         options_.adopt_waiting();
     }
+}
+
+void StoreServer::received(Id id, Client& client, std::string_view bytes) {
     answer(id, [this, id, &client, bytes] {
         core::StoreReaction reaction = sessions_.received(id, bytes);
         if (client.handshake_limit && !sessions_.in_handshake(id)) {
@@ -164,7 +217,7 @@ void StoreServer::received(Id id, Client& client, std::string_view bytes) {
     });
 }
 
-// All is queued before anything is sent, so that each client gets one write.
+// Only queues, so that each client gets one write.
 template <class React>
 void StoreServer::answer(Id id, const React& react) {
     core::StoreReaction reaction;
@@ -180,10 +233,10 @@ void StoreServer::answer(Id id, const React& react) {
     }
     for (const core::StoreOutput& output : reaction.outputs) {
         if (output.connection != id) {
-            flush(output.connection);
+            answered_.push_back(output.connection);
         }
     }
-    flush(id);
+    answered_.push_back(id);
     for (const std::string& note : reaction.notes) {
         options_.tell(note);
     }
@@ -218,9 +271,9 @@ void StoreServer::flush(Id id) {
     if (client->lingering && client->unsent.empty()) {
         ::shutdown(client->fd.get(), SHUT_WR);
     }
-    std::uint32_t events = sessions_.stalled(id) ? EPOLLOUT : EPOLLIN;
-    if (!client->unsent.empty()) {
-        events |= EPOLLOUT;
+    std::uint32_t events = client->unsent.empty() ? kNextRequest : EPOLLIN | EPOLLOUT;
+    if (sessions_.stalled(id)) {
+        events = EPOLLOUT;
     }
     if (events != std::exchange(client->events, events) &&
         !change_watch(epoll_, EPOLL_CTL_MOD, client->fd, id, events)) {
@@ -240,7 +293,8 @@ void StoreServer::set_deadline(Id id, Client& client, std::optional<Instant> whe
 
 // Setting it also takes back an expiry that was not read.
 void StoreServer::arm_timer() {
-    const std::int64_t nanoseconds = deadlines_.empty() ? 0 : deadlines_.begin()->first.time_since_epoch().count();
+    const Instant when = serving_until_.value_or(deadlines_.empty() ? Instant{} : deadlines_.begin()->first);
+    const std::int64_t nanoseconds = when.time_since_epoch().count();
     const itimerspec expiry{.it_interval = {},
                             .it_value = {nanoseconds / std::nano::den, nanoseconds % std::nano::den}};
     ::timerfd_settime(timer_.get(), TFD_TIMER_ABSTIME, &expiry, nullptr);

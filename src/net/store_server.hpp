@@ -3,9 +3,11 @@
 // Its owner accepts connections, hands them to adopt(), and calls serve() whenever fd() is readable: StorePort from the
 // loop of an agent or of `ddlaunch store`, worker::StoreService from a thread of rank 0. Free of asio, since the worker
 // library carries it. A request costs one read and one write, and so does a batch that arrives together; the epoll set
-// changes only when a client comes, goes or does not take its replies. Destruction closes every connection. One thread.
+// changes only when a client comes, goes, sends much or does not take its replies. Destruction closes every connection.
+// One thread.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -15,6 +17,7 @@
 #include <string>
 #include <unordered_map>
 #include <utility>
+#include <vector>
 
 #include "core/store/store_session.hpp"
 #include "net/send_queue.hpp"
@@ -50,7 +53,7 @@ public:
         return epoll_.get();
     }
 
-    // Does what there is to do. In a long run of requests it also waits for the next ones, for 2 ms at the most: the
+    // Does what there is to do. In a long run of requests it also waits for the next ones, for 3 ms at the most: the
     // way through the owner's loop costs more calls than a request does.
     void serve();
 
@@ -73,11 +76,16 @@ private:
 
     StoreServer(StoreServerOptions options, os::Fd epoll, os::Fd timer);
 
-    [[nodiscard]] bool turn(std::chrono::milliseconds wait);  // false: nothing came
+    // Both return whether a client needed something.
+    [[nodiscard]] bool serve_until(Instant end);
+    [[nodiscard]] bool turn(int timeout);  // as epoll_wait() takes it
     [[nodiscard]] Client* find(Id id);
-    void on_readable(Id id);
+    void on_readable(Id id, bool ended);
     void on_writable(Id id);
     void on_timer();
+    void note_speech(Id id, Client& client);
+    void answer_arrivals();
+    void flush_answered();
     void received(Id id, Client& client, std::string_view bytes);
     template <class React>
     void answer(Id id, const React& react);
@@ -90,14 +98,22 @@ private:
 
     StoreServerOptions options_;
     os::Fd epoll_;
-    os::Fd timer_;  // expires no later than the first of deadlines_
+    os::Fd timer_;  // expires at serving_until_, or else no later than the first of deadlines_
     core::StoreSessions sessions_;
     SilentConnections silent_;
     std::unordered_map<Id, Client> clients_;
     std::set<std::pair<Instant, Id>> deadlines_;
     std::uint64_t last_id_ = 0;
     Instant served_at_{};
+    std::optional<Instant> serving_until_;
     int run_length_ = 0;  // calls of serve() in quick succession
+
+    // Of the turn under way.
+    static constexpr std::size_t kBytesPerRead = 65536;
+    std::vector<std::pair<Id, std::string_view>> arrivals_;  // in input_
+    std::vector<Id> answered_;
+    std::size_t input_used_ = 0;
+    std::array<char, 2 * kBytesPerRead> input_{};
 };
 
 }  // namespace ddl::net

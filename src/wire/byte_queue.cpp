@@ -1,6 +1,11 @@
 #include "wire/byte_queue.hpp"
 
+#include <endian.h>
+
 #include <algorithm>
+#include <array>
+#include <bit>
+#include <cstring>
 #include <utility>
 
 namespace ddl::wire {
@@ -10,9 +15,8 @@ namespace {
 constexpr std::size_t kCompactBytes = 4096;
 
 void append_number(std::string& out, std::uint64_t value, std::size_t bytes) {
-    for (std::size_t i = 0; i < bytes; ++i) {
-        out.push_back(static_cast<char>(value >> (8U * i) & 0xFFU));
-    }
+    const std::uint64_t little = htole64(value);
+    out.append(std::bit_cast<std::array<char, sizeof little>>(little).data(), bytes);
 }
 
 }  // namespace
@@ -26,11 +30,9 @@ std::optional<std::uint64_t> ByteQueue::take_number(std::size_t bytes) {
         return std::nullopt;
     }
     std::uint64_t value = 0;
-    for (std::size_t i = bytes; i > 0; --i) {
-        value = value << 8U | static_cast<std::uint8_t>(buffer_[taken_ + i - 1]);
-    }
+    std::memcpy(&value, &buffer_[taken_], bytes);
     taken(bytes);
-    return value;
+    return le64toh(value);
 }
 
 std::optional<std::uint8_t> ByteQueue::peek_u8() const {
@@ -84,11 +86,16 @@ BlobReader::State BlobReader::read(ByteQueue& queue, std::uint64_t limit, std::s
     if (announced_ > limit) {
         return State::kTooLong;
     }
-    queue.move_to(part_, static_cast<std::size_t>(announced_) - part_.size());
-    if (part_.size() < announced_) {
+    const std::size_t missing = static_cast<std::size_t>(announced_) - part_.size();
+    if (queue.size() < missing) {
+        queue.move_to(part_, missing);
         return State::kNeedMore;
     }
-    blob = std::exchange(part_, std::string());
+    blob.clear();
+    if (!part_.empty()) {
+        blob = std::exchange(part_, std::string());
+    }
+    queue.move_to(blob, missing);
     length_known_ = false;
     return State::kDone;
 }

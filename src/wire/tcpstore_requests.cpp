@@ -213,7 +213,7 @@ Result<RequestParser::Step> RequestParser::read_number() {
     return number_ ? Step::kDone : Step::kNeedMore;
 }
 
-Request RequestParser::build() {
+[[gnu::flatten]] Request RequestParser::build() {
     Request request = build_request(*kind_, blobs_, *number_);
     kind_.reset();
     number_.reset();

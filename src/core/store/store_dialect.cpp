@@ -39,11 +39,6 @@ void OldReleaseDetector::closed(ConnectionId connection) {
     seen_.erase(it);
 }
 
-void OldReleaseDetector::clear() {
-    seen_.clear();
-    by_address_.clear();
-}
-
 wire::Dialect OldReleaseDetector::decide(ConnectionId connection) {
     const auto it = seen_.find(connection);
     if (it == seen_.end()) {

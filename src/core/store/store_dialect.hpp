@@ -30,7 +30,6 @@ public:
     // The connection's first byte: an opcode, or anything else that a client may begin with. Later calls are ignored.
     void spoke(ConnectionId connection, std::uint8_t first_byte);
     void closed(ConnectionId connection);
-    void clear();
 
     // 1.13 if another connection of its address opened within the window after it and has sent nothing but, at most, a
     // WATCH_KEY; or if it began with opcode 7 and another one opened within the window before it (without one, the 7

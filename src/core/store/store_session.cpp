@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/prefetch.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -46,6 +48,10 @@ void StoreSessions::opened(ConnectionId connection, std::string_view address, In
     detector_.opened(connection, address, now);
 }
 
+void StoreSessions::expect(ConnectionId connection) const {
+    prefetch(sessions_, connection);
+}
+
 StoreReaction StoreSessions::received(ConnectionId connection, std::string_view bytes) {
     StoreReaction reaction;
     const auto it = sessions_.find(connection);
@@ -53,12 +59,12 @@ StoreReaction StoreSessions::received(ConnectionId connection, std::string_view 
         return reaction;
     }
     Session& session = it->second;
-    detector_.spoke(connection, static_cast<std::uint8_t>(bytes.front()));
     if (session.phase == Phase::kRequests) {
         session.parser.feed(bytes);
     } else if (session.phase == Phase::kHttp) {
         session.http.feed(bytes);
     } else {
+        detector_.spoke(connection, static_cast<std::uint8_t>(bytes.front()));
         session.first_bytes.append(bytes);
         if (!start(connection, session, reaction)) {
             return reaction;
@@ -95,12 +101,6 @@ void StoreSessions::closed(ConnectionId connection) {
     detector_.closed(connection);
     const auto ended = sessions_.extract(connection);
     *table_.meter() -= ended.empty() ? 0 : ended.mapped().metered;
-}
-
-void StoreSessions::reset() {
-    table_.clear();
-    detector_.clear();
-    sessions_.clear();
 }
 
 // Decides the dialect from the first bytes; false while they don't suffice or after closing.

@@ -57,6 +57,9 @@ public:
     // A connection was accepted. Ids are the caller's, never reused. `address` is numeric, normalised, without port.
     void opened(ConnectionId connection, std::string_view address, Instant now);
 
+    // Bytes are about to be read: only a hint to the processor's cache.
+    void expect(ConnectionId connection) const;
+
     // Bytes were read. Unknown connections are ignored. Empty `bytes` are allowed.
     [[nodiscard]] StoreReaction received(ConnectionId connection, std::string_view bytes);
 
@@ -71,9 +74,6 @@ public:
 
     // The connection ended: its waits, watches and half a request are forgotten.
     void closed(ConnectionId connection);
-
-    // Forgets every key and every connection (the caller closes them).
-    void reset();
 
     [[nodiscard]] const KvTable& table() const {
         return table_;

@@ -116,13 +116,5 @@ TEST_F(Detector, TheAnswerNeverChanges) {
     EXPECT_EQ(detector_.decide(kC), Dialect::k2_1) << "unknown";
 }
 
-TEST_F(Detector, ClearForgets) {
-    open(kA, 0s);
-    open(kB, 0s);
-    detector_.clear();
-    open(kA, 0s);
-    EXPECT_EQ(detector_.decide(kA), Dialect::k2_1);
-}
-
 }  // namespace
 }  // namespace ddl::core

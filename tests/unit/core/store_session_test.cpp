@@ -155,14 +155,6 @@ TEST_F(Sessions, BytesOfUnknownConnectionsAreIgnored) {
     EXPECT_TRUE(sessions_.drained(kC).outputs.empty());
 }
 
-TEST_F(Sessions, ResetForgetsKeysAndConnections) {
-    open(kA);
-    EXPECT_TRUE(sessions_.received(kA, modern({op::Set{"/k", "v"}})).outputs.empty());
-    sessions_.reset();
-    EXPECT_EQ(sessions_.table().keys(), 0U);
-    EXPECT_TRUE(sessions_.received(kA, old(wire::Dialect::k2_1, op::NumKeys{})).outputs.empty());
-}
-
 // Ten GETs of a megabyte arrive at once: answers come a budget at a time, and none is lost.
 TEST_F(Sessions, OutputIsHeldBackUntilItIsRead) {
     open(kA);

@@ -5,7 +5,7 @@ ddl_unit_test(net_test
           loop_test.cpp proven_sessions_test.cpp sessions_test.cpp store_port_test.cpp store_server_test.cpp
   LINKS ddl_net ddl_asio)
 # Counted by store_server_test.cpp.
-target_link_options(net_test PRIVATE LINKER:--wrap=epoll_ctl,--wrap=recv,--wrap=sendmsg)
+target_link_options(net_test PRIVATE LINKER:--wrap=epoll_ctl,--wrap=recv,--wrap=send,--wrap=sendmsg)
 
 if(TARGET ddlaunch_crypto)
   ddl_unit_test(token_test SOURCES token_credentials_test.cpp LINKS ddl_net)

@@ -20,12 +20,17 @@ thread_local SystemCalls system_calls;
 extern "C" {
 
 decltype(recv) __real_recv;
+decltype(send) __real_send;
 decltype(sendmsg) __real_sendmsg;
 decltype(epoll_ctl) __real_epoll_ctl;
 
 ssize_t __wrap_recv(int fd, void* bytes, size_t size, int flags) {
     ++system_calls.reads;
     return __real_recv(fd, bytes, size, flags);
+}
+ssize_t __wrap_send(int fd, const void* bytes, size_t size, int flags) {
+    ++system_calls.writes;
+    return __real_send(fd, bytes, size, flags);
 }
 ssize_t __wrap_sendmsg(int fd, const msghdr* message, int flags) {
     ++system_calls.writes;
@@ -105,6 +110,40 @@ TEST_F(ServerTurns, ABatchIsAnsweredByOneWriteAlsoWhenItWakesOthers) {
     EXPECT_EQ(take(client), replies);
     EXPECT_EQ(system_calls.reads, 1);
     EXPECT_EQ(system_calls.writes, 1 + kWaiters);
+}
+
+TEST_F(ServerTurns, ShortRepliesStayWholeAndInOrderWhenTheSocketFills) {
+    const std::string value(15'000, 'v');
+    const os::Fd client = join(request(wire::op::Set{"/k", value}));
+    const int smallest = 1;
+    ASSERT_EQ(::setsockopt(servers_end, SOL_SOCKET, SO_SNDBUF, &smallest, sizeof smallest), 0);
+    std::string expected;
+    std::string got;
+    for (int i = 1; i <= 20; ++i) {
+        ask(client, request(wire::op::Get{"/k"}) + request(wire::op::Add{"/n", 1}));
+        expected += reply(wire::reply::Blob{value}) + reply(wire::reply::Integer{i});
+        std::array<char, 8192> some{};  // makes room in the socket while the queue is not empty
+        const ssize_t count = ::read(client.get(), some.data(), some.size());
+        ASSERT_GT(count, 0);
+        got.append(some.data(), static_cast<std::size_t>(count));
+    }
+    server->serve();
+    EXPECT_TRUE(got + take(client) == expected);
+}
+
+TEST_F(ServerTurns, WhatArrivesTogetherIsReadToItsEnd) {
+    const os::Fd client = join();
+    ask(client, request(wire::op::Set{"/k", std::string(70'000, 'v')}) + request(wire::op::Ping{7}));
+    server->serve();
+    EXPECT_EQ(take(client), reply(wire::reply::Nonce{7}));
+
+    const std::string last = request(wire::op::Set{"/k", "v"});
+    ASSERT_EQ(::write(client.get(), last.data(), last.size()), std::ssize(last));
+    ::shutdown(client.get(), SHUT_WR);
+    while (has_work()) {
+        server->serve();
+    }
+    EXPECT_FALSE(server->has_active_client({}));
 }
 
 TEST_F(ServerTurns, AStalledClientIsNotReadFromUntilItHasTakenItsReplies) {
