@@ -8,12 +8,13 @@ from measuring import QUICK, ROOT, chart, finish, launcher, median, procfs, rati
 
 PYTHON = os.environ.get("TORCH_PYTHON") or str(ROOT / ".venvs/torch/bin/python")
 WORKERS = 2 if QUICK else 8
+JOBS = 1 if QUICK else 3
 RESTARTS = 5
 LIMIT_SECONDS = 300
 METHOD = f"""{WORKERS} workers import PyTorch. In the DDP case they also form a Gloo group and train one step. The times
 run from the launch, or from a `kill -9` of one worker, until the last worker is done. Memory is the PSS of all the
-job's processes while the workers sleep. Each figure is one run with warm caches; preloaded restarts are the median of
-{RESTARTS}."""
+job's processes while the workers sleep. The launchers take turns, {JOBS} jobs each, with warm caches. A preloaded job
+is restarted {RESTARTS} times, the others once."""
 SCRIPT = """
 import os, time
 import torch
@@ -75,11 +76,11 @@ def main():
     ours = [launcher(), "--crash-loop-window=0"]
     rows, charts = [], []
     for case, work in [("Import", ""), ("DDP", DDP_STEP)][:1 if QUICK else None]:
-        runs = {"ddlaunch": measure(ours, work, RESTARTS),
-                "ddlaunch --preload=off": measure([*ours, "--preload=off"], work, 1),
-                "torchrun": measure([PYTHON, "-m", "torch.distributed.run"], work, 1)}
+        turns = [{"ddlaunch": measure(ours, work, RESTARTS),
+                  "ddlaunch --preload=off": measure([*ours, "--preload=off"], work, 1),
+                  "torchrun": measure([PYTHON, "-m", "torch.distributed.run"], work, 1)} for _ in range(JOBS)]
         for figure, (unit, goal) in FIGURES.items():
-            samples = {name: run[figure] for name, run in runs.items()}
+            samples = {name: [one for turn in turns for one in turn[name][figure]] for name in turns[0]}
             rows += [median(f"{case}, {figure}: {name}", some, unit) for name, some in samples.items()]
             rows.append(ratio(f"{case}, {figure}: torchrun / ddlaunch", samples["torchrun"], samples["ddlaunch"],
                               at_least=goal))
