@@ -25,6 +25,8 @@ bool begins_with_heavy(std::string_view text) {
 
 // A glance that saves other scripts the start of an interpreter.
 bool imports_heavy(std::string_view source) {
+    constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+    source.remove_prefix(source.starts_with(kByteOrderMark) ? kByteOrderMark.size() : 0);
     for (const std::string_view line : split(source, '\n')) {
         if (line.starts_with("import ") || line.starts_with("from ")) {
             for (const std::string_view name : split(line.substr(line.find(' ')), ',')) {
