@@ -30,6 +30,7 @@ struct Death {
     bool memory_ran_out = false;  // it exited after the kernel had killed some process on its node for want of memory
     bool told_to_end = false;     // by the launcher, after it had said its error; `status` is how it ended then
     bool ran_on = false;          // it was still in its main program then: it may have caught that error
+    Duration head_start{};        // how long a preloader had run its imports before the round began
 
     friend bool operator==(const Death&, const Death&) = default;
 };

@@ -276,3 +276,18 @@ def test_a_round_that_ends_during_the_imports_starts_nobody(cluster, project, dd
     project.write("go")
     assert slow.expect(0).out == "1\n"
     fast.expect(0)
+
+
+@pytest.mark.parametrize("window, code, rounds", [(1, 3, 4), (600, 67, 2)])
+def test_the_saved_time_makes_no_crash_loop(project, window, code, rounds):
+    project.install("torch/__init__", "time.sleep(1.1)")
+    project.write("train.py", "import torch\nraise SystemExit(3)\n")
+    project.launch("--max-restarts=3", f"--crash-loop-window={window}", workers=1).expect(code)
+    assert project.imports() == ["torch"]
+    assert len(project.forks(rounds)) == rounds
+
+
+@pytest.mark.parametrize("text", ["\ufeffimport torch\r\n", "import os, torch as t  # both", "import torch\r\n"])
+def test_scripts_as_editors_save_them(project, text):
+    project.write("train.py", text)
+    assert project.verdict() == "torch"

@@ -63,6 +63,7 @@ struct WorkerEnded {
     std::string log_file{};               // as wire::Death has it
     std::optional<Duration> error_age{};  // since it said its error; of one that was stopped: before that
     bool ran_on = false;                  // see wire::Death
+    Duration head_start{};                // likewise
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

@@ -85,6 +85,7 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
             had_failed ? *event.error_age : std::min<Duration>(event.error_age.value_or(Duration{}), kSlowestExit);
         death.told_to_end = had_failed;
         death.ran_on = had_failed && event.ran_on;
+        death.head_start = event.head_start;
         note_death(context, std::move(death));
     } else if (state == WorkerGroup::State::kSucceeded) {
         note_success(context, event);

@@ -240,7 +240,8 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
 }
 
 bool RestartPolicy::may_begin_loop(const wire::Death& first, Duration round_age) const {
-    return rules_.crash_loop_window > Duration::zero() && round_age <= rules_.crash_loop_window && may_loop(first);
+    return rules_.crash_loop_window > Duration::zero() && first.head_start <= rules_.crash_loop_window - round_age &&
+           may_loop(first);
 }
 
 // A failure that all ranks share may begin with another rank each time, so all deaths of the round before are looked

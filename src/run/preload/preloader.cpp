@@ -15,6 +15,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/host.hpp"
 #include "os/kernel.hpp"
@@ -135,6 +136,7 @@ Preloader::~Preloader() {
 void Preloader::start(const std::string& most) {
     request_.arguments.back() = most;
     imported_ = false;
+    began_ = os::now();
     const os::Fd nowhere(::open("/dev/null", O_WRONLY | O_CLOEXEC));
     const os::Fd theirs = open_pair(socket_);
     if (!nowhere || !theirs) {
@@ -186,6 +188,7 @@ void Preloader::on_message() {
         start(message->substr(0, end));
     } else {
         imported_ = true;
+        import_time_ = os::now() - began_;
         import_limit_.cancel();
         tell_({printable(*message), std::exchange(why_no_more_, {})});
         ask_for_forks();
@@ -202,6 +205,7 @@ bool Preloader::begin_round() {
 void Preloader::fork(std::vector<os::SpawnRequest> requests, Forked forked) {
     cancel();
     forked_ = std::move(forked);
+    head_start_ = imported_ ? import_time_ : os::now() - began_;
     for (os::SpawnRequest& request : requests) {
         forks_.push_back({std::move(request), {}, {}});
     }

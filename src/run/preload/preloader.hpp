@@ -46,6 +46,9 @@ public:
     [[nodiscard]] pid_t pid() const {  // -1: there is no process
         return process_.pid;
     }
+    [[nodiscard]] Duration head_start() const {  // how long the imports had run before the last fork()
+        return head_start_;
+    }
 
 private:
     struct Fork {
@@ -73,6 +76,9 @@ private:
     net::Timer import_limit_;
     net::Timer fork_limit_;
     bool imported_ = false;
+    Instant began_{};
+    Duration import_time_{};
+    Duration head_start_{};
     std::string why_no_more_;  // of the process before this one
     std::vector<Fork> forks_;
     Forked forked_;

@@ -208,6 +208,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
     worker->stopped = worker->killed = worker->ran_on = false;
     worker->last_output = {};
     worker->kept_at = os::now();
+    worker->head_start = {};
     wire::Place told;
     told.generation = place.generation;
     for (const plan::Variable& variable : plan::round_environment(plan_, place)) {
@@ -277,6 +278,7 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     worker.serial = start.serial;
     worker.error_file = start.streams.error_file;
     worker.log_file = start.streams.stderr_log;
+    worker.head_start = is_fork ? preloader_->head_start() : Duration();
     worker.child = std::move(*child);
     worker.watch = loop_.watch_readable(worker.child.pidfd.get(), [this, serial = start.serial] { ended(serial); });
     sink_(core::WorkerStarted{start.local_rank, worker.child.pid});
@@ -333,6 +335,7 @@ void Workers::ended(int serial) {
         LastOutput& last = worker.last_output;
         ended.error_age = last.is_error ? std::optional<Duration>(os::now() - last.at) : std::nullopt;
         ended.ran_on = worker.ran_on;
+        ended.head_start = worker.head_start;
         ended.message = std::move(last.message);
         ended.stderr_tail = std::move(last.stderr_tail);
         // A file outside --log-dir goes away with the agent: its text is all that is worth telling.

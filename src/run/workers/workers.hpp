@@ -81,6 +81,7 @@ private:
         bool ran_on = false;     // after what it had said before it was stopped
         LastOutput last_output;  // before it was stopped, or at its end
         Instant kept_at{};       // what it said before was of another round
+        Duration head_start{};   // see wire::Death
     };
 
     struct Start {
