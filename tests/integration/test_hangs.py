@@ -97,6 +97,17 @@ def test_without_the_handler(run, ddlaunch, probe, mark):
     assert_nothing_left(mark)
 
 
+def test_ranks_that_our_debugger_holds_are_not_blamed(run, ddlaunch, probe, tmp_path):
+    debugger = tmp_path / "gdb"
+    debugger.write_text('#!/bin/sh\nwhile [ "$1" != -p ]; do shift; done\nkill -STOP "$2"; sleep 2; kill -CONT "$2"\n')
+    debugger.chmod(0o755)
+    launcher = run(agent(ddlaunch, ["--no-python", probe, 1000], workers_here=3),
+                   env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
+    os.kill(pids([launcher], 3)[1], signal.SIGSTOP)
+    launcher.expect(STOPPED)
+    assert "first failure: rank 1 " in launcher.err, launcher.describe()
+
+
 def test_a_hang_uses_a_restart(run, ddlaunch, probe, mark):
     launcher = run(agent(ddlaunch, ["--no-python", probe, 1000, *DUMPS], "--max-restarts=1", workers_here=2))
     os.kill(pids([launcher], 2)[1], signal.SIGSTOP)

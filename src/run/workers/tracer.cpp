@@ -13,6 +13,7 @@
 
 #include "base/text.hpp"
 #include "core/rounds/traces.hpp"
+#include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/host.hpp"
 #include "run/workers/frame_names.hpp"
@@ -44,14 +45,28 @@ Tracer::Tracer(net::Loop& loop, WorkerChannel& channel, Sink sink)
     channel_.when_stack_comes([this](int local_rank, const wire::StackTaken& stack) { heard(local_rank, stack); });
 }
 
-void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hung> hung) {
+void Tracer::note_hung(std::vector<core::Hung> hung) {
+    const Instant now = os::now();
+    for (core::Hung& earlier : hung_) {
+        earlier.ago += now - hung_at_;
+    }
+    hung_at_ = now;
     for (core::Hung& one : hung) {
+        for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
+            if (inquiry->local_rank == one.local_rank && !inquiry->tool.empty()) {
+                one.stopped = inquiry->stopped;  // by now our own debugger may have stopped it
+            }
+        }
         const bool known = std::any_of(hung_.begin(), hung_.end(),
                                        [&one](const core::Hung& other) { return other.local_rank == one.local_rank; });
         if (!known) {
             hung_.push_back(std::move(one));
         }
     }
+}
+
+void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hung> hung) {
+    note_hung(std::move(hung));
     if (std::exchange(under_way_, true)) {
         return;
     }

@@ -66,6 +66,7 @@ private:
     void heard(int local_rank, const wire::StackTaken& stack);
     void read(Inquiry& inquiry);
     void conclude_if_all_told();
+    void note_hung(std::vector<core::Hung> hung);
     void blame_stopped();
     [[nodiscard]] std::vector<wire::Trace> told() const;
 
@@ -74,6 +75,7 @@ private:
     Sink sink_;
     bool under_way_ = false;
     std::vector<core::Hung> hung_;
+    Instant hung_at_{};  // from which their times count back
     std::vector<std::unique_ptr<Inquiry>> inquiries_;
     std::unique_ptr<NcclRas> ras_;
     bool ras_open_ = false;
