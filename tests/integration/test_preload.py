@@ -223,6 +223,8 @@ def test_a_signal_does_not_wait_for_the_imports(project, stop_signal):
     project.install("torch/__init__", WAITS)
     launcher = project.launch()
     wait_until(project.imports, "the import begins", 30)
+    launcher.signal(signal.SIGUSR1)
+    launcher.wait_for_text("SIGUSR1: not passed on")
     launcher.signal(stop_signal)
     launcher.expect(66)
     assert project.forks(0) == []

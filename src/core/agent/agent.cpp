@@ -248,10 +248,7 @@ void Agent::on_silence() {
 void Agent::on_lease_ran_out() {
     const bool job_is_over = outcome_ && !outcome_->over.without_quorum;
     const bool families = ending_ && ending_->families_have_grace() && !job_is_over;
-    bool starting = false;  // a preloader's imports take seconds
-    for (int rank = 0; state_ == State::kInRound && rank < static_cast<int>(round_.workers().size()); ++rank) {
-        starting = starting || round_.workers().state(rank) == WorkerGroup::State::kNotStarted;
-    }
+    const bool starting = state_ == State::kInRound && round_.workers().any_not_started();  // a preloader takes seconds
     if (!round_.workers().any_working() && !families && !starting) {
         return;
     }
@@ -500,7 +497,7 @@ void Agent::on_signal(const SignalCame& event) {
 
 // Workers that have just been started know no signal yet, and those that are being ended have had theirs.
 void Agent::forward(int signal) {
-    const bool runs = round_.runs();
+    const bool runs = round_.runs() && round_.workers().any_running();
     if (runs) {
         context_.emit(SignalWorkers{round_.workers().running(), signal, true});
     }

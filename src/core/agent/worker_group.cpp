@@ -109,6 +109,10 @@ bool WorkerGroup::any_working() const {
     return !working().empty();
 }
 
+bool WorkerGroup::any_not_started() const {
+    return std::any_of(workers_.begin(), workers_.end(), [](const Worker& w) { return w.state == State::kNotStarted; });
+}
+
 bool WorkerGroup::all_succeeded() const {
     return succeeded() == static_cast<int>(workers_.size());
 }

@@ -46,6 +46,7 @@ public:
     }
     [[nodiscard]] bool any_running() const;
     [[nodiscard]] bool any_working() const;
+    [[nodiscard]] bool any_not_started() const;
     [[nodiscard]] bool all_succeeded() const;
     [[nodiscard]] int succeeded() const;
     [[nodiscard]] std::size_t size() const {
