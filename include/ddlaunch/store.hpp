@@ -136,8 +136,9 @@ public:
     [[nodiscard]] std::optional<std::string> try_queue_pop(std::string_view key, Timeout timeout = kDefault);
     [[nodiscard]] std::int64_t queue_len(std::string_view key, Timeout timeout = kDefault);
 
-    // [waits] Until all ranks below `world_size` have come to the barrier of this name; a name is good for one barrier.
-    // kTimeout names the ranks that are missing. It may be tried again, on any connection.
+    // [waits] Until all ranks below `world_size` have come to the barrier of this name. kTimeout names the ranks
+    // that are missing, and it may then be tried again. Once it is passed, the name stands for a new barrier; each
+    // connection counts that for itself.
     // (A template, so that barrier(key, world_size, {}) means the form below.)
     template <class Integer, std::enable_if_t<std::is_integral_v<Integer>, int> = 0>
     void barrier(std::string_view key, int rank, Integer world_size, Timeout timeout = kDefault) {
@@ -145,7 +146,7 @@ public:
     }
 
     // [waits] The same for callers without ranks, who are only counted: it may be tried again on the same connection.
-    // It meets PyTorch's store barrier, but not the form above.
+    // It meets PyTorch's store barrier, but not the form above. A name is good for one barrier.
     void barrier(std::string_view key, std::int64_t world_size, Timeout timeout = kDefault);
 
     // Ends the connection at once, from any thread: the call under way and all later ones throw kConnection. For a

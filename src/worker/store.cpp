@@ -292,12 +292,13 @@ void Store::barrier_of_rank(std::string_view key, int rank, std::int64_t world_s
                ": the rank must be from 0 to below the size, and the size at most " +
                std::to_string(kMostBarrierRanks));
     }
-    const std::string base(key);
+    const std::string entry = std::to_string(rank) + ",";
+    Call call(*connection_, timeout, call_text("barrier", key));
+    std::uint64_t& passed = connection_->passed_barriers[entry + wire_key(key)];
+    const std::string base = std::string(key) + "/" + std::to_string(passed);
     const std::string ranks = wire_key(base + "/ranks");
     const std::string arrivals = wire_key(base + "/arrivals");
     const std::string complete = wire_key(base + "/complete");
-    const std::string entry = std::to_string(rank) + ",";
-    Call call(*connection_, timeout, call_text("barrier", key));
     const auto open_or_name_absent = [&] {
         call.send(op::Get{ranks});
         std::string absent = absent_ranks(call.blob(), world_size);
@@ -319,6 +320,7 @@ void Store::barrier_of_rank(std::string_view key, int rank, std::int64_t world_s
                          connection_->name() + ": " + call_text("barrier", key) + ": timed out waiting for " + absent);
     }
     connection_->unfinished_barriers.erase(ranks + entry);
+    ++passed;
 }
 
 void Store::interrupt() noexcept {

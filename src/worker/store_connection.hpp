@@ -8,6 +8,7 @@
 
 #include <condition_variable>
 #include <cstdint>
+#include <map>
 #include <mutex>
 #include <set>
 #include <string>
@@ -79,6 +80,7 @@ struct Store::Connection {
     ddl::wire::ReplyParser replies;
     std::string lost;                           // why there is no connection any more
     std::set<std::string> unfinished_barriers;  // where this caller has been counted, and has given up waiting
+    std::map<std::string, std::uint64_t> passed_barriers;  // how often, by rank and name
 };
 
 class Store::Call {

@@ -61,9 +61,10 @@ class Store:
         return existed.value != 0
 
     def barrier(self, key: str, world_size: int, timeout: float | None = None, *, rank: int | None = None) -> None:
-        """Until `world_size` callers have come; a key is good for one barrier. It may be tried again after Timeout.
+        """Until `world_size` callers have come. It may be tried again after Timeout.
 
-        Either all callers give their `rank` or none does. With ranks, Timeout names those that are missing.
+        Either all callers give their `rank` or none does. With ranks, Timeout names those that are missing, and
+        a key can be used again on the same connection.
         """
         limit = milliseconds(timeout)
         if rank is None:

@@ -170,6 +170,7 @@ TEST_F(StoreClient, ABarrierOfRanksNamesTheMissingAndMayBeTriedAgain) {
     auto again = std::async(std::launch::async, [&store] { store.barrier("save", 1, 3); });
     connect().barrier("save", 0, std::size_t{3});
     again.get();
+    EXPECT_THAT(missing(store, 1), ::testing::EndsWith("ranks 0, 2")) << "once passed, it is a new barrier";
     EXPECT_THAT(error_of([&] { store.barrier("many", 0, 100, 0ms); }).what(), HasSubstr("15, 16 and 83 more"));
     EXPECT_EQ(error_of([&] { store.barrier("save", 3, 3); }).code(), StoreErrc::kInvalid);
 }
