@@ -115,6 +115,8 @@ def version() -> str:
 
 def unsigned(name: str, value: int, least: int = 0) -> int:
     """ctypes would silently wrap a number that does not fit."""
+    if not hasattr(value, "__index__"):
+        raise TypeError(f"{name} must be an integer, not {type(value).__name__}")
     if not least <= value < 2**64:
         raise ValueError(f"{name} must be at least {least} and below 2**64, not {value}")
     return value

@@ -88,7 +88,10 @@ def _borrowed(part: Any) -> Iterator[RawPart]:
     if callable(part):
         file = io.BytesIO()
         part(file)
-        part = file.getvalue()
+        if not (part := file.getvalue()):
+            raise ValueError("the function wrote nothing to the file that it was given")
+    if getattr(getattr(part, "dtype", None), "hasobject", False):
+        raise TypeError("an array of objects holds only their addresses: pickle it")
     buffer = _Buffer()
     ctypes.pythonapi["PyObject_GetBuffer"](ctypes.py_object(part), ctypes.byref(buffer), 0)  # raises if it is none
     try:

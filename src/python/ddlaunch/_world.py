@@ -34,6 +34,8 @@ class Store:
         return Store(handle)
 
     def set(self, key, value, timeout=None):
+        if isinstance(value, int):  # bytes() would make that many zeros
+            raise TypeError("a value is bytes or str; add() keeps numbers")
         value = value.encode() if isinstance(value, str) else bytes(value)
         self._check(library.ddl_store_set(self._handle, key.encode(), value, len(value), milliseconds(timeout)))
 
