@@ -101,7 +101,10 @@ def test_only_seeded_generators_agree(project):
 
 @pytest.mark.parametrize("script, verdict", [
     ("'text'\nimport os, tqdm\nN = 2 * 3\ndef f(x=1): print(x)\nimport numpy as np, torch", "numpy, torch"),
-    ("import os, numpy\nos.environ['A'] = '1'\nimport torch", "numpy"),
+    ("import os, numpy\nos.environ['A'] = '1'\nimport torch",
+     "numpy; no more: train.py:2 runs before the heavy imports"),
+    ("import logging\nlog = logging.getLogger(__name__)\nif TYPE_CHECKING: import missing\nimport torch", "torch"),
+    ("import logging\nlogging.getLogger(f())\nimport torch", "nothing: train.py:2 runs before the heavy imports"),
     ("import sys\nsys.path += ['x']\nimport torch", "nothing: train.py:2 runs before the heavy imports"),
     ("def f(x=print()): pass\nimport torch", "nothing: train.py:1 runs before the heavy imports"),
     ("from own import model\nimport torch", "numpy, torch"),

@@ -13,6 +13,7 @@ from . import Refusal, read
 
 # They change nothing that a heavy package looks at, so the worker can import them afterwards.
 PASSED_OVER = {"ddlaunch", "yaml", "tqdm", "typing_extensions", "packaging", "click", "omegaconf", "PIL", "einops"}
+INERT_CALLS = {"logging.getLogger", "os.path.abspath", "os.path.dirname", "os.path.join"}
 STANDARD = os.path.dirname(os.__file__)
 # PyTorch imports its compiler with the first optimizer or DDP model. That takes almost as long as `import torch`.
 COMPILER = "torch._dynamo"
@@ -55,8 +56,18 @@ def imports_of(statement: ast.AST, package: str) -> list[Import]:
     return []
 
 
+def dotted_name(node: ast.AST) -> str:
+    if isinstance(node, ast.Attribute):
+        return f"{dotted_name(node.value)}.{node.attr}"
+    return node.id if isinstance(node, ast.Name) else ""
+
+
 def is_inert(node: ast.AST) -> bool:
     """It does no more than bind names in its own module."""
+    if isinstance(node, ast.If) and dotted_name(node.test) in ("TYPE_CHECKING", "typing.TYPE_CHECKING"):
+        return all(map(is_inert, node.orelse))
+    if isinstance(node, ast.Call) and dotted_name(node.func) in INERT_CALLS:
+        return all(map(is_inert, ast.iter_child_nodes(node)))
     if isinstance(node, ast.FunctionDef):
         return not node.decorator_list and is_inert(node.args) and is_inert(node.returns or ast.Pass())
     if isinstance(node, ast.stmt) and not isinstance(node, (ast.Expr, ast.Assign, ast.AnnAssign, ast.Pass)):
@@ -73,6 +84,7 @@ class Beginning:
         self.path = path  # the program's folder comes first
         self.found: list[Import] = []
         self.visited: set[str] = set()
+        self.why_no_more = ""  # where a heavy package of the program is left to the workers
 
     def is_heavy(self, one: Import) -> bool:
         return one.package in self.heavy and not find(one.package, self.path[:1])
@@ -140,16 +152,19 @@ class Beginning:
         if is_module and files and files[-1][1] and self.is_heavy(Import(target)):
             files = files[-1:]
             self.found.append(Import(files[0][1]))
-        why = f"no import of a heavy package was found in {target}"
+        stopped_by = ""
         try:
             for file, package in files:
                 self.follow_file(file, package)
         except Refusal as stop:
-            why = str(stop)
+            stopped_by = str(stop)
         while self.found and not self.is_heavy(self.found[-1]):
             self.found.pop()
         if not self.found:
-            raise Refusal(why)
+            raise Refusal(stopped_by or f"no import of a heavy package was found in {target}")
+        words = {word.decode() for word in re.findall(rb"(?m)^\s*(?:import|from) +(\w+)", read(files[-1][0]))}
+        if any(self.is_heavy(Import(word)) for word in words - {one.package for one in self.found}):
+            self.why_no_more = stopped_by
         if any(one.package == "torch" for one in self.found) and self.may_load_compiler(files):
             self.found.append(Import(COMPILER))
         return list(dict.fromkeys(self.found))

@@ -83,6 +83,7 @@ class Server:
         self.watch = Watch(settings.varying, self.refuse)
         self.path: list[str] = []
         self.chosen: list[Import] = []
+        self.remark = ""
         self.versions: dict[str, object] = {}
         self.output: dict[int, bytes] = {}
 
@@ -91,7 +92,11 @@ class Server:
             return [Import(name) for name in self.settings.listed]
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")  # about syntax: the worker will give them
-            return Beginning(self.settings.heavy, self.path).imports(self.settings.target, self.settings.is_module)
+            beginning = Beginning(self.settings.heavy, self.path)
+            chosen = beginning.imports(self.settings.target, self.settings.is_module)
+        if beginning.why_no_more and self.settings.most is None:
+            self.remark = "; no more: " + " ".join(beginning.why_no_more.splitlines())
+        return chosen
 
     def summary(self) -> str:
         names = [one.module if self.settings.listed or one.module == COMPILER else one.package
@@ -139,7 +144,7 @@ class Server:
         # A collection would copy every page into each worker. But the last one has to close the program's files.
         gc.freeze()
         atexit.register(gc.unfreeze)
-        os.write(self.settings.control, self.summary().encode())
+        os.write(self.settings.control, (self.summary() + self.remark).encode(errors="replace"))
 
     def check_unchanged(self) -> None:
         for file, version in self.versions.items():
