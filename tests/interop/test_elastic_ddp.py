@@ -50,3 +50,24 @@ def test_the_replacement_is_a_fork(run, ddlaunch, torch_python, tmp_path, mark):
     launcher.expect(0, 120)
     assert (training.epochs_done(), preloaded(tmp_path / "events")) == (EPOCHS, [1, 1, 1])
     assert_nothing_left(mark)
+
+
+FAILS_IN_EACH_ROUND = """
+import ddlaunch, torch.distributed as dist
+
+def train(current):
+    dist.init_process_group("gloo")
+    if current.world.rank != current.world.restart_count:
+        raise ValueError("its turn")
+    dist.barrier()
+
+ddlaunch.run_elastic(train)
+"""
+
+
+@pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
+def test_a_survivors_traceback_names_one_rank(run, ddlaunch, torch_python, tmp_path):
+    (tmp_path / "train.py").write_text(FAILS_IN_EACH_ROUND)
+    done = run([ddlaunch, "--nproc-per-node=2", "--max-restarts=1", "train.py"],
+               env={"PYTHON_EXEC": torch_python, "PYTHONPATH": python_package()}).expect(1, 120)
+    assert "\n[rank0]: ValueError: its turn" in done.err, done.describe()

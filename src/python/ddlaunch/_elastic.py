@@ -110,6 +110,7 @@ class _Run:
 
     def _enter(self, handle):
         copy_environment()
+        _torch.forget_rank_prefix()
         entered = self.round = Round(handle)  # its callbacks live until the library has left the round
         connections = _torch.Connections(entered.world.master_port)
         entered.on_broken(connections.sever_until_left)

@@ -85,6 +85,15 @@ class Connections:
             one.detach()  # it belongs to somebody else
 
 
+def forget_rank_prefix() -> None:
+    """Each init_process_group() wraps sys.excepthook to put its rank before a traceback's lines."""
+    hook = sys.excepthook
+    if getattr(hook, "__name__", "") == "_distributed_excepthook" and not _distributed():
+        cells = dict(zip(hook.__code__.co_freevars, hook.__closure__ or ()))  # noqa: B905 (strict needs Python 3.10)
+        if "old_hook" in cells:
+            sys.excepthook = cells["old_hook"].cell_contents
+
+
 def leave():
     """Ends all process groups, so that init_process_group() can be called again."""
     with _leaving:
