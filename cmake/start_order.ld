@@ -38,7 +38,6 @@ SECTIONS {
     .text._ZN3ddl2os12_GLOBAL__N_17i*
     .text._ZN3ddl2os12_GLOBAL__N_18b*
     .text._ZN3ddl2os12sc*
-    .text._ZN3ddl2os13rem*
     .text._ZN3ddl2os14C*
     .text._ZN3ddl2os14r*
     .text._ZN3ddl2os15P*
@@ -49,7 +48,6 @@ SECTIONS {
     .text._ZN3ddl2os16c*
     .text._ZN3ddl2os16g*
     .text._ZN3ddl2os22*
-    .text._ZN3ddl2os24*
     .text._ZN3ddl2os2F*
     .text._ZN3ddl2os3*
     .text._ZN3ddl2os4*
@@ -190,9 +188,13 @@ SECTIONS {
     .text._ZN3ddl3run7LiveJobC*
     .text._ZN3ddl3run7LiveJobD*
     .text._ZN3ddl3run7Lo*
+    .text._ZN3ddl3run7Workers11p*
     .text._ZN3ddl3run7Workers12*
+    .text._ZN3ddl3run7Workers15*
+    .text._ZN3ddl3run7Workers16*
     .text._ZN3ddl3run7Workers5*
     .text._ZN3ddl3run7Workers6W*
+    .text._ZN3ddl3run7Workers7*
     .text._ZN3ddl3run7Workers9*
     .text._ZN3ddl3run7WorkersC*
     .text._ZN3ddl3run7WorkersD*
@@ -217,6 +219,8 @@ SECTIONS {
     .text._ZN3ddl4core10LocalRound5*
     .text._ZN3ddl4core10LocalRound9*
     .text._ZN3ddl4core10N*
+    .text._ZN3ddl4core10SettlementC*
+    .text._ZN3ddl4core10SettlementD*
     .text._ZN3ddl4core10Settlementa*
     .text._ZN3ddl4core10Stragglers1*
     .text._ZN3ddl4core10Su*
@@ -228,6 +232,7 @@ SECTIONS {
     .text._ZN3ddl4core11Coordinator12*
     .text._ZN3ddl4core11Coordinator13*
     .text._ZN3ddl4core11Coordinator15on_r*
+    .text._ZN3ddl4core11Coordinator17w*
     .text._ZN3ddl4core11Coordinator2*
     .text._ZN3ddl4core11Coordinator4*
     .text._ZN3ddl4core11Coordinator6g*
@@ -247,6 +252,9 @@ SECTIONS {
     .text._ZN3ddl4core11t*
     .text._ZN3ddl4core12A*
     .text._ZN3ddl4core12N*
+    .text._ZN3ddl4core12RaisedErrors1*
+    .text._ZN3ddl4core12RaisedErrors6*
+    .text._ZN3ddl4core12RaisedErrors8*
     .text._ZN3ddl4core12RoundH*
     .text._ZN3ddl4core12StartWorkersC1*
     .text._ZN3ddl4core12StartWorkersC2*
@@ -277,9 +285,11 @@ SECTIONS {
     .text._ZN3ddl4core14LastCheckpoint12*
     .text._ZN3ddl4core14LastCheckpointC*
     .text._ZN3ddl4core14a*
+    .text._ZN3ddl4core14d*
     .text._ZN3ddl4core14l*
     .text._ZN3ddl4core14w*
     .text._ZN3ddl4core15i*
+    .text._ZN3ddl4core15v*
     .text._ZN3ddl4core17CoordinatorSearch3*
     .text._ZN3ddl4core17p*
     .text._ZN3ddl4core18a*
@@ -323,7 +333,8 @@ SECTIONS {
     .text._ZN3ddl4core6Le*
     .text._ZN3ddl4core6R*
     .text._ZN3ddl4core7M*
-    .text._ZN3ddl4core8A*
+    .text._ZN3ddl4core8Absences12*
+    .text._ZN3ddl4core8Absences7*
     .text._ZN3ddl4core8Campaign4*
     .text._ZN3ddl4core8F*
     .text._ZN3ddl4core8OwnLease1*
@@ -331,7 +342,9 @@ SECTIONS {
     .text._ZN3ddl4core8e*
     .text._ZN3ddl4core9Admission1*
     .text._ZN3ddl4core9Ca*
-    .text._ZN3ddl4core9Chronicle1*
+    .text._ZN3ddl4core9Chronicle10o*
+    .text._ZN3ddl4core9Chronicle10s*
+    .text._ZN3ddl4core9Chronicle11*
     .text._ZN3ddl4core9Chronicle4r*
     .text._ZN3ddl4core9Chronicle8*
     .text._ZN3ddl4core9Chronicle9*
@@ -416,12 +429,11 @@ SECTIONS {
     .text._ZN3ddl4plan9m*
     .text._ZN3ddl4plan9s*
     .text._ZN3ddl4t*
-    .text._ZN3ddl4wire10A*
+    .text._ZN3ddl4wire10AssignmentC1*
+    .text._ZN3ddl4wire10AssignmentC2*
+    .text._ZN3ddl4wire10AssignmentD*
     .text._ZN3ddl4wire10R*
-    .text._ZN3ddl4wire11RoundConfigC*
-    .text._ZN3ddl4wire11RoundConfigD*
-    .text._ZN3ddl4wire11RoundConfigaSERKS1_.isra.0*
-    .text._ZN3ddl4wire11RoundS*
+    .text._ZN3ddl4wire11Ro*
     .text._ZN3ddl4wire12P*
     .text._ZN3ddl4wire5DeathC1*
     .text._ZN3ddl4wire5DeathC2*
@@ -435,7 +447,7 @@ SECTIONS {
     .text._ZN3ddl4wire8J*
     .text._ZN3ddl4wire8R*
     .text._ZN3ddl4wire9N*
-    .text._ZN3ddl5OneOfIJNS_4core1*
+    .text._ZN3ddl5OneOfIJNS_4core10*
     .text._ZN3ddl5OneOfIJNS_4w*
     .text._ZN3ddl5s*
     .text._ZN3ddl6d*
@@ -536,7 +548,7 @@ SECTIONS {
     .text._ZN9__gnu_cxx18stdio_sync_filebufIwSt11char_traitsIwEE4*
     .text._ZN9__gnu_cxx5__ops10_Iter_predIP*
     .text._ZN9__gnu_cxx5__ops10_Iter_predIZN3d*
-    .text._ZN9__gnu_cxx5__ops12_Iter_negateIZN3*
+    .text._ZN9__gnu_cxx5__ops12_Iter_negateIZN3d*
     .text._ZN9__gnu_cxx5__ops16_Iter_equals_valIKN*
     .text._ZN9__gnu_cxx5__ops16_Iter_equals_valIKb*
     .text._ZNK10__cxxabiv120*
@@ -564,21 +576,29 @@ SECTIONS {
     .text._ZNK3ddl4core10Succession2*
     .text._ZNK3ddl4core10Succession6*
     .text._ZNK3ddl4core10Succession7*
+    .text._ZNK3ddl4core11Coordinator12*
     .text._ZNK3ddl4core11Coordinator13n*
     .text._ZNK3ddl4core11Coordinator7*
     .text._ZNK3ddl4core11Coordinator8*
-    .text._ZNK3ddl4core11W*
+    .text._ZNK3ddl4core11WorkerGroup1*
+    .text._ZNK3ddl4core11WorkerGroup3*
+    .text._ZNK3ddl4core11WorkerGroup5*
+    .text._ZNK3ddl4core11WorkerGroup7*
+    .text._ZNK3ddl4core11WorkerGroup8*
+    .text._ZNK3ddl4core11WorkerGroup9*
     .text._ZNK3ddl4core12A*
+    .text._ZNK3ddl4core12R*
     .text._ZNK3ddl4core12WorkerEnding12*
     .text._ZNK3ddl4core12WorkerEnding5*
     .text._ZNK3ddl4core13RestartPolicy4*
     .text._ZNK3ddl4core13V*
     .text._ZNK3ddl4core4Node1*
-    .text._ZNK3ddl4core4P*
     .text._ZNK3ddl4core5*
     .text._ZNK3ddl4core6Growth13n*
     .text._ZNK3ddl4core6L*
-    .text._ZNK3ddl4core6R*
+    .text._ZNK3ddl4core6Roster2*
+    .text._ZNK3ddl4core6Roster4*
+    .text._ZNK3ddl4core6Roster8*
     .text._ZNK3ddl4core7M*
     .text._ZNK3ddl4core8F*
     .text._ZNK3ddl4core9A*
@@ -590,6 +610,7 @@ SECTIONS {
     .text._ZNK3ddl4plan6quotedMUlSt17basic_string_viewIcSt11char_traitsIcEEE_clB5cxx11ES4_.isra.0*
     .text._ZNK3ddl4plan9*
     .text._ZNK4asio6*
+    .text._ZNKR*
     .text._ZNKSt10_HashtableINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_m*
     .text._ZNKSt10_HashtableIc*
     .text._ZNKSt10filesystem7__cxx114path18*
@@ -620,6 +641,7 @@ SECTIONS {
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE6*
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE7*
     .text._ZNKSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEE8*
+    .text._ZNKSt8_R*
     .text._ZNKSt8__*
     .text._ZNKSt8functionIFN*
     .text._ZNKSt8functionIFv*
@@ -655,6 +677,7 @@ SECTIONS {
     .text._ZNSt10unique_ptrIN3ddl3run6*
     .text._ZNSt10unique_ptrIN3ddl3run7*
     .text._ZNSt10unique_ptrIN3ddl3run8*
+    .text._ZNSt10unique_ptrIN3ddl3run9*
     .text._ZNSt10unique_ptrIN3ddl4*
     .text._ZNSt10unique_ptrIN6*
     .text._ZNSt10unique_ptrINS*
@@ -667,8 +690,7 @@ SECTIONS {
     .text._ZNSt11__t*
     .text._ZNSt11c*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl2*
-    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl4c*
-    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl4w*
+    .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN3ddl4*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPN6*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPNS*
     .text._ZNSt12_Destroy_auxILb0EE9__destroyIPS*
@@ -681,6 +703,7 @@ SECTIONS {
     .text._ZNSt12_Vector_baseIN3ddl4plan9*
     .text._ZNSt12_Vector_baseIN3ddl4wire1*
     .text._ZNSt12_Vector_baseIN3ddl4wire5*
+    .text._ZNSt12_Vector_baseIN3ddl4wire7*
     .text._ZNSt12_Vector_baseIN3ddl4wire9*
     .text._ZNSt12_Vector_baseINSt6*
     .text._ZNSt12_Vector_baseINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EE11_M_allocateEm.isra*
@@ -692,7 +715,9 @@ SECTIONS {
     .text._ZNSt12_Vector_baseISt1*
     .text._ZNSt12_Vector_baseISt4*
     .text._ZNSt12_Vector_baseIh*
-    .text._ZNSt12_Vector_baseIi*
+    .text._ZNSt12_Vector_baseIiSaIiEE11*
+    .text._ZNSt12_Vector_baseIiSaIiEE17*
+    .text._ZNSt12_Vector_baseIiSaIiEED*
     .text._ZNSt12_Vector_baseIj*
     .text._ZNSt12_Vector_baseIm*
     .text._ZNSt12__shared_ptrIN*
@@ -704,6 +729,7 @@ SECTIONS {
     .text._ZNSt14_Function_baseD*
     .text._ZNSt14_O*
     .text._ZNSt14__*
+    .text._ZNSt15_D*
     .text._ZNSt15_R*
     .text._ZNSt15__a*
     .text._ZNSt15__e*
@@ -733,12 +759,13 @@ SECTIONS {
     .text._ZNSt17_Function_handlerIFvN3ddl2os2FdEN*
     .text._ZNSt17_Function_handlerIFvN3ddl2os2FdES*
     .text._ZNSt17_Function_handlerIFvN3ddl4*
+    .text._ZNSt17_Function_handlerIFvN3ddl8L*
     .text._ZNSt17_Function_handlerIFvNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run6*
-    .text._ZNSt17_Function_handlerIFvRKN3*
+    .text._ZNSt17_Function_handlerIFvRKN3ddl4*
     .text._ZNSt17_Function_handlerIFvRKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run6*
     .text._ZNSt17_Function_handlerIFvRKNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEEZN3ddl3run7*
     .text._ZNSt17_Function_handlerIFvSt17basic_string_viewIcSt11char_traitsIcEEEZN3ddl3r*
-    .text._ZNSt17_Function_handlerIFvSt6vectorIN3*
+    .text._ZNSt17_Function_handlerIFvSt6vectorIN3ddl4*
     .text._ZNSt17_Function_handlerIFvi*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3net4*
     .text._ZNSt17_Function_handlerIFvvEZN3ddl3net8L*
@@ -767,28 +794,32 @@ SECTIONS {
     .text._ZNSt27__uninitialized_default_n_1ILb0*
     .text._ZNSt3_V21*
     .text._ZNSt3mapIN3*
-    .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES*
+    .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES5_St4lessIv*
+    .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt*
     .text._ZNSt3mapINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEi*
     .text._ZNSt3mapIi*
     .text._ZNSt3p*
+    .text._ZNSt3setIN3ddl6PeerIdESt4lessIS1_ESaIS1_EE6*
+    .text._ZNSt4pairIK*
     .text._ZNSt4pairINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES5*
     .text._ZNSt5a*
     .text._ZNSt5c*
     .text._ZNSt5dequeIN3ddl2*
     .text._ZNSt5dequeIN3ddl4c*
+    .text._ZNSt5dequeIN3ddl4wire11R*
     .text._ZNSt5dequeINSt10filesystem7__cxx114_*
     .text._ZNSt5dequeISt7variantIJN3ddl4core1*
     .text._ZNSt6c*
     .text._ZNSt6l*
-    .text._ZNSt6vectorIN3ddl3net10A*
     .text._ZNSt6vectorIN3ddl3net10LinkTargetESaIS2_EED*
     .text._ZNSt6vectorIN3ddl3run11R*
     .text._ZNSt6vectorIN3ddl3run12W*
-    .text._ZNSt6vectorIN3ddl3run7*
+    .text._ZNSt6vectorIN3ddl3run7W*
     .text._ZNSt6vectorIN3ddl4core10*
     .text._ZNSt6vectorIN3ddl4core11A*
     .text._ZNSt6vectorIN3ddl4core11FormerPlaceESaIS2_EED*
-    .text._ZNSt6vectorIN3ddl4core12*
+    .text._ZNSt6vectorIN3ddl4core12R*
+    .text._ZNSt6vectorIN3ddl4core12_*
     .text._ZNSt6vectorIN3ddl4core14*
     .text._ZNSt6vectorIN3ddl4core17*
     .text._ZNSt6vectorIN3ddl4core4HungESaIS2_EED*
@@ -814,8 +845,6 @@ SECTIONS {
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EE8*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire11RoundConfigESaIS2_EED*
-    .text._ZNSt6vectorIN3ddl4wire11RoundStatusESaIS2_EE1*
-    .text._ZNSt6vectorIN3ddl4wire11RoundStatusESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire5DeathESaIS2_EEC*
     .text._ZNSt6vectorIN3ddl4wire5DeathESaIS2_EED*
     .text._ZNSt6vectorIN3ddl4wire5TraceESaIS2_EE14*
@@ -847,7 +876,7 @@ SECTIONS {
     .text._ZNSt6vectorIPKcSaIS1_EEC*
     .text._ZNSt6vectorIPKcSaIS1_EED*
     .text._ZNSt6vectorIPc*
-    .text._ZNSt6vectorISt10shared_ptrIN6*
+    .text._ZNSt6vectorISt10s*
     .text._ZNSt6vectorISt10unique_ptrIN3ddl3n*
     .text._ZNSt6vectorISt10unique_ptrIN3ddl3run6*
     .text._ZNSt6vectorISt10unique_ptrIN6*
@@ -865,7 +894,6 @@ SECTIONS {
     .text._ZNSt6vectorIiSaIiEE9*
     .text._ZNSt6vectorIiSaIiEEC1*
     .text._ZNSt6vectorIiSaIiEEC2*
-    .text._ZNSt6vectorIiSaIiEEC4*
     .text._ZNSt6vectorIiSaIiEEaSEO*
     .text._ZNSt7__cxx1110moneypunctIcLb0EE2*
     .text._ZNSt7__cxx1110moneypunctIcLb1EE2*
@@ -908,8 +936,7 @@ SECTIONS {
     .text._ZNSt7codecvtIc*
     .text._ZNSt7codecvtIw*
     .text._ZNSt8_Rb_treeIN3ddl4core5PartyESt4pairIKS2_NS0_4wire10LiveReaderEESt10_Select1stIS7_ESt4lessIS2_ESa*
-    .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1_St9_IdentityIS1_ESt4lessIS1_ESaIS1_EE8*
-    .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1_St9_IdentityIS1_ESt4lessIS1_ESaIS1_EED*
+    .text._ZNSt8_Rb_treeIN3ddl6PeerIdES1*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core11PortArrivedEESt10_Select1stIS6_ESt4lessIS1_ESaIS6*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core12*
     .text._ZNSt8_Rb_treeIN3ddl6PeerIdESt4pairIKS1_NS0_4core4Node6CallerEESt10_Select1stIS7_ESt4lessIS1_ESaIS7_*
@@ -925,21 +952,28 @@ SECTIONS {
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES5_St9_IdentityIS5_ESt4lessIS5_ES*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl3run12FileTroubl*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4core13VoterElec*
-    .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_N3ddl4core8Absences7A*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_S5_ESt10_Select1stIS8*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St10unique_ptrIN3ddl3*
+    .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_St3setIN*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_i*
     .text._ZNSt8_Rb_treeINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4pairIKS5_jESt10_Select1stIS8_E*
+    .text._ZNSt8_Rb_treeISt4pairINSt6chrono10time_pointIN3ddl14MonotonicClockENS1_8durationIlSt5ratioILl1ELl10*
+    .text._ZNSt8_Rb_treeISt4pairINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEN*
     .text._ZNSt8_Rb_treeISt4pairINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES6_ES0_IKS7_NSt6chrono10t*
+    .text._ZNSt8_Rb_treeISt5*
     .text._ZNSt8_Rb_treeIiSt4pairIKiN3ddl3run10*
     .text._ZNSt8_Rb_treeIiSt4pairIKiN3ddl3run12ConsoleLines6HiddenEESt10_Select1stIS6_ESt4lessIiESaIS6_EE4*
     .text._ZNSt8_Rb_treeIiSt4pairIKiN3ddl3run12ConsoleLines6HiddenEESt10_Select1stIS6_ESt4lessIiESaIS6_EE8*
     .text._ZNSt8_Rb_treeIiSt4pairIKiN3ddl3run12_*
+    .text._ZNSt8_Rb_treeIiSt4pairIKiN3ddl6*
     .text._ZNSt8_Rb_treeIiSt4pairIKiSt1*
+    .text._ZNSt8_Rb_treeIiSt4pairIKiSt3*
+    .text._ZNSt8_Rb_treeIiSt4pairIKim*
     .text._ZNSt8_Rb_treeIiiSt9_IdentityIiESt4lessIiESaIiEE8*
     .text._ZNSt8_Rb_treeIjSt4pairIKjN3ddl3run11FileProcess3JobEESt10_Select1stIS6_ESt4lessIjESaIS6_EE8*
     .text._ZNSt8_Rb_treeIjSt4pairIKjNS*
     .text._ZNSt8_Rb_treeIjSt4pairIKjS*
+    .text._ZNSt8_Rb_treeImSt4pairIKmN3ddl2*
     .text._ZNSt8_Rb_treeImSt4pairIKmN3ddl4core9Inquiries4OpenEESt10_Select1stIS6_ESt4lessImESaIS6_EE8*
     .text._ZNSt8__detail14*
     .text._ZNSt8__detail18*
@@ -974,7 +1008,6 @@ SECTIONS {
     .text._ZNSt8numpunctIw*
     .text._ZNSt8optionalIN3ddl4core5*
     .text._ZNSt8optionalIN3ddl4plan7SettingEEaSIS2_EENSt9enable_ifIX7__and_vISt6__not_ISt7is_sameIS3_NSt9remov*
-    .text._ZNSt8optionalIN3ddl4w*
     .text._ZNSt8optionalINS*
     .text._ZNSt9b*
     .text._ZSt10__do_visitINSt8__detail9__variant20__variant_idx_cookieEZNS1_15_Move_ctor_baseILb0EJN3ddl4c*
@@ -984,22 +1017,22 @@ SECTIONS {
     .text._ZSt11make_uniqueIN3ddl4*
     .text._ZSt11make_uniqueIN6spdlog7*
     .text._ZSt12construct_atIN3ddl3*
-    .text._ZSt12construct_atIN3ddl4*
+    .text._ZSt12construct_atIN3ddl4wire10*
     .text._ZSt13__invoke_implIvRZN3ddl3run6*
     .text._ZSt14__relocate_a_1IPN3ddl3*
     .text._ZSt14__relocate_a_1IPN3ddl4c*
-    .text._ZSt14__relocate_a_1IPN3ddl4wire10*
+    .text._ZSt14__relocate_a_1IPN3ddl4wire1*
     .text._ZSt14__relocate_a_1IPNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEES6_SaIS5_EET0_T_S9_S8_RT1_*
-    .text._ZSt16__do_uninit_copyIN9*
+    .text._ZSt16__do_uninit_copyIN9__gnu_cxx17__normal_iteratorIPKN3ddl4*
     .text._ZSt16__do_uninit_copyIPKN*
     .text._ZSt16__insertion_sortIN9__gnu_cxx17__normal_iteratorIPN3ddl4c*
     .text._ZSt16__insertion_sortIN9__gnu_cxx17__normal_iteratorIPi*
     .text._ZSt16__introsort_loopIN9__gnu_cxx17__normal_iteratorIPN3ddl4*
     .text._ZSt16__introsort_loopIN9__gnu_cxx17__normal_iteratorIPiSt6vectorIiSaIiEEEElNS0_5__ops15_Iter_less_i*
-    .text._ZSt18_*
+    .text._ZSt18_R*
+    .text._ZSt18__*
     .text._ZSt18unc*
-    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKN3ddl4wire1*
-    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKN3ddl4wire5*
+    .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKN3ddl4w*
     .text._ZSt18uninitialized_copyIN9__gnu_cxx17__normal_iteratorIPKNS*
     .text._ZSt28_R*
     .text._ZSt29*
@@ -1022,7 +1055,6 @@ SECTIONS {
     .text._ZZN3ddl3run6*
     .text._ZZN3ddl3run7W*
     .text._ZZN3ddl4core11*
-    .text._ZZN3ddl4core12_GLOBAL__N_113*
     .text._ZZN3ddl4core4Node5routeERKNS0_9NodeEventEENKUlRKNS0_12*
     .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRN*
     .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRT_E2_clINS0_12*
@@ -1030,6 +1062,7 @@ SECTIONS {
     .text._ZZN3ddl4core4Node7performEONS0_11AgentEffectEENKUlRT_E2_clINS0_6*
     .text._ZZN3ddl4core4Node7performEONS0_17CoordinatorEffectEENKUlRNS0_1*
     .text._ZZN3ddl4core4Node7performEONS0_17CoordinatorEffectEENKUlRNS0_6*
+    .text._ZZN3ddl4core6*
     .text._ZZN3ddl4plan12_GLOBAL__N_118*
     .text._ZZN3ddl4plan6*
     .text._Zd*
