@@ -47,8 +47,10 @@ def without_included(top: Path, names: list[Path]) -> list[Path]:
 
 
 def check(top: Path, build: Path, name: Path, changed: dict[Path, set[int]]) -> set[str]:
-    done = subprocess.run([f"clang-tidy-{VERSION}", "--quiet", "-p", build, top / name], capture_output=True, text=True,
-                          check=False)
+    # A header borrows the command of any file with a similar name, which may lack our folders.
+    folders = [f"--extra-arg=-I{top / folder}" for folder in ("include", "src") if name.suffix == ".hpp"]
+    done = subprocess.run([f"clang-tidy-{VERSION}", "--quiet", *folders, "-p", build, top / name], capture_output=True,
+                          text=True, check=False)
     findings = set()
     for path, line, kind, text in DIAGNOSTIC.findall(done.stdout):
         where = Path(os.path.relpath(build / path, top))
