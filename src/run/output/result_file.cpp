@@ -1,7 +1,9 @@
 #include "run/output/result_file.hpp"
 
 #include <fcntl.h>
+#include <sys/file.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
@@ -22,6 +24,31 @@ std::optional<FileState> state_of(const os::Fd& file) {
         return std::nullopt;
     }
     return FileState{info.st_size, info.st_mtim.tv_sec * kNanoseconds + info.st_mtim.tv_nsec};
+}
+
+// The nodes of a job end at the same moment, with texts of different lengths. A file system without locks, or a holder
+// that does not let go, must not cost the result.
+void take_turn(const os::Fd& file) {
+    constexpr int kTries = 200;
+    constexpr timespec kPause{0, 5'000'000};
+    for (int i = 0; i < kTries && ::flock(file.get(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK; ++i) {
+        ::nanosleep(&kPause, nullptr);
+    }
+}
+
+// Returns 0 or an errno.
+int overwrite(const os::Fd& file, const FileText& target) {
+    if (state_of(file)) {
+        take_turn(file);
+        const FileState now = state_of(file).value_or(FileState{});
+        if (target.if_still && now.size > 0 && now != *target.if_still) {
+            return 0;
+        }
+        if (::ftruncate(file.get(), 0) != 0) {
+            return errno;
+        }
+    }
+    return os::write_all(file.get(), target.text);
 }
 
 }  // namespace
@@ -47,15 +74,8 @@ FileText own_error_text(const std::string& path, const wire::JobOver& over) {
 }
 
 Result<void> replace_file(const FileText& target) {
-    if (target.if_still) {
-        const os::Fd present(::open(target.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-        if (const std::optional<FileState> now = state_of(present); now && *now != *target.if_still) {
-            return {};
-        }
-    }
-    constexpr int kFlags = O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC | O_NONBLOCK;
-    const os::Fd file(::open(target.path.c_str(), kFlags, 0666));
-    const int error = file ? os::write_all(file.get(), target.text) : errno;
+    const os::Fd file(::open(target.path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0666));
+    const int error = file ? overwrite(file, target) : errno;
     if (error != 0) {
         return fail("cannot write " + target.what + " " + target.path + ": " + std::strerror(error));
     }

@@ -1,11 +1,16 @@
 #include "run/output/result_file.hpp"
 
+#include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 
+#include <future>
 #include <nlohmann/json.hpp>
 
+#include "os/fd.hpp"
+#include "os/write_all.hpp"
 #include "run/workers/error_file.hpp"
 #include "unit/run/scratch.hpp"
 
@@ -81,6 +86,19 @@ TEST(ResultFile, APipeWithoutAReaderIsNotWaitedFor) {
     const std::string path = directory / "pipe";
     ASSERT_EQ(::mkfifo(path.c_str(), 0600), 0);
     EXPECT_FALSE(replace_file(result_text(path, over(0, ""), {})));
+}
+
+TEST(ResultFile, IsNotMixedWithThatOfANodeThatIsStillWriting) {
+    testing::ScratchDirectory directory;
+    const std::string path = directory / "result.json";
+    os::Fd other(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
+    ASSERT_EQ(::flock(other.get(), LOCK_EX), 0);
+    auto ours = std::async(std::launch::async, [&path] { return replace_file({"", path, "short", {}}); });
+    EXPECT_EQ(ours.wait_for(std::chrono::milliseconds(20)), std::future_status::timeout);
+    ASSERT_EQ(os::write_all(other.get(), "a longer text"), 0);
+    other.reset();
+    EXPECT_TRUE(ours.get());
+    EXPECT_EQ(testing::content_of(path), "short");
 }
 
 // On a file system that the nodes share.
