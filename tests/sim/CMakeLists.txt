@@ -13,3 +13,4 @@ foreach(name random_job_test takeover_test)
   add_test(NAME sim/${name} COMMAND ${name})
   set_tests_properties(sim/${name} PROPERTIES LABELS sim TIMEOUT ${ddl_simulation_timeout})
 endforeach()
+set_tests_properties(sim/takeover_test PROPERTIES COST 1000) # the longest starts first
