@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import signal
+import socket
 import subprocess
 from pathlib import Path
 
@@ -66,10 +67,20 @@ def mark(request):
     return f"{procfs.run_identity()}-{abs(hash(request.node.nodeid)):x}"
 
 
+@pytest.fixture(scope="session")
+def ras_address():
+    """After a hang the launcher questions NCCL. At the default port, somebody else's job might answer."""
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # a test's real NCCL may listen here
+        reserved.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{reserved.getsockname()[1]}"
+
+
 @pytest.fixture
-def environment(mark):
+def environment(mark, ras_address):
     """A clean environment for programs under test."""
-    return {**clean_environment(), procfs.MARK_VARIABLE: mark, procfs.RUN_VARIABLE: procfs.run_identity(), "PYTHONUNBUFFERED": "1"}
+    return {**clean_environment(), procfs.MARK_VARIABLE: mark, procfs.RUN_VARIABLE: procfs.run_identity(),
+            "PYTHONUNBUFFERED": "1", "NCCL_RAS_ADDR": ras_address}
 
 
 @pytest.fixture
