@@ -30,7 +30,8 @@ def test_ignored_sigchld(run, ddlaunch, mark):
 @pytest.mark.parametrize("statements", [CLOSED, "os.close(0)", "os.close(1)", "os.close(2)"])
 def test_closed_standard_descriptors(run, ddlaunch, mark, tmp_path, statements):
     """Sockets that got their numbers would be written to, or closed under the guard's hands."""
-    script = f"echo out; echo err >&2; ls -l /proc/$$/fd >{tmp_path}/fds.$RANK; exit $((RANK * 3))"
+    script = (f"cd {tmp_path}; echo out; echo err >&2; ls -l /proc/$$/fd >fds.$RANK; touch done.$RANK; "
+              "until [ -e done.0 ]; do sleep 0.01; done; exit $((RANK * 3))")  # rank 1's failure stops rank 0
     process = run(started_by(statements, agent(ddlaunch, ["--no-python", "/bin/sh", "-c", script])))
     process.expect(3, 10)
     no_trace(process)
