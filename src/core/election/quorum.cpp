@@ -19,11 +19,11 @@ void Quorum::agreed(const wire::RoundConfig& round, Instant proposed) {
     challenger_ = false;
     proxies_.clear();
     for (const wire::Contact& voter : round.voters) {
-        heard(voter.incarnation, proposed);
+        on_answer(voter.incarnation, proposed);
     }
 }
 
-void Quorum::heard(const std::string& voter, Instant spoken) {
+void Quorum::on_answer(const std::string& voter, Instant spoken) {
     Instant& last = spoken_[voter];
     last = std::max(last, spoken);
 }

@@ -31,7 +31,7 @@ public:
     // This coordinator has opened that round. None of its voters has learned of it before `proposed`.
     void agreed(const wire::RoundConfig& round, Instant proposed);
 
-    void heard(const std::string& voter, Instant spoken);  // it has answered what was sent to it at `spoken`
+    void on_answer(const std::string& voter, Instant spoken);  // it has answered what was sent to it at `spoken`
     void lost(const std::string& voter);
 
     [[nodiscard]] const std::vector<wire::RoundConfig>& rounds() const {

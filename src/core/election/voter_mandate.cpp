@@ -218,7 +218,7 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
 }
 
 void VoterMandate::on_lease_confirmed(const Peer& peer, Instant sent_at) {
-    quorum_.heard(peer.node().incarnation, sent_at);
+    quorum_.on_answer(peer.node().incarnation, sent_at);
 }
 
 void VoterMandate::on_turnout(const Job& job) {

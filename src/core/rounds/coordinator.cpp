@@ -97,7 +97,7 @@ void Coordinator::on_message(PeerId id, const wire::Message& message) {
     if (!job_.roster.contains(id)) {
         return;
     }
-    leases_.heard(id, job_.now);
+    leases_.on_message(id, job_.now);
     if (const auto* hello = std::get_if<wire::Hello>(&message)) {
         on_hello(id, *hello);
     } else if (const auto* unable = std::get_if<wire::Unable>(&message)) {

@@ -12,7 +12,7 @@ Leases::Leases(Duration timeout, Instant now) : timeout_(timeout) {
     }
 }
 
-void Leases::heard(PeerId id, Instant now) {
+void Leases::on_message(PeerId id, Instant now) {
     holders_[id].heard_at = now;
 }
 

@@ -32,7 +32,7 @@ class Leases {
 public:
     Leases(Duration timeout, Instant now);
 
-    void heard(PeerId id, Instant now);
+    void on_message(PeerId id, Instant now);
     // The beat is answered now. Returns when the lease was sent whose arrival it confirms.
     std::optional<Instant> on_beat(PeerId id, std::uint64_t number, Instant now);
     void forget(PeerId id);

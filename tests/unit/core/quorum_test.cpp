@@ -77,11 +77,11 @@ TEST(Quorum, LastsAsLongAsTheLatestPromisesThatAreEnough) {
     Quorum quorum(seconds(5), "a");
     quorum.agreed(round_of(1, {"a", "b", "c", "d", "e"}), at(10));
     EXPECT_EQ(quorum.until(), at(15));
-    quorum.heard("b", at(20));
+    quorum.on_answer("b", at(20));
     EXPECT_EQ(quorum.until(), at(15)) << "two others are needed";
-    quorum.heard("c", at(18));
+    quorum.on_answer("c", at(18));
     EXPECT_EQ(quorum.until(), at(23));
-    quorum.heard("c", at(12));
+    quorum.on_answer("c", at(12));
     EXPECT_EQ(quorum.until(), at(23)) << "an older word takes nothing back";
     EXPECT_TRUE(holds(quorum, at(22)));
     EXPECT_FALSE(holds(quorum, at(23)));
@@ -95,7 +95,7 @@ TEST(Quorum, EndsAtOnceWithTheConnections) {
     quorum.lost("c");
     EXPECT_FALSE(holds(quorum, at(11)));
     EXPECT_EQ(quorum.text(at(11)), "1 of the 3 voters of round 1 are here, 2 are needed");
-    quorum.heard("stranger", at(11));
+    quorum.on_answer("stranger", at(11));
     EXPECT_FALSE(holds(quorum, at(11)));
 }
 

@@ -31,8 +31,8 @@ TEST(Roster, CountsNeitherStrangersNorThoseWhoLeave) {
 
 TEST(Leases, EndBeforeTheMandateAndBeforeTheNodeIsLost) {
     Leases leases(5s, second(0));
-    leases.heard(PeerId::kLocal, second(0));
-    leases.heard(kN1, second(0));
+    leases.on_message(PeerId::kLocal, second(0));
+    leases.on_message(kN1, second(0));
     EXPECT_EQ(leases.grant(kN1, std::nullopt, second(0)), 4s);
     EXPECT_EQ(leases.grant(kN1, second(3), second(0)), 2s);
     EXPECT_EQ(leases.grant(kN1, second(3), second(9)), 0s);
