@@ -1,4 +1,4 @@
-// Processes as /proc shows them. Used inside this room only.
+// Processes as /proc shows them.
 //
 // Everything here races with the processes it looks at: one that vanishes in the middle is simply not in the result,
 // and what cannot be read (another user's environment) counts as empty. Nothing here signals or reaps.

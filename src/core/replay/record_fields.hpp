@@ -2,7 +2,7 @@
 //
 // DDL_FIELDS(Type, members...) names all members in their order: one that is missing does not compile. An archive gets
 // them as named("first, second", first, second). Messages have a list of their own (wire/agent_message_fields.hpp).
-// Included by core/record_*.cpp only.
+// Included by core/replay/record_*.cpp only.
 #pragma once
 
 #include <type_traits>

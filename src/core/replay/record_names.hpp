@@ -1,4 +1,4 @@
-// The name of a type without its namespaces, for core/record_*.cpp.
+// The name of a type without its namespaces, for core/replay/record_*.cpp.
 #pragma once
 
 #include <string_view>

@@ -1,6 +1,6 @@
 // The questions of `ddlaunch config`, and the lines of a config file that the answers make.
 //
-// Pure: whoever calls it brings the person (run/config_command), a test brings a list of answers. An empty answer takes
+// Pure: whoever calls it brings the person (ddlaunch config), a test brings a list of answers. An empty answer takes
 // the default that the question shows; a bad one is asked for again with the reason. Nothing is asked that an earlier
 // answer has settled.
 #pragma once

@@ -1,4 +1,4 @@
-// The only file of this room that knows nlohmann's parser. It tells where an error is, but not where a value is: so the
+// The only file of plan that knows nlohmann's parser. It tells where an error is, but not where a value is: so the
 // lines are counted while it reads.
 #include <iterator>
 

@@ -7,7 +7,7 @@
 //   kPrepare  folder to make, file to remove, …                 kAnswer: error or ""
 //   kOpen     path, …                                           kAnswer + descriptor: error or "", its size; for the
 //                                                               second path with the next number, …
-//   kLook     the words of LookAt                               kAnswer: the words of Seen
+//   kLook     the words of WorkerFiles                          kAnswer: the words of LeftInFiles
 //   kRemove   folder, one to remove if empty or ""              kDone
 //
 // Pure. Both ends are forks of one program, so there are no versions.
