@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from harness.elf import weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.launching import agent
 
@@ -176,7 +177,7 @@ def test_found_by_pkg_config(prefix, tmp_path, run, ddlaunch):
 
 def test_the_python_package_stands_alone(prefix, run, ddlaunch):
     folder = next(prefix.rglob("ddlaunch/__init__.py")).parents[1]
-    text = "import ddlaunch; print(ddlaunch.World.from_environment().world_size)"
+    text = "import ddlaunch, os; os.write(1, b'%d\\n' % ddlaunch.World.from_environment().world_size)"  # one write
     done = run(agent(ddlaunch, ["--no-python", PYTHON, "-c", text], workers_here=2), env={"PYTHONPATH": str(folder)})
     assert done.expect(0, 10).out == "2\n2\n"
 
@@ -289,21 +290,6 @@ def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path
     assert old.name in refused.err
     old.symlink_to(library(prefix))
     expect_two_ranks(run, ddlaunch, tmp_path / "train", LD_LIBRARY_PATH=str(tmp_path))
-
-
-def weaknesses(path):
-    elf = checked("readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms", path, cwd=ROOT, LC_ALL="C")
-    wanted = {
-        "position-independent": r"file type is DYN",
-        "RELRO": r"GNU_RELRO",
-        "bound at the start": r"BIND_NOW",
-        "stack not executable": r"GNU_STACK.* RW ",
-        "stack protector": r"__stack_chk_fail",
-        "fortified": r"__\w+_chk@",
-        "packed relocations": r"\(RELR\)",
-    }
-    missing = {name for name, sign in wanted.items() if not re.search(sign, elf)}
-    return missing | set(re.findall(r"TEXTREL|RPATH|RUNPATH|RWE", elf))
 
 
 def test_everything_installed_is_hardened(prefix):

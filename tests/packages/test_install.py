@@ -12,6 +12,7 @@ import time
 from pathlib import Path
 
 import pytest
+from harness.elf import weaknesses
 from harness.etcd import Certificates, Etcd
 from harness.fixtures import need, program, result_of
 from pages import named_block
@@ -24,6 +25,8 @@ world.connect_store().barrier("all", 2)
 assert world.world_size == 2'
 """
 TOKEN = "DDLAUNCH_TOKEN=the-same-on-both-nodes"
+TRAIN_AFTER_UPGRADE = ("exec ddlaunch --standalone --nproc_per_node=4 --no-python sh -c "
+                       "'echo waiting; until [ -e upgraded ]; do sleep 0.1; done; exec ddlaunch-digits'")
 
 
 def manual(*names):
@@ -170,6 +173,12 @@ def test_nothing_is_looked_for_where_it_was_built(wheel, tarball):
             assert search == ("RPATH", "$ORIGIN"), file
 
 
+def test_the_packaged_programs_are_hardened(wheel, tarball):
+    for file in (wheel / "root/venv/bin/ddlaunch", tarball / "root/.local/bin/ddlaunch",
+                 tarball / "root/.local/lib/libddlaunch_worker.so.1"):
+        assert weaknesses(file) <= {"packed relocations"}, file  # those take glibc 2.36
+
+
 def test_every_bundled_library_has_its_licence(wheel, tarball):
     for prefix in (wheel / "root/venv", tarball / "root/.local"):
         licences = prefix / "share/doc/ddlaunch/licenses"
@@ -237,8 +246,13 @@ def test_a_cpp_worker_links_the_tarball_on_this_system_and_on_the_oldest(tarball
         assert checked(*command).count("timeout=1 uncaught=0") == 2
 
 
-def test_python_imports_from_the_tarball(node, with_python):
-    node(with_python, "tarball-python").shell(manual("tarball") + IMPORT)
+def test_the_tarball_upgrades_under_a_running_job_and_leaves_no_file_when_removed(node, with_python, run):
+    root = node(with_python, "tarball-python")
+    job = run(root.script(manual("tarball") + TRAIN_AFTER_UPGRADE))
+    job.wait_for_text("waiting", stream="out", seconds=60)
+    root.shell(manual("tarball") + "touch upgraded\n" + IMPORT)
+    assert_trained(job.expect(0).out)
+    assert root.shell(manual("remove-tarball") + "find ~/.local ! -type d") == ""
 
 
 def test_wheel_and_tarball_train_together(wheel, tarball, cluster):
@@ -266,8 +280,7 @@ def test_the_deb_upgrades_under_a_running_job_and_leaves_nothing_when_removed(no
         touch earlier/usr/lib/ddlaunch/obsolete.so
         dpkg-deb -Znone --build earlier
         apt install ./earlier.deb\n""" + IMPORT)
-    job = run(root.script("exec ddlaunch --standalone --nproc_per_node=4 --no-python sh -c "
-                          "'echo waiting; until [ -e upgraded ]; do sleep 0.1; done; exec ddlaunch-digits'"))
+    job = run(root.script(TRAIN_AFTER_UPGRADE))
     job.wait_for_text("waiting", stream="out")
     assert "1 upgraded" in root.shell(manual("deb") + "touch upgraded\n" + IMPORT)
     assert_trained(job.expect(0).out)
