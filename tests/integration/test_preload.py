@@ -115,6 +115,10 @@ def test_only_seeded_generators_agree(project):
     ("import torch\nos.environ['NCCL_DEBUG'] = os.environ['A']\ntorch.optim.SGD", "torch, torch._dynamo"),
     ("import torch\ndef f():\n  import own.setup\n  torch.optim.SGD", "torch"),
     ("import torch\nos.environ[name] = value\ntorch.optim.SGD", "torch"),
+    ("import torch\nsys.path.append('own')\nimport setup\ntorch.optim.SGD", "torch"),
+    ("import torch\nimportlib.import_module('own.setup')\ntorch.optim.SGD", "torch"),
+    ("import torch\nvariables = os.environ\ntorch.optim.SGD", "torch"),
+    ("import torch\ntry: import missing\nexcept ImportError: torch.optim.SGD", "torch, torch._dynamo"),
 ])
 def test_only_the_beginning_is_imported(project, script, verdict):
     project.install("numpy")
@@ -142,6 +146,7 @@ def test_only_the_beginning_is_imported(project, script, verdict):
     ("dict(os.environ)", "uses "),
     ("os.getpid()", "asks for the process id"),
     ("import random; random.seed(1)", "uses the generator"),
+    ("import numpy; kept = numpy.random.default_rng()", "makes a NumPy generator without a seed"),
     ("os.chdir('/')", "changes the working directory"),
     ("_is_in_bad_fork = lambda: True; sys.modules['torch.cuda'] = sys.modules['torch']", "calls CUDA"),
     ("sys.argv.append('x')", "changes the working directory, sys.argv"),
@@ -150,6 +155,34 @@ def test_only_the_beginning_is_imported(project, script, verdict):
 def test_an_import_that_is_not_safe_is_named(project, code, why):
     project.install("torch/__init__", code)
     assert project.verdict("--virtual-local-rank").startswith(f"nothing: import torch {why}")
+
+
+def test_the_compiler_waits_for_an_editable_install(project):
+    project.install("torch/_dynamo")
+    project.write("elsewhere/own.py", "import os\nos.environ['TORCHDYNAMO_DISABLE'] = '1'")
+    project.write("lib/sitecustomize.py", "import sys, types\nfrom importlib.machinery import PathFinder\n"
+                                          "find = lambda name, *_: PathFinder.find_spec(name, ['elsewhere'])\n"
+                                          "sys.meta_path.append(types.SimpleNamespace(find_spec=find))")
+    project.write("train.py", "import torch, own\ntorch.optim.SGD")
+    assert project.verdict() == "torch"
+
+
+def test_a_listed_module_sees_no_other_workers_arguments(project):
+    project.install("options")
+    assert project.verdict("--preload=torch,options", program=["train.py", "1"]) == "torch, options"
+    differing = ["train.py", "${local_rank}"]
+    assert project.verdict("--preload=torch", program=differing) == "torch"
+    assert "nothing: options may read the arguments" in project.verdict("--preload=torch,options", program=differing)
+
+
+def test_the_next_round_finds_the_files_that_a_new_python_would(project):
+    project.install("torch/__init__", "import tempfile\nfolder = tempfile.TemporaryDirectory(dir='.')")
+    project.variables["PYTHONPATH"] += f":{project.folder}/generated"
+    project.write("train.py", "import os, torch\nif not os.path.exists('generated'):\n  os.mkdir('generated')\n"
+                              "  open('generated/made.py', 'w').close()\n  raise SystemExit(1)\n"
+                              "import made\nassert os.path.isdir(torch.folder.name)")
+    project.launch(*RESTARTS, workers=1).expect(0)
+    assert project.forks() == [1, 1]
 
 
 def test_the_imports_before_a_refused_one_are_kept(project):

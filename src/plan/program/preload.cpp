@@ -98,6 +98,17 @@ std::string why_binding_forbids(const LaunchPlan& plan, const std::vector<std::s
     return "";
 }
 
+// Any other module may read its arguments while it loads, and every fork would have the same.
+std::string why_arguments_forbid(const LaunchPlan& plan) {
+    const std::vector<std::string_view> listed = split(plan.preload.modules, ',');
+    const auto other = std::ranges::find_if_not(listed, begins_with_heavy);
+    if (plan.preload.modules.empty() || other == listed.end() ||
+        worker_arguments(plan, 0) == worker_arguments(plan, plan.workers - 1)) {
+        return "";
+    }
+    return std::string(*other) + " may read the arguments, which differ between workers";
+}
+
 std::string why_command_forbids(const std::vector<std::string>& words, const PythonCall& call) {
     if (call.kind != PythonCall::Kind::kScript && call.kind != PythonCall::Kind::kModule) {
         return "the program is neither a script nor a module";
@@ -144,6 +155,9 @@ Result<PreloadEnvironment> prepare_preload(const LaunchPlan& plan, const std::ve
     }
     const PythonCall call = read_python_call(plan.program.argv);
     if (const std::string why = why_command_forbids(plan.program.argv, call); !why.empty()) {
+        return fail(why);
+    }
+    if (const std::string why = why_arguments_forbid(plan); !why.empty()) {
         return fail(why);
     }
     PreloadEnvironment environment = divide_environment(plan, inherited);

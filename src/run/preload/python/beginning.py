@@ -6,7 +6,7 @@ import os
 import re
 import sys
 from importlib.machinery import ModuleSpec, PathFinder
-from importlib.util import resolve_name
+from importlib.util import find_spec, resolve_name
 from typing import NamedTuple
 
 from . import Refusal, read
@@ -22,6 +22,8 @@ NEEDS_COMPILER = rb"\boptim\b|DistributedDataParallel|torch\.compile"
 UNRELATED = rb"""["'](?:MASTER_|RANK|LOCAL_RANK|WORLD_SIZE|NCCL_|TORCH_NCCL_|GLOO_|TOKENIZERS_|WANDB_)"""
 MAY_CONFIGURE_COMPILER = (rb"putenv|dotenv|hydra|del os\.environ|environ(?:\.update|\.pop|\s*\|="
                           rb"|\.setdefault\((?!%b)|\[(?!%b)[^=]*\]\s*\+?=[^=])" % (UNRELATED, UNRELATED))
+# What runs code that is not found from here, or sets variables under another name.
+HIDES_CODE = rb"(?m)sys\.path|addsitedir|import_module|__import__|runpy|\bexec\(|= *(?:os\.)?environ\s*(?:[;#]|$)"
 MOST_FILES = 50
 
 
@@ -134,7 +136,7 @@ class Beginning:
         needed = False
         for file, package in files:
             source = read(file)
-            if len(files) > MOST_FILES or re.search(MAY_CONFIGURE_COMPILER, source):
+            if len(files) > MOST_FILES or re.search(MAY_CONFIGURE_COMPILER, source) or re.search(HIDES_CODE, source):
                 return False
             needed = needed or bool(re.search(NEEDS_COMPILER, source))
             try:
@@ -143,6 +145,8 @@ class Beginning:
                 return False
             for one in imports:
                 if not (self.is_heavy(one) or self.is_standard(one) or one.package in PASSED_OVER):
+                    if not find(one.package, self.path) and (one.package in sys.modules or find_spec(one.package)):
+                        return False  # an editable install
                     files += [new for new in self.files_of(one) if new not in files and "-packages/" not in new[0]]
         return needed and len(find(COMPILER, self.path)) == 2
 

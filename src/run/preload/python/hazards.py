@@ -1,6 +1,7 @@
 """What a process may hold that its forks would lose, or would wrongly share."""
 from __future__ import annotations
 
+import gc
 import os
 import signal
 import sys
@@ -59,6 +60,15 @@ def check_memory(varying: list[str]) -> None:
             raise Refusal(f"loads a GPU driver, and {name} differs between workers")
 
 
+def check_generators() -> None:
+    """NumPy draws 128 bits for a generator without a seed. Only the global one is seeded again in a worker."""
+    if numpy := sys.modules.get("numpy.random"):
+        known = numpy.mtrand._rand._bit_generator._seed_seq
+        for one in gc.get_objects():
+            if type(one) is numpy.SeedSequence and one is not known and type(one.entropy) is int and one.entropy >> 64:
+                raise Refusal("makes a NumPy generator without a seed")
+
+
 def check_process(own_files: tuple[int, ...], varying: list[str]) -> None:
     for number, file in open_files().items():
         if number not in own_files and file not in STATELESS_FILES:
@@ -71,4 +81,5 @@ def check_process(own_files: tuple[int, ...], varying: list[str]) -> None:
     if any(signal.getitimer(timer)[0] for timer in (signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF)):
         raise Refusal("sets a timer")
     check_memory(varying)
+    check_generators()
     try_fork()

@@ -20,6 +20,7 @@ import site
 import socket
 import sys
 import warnings
+import weakref
 from contextlib import suppress
 from types import ModuleType
 from typing import NoReturn
@@ -50,6 +51,13 @@ def loaded_files() -> list[str]:
 
 def surroundings() -> list[str]:
     return [os.getcwd(), sys.path[0], *sys.argv]
+
+
+def keep_temporary_directories() -> None:
+    """The first worker to exit would remove them for all."""
+    for finalizer, info in list(vars(weakref.finalize)["_registry"].items()):
+        if type(info.weakref()).__name__ == "TemporaryDirectory":
+            finalizer.atexit = False
 
 
 def remove_own_traces(settings: Settings) -> None:
@@ -137,6 +145,7 @@ class Server:
             self.load_one(one)
         del sys.path[0]  # Python adds it after sitecustomize
         self.watch.end()
+        keep_temporary_directories()
         os.close(self.settings.archive)
         libc.fflush(None)
         self.output = {stream: read(f"/proc/self/fd/{stream}") for stream in (1, 2)}

@@ -127,6 +127,8 @@ class Origin:
             if number in watch.taken_for_files and os.isatty(number):
                 raise Refusal("an import has asked for a terminal, and only the worker has one")
         renew_identity(watch)
+        for folder in [folder for folder, finder in sys.path_importer_cache.items() if finder is None]:
+            del sys.path_importer_cache[folder]  # it may exist by now
         self.take_arguments(arguments)
         self.take_environment(environment)
         while os.getppid() == parent:
