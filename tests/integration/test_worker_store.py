@@ -27,8 +27,9 @@ def test_worker_may_host_there_itself_on_two_nodes(cluster, ddlaunch):
 
 def test_agent_store_is_there_before_the_workers(run, ddlaunch):
     script = ("import os,sys; sys.path.insert(0, sys.argv[1]); from harness import raw_store as s;"
-              "c=s.connect(os.environ['MASTER_ADDR'], int(os.environ['MASTER_PORT'])); print('sum', s.add(c, b'/n'));"
-              "print('agent store:', os.environ['TORCHELASTIC_USE_AGENT_STORE'])")
+              "c=s.connect(os.environ['MASTER_ADDR'], int(os.environ['MASTER_PORT']));"
+              "told = (s.add(c, b'/n'), os.environ['TORCHELASTIC_USE_AGENT_STORE']);"
+              "sys.stdout.write('sum %s\\nagent store: %s\\n' % told)")  # in one piece: other ranks write, too
     process = run(agent(ddlaunch, ["--no-python", "/usr/bin/python3", "-c", script, WORKERS.parent], workers_here=3))
     process.expect(0, 20)
     assert sorted(line for line in process.out.splitlines() if line.startswith("sum")) == ["sum 1", "sum 2", "sum 3"]

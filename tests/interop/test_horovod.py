@@ -42,7 +42,8 @@ for _ in range(3000):
         assert "404" in str(error), error
         time.sleep(0.01)
 assert found == ["of rank", int(other)], found
-print("agreed", rank, place["HOROVOD_HOSTNAME"], place["HOROVOD_GLOO_IFACE"])
+# In one piece: other ranks write, too.
+sys.stdout.write(f"agreed {rank} {place['HOROVOD_HOSTNAME']} {place['HOROVOD_GLOO_IFACE']}\\n")
 """
 
 

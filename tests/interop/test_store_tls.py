@@ -79,7 +79,7 @@ def test_our_client_names_a_store_that_wants_tls(run, torch_python, tls):
     server = run([torch_python, "-c", "import sys, time, torch.distributed as d\n"
                   "s = d.TCPStore('127.0.0.1', 0, None, True, wait_for_workers=False)\n"
                   "print('port', s.port, flush=True); time.sleep(60)"], name="server", env=tls)
-    server.wait_for_text("port", stream="out", seconds=60)
+    server.wait_for_text("\n", stream="out", seconds=60)  # print() writes word by word
     client = run([store_client, "127.0.0.1", server.out.split()[-1]], name="client")
     assert client.wait(20) != 0
     assert "the store there speaks TLS" in client.err
