@@ -4,13 +4,14 @@ import signal
 import threading
 import time
 
-from harness.launching import ONE_REQUEST, agent, wait_for_workers
+from harness.launching import agent, request_twice, wait_for_workers
 from harness.procfs import assert_nothing_left
 from harness.waiting import wait_until
 
 LINES = 60_000  # about 1.3 MB: more than the pipes and the agent keep
 FLOOD = f'import sys\nfor i in range({LINES}): sys.stderr.write(f"line number {{i:08}}\\n")\n'
-DEAF_FLOOD = "import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN)\nimport sys\nwhile True: sys.stderr.write('x' * 99 + '\\n')\n"
+DEAF_FLOOD = ("import signal; signal.signal(signal.SIGTERM, signal.SIG_IGN); print('deaf')\n"
+              "import sys\nwhile True: sys.stderr.write('x' * 99 + '\\n')\n")
 STORE = '''
 import os, socket, struct, time
 
@@ -70,11 +71,9 @@ def test_term_ends_the_job_within_the_grace(run, ddlaunch, mark, tmp_path):
 
 def test_second_term_ends_it_at_once(run, ddlaunch, mark, tmp_path):
     process, reader = unread(run, tmp_path, agent(ddlaunch, python(DEAF_FLOOD), workers_here=1))
+    process.wait_for_text("deaf", 20, "out")  # a worker that gets no processor stands still, too
     wait_for_standstill(mark, process, 1)
-    process.signal(signal.SIGTERM)
-    time.sleep(ONE_REQUEST)
-    assert process.running, "the grace of 30 s is not over"
-    process.signal(signal.SIGTERM)
+    request_twice(process, signal.SIGTERM)
     assert process.wait(5) != 0
     assert_nothing_left(mark)
     os.close(reader)

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from harness.fixtures import Training
-from harness.launching import ONE_REQUEST, PORT, agent, launch_on, no_trace, wait_for_workers
+from harness.launching import ONE_REQUEST, PORT, agent, launch_on, no_trace, request_twice, wait_for_workers
 from harness.procfs import assert_nothing_left, read, stat_fields
 from harness.waiting import wait_until
 
@@ -137,9 +137,7 @@ def test_during_a_restart(run, ddlaunch, mark, tmp_path, stop_signal):
     process = started(run(agent(ddlaunch, shell(script), "--max_restarts=3", "--restart-grace=30")), count=1)
     (tmp_path / "fail").touch()
     process.wait_for_text("rank 1")
-    process.signal(stop_signal)
-    time.sleep(ONE_REQUEST)
-    process.signal(stop_signal)
+    request_twice(process, stop_signal)
     assert process.wait(10) != 0, process.describe()
     assert_nothing_left(mark)
 
@@ -212,9 +210,9 @@ def test_forwarded_signals_stop_nothing(run, ddlaunch, mark):
 def test_warnings_of_schedulers_are_passed_on(run, ddlaunch, mark):
     script = 'trap "echo usr" USR1; trap "echo real; exit 0" RTMIN+3; echo ready; while :; do sleep 0.05; done'
     process = started(run(agent(ddlaunch, ["--no-python", "/bin/bash", "-c", script])))
-    for _ in range(2):
+    for count in (2, 4):  # two that are pending together would be one
         process.signal(signal.SIGUSR1)
-        time.sleep(0.2)
+        wait_until(lambda count=count: process.out.count("usr") >= count, process.describe, 20)
     process.signal(signal.SIGRTMIN + 3)
     process.expect(0, 10)
     assert process.out.count("usr") == 4 and process.out.count("real") == 2, process.describe()

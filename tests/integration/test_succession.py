@@ -76,9 +76,10 @@ def test_several_endpoints_make_no_host_indispensable(job, endpoints):
 
 def test_who_is_killed_while_it_leaves_is_no_failure(job):
     """A preempted host whose time is over before its workers have saved their work; no restart is left."""
-    deaf = ["--no-python", "/bin/sh", "-c", "trap '' TERM; while :; do sleep 0.1; done"]
+    deaf = ["--no-python", "/bin/sh", "-c", "trap '' TERM; echo deaf; while :; do sleep 0.1; done"]
     running = job(3, "2:3", "--max-restarts=0", workers=1, program=deaf)
     number, _ = running.wait_for_round(3)
+    running.agents[0].wait_for_text("deaf", 20, "out")
     running.agents[0].signal(signal.SIGTERM)
     running.agents[1].wait_for_text("node h0 was stopped by SIGTERM")
     time.sleep(0.5)

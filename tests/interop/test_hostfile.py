@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from harness.launching import wait_for_workers
+from harness.launching import ONE_REQUEST, wait_for_workers
 from harness.procfs import MARK_VARIABLE
 from harness.waiting import wait_until
 
@@ -142,9 +142,9 @@ def test_signals_end_all(hosts, mark, signals):
         wait_until(lambda: starter.out.count("set") == 4, "all traps are set")
     starter.signal(signals[0])
     if stubborn:
-        another = time.monotonic() + 1  # sooner it is the same request
-        wait_until(lambda: "grace" in starter.err and time.monotonic() > another,
+        wait_until(lambda: "grace" in starter.err and starter.err.count("second signal") == 2,
                    lambda: f"agents were told\n{starter.describe()}")
+        time.sleep(ONE_REQUEST)  # from when they have read the first; sooner it is the same request
         starter.signal(signals[1])
     assert starter.wait(30) in (66, 130, 143), starter.describe()
     two.assert_nothing_left()

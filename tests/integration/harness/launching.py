@@ -1,11 +1,16 @@
 """Starting the launcher on one machine or on all hosts of a cluster, and common assertions about the outcome."""
-from .procfs import marked, workers
+import time
+
+from .procfs import is_pending, marked, workers
 from .waiting import wait_until
 
 PORT = 29400
 
 # Seconds within which stop signals are one request; a second request comes later.
 ONE_REQUEST = 1.1
+
+# Workers that end well once the test has made the file "go" in their folder.
+UNTIL_GO = ["--no-python", "/bin/sh", "-c", "until [ -e go ]; do sleep 0.05; done"]
 
 
 def agent(ddlaunch, program, *flags, nodes=1, workers_here=2, endpoint=None):
@@ -35,6 +40,15 @@ def wait_for_workers(mark, count, seconds=20.0):
         return found if len(found) == count else None
 
     return wait_until(all_there, f"{count} workers run (processes: {marked(mark)})", seconds)
+
+
+def request_twice(process, number):
+    """Two stop signals that count as two requests: the launcher dates the first from when it reads it."""
+    process.signal(number)
+    wait_until(lambda: not is_pending(process.pid, number), "the launcher has read the first signal")
+    time.sleep(ONE_REQUEST)
+    assert process.running, f"the grace is not over\n{process.describe()}"
+    process.signal(number)
 
 
 def no_trace(process):

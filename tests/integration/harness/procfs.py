@@ -59,6 +59,12 @@ def status_value(pid, name):
     return None
 
 
+def is_pending(pid, number):
+    """The signal was sent to the process, which has not taken it yet."""
+    masks = [line.split()[1] for line in read(f"/proc/{pid}/status").splitlines() if line.startswith(b"ShdPnd:")]
+    return any(int(mask, 16) >> (number - 1) & 1 for mask in masks)
+
+
 def children(pid):
     return [other for other in pids() if stat_fields(other)[1:2] == [str(pid)]]
 
