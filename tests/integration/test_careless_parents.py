@@ -1,11 +1,12 @@
 """A launcher that was started by a program which does not leave its children what they may expect."""
 import os
+import shlex
 import signal
 
 import pytest
 
 from harness.fixtures import PYTHON
-from harness.launching import agent, no_trace, wait_for_workers
+from harness.launching import UNTIL_GO, agent, no_trace, wait_for_workers
 from harness.procfs import assert_nothing_left, children, read
 from harness.waiting import wait_until
 
@@ -17,6 +18,7 @@ def started_by(statements, command):
 
 
 CLOSED = "[os.close(fd) for fd in (0, 1, 2)]"
+A_SECOND_AFTER_GO = [*UNTIL_GO[:-1], f"{UNTIL_GO[-1]}; exec sleep 1"]  # time for what must not happen
 
 
 def test_ignored_sigchld(run, ddlaunch, mark):
@@ -50,26 +52,30 @@ def test_guard_without_standard_descriptors(run, ddlaunch, mark):
 
 
 @pytest.mark.parametrize("closing", ["<&-", ">&-", "2>&-", "<&- >&- 2>&-"])
-def test_shell_that_closes_descriptors(run, ddlaunch, mark, closing):
+def test_shell_that_closes_descriptors(run, ddlaunch, mark, tmp_path, closing):
     """The guard's own descriptors are put in order, too: it must not take its agent for dead and end the workers."""
     for _ in range(2):
-        words = " ".join(str(word) for word in agent(ddlaunch, ["--no-python", "sleep", "1"]))
+        words = shlex.join(agent(ddlaunch, A_SECOND_AFTER_GO))
         process = run(["/bin/sh", "-c", f"exec {words} {closing}"])
         wait_for_workers(mark, 2)
         wait_until(lambda: sum(read(f"/proc/{pid}/comm").strip() == b"ddl-guard" for pid in children(process.pid)) == 1,
                    f"a guard is there\n{process.describe()}")
+        (tmp_path / "go").touch()
         process.expect(0, 10)
+        (tmp_path / "go").unlink()
     assert_nothing_left(mark)
 
 
 @pytest.mark.parametrize("number", [signal.SIGHUP, signal.SIGINT, signal.SIGQUIT])
-def test_nohup(run, ddlaunch, mark, number):
+def test_nohup(run, ddlaunch, mark, tmp_path, number):
     """What was ignored from the start stays ignored (nohup, a script's background job); else it stops the job."""
-    command = agent(ddlaunch, ["--no-python", "sleep", "1"])
+    command = agent(ddlaunch, A_SECOND_AFTER_GO)
     process = run(started_by(f"signal.signal({int(number)}, signal.SIG_IGN)", command))
     wait_for_workers(mark, 2)
     process.signal(number)
+    (tmp_path / "go").touch()
     process.expect(0, 10)
+    (tmp_path / "go").unlink()
     process = run(command)
     wait_for_workers(mark, 2)
     process.signal(number)

@@ -5,7 +5,7 @@ import time
 import pytest
 
 from harness.elastic import now
-from harness.launching import PORT
+from harness.launching import PORT, UNTIL_GO
 from harness.waiting import stays_true, wait_until
 
 LEASE = 1.0
@@ -38,10 +38,10 @@ ORDERS = {
 @pytest.mark.parametrize("order", ORDERS.values(), ids=ORDERS.keys())
 def test_five_agents_for_four_nodes(job, order):
     """One node more than the job needs: whoever is lost, the spare takes exactly that place."""
-    running = job(5, "4")
+    running = job(5, "4", agents=4)
     number, _ = running.wait_for_round(4)
-    names = {f"h{index}" for index in range(5)}
-    spare = int((names - set(places(running, number))).pop()[1])
+    spare = 4  # not whoever happens to come last: an order may name that one by its number as well
+    running.start(spare)
     living, before = set(range(5)), places(running, number)
     # Whoever has not been let in yet finds no job whose only endpoint has died.
     wait_until(lambda: "waits as a spare" in running.agents[spare].err, running.agents[spare].describe())
@@ -55,6 +55,8 @@ def test_five_agents_for_four_nodes(job, order):
         else:
             running.start(index)
             living.add(index)
+            if len(living) == 5:  # the next fault needs it
+                running.agents[index].wait_for_text("waits as a spare", 20)
         if word[0] == "-" and was_member and len(living) >= 4:
             running.recovers(f"{order}: {word}", fault, 4, number, ENDED)
         elif len(living) == 4 and word[0] == "+":
@@ -74,10 +76,12 @@ def test_five_agents_for_four_nodes(job, order):
         assert running.agents[index].wait(10) in (66, 143), running.agents[index].describe()
 
 
-def test_spares_end_with_the_job(job):
-    running = job(3, "2", program=["--no-python", "/bin/sleep", "1"])
+def test_spares_end_with_the_job(job, tmp_path):
+    running = job(3, "2", program=UNTIL_GO)
     first, _ = running.wait_for_round(2)
     spare = next(index for index in range(3) if f"h{index}" not in places(running, first))
+    running.agents[spare].wait_for_text("waits as a spare", 20)
+    (tmp_path / "go").touch()
     for index, process in running.agents.items():
         assert process.wait(20) == 0, f"h{index}\n{process.describe()}"
     assert running.agents[spare].err.count("waits as a spare") == 1, running.agents[spare].describe()

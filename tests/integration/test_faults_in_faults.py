@@ -18,6 +18,17 @@ def kill(running, index):
     running.agents[index].signal(signal.SIGKILL)
 
 
+def round_of(running, indices):
+    """The number of the latest round, once exactly these hosts have begun it."""
+
+    def there():
+        rounds = running.events("round")
+        latest = max(entry["generation"] for entry in rounds)
+        return {int(entry["node"][1]) for entry in rounds if entry["generation"] == latest} == indices and latest
+
+    return wait_until(there, running.said, 30)
+
+
 @pytest.mark.parametrize("moment", MOMENTS)
 def test_a_node_and_then_the_coordinator(job, moment):
     """Whoever takes over learns from h4's host that nobody listens there any more."""
@@ -59,8 +70,7 @@ def test_the_spare_that_takes_the_hole(job):
         time.sleep(moment)
         kill(running, spares[0])
         running.recovers(f"h{victim}, after {moment * 1000:.0f} ms the spare h{spares[0]}", fault, 3, number, ENDED)
-        time.sleep(0.2)
-        number = max(running.rounds())
+        number = round_of(running, set(running.agents) - {victim, spares[0]})
         running.start(victim)
         running.start(spares[0])
 

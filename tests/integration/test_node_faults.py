@@ -119,6 +119,7 @@ def test_spare_takes_the_hole(job):
     places = {entry["node"]: entry["group_rank"] for entry in running.events("round")}
     spare, = {"h0", "h1", "h2", "h3"} - set(places)
     victim, = [node for node, rank in places.items() if rank == 1]
+    running.agents[int(spare[1])].wait_for_text("waits as a spare", 20)
     fault = now()
     running.agents[int(victim[1])].signal(signal.SIGKILL)
     running.recovers(f"spare for {victim}", fault, 3, first, ENDED)

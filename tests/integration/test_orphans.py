@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness.fixtures import WORKERS
-from harness.launching import agent, launch_on, wait_for_workers
+from harness.launching import UNTIL_GO, agent, launch_on, wait_for_workers
 from harness.procfs import assert_nothing_left, children, command, marked, pids, read, stat_fields, zombies_below
 from harness.waiting import stays_true, wait_until
 
@@ -94,7 +94,7 @@ def test_killed_guard_is_replaced(run, ddlaunch, mark):
     wait_until(lambda: process.out.count("ready") == 2, "workers run", 20)
     sessions = set(wait_for_workers(mark, 2).values())
     for count in (1, 2):
-        first = guard_of(process)
+        first = wait_until(lambda: guard_of(process), "the guard has named itself")
         os.kill(first, signal.SIGKILL)
         wait_until(lambda: guard_of(process) not in (None, first), "another guard runs", 5)
         wait_until(lambda: process.err.count("a new one was started") == count, "it was said once", 5)
@@ -110,10 +110,11 @@ def test_killed_guard_is_replaced(run, ddlaunch, mark):
     wait_until(lambda: not members(), "the sessions are empty", 1)
 
 
-def test_job_ends_well_after_its_guard_was_killed(run, ddlaunch, mark):
-    process = run(agent(ddlaunch, ["--no-python", "sleep", "1"]))
+def test_job_ends_well_after_its_guard_was_killed(run, ddlaunch, mark, tmp_path):
+    process = run(agent(ddlaunch, UNTIL_GO))
     wait_for_workers(mark, 2)
-    os.kill(guard_of(process), signal.SIGKILL)
+    os.kill(wait_until(lambda: guard_of(process), "the guard has named itself"), signal.SIGKILL)
+    (tmp_path / "go").touch()
     process.expect(0, 10)
     assert_nothing_left(mark)
 
@@ -197,6 +198,7 @@ def test_a_child_that_is_kept_holds_its_workers_output(run, ddlaunch, mark, tmp_
     (tmp_path / "end").touch()
     process.expect(0, 10)
     assert process.out.count("last") == 2, process.describe()
+    wait_until(lambda: [command(pid) for pid in marked(mark)].count("sleep 600") >= 2, "both have come to their exec")
     assert [command(pid) for pid in marked(mark)] == ["sleep 600", "sleep 600"]
 
 
@@ -230,17 +232,18 @@ def test_as_the_first_process_of_a_container(run, ddlaunch, mark):
     assert_nothing_left(mark)
 
 
-def test_foreign_orphans_of_a_container(run, ddlaunch, mark):
+def test_foreign_orphans_of_a_container(run, ddlaunch, mark, tmp_path):
     """What others start beside it (an exec into the container) falls to it as well, and disturbs no job."""
     need_pid_namespaces()
     inside = agent(ddlaunch, ["--no-python", "/bin/sh", "-c", "echo ready; exec sleep 60"], workers_here=1)
     process = run(["unshare", "--pid", "--fork", "--mount-proc", "--kill-child", *inside])
     process.wait_for_text("ready", 20, stream="out")
     first = children(process.pid)[0]
-    foreign = "for i in 1 2 3; do (sleep 0.3; exit 5) & done; sleep 60 &"
+    foreign = f"for i in 1 2 3; do (until [ -e {tmp_path}/go ]; do sleep 0.05; done; exit 5) & done; sleep 60 &"
     run(["nsenter", f"--target={first}", "--pid", "--mount", "/bin/sh", "-c", foreign]).expect(0)
     before = len(children(first))
     assert before >= 2 + 4, "guard, worker, and four that were adopted"
+    (tmp_path / "go").touch()
     wait_until(lambda: len(children(first)) == before - 3, "three have ended and are reaped", 5)
     assert process.running and not zombies_below(first)
     os.kill(first, signal.SIGINT)

@@ -279,7 +279,9 @@ def test_a_killed_preloader_is_replaced(project, mark):
 
 
 def test_daemons_of_a_fork_die_with_it_and_with_the_agent(project, mark):
-    project.write("train.py", "import os, torch\nif not os.fork():\n  os.setsid()\n  if os.fork(): os._exit(0)\n"
+    project.write("train.py", "import os, time, torch\nif not os.fork():\n  os.setsid()\n  leader = os.getpid()\n"
+                              "  if os.fork(): os._exit(0)\n"
+                              "  while os.getppid() == leader: time.sleep(0.01)\n"  # it would be taken for the worker
                               "  print(os.getpid())\n" + WAITS)
     launcher = project.launch(*RESTARTS, workers=1)
     launcher.wait_for_text("\n", 30, "out")

@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from harness.launching import PORT, launch_on, no_trace
+from harness.launching import PORT, UNTIL_GO, launch_on, no_trace
 from harness.procfs import assert_nothing_left
 from harness.waiting import stays_true, wait_until
 
@@ -156,13 +156,14 @@ def test_foreign_bytes_on_the_rendezvous_port_do_no_harm(cluster, ddlaunch):
     no_trace(first)
 
 
-def test_more_nodes_than_needed(cluster, ddlaunch):
+def test_more_nodes_than_needed(cluster, ddlaunch, tmp_path):
     """A spare waits, and leaves in peace with the job."""
     hosts = cluster(3)
-    program = ["--no-python", "/bin/sh", "-c", "sleep 1"]
-    pair = [hosts[i].run(node(ddlaunch, "--nnodes=2", program=program)) for i in (0, 1)]
+    pair = [hosts[i].run(node(ddlaunch, "--nnodes=2", program=UNTIL_GO)) for i in (0, 1)]
     wait_until(lambda: all(process.running for process in pair), "both run")
-    spare = hosts[2].run(node(ddlaunch, "--nnodes=2", program=program))
+    spare = hosts[2].run(node(ddlaunch, "--nnodes=2", program=UNTIL_GO))
+    wait_until(lambda: any("waits as a spare" in process.err for process in [*pair, spare]), "all three are in", 20)
+    (tmp_path / "go").touch()
     for process in [*pair, spare]:
         process.expect(0, 20)
 

@@ -87,8 +87,10 @@ def test_a_death_between_two_rounds(run, ddlaunch, probe, log):
         os.kill(before[0]["pid"], signal.SIGKILL)
         time.sleep(0.001 * turn)
         os.kill(before[1]["pid"], signal.SIGKILL)
-        before = log.in_round("training", 4, generation(before))
-        assert len({entry["steps"] for entry in before.values()}) == 1
+        dead = {before[0]["pid"], before[1]["pid"]}
+        while dead & {entry["pid"] for entry in before.values()}:  # a whole round may fit between the two kills
+            before = log.in_round("training", 4, generation(before))
+            assert len({entry["steps"] for entry in before.values()}) == 1
 
 
 def test_a_round_of_one(run, ddlaunch, probe, log):

@@ -138,7 +138,7 @@ def test_what_belongs_to_another_user(run, ddlaunch, mark, tmp_path):
     """As after sudo. It cannot be ended; that is said once, and holds nobody up: neither a restart nor the end."""
     helper = f"setpriv --reuid=65534 --clear-groups sh -c 'echo $$; exec sleep 600' >{tmp_path}/helper"
     script = (f"[ $TORCHELASTIC_RESTART_COUNT = 1 ] && exit 0; {helper} & "
-              f"while [ ! -s {tmp_path}/helper ]; do sleep 0.01; done; exit 4")
+              "until grep -qx sleep /proc/$!/comm; do sleep 0.01; done; exit 4")
     powerless = ["setpriv", "--bounding-set=-kill"]
     process = run([*powerless, *agent(ddlaunch, shell(script), "--max-restarts=1", workers_here=1)]).expect(0, 10)
     pid = int((tmp_path / "helper").read_text())

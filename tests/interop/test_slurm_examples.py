@@ -37,7 +37,7 @@ def test_requeue(submit, slurm):
             "echo again $SLURM_RESTART_COUNT at $TORCHELASTIC_RESTART_COUNT on $SLURMD_NODENAME")
     job, out = submit("requeue", text, "--nproc-per-node=1", "--shutdown-timeout=0.2", options=["-N1", "-w", "n1"])
     wait_until(lambda: out.exists() and "up" in lines(out), f"a worker\n{job.describe()}", 20)
-    number = re.search(r"Submitted batch job (\d+)", job.out)[1]
+    number = wait_until(lambda: re.search(r"Submitted batch job (\d+)", job.out), "sbatch has told the number")[1]
     slurm.cluster.ask("scancel", "--signal=TERM", f"{number}.0")
     slurm.cluster.start_requeued(number, "n2")
     wait_until(lambda: slurm.cluster.job(number)["JobState"] == "COMPLETED", "the job has ended well", 20)

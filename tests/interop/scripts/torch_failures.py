@@ -101,7 +101,17 @@ KIND = sys.argv[1]
 PATIENCE = {"never_comes": 2, "before_the_group": 4}
 
 
+def wait_for_all_imports():
+    """They may end further apart than a short timeout of init_process_group() allows."""
+    place = os.environ["MEETING_PLACE"]
+    os.makedirs(f"{place}/imported.{RANK}", exist_ok=True)
+    while not all(os.path.exists(f"{place}/imported.{rank}") for rank in range(int(os.environ["WORLD_SIZE"]))):
+        time.sleep(0.01)
+
+
 def main(_round=None):
+    if KIND == "never_comes":
+        wait_for_all_imports()
     if KIND == "before_the_group" and RANK == 1:
         before_the_group()
     dist.init_process_group("gloo", timeout=datetime.timedelta(seconds=PATIENCE.get(KIND, 60)))
