@@ -146,10 +146,10 @@ def test_half_of_the_members_end_no_lease(shared_etcd, start):
     stays_true(lambda: not leader.lines("lost"), "two of four do not suffice", 1)
     others[0].say("reached")
     others[0].say("gone 4")
-    stays_true(lambda: not leader.lines("lost"), "nobody votes twice", 0.5)
+    stays_true(lambda: not leader.lines("lost"), "nobody reports twice", 0.5)
     others[1].say("reached")
     wait_until(lambda: len([key for key in shared_etcd.keys("/ddlaunch/test_half_of_the_members_end_no_lease/")
-                            if "/ended/" in key]) == 1, "a vote is taken back")
+                            if "/ended/" in key]) == 1, "a report is taken back")
 
 
 def test_paused_leader_is_replaced_and_learns_it(shared_etcd, start, capsys):

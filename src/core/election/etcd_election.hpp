@@ -2,13 +2,12 @@
 //
 // Owned and driven by run::Rendezvous of a job with --rdzv-backend=etcd, beside net::HttpClient, which performs the
 // calls. Pure: step(event, now) -> effects; the driver arms a timer for next_deadline(). It never ends a job: an etcd
-// that does not answer is tried again and again.
+// that does not answer is tried again and again. It keeps the role and makes the calls; its members keep the rest.
 //
 // Keys, below /ddlaunch/<job id>/: `leader` exists while somebody leads, bound to that agent's lease; its
 // create_revision is the term. `round`, the last round agreed on, is only ever written together with a comparison of
-// that revision, so a leader that was replaced cannot open another round. `ended/<term>/<incarnation>` says that an
-// agent has seen the leader's connection end; whoever sees more than half of the last round's members there ends the
-// leader's lease.
+// that revision, so a leader that was replaced cannot open another round. `ended/<term>/<incarnation>` is an
+// agent's report that it has seen the leader's connection end.
 //
 //                  | seeking        | following               | leading                     | left
 //  ----------------+----------------+-------------------------+-----------------------------+------
@@ -17,8 +16,8 @@
 //  key was created | lead           | lead                    | -                           | -
 //  key was there   | follow         | follow, if another      | lost, if not its own        | -
 //  key deleted     | campaign       | campaign                | lost; seek with a new lease | -
-//  leader gone     | -              | vote; end lease at >1/2 | -                           | -
-//  leader reached  | -              | take the vote back      | -                           | -
+//  leader gone     | -              | report; >1/2: end lease | -                           | -
+//  leader reached  | -              | take the report back    | -                           | -
 //  commit round    | refuse         | refuse                  | write it                    | refuse
 //  stand down      | leave or wait  | leave or go on          | end the lease; leave or wait| -
 //  not signed in   | sign in        | sign in                 | sign in                     | -
@@ -26,24 +25,27 @@
 //  call failed     | pause; look    | pause; look again       | pause; look again           | -
 //  time            | try again      | keep the lease          | keep the leases; lost when the lease is over | -
 //
-// "over": the lease's seconds, as etcd granted them, counted from the sending of the last keepalive that was answered.
 // Whoever has led and lost never uses that lease again, and asks etcd to end it.
 #pragma once
 
-#include <array>
 #include <cstdint>
+#include <initializer_list>
 #include <optional>
 #include <string>
 #include <variant>
 #include <vector>
 
-#include "base/ids.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "core/election/etcd_calls.hpp"
+#include "core/election/etcd_own_lease.hpp"
+#include "core/election/etcd_reporter.hpp"
+#include "core/election/etcd_retries.hpp"
+#include "core/election/etcd_round_writer.hpp"
+#include "core/election/etcd_sign_in.hpp"
 #include "core/election/http_calls.hpp"
 #include "core/election/office_events.hpp"
 #include "core/say.hpp"
-#include "wire/agent_message.hpp"
 #include "wire/etcd.hpp"
 
 namespace ddl::core {
@@ -95,33 +97,6 @@ public:
 
 private:
     enum class Role : std::uint8_t { kOff, kSeeking, kFollowing, kLeading, kLeft };
-    // At most one call of each kind is under way.
-    enum class Kind : std::uint8_t {
-        kSignIn,
-        kGrant,
-        kKeep,
-        kCampaign,
-        kRead,
-        kWatch,
-        kVote,
-        kRevoke,
-        kGrantRound,
-        kKeepRound,
-        kCommit,
-        kKinds
-    };
-    struct Pending {
-        CallId id{};
-        Instant sent_at{};
-        std::uint64_t sign_in = 0;  // number of the one whose token it has
-        bool vote = false;          // kVote: given, not taken back
-        Generation generation;      // kCommit
-    };
-    struct Lease {
-        std::int64_t id = 0;
-        Instant until{};
-        Instant keep_at{};
-    };
 
     void on(const EtcdStart& event);
     void on(const HttpReply& event);
@@ -134,96 +109,58 @@ private:
     void on(const EtcdTime& event);
 
     // Roles.
-    Result<void> win(std::int64_t revision, const wire::EtcdFound& round, std::optional<std::int64_t> votes);
+    void win(std::int64_t revision, const wire::EtcdFound& round, std::optional<std::int64_t> reports);
     void follow(const wire::EtcdKeyValue& leader);
     void key_changed(const wire::EtcdChange& change);
-    void lease_over(const std::string& why);
-    void lose(const std::string& why);
-    void refuse_commit();
     void check_lease();
+    void lease_over(const std::string& why);
 
-    // Calls (etcd_election_calls.cpp): what should be under way is, as soon as it can be.
+    // Calls: what should be under way is, as soon as it can be.
     void pump();
-    void pump_lead();
-    void pump_vote();
+    void pump_leader_key(std::int64_t lease);
+    void pump_round();
+    void send(EtcdCall::Kind kind, const char* path, std::string body);
+    void send_in_term(EtcdCall::Kind kind, std::vector<wire::EtcdOperation> operations);
+    void cancel(std::initializer_list<EtcdCall::Kind> kinds);
     void revoke(std::int64_t lease);
-    void campaign();
-    void commit();
-    void send(Kind kind, const char* path, std::string body);
-    void cancel(Kind kind);
-    [[nodiscard]] std::optional<Pending>& slot(Kind kind) {
-        return pending_[static_cast<std::size_t>(kind)];
-    }
-    [[nodiscard]] const std::optional<Pending>& slot(Kind kind) const {
-        return pending_[static_cast<std::size_t>(kind)];
-    }
-    [[nodiscard]] std::optional<Kind> kind_of(CallId id) const;
 
-    // What their replies say, or why one cannot be understood (etcd_election_replies.cpp).
-    Result<void> replied(Kind kind, const Pending& call, const HttpReply& reply);
-    Result<void> granted(const Pending& call, const HttpReply& reply);
-    Result<void> kept(const Pending& call, const std::string& body);
-    Result<void> campaigned(const std::string& body);
+    // What their replies say, or why one cannot be understood.
+    Result<void> replied(const EtcdCall& call, const HttpReply& reply);
+    Result<void> lease_replied(const EtcdCall& call, const HttpReply& reply);
+    Result<void> transacted(EtcdCall::Kind kind, const std::string& body);
+    Result<void> campaigned(const wire::EtcdTxnReply& reply);
     Result<void> read(const std::string& body);
-    Result<void> voted(const Pending& call, const std::string& body);
-    Result<void> round_granted(const Pending& call, const std::string& body);
-    Result<void> round_kept(const Pending& call, const std::string& body);
-    Result<void> committed(const Pending& call, const std::string& body);
-    void refused(Kind kind, const Pending& call, const HttpReply& reply);
-    [[nodiscard]] Result<void> look_at(std::int64_t revision);
+    Result<void> look_at(std::int64_t revision);
+    void refused(const EtcdCall& call, const HttpReply& reply);
+    void failed(EtcdCall::Kind kind, const std::string& why);
+    void succeeded(EtcdCall::Kind kind);
 
-    // Trouble: pauses, and what people are told.
-    void failed(Kind kind, const std::string& why);
-    void succeeded(Kind kind);
-    void stop_watching();
-    [[nodiscard]] bool signed_in() const;
-    void sign_in_again(const Pending& call);
     void say(Severity severity, std::string text);
-
+    void answer(const std::optional<RoundWritten>& round);
+    [[nodiscard]] bool signed_in() const;
     [[nodiscard]] std::string key(const std::string& name) const;
-    [[nodiscard]] std::string votes_key() const;  // about the leader that this agent knows
+    [[nodiscard]] std::string reports_key() const;  // about the leader that this agent knows
     [[nodiscard]] std::int64_t lease_seconds() const;
 
     EtcdSettings settings_;
-    Role role_ = Role::kOff;
-    Instant now_{};
-    std::uint64_t calls_ = 0;
-    std::array<std::optional<Pending>, static_cast<std::size_t>(Kind::kKinds)> pending_;
-
     EtcdStart start_;
     std::string address_;
-    std::string token_;
-    std::uint64_t sign_ins_ = 0;
-    bool token_good_ = false;     // it was accepted once
-    bool no_signing_in_ = false;  // etcd has it turned off
-    std::optional<Lease> lease_;
-    Duration lease_length_{};
+    Instant now_{};
+    std::vector<EtcdEffect> effects_;
+
+    Role role_ = Role::kOff;
+    bool looked_ = false;                // `leader` is known, up to what the watch will say
+    std::int64_t revision_ = 0;          // of the store when it was last seen
+    std::int64_t leader_revision_ = 0;   // of `leader`: this agent's own while it leads
+    std::optional<Instant> hold_until_;  // no candidacy before
     std::vector<std::int64_t> to_revoke_;
 
-    bool looked_ = false;               // `leader` is known, up to what the watch will say
-    std::int64_t revision_ = 0;         // of the store when it was last seen
-    std::int64_t leader_revision_ = 0;  // of `leader`: this agent's own while it leads
-    std::int64_t leader_lease_ = 0;
-    std::optional<Instant> hold_until_;   // no candidacy before
-    bool lapsed_ = false;                 // its last lease, for want of answers
-    std::optional<Instant> returned_at_;  // the next one was granted
-
-    int members_ = 0;  // of the last round; 0: no vote to give
-    bool voted_ = false;
-
-    std::optional<RoundRecord> record_;
-    bool record_written_ = false;
-    bool answer_due_ = false;
-    std::optional<Lease> round_lease_;
-
-    std::optional<Kind> trouble_;
-    std::string trouble_text_;
-    Instant trouble_at_{};  // last
-    int failures_ = 0;
-    bool complained_ = false;
-    std::optional<Instant> retry_at_;
-    std::optional<Instant> complain_at_;
-    std::vector<EtcdEffect> effects_;
+    EtcdCalls calls_;
+    EtcdSignIn sign_in_;
+    EtcdRetries retries_;
+    EtcdOwnLease lease_;
+    EtcdReporter reporter_;
+    EtcdRoundWriter round_;
 };
 
 }  // namespace ddl::core

@@ -47,7 +47,7 @@ std::string name_of(const HttpCall& call) {
             return call.body.find(wire::base64(std::string("/ddlaunch/j/") + key).substr(0, 20)) != std::string::npos;
         };
         if (mentions("ended/")) {
-            return mentions("round") ? "campaign" : "vote";
+            return mentions("round") ? "campaign" : "report";
         }
         return call.body.find("request_range") != std::string::npos ? "campaign" : "commit";
     }
@@ -98,7 +98,7 @@ const std::vector<Row>& rows() {
              return EtcdStart{"10.0.0.1", "", 1};
          }},
         {"leader gone",
-         {"-", "-", "vote", "-", "-"},
+         {"-", "-", "report", "-", "-"},
          [](const World&) {
              return LeaderGone{3};
          }},

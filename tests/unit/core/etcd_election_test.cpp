@@ -265,7 +265,7 @@ TEST_F(Election, LeasesAreOverWhenTheLeadersOwnRanOut) {
     EXPECT_TRUE(all<WonElection>(1)[0].leases_over);
 }
 
-TEST_F(Election, LeasesMayGoOnAfterVotesHaveEndedTheLeaders) {
+TEST_F(Election, LeasesMayGoOnAfterReportsHaveEndedTheLeaders) {
     start(3);
     RoundRecord round = kRound;
     round.generation.term = all<WonElection>(0)[0].term;
@@ -297,7 +297,7 @@ TEST_F(Election, ExactlyHalfIsNoMajority) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, WhoReachesTheLeaderAgainTakesItsVoteBack) {
+TEST_F(Election, WhoReachesTheLeaderAgainTakesItsReportBack) {
     start(3);
     do_step(1, LeaderGone{3});
     do_step(1, LeaderReached{});
@@ -307,7 +307,7 @@ TEST_F(Election, WhoReachesTheLeaderAgainTakesItsVoteBack) {
     EXPECT_FALSE(leads(0));
 }
 
-TEST_F(Election, TheVoteOfOneThatIsGoneDoesNotCount) {
+TEST_F(Election, TheReportOfOneThatIsGoneDoesNotCount) {
     start(3);
     do_step(1, LeaderGone{3});
     at(1).paused = true;
@@ -316,17 +316,17 @@ TEST_F(Election, TheVoteOfOneThatIsGoneDoesNotCount) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, AVoteIsAboutOneTermOnly) {
+TEST_F(Election, AReportIsAboutOneTermOnly) {
     start(3);
     do_step(1, LeaderGone{3});
     do_step(2, LeaderGone{3});
     world.advance(0s);
     const std::size_t leader = leads(1) ? 1 : 2;
     do_step(3 - leader, LeaderGone{3});
-    EXPECT_TRUE(leads(leader)) << "the votes about the leader before are not counted";
+    EXPECT_TRUE(leads(leader)) << "the reports about the leader before are not counted";
 }
 
-TEST_F(Election, WithoutAFormerRoundThereIsNoVote) {
+TEST_F(Election, WithoutAFormerRoundThereIsNoReport) {
     start(2);
     do_step(1, LeaderGone{0});
     EXPECT_TRUE(leads(0));
