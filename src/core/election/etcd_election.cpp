@@ -187,6 +187,7 @@ void EtcdElection::follow(const wire::EtcdKeyValue& leader) {
     if (std::exchange(role_, Role::kFollowing) == Role::kFollowing && !another) {
         return;
     }
+    cancel({EtcdCall::kReport});  // its count would be taken for the new leader's
     reporter_.on_new_leader(leader.lease);
     const Result<wire::LeaderRecord> record = wire::decode_leader(leader.value);
     if (!record) {
@@ -247,13 +248,13 @@ void EtcdElection::lease_over(const std::string& why) {
 // ---- calls ------------------------------------------------------------------------------------------------------
 
 void EtcdElection::pump() {
+    if (hold_until_ && *hold_until_ <= now_) {
+        hold_until_.reset();
+    }
     if (role_ == Role::kOff || retries_.pause_until().value_or(now_) > now_) {
         return;
     }
     retries_.end_pause();
-    if (hold_until_ && *hold_until_ <= now_) {
-        hold_until_.reset();
-    }
     if (!signed_in()) {
         const wire::EtcdUser user{settings_.user, settings_.password};
         send(EtcdCall::kSignIn, wire::kEtcdAuthenticate, wire::encode(user));

@@ -326,6 +326,21 @@ TEST_F(Election, AReportIsAboutOneTermOnly) {
     EXPECT_TRUE(leads(leader)) << "the reports about the leader before are not counted";
 }
 
+TEST_F(Election, TheLateCountOfReportsDoesNotEndTheNextLeader) {
+    start(2);
+    world.step(at(1), LeaderGone{3});
+    const CallId report = at(1).calls.back().id;
+    const std::string next = R"({"create_revision":"90","mod_revision":"90","lease":"60","value":")" +
+                             wire::base64(wire::encode(wire::LeaderRecord{"c", "c-i", "10.0.0.3", 1, 60})) + "\"}";
+    world.step(at(1), StreamLine{at(1).watches.begin()->first, R"({"result":{"events":[{"kv":)" + next + "}]}}"});
+    ASSERT_THAT(all<FollowLeader>(1), SizeIs(2));
+    world.step(at(1), LeaderGone{3});
+    const char* const two = R"({"header":{"revision":"4"},"succeeded":true,
+                                "responses":[{"response_put":{}},{"response_range":{"count":"2"}}]})";
+    world.step(at(1), HttpReply{report, 200, two, ""});
+    EXPECT_EQ(calls(1, wire::kEtcdRevoke), 0U);
+}
+
 TEST_F(Election, WithoutAFormerRoundThereIsNoReport) {
     start(2);
     do_step(1, LeaderGone{0});
@@ -484,6 +499,15 @@ TEST_F(Election, WhoStandsDownAloneLeadsAgain) {
     EXPECT_FALSE(leads(0));
     world.advance(1s);
     EXPECT_TRUE(leads(0));
+}
+
+TEST_F(Election, StandingDownLeavesNoDeadlineDueDuringAPause) {
+    start(1);
+    world.step(at(0), StandDown{});
+    EtcdElection& election = at(0).election;
+    (void)election.step(HttpFailed{at(0).calls.back().id, "no answer"}, world.now + 490ms);
+    (void)election.step(EtcdTime{}, world.now + 500ms);
+    EXPECT_GT(election.next_deadline(), world.now + 500ms);
 }
 
 TEST_F(Election, LeavingLeavesNothing) {
