@@ -289,6 +289,21 @@ TEST(AgentMessage, AHelloKeepsTheKeysThatEarlierReleasesNeedToRefuseIt) {
     }
 }
 
+// As an agent of the first release sent it. Only one that is understood can be told why it is refused.
+TEST(AgentMessage, AHelloOfProtocolOneIsRead) {
+    const auto hello = read_as<Hello>(framed(
+        R"({"config":{"generation":{"counter":0,"term":0},"most":0,"nodes":0,"voters":[]},"followed":0,)"
+        R"("last":{"counter":0,"term":0},"last_group_rank":-1,"node":{"addresses":["127.0.0.1","::1"],)"
+        R"("announced_address":"","candidate":false,"connection_address":"127.0.0.1","hub_port":39847,)"
+        R"("incarnation":"c739d6973b9e987c","name":"n1","requested_rank":null,"role":"default",)"
+        R"("scheduler_order":null,"switches":"","workers":1},"pending":null,"promised":0,"protocol":1,)"
+        R"("restart_ages_ns":[],"restart_count":0,"terms":{"backend":"c10d","command_digest":"8c1783a7271ca55f",)"
+        R"("hang_timeout_ns":0,"job_id":"job","job_id_typed":true,"lease_ns":5000000000,"max_nodes":2,)"
+        R"("max_restarts":0,"min_nodes":2,"takeover":true},"type":"hello"})"));
+    EXPECT_EQ(hello.protocol, 1);
+    EXPECT_EQ(hello.node.name, "n1");
+}
+
 TEST(AgentMessage, DeepNestingIsRefusedUnread) {
     const auto with = [](std::size_t depth) {
         return framed(R"({"type":"leaving","signal":15,"unfit":"[[[\"[[[","x":)" + std::string(depth, '[') +
