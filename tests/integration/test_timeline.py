@@ -1,5 +1,6 @@
 """`ddlaunch timeline` on files of all kinds. tests/interop/test_browser.py opens what it writes for a real job."""
 import json
+import signal
 from xml.etree import ElementTree
 
 import pytest
@@ -64,6 +65,18 @@ def test_a_real_job_behind_a_line_that_was_cut_off(draw, run, ddlaunch, tmp_path
             file.write('{"event":"sa')
     names = [name for name, _, _ in draw((tmp_path / "events").read_text())]
     assert names == ["round 1", "round 1", "job over", "job over", "rank 0 failed", "rank 0"]
+
+
+@pytest.mark.parametrize(("script", "exit_code", "name"), [
+    ("trap 'exit 1' TERM; echo up; while :; do sleep 0.1; done", 66, "rank 0"),
+    ("kill -TERM $$", 143, "rank 0 failed")])
+def test_a_rank_has_failed_only_if_ddlaunch_did_not_stop_it(draw, run, ddlaunch, tmp_path, script, exit_code, name):
+    job = run(agent(ddlaunch, ["--no-python", "sh", "-c", script], "--events=events", workers_here=1))
+    if exit_code == 66:
+        job.wait_for_text("up", 30, "out")
+        job.signal(signal.SIGTERM)
+    job.expect(exit_code)
+    assert draw((tmp_path / "events").read_text())[-1][0] == name
 
 
 def test_the_end_of_a_lost_node_is_not_the_jobs(draw):

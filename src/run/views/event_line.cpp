@@ -43,6 +43,7 @@ constexpr std::pair<std::string_view, std::int64_t EventLine::*> kEventNumbers[]
     {"local_rank", &EventLine::local_rank},
     {"pid", &EventLine::pid},
     {"signalled", &EventLine::signalled},
+    {"stopped", &EventLine::stopped},
     {"status", &EventLine::status},
     {"exit_code", &EventLine::status}};
 

@@ -25,6 +25,7 @@ struct EventLine {
     std::int64_t local_rank = -1;
     std::int64_t pid = -1;
     std::int64_t signalled = -1;
+    std::int64_t stopped = -1;
     std::int64_t status = -1;  // "status" or "exit_code"
 };
 

@@ -3,9 +3,11 @@
 #include <algorithm>
 #include <csignal>
 #include <map>
+#include <optional>
 #include <set>
 
 #include "base/text.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "run/views/view_text.hpp"
 
 namespace ddl::run {
@@ -49,6 +51,74 @@ void align_boot_clocks(std::vector<EventLine>& events) {
     }
 }
 
+// Tells the end of one job from the ends of nodes that it went on without. Only all of its events together say which
+// is which. The events must outlive this.
+class JobEnds {
+public:
+    void note_round(std::size_t round) {
+        last_round_ = round;
+    }
+    void note_left(const std::string& node) {
+        left_.insert(node);
+    }
+    // `round`: the node's last one.
+    void note_end(const EventLine& event, std::int64_t at, std::optional<std::size_t> round) {
+        ends_.push_back({&event, at, round, last_round_.has_value()});
+    }
+
+    void add_to(std::vector<Timeline::Incident>& incidents) const {
+        const auto of_job = std::find_if(ends_.begin(), ends_.end(), [this](const NodeEnd& one) {
+            return one.round && one.round == last_round_ && !is_told_as_left(*one.event);
+        });
+        const bool has_ended = of_job != ends_.end();
+        if (has_ended) {
+            incidents.push_back(job_over(*of_job));
+        }
+        std::set<std::string> told;
+        for (const NodeEnd& one : ends_) {
+            const EventLine& event = *one.event;
+            const bool with_job = has_ended && (one.round == last_round_ || (event.status == of_job->event->status &&
+                                                                             event.text == of_job->event->text));
+            if (with_job || is_told_as_left(event)) {
+                continue;
+            }
+            if (one.round || (one.after_a_round && (!has_ended || one.at < of_job->at))) {
+                incidents.push_back({one.at, is_orderly(event) ? "node left" : "node gave up",
+                                     filled("{}: {}", {event.node, event.text}),
+                                     event.status != 0 && !is_orderly(event)});
+            } else if (told.insert(filled("{} {}", {one.after_a_round ? 1 : 0, event.status})).second) {
+                incidents.push_back(job_over(one));  // of a job that never had a round
+            }
+        }
+    }
+
+private:
+    struct NodeEnd {
+        const EventLine* event;
+        std::int64_t at;
+        std::optional<std::size_t> round;
+        bool after_a_round;  // of any node
+    };
+
+    static bool is_orderly(const EventLine& end) {
+        return end.status == core::kExitStopped || end.status == core::kExitSignalBase + SIGTERM ||
+               end.status == core::kExitSignalBase + SIGINT;
+    }
+    [[nodiscard]] bool is_told_as_left(const EventLine& end) const {
+        return is_orderly(end) && left_.contains(end.node);
+    }
+    static Timeline::Incident job_over(const NodeEnd& end) {
+        const EventLine& event = *end.event;
+        return {end.at, "job over",
+                filled(event.text.empty() ? "exit code {}" : "exit code {}: {}", {event.status, event.text}),
+                event.status != 0};
+    }
+
+    std::optional<std::size_t> last_round_;
+    std::set<std::string> left_;
+    std::vector<NodeEnd> ends_;
+};
+
 class TimelineBuilder {
 public:
     void take(const EventLine& event, std::int64_t at) {
@@ -61,12 +131,19 @@ public:
             end_worker(event, at);
         } else if (event.event == "round_stopping") {
             note("stopping", round_of(event, at), event.node, at);
+        } else if (event.event == "job_over") {
+            end_node(event, at);
         } else if (event.event != "said" && event.event != "waiting") {
             add_incident(event, at);
         }
     }
 
     Timeline finish() {
+        for (const JobEnds& job : jobs_) {
+            job.add_to(made_.incidents);
+        }
+        std::stable_sort(made_.incidents.begin(), made_.incidents.end(),
+                         [](const auto& a, const auto& b) { return a.at < b.at; });
         std::vector<Timeline::Node*> order;
         for (auto& [name, node] : nodes_) {
             node.name = name;
@@ -100,6 +177,7 @@ private:
         const auto [place, is_new] = rounds_.try_emplace(event.generation, made_.rounds.size());
         if (is_new) {
             made_.rounds.push_back({event.generation, 0, at, at});
+            jobs_.back().note_round(place->second);
         }
         return place->second;
     }
@@ -108,7 +186,8 @@ private:
         if (const auto known = rounds_.find(event.generation);
             known != rounds_.end() && (noted("place", known->second, event.group_rank) != nullptr ||
                                        noted("over", made_.rounds.size(), event.node) != nullptr)) {
-            rounds_.clear();  // another job
+            rounds_.clear();
+            jobs_.emplace_back();
         }
         const std::size_t round = round_of(event, at);
         note("place", round, event.group_rank, at);
@@ -132,20 +211,35 @@ private:
         nodes_[event.node].workers.push_back({round_of(event, at), event.rank, event.local_rank, event.pid, at, at});
     }
 
+    // For files whose events do not say.
+    [[nodiscard]] bool seems_stopped(const std::string& node, std::size_t round, int signal) const {
+        return noted("stopping", round, node) != nullptr || signal == SIGTERM || signal == SIGINT ||
+               (signal == SIGKILL && noted("failure", round, "") != nullptr);
+    }
+
     void end_worker(const EventLine& event, std::int64_t at) {
         Timeline::Worker* worker = running_worker(event);
         if (worker == nullptr) {
             return;
         }
         const int signal = event.signalled > 0 ? static_cast<int>(event.status) : 0;
-        const bool told = noted("stopping", worker->round, event.node) != nullptr || signal == SIGTERM ||
-                          signal == SIGINT || (signal == SIGKILL && noted("failure", worker->round, "") != nullptr);
+        const bool told = event.stopped >= 0 ? event.stopped > 0 : seems_stopped(event.node, worker->round, signal);
         worker->to = at;
         worker->end = told ? End::kStopped : event.status == 0 ? End::kFinished : End::kFailed;
         worker->how = signal != 0 ? signal_name(signal) : filled("exit code {}", {event.status});
         if (worker->end == End::kFailed) {
             note("failure", worker->round, "", at);
         }
+    }
+
+    void end_node(const EventLine& event, std::int64_t at) {
+        const auto known = rounds_.find(event.generation);
+        const std::optional<std::size_t> round = known == rounds_.end() ? std::nullopt : std::optional(known->second);
+        note("over", made_.rounds.size(), event.node, at);
+        if (round && event.status == core::kExitStopped) {
+            note("stopped", *round, event.node, at);
+        }
+        jobs_.back().note_end(event, at, round);
     }
 
     void add_incident(const EventLine& event, std::int64_t at) {
@@ -155,26 +249,18 @@ private:
         const auto known = rounds_.find(event.generation);
         const std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
         const bool blames = event.event == "restart" || event.event == "hang";
-        const bool is_end = event.event == "job_over";
         if (blames) {
             note("blamed", round, event.rank, at);
-        } else if (is_end) {
-            note("over", made_.rounds.size(), event.node, at);
+        } else if (event.event == "node_left") {
+            jobs_.back().note_left(event.host);
         }
         const std::string subject = event.event == "restart" ? "" : event.event == "steered" ? event.text : event.host;
         if (!note(event.event, round, subject, at)) {  // every node tells of it
             return;
         }
         Timeline::Incident incident{at, event.event, event.text.empty() ? event.host : event.text,
-                                    blames || event.event == "node_lost" || (is_end && event.status != 0)};
+                                    blames || event.event == "node_lost"};
         std::replace(incident.name.begin(), incident.name.end(), '_', ' ');
-        if (is_end && round + 1 < made_.rounds.size()) {  // the others have gone on
-            incident.name = "node gave up";
-            incident.text = filled("{}: {}", {event.node, event.text});
-        } else if (is_end) {
-            incident.text =
-                filled(event.text.empty() ? "exit code {}" : "exit code {}: {}", {event.status, event.text});
-        }
         made_.incidents.push_back(std::move(incident));
     }
 
@@ -192,6 +278,9 @@ private:
             worker.how = "node lost";
         } else if (lost == nullptr && noted("blamed", worker.round, worker.rank) != nullptr) {
             worker.end = End::kFailed;
+        } else if ((worker.how == signal_name(SIGTERM) || worker.how == signal_name(SIGINT)) &&
+                   noted("stopped", worker.round, node) != nullptr) {
+            worker.end = End::kStopped;  // a scheduler or a terminal signals the workers together with their agent
         }
         Timeline::Round& round = made_.rounds[worker.round];
         round.to = std::max(round.to, std::min(worker.to, limit));
@@ -211,6 +300,7 @@ private:
     }
 
     Timeline made_;
+    std::vector<JobEnds> jobs_ = std::vector<JobEnds>(1);  // the last is the present one
     std::map<std::string, Timeline::Node> nodes_;
     std::map<std::int64_t, std::size_t> rounds_;  // of the present job, by generation
     std::map<std::string, std::int64_t> notes_;   // when something was first told

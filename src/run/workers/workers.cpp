@@ -313,7 +313,8 @@ void Workers::ended(int serial) {
                    {"rank", base_rank_ + worker.local_rank},
                    {"pid", worker.child.pid},
                    {"signalled", status->signalled ? 1 : 0},
-                   {"status", status->number}},
+                   {"status", status->number},
+                   {"stopped", ended.stopped ? 1 : 0}},
                   {}, failed ? LogLevel::kWarning : LogLevel::kInfo);
     if (!ended.stopped && status->signalled) {  // whoever sent it to this agent, too, will have sent it to the group
         told_.push_back({worker.child.pid, status->number});

@@ -5,6 +5,6 @@ ddl_unit_test(run_test
           program_version_test.cpp ray_start_test.cpp report_test.cpp result_file_test.cpp settings_test.cpp test_place_test.cpp
           first_host_test.cpp stderr_tail_test.cpp store_host_test.cpp worker_channel_test.cpp worker_stream_test.cpp
   LINKS ddl_run ddl_net ddl_core ddl_plan ddl_wire ddl_os ddl_base nlohmann_json::nlohmann_json)
-ddl_unit_test(views_test SOURCES views_test.cpp LINKS ddl_run)
+ddl_unit_test(views_test SOURCES timeline_test.cpp views_test.cpp LINKS ddl_run)
 # Real processes, so of its own: a crash here must not hide the results above.
 ddl_unit_test(run_processes_test SOURCES file_process_test.cpp launch_test.cpp workers_test.cpp LINKS ddl_run nlohmann_json::nlohmann_json)
