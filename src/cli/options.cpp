@@ -211,6 +211,9 @@ Result<Command> parse_ray(const std::vector<std::string>& words, const std::vect
 
 Result<Command> parse_ask_job(const std::vector<std::string>& words) {
     plan::AskJob wish;
+    const auto not_empty = [](const std::string& text) {  // else an unset "$JOB" would stop whichever runs here
+        return std::string(text.empty() ? "is empty" : "");
+    };
     const std::string& verb = wish.verb = words.front();
     CLI::App app("Ends a running job, as a SIGTERM to each of its nodes does.", "ddlaunch " + verb);
     if (verb == "status") {
@@ -220,14 +223,15 @@ Result<Command> parse_ask_job(const std::vector<std::string>& words) {
         app.add_flag("--stacks", wish.stacks, "also what each rank is doing");
     } else if (verb == "drain") {
         app.description("Takes a node out of a running job, which goes on without it.");
-        app.add_option("NODE", wish.node, "its name, address or group rank")->required();
+        app.add_option("NODE", wish.node, "its name, address or group rank")->required()->check(not_empty);
     } else if (verb == "resize") {
         app.description("Sets how many nodes of a running job work. The others wait as spares.");
         app.add_option("N", wish.nodes, "within the job's --nnodes MIN:MAX")->required();
     }
     app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", wish.job,
-                   "HOST:PORT, or the id of a job here [the job on this machine]");
-    app.add_option("--rdzv-id,--rdzv_id", wish.job_id, "only the job with this id")->type_name("ID");
+                   "HOST:PORT, or the id of a job here [the job on this machine]")
+        ->check(not_empty);
+    app.add_option("--rdzv-id,--rdzv_id", wish.job_id, "only the job with this id")->type_name("ID")->check(not_empty);
     app.add_option("--token-file", wish.token_file, "the job's token [DDLAUNCH_TOKEN]")->type_name("FILE");
     if (std::optional<Result<Command>> other = read_by(app, {words.begin() + 1, words.end()}, verb)) {
         return std::move(*other);

@@ -55,6 +55,9 @@ Result<Steering::Decision> Steering::decide(const wire::LiveWord& request, const
 Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const Overview& view) {
     constexpr std::size_t kShown = 16;
     const std::string& wanted = request.text;
+    if (wanted.empty()) {  // a node's address may be empty, too
+        return fail("no node is named");
+    }
     std::vector<std::string> names;
     std::vector<std::size_t> found;
     int others = 0;

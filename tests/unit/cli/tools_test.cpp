@@ -124,5 +124,15 @@ TEST(Tools, DeepspeedHelpIsItsOwn) {
     EXPECT_THAT(std::get<PrintText>(*command).text, HasSubstr("--num_gpus N"));
 }
 
+TEST(Tools, AnUnsetVariableNamesNoJobAndNoNode) {
+    for (const Words& words :
+         {Words{"stop", ""}, Words{"stop", "--rdzv-id", ""}, Words{"stop", "--rdzv-endpoint", ""}, Words{"status", ""},
+          Words{"drain", ""}, Words{"drain", "h1", ""}, Words{"resize", "2", ""}}) {
+        EXPECT_THAT(error_of(words), HasSubstr("is empty")) << ::testing::PrintToString(words);
+    }
+    EXPECT_NE(error_of({"stop", "--rdzv-id="}), "no error");
+    EXPECT_EQ(error_of({"stop"}), "no error");
+}
+
 }  // namespace
 }  // namespace ddl::cli::testing

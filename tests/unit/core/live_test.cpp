@@ -63,6 +63,7 @@ TEST(Steering, DrainsOnlyWhatTheJobCanDoWithout) {
         const auto decision = steering.decide({Kind::kDrain, 1, node}, three_nodes());
         return decision ? decision->what.text : decision.error().message;
     };
+    EXPECT_EQ(drain(""), "no node is named");
     EXPECT_THAT(drain("twin"), HasSubstr("several nodes"));
     EXPECT_THAT(drain("head"), HasSubstr("no other node can take over"));
     EXPECT_THAT(drain("2"), HasSubstr("node twin leaves"));
