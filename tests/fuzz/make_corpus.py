@@ -127,7 +127,7 @@ def main():
     write(corpus / "live_word", "drain", b"1,4,1,h%2c1,0,job,ann,,")
     write(corpus / "live_word", "answer", b"1,6," + 120 * b"1,")
     facts = ("h{0},default,,{0}000,9,{0}00,9,9,9,1,,1,NCCL,2.{0},{0}000,{0}001,h{0},a{0},a{0},a0,eth0,e,eth{0},,,eth0,"
-             "a{0},80,150{0},10{0},2,{1},a{1},,0,{0}0001,{0}0000,{2},nothing,refused,1,-1,-1,")
+             "a{0},80,150{0},10{0},2,{1},a{1},,0,{0}0001,{0}0000,{2},nothing,refused,1,-1,-1,0,")
     write(corpus / "node_facts", "three",
           "|".join(facts.format(i, (i + 1) % 3, (i + 2) % 3) for i in range(3)).replace(",", "\n").encode())
     write(corpus / "preload", "list", b"torch,torch._dynamo")

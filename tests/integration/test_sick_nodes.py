@@ -121,6 +121,11 @@ def tiny_shm(job):
     return "warning on h3: /dev/shm holds only 64 MiB"
 
 
+def read_only_shm(job):
+    job.on(3, "mount -t tmpfs -o ro,size=1g shm /dev/shm")
+    return "warning on h3: /dev/shm is read-only"
+
+
 def few_descriptors(job):
     job.before[2] = ["prlimit", "--nofile=256:"]
     return r"warning on h2: the limit on open files is 256, but \d+ on h0"
@@ -166,7 +171,7 @@ def slow_link(job):
 @pytest.mark.parametrize("seed", [
     stale_name, own_name_on_loopback, blocked_inwards, blocked_outwards, missing_interface, other_interface, other_mtu,
     switch_port_without_jumbo_frames, clock_ahead, tiny_shm, few_descriptors, other_driver, other_nccl, other_torch,
-    leftover_on_a_gpu, slow_link])
+    leftover_on_a_gpu, slow_link, read_only_shm])
 def test_a_fault_is_found_on_its_node(four, seed):
     expected = seed(four)
     severity, _, sick = expected.partition(":")[0].split()

@@ -48,7 +48,7 @@ public:
         fields(n.name, n.role, n.unanswered, n.shm_bytes, n.shm_free, n.open_files, n.processes, n.address_space,
                n.locked_memory, n.has_gpus, n.gpu_users, n.versions, n.clock_before, n.clock_after, n.host_name,
                n.addresses, n.own_resolved, n.master_resolved, n.route, n.nccl.setting, n.nccl.name, n.gloo.setting,
-               n.gloo.name, n.interface, n.address, n.port, n.mtu, n.megabits, n.links);
+               n.gloo.name, n.interface, n.address, n.port, n.mtu, n.megabits, n.links, n.shm_read_only);
     }
     template <class T>
     void field(std::vector<T>& list) {

@@ -45,6 +45,7 @@ struct NodeFacts {
 
     std::int64_t shm_bytes = kUnknown;
     std::int64_t shm_free = kUnknown;
+    bool shm_read_only = false;
     std::int64_t open_files = kUnknown;
     std::int64_t processes = kUnknown;
     std::int64_t address_space = kUnknown;

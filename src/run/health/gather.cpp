@@ -16,6 +16,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cerrno>
 #include <ctime>
 #include <functional>
 #include <memory>
@@ -211,6 +212,7 @@ void gather_machine(const Settings& settings, NodeFacts& facts) {
         facts.shm_bytes = static_cast<std::int64_t>(shared.f_blocks * shared.f_frsize);
         facts.shm_free = static_cast<std::int64_t>(shared.f_bavail * shared.f_frsize);
     }
+    facts.shm_read_only = ::access("/dev/shm", W_OK) != 0 && (errno == EROFS || errno == EACCES);
     facts.open_files = soft_limit(RLIMIT_NOFILE);
     facts.processes = soft_limit(RLIMIT_NPROC);
     facts.address_space = soft_limit(RLIMIT_AS);

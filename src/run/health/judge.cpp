@@ -14,6 +14,9 @@ constexpr Advice kUnanswered = {Severity::kWarning, "a worker that asks the same
 constexpr Advice kSmallShm = {
     Severity::kWarning, "NCCL and data loaders pass tensors through it, and die of a bus error when it is full",
     "delete old files in it, or enlarge it: docker run --shm-size=8g, mount -o remount,size=8G /dev/shm"};
+constexpr Advice kReadOnlyShm = {
+    Severity::kWarning, "NCCL and data loaders pass tensors through it, and fail without it",
+    "mount -o remount,rw /dev/shm and chmod 1777 /dev/shm, or give the container one of its own"};
 constexpr Advice kGpuInUse = {Severity::kWarning, "a worker there may run out of GPU memory, or slow all others down",
                               "end what nvidia-smi lists there, or choose other GPUs with --devices"};
 constexpr Advice kOtherVersion = {Severity::kWarning,
@@ -83,7 +86,9 @@ void judge_alone(const NodeFacts& node, std::size_t index, Findings& findings) {
     if (!node.unanswered.empty()) {
         findings.add(kUnanswered, index, {"no answer from ", node.unanswered});
     }
-    if (node.shm_bytes != kUnknown && node.shm_bytes < kLeastShm) {
+    if (node.shm_read_only) {
+        findings.add(kReadOnlyShm, index, {"/dev/shm is read-only"});
+    } else if (node.shm_bytes != kUnknown && node.shm_bytes < kLeastShm) {
         findings.add(kSmallShm, index, {"/dev/shm holds only ", size_text(node.shm_bytes)});
     } else if (node.shm_free != kUnknown && node.shm_free < kLeastShm / 2) {
         findings.add(kSmallShm, index, {"/dev/shm has only ", size_text(node.shm_free), " free"});

@@ -127,6 +127,7 @@ TEST(Interfaces, AreChosenAsTheLibrariesDo) {
 
 TEST(Judge, NamesWhatIsWrongOnOneNode) {
     EXPECT_EQ(WITH(shm_bytes = 64 << 20), "h2: /dev/shm holds only 64 MiB");
+    EXPECT_EQ(WITH(shm_read_only = true), "h2: /dev/shm is read-only");
     EXPECT_EQ(WITH(shm_free = 4096), "h2: /dev/shm has only 4 KiB free");
     EXPECT_EQ(WITH(open_files = 1024), "h2: the limit on open files is 1024, but 65536 on h0");
     EXPECT_EQ(WITH(processes = 4096), "h2: the limit on processes is 4096, but 65536 on h0");
