@@ -333,7 +333,7 @@ private:
         ray_.reset();
         if (!code_) {
             std::fprintf(stderr, "%s\nddlaunch ray: Ray has ended on %s\n", printable(said_, "\n").c_str(),
-                         host_.host_name.c_str());
+                         printable(host_.host_name).c_str());
             code_ = 1;
         }
     }
@@ -362,7 +362,8 @@ private:
         if (!temporary_.empty() && (*code_ == 0 || signalled_ != 0)) {
             std::filesystem::remove_all(temporary_, error);
         } else if (!temporary_.empty()) {
-            std::fprintf(stderr, "ddlaunch ray: Ray's logs on %s: %s\n", host_.host_name.c_str(), temporary_.c_str());
+            std::fprintf(stderr, "ddlaunch ray: Ray's logs on %s: %s\n", printable(host_.host_name).c_str(),
+                         printable(temporary_).c_str());
         }
     }
 

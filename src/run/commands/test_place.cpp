@@ -52,9 +52,9 @@ std::string success_line(const TestPlace& place, const std::string& host_name, D
     const std::string ranks = last == place.rank
                                   ? "rank " + std::to_string(last)
                                   : "ranks " + std::to_string(place.rank) + " to " + std::to_string(last);
-    return "test passed on " + host_name + ": " + ranks + " of " + counted(place.world_size, "worker") + " on " +
-           counted(place.nodes, "node") + ", store at " + host_and_port(place.address, place.port) + ", " +
-           std::to_string(std::chrono::ceil<std::chrono::milliseconds>(taken).count()) + " ms\n";
+    return "test passed on " + printable(host_name) + ": " + ranks + " of " + counted(place.world_size, "worker") +
+           " on " + counted(place.nodes, "node") + ", store at " + printable(host_and_port(place.address, place.port)) +
+           ", " + std::to_string(std::chrono::ceil<std::chrono::milliseconds>(taken).count()) + " ms\n";
 }
 
 }  // namespace ddl::run

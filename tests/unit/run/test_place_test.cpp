@@ -28,6 +28,8 @@ TEST(TestPlace, IsReadAndTold) {
               "test passed on n1: ranks 2 to 3 of 4 workers on 2 nodes, store at [fd00::1]:20000, 12 ms\n");
     EXPECT_EQ(success_line({0, 1, 0, 1, 0, 1, "127.0.0.1", 5}, "n1", std::chrono::microseconds(1)),
               "test passed on n1: rank 0 of 1 worker on 1 node, store at 127.0.0.1:5, 1 ms\n");
+    EXPECT_EQ(success_line({0, 1, 0, 1, 0, 1, "b\x1b", 5}, "a\x1b", std::chrono::microseconds(1)),
+              "test passed on a\\x1b: rank 0 of 1 worker on 1 node, store at b\\x1b:5, 1 ms\n");
 }
 
 TEST(TestPlace, RefusesWhatDoesNotFit) {
