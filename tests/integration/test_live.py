@@ -102,6 +102,22 @@ def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunc
     assert second.running
 
 
+@pytest.mark.parametrize("where", ["here", "elsewhere"])
+def test_watching_outlasts_a_frozen_agent(hosts, ddlaunch, start, ask, where):
+    on = hosts(2)
+    running = start(on, "1:2", agents=1, lease=60)
+    running.wait_for_round(1)
+    watch = on[where == "elsewhere"].run([ddlaunch, "status", "--watch", "--json", "h0:29400"])
+    watch.wait_for_text("\n", 30, "out")
+    running.agents[0].signal(signal.SIGSTOP)
+    watch.wait_for_text("still watching", 30)
+    shown = watch.out.count("\n")
+    running.agents[0].signal(signal.SIGCONT)
+    wait_until(lambda: watch.out.count("\n") > shown, "it is shown again", 30)
+    ask(on[0], "stop")
+    assert "the job has ended" in watch.expect(0, 30).err
+
+
 def test_a_program_called_status_is_launched(hosts, ask, tmp_path):
     (tmp_path / "status").write_text('#!/bin/sh\necho "rank $RANK $1"\n')
     (tmp_path / "status").chmod(0o755)
@@ -184,6 +200,7 @@ def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, 
     for rank in ranks_of(status(on[1], "--stacks", ranks=4)):
         assert rank["section"] == "epoch/load" and rank["step"] > 0 and "signal handler" in rank["stack"]
     assert "no node h9" in ask(on[1], "drain", "h9", code=1).err
+    assert len(ask(on[1], "drain", "a\nb", code=1).err.splitlines()) == 1
     for leaves, word, left in ((3, "h3", 3), (0, "0", 2)):
         ask(on[leaves], "drain", word)
         assert "checkpoint" in running.agents.pop(leaves).expect(66).out

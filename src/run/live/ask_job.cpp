@@ -11,8 +11,8 @@
 namespace ddl::run {
 namespace {
 
-int not_done(const plan::AskJob& wish, const Error& error) {
-    static_cast<void>(complain({wish.verb + ": " + error.message}));
+int not_done(const plan::AskJob& wish, const std::string& why) {
+    static_cast<void>(complain({wish.verb + ": " + printable(why)}));
     return 1;
 }
 
@@ -50,16 +50,22 @@ std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish,
 
 int watch_job(const JobAddress& job, const wire::LiveWord& request, const plan::AskJob& wish,
               const plan::HostFacts& host) {
+    bool silent = false;
     for (bool seen = false;; seen = true, ::sleep(2)) {
-        const Result<wire::LiveWord> answer = ask_job(job, request);
-        if (!answer) {
-            const int failed =
-                not_done(wish, seen ? Error{"the job has ended, or " + answer.error().message} : answer.error());
-            return seen ? 0 : failed;
+        const JobAnswer answer = ask_job(job, request);
+        if (answer) {
+            if (print((seen && !wish.json ? "\n" : "") + status_text(answer->status, wish, host)) != 0) {
+                return 1;
+            }
+        } else if (!seen) {
+            return not_done(wish, answer.error().message);
+        } else if (!answer.error().may_be_there) {
+            not_done(wish, "the job has ended, or " + answer.error().message);
+            return 0;
+        } else if (!silent) {
+            not_done(wish, answer.error().message + "; still watching");
         }
-        if (print((seen && !wish.json ? "\n" : "") + status_text(answer->status, wish, host)) != 0) {
-            return 1;
-        }
+        silent = !answer;
     }
 }
 
@@ -73,22 +79,22 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     const wire::LiveWord request = request_of(wish, host, token->text);
     const Result<std::vector<JobAddress>> jobs = find_jobs(wish.job, wish.job_id);
     if (!jobs) {
-        return not_done(wish, jobs.error());
+        return not_done(wish, jobs.error().message);
     }
     if (jobs->size() > 1 && (request.steers() || wish.watch)) {
         std::vector<std::string> names;
         for (const JobAddress& job : *jobs) {
             names.push_back(job.name);
         }
-        return not_done(wish, {"several jobs run here; give the id or the endpoint of one: " + join(names, ", ")});
+        return not_done(wish, "several jobs run here; give the id or the endpoint of one: " + join(names, ", "));
     }
     if (wish.watch) {
         return watch_job(jobs->front(), request, wish, host);
     }
     int exit_code = 0;
     for (const JobAddress& job : *jobs) {
-        if (const Result<wire::LiveWord> answer = ask_job(job, request); !answer) {
-            exit_code = not_done(wish, answer.error());
+        if (const JobAnswer answer = ask_job(job, request); !answer) {
+            exit_code = not_done(wish, answer.error().message);
         } else if (request.steers()) {
             exit_code |= print(printable(answer->text) + "\n");
         } else {

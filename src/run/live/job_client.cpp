@@ -24,13 +24,17 @@ namespace ddl::run {
 namespace {
 
 constexpr std::uint16_t kUsualPort = 29400;
+constexpr const char* kSilentHere = "the agent on this machine does not answer";
 
 std::chrono::seconds patience_for(const wire::LiveWord& request) {
     return std::chrono::seconds(request.kind == wire::LiveWord::Kind::kStacks ? 15 : 5);
 }
 
-// Empty: no agent of this user listens there.
-os::Fd call_agent(const std::string& path, std::chrono::seconds patience) {
+unexpected<NoAnswer> no_answer(std::string message, bool may_be_there) {
+    return unexpected<NoAnswer>(NoAnswer{std::move(message), may_be_there});
+}
+
+Expected<os::Fd, NoAnswer> call_agent(const std::string& path, std::chrono::seconds patience) {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
     path.copy(address.sun_path, sizeof address.sun_path - 1);
@@ -41,28 +45,37 @@ os::Fd call_agent(const std::string& path, std::chrono::seconds patience) {
     struct stat info {};
     ucred peer{};
     socklen_t size = sizeof peer;
+    errno = 0;
     const bool ours = ::lstat(path.c_str(), &info) == 0 && S_ISSOCK(info.st_mode) && info.st_uid == ::geteuid() &&
                       ::connect(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) == 0 &&
                       ::getsockopt(fd.get(), SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 && peer.uid == ::geteuid();
-    return ours ? std::move(fd) : os::Fd();
+    if (!ours) {
+        const bool waited = errno == EAGAIN || errno == EINTR;  // a frozen agent's queue of calls fills up
+        return no_answer(kSilentHere, waited);
+    }
+    return fd;
 }
 
 // False: more is to come.
-bool take_answer(wire::LiveReader& reader, const wire::Message& message, Result<wire::LiveWord>& answer) {
+bool take_answer(wire::LiveReader& reader, const wire::Message& message, JobAnswer& answer) {
     const auto* piece = std::get_if<wire::Aside>(&message);
     auto word = reader.take(piece != nullptr ? *piece : wire::Aside());
     if (!word) {
-        answer = fail("the agent has answered, but " + word.error().message);
+        answer = no_answer("the agent has answered, but " + word.error().message, false);
     } else if (*word) {
         answer = std::move(**word);
     }
     return !word || word->has_value();
 }
 
-Result<wire::LiveWord> ask_here(const os::Fd& agent, const wire::LiveWord& request) {
-    Result<wire::LiveWord> answer = fail("the agent on this machine does not answer");
+JobAnswer ask_here(const std::string& path, const wire::LiveWord& request) {
+    const Expected<os::Fd, NoAnswer> agent = call_agent(path, patience_for(request));
+    if (!agent) {
+        return unexpected<NoAnswer>(agent.error());
+    }
+    JobAnswer answer = no_answer(kSilentHere, true);
     const std::string magic(wire::kSessionMagic.begin(), wire::kSessionMagic.end());
-    if (!agent || !os::send_whole(agent.get(), magic + wire::encode(wire::Message(wire::pieces_of(request).front())))) {
+    if (!os::send_whole(agent->get(), magic + wire::encode(wire::Message(wire::pieces_of(request).front())))) {
         return answer;
     }
     wire::MessageReader messages;
@@ -73,7 +86,7 @@ Result<wire::LiveWord> ask_here(const os::Fd& agent, const wire::LiveWord& reque
             if (take_answer(reader, **message, answer)) {
                 break;
             }
-        } else if (const ssize_t count = ::recv(agent.get(), bytes.data(), bytes.size(), 0); count > 0) {
+        } else if (const ssize_t count = ::recv(agent->get(), bytes.data(), bytes.size(), 0); count > 0) {
             messages.feed({bytes.data(), static_cast<std::size_t>(count)});
         } else if (count == 0 || errno != EINTR) {
             break;
@@ -82,16 +95,16 @@ Result<wire::LiveWord> ask_here(const os::Fd& agent, const wire::LiveWord& reque
     return answer;
 }
 
-Result<wire::LiveWord> ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
+JobAnswer ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
     Result<std::shared_ptr<const wire::Credentials>> credentials = nullptr;
     if (const std::string token = std::exchange(request.token, ""); !token.empty()) {
         credentials = net::token_credentials(token, request.job_id);
     }
     if (!credentials) {
-        return fail(credentials.error().message);
+        return no_answer(credentials.error().message, false);
     }
     const std::string nobody = "no job answers at " + host_and_port(endpoint.host, endpoint.port);
-    Result<wire::LiveWord> answer = fail(nobody);
+    JobAnswer answer = no_answer(nobody, true);
     net::Loop loop;
     wire::LiveReader reader;
     std::unique_ptr<net::AgentLink> link;
@@ -99,8 +112,8 @@ Result<wire::LiveWord> ask_at(const plan::Endpoint& endpoint, wire::LiveWord req
         link->close_when_sent([] {});
         loop.stop();
     };
-    const auto give_up = [&](const std::string& why) {
-        answer = fail(why);
+    const auto give_up = [&](const std::string& why, bool may_be_there) {
+        answer = no_answer(why, may_be_there);
         end();
     };
     net::LinkCallbacks callbacks;
@@ -109,19 +122,19 @@ Result<wire::LiveWord> ask_at(const plan::Endpoint& endpoint, wire::LiveWord req
     };
     callbacks.received = [&](const wire::Message& message) {
         if (const auto* refused = std::get_if<wire::Refused>(&message)) {
-            give_up(refused->reason);
+            give_up(refused->reason, false);
         } else if (take_answer(reader, message, answer)) {
             end();
         }
     };
     callbacks.down = [&](const std::string& why) {
-        give_up(nobody + " (" + why + ")");
+        give_up(nobody + " (" + why + ")", true);
     };
-    callbacks.retrying = [&](const std::string& why, bool /*nobody_listens*/) {
-        give_up(nobody + " (" + why + "); try it on one of the job's nodes");
+    callbacks.retrying = [&](const std::string& why, bool nobody_listens) {
+        give_up(nobody + " (" + why + "); try it on one of the job's nodes", !nobody_listens);
     };
     callbacks.refused = [&](const std::string& why, bool /*other_job*/) {
-        give_up(why + "; give the token and the --rdzv-id that the job was started with");
+        give_up(why + "; give the token and the --rdzv-id that the job was started with", false);
     };
     net::Timer limit(loop);
     limit.start(patience_for(request), end);
@@ -152,10 +165,9 @@ Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::str
     std::vector<JobAddress> found;
     std::set<std::string> names;  // several agents of one job may share a machine
     for (const std::string& path : agent_sockets()) {
-        const os::Fd agent = call_agent(path, patience_for(who));
-        const Result<wire::LiveWord> answer = ask_here(agent, who);
+        const JobAnswer answer = ask_here(path, who);
         if (!answer) {
-            if (agent && job.empty() && job_id.empty()) {  // it may be the one that is meant
+            if (answer.error().may_be_there && job.empty() && job_id.empty()) {  // it may be the one that is meant
                 found.push_back({path, {}, "one that does not answer"});
             }
             continue;
@@ -176,16 +188,20 @@ Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::str
     return found.empty() ? std::vector<JobAddress>{{"", endpoints, job}} : found;
 }
 
-Result<wire::LiveWord> ask_job(const JobAddress& address, wire::LiveWord request) {
-    Result<wire::LiveWord> answer = fail("no endpoint");
+JobAnswer ask_job(const JobAddress& address, wire::LiveWord request) {
+    JobAnswer answer = no_answer("no endpoint", false);
     if (!address.socket.empty()) {
-        answer = ask_here(call_agent(address.socket, patience_for(request)), request);
+        answer = ask_here(address.socket, request);
     }
     for (auto endpoint = address.endpoints.begin(); !answer && endpoint != address.endpoints.end(); ++endpoint) {
+        const bool one_is_silent = answer.error().may_be_there;
         answer = ask_at(*endpoint, request);
+        if (!answer && one_is_silent) {
+            answer = no_answer(answer.error().message, true);
+        }
     }
     if (answer && answer->kind != wire::LiveWord::Kind::kAnswer) {
-        return fail(answer->text);
+        return no_answer(answer->text, !address.socket.empty());  // at a port it may be another job by now
     }
     return answer;
 }

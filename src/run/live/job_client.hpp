@@ -18,10 +18,16 @@ struct JobAddress {
     std::string name{};  // for people
 };
 
+struct NoAnswer {
+    std::string message;
+    bool may_be_there = false;  // the agent is frozen, busy or out of reach, rather than gone
+};
+using JobAnswer = Expected<wire::LiveWord, NoAnswer>;
+
 // `job`: an id or an endpoint; both texts may be empty. Jobs on this machine go first. Never an empty list.
 [[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::string& job_id);
 
 // The answer; a refusal is an error. Over the network the request's token is proved, and not sent.
-[[nodiscard]] Result<wire::LiveWord> ask_job(const JobAddress& address, wire::LiveWord request);
+[[nodiscard]] JobAnswer ask_job(const JobAddress& address, wire::LiveWord request);
 
 }  // namespace ddl::run
