@@ -232,8 +232,8 @@ def test_steering_needs_the_token(hosts, start, ask, status, tmp_path):
     on = hosts(3)
     running = start(on, "2", "--token-file=token", "--rdzv-id=j", agents=2)
     running.wait_for_round(2)
-    for env in ({}, {"DDLAUNCH_TOKEN": TOKEN.upper()}):
-        assert "token" in ask(on[1], "stop", code=1, env=env).err
+    for env, why in (({}, "needs the job's token"), ({"DDLAUNCH_TOKEN": TOKEN.upper()}, "the token is wrong")):
+        assert why in ask(on[1], "stop", code=1, env=env).err
         for verb in ("status", "stop"):
             assert "token" in ask(on[2], verb, "h0", "--rdzv-id=j", code=1, env=env).err
     ask(on[2], "stop", "h0", "--rdzv-id=other", "--token-file=token", code=1)

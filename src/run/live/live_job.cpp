@@ -79,8 +79,9 @@ void LiveJob::on_local_call(os::Fd fd, std::string_view bytes) {
     const auto asked = [this, caller](const wire::LiveWord& request) {
         const std::string& token = parts_.plan.rendezvous.token;
         if (request.steers() && !token.empty() && !parts_.by_starter && request.token != token) {
-            send(caller,
-                 {WordKind::kRefusal, request.id, "this needs the job's token, in DDLAUNCH_TOKEN or --token-file"});
+            send(caller, {WordKind::kRefusal, request.id,
+                          request.token.empty() ? "this needs the job's token, in DDLAUNCH_TOKEN or --token-file"
+                                                : "the token is wrong; give the one that the job was started with"});
         } else {
             on_request(caller, request);
         }
