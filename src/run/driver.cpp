@@ -496,7 +496,8 @@ void Driver::perform(const core::Report& effect) {
         console_.print(failure_report(over, *reported_exit_code_));
     }
     if (!plan_.result_file.empty()) {
-        files_.replace(result_text(plan_.result_file, over, parts_.result_file, live_.whole_history()));
+        files_.replace(
+            result_text(plan_.result_file, over, parts_.result_file, live_.whole_history(), node_.coordinates()));
     }
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));

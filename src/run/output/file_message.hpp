@@ -3,7 +3,7 @@
 //   to the file process                                         back, with the same number
 //   kHandle   + descriptor: what kCopy is to write into         -
 //   kCopy     + pipe: path or "", mark style                    kTrouble, kGoesOn, kDone
-//   kReplace  + pipe: what, path, size, time (run/output/result_file)  kDone: error or ""
+//   kReplace  + pipe: what, path, size, time, mark (FileText)   kDone: error or ""
 //   kPrepare  folder to make, file to remove, …                 kAnswer: error or ""
 //   kOpen     path, …                                           kAnswer + descriptor: error or "", its size; for the
 //                                                               second path with the next number, …

@@ -203,7 +203,7 @@ os::Fd FileProcess::hand_over(std::uint32_t number, const Job& job) {
         static_cast<void>(send({Kind::kReplace,
                                 number,
                                 {job.text->what, job.path, state ? std::to_string(state->size) : "",
-                                 state ? std::to_string(state->changed_ns) : ""}},
+                                 state ? std::to_string(state->changed_ns) : "", job.text->better_mark}},
                                theirs.get()));
         return ours;
     }

@@ -139,7 +139,7 @@ private:
     }
 
     static std::string replace(const FileMessage& request, const os::Fd& pipe) {
-        FileText file{request.words.at(0), request.words.at(1), "", std::nullopt};
+        FileText file{request.words.at(0), request.words.at(1), "", std::nullopt, request.words.at(4)};
         if (const auto size = parse_integer(request.words.at(2))) {
             file.if_still = FileState{*size, parse_integer(request.words.at(3)).value_or(0)};
         }

@@ -334,10 +334,14 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
     return report + verdict(over, reported);
 }
 
-std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past) {
-    nlohmann::ordered_json result{{"time", os::iso_time(now)},           {"exit_code", over.exit_code},
-                                  {"origin", origin_name(over.origin)},  {"why", over.why},
-                                  {"restart_count", over.restart_count}, {"deaths", nlohmann::ordered_json::array()}};
+std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator) {
+    nlohmann::ordered_json result{{"time", os::iso_time(now)},
+                                  {"exit_code", over.exit_code},
+                                  {"origin", origin_name(over.origin)},
+                                  {"coordinator", by_coordinator},
+                                  {"why", over.why},
+                                  {"restart_count", over.restart_count},
+                                  {"deaths", nlohmann::ordered_json::array()}};
     for (const Death& death : over.deaths) {
         result["deaths"].push_back(json_of(death, over.deaths.front(), now));
     }

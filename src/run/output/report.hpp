@@ -23,6 +23,6 @@ namespace ddl::run {
 
 // --result-file: one JSON object (documented in docs/OPERATING.md).
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
-                                      const wire::JobStatus& past = {});
+                                      const wire::JobStatus& past = {}, bool by_coordinator = false);
 
 }  // namespace ddl::run

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <array>
 #include <cerrno>
 #include <cstring>
 #include <ctime>
@@ -36,12 +37,23 @@ void take_turn(const os::Fd& file) {
     }
 }
 
+bool knows_better(const FileText& target) {
+    if (target.better_mark.empty()) {
+        return true;
+    }
+    const os::Fd file(::open(target.path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    std::array<char, 512> start{};
+    const ssize_t count = file ? ::read(file.get(), start.data(), start.size()) : 0;
+    return count > 0 && std::string_view(start.data(), static_cast<std::size_t>(count)).find(target.better_mark) !=
+                            std::string_view::npos;
+}
+
 // Returns 0 or an errno.
 int overwrite(const os::Fd& file, const FileText& target) {
     if (state_of(file)) {
         take_turn(file);
         const FileState now = state_of(file).value_or(FileState{});
-        if (target.if_still && now.size > 0 && now != *target.if_still) {
+        if (target.if_still && now.size > 0 && now != *target.if_still && knows_better(target)) {
             return 0;
         }
         if (::ftruncate(file.get(), 0) != 0) {
@@ -63,9 +75,10 @@ Result<std::optional<FileState>> check_result_file(const std::string& path) {
 }
 
 FileText result_text(const std::string& path, const wire::JobOver& over, const std::optional<FileState>& at_start,
-                     const wire::JobStatus& past) {
-    return {"--result-file", path, result_json(over, os::wall_now(), past) + "\n",
-            over.without_quorum ? at_start : std::nullopt};
+                     const wire::JobStatus& past, bool coordinates) {
+    const bool by_coordinator = coordinates && !over.without_quorum;
+    return {"--result-file", path, result_json(over, os::wall_now(), past, by_coordinator) + "\n",
+            by_coordinator ? std::nullopt : at_start, over.without_quorum ? "" : "\n  \"coordinator\": true,"};
 }
 
 FileText own_error_text(const std::string& path, const wire::JobOver& over) {

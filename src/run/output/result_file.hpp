@@ -2,7 +2,8 @@
 //
 // Checked by launch(), given to the file process by run::Driver once, at the end. A disk that is full by then, or a
 // pipe that nobody reads, costs the file, never the job's end. On a file system that the nodes share it is the same
-// file for all of them: one that had lost the job must not replace what those have written that ended it.
+// file for all of them: one that had lost the job must not replace what those have written that ended it, and none
+// may replace what the coordinator has written, whose history is the fullest.
 #pragma once
 
 #include <cstdint>
@@ -33,10 +34,12 @@ struct FileText {
     std::string path;
     std::string text;
     std::optional<FileState> if_still;  // else it stays as it is: somebody who knows better has written it
+    std::string better_mark{};          // if not empty: only a text with this near its start knows better
 };
 
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,
-                                   const std::optional<FileState>& at_start, const wire::JobStatus& past = {});
+                                   const std::optional<FileState>& at_start, const wire::JobStatus& past = {},
+                                   bool coordinates = false);
 
 // As torchrun, in torchelastic's format: the reason, with the whole report.
 [[nodiscard]] FileText own_error_text(const std::string& path, const wire::JobOver& over);

@@ -101,6 +101,22 @@ TEST(ResultFile, IsNotMixedWithThatOfANodeThatIsStillWriting) {
     EXPECT_EQ(testing::content_of(path), "short");
 }
 
+TEST(ResultFile, AFollowerReplacesAllButTheCoordinatorsOfThisJob) {
+    testing::ScratchDirectory directory;
+    const std::string path = directory / "result.json";
+    ASSERT_TRUE(replace_file(result_text(path, over(1, "a job before"), {}, {}, true)));
+    const auto at_start = check_result_file(path);
+    ASSERT_TRUE(at_start && *at_start);
+    const auto after_writing = [&path, &at_start](const std::string& why, bool coordinates) {
+        EXPECT_TRUE(replace_file(result_text(path, over(0, why), *at_start, {}, coordinates)));
+        return nlohmann::json::parse(testing::content_of(path))["why"];
+    };
+    EXPECT_EQ(after_writing("\n  \"coordinator\": true,", false), "\n  \"coordinator\": true,");
+    EXPECT_EQ(after_writing("second", false), "second");
+    EXPECT_EQ(after_writing("the coordinator", true), "the coordinator");
+    EXPECT_EQ(after_writing("late", false), "the coordinator");
+}
+
 // On a file system that the nodes share.
 TEST(ResultFile, ADoubtfulEndReplacesNobodysWord) {
     testing::ScratchDirectory directory;
