@@ -186,6 +186,9 @@ void Node::on_coordinator_said(const wire::Message& message) {
     } else if (is_any_of<wire::VoteRequest>(message)) {
         to_election(LeaderSaid{message});
     } else if (const auto* retire = std::get_if<wire::Retire>(&message)) {
+        if (retire->agents > 0) {  // else it has only lost its office
+            chronicle_.on_handover();
+        }
         link_.up.reset();
         dial();
         to_agent(SessionDown{retire->why});

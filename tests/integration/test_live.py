@@ -213,6 +213,48 @@ def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, 
         assert agent.expect(66).out.endswith("checkpoint\n")
 
 
+@pytest.mark.parametrize("flags", [[], ["--gather-events"]])
+def test_a_drained_coordinator_has_left_and_nobody_has_joined(hosts, start, ask, status, tmp_path, flags):
+    on = hosts(3)
+    running = start(on, "2:3", *flags, workers=1, agents=0)
+    for index in range(3):
+        running.start(index, "--rdzv-conf=last_call_timeout=60")
+    running.wait_for_round(3)
+    ask(on[1], "drain", "h0")
+    running.agents.pop(0).expect(66)
+    job = status(on[1], ranks=2)
+    assert states(job) == {"h0": "left", "h1": "running", "h2": "running"}
+    assert not of_kind("node_joined", job["history"])
+    ask(on[1], "stop")
+    for agent in running.agents.values():
+        agent.expect(66)
+    if flags:
+        assert [one["host"] for one in running.events("node_left")].count("h0") == 1
+    ask(on[1], "timeline", *running.files)
+    names = [one["name"] for one in json.loads((tmp_path / "timeline.json").read_text())["traceEvents"]]
+    assert names.count("job over") == 1 and "node left" in names
+    assert not [name for name in names if name.endswith(("failed", "gave up"))]
+
+
+def test_a_shared_result_file_keeps_the_coordinators_history(hosts, start, ask, tmp_path):
+    """The follower's worker outlasts the coordinator, so that the follower writes last."""
+    script = "trap '' TERM; echo up; until [ -e end.$(hostname) ]; do sleep 0.1; done"
+    on = hosts(2)
+    running = start(on, "2", "--result-file=result", workers=1, program=["--no-python", "sh", "-c", script])
+    for agent in running.agents.values():
+        agent.wait_for_text("up", 30, "out")
+    ask(on[0], "stop")
+    for agent in running.agents.values():
+        agent.wait_for_text("ending 1 worker", 30)
+    (tmp_path / "end.h0").touch()
+    wait_until(lambda: (tmp_path / "result").read_text(), "the coordinator has written", 30)
+    (tmp_path / "end.h1").touch()
+    for agent in running.agents.values():
+        agent.expect(66)
+    result = json.loads((tmp_path / "result").read_text())
+    assert len(of_kind("node_joined", result["history"])) == 2 and result["coordinator"]
+
+
 def test_nobody_copies_the_state_of_a_former_spare(hosts, start, ask, status, probe, tmp_path):
     on = hosts(4)
     running = start(on, "3:4", "-t1", "--log-dir=logs", "--keep-logs=1", workers=1, program=probe)

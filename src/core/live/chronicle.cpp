@@ -63,6 +63,10 @@ void Chronicle::on_message(const wire::Message& message, Instant now) {
     if (const auto* welcome = std::get_if<wire::Welcome>(&message)) {
         welcomed_ = true;
         job_id_ = welcome->job_id;
+        if (std::exchange(handed_over_, false)) {
+            note_coordinator_left(now);
+        }
+        coordinator_ = welcome->coordinator.name;
     } else if (const auto* stop = std::get_if<wire::Stop>(&message)) {
         stop_round(stop->reason == wire::StopReason::kFailure ? "failed" : "changed", stop->why, now);
     } else if (const auto* notice = std::get_if<wire::Notice>(&message); notice != nullptr && notice->cause) {
@@ -90,6 +94,17 @@ void Chronicle::on_effect(const AgentEffect& effect, Instant now) {
         if (!over.deaths.empty()) {
             note_cause(over.deaths.front(), core::describe(over.deaths.front()), now);
         }
+    }
+}
+
+// One that a worker has excluded hands over, too, but stays lost.
+void Chronicle::note_coordinator_left(Instant now) {
+    const std::uint64_t generation = rounds_.empty() ? 0 : rounds_.back().generation;
+    const bool lost = std::any_of(history_.begin(), history_.end(), [this, generation](const wire::Happening& one) {
+        return one.event == "node_lost" && one.host == coordinator_ && one.generation == generation;
+    });
+    if (!lost && !coordinator_.empty()) {
+        note({"node_left", "node " + coordinator_ + " left", coordinator_}, now);
     }
 }
 

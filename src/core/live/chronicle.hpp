@@ -21,6 +21,10 @@ public:
 
     void on_event(const AgentEvent& event, Instant now);
     void on_effect(const AgentEffect& effect, Instant now);
+    // The coordinator's node leaves in order. Noted at the next welcome, when there is a coordinator to write it down.
+    void on_handover() {
+        handed_over_ = true;
+    }
     void note(wire::Happening happening, Instant now);
 
     [[nodiscard]] std::vector<wire::Happening> take_news();  // what was noted since the last call
@@ -37,6 +41,7 @@ public:
 
 private:
     void on_message(const wire::Message& message, Instant now);
+    void note_coordinator_left(Instant now);
     void begin_round(const StartWorkers& start, Instant now);
     void stop_round(const char* outcome, const std::string& why, Instant now);
     void note_cause(const wire::Death& cause, const std::string& text, Instant now);
@@ -44,6 +49,8 @@ private:
     [[nodiscard]] wire::RankStatus& rank(int local_rank);
 
     std::string job_id_;
+    std::string coordinator_;  // the node that has last welcomed this one
+    bool handed_over_ = false;
     bool welcomed_ = false;
     int base_rank_ = 0;
     bool restart_told_ = false;  // since the last round began

@@ -200,7 +200,8 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
         return;
     }
     absences_.note_present(hello.node.name);
-    if (job_.settings.terms.max_nodes > 1) {
+    const bool taken_over = !job_.has_opened() && (hello.last.counter > 0 || hello.latest().counter > 0);
+    if (job_.settings.terms.max_nodes > 1 && !taken_over) {
         job_.note("node_joined", job_.roster.at(id), "joined");
     }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());

@@ -93,6 +93,27 @@ TEST(Chronicle, KnowsOfARestartThatItWasNotToldOf) {
     EXPECT_EQ(status.history.at(1).text, "lost the coordinator: reset");
 }
 
+TEST(Chronicle, KnowsThatACoordinatorWhichHandedOverHasLeftUnlessItWasLost) {
+    Chronicle chronicle;
+    const auto welcome_by = [&chronicle](const char* name) {
+        wire::Welcome welcome;
+        welcome.coordinator.name = name;
+        chronicle.on_event(FromCoordinator{welcome}, {});
+    };
+    welcome_by("replaced");
+    welcome_by("drained");
+    chronicle.on_handover();
+    welcome_by("unfit");
+    chronicle.note({"node_lost", "", "unfit"}, {});
+    chronicle.on_handover();
+    welcome_by("last");
+    wire::JobStatus status;
+    chronicle.describe(status, 10, 0);
+    ASSERT_EQ(status.nodes.size(), 2U);
+    EXPECT_EQ(status.nodes[0].name + " " + status.nodes[0].state, "unfit lost");
+    EXPECT_EQ(status.nodes[1].name + " " + status.nodes[1].state, "drained left");
+}
+
 TEST(Chronicle, KeepsTheLatestOnly) {
     Chronicle chronicle;
     for (std::size_t i = 0; i <= Chronicle::kKept; ++i) {
