@@ -64,7 +64,7 @@ void ByteQueue::taken(std::size_t bytes) {
     taken_ += bytes;
     if (taken_ == buffer_.size()) {
         if (buffer_.capacity() > 16 * kCompactBytes) {
-            buffer_ = std::string();  // an idle connection must not keep the memory of its largest message
+            std::string().swap(buffer_);  // an idle connection must not keep the memory of its largest message
         }
         buffer_.clear();
         taken_ = 0;

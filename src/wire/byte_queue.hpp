@@ -19,6 +19,9 @@ public:
     [[nodiscard]] std::size_t size() const {
         return buffer_.size() - taken_;
     }
+    [[nodiscard]] std::size_t capacity() const {
+        return buffer_.capacity();
+    }
 
     [[nodiscard]] std::optional<std::uint8_t> peek_u8() const;
 

@@ -62,6 +62,15 @@ TEST(ByteQueue, LongStreamsKeepTheirOrder) {
     EXPECT_EQ(read, written);
 }
 
+TEST(ByteQueue, AnEmptyOneGivesBackTheMemoryOfALargeMessage) {
+    const std::string large(std::size_t{1} << 20U, 'x');
+    ByteQueue queue;
+    queue.feed(large);
+    std::string out;
+    ASSERT_EQ(queue.move_to(out, large.size()), large.size());
+    EXPECT_LT(queue.capacity(), 100U);
+}
+
 TEST(BlobReader, ReadsByteByByte) {
     std::string bytes;
     append_blob(bytes, "key");
