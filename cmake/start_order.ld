@@ -38,6 +38,7 @@ SECTIONS {
     .text._ZN3ddl2os12_GLOBAL__N_17i*
     .text._ZN3ddl2os12_GLOBAL__N_18b*
     .text._ZN3ddl2os12sc*
+    .text._ZN3ddl2os13rem*
     .text._ZN3ddl2os14C*
     .text._ZN3ddl2os14r*
     .text._ZN3ddl2os15P*
@@ -48,6 +49,7 @@ SECTIONS {
     .text._ZN3ddl2os16c*
     .text._ZN3ddl2os16g*
     .text._ZN3ddl2os22*
+    .text._ZN3ddl2os24*
     .text._ZN3ddl2os2F*
     .text._ZN3ddl2os3*
     .text._ZN3ddl2os4*
@@ -547,7 +549,7 @@ SECTIONS {
     .text._ZN9__gnu_cxx18stdio_sync_filebufIc*
     .text._ZN9__gnu_cxx18stdio_sync_filebufIwSt11char_traitsIwEE4*
     .text._ZN9__gnu_cxx5__ops10_Iter_predIP*
-    .text._ZN9__gnu_cxx5__ops10_Iter_predIZN3d*
+    .text._ZN9__gnu_cxx5__ops10_Iter_predIZN3ddl4*
     .text._ZN9__gnu_cxx5__ops12_Iter_negateIZN3d*
     .text._ZN9__gnu_cxx5__ops16_Iter_equals_valIKN*
     .text._ZN9__gnu_cxx5__ops16_Iter_equals_valIKb*
@@ -990,7 +992,8 @@ SECTIONS {
     .text._ZNSt8__detail9__variant17__gen_vtable_implINS0_12_Multi_arrayIPFvOZNS0_16_Variant_storageILb0EJN3dd*
     .text._ZNSt8__detail9__variant9*
     .text._ZNSt8functionIFN3*
-    .text._ZNSt8functionIFNS*
+    .text._ZNSt8functionIFNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEEN*
+    .text._ZNSt8functionIFNSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEER*
     .text._ZNSt8functionIFbR*
     .text._ZNSt8functionIFvN*
     .text._ZNSt8functionIFvR*
