@@ -113,6 +113,7 @@ void Comm::abort() {
     const std::uint64_t one = 1;
     static_cast<void>(!::write(abort_event_, &one, sizeof one));
     join();
+    const std::lock_guard<std::mutex> lock(wire_);  // a running operation still uses the caller's buffers
 }
 
 std::string Comm::last_error() {
