@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from harness.fixtures import need, program
-from harness.launching import agent, no_trace
+from harness.launching import agent, no_trace, until_killed
 from harness.procfs import assert_nothing_left
 from harness.waiting import wait_until
 
@@ -47,9 +47,10 @@ def done(process):
 @pytest.mark.parametrize("victim", [0, 2])
 def test_survivors_keep_their_processes(run, ddlaunch, example, mark, victim):
     """Rank 0 has made the unique id and has the store's node; its death is like any other's."""
-    command = ["--no-python", example, STEPS, STEP_MS]
-    undisturbed = done(run(agent(ddlaunch, command, workers_here=RANKS)))
-    launcher = run(agent(ddlaunch, command, "--max-restarts=1", workers_here=RANKS))
+    command = [example, STEPS, STEP_MS]
+    undisturbed = done(run(agent(ddlaunch, ["--no-python", *command], workers_here=RANKS)))
+    disturbed = until_killed(victim, [example, STEPS // 2, STEP_MS], command)
+    launcher = run(agent(ddlaunch, disturbed, "--max-restarts=1", workers_here=RANKS))
     before = in_round(launcher)
     os.kill(before[victim][0], signal.SIGKILL)
     after = in_round(launcher, before[0][2])

@@ -7,7 +7,7 @@ import time
 import pytest
 
 from harness.fixtures import PYTHON, WORKERS, python_package
-from harness.launching import agent, no_trace
+from harness.launching import agent, no_trace, until_killed
 from harness.procfs import assert_nothing_left
 from harness.waiting import TIME_SCALE, wait_until
 
@@ -37,7 +37,8 @@ def entered(process):
 
 @pytest.mark.parametrize("victim", [0, 2])
 def test_survivors_keep_their_processes(run, ddlaunch, mark, victim):
-    program = ["--no-python", PYTHON, WORKERS / "elastic_steps.py", 300]
+    worker = [PYTHON, WORKERS / "elastic_steps.py"]
+    program = until_killed(victim, [*worker, 150], [*worker, 300])
     launcher = run(agent(ddlaunch, program, "--max-restarts=1", "--restart-grace=10", workers_here=3),
                    env={"PYTHONPATH": python_package()})
     before = wait_until(lambda: len(entered(launcher).get(1, {})) == 3 and entered(launcher)[1], "3 ranks")

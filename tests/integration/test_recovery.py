@@ -8,7 +8,7 @@ import pytest
 
 from harness import raw_store
 from harness.fixtures import Training, WORKERS, assert_same_curve, result_of
-from harness.launching import agent, launch_on, wait_for_workers
+from harness.launching import agent, launch_on, until_killed, wait_for_workers
 from harness.procfs import environment, workers
 from harness.waiting import wait_until
 
@@ -22,6 +22,10 @@ def kill_one(mark, training, rank, count, epochs=2):
     return victim
 
 
+def half_until_killed(training, rank, gated=False):
+    return until_killed(rank, [*training.command, "--epochs", EPOCHS // 2], training.command, gated)
+
+
 def assert_uninterrupted(training, text, reference, ranks):
     curve, alone = reference(epochs=EPOCHS)
     assert_same_curve(training.losses(), curve)
@@ -33,7 +37,7 @@ def assert_uninterrupted(training, text, reference, ranks):
 @pytest.mark.parametrize("rank", [0, 3])
 def test_one_node(run, ddlaunch, digits, reference, tmp_path, mark, rank):
     training = Training(tmp_path, digits, epochs=EPOCHS, step_delay_ms=5)
-    process = run(agent(ddlaunch, ["--no-python", *training.command], "--max_restarts=1", workers_here=4))
+    process = run(agent(ddlaunch, half_until_killed(training, rank), "--max_restarts=1", workers_here=4))
     kill_one(mark, training, rank, 4)
     process.expect(0, 90)
     assert "going on after epoch" in process.out
@@ -57,13 +61,14 @@ def test_killed_worker_is_the_cause_and_not_those_that_noticed_first(run, ddlaun
 def test_two_nodes_use_exactly_one_restart(cluster, ddlaunch, digits, reference, tmp_path, mark, rank):
     """Budget 1 for the whole job: a second restart, or one counted on each node, would end it with an error."""
     training = Training(tmp_path, digits, epochs=EPOCHS, step_delay_ms=5)
-    agents = launch_on(cluster(2), ddlaunch, ["--no-python", *training.command], "--max_restarts=1",
+    agents = launch_on(cluster(2), ddlaunch, half_until_killed(training, rank, gated=True), "--max_restarts=1",
                        workers_per_host=[4, 4])
     before = wait_for_workers(mark, 8)
     victim = kill_one(mark, training, rank, 8)
     after = wait_until(lambda: _all_but_one_are_the_same(before, workers(mark), rank), "the killed rank runs again", 30)
     assert after[rank] != victim
     assert environment(after[rank])["TORCHELASTIC_RESTART_COUNT"] == "1"
+    (tmp_path / "go").touch()
     for process in agents:
         process.expect(0, 90)
         assert process.err.count("restart 1 of 1") == 1, process.describe()

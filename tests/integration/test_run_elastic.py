@@ -8,7 +8,7 @@ import pytest
 
 from harness.elastic import Job, Log, generation, now
 from harness.fixtures import program
-from harness.launching import agent
+from harness.launching import agent, until_killed
 from harness.procfs import assert_nothing_left
 from harness.waiting import TIME_SCALE, wait_until
 
@@ -25,10 +25,9 @@ def log(tmp_path):
     return Log(tmp_path / "entries")
 
 
-def launch(run, ddlaunch, probe, log, *flags, steps=100_000, workers=4):
-    command = [probe, log.path, steps, STEP_MS]
-    return run(agent(ddlaunch, ["--no-python", *command], "--max-restarts=100", "--crash-loop-window=0", *flags,
-                     workers_here=workers))
+def launch(run, ddlaunch, probe, log, *flags, steps=100_000, workers=4, program=None):
+    program = program or ["--no-python", probe, log.path, steps, STEP_MS]
+    return run(agent(ddlaunch, program, "--max-restarts=100", "--crash-loop-window=0", *flags, workers_here=workers))
 
 
 @pytest.mark.release_only
@@ -59,7 +58,8 @@ def test_twenty_deaths_of_one_of_four(run, ddlaunch, probe, log, mark):
 
 
 def test_the_job_finishes_after_a_death(run, ddlaunch, probe, log, mark):
-    launcher = launch(run, ddlaunch, probe, log, steps=300)
+    program = until_killed(2, [probe, log.path, 150, STEP_MS], [probe, log.path, 300, STEP_MS])
+    launcher = launch(run, ddlaunch, probe, log, program=program)
     before = log.in_round("training", 4)
     os.kill(before[2]["pid"], signal.SIGKILL)
     launcher.expect(0, 30)

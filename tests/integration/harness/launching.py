@@ -1,4 +1,5 @@
 """Starting the launcher on one machine or on all hosts of a cluster, and common assertions about the outcome."""
+import shlex
 import time
 
 from .procfs import is_pending, marked, workers
@@ -21,6 +22,17 @@ def agent(ddlaunch, program, *flags, nodes=1, workers_here=2, endpoint=None):
     else:
         command.append("--standalone")
     return [*command, *flags, *[str(word) for word in program]]
+
+
+def until_killed(rank, shorter, command, gated=False):
+    """Workers that cannot finish before the test has killed `rank`, however late that is.
+
+    In the first round that rank runs `shorter`, the same training with fewer steps. It then waits in the last barrier,
+    and its peers in their next step. `gated`: its replacement waits for the file "go" in its folder."""
+    shorter, command = (shlex.join(map(str, words)) for words in (shorter, command))
+    gate = f"[ $RANK != {rank} ] || {UNTIL_GO[-1]}; " if gated else ""
+    return ["--no-python", "/bin/sh", "-c",
+            f"[ $RANK.$TORCHELASTIC_RESTART_COUNT != {rank}.0 ] || exec {shorter}; {gate}exec {command}"]
 
 
 def launch_on(cluster, ddlaunch, program, *flags, workers_per_host=None, endpoint=None, env=None):
