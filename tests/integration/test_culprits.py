@@ -57,7 +57,7 @@ KINDS = [
     Kind("in_a_lock", 1, "hung", ranks=2),
     Kind("in_input", 1, "hung"),
     Kind("in_a_loop", 1, "hung", ranks=4),
-    Kind("stopped", 147, "hung", flags=("--hang-timeout=1",)),
+    Kind("stopped", 147, "hung", flags=("--hang-timeout=3",)),  # the ranks' start counts as silence
     # the worker library
     Kind("reported", 42),
     Kind("reported_and_exited_with_0", 1),

@@ -8,7 +8,7 @@ import struct
 import pytest
 
 from harness.fixtures import DIGITS_DATA, Training, assert_same_curve, result_of
-from harness.waiting import wait_until
+from harness.waiting import TIME_SCALE, wait_until
 
 
 @pytest.fixture
@@ -48,7 +48,8 @@ def test_death_of_a_rank_ends_the_others(ranks, tmp_path, victim):
 
 
 def test_rank_that_never_comes(ranks):
-    for process in ranks(3, ["--timeout-ms", "700"], leave_out=[2]):
+    """Rank 1 has to start within rank 0's timeout, or it is named too."""
+    for process in ranks(3, ["--timeout-ms", int(2000 * TIME_SCALE)], leave_out=[2]):
         process.expect(1, 10)
         one_line(process, "rank 2 of the world never came")
 

@@ -3,6 +3,7 @@ import json
 import sys
 
 from harness.launching import agent, launch_on
+from harness.waiting import TIME_SCALE
 
 SURVIVE = """
 while [ ! -e closed ]; do sleep 0.02; done
@@ -55,6 +56,9 @@ def load_shard():
 def all_reduce(timeout):
     select.select([os.pipe()[0]], [], [], timeout)
 rank = int(os.environ["RANK"])
+os.mkdir(f"started{rank}")
+while rank == 0 and not all(os.path.exists(f"started{other}") for other in range(int(os.environ["WORLD_SIZE"]))):
+    threading.Event().wait(0.01)
 if rank == 2 or "HANGS" in os.environ:
     load_shard()
 all_reduce(1 if rank == 0 else 1000)
@@ -77,10 +81,11 @@ def test_the_rank_that_never_came_is_blamed_for_a_timeout(run, ddlaunch, tmp_pat
 
 
 def test_a_python_stack_needs_no_tool(run, ddlaunch, tmp_path):
-    process = run(agent(ddlaunch, [str(tmp_path / "train.py")], "--hang-timeout=1"),
+    """Python's start counts as silence."""
+    process = run(agent(ddlaunch, [str(tmp_path / "train.py")], f"--hang-timeout={2 * TIME_SCALE:g}"),
                   env=python(tmp_path, HANGS="1")).expect(134, 30)
     assert "ranks 0-1 (Python stack): " in process.err, process.describe()
-    assert "load_shard (train.py:4) < <module> (train.py:9)" in process.err, process.describe()
+    assert "load_shard (train.py:4) < <module> (train.py:12)" in process.err, process.describe()
 
 
 def test_a_full_disk_under_the_log_files_is_named(run, ddlaunch, tmp_path):

@@ -16,6 +16,7 @@ from harness.waiting import TIME_SCALE, wait_until
 PROGRAMS = Path(os.environ.get("NCCL_PROGRAMS", ROOT / "build/tests/integration"))
 EXAMPLES = Path(os.environ.get("NCCL_EXAMPLES", ROOT / "build/examples"))
 REAL = pytest.param("real", marks=pytest.mark.release_only)
+SHORT_MS = str(int(1500 * TIME_SCALE))  # a timeout that is waited for; all ranks have to start within it
 
 
 def built(folder, name):
@@ -64,17 +65,17 @@ def test_colours_told_over_the_store(probe):
 @pytest.mark.parametrize("absent", [0, 2])
 def test_rank_that_never_comes_is_named_in_time(probe, absent):
     start = time.monotonic()
-    process = probe("without", absent, PROBE_TIMEOUT_MS="1000").expect(3)
+    process = probe("without", absent, PROBE_TIMEOUT_MS=SHORT_MS).expect(3)
     assert time.monotonic() - start < 5 * TIME_SCALE
     found = errors(process)
-    assert found and all(f"not made within 1000 ms: rank {absent} of the world never came" in text and
+    assert found and all(f"not made within {SHORT_MS} ms: rank {absent} of the world never came" in text and
                          "communicator world (rank " in text for text in found), process.describe()
     no_trace(process)
 
 
 def test_rank_that_hangs_in_initialisation(probe):
     """All came, so those that are not ready are named."""
-    process = probe("steps", 1, PROBE_TIMEOUT_MS="1000", STAND_IN_NCCL_FAULT="absent@1").expect(3)
+    process = probe("steps", 1, PROBE_TIMEOUT_MS=SHORT_MS, STAND_IN_NCCL_FAULT="absent@1").expect(3)
     assert "all ranks came, not ready: ranks 0, 1, 2 and 3 of the world" in process.err, process.describe()
 
 
@@ -86,8 +87,8 @@ def test_asynchronous_error_names_the_communicator(probe):
 
 
 def test_collective_that_hangs_ends_at_the_deadline(probe):
-    process = probe("steps", 3, STAND_IN_NCCL_FAULT="hang@3:2", PROBE_TIMEOUT_MS="1000").expect(3, 20)
-    assert "the work on the stream is not done within 1000 ms" in process.err, process.describe()
+    process = probe("steps", 3, STAND_IN_NCCL_FAULT="hang@3:2", PROBE_TIMEOUT_MS=SHORT_MS).expect(3, 20)
+    assert f"the work on the stream is not done within {SHORT_MS} ms" in process.err, process.describe()
 
 
 @pytest.mark.parametrize("where, text", [
@@ -134,7 +135,7 @@ def test_lost_rank_is_an_error_for_the_others(run, ddlaunch):
     program = ["/bin/sh", "-c", f'[ "$RANK$TORCHELASTIC_RESTART_COUNT" != 20 ] || export STAND_IN_NCCL_FAULT=hang@2:2; '
                            f'exec {built(PROGRAMS, "nccl_probe_stand_in")} steps 5']
     process = run(agent(ddlaunch, program, "--no-python", "--max_restarts=1", workers_here=3),
-                  env={"STAND_IN_NCCL_PEER_DEATH": "error", "PROBE_TIMEOUT_MS": "1000"}).expect(0)
+                  env={"STAND_IN_NCCL_PEER_DEATH": "error", "PROBE_TIMEOUT_MS": SHORT_MS}).expect(0)
     assert len(said(process)) == 3, process.describe()
 
 

@@ -133,8 +133,9 @@ def logged_and_left(group):
 
 
 def caught_long_before(group):
-    """Rank 0 had an error that it could do without."""
-    time.sleep(1.5)
+    """Rank 0 had an error that it could do without. It must be a second old, counted from when the agent reads it."""
+    group.all_reduce()
+    time.sleep(2)
     os._exit(17)
 
 
@@ -144,6 +145,7 @@ def caught_long_before_others(group):
             raise OSError("no cache")
         except OSError:
             traceback.print_exc()
+    group.all_reduce()
     time.sleep(60)
 
 
