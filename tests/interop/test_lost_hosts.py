@@ -4,7 +4,7 @@ import re
 import pytest
 
 from harness.launching import wait_for_workers
-from harness.procfs import command, pids, read
+from harness.procfs import command, read
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.release_only
@@ -14,10 +14,10 @@ UNTIL_ONE_IS_LOST = ["--no-python", "/bin/sh", "-c", "test $WORLD_SIZE = 2 && ex
 SHORT_LEASE = "--rdzv-conf=lease_timeout=2"
 
 
-def agents():
+def agents(hosts):
     """Not their sessions, nor their guards."""
-    return [pid for pid in pids() if command(pid).endswith("ddlaunch --from-starter") and "ssh" not in command(pid)
-            and read(f"/proc/{pid}/comm") == b"ddlaunch\n"]
+    return [pid for pid in hosts.sessions() if command(pid).endswith("ddlaunch --from-starter")
+            and "ssh" not in command(pid) and read(f"/proc/{pid}/comm") == b"ddlaunch\n"]
 
 
 def test_a_cable_is_pulled_for_good(hosts, mark):
@@ -40,7 +40,7 @@ def test_a_host_that_had_lost_the_job_does_not_judge_it(hosts, mark):
     starter = three.start("--nnodes=2:3", "--max-restarts=2", SHORT_LEASE, *UNTIL_ONE_IS_LOST)
     wait_for_workers(mark, 3, 30)
     three.cluster[2].link("down")
-    wait_until(lambda: len(agents()) == 1, "the others have finished", 30)
+    wait_until(lambda: len(agents(three)) == 1, "the others have finished", 30)
     three.cluster[2].link("up")
     assert starter.wait(40) == 0, starter.describe()
     three.assert_nothing_left(30)

@@ -8,7 +8,7 @@ import pytest
 
 from harness.fixtures import need
 from harness.launching import wait_for_workers
-from harness.procfs import assert_nothing_left, command, marked, pids, read
+from harness.procfs import assert_nothing_left, command, from_starter, marked, read
 from harness.ssh import PORT
 from harness.waiting import wait_until
 
@@ -39,7 +39,7 @@ class InSlurm:
         return self.slurm([*self.command, *words], env=env)
 
     def assert_nothing_left(self, seconds=5.0):
-        wait_until(lambda: not [pid for pid in pids() if "--from-starter" in command(pid)], "no agent is left", seconds)
+        wait_until(lambda: not from_starter([self.slurm.cluster.machine.holder]), "no agent is left", seconds)
 
 
 @pytest.fixture(params=["pdsh", "mpirun", "mpirun.mpich", "srun"])

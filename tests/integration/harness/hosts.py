@@ -3,7 +3,7 @@ import os
 import shutil
 
 from . import ssh
-from .procfs import assert_nothing_left, command, pids
+from .procfs import assert_nothing_left, from_starter, pids
 from .waiting import wait_until
 
 AS_ROOT = {"OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1"}
@@ -39,7 +39,7 @@ class Hosts:
 
     def sessions(self):
         """Agents and sessions of theirs; sshd rewrites its environment, so it is told by its command."""
-        return [pid for pid in pids() if "--from-starter" in command(pid)]
+        return from_starter(host.holder for host in self.cluster)
 
     def assert_nothing_left(self, seconds=5.0):
         wait_until(lambda: not self.sessions(), "no agent is left", seconds)

@@ -40,6 +40,21 @@ def command(pid):
     return read(f"/proc/{pid}/cmdline").replace(b"\0", b" ").decode(errors="replace").strip()
 
 
+def network_of(pid):
+    """Names its network namespace; None if it has ended."""
+    try:
+        return os.readlink(f"/proc/{pid}/ns/net")
+    except OSError:
+        return None
+
+
+def from_starter(holders):
+    """Agents that a starter has started, and their sessions, on the hosts of these holders: other tests have theirs."""
+    networks = {network_of(holder.pid) for holder in holders}
+    assert None not in networks, "a host is gone"
+    return [pid for pid in pids() if "--from-starter" in command(pid) and network_of(pid) in networks]
+
+
 def workers(mark, rank=None):
     """{rank: pid} of the workers themselves: marked, with a rank, leading their own session."""
     found = {}
