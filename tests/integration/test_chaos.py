@@ -12,12 +12,13 @@ import time
 
 from harness.elastic import Job
 from harness.fixtures import Training, assert_same_curve, result_of
-from harness.procfs import assert_nothing_left, workers
+from harness.procfs import assert_nothing_left, kill_all, workers
 from harness.waiting import wait_until
 
 NODES = 4
 STEP_MS = 2
 EPOCHS_PER_SECOND = 7  # more than a run that is disturbed reaches
+LAST_EPOCHS = 20  # about a second without new faults: one after the last epoch would lose or repeat the result line
 
 
 class Chaos:
@@ -37,7 +38,7 @@ class Chaos:
         if kind == "worker":
             living = sorted(workers(self.mark).values())
             if living:
-                os.kill(self.random.choice(living), signal.SIGKILL)
+                kill_all([self.random.choice(living)])  # it may have ended since
             return lambda: None
         if kind == "cut":
             self.job.hosts[index].link("down")
@@ -72,7 +73,7 @@ def test_digits_under_chaos(cluster, ddlaunch, tmp_path, mark, digits, reference
     job.wait_for_round(NODES)
     chaos = Chaos(job, mark, seed)
     try:
-        chaos.go_on_for(seconds, every, lambda: training.epochs_done() >= epochs)
+        chaos.go_on_for(seconds, every, lambda: training.epochs_done() >= max(epochs - LAST_EPOCHS, epochs // 2))
         wait_until(lambda: all(not agent.running for agent in job.agents.values()),
                    f"the job ends (epoch {training.epochs_done()} of {epochs})\n{job.said()[-4000:]}", 60 + seconds)
     finally:

@@ -185,8 +185,8 @@ class Training:
     def losses(self):
         """{epoch: loss}; an epoch that was trained twice (a crash before its checkpoint) must come out the same."""
         curve = {}
-        lines = self.loss_log.read_text().splitlines() if self.loss_log.exists() else []
-        for line in lines:
+        text = self.loss_log.read_text() if self.loss_log.exists() else ""
+        for line in text.split("\n")[:-1]:  # a line that crosses a page of the file appears in two parts
             entry = json.loads(line)
             earlier = curve.setdefault(entry["epoch"], entry["loss"])
             assert abs(earlier - entry["loss"]) < 1e-4, f"epoch {entry['epoch']}: {earlier} and then {entry['loss']}"
