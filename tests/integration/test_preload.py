@@ -157,6 +157,17 @@ def test_an_import_that_is_not_safe_is_named(project, code, why):
     assert project.verdict("--virtual-local-rank").startswith(f"nothing: import torch {why}")
 
 
+def test_generators_are_searched_once_unless_one_has_to_be_named(project):
+    project.install("torch/__init__", "import gc, numpy.random\nobjects = gc.get_objects\n"
+                                      "gc.get_objects = lambda: (open('searches', 'ab', 0).write(b'x'), objects())[1]")
+    project.install("scipy", "import numpy\nkept = numpy.random.default_rng()")
+    project.install("pandas")
+    assert project.verdict("--preload=torch,pandas") == "torch, pandas"
+    assert read(project.folder / "searches") == b"x"
+    assert project.verdict("--preload=torch,scipy,pandas") == (
+        "torch; no more: import scipy makes a NumPy generator without a seed")
+
+
 def test_the_compiler_waits_for_an_editable_install(project):
     project.install("torch/_dynamo")
     project.write("elsewhere/own.py", "import os\nos.environ['TORCHDYNAMO_DISABLE'] = '1'")

@@ -81,5 +81,4 @@ def check_process(own_files: tuple[int, ...], varying: list[str]) -> None:
     if any(signal.getitimer(timer)[0] for timer in (signal.ITIMER_REAL, signal.ITIMER_VIRTUAL, signal.ITIMER_PROF)):
         raise Refusal("sets a timer")
     check_memory(varying)
-    check_generators()
     try_fork()

@@ -126,9 +126,19 @@ class Server:
                 raise Refusal("changes the working directory, sys.argv or the front of sys.path")
             if len(sys.modules) != modules:
                 hazards.check_process((self.settings.control, self.settings.archive), self.settings.varying)
+                if self.settings.most is not None:
+                    hazards.check_generators()
         except BaseException as error:
             self.refuse(("" if isinstance(error, Refusal) else "raises ") + reason(error))
         self.done.append(one)
+
+    def check_all_generators(self) -> None:
+        """The search walks all objects. So only a preloader that follows a refusal searches after each import."""
+        self.doing = "an import"
+        try:
+            hazards.check_generators()
+        except Exception as error:
+            self.refuse(reason(error))  # the next preloader repeats all imports, and names the one
 
     def load(self) -> None:
         site.execsitecustomize()
@@ -143,6 +153,8 @@ class Server:
         sys.path.insert(0, self.path[0])
         for one in self.chosen[:self.settings.most]:
             self.load_one(one)
+        if self.settings.most is None:
+            self.check_all_generators()
         del sys.path[0]  # Python adds it after sitecustomize
         self.watch.end()
         keep_temporary_directories()
