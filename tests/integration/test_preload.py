@@ -168,6 +168,12 @@ def test_generators_are_searched_once_unless_one_has_to_be_named(project):
         "torch; no more: import scipy makes a NumPy generator without a seed")
 
 
+def test_networkx_may_look_for_its_own_variables(project):
+    project.install("networkx", "own = [value for name, value in os.environ.items() if name.startswith('NETWORKX_')]")
+    project.install("torch/__init__", "import networkx")
+    assert project.verdict() == "torch"
+
+
 def test_the_compiler_waits_for_an_editable_install(project):
     project.install("torch/_dynamo")
     project.write("elsewhere/own.py", "import os\nos.environ['TORCHDYNAMO_DISABLE'] = '1'")

@@ -10,7 +10,7 @@ from types import FrameType
 from typing import Any, NoReturn
 
 # They go through all variables, to pick their own or to pass them to a short-lived program.
-LISTS_VARIABLES = ("tqdm", "platform", "subprocess", "ctypes")
+LISTS_VARIABLES = ("tqdm", "platform", "subprocess", "ctypes", "networkx")
 # They do not keep the pid, or keep it to notice a fork.
 HANDLES_FORKS = ("tempfile", "logging", "multiprocessing", "asyncio", "uuid", "psutil", "filelock")
 
