@@ -119,10 +119,14 @@ def test_only_seeded_generators_agree(project):
     ("import torch\nimportlib.import_module('own.setup')\ntorch.optim.SGD", "torch"),
     ("import torch\nvariables = os.environ\ntorch.optim.SGD", "torch"),
     ("import torch\ntry: import missing\nexcept ImportError: torch.optim.SGD", "torch, torch._dynamo"),
+    ("import torch\ndeepspeed.initialize()", "torch, torch._dynamo, torch._inductor.compile_fx"),
+    ("import torch\ntorch._inductor.config.debug = True\ndeepspeed.initialize()", "torch, torch._dynamo"),
+    ("import torch\nos.environ[name] = value\ndeepspeed.initialize()", "torch"),
 ])
 def test_only_the_beginning_is_imported(project, script, verdict):
     project.install("numpy")
     project.install("torch/_dynamo")
+    project.install("torch/_inductor/compile_fx")
     project.install("deepspeed", "os.getpid()")
     project.write("pandas.py")
     project.write("own/model.py", "from .layers import numpy")

@@ -17,7 +17,10 @@ INERT_CALLS = {"logging.getLogger", "os.path.abspath", "os.path.dirname", "os.pa
 STANDARD = os.path.dirname(os.__file__)
 # PyTorch imports its compiler with the first optimizer or DDP model. That takes almost as long as `import torch`.
 COMPILER = "torch._dynamo"
-NEEDS_COMPILER = rb"\boptim\b|DistributedDataParallel|torch\.compile"
+# DeepSpeed's ZeRO also imports the compiler's backend, which takes as long again.
+BACKEND = "torch._inductor.compile_fx"
+NEEDED_BY = {COMPILER: rb"\boptim\b|DistributedDataParallel|torch\.compile|deepspeed\.initialize",
+             BACKEND: rb"deepspeed\.initialize"}
 # The compiler reads its variables when it is imported, and the program might set one before that.
 UNRELATED = rb"""["'](?:MASTER_|RANK|LOCAL_RANK|WORLD_SIZE|NCCL_|TORCH_NCCL_|GLOO_|TOKENIZERS_|WANDB_)"""
 MAY_CONFIGURE_COMPILER = (rb"putenv|dotenv|hydra|del os\.environ|environ(?:\.update|\.pop|\s*\|="
@@ -130,25 +133,27 @@ class Beginning:
             for one in imports:
                 self.follow_import(one)
 
-    def may_load_compiler(self, files: list[tuple[str, str]]) -> bool:
-        """By these files and all that they import, other than installed packages."""
+    def compiler_modules(self, files: list[tuple[str, str]]) -> list[str]:
+        """Those that may be loaded, by these files and all that they import, other than installed packages."""
         files = list(files)
-        needed = False
+        sources = b""
         for file, package in files:
             source = read(file)
             if len(files) > MOST_FILES or re.search(MAY_CONFIGURE_COMPILER, source) or re.search(HIDES_CODE, source):
-                return False
-            needed = needed or bool(re.search(NEEDS_COMPILER, source))
+                return []
+            sources += source + b"\n"
             try:
                 imports = [one for node in ast.walk(ast.parse(source)) for one in imports_of(node, package)]
             except (SyntaxError, ValueError, ImportError):
-                return False
+                return []
             for one in imports:
                 if not (self.is_heavy(one) or self.is_standard(one) or one.package in PASSED_OVER):
                     if not find(one.package, self.path) and (one.package in sys.modules or find_spec(one.package)):
-                        return False  # an editable install
+                        return []  # an editable install
                     files += [new for new in self.files_of(one) if new not in files and "-packages/" not in new[0]]
-        return needed and len(find(COMPILER, self.path)) == 2
+        may_configure_backend = b"_inductor" in sources
+        return [module for module in ([COMPILER] if may_configure_backend else [COMPILER, BACKEND])
+                if re.search(NEEDED_BY[module], sources) and len(find(module, self.path)) > module.count(".")]
 
     def imports(self, target: str, is_module: bool) -> list[Import]:
         """In their order, up to the last heavy one. Raises Refusal if there is none."""
@@ -169,6 +174,6 @@ class Beginning:
         words = {word.decode() for word in re.findall(rb"(?m)^\s*(?:import|from) +(\w+)", read(files[-1][0]))}
         if any(self.is_heavy(Import(word)) for word in words - {one.package for one in self.found}):
             self.why_no_more = stopped_by
-        if any(one.package == "torch" for one in self.found) and self.may_load_compiler(files):
-            self.found.append(Import(COMPILER))
+        if any(one.package == "torch" for one in self.found):
+            self.found += map(Import, self.compiler_modules(files))
         return list(dict.fromkeys(self.found))

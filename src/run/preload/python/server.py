@@ -26,7 +26,7 @@ from types import ModuleType
 from typing import NoReturn
 
 from . import PADDING, Refusal, Settings, hazards, leave, read, reason
-from .beginning import COMPILER, Beginning, Import, find
+from .beginning import NEEDED_BY, Beginning, Import, find
 from .watch import Watch
 from .worker import Origin, libc, receive
 
@@ -107,7 +107,7 @@ class Server:
         return chosen
 
     def summary(self) -> str:
-        names = [one.module if self.settings.listed or one.module == COMPILER else one.package
+        names = [one.module if self.settings.listed or one.module in NEEDED_BY else one.package
                  for one in self.done if self.settings.listed or one.package in self.settings.heavy]
         return ", ".join(dict.fromkeys(names))
 
