@@ -78,18 +78,30 @@ def test_deepspeed_trains_on_two_hosts(cluster, ddlaunch, deepspeed_python, tmp_
     assert_trained(said_by_ranks(agents), [0, 0])
 
 
-def test_megatron_builds_its_grid(cluster, ddlaunch, deepspeed_python, tmp_path):
-    """On two hosts, with the flags of Megatron-LM's own example scripts. Only the first host preloads."""
+def test_megatron_trains_on_its_grid(cluster, ddlaunch, deepspeed_python, tmp_path):
+    """On two hosts, with the flags of Megatron-LM's own example scripts. Only the first host preloads.
+
+    The empty variables hide a CUDA toolkit: if PyTorch finds one, Megatron-core's import calls CUDA.
+    """
     command = [ddlaunch, "torchrun", "--nproc_per_node", "2", "--nnodes", "2", "--master_addr", "h0",
                "--master_port", "6000"]
-    agents = [host.run([*command, "--node_rank", str(rank), str(SCRIPTS / "megatron_grid.py")],
+    agents = [host.run([*command, "--node_rank", str(rank), str(SCRIPTS / "megatron_train.py")],
                        env={"PYTHON_EXEC": deepspeed_python, "DDL_EVENTS": str(tmp_path / f"{host.name}.events"),
-                            "DDL_PRELOAD": "off" if rank else "torch,torch._dynamo"})
+                            "DDL_PRELOAD": "off" if rank else "jit_script,megatron.core",
+                            "CUDA_HOME": "", "CUDA_PATH": ""})
               for rank, host in enumerate(cluster(2))]
     for process in agents:
         process.expect(0, 120)
     assert [preloaded(tmp_path / f"{name}.events") for name in ("h0", "h1")] == [[1, 1], [0, 0]]
-    assert said_by_ranks(agents) == [
+    assert "; no more: " not in agents[0].err
+    told = said_by_ranks(agents)
+    trained = [one.pop("trained") for one in told]
+    forks, usual = trained[:2], trained[2:]
+    assert forks == usual
+    assert forks[0]["weights"] != forks[1]["weights"]
+    assert forks[0]["losses"] == forks[1]["losses"]
+    assert forks[0]["losses"][-1] < 0.1 * forks[0]["losses"][0]
+    assert told == [
         {"rank": 0, "joined": True, "tensor": [0, 1], "pipeline": [0, 2]},
         {"rank": 1, "joined": True, "tensor": [1, 1], "pipeline": [0, 4]},
         {"rank": 2, "joined": True, "tensor": [0, 5], "pipeline": [1, 2]},
