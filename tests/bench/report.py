@@ -7,20 +7,25 @@ from measuring import COLUMNS, Row, number
 
 INTRODUCTION = """# Benchmarks
 
-`tests/bench/run` measured these figures in one run, and wrote this page.
+`tests/bench/run` measured these figures, and wrote this page.
+They come from one run, unless a section says otherwise.
 [Testing](TESTING.md#benchmarks) says how to repeat it.
 
 Results are medians unless a row says otherwise. Intervals are bootstrapped.
 A goal is undecided if the result misses it but the interval does not.
 """
-PLOTS = "benchmarks"
+PAGE, PLOTS = "BENCHMARKS.md", "benchmarks"
+SETUP_COLUMNS = ["Part", "Used"]
 LINE, BAR_WIDTH, CHARACTER = 26, 380, 7.5  # pixels
 OURS, OTHERS = "#0969da", "#8c959f"
 
 
+def table_line(cells):
+    return "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |\n"
+
+
 def table(header, lines):
-    cells = [[cell.replace("|", "\\|") for cell in line] for line in (header, ["---"] * len(header), *lines)]
-    return "".join(f"| {' | '.join(line)} |\n" for line in cells)
+    return "".join(map(table_line, (header, ["---"] * len(header), *lines)))
 
 
 def bar_lengths(values):
@@ -49,16 +54,38 @@ def plot(chart):
     return "\n".join([*parts, "</svg>\n"])
 
 
+def section_files(name, section):
+    """Its text, and {path below docs: text} of its plots."""
+    plots, parts = {}, [f"## {section['title']}\n", f"{section['method']} The script is `tests/bench/{name}.py`.\n"]
+    for chart in section["charts"]:
+        path = f"{PLOTS}/{'-'.join(re.findall('[a-z0-9]+', chart['title'].lower()))}.svg"
+        plots[path] = plot(chart)
+        parts.append(f"![{chart['title']}]({path})\n")
+    parts.append(table(COLUMNS, [Row(**row).cells() for row in section["rows"]]))
+    return "\n".join(parts + [f"{note}\n" for note in section["notes"]]), plots
+
+
 def files(sections, setup):
     """{path below docs: text}. `sections`: by the name of their script; `setup`: machine and versions."""
     made, page = {}, [INTRODUCTION]
     for name, section in sections.items():
-        page += [f"## {section['title']}\n", f"{section['method']} The script is `tests/bench/{name}.py`.\n"]
-        for chart in section["charts"]:
-            path = f"{PLOTS}/{'-'.join(re.findall('[a-z0-9]+', chart['title'].lower()))}.svg"
-            made[path] = plot(chart)
-            page.append(f"![{chart['title']}]({path})\n")
-        page.append(table(COLUMNS, [Row(**row).cells() for row in section["rows"]]))
-        page += [f"{note}\n" for note in section["notes"]]
-    page += ["## Machine and versions\n", table(["Part", "Used"], setup.items())]
-    return {**made, "BENCHMARKS.md": "\n".join(page)}
+        text, plots = section_files(name, section)
+        page.append(text)
+        made.update(plots)
+    page += ["## Machine and versions\n", table(SETUP_COLUMNS, setup.items())]
+    return {**made, PAGE: "\n".join(page)}
+
+
+def updated_files(page, sections, setup):
+    """As files(), but the other sections of `page` stay, and so do its machine and versions."""
+    _, *texts, old_setup = re.split(r"\n(?=## )", page)
+    differing = [line for line in setup.items() if table_line(line) not in old_setup]
+    remark = "\nThis section comes from a run of its own.\n"
+    if differing:
+        remark += f"That run differs from the last table in these parts:\n\n{table(SETUP_COLUMNS, differing)}"
+    made, by_script = {}, {re.search(r"The script is `tests/bench/(\w+)", text)[1]: text for text in texts}
+    for name, section in sections.items():
+        text, plots = section_files(name, section)
+        by_script[name] = text + remark
+        made.update(plots)
+    return {**made, PAGE: "\n".join([INTRODUCTION, *by_script.values(), old_setup])}

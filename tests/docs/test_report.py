@@ -33,3 +33,27 @@ def test_page_and_plot_show_the_medians():
     assert [text.text for text in plot.findall("{*}text")] == ["One & all", "ddlaunch", "10 s", "a <b> & c", "40 s"]
     ours, theirs = (int(bar.get("width")) for bar in plot.findall("{*}rect[@x]"))
     assert theirs == 4 * ours
+
+
+def timed(title, seconds):
+    return {"title": title, "method": "Timed.", "notes": [], "charts": [measuring.chart(title, "s", {"a": [seconds]})],
+            "rows": [asdict(measuring.median(title, [seconds], "s"))]}
+
+
+def test_an_update_replaces_one_section_and_says_what_differed():
+    setup = {"Date": "Monday", "sh": "dash"}
+    sections = {"first": timed("First", 1), "second": timed("Second", 2), "third": timed("Third", 3)}
+    page = report.files(sections, setup)["BENCHMARKS.md"]
+    for day in ("Tuesday", "Friday"):
+        files = report.updated_files(page, {"second": timed("Renamed", 9)}, {**setup, "Date": day})
+        page = files["BENCHMARKS.md"]
+    assert set(files) == {"BENCHMARKS.md", "benchmarks/renamed.svg"}
+    before, _, rest = page.partition("\nThis section comes from a run of its own.\n")
+    remark, heading, after = rest.partition("\n## Third")
+    assert before + heading + after == report.files({**sections, "second": timed("Renamed", 9)}, setup)["BENCHMARKS.md"]
+    assert remark.endswith("| --- | --- |\n| Date | Friday |\n")
+
+
+def test_an_update_keeps_the_sections_of_the_real_page():
+    page = (ROOT / "docs/BENCHMARKS.md").read_text(encoding="utf-8")
+    assert report.updated_files(page, {}, {})["BENCHMARKS.md"].partition("\n## ")[2] == page.partition("\n## ")[2]
