@@ -332,7 +332,8 @@ void VoterElection::on_caller(PeerId caller, const wire::Message& message) {
 
 void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& request) {
     highest_term_seen_ = std::max(highest_term_seen_ + 1, request.term) - 1;  // a trial uses up no term
-    if (is<Following>() && !std::get<Following>(state_).leader_has_quorum) {
+    // A new leader has no quorum until its first round is agreed on, and a request of its rival may come late.
+    if (is<Following>() && !std::get<Following>(state_).leader_has_quorum && request.term > leader_->term) {
         emit(Abandon{"it has no quorum, and node " + request.candidate.name + " campaigns"});
         search(kHeadStart);
     }

@@ -9,7 +9,8 @@
 //  retire        | search; stand if named     | -                                   | -
 //  seek          | redirect to the leader     | answer when there is one            | redirect to itself
 //  vote request  | no; but leave a leader     | yes or no, once its promise is over | no; redirect to itself
-//                |  that has no quorum        |                                     |
+//                |  that has no quorum for a  |                                     |
+//                |  candidate of a later term |                                     |
 //  vote          | -                          | count; lead with a majority         | -
 //  redirect      | follow if it outranks      | follow                              | step down if it outranks
 //  time          | -                          | stand; the host leads as an interim | tell the endpoints

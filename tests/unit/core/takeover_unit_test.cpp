@@ -223,6 +223,15 @@ TEST(Takeover, ALeaderWithoutAQuorumIsLeftForACandidate) {
     EXPECT_THAT(voter.time(), Contains("reply 7: vote 2"));
 }
 
+TEST(Takeover, ANewLeaderIsNotLeftForTheRivalThatItHasBeaten) {
+    Voter voter("n4");
+    voter.step(LeaderLost{true});
+    voter.step(wire::Welcome{"job", 1, contact("n1")});
+    voter.step(LeaderSaid{wire::Lease{3, seconds(0)}});
+    EXPECT_THAT(voter.asked("n2", 1, true), ElementsAre("reply 7: no vote 1", "reply 7: redirect to n1"));
+    EXPECT_THAT(voter.asked("n2", 2, true), Contains("abandon"));
+}
+
 TEST(Takeover, ALeaderThatHasJustOpenedARoundHasItsQuorumAgain) {
     Voter voter("n4");
     voter.step(LeaderSaid{wire::Lease{3, seconds(0)}});
