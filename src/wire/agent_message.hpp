@@ -127,6 +127,9 @@ struct Hello {
     [[nodiscard]] Generation latest() const {
         return accepted.empty() ? config.generation : accepted.back().generation;
     }
+    [[nodiscard]] bool knows_a_round() const {  // as a member or as a spare
+        return last.counter > 0 || latest().counter > 0;
+    }
     friend bool operator==(const Hello&, const Hello&) = default;
 };
 

@@ -192,6 +192,25 @@ def test_size_and_history_outlive_the_coordinator(hosts, start, ask, status, ele
         agent.expect(66)
 
 
+@pytest.mark.parametrize("slow", ["h1", "h2"])
+def test_all_hear_why_the_coordinator_changed_however_late_they_come(hosts, start, status, slow):
+    """A node greets the next coordinator when its workers have ended, and one with much memory is slow to end.
+    One of the two nodes is that coordinator itself."""
+    script = (f"import os, time; memory = (os.uname().nodename == '{slow}') * 300_000_000 * b'1';"
+              "print('up', flush=True); time.sleep(600)")
+    on = hosts(3)
+    running = start(on, "2:3", workers=1, program=["--no-python", PYTHON, "-c", script])
+    number, _ = running.wait_for_round(3)
+    for agent in running.agents.values():
+        agent.wait_for_text("up", 30, "out")
+    running.agents.pop(0).signal(signal.SIGKILL)
+    running.wait_for_round(2, number)
+    assert states(status(on[1], ranks=2)) == {"h0": "lost", "h1": "running", "h2": "running"}
+    restarts = wait_until(lambda: len(told := running.events("restart")) >= 2 and told, "both write the restart", 30)
+    assert sorted((one["node"], one.get("cause"), one.get("host")) for one in restarts) == [
+        ("h1", "node_lost", "h0"), ("h2", "node_lost", "h0")]
+
+
 def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, ask, status, probe):
     on = hosts(4)
     running = start(on, "2:4", workers=1, program=probe)

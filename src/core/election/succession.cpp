@@ -53,6 +53,23 @@ std::optional<wire::Death> Succession::on_complete(const Job& job) {
     return is_here || survivors == 0 ? std::nullopt : std::optional(loss(job));
 }
 
+void Succession::announce_loss(Job& job, wire::Notice notice) {
+    job.notify_all(notice);
+    loss_notice_ = std::move(notice);
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.hello) {
+            here_since_loss_.insert(peer.node().incarnation);
+        }
+    }
+}
+
+void Succession::repeat_loss(Job& job, PeerId id) {
+    const wire::Hello& hello = *job.roster.at(id).hello;
+    if (loss_notice_ && here_since_loss_.insert(hello.node.incarnation).second && hello.knows_a_round()) {
+        job.send(id, *loss_notice_);
+    }
+}
+
 wire::Death Succession::loss(const Job& job) const {
     std::string node = job.settings.local_name;  // a host that was started again
     if (!rounds().empty()) {

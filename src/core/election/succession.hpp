@@ -34,6 +34,10 @@ public:
     // One of the two returns the loss of the former coordinator's node, once, if it counts as a failure.
     [[nodiscard]] std::optional<wire::Death> on_welcome(const Job& job, PeerId id);
     [[nodiscard]] std::optional<wire::Death> on_complete(const Job& job);
+    // The restart for that loss is announced before all nodes have found this coordinator: the others hear of it when
+    // they come, once each. This node's own agent may be among them.
+    void announce_loss(Job& job, wire::Notice notice);
+    void repeat_loss(Job& job, PeerId id);
 
     void note_return(const wire::Hello& hello);
     void note_ended(const std::string& voter);
@@ -62,6 +66,8 @@ private:
     Incarnations returned_survivors_;
     Incarnations ended_voters_;
     bool loss_counted_ = false;
+    std::optional<wire::Notice> loss_notice_;
+    Incarnations here_since_loss_;
 };
 
 }  // namespace ddl::core

@@ -111,7 +111,7 @@ void Chronicle::note_coordinator_left(Instant now) {
 void Chronicle::begin_round(const StartWorkers& start, Instant now) {
     const wire::Assignment& round = start.assignment;
     stop_round("failed", "no lease was left", now);  // the only end that nobody announces
-    // A new coordinator announces the restart before all nodes have found it.
+    // This node had no coordinator when the restart was announced.
     if (!std::exchange(restart_told_, false) && !rounds_.empty() &&
         round.restart_count > rounds_.back().restart_count) {
         note({"restart", rounds_.back().why}, now);

@@ -16,6 +16,10 @@ using wire::StopReason;
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(10);
 
+wire::Notice notice_of(const RestartPolicy::Decision& restart) {
+    return {restart.text, false, true, restart.cause};
+}
+
 }  // namespace
 
 Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> mandate, Instant now)
@@ -199,8 +203,9 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     if (is_over()) {
         return;
     }
+    succession.repeat_loss(job_, id);
     absences_.note_present(hello.node.name);
-    const bool taken_over = !job_.has_opened() && (hello.last.counter > 0 || hello.latest().counter > 0);
+    const bool taken_over = !job_.has_opened() && hello.knows_a_round();
     if (job_.settings.terms.max_nodes > 1 && !taken_over) {
         job_.note("node_joined", job_.roster.at(id), "joined");
     }
@@ -600,20 +605,17 @@ void Coordinator::settle() {
     });
     gather(decision ? decision->delay : Duration::zero());
     if (decision) {
-        announce(std::move(*decision));
+        decision->over ? end_job(std::move(*decision->over)) : job_.notify_all(notice_of(*decision));
     }
 }
 
 // Of the node that had the coordinator before.
 void Coordinator::count_loss(const std::optional<wire::Death>& loss) {
     if (loss) {
-        announce(judge_deaths(policy_, {*loss}, Duration::zero(), job_.now));
+        RestartPolicy::Decision decision = judge_deaths(policy_, {*loss}, Duration::zero(), job_.now);
+        decision.over ? end_job(std::move(*decision.over))
+                      : mandate_->succession().announce_loss(job_, notice_of(decision));
     }
-}
-
-void Coordinator::announce(RestartPolicy::Decision decision) {
-    decision.over ? end_job(std::move(*decision.over))
-                  : job_.notify_all(wire::Notice{decision.text, false, true, decision.cause});
 }
 
 void Coordinator::end_if_too_few_can_come() {

@@ -119,7 +119,6 @@ private:
     void stop_without_mandate();
     void settle();
     void count_loss(const std::optional<wire::Death>& loss);
-    void announce(RestartPolicy::Decision decision);
     void end_if_too_few_can_come();
     void give_up_gathering();
     void hand_over();

@@ -1,6 +1,7 @@
 // A coordinator for two to three nodes and ways to bring it into each of its phases. Peer 0 is its own agent.
 #pragma once
 
+#include <algorithm>
 #include <csignal>
 #include <string>
 #include <utility>
@@ -75,6 +76,13 @@ public:
             }
         }
         throw std::runtime_error("not sent: " + text_of(last_));
+    }
+    template <class T>
+    [[nodiscard]] auto count_sent(int peer) const {
+        return std::count_if(last_.begin(), last_.end(), [peer](const CoordinatorEffect& effect) {
+            const auto* send = std::get_if<SendTo>(&effect);
+            return send != nullptr && send->peer == id(peer) && std::holds_alternative<T>(send->message);
+        });
     }
     [[nodiscard]] std::string said() const {
         std::string all;

@@ -512,6 +512,26 @@ TEST(Coordinator, GoesOnWithTheNumbersThatSurvivorsKnow) {
     EXPECT_EQ(coordinator.sent<wire::Assignment>(0).restart_count, 2);
 }
 
+TEST(Coordinator, TellsEachSurvivorOnceOfTheRestartForTheLostCoordinator) {
+    C coordinator(for_nodes(2, 4));
+    const auto greet = [&coordinator](int peer, const wire::Hello& hello) {
+        coordinator.arrive(peer);
+        coordinator.say(peer, hello);
+        return coordinator.count_sent<wire::Notice>(peer);
+    };
+    coordinator.join(0);
+    EXPECT_EQ(greet(1, survivor(coordinator, 1, 6, 1, 0)), 1);
+    const auto notice = coordinator.sent<wire::Notice>(1);
+    EXPECT_THAT(notice.text, HasSubstr("it had the coordinator"));
+    EXPECT_EQ(greet(2, survivor(coordinator, 2, 6, 2, 0)), 1);
+    EXPECT_EQ(coordinator.sent<wire::Notice>(2), notice);
+    EXPECT_EQ(greet(3, coordinator.hello(3)), 0);  // it was not in the job then
+    for (const int peer : {1, 2, 3}) {
+        coordinator.gone(peer);
+        EXPECT_EQ(greet(peer, survivor(coordinator, peer, 6, peer, 1)), 0) << peer;
+    }
+}
+
 TEST(Coordinator, NumbersALaterRoundAboveALateSurvivorsLast) {
     C coordinator(for_nodes(1, 2));
     coordinator.join(0);
