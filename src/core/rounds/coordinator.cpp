@@ -170,10 +170,14 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
     }
     greeted_.insert(hello.node.name);
     mandate_->succession().note_return(hello);
-    // Its link has broken, and this end has not noticed.
-    if (const auto older = job_.roster.find(hello.node.incarnation);
-        older && older != id && older != PeerId::kLocal && !is_over()) {
-        drop(*older, "it has connected again");
+    // It has left its first connection, and this end has not noticed. That one's hello may be the later to arrive.
+    if (const auto other = job_.roster.find(hello.node.incarnation);
+        other && other != id && other != PeerId::kLocal && !is_over()) {
+        const PeerId first = id == PeerId::kLocal ? *other : std::min(id, *other);
+        drop(first, "it has connected again");
+        if (first == id) {
+            return;
+        }
     }
     if (const auto* farewell = in<Farewell>()) {
         job_.roster.greet(id, hello);

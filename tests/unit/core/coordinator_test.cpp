@@ -553,6 +553,16 @@ TEST(Coordinator, EndsAJobWhoseBudgetTheLostCoordinatorHasUsedUp) {
               "node n0 was lost (it had the coordinator); all 1 restarts are used up (1 of 1)");
 }
 
+TEST(Coordinator, KeepsAMemberWhoseEarlierConnectionGreetsLate) {
+    C coordinator(for_nodes(2, 2));
+    coordinator.join(0);
+    coordinator.arrive(1);
+    coordinator.join(2);
+    EXPECT_EQ(coordinator.say(1, coordinator.hello(2)), "drop 1");
+    EXPECT_EQ(coordinator.say(0, wire::Finished{{0, 1}}), "-");
+    EXPECT_EQ(coordinator.say(2, wire::Finished{{0, 1}}), "0:job_over 0, 2:job_over 0");
+}
+
 TEST(Coordinator, IgnoresPlacesThatCannotBe) {
     C coordinator(for_nodes(2, 2));
     coordinator.join(0);
