@@ -2,11 +2,13 @@
 // failure beyond it ends the job everywhere.
 
 #include <algorithm>
+#include <cstdint>
 #include <string>
 
 #include <gtest/gtest.h>
 
 #include "sim/network_world.hpp"
+#include "sim/seeds.hpp"
 
 namespace ddl::sim {
 namespace {
@@ -56,6 +58,14 @@ public:
         return world_.violation();
     }
 
+    [[nodiscard]] std::string log() const {
+        std::string text;
+        for (const std::string& line : world_.log()) {
+            text += "\n  " + line;
+        }
+        return text;
+    }
+
 private:
     // One failure; whoever was lost is back afterwards.
     std::string fail() {
@@ -90,8 +100,10 @@ private:
 };
 
 TEST(Budget, IsTheJobsWhoeverCoordinates) {
-    for (std::uint64_t seed = 1; seed <= 300 && !testing::Test::HasFailure(); ++seed) {
-        EXPECT_EQ(Failing(seed).run(), "") << "seed " << seed;
+    const auto [first, count] = chosen_seeds();
+    for (std::uint64_t seed = first; seed < first + count && !testing::Test::HasFailure(); ++seed) {
+        Failing job(seed);
+        EXPECT_EQ(job.run(), "") << "replay: DDLAUNCH_SIM_SEED=" << seed << job.log();
     }
 }
 

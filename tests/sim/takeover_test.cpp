@@ -2,18 +2,15 @@
 // (network_world.hpp); after each history, once faults are mended, one round with every node that fits forms; when some
 // are lost again and MIN nodes with a quorum are left, these go on; and when the workers finish, every process exits
 // with 0.
-//
-//   DDLAUNCH_SIM_SEED=<seed>   replays one seed and prints what happened
-//   DDLAUNCH_SIM_SEEDS=<n>     runs that many (2,000 without it)
 
 #include <cstdint>
-#include <cstdlib>
 #include <string>
 
 #include <gtest/gtest.h>
 
 #include "base/text.hpp"
 #include "sim/network_world.hpp"
+#include "sim/seeds.hpp"
 
 namespace ddl::sim {
 namespace {
@@ -21,7 +18,6 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-constexpr std::uint64_t kSeeds = 2000;
 constexpr int kFaults = 25;
 
 class History {
@@ -207,15 +203,8 @@ private:
     std::string unfit_;
 };
 
-std::uint64_t number_from(const char* variable, std::uint64_t otherwise) {
-    const char* const text = std::getenv(variable);
-    return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
-}
-
 TEST(Takeover, TwoWorldsNeverAndOneWorldInTheEnd) {
-    const std::uint64_t only = number_from("DDLAUNCH_SIM_SEED", 0);
-    const std::uint64_t first = only != 0 ? only : number_from("DDLAUNCH_SIM_FIRST", 1);
-    const std::uint64_t count = only != 0 ? 1 : number_from("DDLAUNCH_SIM_SEEDS", kSeeds);
+    const auto [first, count] = chosen_seeds();
     int failures = 0;
     for (std::uint64_t seed = first; seed < first + count && failures < 5; ++seed) {
         History history(seed);
