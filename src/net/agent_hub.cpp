@@ -40,6 +40,7 @@ struct AgentHub::Impl {
         std::string bytes;
         std::unique_ptr<Timer> limit;
         std::unique_ptr<wire::Handshake> handshake;
+        PeerId peer{};  // if it is an agent's: of two sessions of one agent, the coordinator keeps the later
     };
     struct Session {
         std::shared_ptr<Connection> connection;
@@ -105,7 +106,7 @@ AgentHub::Impl::~Impl() {
 void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
     const std::uint64_t id = ++last_newcomer;
     auto connection = Connection::open(loop, std::move(fd), kMaxUnsentBytes);
-    newcomers.emplace(id, Newcomer{connection, address, {}, nullptr, nullptr});
+    newcomers.emplace(id, Newcomer{connection, address, {}, nullptr, nullptr, PeerId{++last_peer}});
     connection->start({.received = [this, id](std::string_view bytes) { sniff(id, bytes); },
                        .closed =
                            [this, id](const std::string&) {
@@ -264,7 +265,7 @@ void AgentHub::Impl::hand_over(const std::vector<std::uint64_t>& ids) {
 }
 
 void AgentHub::Impl::begin_session(Newcomer newcomer, std::string_view first_bytes) {
-    const PeerId peer{++last_peer};
+    const PeerId peer = newcomer.peer;
     auto session = std::make_shared<Session>();
     session->connection = newcomer.connection;
     session->limit = std::make_unique<Timer>(loop);

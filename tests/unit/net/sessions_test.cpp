@@ -102,6 +102,15 @@ TEST_F(Hub, PeersCountFromOneAndAreNeverReused) {
     EXPECT_EQ(third, PeerId{3});
 }
 
+TEST_F(Hub, PeersAreNumberedAsTheyConnectWhoeverSpeaksFirst) {
+    const auto slow = connect();
+    PeerId later{};
+    const auto fast = agent(later);
+    slow->send(magic());
+    ASSERT_TRUE(run_until(loop, [&] { return peers.size() == 2; }));
+    EXPECT_LT(peers.begin()->first, later);
+}
+
 TEST_F(Hub, ReceivesMessagesInOrderHoweverTheyAreCut) {
     const std::string bytes =
         magic() + wire::encode(notice("one")) + wire::encode(notice("two")) + wire::encode(notice("three"));
