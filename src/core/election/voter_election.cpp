@@ -333,7 +333,8 @@ void VoterElection::on_caller(PeerId caller, const wire::Message& message) {
 void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& request) {
     highest_term_seen_ = std::max(highest_term_seen_ + 1, request.term) - 1;  // a trial uses up no term
     // A new leader has no quorum until its first round is agreed on, and a request of its rival may come late.
-    if (is<Following>() && !std::get<Following>(state_).leader_has_quorum && request.term > leader_->term) {
+    if (is<Following>() && !std::get<Following>(state_).leader_has_quorum &&
+        request.term > std::max(leader_->term, ballot_.promised())) {
         emit(Abandon{"it has no quorum, and node " + request.candidate.name + " campaigns"});
         search(kHeadStart);
     }

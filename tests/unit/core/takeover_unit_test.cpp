@@ -232,6 +232,16 @@ TEST(Takeover, ANewLeaderIsNotLeftForTheRivalThatItHasBeaten) {
     EXPECT_THAT(voter.asked("n2", 2, true), Contains("abandon"));
 }
 
+TEST(Takeover, NorIsAnInterimLeaderThatHasThisNodesVote) {
+    Voter voter("n4");
+    voter.step(LeaderLost{true});
+    voter.step(wire::Welcome{"job", 1, contact("n9"), false, true});
+    voter.step(LeaderSaid{wire::Lease{3, seconds(0)}});
+    EXPECT_THAT(voter.step(LeaderSaid{wire::VoteRequest{"job", 1, false, {0, 1}, contact("n9"), "n4"}}),
+                ElementsAre("to leader: vote 1"));
+    EXPECT_THAT(voter.asked("n2", 1, true), Not(Contains("abandon")));
+}
+
 TEST(Takeover, ALeaderThatHasJustOpenedARoundHasItsQuorumAgain) {
     Voter voter("n4");
     voter.step(LeaderSaid{wire::Lease{3, seconds(0)}});
