@@ -38,7 +38,7 @@ std::optional<wire::Death> Succession::on_welcome(const Job& job, PeerId id) {
     if (peer.survivor_of < 0 || former_.may_be_alive || former_.excused || std::exchange(loss_counted_, true)) {
         return std::nullopt;
     }
-    return loss(job);
+    return loss(job, peer.hello->config);
 }
 
 std::optional<wire::Death> Succession::on_complete(const Job& job) {
@@ -53,25 +53,27 @@ std::optional<wire::Death> Succession::on_complete(const Job& job) {
     return is_here || survivors == 0 ? std::nullopt : std::optional(loss(job));
 }
 
-void Succession::announce_loss(Job& job, wire::Notice notice) {
+void Succession::announce_loss(Job& job, wire::Notice notice, Generation ended) {
     job.notify_all(notice);
-    loss_notice_ = std::move(notice);
+    announced_ = {std::move(notice), ended};
     for (const auto& [id, peer] : job.roster) {
         if (peer.hello) {
-            here_since_loss_.insert(peer.node().incarnation);
+            announced_->here_since.insert(peer.node().incarnation);
         }
     }
 }
 
 void Succession::repeat_loss(Job& job, PeerId id) {
     const wire::Hello& hello = *job.roster.at(id).hello;
-    if (loss_notice_ && here_since_loss_.insert(hello.node.incarnation).second && hello.knows_a_round()) {
-        job.send(id, *loss_notice_);
+    if (announced_ && announced_->here_since.insert(hello.node.incarnation).second &&
+        std::max(hello.last, hello.latest()) >= announced_->ended) {
+        job.send(id, announced_->notice);
     }
 }
 
-wire::Death Succession::loss(const Job& job) const {
-    std::string node = job.settings.local_name;  // a host that was started again
+// `told`: the last round as a survivor knows it. Without voters only a host that was started again takes over.
+wire::Death Succession::loss(const Job& job, const wire::RoundConfig& told) const {
+    std::string node = told.voters.empty() ? job.settings.local_name : told.voters.front().name;
     if (!rounds().empty()) {
         node = rounds().front().voters.empty() ? "(unknown)" : rounds().front().voters.front().name;
     }

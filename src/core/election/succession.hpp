@@ -34,9 +34,9 @@ public:
     // One of the two returns the loss of the former coordinator's node, once, if it counts as a failure.
     [[nodiscard]] std::optional<wire::Death> on_welcome(const Job& job, PeerId id);
     [[nodiscard]] std::optional<wire::Death> on_complete(const Job& job);
-    // The restart for that loss is announced before all nodes have found this coordinator: the others hear of it when
-    // they come, once each. This node's own agent may be among them.
-    void announce_loss(Job& job, wire::Notice notice);
+    // The restart for that loss is announced before all nodes have found this coordinator: the others that know the
+    // round which it has `ended` hear of it when they come, once each. This node's own agent may be among them.
+    void announce_loss(Job& job, wire::Notice notice, Generation ended);
     void repeat_loss(Job& job, PeerId id);
 
     void note_return(const wire::Hello& hello);
@@ -55,19 +55,23 @@ public:
 private:
     using Incarnations = std::set<std::string>;
     enum class Seen : std::uint8_t { kNot, kAsSpare, kAsSurvivor };
+    struct AnnouncedLoss {
+        wire::Notice notice;
+        Generation ended;
+        Incarnations here_since{};
+    };
 
     [[nodiscard]] bool survivors_missing(const Job& job, const RoundHistory& history) const;
     [[nodiscard]] bool may_run_elsewhere(const RoundHistory& history, std::size_t survivors,
                                          const std::function<Seen(const std::string& voter)>& seen) const;
-    [[nodiscard]] wire::Death loss(const Job& job) const;
+    [[nodiscard]] wire::Death loss(const Job& job, const wire::RoundConfig& told = {}) const;
 
     Predecessor former_;
     int expected_ = 0;  // survivors
     Incarnations returned_survivors_;
     Incarnations ended_voters_;
     bool loss_counted_ = false;
-    std::optional<wire::Notice> loss_notice_;
-    Incarnations here_since_loss_;
+    std::optional<AnnouncedLoss> announced_;
 };
 
 }  // namespace ddl::core

@@ -618,7 +618,7 @@ void Coordinator::count_loss(const std::optional<wire::Death>& loss) {
     if (loss) {
         RestartPolicy::Decision decision = judge_deaths(policy_, {*loss}, Duration::zero(), job_.now);
         decision.over ? end_job(std::move(*decision.over))
-                      : mandate_->succession().announce_loss(job_, notice_of(decision));
+                      : mandate_->succession().announce_loss(job_, notice_of(decision), history_.last_run());
     }
 }
 

@@ -513,7 +513,7 @@ TEST(Coordinator, GoesOnWithTheNumbersThatSurvivorsKnow) {
 }
 
 TEST(Coordinator, TellsEachSurvivorOnceOfTheRestartForTheLostCoordinator) {
-    C coordinator(for_nodes(2, 4));
+    C coordinator(for_nodes(2, 5));
     const auto greet = [&coordinator](int peer, const wire::Hello& hello) {
         coordinator.arrive(peer);
         coordinator.say(peer, hello);
@@ -525,11 +525,23 @@ TEST(Coordinator, TellsEachSurvivorOnceOfTheRestartForTheLostCoordinator) {
     EXPECT_THAT(notice.text, HasSubstr("it had the coordinator"));
     EXPECT_EQ(greet(2, survivor(coordinator, 2, 6, 2, 0)), 1);
     EXPECT_EQ(coordinator.sent<wire::Notice>(2), notice);
-    EXPECT_EQ(greet(3, coordinator.hello(3)), 0);  // it was not in the job then
+    EXPECT_EQ(greet(3, coordinator.hello(3)), 0);               // it was not in the job then
+    EXPECT_EQ(greet(4, survivor(coordinator, 4, 5, 3, 0)), 0);  // nor in that round
     for (const int peer : {1, 2, 3}) {
         coordinator.gone(peer);
         EXPECT_EQ(greet(peer, survivor(coordinator, peer, 6, peer, 1)), 0) << peer;
     }
+}
+
+TEST(Coordinator, NamesAsLostWhoHasOpenedTheSurvivorsRound) {
+    C coordinator(for_nodes(2, 3));
+    coordinator.join(0);
+    wire::Hello hello = survivor(coordinator, 1, 6, 1, 0);
+    hello.config.generation = hello.last;
+    hello.config.voters = {{"n7", "process of n7", "10.0.0.8", 1000}};
+    coordinator.arrive(1);
+    coordinator.say(1, hello);
+    EXPECT_THAT(coordinator.sent<wire::Notice>(1).text, HasSubstr("node n7 was lost"));
 }
 
 TEST(Coordinator, NumbersALaterRoundAboveALateSurvivorsLast) {
