@@ -18,10 +18,11 @@ RESTARTS = 5
 LIMIT_SECONDS = 300
 METHOD = f"""{WORKERS} workers import PyTorch. In the other cases they also form a Gloo group and train one step. The
 times run from the launch, or from a `kill -9` of one worker, until the last worker is done. Memory is the PSS of all
-the job's processes while the workers sleep. The launchers take turns, with warm caches. Each runs {JOBS} jobs for
-Import and DDP, and one for each framework. A preloaded job is restarted {RESTARTS} times, the others once. DeepSpeed
-has `DS_ACCELERATOR=cpu`. Megatron-core has the two lists of [Preloading](PRELOAD.md#megatron-core), and no CUDA toolkit
-in sight."""
+the job's processes while the workers sleep. The launchers take turns, with warm caches."""
+NOTES = [f"Each launcher runs {JOBS} jobs for Import and DDP, and one for each framework. "
+         f"A preloaded job is restarted {RESTARTS} times, the others once.",
+         "DeepSpeed has `DS_ACCELERATOR=cpu`. "
+         "Megatron-core has the two lists of [Preloading](PRELOAD.md#megatron-core), and no CUDA toolkit in sight."]
 SCRIPT = """
 import os, time
 import torch
@@ -159,7 +160,7 @@ def main():
                               at_least=goal))
             if case.name == "DDP":
                 charts.append(chart(f"{figure.capitalize()} of {WORKERS} DDP workers", unit, samples))
-    finish("Preloading PyTorch", METHOD, rows, charts)
+    finish("Preloading PyTorch", METHOD, rows, charts, NOTES)
 
 
 if __name__ == "__main__":
