@@ -38,7 +38,7 @@ std::vector<ElectionEffect> VoterElection::step(const ElectionEvent& event, Inst
     } else if (const auto* caller = std::get_if<CallerSaid>(&event)) {
         on_caller(caller->caller, caller->message);
     } else if (const auto* gone = std::get_if<CallerGone>(&event)) {
-        seekers_.erase(gone->caller);
+        on_caller_gone(gone->caller);
     } else if (const auto* up = std::get_if<CallUp>(&event)) {
         on_call_up(up->incarnation);
     } else if (const auto* said = std::get_if<CallSaid>(&event)) {
@@ -356,6 +356,15 @@ void VoterElection::on_caller(PeerId caller, const wire::Message& message) {
     }
 }
 
+// A dead candidate's request may be read after the end of the call to it. The end of its own connection comes later.
+void VoterElection::on_caller_gone(PeerId caller) {
+    seekers_.erase(caller);
+    const auto* state = std::get_if<Searching>(&state_);
+    if (state != nullptr && state->candidate == caller && !leader_) {
+        campaign_.bring_forward(ballot_, std::max(now_, promise_until_));
+    }
+}
+
 void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& request) {
     highest_term_seen_ = std::max(highest_term_seen_ + 1, request.term) - 1;  // a trial uses up no term
     if (const std::optional<std::string> reason = reason_to_leave_leader(request)) {
@@ -373,6 +382,7 @@ void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& requ
     const wire::Vote vote = vote_on(request);
     emit(Reply{caller, vote});
     if (vote.granted && !request.trial) {
+        searching().candidate = caller;
         campaign_.plan(ballot_, now_ + kHeadStart);
     } else if (request.last < ballot_.latest() && campaign_.may_stand(ballot_) && !campaign_.current()) {
         stand();  // this node knows of a later round: it is the better candidate

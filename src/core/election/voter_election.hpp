@@ -57,6 +57,7 @@ private:
         std::optional<Instant> stuck_at{};               // by then every voter that is left has noticed the loss
         std::optional<Instant> host_at{};                // the endpoint's host has found nobody, and leads again
         std::map<PeerId, wire::VoteRequest> requests{};  // that wait for the end of the promise
+        std::optional<PeerId> candidate{};               // the caller that has this node's vote
     };
     struct Leading {
         std::optional<Instant> announce_at{};
@@ -70,6 +71,7 @@ private:
     void on_retire(const wire::Retire& retire);
     void on_leader_lost(bool ended);
     void on_caller(PeerId caller, const wire::Message& message);
+    void on_caller_gone(PeerId caller);
     void on_vote_request(PeerId caller, const wire::VoteRequest& request);
     void on_call_up(const std::string& call);
     void on_call_said(const CallSaid& said);

@@ -365,6 +365,17 @@ TEST(Takeover, WhoWasVotedForAndDiesIsNotWaitedFor) {
     EXPECT_EQ(voter.next_deadline(), voter.now() + milliseconds(100)) << "nothing new";
 }
 
+TEST(Takeover, ACandidateWhoseRequestIsReadAfterItsDeathIsNotWaitedFor) {
+    Voter voter("n2");
+    voter.step(LeaderLost{true});
+    voter.step(CallDown{"n1", true});
+    voter.asked("n1", 2);
+    voter.step(CallerGone{PeerId{99}});
+    EXPECT_EQ(voter.next_deadline(), voter.now() + milliseconds(1150)) << "that was another caller";
+    voter.step(CallerGone{kCaller});
+    EXPECT_EQ(voter.next_deadline(), voter.now() + milliseconds(150));
+}
+
 TEST(Takeover, WhoWasElectedAndDiesAtOnceIsNotWaitedFor) {
     Voter voter("n2");
     voter.step(LeaderLost{true});
