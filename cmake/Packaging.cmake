@@ -27,7 +27,7 @@ install(DIRECTORY docs DESTINATION share/doc/ddlaunch COMPONENT launcher)
 if(DDLAUNCH_PORTABLE)
   install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/lib/ DESTINATION lib/ddlaunch COMPONENT launcher)
   install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/licenses DESTINATION share/doc/ddlaunch COMPONENT launcher)
-  foreach(module etcd crypto topology yaml)
+  foreach(module etcd topology yaml)
     set_target_properties(ddlaunch_${module} PROPERTIES INSTALL_RPATH $ORIGIN BUILD_WITH_INSTALL_RPATH ON)
     # RPATH, not RUNPATH: a job's LD_LIBRARY_PATH must not mix other versions in.
     target_link_options(ddlaunch_${module} PRIVATE LINKER:--disable-new-dtags,--no-undefined,--gc-sections)

@@ -1,13 +1,14 @@
 # What the worker library needs of the launcher's layers. It is compiled once, for both.
 file(GLOB_RECURSE common_sources CONFIGURE_DEPENDS core/store/*.cpp wire/tcpstore_*.cpp)
 foreach(name base/concat base/host_text base/node_list base/slurm_step base/text base/unicode
-             net/address net/send_queue net/silence net/socket net/store_server
+             net/address net/send_queue net/silence net/socket net/store_server net/tls
              os/clock os/shared_memory os/unix_socket
              wire/byte_queue wire/error_report wire/first_bytes wire/http_store wire/worker_message)
   list(APPEND common_sources ${CMAKE_CURRENT_SOURCE_DIR}/${name}.cpp)
 endforeach()
 add_library(ddl_common STATIC ${common_sources})
 ddl_product_code(ddl_common)
+target_link_libraries(ddl_common PUBLIC ${CMAKE_DL_LIBS})
 set(store_request_sources
   core/store/kv_table.cpp core/store/store_session.cpp net/send_queue.cpp net/store_server.cpp
   wire/byte_queue.cpp wire/tcpstore_opcodes.cpp wire/tcpstore_requests.cpp)

@@ -29,7 +29,7 @@ SOURCES = ["CMakeLists.txt", "LICENSE", "README.md", "cmake/**/*", "docs/**/*", 
            "src/**/*"]
 DEBIAN_PACKAGES = {
     "span": "g++", "CLI/CLI.hpp": "libcli11-dev", "asio.hpp": "libasio-dev", "nlohmann/json.hpp": "nlohmann-json3-dev",
-    "spdlog/spdlog.h": "libspdlog-dev", "curl/curl.h": "libcurl4-openssl-dev", "openssl/hmac.h": "libssl-dev",
+    "spdlog/spdlog.h": "libspdlog-dev", "curl/curl.h": "libcurl4-openssl-dev",
     "hwloc.h": "libhwloc-dev", "yaml-cpp/yaml.h": "libyaml-cpp-dev",
 }
 # What environment modules and conda set for the host's compiler would tie the packages to this host.

@@ -24,7 +24,7 @@ ENVIRONMENTS = {
     # The newest libstdc++ that manylinux_2_28 lets a wheel expect.
     "runtime": ["libstdcxx-ng 7.*"],
 }
-BUNDLED = ["libcurl.so.4", "libcrypto.so.3", "libhwloc.so.15"]
+BUNDLED = ["libcurl.so.4", "libssl.so.3", "libhwloc.so.15"]
 ON_EVERY_HOST = re.compile(r"ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so\.\d")
 
 

@@ -40,6 +40,7 @@ std::string help_text() {
         "  ddlaunch replace-torchrun      makes torchrun of this Python environment start ddlaunch, until --undo\n"
         "  ddlaunch test [flags]          checks the nodes with workers of its own\n"
         "  ddlaunch status [ENDPOINT]     shows a running job; stop, drain NODE and resize N steer it\n"
+        "  ddlaunch token                 makes a secret that protects all your later jobs\n"
         "  ddlaunch env                   describes this machine, for a bug report\n"
         "  ddlaunch store --port N        a store for PyTorch's TCPStore clients, nothing else\n"
         "  ddlaunch timeline EVENTS...    draws what --events has written\n"

@@ -146,6 +146,19 @@ Result<Command> parse_timeline(const std::vector<std::string>& words) {
     return wish;
 }
 
+Result<Command> parse_token(const std::vector<std::string>& words) {
+    plan::MakeToken wish;
+    CLI::App app("Makes a token: a secret that keeps others out of your jobs and encrypts their traffic.",
+                 "ddlaunch token");
+    app.add_option("--output", wish.output, "a file for --token-file [~/.config/ddlaunch/token, which all jobs use]")
+        ->type_name("FILE");
+    app.add_flag("--force", wish.force, "replace a token that is there; running jobs keep the old one");
+    if (std::optional<Result<Command>> other = read_by(app, words, "token")) {
+        return std::move(*other);
+    }
+    return wish;
+}
+
 Result<Command> parse_env(const std::vector<std::string>& words) {
     CLI::App app("Prints what a bug report should say about this machine. Passwords and tokens are left out.",
                  "ddlaunch env");
@@ -196,7 +209,7 @@ Result<Command> parse_test(const std::vector<std::string>& words, const std::vec
     requested.set(plan::Flag::kModule, {"0", "ddlaunch test", true});
     requested.set(plan::Flag::kRunPath, {"0", "ddlaunch test", true});
     requested.set(plan::Flag::kNoPython, {"1", "ddlaunch test", true});
-    for (const std::string_view name : kStoreTlsVariables) {  // its workers speak no TLS
+    for (const std::string_view name : kStoreTlsVariables) {  // they would leave the store to rank 0
         requested.inherited.push_back({std::string(name), "", "ddlaunch test"});
     }
     requested.program = {std::string(plan::kOwnProgram), std::string(kSelfTestWorker)};
@@ -245,7 +258,8 @@ Result<Command> parse_ask_job(const std::vector<std::string>& words) {
                    "HOST:PORT, or the id of a job here [the job on this machine]")
         ->check(not_empty);
     app.add_option("--rdzv-id,--rdzv_id", wish.job_id, "only the job with this id")->type_name("ID")->check(not_empty);
-    app.add_option("--token-file", wish.token_file, "the job's token [DDLAUNCH_TOKEN]")->type_name("FILE");
+    app.add_option("--token-file", wish.token_file, "the job's token [DDLAUNCH_TOKEN, else that of ddlaunch token]")
+        ->type_name("FILE");
     if (std::optional<Result<Command>> other = read_by(app, {words.begin() + 1, words.end()}, verb)) {
         return std::move(*other);
     }
@@ -302,6 +316,9 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
     }
     if (!words.empty() && words.front() == "timeline" && is_no_program(words.front(), environment)) {
         return parse_timeline({words.begin() + 1, words.end()});
+    }
+    if (!words.empty() && words.front() == "token" && is_no_program(words.front(), environment)) {
+        return parse_token({words.begin() + 1, words.end()});
     }
     if (!words.empty() && words.front() == "replace-torchrun" && is_no_program(words.front(), environment)) {
         return parse_replace_torchrun({words.begin() + 1, words.end()});

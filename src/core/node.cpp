@@ -64,6 +64,10 @@ std::optional<Overview> Node::overview() const {
     return coordinator_ ? std::optional(coordinator_->overview()) : std::nullopt;
 }
 
+std::optional<PeerId> Node::member_at(const std::string& address) const {
+    return coordinator_ ? coordinator_->member_at(address) : std::nullopt;
+}
+
 // ---- what comes in ----------------------------------------------------------------------------------------------
 
 void Node::route(const NodeEvent& event) {

@@ -49,7 +49,11 @@ public:
     [[nodiscard]] bool coordinates() const {
         return coordinator_ != nullptr;
     }
-    [[nodiscard]] std::optional<Overview> overview() const;  // if it coordinates
+    [[nodiscard]] std::optional<Overview> overview() const;                           // if it coordinates
+    [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // likewise
+    [[nodiscard]] Users job_users() const {
+        return agent_.job_users();
+    }
     [[nodiscard]] std::optional<int> resized_to() const {
         return resized_to_;
     }

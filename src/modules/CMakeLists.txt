@@ -23,13 +23,6 @@ else()
   message(STATUS "libcurl's headers are missing (package libcurl4-openssl-dev): building without rendezvous by etcd")
 endif()
 
-find_package(OpenSSL QUIET COMPONENTS Crypto)
-if(OPENSSL_FOUND)
-  ddl_module(ddlaunch_crypto ddlaunch-crypto crypto.cpp OpenSSL::Crypto)
-else()
-  message(STATUS "OpenSSL's headers are missing (package libssl-dev): building without tokens between agents")
-endif()
-
 find_path(HWLOC_INCLUDE_DIR hwloc.h)
 find_library(HWLOC_LIBRARY hwloc)
 mark_as_advanced(HWLOC_INCLUDE_DIR HWLOC_LIBRARY)

@@ -20,8 +20,12 @@ namespace {
 
 constexpr std::size_t kMaxUnsentBytes = 16U << 20U;  // per session
 constexpr int kRanksPerAddress = 64;                 // scales the limit of silent connections
-constexpr std::size_t kMostUnproven = 512;           // connections of all addresses, where agents prove themselves
 constexpr int kMaxAgentsWithSentinels = 256;         // each takes a second descriptor and a second handshake
+
+constexpr std::size_t kMaxStrangers = 512;
+constexpr std::size_t kConnectionsPerAgent = 3;          // its session, its sentinel, and a call in an election
+constexpr std::size_t kMaxStrangersBytes = 32U << 20U;   // the largest status has half of that
+constexpr std::size_t kBytesPerConnection = 16U << 10U;  // of a handshake and a hello
 
 // What an agent hears that proves nothing.
 std::string missing_proof(char kind) {
@@ -53,7 +57,7 @@ struct AgentHub::Impl {
     HubSessions sessions;
     bool with_sentinels = true;
     SilentConnections silent{silent_limit(kRanksPerAddress)};
-    std::size_t most_unproven = kMostUnproven;
+    std::shared_ptr<Strangers> strangers = std::make_shared<Strangers>();
     Refusals refusals;
     std::uint64_t last_newcomer = 0;
     std::uint32_t last_peer = 0;
@@ -79,7 +83,6 @@ struct AgentHub::Impl {
     void limit_time(std::uint64_t id);
     void begin_proof(std::uint64_t id);
     void prove(std::uint64_t id, std::string_view bytes);
-    Newcomer send_away(std::uint64_t id, std::string last_words);
     void refuse(std::uint64_t id, std::string last_words, const std::string& fault);
 };
 
@@ -98,11 +101,9 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
                            [this, id](const std::string&) {
                                forget(id);
                            }});
+    connection->count_among(strangers, address);
     silent.add(address, id);
     drop_silent(address);
-    if (credentials != nullptr && newcomers.size() > most_unproven) {
-        forget(newcomers.begin()->first);
-    }
 }
 
 void AgentHub::Impl::drop_silent(const std::string& address) {
@@ -154,13 +155,11 @@ void AgentHub::Impl::sniff(std::uint64_t id, std::string_view bytes) {
             break;
         case wire::FirstBytes::kStore:
         case wire::FirstBytes::kHttpStore:  // static: the workers' store is at this port
+        case wire::FirstBytes::kTls:
             hand_over({id});
             break;
         case wire::FirstBytes::kOldStore:
             hand_over(store_clients_of(std::string(newcomer.address)));  // which may be dropped meanwhile
-            break;
-        case wire::FirstBytes::kTls:
-            send_away(id, std::string(wire::kNoTlsHere));
             break;
         case wire::FirstBytes::kUnknown:
             forget(id);
@@ -192,6 +191,10 @@ void AgentHub::Impl::begin_proof(std::uint64_t id) {
 void AgentHub::Impl::prove(std::uint64_t id, std::string_view bytes) {
     Newcomer& newcomer = newcomers.at(id);
     wire::HandshakeStep step = newcomer.handshake->receive(bytes);
+    if (step.end == wire::HandshakeEnd::kUnencrypted) {
+        step.reply += wire::encode(wire::Refused{
+            "the job encrypts its traffic, but this node's release does not; run the same ddlaunch release on both"});
+    }
     if (step.end && *step.end != wire::HandshakeEnd::kProven) {
         refuse(id, std::move(step.reply), newcomer.handshake->explain(*step.end));
         return;
@@ -199,21 +202,18 @@ void AgentHub::Impl::prove(std::uint64_t id, std::string_view bytes) {
     newcomer.connection->send(std::move(step.reply));
     if (step.end) {
         const Newcomer agent = std::move(newcomers.extract(id).mapped());
+        agent.connection->encrypt_with(agent.handshake->take_cipher());
+        agent.connection->trust();
         const std::string first_bytes = agent.handshake->rest();
         sessions.begin(agent.peer, agent.connection, agent.address, first_bytes);
     }
 }
 
-AgentHub::Impl::Newcomer AgentHub::Impl::send_away(std::uint64_t id, std::string last_words) {
-    Newcomer refused = std::move(newcomers.extract(id).mapped());
-    refused.connection->send(std::move(last_words));
-    refused.connection->close_when_sent();
-    return refused;
-}
-
 // Of no concern to anybody but the people at both ends.
 void AgentHub::Impl::refuse(std::uint64_t id, std::string last_words, const std::string& fault) {
-    const Newcomer refused = send_away(id, std::move(last_words));
+    const Newcomer refused = std::move(newcomers.extract(id).mapped());
+    refused.connection->send(std::move(last_words));
+    refused.connection->close_when_sent();
     const auto line = refusals.count_agent(refused.address, listener->port(), fault);
     if (line && callbacks->warn) {
         const auto keep = callbacks;
@@ -269,12 +269,18 @@ Result<std::unique_ptr<AgentHub>> AgentHub::listen(Loop& loop, std::uint16_t por
 }
 
 AgentHub::AgentHub(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {
+    expect(0);
 }
 
 AgentHub::~AgentHub() = default;
 
-void AgentHub::expect(int agents) {
-    impl_->most_unproven = std::max(kMostUnproven, static_cast<std::size_t>(agents));
+void AgentHub::expect(int agents, int store_clients) {
+    const std::size_t descriptors = descriptor_limit();
+    const std::size_t of_job =
+        kConnectionsPerAgent * static_cast<std::size_t>(agents) + static_cast<std::size_t>(store_clients);
+    const std::size_t connections =
+        std::max(std::min(kMaxStrangers, descriptors / 4), std::min(of_job, descriptors / 2));
+    impl_->strangers->set_limits(connections, kMaxStrangersBytes + kBytesPerConnection * connections);
     impl_->with_sentinels = agents <= kMaxAgentsWithSentinels;
 }
 

@@ -172,6 +172,7 @@ void AgentLink::Impl::prove(std::string_view bytes) {
         proof_limit.cancel();
         const auto done = std::move(handshake);
         const auto session = connection;
+        session->encrypt_with(done->take_cipher());
         open();
         if (!still.expired() && session == connection) {
             read(done->rest());
@@ -179,7 +180,7 @@ void AgentLink::Impl::prove(std::string_view bytes) {
         return;
     }
     const std::string why = "the agent at " + target_text() + " " + handshake->explain(*step.end);
-    const bool other_job = *step.end == wire::HandshakeEnd::kOtherJob || *step.end == wire::HandshakeEnd::kWrongSecret;
+    const bool other_job = *step.end != wire::HandshakeEnd::kNoSecret;
     const auto keep = callbacks;
     unproven(why);
     if (!still.expired() && *step.end != wire::HandshakeEnd::kNoHandshake && keep->refused) {

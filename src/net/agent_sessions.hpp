@@ -4,6 +4,7 @@
 // bytes and turns the former into peers. AgentLink is an agent's side: it resolves and dials the endpoint again and
 // again until it is told to stop. Both only move messages; deciding is core's. Callbacks run on the loop's thread. With
 // credentials, a session counts as open, and anything is said on it, only after both ends have proved themselves.
+// Until a connection has a proof or has been welcomed, it counts among the port's Strangers.
 // A session ends with its connection, unless it was made resumable (net/resuming_link.hpp).
 #pragma once
 
@@ -44,7 +45,8 @@ public:
         Duration first_message_limit = std::chrono::seconds(10));
     ~AgentHub();
 
-    void expect(int agents);  // so many may prove themselves at the same time
+    // So many may connect at the same time, beside the few hundred connections that anybody may have.
+    void expect(int agents, int store_clients = 0);
 
     // From now on the session outlives a connection that fails: the peer may resume it, and is not gone until it is
     // dropped or closes in order. Only for a peer that has a ResumingLink.

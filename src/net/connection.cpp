@@ -89,16 +89,38 @@ void Connection::on_readable() {
             finish(!why_.empty() ? why_ : got == 0 ? "closed by the peer" : error_text(errno));
             return;
         }
-        if (end_ == End::kOpen) {
-            const auto callbacks = callbacks_;  // the owner may let go of us or replace them from within
-            callbacks->received({bytes.data(), static_cast<std::size_t>(got)});
-        }
+        on_bytes({bytes.data(), static_cast<std::size_t>(got)});
         const bool drained = static_cast<std::size_t>(got) < bytes.size();
         if (!stream_.is_open() || drained) {
             break;
         }
     }
     wait_readable();
+}
+
+void Connection::on_bytes(std::string_view bytes) {
+    if (strangers_) {
+        strangers_->charge(stranger_id_, bytes.size());
+    }
+    if (end_ != End::kOpen) {
+        return;
+    }
+    const auto callbacks = callbacks_;  // the owner may let go of us or replace them from within
+    if (!cipher_) {
+        callbacks->received(bytes);
+        return;
+    }
+    std::string text;
+    std::string reply;
+    const bool is_intact = cipher_->decrypt(bytes, text, reply);
+    queue(std::move(reply));
+    if (!text.empty()) {
+        callbacks->received(text);
+    }
+    if (!is_intact && end_ == End::kOpen) {
+        failed_ = true;  // by the network, since the peer has proved the key
+        give_up("received bytes that cannot be decrypted");
+    }
 }
 
 void Connection::finish(const std::string& why) {
@@ -115,7 +137,33 @@ void Connection::finish(const std::string& why) {
     }
 }
 
+void Connection::encrypt_with(std::unique_ptr<wire::Cipher> cipher) {
+    cipher_ = std::move(cipher);
+}
+
+void Connection::count_among(std::shared_ptr<Strangers> strangers, const std::string& address) {
+    strangers_ = std::move(strangers);
+    stranger_id_ = strangers_->add(address, [weak = weak_from_this()] {
+        if (const auto self = weak.lock()) {
+            self->give_up("too many connections or bytes from outside the job");
+        }
+    });
+}
+
+void Connection::trust() {
+    if (const auto strangers = std::exchange(strangers_, nullptr)) {
+        strangers->remove(stranger_id_);
+    }
+}
+
 void Connection::send(std::string bytes) {
+    queue(cipher_ ? cipher_->encrypt(bytes) : std::move(bytes));
+}
+
+void Connection::queue(std::string bytes) {
+    if (strangers_) {
+        strangers_->charge(stranger_id_, bytes.size());
+    }
     if (end_ != End::kOpen || !stream_.is_open() || bytes.empty()) {
         return;
     }
@@ -162,6 +210,7 @@ void Connection::give_up(std::string why) {
 }
 
 void Connection::close() {
+    trust();
     end_ = End::kClosed;
     linger_.cancel();
     asio::error_code ignored;
@@ -205,6 +254,7 @@ void Connection::shut_down_sending_if_done() {
 }
 
 os::Fd Connection::release() {
+    trust();
     end_ = End::kClosed;
     linger_.cancel();
     return os::Fd(stream_.is_open() ? stream_.release() : -1);

@@ -19,8 +19,10 @@
 #include "net/loop.hpp"
 #include "net/send_queue.hpp"
 #include "net/socket.hpp"
+#include "net/strangers.hpp"
 #include "net/timer.hpp"
 #include "os/fd.hpp"
+#include "wire/cipher.hpp"
 
 namespace ddl::net {
 
@@ -39,6 +41,11 @@ public:
     void start(ConnectionCallbacks callbacks);              // begins to read
     void replace_callbacks(ConnectionCallbacks callbacks);  // when it has turned out what the connection is
     void send(std::string bytes);
+    void encrypt_with(std::unique_ptr<wire::Cipher> cipher);  // from now on; null: it stays plain
+
+    // Counts it among them until it is trusted or closed. If they evict it, it ends as one that was lost.
+    void count_among(std::shared_ptr<Strangers> strangers, const std::string& address);
+    void trust();
 
     void close();  // at once; what is queued is lost
     void abort();  // the same, with a reset: the peer must not take it for an orderly end
@@ -70,6 +77,8 @@ private:
     void wait_readable();
     void wait_writable();
     void on_readable();
+    void on_bytes(std::string_view bytes);
+    void queue(std::string bytes);
     void on_writable();
     void give_up(std::string why);  // reported by the read side, so never from within a call of the owner
     void finish(const std::string& why);
@@ -79,6 +88,9 @@ private:
     asio::posix::stream_descriptor stream_;
     std::size_t queue_limit_;
     std::shared_ptr<const ConnectionCallbacks> callbacks_;
+    std::unique_ptr<wire::Cipher> cipher_;
+    std::shared_ptr<Strangers> strangers_;  // null: it is trusted
+    Strangers::Id stranger_id_ = 0;
     SendQueue queue_;
     bool reading_ = false;  // a read wait is queued
     bool writing_ = false;

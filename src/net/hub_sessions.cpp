@@ -4,6 +4,7 @@
 #include <chrono>
 #include <utility>
 
+#include "base/hex_digits.hpp"
 #include "net/token_credentials.hpp"
 #include "os/clock.hpp"
 
@@ -15,13 +16,7 @@ constexpr auto kSentinelLimit = std::chrono::seconds(2);
 
 std::string fresh_session_key() {
     constexpr std::size_t kKeyBytes = 16;
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    std::string key;
-    for (const char byte : fresh_nonce().substr(0, kKeyBytes)) {
-        const auto value = static_cast<unsigned char>(byte);
-        key += {kDigits[value >> 4U], kDigits[value & 15U]};
-    }
-    return key;
+    return hex_digits(fresh_nonce().substr(0, kKeyBytes));
 }
 
 }  // namespace
@@ -119,6 +114,7 @@ void HubSessions::on_resume(PeerId stand_in, const wire::Resume& resume) {
         return;
     }
     const PeerId peer = (*known)->second;
+    connection->trust();
     if (resume.sentinel) {
         attach_sentinel(peer, *sessions_.at(peer), std::move(connection));
     } else {
@@ -166,6 +162,7 @@ void HubSessions::make_resumable(PeerId peer, bool with_sentinel) {
         return;
     }
     Session& session = *found->second;
+    session.connection->trust();
     session.key = fresh_session_key();
     session.awaits_sentinel_until = with_sentinel ? os::now() + kSentinelLimit : Instant{};
     by_key_[session.key] = peer;

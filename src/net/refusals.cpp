@@ -8,6 +8,11 @@ std::optional<std::string> Refusals::count(const std::string& address, std::uint
         "which is no address of this round's nodes; if a worker connects from there, add --store-allow=" + address);
 }
 
+std::optional<std::string> Refusals::count_client(const std::string& address, std::uint16_t port,
+                                                  const std::string& why) {
+    return count(address, "store at port " + std::to_string(port) + ": ", why);
+}
+
 std::optional<std::string> Refusals::count_agent(const std::string& address, std::uint16_t port,
                                                  const std::string& fault) {
     return count(address, "port " + std::to_string(port) + " of this agent: ", "whose agent " + fault);

@@ -19,6 +19,9 @@ class Refusals {
 public:
     // Counts one; the line to say about it, if it is time for one.
     [[nodiscard]] std::optional<std::string> count(const std::string& address, std::uint16_t port);
+    // `why`: "because the job belongs to …".
+    [[nodiscard]] std::optional<std::string> count_client(const std::string& address, std::uint16_t port,
+                                                          const std::string& why);
     // `fault`: "has another token; …".
     [[nodiscard]] std::optional<std::string> count_agent(const std::string& address, std::uint16_t port,
                                                          const std::string& fault);

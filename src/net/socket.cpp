@@ -2,6 +2,7 @@
 
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <sys/resource.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -84,8 +85,17 @@ std::string own_address(int fd) {
     return own_end(fd).address;
 }
 
+SocketEnd peer_end(int fd) {
+    return end_by(::getpeername, fd);
+}
+
 std::string peer_address(int fd) {
-    return end_by(::getpeername, fd).address;
+    return peer_end(fd).address;
+}
+
+std::size_t descriptor_limit() {
+    rlimit limit{};
+    return ::getrlimit(RLIMIT_NOFILE, &limit) == 0 ? limit.rlim_cur : SIZE_MAX;
 }
 
 os::Fd accept_next(int listener, SocketEnd& peer) {

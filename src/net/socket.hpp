@@ -8,6 +8,7 @@
 
 #include <chrono>
 #include <compare>
+#include <cstddef>
 #include <cstdint>
 #include <string>
 
@@ -36,8 +37,11 @@ struct SocketEnd {
 };
 
 [[nodiscard]] SocketEnd own_end(int fd);
+[[nodiscard]] SocketEnd peer_end(int fd);
 [[nodiscard]] std::string own_address(int fd);
 [[nodiscard]] std::string peer_address(int fd);
+
+[[nodiscard]] std::size_t descriptor_limit();  // of this process
 
 // The next connection that waits. EAGAIN: none for now; after any other error pause for kAcceptPause.
 [[nodiscard]] os::Fd accept_next(int listener, SocketEnd& peer);

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -29,7 +30,11 @@ class Listener;
 struct AllowList {
     bool any = false;
     std::vector<std::string> networks;
+    bool limits_others = false;  // with `any`: few clients from other addresses are served, and only a small store
 };
+
+// Why a client is refused, as in "because the job belongs to …"; empty: it is not.
+using ClientVerdict = std::function<void(const std::string& objection)>;
 
 struct StoreOptions {
     Reach reach = Reach::kLoopback;
@@ -38,6 +43,10 @@ struct StoreOptions {
     std::function<std::size_t()> memory_limit{};          // core::KvLimits::machine
     Duration handshake_limit = std::chrono::seconds(10);  // for clients that only `any` lets in, from their first byte
     std::function<void(std::string)> warn;  // one line per refused address (address, count, flag to set), …
+    // Optional, for clients from the listed networks, which wait meanwhile. It may answer from within the call.
+    std::function<void(const SocketEnd& client, const SocketEnd& server, ClientVerdict)> check_client{};
+    std::string tls_key{};  // as in StoreServerOptions
+    bool requires_tls = false;
 };
 
 class StorePort {
@@ -53,7 +62,10 @@ public:
     }
 
     // Starts to accept. `ranks_per_address` scales the limit of silent connections.
-    [[nodiscard]] Result<void> serve(const AllowList& allow, int ranks_per_address);
+    [[nodiscard]] Result<void> serve(const AllowList& list, int ranks_per_address);
+
+    // Changes who may connect, and keeps keys and connections.
+    [[nodiscard]] Result<void> allow(const AllowList& list);
 
     // Closes every connection and forgets every key; then refuses all until the next serve().
     void reset();
@@ -70,13 +82,16 @@ private:
 
     StorePort(Loop& loop, StoreOptions options);
     void admit(os::Fd fd, const std::string& address, std::string_view first_bytes);
+    void admit_member(os::Fd fd, const std::string& address, std::string_view first_bytes);
+    void admit_other(os::Fd fd, const std::string& address, std::string_view first_bytes);
+    void warn(const std::optional<std::string>& line) const;
     [[nodiscard]] bool start_server();
     void tell_once(const std::string& line);
 
     Loop& loop_;
     StoreOptions options_;
     std::unique_ptr<Listener> listener_;  // null: the port is shared
-    std::unique_ptr<Service> service_;    // null: not serving
+    std::shared_ptr<Service> service_;    // null: not serving
     Refusals refusals_;
     std::set<std::string> told_;
 };

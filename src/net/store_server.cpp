@@ -10,6 +10,7 @@
 #include <span>
 
 #include "base/prefetch.hpp"
+#include "net/tls.hpp"
 #include "os/clock.hpp"
 
 namespace ddl::net {
@@ -53,27 +54,33 @@ StoreServer::StoreServer(StoreServerOptions options, os::Fd epoll, os::Fd timer)
       silent_(options_.silent_per_address) {
 }
 
-void StoreServer::adopt(os::Fd fd, const SocketEnd& peer, std::string_view first_bytes,
-                        std::optional<Duration> handshake_limit) {
+StoreServer::Id StoreServer::hold(os::Fd fd, const SocketEnd& peer, ClientLimits limits) {
     run_length_ = 0;  // more may be about to connect, which only the owner sees
     const Id id{++last_id_};
-    if (!change_watch(epoll_, EPOLL_CTL_ADD, fd, id, kNextRequest)) {
+    clients_.emplace(id, Client{std::move(fd), peer, limits, kNextRequest});
+    sessions_.opened(id, peer.address, os::now());
+    return id;
+}
+
+void StoreServer::admit(Id id, std::string_view first_bytes) {
+    Client& client = clients_.at(id);
+    if (!change_watch(epoll_, EPOLL_CTL_ADD, client.fd, id, kNextRequest)) {
+        close(id);
         return;
     }
-    Client& client = clients_.emplace(id, Client{std::move(fd), peer, handshake_limit, kNextRequest}).first->second;
-    sessions_.opened(id, peer.address, os::now());
     if (!first_bytes.empty()) {
         note_speech(id, client);
         received(id, client, first_bytes);
         flush_answered();
         return;
     }
-    silent_.add(peer.address, number(id));
+    const std::string address = client.peer.address;
+    silent_.add(address, number(id));
     const auto has_input = [this](std::uint64_t other) {
         char byte = 0;
         return ::recv(clients_.at(Id{other}).fd.get(), &byte, 1, MSG_PEEK | MSG_DONTWAIT) > 0;
     };
-    while (const auto oldest = silent_.excess(peer.address, has_input)) {
+    while (const auto oldest = silent_.excess(address, has_input)) {
         close(Id{*oldest});
     }
 }
@@ -186,6 +193,7 @@ void StoreServer::flush_answered() {
 void StoreServer::on_writable(Id id) {
     flush(id);
     if (const Client* client = find(id); client != nullptr && client->unsent.empty() && sessions_.stalled(id)) {
+        sessions_.set_ceiling(client->limits.store_bytes);
         answer(id, [this, id] { return sessions_.drained(id); });
     }
 }
@@ -205,16 +213,52 @@ void StoreServer::note_speech(Id id, Client& client) {
 }
 
 void StoreServer::received(Id id, Client& client, std::string_view bytes) {
+    sessions_.set_ceiling(client.limits.store_bytes);
     answer(id, [this, id, &client, bytes] {
-        core::StoreReaction reaction = sessions_.received(id, bytes);
-        if (client.handshake_limit && !sessions_.in_handshake(id)) {
-            client.handshake_limit.reset();
+        core::StoreReaction reaction = react_to(id, client, bytes);
+        if (client.limits.handshake && !sessions_.in_handshake(id)) {
+            client.limits.handshake.reset();
             set_deadline(id, client, std::nullopt);
-        } else if (client.handshake_limit && !client.deadline) {
-            set_deadline(id, client, os::now() + *client.handshake_limit);
+        } else if (client.limits.handshake && !client.deadline) {
+            set_deadline(id, client, os::now() + *client.limits.handshake);
         }
         return reaction;
     });
+}
+
+core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_view bytes) {
+    if (!std::exchange(client.has_sent, true) && !options_.tls_key.empty()) {
+        if (wire::classify_first_bytes(bytes) == wire::FirstBytes::kTls) {
+            client.cipher = open_tls(wire::Cipher::End::kServer, options_.tls_key, kStoreIdentity);
+        } else if (options_.requires_tls) {
+            return send_away(id, wire::kOnlyTlsHere,
+                             "it does not speak TLS, which needs PyTorch 2.16, or ddlaunch's library of 0.2");
+        }
+    }
+    if (sessions_.table().bytes() > client.limits.store_bytes) {
+        return send_away(id, {}, "it is outside the job, and the store is too full for such clients");
+    }
+    if (!client.cipher) {
+        return sessions_.received(id, bytes);
+    }
+    std::string text;
+    std::string reply;
+    const bool is_intact = client.cipher->decrypt(bytes, text, reply);
+    client.unsent.push(std::move(reply));
+    if (is_intact || !text.empty()) {
+        return sessions_.received(id, text);
+    }
+    client.cipher.reset();
+    return send_away(id, {}, sessions_.in_handshake(id) ? "its TLS has another key, or none" : nullptr);
+}
+
+// `why`: null if it is not worth a line.
+core::StoreReaction StoreServer::send_away(Id id, std::string_view last_bytes, const char* why) {
+    sessions_.closed(id);
+    core::StoreReaction reaction;
+    reaction.outputs.push_back({id, {}, true, why == nullptr ? "" : why, why != nullptr});
+    reaction.outputs.back().bytes.tail() = last_bytes;
+    return reaction;
 }
 
 // Only queues, so that each client gets one write.
@@ -253,7 +297,9 @@ void StoreServer::enqueue(core::StoreOutput& output) {
         return;
     }
     for (wire::SharedBytes& piece : output.bytes.take()) {
-        client->unsent.push(std::move(piece));
+        client->unsent.push(client->cipher
+                                ? wire::SharedBytes(client->cipher->encrypt(piece.view()), sessions_.table().meter())
+                                : std::move(piece));
     }
     if (output.close) {
         client->lingering = true;

@@ -23,6 +23,7 @@
 #include "net/send_queue.hpp"
 #include "net/silence.hpp"
 #include "net/socket.hpp"
+#include "wire/cipher.hpp"
 
 namespace ddl::net {
 
@@ -37,17 +38,33 @@ struct StoreServerOptions {
     std::uint16_t port = 0;  // named in what it tells
     std::function<void(const std::string&)> tell = [](const std::string&) {
     };
+    std::string tls_key{};  // for clients that begin with TLS, after load_openssl(); empty: they are refused
+    bool requires_tls = false;
+};
+
+struct ClientLimits {
+    std::optional<Duration> handshake{};  // from its first byte until it has said what it is
+    std::size_t store_bytes = SIZE_MAX;   // it is closed if the store holds more, or would for its request
 };
 
 class StoreServer {
 public:
+    using Id = core::ConnectionId;
+
     // Null, with errno, where no descriptor is left.
     [[nodiscard]] static std::unique_ptr<StoreServer> open(StoreServerOptions options);
 
-    // `first_bytes` have been read from it already. `handshake_limit`: from its first byte until it has said what it
-    // is.
-    void adopt(os::Fd fd, const SocketEnd& peer, std::string_view first_bytes = {},
-               std::optional<Duration> handshake_limit = std::nullopt);
+    // `first_bytes` have been read from it already.
+    void adopt(os::Fd fd, const SocketEnd& peer, std::string_view first_bytes = {}) {
+        admit(hold(std::move(fd), peer, {}), first_bytes);
+    }
+    // The same in two steps. A client that is held has its place in the order of arrival, but is not read from.
+    [[nodiscard]] Id hold(os::Fd fd, const SocketEnd& peer, ClientLimits limits);
+    void admit(Id id, std::string_view first_bytes);
+    void close(Id id);
+    [[nodiscard]] bool has(Id id) const {
+        return clients_.contains(id);
+    }
 
     [[nodiscard]] int fd() const {
         return epoll_.get();
@@ -61,17 +78,17 @@ public:
     [[nodiscard]] bool has_active_client(const std::set<SocketEnd>& except) const;
 
 private:
-    using Id = core::ConnectionId;
-
     struct Client {
         os::Fd fd;
         SocketEnd peer;
-        std::optional<Duration> handshake_limit;
+        ClientLimits limits;
         std::uint32_t events = 0;  // that epoll watches for
         bool spoke = false;
         bool lingering = false;  // its session is over; what is queued is still sent
         std::optional<Instant> deadline{};
         SendQueue unsent{};
+        std::unique_ptr<wire::Cipher> cipher{};
+        bool has_sent = false;  // a byte that was looked at
     };
 
     StoreServer(StoreServerOptions options, os::Fd epoll, os::Fd timer);
@@ -87,6 +104,8 @@ private:
     void answer_arrivals();
     void flush_answered();
     void received(Id id, Client& client, std::string_view bytes);
+    [[nodiscard]] core::StoreReaction react_to(Id id, Client& client, std::string_view bytes);
+    [[nodiscard]] core::StoreReaction send_away(Id id, std::string_view last_bytes, const char* why);
     template <class React>
     void answer(Id id, const React& react);
     void enqueue(core::StoreOutput& output);
@@ -94,7 +113,6 @@ private:
     void set_deadline(Id id, Client& client, std::optional<Instant> when);
     void arm_timer();
     void tell_end(Id id, const std::string& why);
-    void close(Id id);
 
     StoreServerOptions options_;
     os::Fd epoll_;

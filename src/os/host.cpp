@@ -11,11 +11,13 @@
 
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <memory>
 #include <numeric>
 #include <set>
 #include <string_view>
 
+#include "base/hex_digits.hpp"
 #include "base/text.hpp"
 #include "os/fd.hpp"
 #include "os/procfs.hpp"
@@ -56,6 +58,15 @@ std::string host_name() {
         return "localhost";
     }
     return std::string(split(name.data(), '.').front());
+}
+
+User own_user() {
+    const char* const name = std::getenv("USER");
+    return identify_user(::geteuid(), read_whole("/etc/passwd").value_or(""), name == nullptr ? "" : name);
+}
+
+User local_user(std::int64_t uid) {
+    return identify_user(uid, read_whole("/etc/passwd").value_or(""));
 }
 
 std::vector<Interface> interfaces() {
@@ -138,16 +149,10 @@ std::vector<std::string> environment() {
 }
 
 std::string random_hex(int bytes) {
-    constexpr std::string_view kDigits = "0123456789abcdef";
-    std::vector<unsigned char> drawn(static_cast<std::size_t>(bytes));
+    std::string drawn(static_cast<std::size_t>(bytes), '\0');
     while (::getrandom(drawn.data(), drawn.size(), 0) != static_cast<ssize_t>(drawn.size())) {
     }
-    std::string text;
-    for (const unsigned char byte : drawn) {
-        text += kDigits[byte >> 4U];
-        text += kDigits[byte & 15U];
-    }
-    return text;
+    return hex_digits(drawn);
 }
 
 std::string scratch_base() {

@@ -7,11 +7,16 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "base/user.hpp"
 
 namespace ddl::os {
 
 [[nodiscard]] std::string host_name();                         // gethostname, first label
 [[nodiscard]] std::vector<std::string> interface_addresses();  // numeric, no scope suffix; loopback included
+
+// Asks no directory service, which may hang, and would load libraries.
+[[nodiscard]] User own_user();
+[[nodiscard]] User local_user(std::int64_t uid);  // with a name if /etc/passwd has one
 
 struct Interface {
     std::string name;

@@ -345,6 +345,16 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::s
     if (!plan.rendezvous.token.empty()) {
         text += line("token", "***" + source(plan, "token"));
     }
+    if (plan.store_tls) {
+        text += line("store tls", "with a key that the workers find in TORCH_TCPSTORE_TLS_PSK");
+    }
+    if (!plan.allowed_users.empty()) {
+        std::vector<std::string> names;
+        for (const User& user : plan.allowed_users) {
+            names.push_back(user.name == kAnyUser ? "any" : user_text(user));
+        }
+        text += line("users", "also " + join(names, ", "));
+    }
     if (plan.rendezvous.munge) {
         text += line("token", "none; MUNGE instead, where it runs");
     }

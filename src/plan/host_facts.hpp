@@ -11,6 +11,7 @@
 
 #include "base/machine.hpp"
 #include "base/result.hpp"
+#include "base/user.hpp"
 
 namespace ddl::plan {
 
@@ -29,7 +30,8 @@ struct SecretFile {
 struct HostFacts {
     std::string host_name;
     unsigned user_id = 0;
-    int cpus = 1;  // size of the affinity mask
+    std::function<User()> user;  // unset: not known
+    int cpus = 1;                // size of the affinity mask
     bool stdin_is_terminal = false;
     bool stdin_is_redirected = false;      // from a pipe, a socket or a file
     std::vector<std::string> environment;  // NAME=VALUE
@@ -40,7 +42,7 @@ struct HostFacts {
     std::function<FileFacts(const std::string& path)> probe;  // follows links
     // Whether the kernel would not execute that file. Exact and slow: asked only of a file that looks wrong.
     std::function<bool(const std::string& path)> refuses_to_execute;
-    std::function<Result<SecretFile>(const std::string& path)> read_secret;  // of --token-file, only if it is given
+    std::function<Result<SecretFile>(const std::string& path)> read_secret;  // of a token file
     // Whether a numeric address belongs to an interface of this machine. Asked only where several nodes meet at one.
     std::function<bool(const std::string& address)> owns_address;
     // Whether a process is in this one's group; true where nobody can say, as if unset. Asked only in a terminal of

@@ -14,6 +14,7 @@
 
 #include "base/log_level.hpp"
 #include "base/time.hpp"
+#include "base/user.hpp"
 
 namespace ddl::plan {
 
@@ -90,6 +91,7 @@ struct RendezvousPlan {
     std::optional<int> node_rank;     // asked-for place; always set with kStatic
     std::string local_addr;           // --local-addr; empty: the source address of the connection to the coordinator
     std::string token;                // that agents prove to each other; empty: none. Never to be shown
+    bool token_is_standard = false;   // it is from the file that `ddlaunch token` writes
     bool munge = false;               // without a token: they prove their user by MUNGE, where it is there
     std::string command_digest;       // of the program and its arguments; equal on all nodes of a job
     Duration join_timeout{};          // limit for a round to form, from the agent's start or the last round's end
@@ -231,6 +233,11 @@ struct LaunchPlan {
     bool exit_code_class = false;
     std::string store_compat = "auto";     // auto | 1.13 | 2.1: opcode table of pre-2.2 clients
     std::vector<std::string> store_allow;  // --store-allow: CIDRs, or "any"
+    bool store_tls = false;                // the workers' store serves only TLS
+    std::string store_key;                 // of its TLS, set by run::add_worker_keys(); empty: none. Never to be shown
+    bool encrypts_checkpoints = false;     // between nodes
+    User user;
+    Users allowed_users;  // --allow-users
 };
 
 // The place of one worker in a round: all that a worker's environment needs beyond the plan.

@@ -34,6 +34,12 @@ struct WriteTimeline {
     std::string output = "timeline";  // without ".json" and ".svg"
 };
 
+// `ddlaunch token`: make a token file.
+struct MakeToken {
+    std::string output;  // empty: where jobs look by themselves
+    bool force = false;  // replace a file that is there
+};
+
 // `ddlaunch env`: this machine as a block of text for a bug report.
 struct DescribeMachine {
     std::string version;  // of ddlaunch

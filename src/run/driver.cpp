@@ -36,7 +36,9 @@ Driver::Driver(const plan::LaunchPlan& plan, DriverParts parts, Console& console
              }),
       pump_(
           loop_, plan, files_, [this](const std::string& text) { console_.warn(text); }, outputs),
-      store_(loop_, plan, [this](const std::string& text) { console_.warn(text); }),
+      neighbours_([this] { return node_.job_users(); }),
+      store_(
+          loop_, plan, [this](const std::string& text) { console_.warn(text); }, store_access()),
       channel_(loop_, [this](core::AgentEvent event) { happened(std::move(event)); }),
       progress_(channel_, [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
       silence_(plan.supervision.hang_timeout),
@@ -162,6 +164,7 @@ void Driver::work() {
 core::Node Driver::make_node() {
     core::NodeSettings settings =
         node_settings(plan_, parts_.estate.nonce, parts_.program, static_cast<bool>(parts_.lifeline));
+    settings.coordinator.is_authenticated = parts_.credentials != nullptr;
     const Instant now = os::now();
     if (parts_.debug_log.is_open()) {
         parts_.debug_log.write_through(files_);
@@ -186,10 +189,25 @@ LiveParts Driver::live_parts() {
             parts_.events,
             pump_,
             channel_,
+            neighbours_,
             static_cast<bool>(parts_.lifeline),
+            parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },
             [this](const std::string& text) { say_once(text); },
+            [this](const std::string& text) {
+                perform(core::Say{LogLevel::kWarning, text});
+            },
             leave};
+}
+
+StoreAccess Driver::store_access() {
+    return {parts_.credentials != nullptr,
+            [this](const net::SocketEnd& client, const net::SocketEnd& server) {
+                return neighbours_.objection(client, server);
+            },
+            [this](const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
+                live_.check_client(client, server, std::move(done));
+            }};
 }
 
 wire::StatusSource Driver::status_source() {
@@ -434,7 +452,7 @@ void Driver::perform(const core::StartWorkers& effect) {
         say_once(journal_.round_line(round));
     }
     if (!round.serves_store) {
-        store_.withdraw();
+        store_.withdraw(round.store_clients);
     } else if (auto served = store_.serve(round.store_clients, round.world_size); !served) {
         put(core::AgentEvent(core::SystemFailed{"worker store: " + served.error().message}));
         return;

@@ -23,6 +23,7 @@
 #include "os/terminal.hpp"
 #include "plan/launch_plan.hpp"
 #include "run/live/live_job.hpp"
+#include "run/neighbours.hpp"
 #include "run/output/console.hpp"
 #include "run/output/debug_lines.hpp"
 #include "run/output/debug_log.hpp"
@@ -72,6 +73,7 @@ private:
     void step(const core::NodeEvent& event);
     [[nodiscard]] core::Node make_node();
     [[nodiscard]] LiveParts live_parts();
+    [[nodiscard]] StoreAccess store_access();
     void say_once(const std::string& text);
     void arm();
     void alarm();
@@ -120,6 +122,7 @@ private:
     net::Loop loop_;
     FileProcess files_;
     LogPump pump_;
+    Neighbours neighbours_;
     StoreHost store_;
     WorkerChannel channel_;
     ProgressWatch progress_;

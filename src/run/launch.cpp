@@ -38,6 +38,7 @@
 #include "run/program_version.hpp"
 #include "run/slurm_addresses.hpp"
 #include "run/unable.hpp"
+#include "run/worker_keys.hpp"
 #include "wire/starter_job.hpp"
 
 namespace ddl::run {
@@ -143,13 +144,15 @@ Result<Outputs> open_outputs(const plan::LaunchPlan& plan) {
 }
 
 // A library that is missing is said before anything starts.
-Result<std::shared_ptr<const wire::Credentials>> load_modules(const plan::LaunchPlan& plan) {
+Result<std::shared_ptr<const wire::Credentials>> load_modules(plan::LaunchPlan& plan) {
     if (plan.rendezvous.kind == plan::Rendezvous::kEtcd) {
         if (const auto module = net::load_http_module(); !module) {
             return fail("--rdzv-backend etcd: " + module.error().message);
         }
     }
-    return token_of(plan.rendezvous);
+    auto credentials = token_of(plan.rendezvous);
+    const Result<void> keys = credentials ? add_worker_keys(plan) : Result<void>();
+    return keys ? std::move(credentials) : unexpected(keys.error());
 }
 
 // Agents that srun has started share no secret that they could make themselves.
@@ -206,6 +209,7 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     plan::HostFacts facts;
     facts.host_name = os::host_name();
     facts.user_id = ::getuid();
+    facts.user = os::own_user;
     facts.cpus = static_cast<int>(os::usable_cpus().size());
     facts.gpus = os::gpu_inventory;
     facts.shares_group = [](int pid) {

@@ -78,7 +78,8 @@ Result<std::unique_ptr<net::AgentHub>> Rendezvous::listen(std::uint16_t port) {
     callbacks.became_idle = callbacks_.became_idle;
     auto hub = net::AgentHub::listen(loop_, port, std::move(callbacks), credentials_);
     if (hub) {
-        (*hub)->expect(plan_.rendezvous.max_nodes);
+        const int nodes = plan_.rendezvous.max_nodes;
+        (*hub)->expect(nodes, plan::has_store_at_endpoint(plan_) ? nodes * plan_.workers : 0);
     }
     return hub;
 }
@@ -379,6 +380,9 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
         callbacks_.happened(core::AgentEvent(core::SessionRetry{std::move(why)}));
     };
     callbacks.refused = [this](std::string why, bool other_job) {
+        if (plan_.rendezvous.token_is_standard) {
+            why += " (this node's token is in " + plan_.sources.at("token") + ")";
+        }
         if (!other_job || endpoints_.front().second_port == 0 || os::now() > begun_at_ + kHostComes) {
             callbacks_.happened(core::AgentEvent(core::JoinForbidden{std::move(why)}));
         }

@@ -83,6 +83,8 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.terms = job_terms(plan);
     settings.node.name = plan.node_name;
     settings.node.incarnation = nonce;
+    settings.node.user = plan.user;
+    settings.node.allowed_users = plan.allowed_users;
     settings.node.workers = plan.workers;
     settings.node.role = escape_invalid_bytes(plan.role);
     settings.node.requested_rank = plan.rendezvous.node_rank;

@@ -1,9 +1,12 @@
 #include "run/store_host.hpp"
 
+#include <algorithm>
 #include <utility>
 
+#include "base/loopback.hpp"
 #include "os/host.hpp"
 #include "os/system_facts.hpp"
+#include "os/unix_socket.hpp"
 #include "plan/rendezvous/hosting.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/first_bytes.hpp"
@@ -21,8 +24,9 @@ std::size_t store_memory_limit() {
     return static_cast<std::size_t>(os::usable_memory() / kShare);
 }
 
-StoreHost::StoreHost(net::Loop& loop, const plan::LaunchPlan& plan, std::function<void(std::string)> warn)
-    : loop_(loop), plan_(plan), warn_(std::move(warn)) {
+StoreHost::StoreHost(net::Loop& loop, const plan::LaunchPlan& plan, std::function<void(std::string)> warn,
+                     StoreAccess access)
+    : loop_(loop), plan_(plan), warn_(std::move(warn)), access_(std::move(access)) {
 }
 
 bool StoreHost::on_rendezvous_port() const {
@@ -34,14 +38,36 @@ plan::PortRange StoreHost::own_ports() const {
     return plan::has_store_at_endpoint(plan_) ? plan::PortRange{} : plan_.store_ports;
 }
 
-net::StoreOptions StoreHost::options(std::uint16_t port) const {
+net::StoreOptions StoreHost::options(std::uint16_t port) {
     net::StoreOptions options;
     options.reach = plan_.loopback_only ? net::Reach::kLoopback : net::Reach::kEverywhere;
     options.port = port;
     options.compat = plan_.store_compat;
     options.memory_limit = store_memory_limit;
     options.warn = warn_;
+    options.tls_key = plan_.store_key;
+    options.requires_tls = plan_.store_tls;
+    const bool is_for_anybody = std::ranges::find(plan_.store_allow, "any") != plan_.store_allow.end();
+    if (access_.objection_here && !is_for_anybody) {
+        options.check_client = [this](const net::SocketEnd& client, const net::SocketEnd& server, auto done) {
+            check_client(client, server, std::move(done));
+        };
+    }
     return options;
+}
+
+void StoreHost::check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
+    const auto is_own = [this](const std::string& address) {
+        if (!own_addresses_) {
+            own_addresses_ = os::interface_addresses();
+        }
+        return std::ranges::find(*own_addresses_, address) != own_addresses_->end();
+    };
+    if (is_loopback(client.address) || client.address == server.address || is_own(client.address)) {
+        done(access_.objection_here(client, server));
+    } else {
+        access_.ask_node(client, server, std::move(done));
+    }
 }
 
 Result<std::uint16_t> StoreHost::prepare(bool holds_endpoint_port) {
@@ -130,7 +156,26 @@ net::AllowList StoreHost::allowed(const std::vector<std::string>& clients) const
     return list;
 }
 
+// Store clients can prove nothing: where agents must, other hosts need --store-allow.
+net::AllowList StoreHost::allowed_at_rendezvous_port() const {
+    std::vector<std::string> clients = round_clients_;
+    std::erase(clients, std::string(wire::kSeenTranslated));
+    net::AllowList list = allowed(clients);
+    list.limits_others = !list.any;
+    list.any = list.any || !access_.is_authenticated;
+    return list;
+}
+
+void StoreHost::begin_round(const std::vector<std::string>& clients) {
+    own_addresses_.reset();
+    round_clients_ = clients;
+    if (rendezvous_ && !on_rendezvous_port()) {
+        static_cast<void>(rendezvous_->allow(allowed_at_rendezvous_port()));
+    }
+}
+
 Result<void> StoreHost::serve(const std::vector<std::string>& clients, int ranks_per_node) {
+    begin_round(clients);
     if (plan_.worker_store == plan::WorkerStore::kWorker) {
         return {};
     }
@@ -141,7 +186,8 @@ Result<void> StoreHost::serve(const std::vector<std::string>& clients, int ranks
     return (*server)->serve(allowed(clients), ranks_per_node);
 }
 
-void StoreHost::withdraw() {
+void StoreHost::withdraw(const std::vector<std::string>& clients) {
+    begin_round(clients);
     if (!own_ports().fixed()) {
         server_.reset();
     }
@@ -182,8 +228,13 @@ std::vector<std::string> StoreHost::visitors() const {
 
 void StoreHost::adopt(int fd, const std::string& first_bytes) {
     os::Fd owned(fd);
-    if (!on_rendezvous_port() && wire::classify_first_bytes(first_bytes) == wire::FirstBytes::kHttpStore) {
+    const wire::FirstBytes kind = wire::classify_first_bytes(first_bytes);
+    if (!on_rendezvous_port() && kind == wire::FirstBytes::kHttpStore) {
         return;  // a browser or a health check
+    }
+    if (!on_rendezvous_port() && kind == wire::FirstBytes::kTls && !plan_.store_tls) {
+        static_cast<void>(os::send_whole(fd, wire::kNoTlsHere));
+        return;
     }
     const bool first = !rendezvous_;
     if (first && !on_rendezvous_port()) {
@@ -198,9 +249,7 @@ void StoreHost::adopt(int fd, const std::string& first_bytes) {
     }
     if (first && !on_rendezvous_port()) {
         constexpr int kRanksOfAStranger = 64;
-        // Store clients can prove nothing: where agents must, strangers need --store-allow.
-        const auto clients = plan_.rendezvous.token.empty() ? net::AllowList{true, {}} : allowed({});
-        if (auto served = (*server)->serve(clients, kRanksOfAStranger); !served) {
+        if (auto served = (*server)->serve(allowed_at_rendezvous_port(), kRanksOfAStranger); !served) {
             warn_(served.error().message);
         }
     }

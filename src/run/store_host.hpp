@@ -24,16 +24,24 @@ namespace ddl::run {
 // How much a store on this machine may hold (net::StoreOptions).
 [[nodiscard]] std::size_t store_memory_limit();
 
+struct StoreAccess {
+    bool is_authenticated = false;  // agents prove a token, or MUNGE their user
+    // Whether a client is the job's: one on this machine, and one on another node. Unset: the address is enough.
+    std::function<std::string(const net::SocketEnd& client, const net::SocketEnd& server)> objection_here{};
+    std::function<void(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict)> ask_node{};
+};
+
 class StoreHost {
 public:
-    StoreHost(net::Loop& loop, const plan::LaunchPlan& plan, std::function<void(std::string)> warn);
+    StoreHost(net::Loop& loop, const plan::LaunchPlan& plan, std::function<void(std::string)> warn,
+              StoreAccess access = {});
 
     // The port at which this node would serve the next round. With --worker-store=worker it is only kept free.
     // With c10d, only an agent that holds the endpoint's port can serve there; any other takes a free one.
     [[nodiscard]] Result<std::uint16_t> prepare(bool holds_endpoint_port = true);
     // Opens it to the round's nodes (numeric addresses), this machine's own included.
     [[nodiscard]] Result<void> serve(const std::vector<std::string>& clients, int ranks_per_node);
-    void withdraw();
+    void withdraw(const std::vector<std::string>& clients = {});  // who may still use the rendezvous port's store
     void close();
     // The job is over: also gives the ports back.
     void release();
@@ -47,7 +55,10 @@ public:
 private:
     [[nodiscard]] bool on_rendezvous_port() const;
     [[nodiscard]] plan::PortRange own_ports() const;  // to listen on, where it is not the rendezvous port
-    [[nodiscard]] net::StoreOptions options(std::uint16_t port) const;
+    [[nodiscard]] net::StoreOptions options(std::uint16_t port);
+    void begin_round(const std::vector<std::string>& clients);
+    void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done);
+    [[nodiscard]] net::AllowList allowed_at_rendezvous_port() const;
     [[nodiscard]] net::AllowList allowed(const std::vector<std::string>& clients) const;
     [[nodiscard]] Result<void> bind_fresh();
     [[nodiscard]] Result<void> bind_within(plan::PortRange range);
@@ -56,6 +67,9 @@ private:
     net::Loop& loop_;
     const plan::LaunchPlan& plan_;
     std::function<void(std::string)> warn_;
+    StoreAccess access_;
+    std::optional<std::vector<std::string>> own_addresses_;  // from this round's first client on
+    std::vector<std::string> round_clients_;                 // known to the coordinator and to group rank 0
     bool holds_endpoint_port_ = true;
     std::unique_ptr<net::StorePort> server_;        // of the next or current round
     int last_of_range_ = 0;                         // port of the last round, with --store-port A-B

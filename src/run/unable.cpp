@@ -50,7 +50,7 @@ void tell_coordinator(const plan::LaunchPlan& plan, std::shared_ptr<const wire::
     net::LinkCallbacks callbacks;
     callbacks.up = [&](const std::string& /*own*/) {
         link->send(wire::Unable{rendezvous.job_id_typed ? escape_invalid_bytes(rendezvous.job_id) : "", plan.node_name,
-                                exit_code, why});
+                                exit_code, why, plan.user});
         link->close_when_sent([&loop] { loop.stop(); });
     };
     callbacks.received = [](const wire::Message& /*message*/) {

@@ -18,6 +18,7 @@
 #include "base/one_of.hpp"
 #include "base/result.hpp"
 #include "base/time.hpp"
+#include "base/user.hpp"
 #include "wire/death.hpp"
 
 namespace ddl::wire {
@@ -32,6 +33,7 @@ inline constexpr std::size_t kMaxVoters = 7;
 inline constexpr std::size_t kMaxRestartAges = 100;
 inline constexpr std::size_t kMaxComparedWords = 256;
 inline constexpr std::size_t kMaxProcessesNamed = 8;
+inline constexpr std::size_t kMaxJobUsers = 64;
 
 // What must be the same on all nodes of a job (DESIGN: hello). `*_typed` tells a typed value from a default.
 struct JobTerms {
@@ -81,7 +83,14 @@ struct NodeFacts {
     std::uint16_t hub_port = 0;          // where other agents reach this one; 0: nowhere
     bool candidate = false;              // it owns one of several endpoints: it takes over before others
     ProgramFacts program;
+    User user{};
+    Users allowed_users{};  // --allow-users
 
+    [[nodiscard]] Users users() const {  // its own first
+        Users all = allowed_users;
+        all.insert(all.begin(), user);
+        return all;
+    }
     friend bool operator==(const NodeFacts&, const NodeFacts&) = default;
 };
 
@@ -126,6 +135,7 @@ struct Hello {
     std::vector<RoundConfig> accepted;   // later ones that may be, the oldest first
     Term promised = 0;                   // it follows no coordinator of an earlier term
     Term followed = 0;                   // the latest term of a coordinator that it was told of
+    Users job_users{};                   // as it was told with its last round (core/rounds/job_users.hpp)
 
     [[nodiscard]] Generation latest() const {
         return accepted.empty() ? config.generation : accepted.back().generation;
@@ -235,6 +245,7 @@ struct Unable {
     std::string node;
     int exit_code = 0;
     std::string why;
+    User user{};
 
     friend bool operator==(const Unable&, const Unable&) = default;
 };
@@ -337,6 +348,7 @@ struct Assignment {
     Duration lease_limit{};
     std::vector<Duration> restart_ages;  // as in Hello
     int state_source = -1;               // the lowest rank whose process has stayed; -1: all are fresh
+    Users job_users{};                   // the owner first
 
     friend bool operator==(const Assignment&, const Assignment&) = default;
 };
@@ -366,6 +378,7 @@ struct Propose {
     bool agreed = false;
     int restart_count = 0;               // once agreed on: as in Assignment
     std::vector<Duration> restart_ages;  // likewise
+    Users job_users{};                   // likewise
 
     friend bool operator==(const Propose&, const Propose&) = default;
 };

@@ -16,6 +16,12 @@ void fields(Archive& archive, Generation& v) {
 }
 
 template <class Archive>
+void fields(Archive& archive, User& v) {
+    archive("name", v.name);
+    archive("uid", v.uid);
+}
+
+template <class Archive>
 void fields(Archive& archive, JobTerms& v) {
     archive("job_id", v.job_id);
     archive("job_id_typed", v.job_id_typed);
@@ -54,6 +60,8 @@ void fields(Archive& archive, NodeFacts& v) {
     archive("hub_port", v.hub_port);
     archive("candidate", v.candidate);
     archive.since("program", v.program);
+    archive.since("user", v.user);
+    archive.since("allowed_users", v.allowed_users);
 }
 
 template <class Archive>
@@ -120,6 +128,7 @@ void fields(Archive& archive, Hello& v) {
     archive.since("accepted", v.accepted);
     archive("promised", v.promised);
     archive("followed", v.followed);
+    archive.since("job_users", v.job_users);
 }
 
 template <class Archive>
@@ -244,6 +253,7 @@ void fields(Archive& archive, Unable& v) {
     archive("node", v.node);
     archive("exit_code", v.exit_code);
     archive("why", v.why);
+    archive.since("user", v.user);
 }
 
 template <class Archive>
@@ -300,6 +310,7 @@ void fields(Archive& archive, Assignment& v) {
     archive("lease_limit_ns", v.lease_limit);
     archive("restart_ages_ns", v.restart_ages);
     archive("state_source", v.state_source);
+    archive.since("job_users", v.job_users);
 }
 
 template <class Archive>
@@ -316,6 +327,7 @@ void fields(Archive& archive, Propose& v) {
     archive("agreed", v.agreed);
     archive("restart_count", v.restart_count);
     archive("restart_ages_ns", v.restart_ages);
+    archive.since("job_users", v.job_users);
 }
 
 template <class Archive>

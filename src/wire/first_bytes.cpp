@@ -92,11 +92,9 @@ std::string describe_stranger(std::string_view bytes) {
 
 std::string describe_no_store(std::string_view bytes) {
     constexpr std::string_view kAlertOfTls{"\x15\x03", 2};
-    // What PyTorch's store says, since 2.16, to whom it expected to speak TLS.
-    constexpr std::string_view kWantsTls{"\x52\x53\x4C\x7F", 4};
-    const bool tls =
-        bytes.substr(0, kAlertOfTls.size()) == kAlertOfTls || bytes.substr(0, kWantsTls.size()) == kWantsTls;
-    return tls ? "the store there speaks TLS (TORCH_TCPSTORE_TLS_CERT and the like), and this library does not"
+    const bool tls = bytes.starts_with(kAlertOfTls) || bytes.starts_with(kOnlyTlsHere);
+    return tls ? "the store there speaks TLS with a key or certificate; this library needs a key in "
+                 "TORCH_TCPSTORE_TLS_PSK"
                : describe_stranger(bytes);
 }
 

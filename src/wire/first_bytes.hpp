@@ -17,6 +17,9 @@ inline constexpr std::size_t kFirstBytesMax = 5;
 // fails at once then; PyTorch's own plain store says the same.
 inline constexpr std::string_view kNoTlsHere{"\x15\x03\x03\x00\x02\x02\x46", 7};
 
+// What a plain client of a store that demands TLS is told, as by PyTorch 2.16's store.
+inline constexpr std::string_view kOnlyTlsHere{"\x52\x53\x4C\x7F", 4};
+
 enum class FirstBytes : std::uint8_t {
     kNeedMore,
     kAgentSession,   // DD 4C 41 01
@@ -24,7 +27,7 @@ enum class FirstBytes : std::uint8_t {
     kStore,          // TCPStore of 2.2 or later: 00 and the magic; a split one is fine
     kOldStore,       // TCPStore before 2.2: an opcode 00 … 0B
     kHttpStore,      // "GET /", "PUT /", "DELETE /": Horovod's rendezvous (wire/http_store.hpp)
-    kTls,            // 16: a TLS handshake record; not served: answer kNoTlsHere
+    kTls,            // 16: a TLS handshake record; a store without a key answers kNoTlsHere
     kUnknown,        // nothing we speak: close
 };
 

@@ -89,8 +89,14 @@ Handshake::Handshake(Role role, std::shared_ptr<const Credentials> credentials, 
     (role == Role::kDials ? dialler_job_ : answerer_job_) = credentials_->job_id;
 }
 
-std::string Handshake::greeting() const {
-    return std::string(kProvenSessionMagic.begin(), kProvenSessionMagic.end()) + credentials_->kind + dialler_nonce_;
+std::string Handshake::greeting() {
+    const std::string magic(kProvenSessionMagic.begin(), kProvenSessionMagic.end());
+    const std::string text = credentials_->kind + dialler_nonce_;
+    if (!credentials_->encrypt) {
+        return magic + text;
+    }
+    cipher_ = credentials_->encrypt(Cipher::End::kClient);
+    return magic + kEncrypted + cipher_->encrypt(text);
 }
 
 // What is proved: nobody can use it for another connection, in the other direction, or for another job.
@@ -103,12 +109,50 @@ std::string Handshake::text(Role prover) const {
 }
 
 HandshakeEnd Handshake::end_of_proven() const {
+    if (credentials_->encrypt && !cipher_) {
+        return HandshakeEnd::kUnencrypted;
+    }
     const bool other_job = !dialler_job_.empty() && !answerer_job_.empty() && dialler_job_ != answerer_job_;
     return other_job ? HandshakeEnd::kOtherJob : HandshakeEnd::kProven;
 }
 
+// A release that does not encrypt is taken through the plain handshake, since only a session can tell it why not.
 HandshakeStep Handshake::receive(std::string_view bytes) {
-    input_ += bytes;
+    const bool is_first = !bytes.empty() && !std::exchange(has_heard_, true);
+    if (!is_first || !credentials_->encrypt) {
+        return cipher_ ? receive_encrypted(bytes) : receive_text(bytes);
+    }
+    if (bytes.front() != kEncrypted) {
+        cipher_.reset();
+        if (role_ == Role::kDials && bytes.front() == credentials_->kind) {
+            return {{}, HandshakeEnd::kUnencrypted};
+        }
+        if (role_ == Role::kAnswers) {
+            answerer_job_.clear();
+        }
+        return receive_text(bytes);
+    }
+    if (role_ == Role::kDials) {
+        return receive_encrypted(bytes.substr(1));
+    }
+    cipher_ = credentials_->encrypt(Cipher::End::kServer);
+    HandshakeStep step = receive_encrypted(bytes.substr(1));
+    step.reply.insert(0, 1, kEncrypted);
+    return step;
+}
+
+HandshakeStep Handshake::receive_encrypted(std::string_view bytes) {
+    std::string text;
+    std::string reply;
+    if (!cipher_->decrypt(bytes, text, reply)) {
+        return {std::move(reply), HandshakeEnd::kWrongSecret};
+    }
+    const HandshakeStep step = receive_text(text);
+    return {reply + cipher_->encrypt(step.reply), step.end};
+}
+
+HandshakeStep Handshake::receive_text(std::string_view text) {
+    input_ += text;
     switch (awaited_) {
         case Awaited::kGreeting:
             return greeted();
@@ -199,6 +243,8 @@ std::string Handshake::explain(HandshakeEnd end) const {
                        : "has another token; give all nodes the same --token-file or DDLAUNCH_TOKEN";
         case HandshakeEnd::kOtherJob:
             return "belongs to job " + other + ", this one to " + own + "; check --rdzv-id and the endpoint";
+        case HandshakeEnd::kUnencrypted:
+            return "is of a release that does not encrypt; run the same ddlaunch release on all nodes";
         case HandshakeEnd::kNoHandshake:
         case HandshakeEnd::kProven:
             break;

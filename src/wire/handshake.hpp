@@ -3,7 +3,8 @@
 // One Handshake for each end of a connection, owned by net/: it is fed the bytes that come and says what to send. Both
 // ends draw a nonce, and each proves a text of both nonces, its own role and the job's id; the end that dialled goes
 // first, so that whoever merely connects learns nothing that depends on the secret. Pure: nonces and proofs come from
-// outside. An end that has credentials never goes on without a proof of the other (docs/PROTOCOL.md).
+// outside. An end that has credentials never goes on without a proof of the other (docs/PROTOCOL.md). With a token all
+// of this is sent within TLS, which the session then goes on with.
 #pragma once
 
 #include <array>
@@ -15,6 +16,8 @@
 #include <string>
 #include <string_view>
 
+#include "wire/cipher.hpp"
+
 namespace ddl::wire {
 
 inline constexpr std::array<std::uint8_t, 4> kProvenSessionMagic = {0xDD, 0x4C, 0x41, 0x02};
@@ -23,7 +26,8 @@ inline constexpr std::size_t kMaxProofBytes = 2048;
 inline constexpr std::size_t kMaxJobIdBytes = 256;
 inline constexpr char kByToken = 'T';
 inline constexpr char kByMunge = 'M';
-inline constexpr char kNoProofs = '-';  // the answer of an agent that has no credentials
+inline constexpr char kEncrypted = 'E';  // in place of the kind: TLS follows, and the handshake within it
+inline constexpr char kNoProofs = '-';   // the answer of an agent that has no credentials
 
 // What an agent proves itself with; the same for all its connections.
 struct Credentials {
@@ -31,6 +35,7 @@ struct Credentials {
     std::string job_id;    // as it was typed; empty: any job's
     std::function<std::string(std::string_view text)> prove;
     std::function<bool(std::string_view text, std::string_view proof)> holds;
+    std::function<std::unique_ptr<Cipher>(Cipher::End)> encrypt{};  // unset: the session is not encrypted
 };
 
 // What is wrong, for people, with an agent that proves nothing where this one does by `kind`, and with one that offers
@@ -43,6 +48,7 @@ enum class HandshakeEnd : std::uint8_t {
     kNoSecret,     // the other end has no credentials, or others than these
     kWrongSecret,  // a proof does not hold
     kOtherJob,     // the proofs hold, but the other end belongs to another job
+    kUnencrypted,  // the other end has a token, but is of a release that does not encrypt
     kNoHandshake,  // these bytes are none
 };
 
@@ -59,7 +65,7 @@ public:
     Handshake(Role role, std::shared_ptr<const Credentials> credentials, std::string nonce);
 
     // What the end that has dialled sends first.
-    [[nodiscard]] std::string greeting() const;
+    [[nodiscard]] std::string greeting();
     // The end that answers is fed what follows kProvenSessionMagic. Not to be called again after an end.
     [[nodiscard]] HandshakeStep receive(std::string_view bytes);
 
@@ -67,12 +73,18 @@ public:
     [[nodiscard]] const std::string& rest() const {
         return input_;
     }
+    // For the session, after kProven; null: it is not encrypted.
+    [[nodiscard]] std::unique_ptr<Cipher> take_cipher() {
+        return std::move(cipher_);
+    }
     // One line about an end but kProven, for people: "has another token; …". The other end is its subject.
     [[nodiscard]] std::string explain(HandshakeEnd end) const;
 
 private:
     enum class Awaited : std::uint8_t { kGreeting, kChallenge, kProof, kVerdict };
 
+    [[nodiscard]] HandshakeStep receive_encrypted(std::string_view bytes);
+    [[nodiscard]] HandshakeStep receive_text(std::string_view text);
     [[nodiscard]] HandshakeStep greeted();
     [[nodiscard]] HandshakeStep challenged();
     [[nodiscard]] HandshakeStep proved();
@@ -81,6 +93,8 @@ private:
     [[nodiscard]] HandshakeEnd end_of_proven() const;
 
     std::shared_ptr<const Credentials> credentials_;
+    std::unique_ptr<Cipher> cipher_;
+    bool has_heard_ = false;  // a byte from the other end
     Awaited awaited_;
     std::string input_;
     std::string dialler_nonce_;

@@ -5,6 +5,7 @@
 #include <type_traits>
 #include <utility>
 
+#include "base/text.hpp"
 #include "wire/job_status_members.hpp"
 
 namespace ddl::wire {
@@ -25,6 +26,21 @@ void word_members(Archive& archive, LiveWord& v) {
     if (v.kind == LiveWord::Kind::kAnswer) {
         archive("status", v.status);
     }
+}
+
+// Behind all other members, where a reader of 0.1.0 does not look.
+template <class Archive>
+void user_members(Archive& archive, User& v) {
+    archive("name", v.name);
+    archive("uid", v.uid);
+}
+
+// 0.1.0 names the user only in `by`: "ann on login1", "ann@login1" or "user 1000 on login1".
+User user_in(std::string_view by) {
+    constexpr std::string_view kNameless = "user ";
+    const std::string_view who = by.substr(0, by.find(by.find(" on ") == std::string_view::npos ? "@" : " on "));
+    const auto uid = who.starts_with(kNameless) ? parse_integer(who.substr(kNameless.size())) : std::nullopt;
+    return {uid ? "" : std::string(who), uid};
 }
 
 struct WordWriter {
@@ -128,6 +144,9 @@ std::vector<Aside> pieces_of(LiveWord word) {
     writer.number(kLiveVersion);
     writer.number(static_cast<int>(word.kind));
     word_members(writer, word);
+    if (word.is_request() && word.user.is_known()) {
+        user_members(writer, word.user);
+    }
     std::vector<Aside> pieces;
     for (std::size_t at = 0; at < writer.out.size(); at += kPieceBytes) {
         pieces.push_back({writer.out.substr(at, kPieceBytes), at + kPieceBytes < writer.out.size()});
@@ -144,9 +163,16 @@ Result<std::optional<LiveWord>> LiveReader::take(const Aside& aside) {
     WordReader reader{text};
     const std::int64_t version = reader.number(reader.next());
     const std::int64_t kind = reader.number(reader.next());
-    if (!aside.more && version == kLiveVersion && kind >= 0 && kind <= static_cast<int>(LiveWord::Kind::kMarks)) {
+    if (!aside.more && version == kLiveVersion && kind >= 0 &&
+        kind <= static_cast<int>(LiveWord::Kind::kClientChecked)) {
         LiveWord word{static_cast<LiveWord::Kind>(kind)};
         word_members(reader, word);
+        if (word.is_request() && !reader.rest.empty()) {
+            user_members(reader, word.user);
+        }
+        if (word.is_request() && !word.user.is_known()) {
+            word.user = user_in(word.by);
+        }
         if (reader.good) {
             return std::optional(std::move(word));
         }

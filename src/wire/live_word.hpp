@@ -35,7 +35,11 @@ struct LiveWord {
         // text: a line for --events. A coordinator that gathers none sends it back.
         kEvent,
         // Between an agent and the coordinator. text: all checkpoint marks that the sender has.
-        kMarks
+        kMarks,
+        // From an agent that serves a store, through the coordinator, to the agent at the client's address, and back.
+        // number: the first of them, as the coordinator knows it.
+        kCheckClient,   // text: the client's address and port, then the store's, with blanks between
+        kClientChecked  // text: why the client is refused; empty: it is not
     };
 
     Kind kind = Kind::kIdentify;
@@ -46,6 +50,7 @@ struct LiveWord {
     std::string by{};      // of a request: "ann@login1", as the asker says
     std::string token{};   // of a request at the agent's Unix socket; never passed on
     JobStatus status{};
+    User user{};  // of a request, as the asker says
 
     [[nodiscard]] bool is_request() const {
         return kind <= Kind::kResize;

@@ -5,8 +5,10 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "net/tls.hpp"
 #include "wire/first_bytes.hpp"
 #include "worker/stream.hpp"
+#include "worker/tls_keys.hpp"
 
 namespace ddlaunch {
 
@@ -42,6 +44,15 @@ Store::Connection::Connection(std::string host_name, std::uint16_t port_number, 
 
 void Store::Connection::connect() {
     const Deadline end = deadline(std::max(options.connect_timeout, Timeout::zero()));
+    if (const std::string key = ddl::worker::store_key(); !key.empty()) {
+        cipher = ddl::net::open_tls(wire::Cipher::End::kClient, key, ddl::net::kStoreIdentity);
+    }
+    for (dial(end); !greet(end); dial(end)) {
+        cipher.reset();
+    }
+}
+
+void Store::Connection::dial(const Deadline& end) {
     auto dialled = ddl::worker::dial(host, port, end);
     if (!dialled) {
         throw StoreError(StoreErrc::kTimeout, name() + ": no connection within " +
@@ -50,21 +61,28 @@ void Store::Connection::connect() {
                                                   ": is the store running, and are address and port right?");
     }
     fd = std::move(*dialled);
-    greet(end);
+}
+
+ddl::Result<Transfer> Store::Connection::send(std::string_view bytes, const Deadline& end) {
+    return cipher ? ddl::worker::send_all(fd.get(), cipher->encrypt(bytes), end)
+                  : ddl::worker::send_all(fd.get(), bytes, end);
 }
 
 // A harmless question with an empty line in it: a store says in one byte that there is no such key, and whoever speaks
 // HTTP, or another protocol of lines, answers at once, too, instead of waiting for more.
-void Store::Connection::greet(const Deadline& end) {
+bool Store::Connection::greet(const Deadline& end) {
     std::string bytes;
     wire::append_handshake(bytes);
     wire::append_request(bytes, wire::op::Check{{"/\r\n\r\n"}});
-    const auto sent = ddl::worker::send_all(fd.get(), bytes, end);  // in one piece: some servers hang up otherwise
+    const auto sent = send(bytes, end);  // in one piece: some servers hang up otherwise
     if (!sent) {
         throw StoreError(StoreErrc::kConnection, name() + ": handshake: " + sent.error().message);
     }
     std::string answer;
-    const auto got = ddl::worker::receive_some(fd.get(), answer, end);
+    const auto got = ddl::worker::receive_some(fd.get(), cipher.get(), answer, end);
+    if (!got && got.error().message == ddl::worker::kServerIsPlain && !ddl::worker::is_store_tls_required()) {
+        return false;
+    }
     if (!got) {
         throw StoreError(StoreErrc::kConnection,
                          name() + ": " + got.error().message +
@@ -79,6 +97,7 @@ void Store::Connection::greet(const Deadline& end) {
     if (answer.size() != 1 || (first != wire::reply::kReady && first != wire::reply::kNotReady)) {
         throw StoreError(StoreErrc::kProtocol, name() + ": " + wire::describe_no_store(answer));
     }
+    return true;
 }
 
 void Store::Connection::interrupt() noexcept {
@@ -133,7 +152,7 @@ void Store::Call::send(const wire::Request& request) {
     }
     std::string bytes;
     wire::append_request(bytes, request);
-    const auto sent = ddl::worker::send_all(connection_.fd.get(), bytes, deadline_);
+    const auto sent = connection_.send(bytes, deadline_);
     if (!sent) {
         connection_lost(sent.error().message);
     }
@@ -154,7 +173,7 @@ bool Store::Call::try_receive(Shape shape, std::size_t count, wire::Reply& reply
             return true;
         }
         std::string bytes;
-        const auto got = ddl::worker::receive_some(connection_.fd.get(), bytes, deadline_);
+        const auto got = ddl::worker::receive_some(connection_.fd.get(), connection_.cipher.get(), bytes, deadline_);
         if (!got) {
             connection_lost(got.error().message);
         }

@@ -9,6 +9,7 @@
 #include <condition_variable>
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <mutex>
 #include <set>
 #include <string>
@@ -17,9 +18,11 @@
 
 #include "ddlaunch/store.hpp"
 #include "os/fd.hpp"
+#include "wire/cipher.hpp"
 #include "wire/tcpstore.hpp"
 #include "worker/deadline.hpp"
 #include "worker/round_alarm.hpp"
+#include "worker/stream.hpp"
 
 namespace ddlaunch {
 
@@ -71,12 +74,16 @@ struct Store::Connection {
     void interrupt() noexcept;
     void close(const std::string& why);
     void connect();
-    void greet(const ddl::worker::Deadline& end);  // is it a store? Throws if it is something else
+    void dial(const ddl::worker::Deadline& end);
+    // Is it a store? Throws if it is something else. False: it has no TLS, and none is required.
+    [[nodiscard]] bool greet(const ddl::worker::Deadline& end);
+    [[nodiscard]] ddl::Result<ddl::worker::Transfer> send(std::string_view bytes, const ddl::worker::Deadline& end);
 
     Turn turn;
     // Everything below belongs to who has the turn; to close `fd`, closing must be held, too.
     std::mutex closing;
     ddl::os::Fd fd;
+    std::unique_ptr<ddl::wire::Cipher> cipher;  // null: the connection is plain
     ddl::wire::ReplyParser replies;
     std::string lost;                           // why there is no connection any more
     std::set<std::string> unfinished_barriers;  // where this caller has been counted, and has given up waiting

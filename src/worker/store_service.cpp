@@ -18,6 +18,7 @@
 
 #include "base/text.hpp"
 #include "worker/quiet_thread.hpp"
+#include "worker/tls_keys.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -38,9 +39,12 @@ std::set<net::SocketEnd> own_socket_names() {
 
 StoreService::StoreService(os::Fd listener, const ServiceOptions& options)
     : options_(options), listener_(std::move(listener)), wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-    server_ = net::StoreServer::open({.adopt_waiting = [this] {
+    net::StoreServerOptions server{.tls_key = store_key()};
+    server.requires_tls = !server.tls_key.empty();
+    server.adopt_waiting = [this] {
         accept_all();
-    }});
+    };
+    server_ = net::StoreServer::open(std::move(server));
     if (!server_ || !wake_) {
         throw std::system_error(errno, std::generic_category(), server_ ? "eventfd" : "epoll_create1");
     }

@@ -30,6 +30,7 @@ struct ServiceOptions {
 class StoreService {
 public:
     // `listener` listens and is non-blocking. Throws std::system_error where there is no descriptor or thread left.
+    // With a key in the environment (worker/tls_keys.hpp) it serves only TLS.
     StoreService(os::Fd listener, const ServiceOptions& options);
     ~StoreService();
     StoreService(const StoreService&) = delete;

@@ -17,6 +17,7 @@
 
 #include "base/host_text.hpp"
 #include "base/text.hpp"
+#include "wire/first_bytes.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -176,6 +177,29 @@ Result<Transfer> receive_some(int fd, std::string& into, const Deadline& deadlin
             return fail(error_text(errno));
         }
     }
+}
+
+Result<Transfer> receive_some(int fd, wire::Cipher* cipher, std::string& into, const Deadline& deadline) {
+    if (cipher == nullptr) {
+        return receive_some(fd, into, deadline);
+    }
+    for (const std::size_t before = into.size(); into.size() == before;) {
+        std::string bytes;
+        if (Result<Transfer> got = receive_some(fd, bytes, deadline); !got || *got == Transfer::kTimeout) {
+            return got;
+        }
+        std::string reply;
+        const bool is_intact = cipher->decrypt(bytes, into, reply);
+        if (!is_intact && into.size() == before) {
+            static_cast<void>(send_all(fd, reply, Deadline(milliseconds::zero())));
+            return fail(std::string(bytes == wire::kNoTlsHere ? kServerIsPlain
+                                                              : "TLS has ended, or the two ends have different keys"));
+        }
+        if (Result<Transfer> sent = send_all(fd, reply, deadline); !sent || *sent == Transfer::kTimeout) {
+            return sent;
+        }
+    }
+    return Transfer::kDone;
 }
 
 }  // namespace ddl::worker

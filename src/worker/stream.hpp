@@ -1,7 +1,7 @@
 // One TCP connection of the worker library: dialling, sending and receiving, each with a deadline.
 //
-// Blocking with poll(); the descriptor is non-blocking and close-on-exec. Used by the store client only. Errors come
-// back as values whose text names the endpoint.
+// Blocking with poll(); the descriptor is non-blocking and close-on-exec. Errors come back as values whose text names
+// the endpoint.
 #pragma once
 
 #include <cstdint>
@@ -10,6 +10,7 @@
 
 #include "base/result.hpp"
 #include "os/fd.hpp"
+#include "wire/cipher.hpp"
 #include "worker/deadline.hpp"
 
 namespace ddl::worker {
@@ -26,5 +27,10 @@ enum class Transfer : std::uint8_t { kDone, kTimeout };
 
 // Waits until something can be read and appends it to `into`. Looks at least once, even past the deadline.
 [[nodiscard]] Result<Transfer> receive_some(int fd, std::string& into, const Deadline& deadline);
+// The same through `cipher`, whose handshake it carries on; null: the connection is plain.
+[[nodiscard]] Result<Transfer> receive_some(int fd, wire::Cipher* cipher, std::string& into, const Deadline& deadline);
+
+// That error if the server speaks no TLS.
+inline constexpr std::string_view kServerIsPlain = "the server does not speak TLS";
 
 }  // namespace ddl::worker

@@ -72,11 +72,13 @@ struct Link {
     os::Fd socket;
     bool connected = false;
     std::optional<wire::Handshake> handshake;
+    std::unique_ptr<wire::Cipher> cipher;
     wire::MessageReader reader;
     wire::SessionLog log;
 
     // A connection that is broken is noticed by reading.
-    void send(const std::string& bytes) const {
+    void send(const std::string& text) const {
+        const std::string bytes = cipher ? cipher->encrypt(text) : text;
         static_cast<void>(::send(socket.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL));
     }
 };
@@ -110,7 +112,7 @@ public:
     explicit Cluster(std::uint16_t port) : port_(port) {
         if (const char* token = std::getenv("DDLAUNCH_TOKEN")) {
             const auto credentials = net::token_credentials(token, "");
-            require(credentials.has_value(), "use a token; set DDLAUNCH_MODULE_DIR");
+            require(credentials.has_value(), "use a token");
             credentials_ = *credentials;
         }
         dial(members_.emplace_back());
@@ -241,12 +243,16 @@ private:
             link.send(next.reply);
             if (next.end) {
                 require(next.end == wire::HandshakeEnd::kProven, "prove the token");
+                link.cipher = link.handshake->take_cipher();
                 link.handshake.reset();
                 on_open(member);
             }
             return;
         }
-        link.reader.feed(bytes);
+        std::string text;
+        std::string reply;
+        require(!link.cipher || link.cipher->decrypt(bytes, text, reply), "decrypt");
+        link.reader.feed(link.cipher ? text : bytes);
         while (true) {
             auto message = link.reader.next();
             require(message.has_value(), "read a message");

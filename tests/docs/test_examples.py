@@ -54,7 +54,8 @@ def folder(page, tmp_path, ddlaunch):
         if "file" in block.options:
             (tmp_path / block.options["file"]).write_text(block.text)
         if "setup" in block.options:
-            subprocess.run(["bash", "-ec", block.text], cwd=tmp_path, check=True)
+            subprocess.run(["bash", "-ec", block.text], cwd=tmp_path, check=True,
+                           env={**os.environ, "PATH": f"{tmp_path / 'build'}:{os.environ['PATH']}"})
     return tmp_path
 
 
@@ -69,7 +70,7 @@ def on_hosts(block, ddlaunch, tmp_path):
         for host in hosts:
             run_checked(*host.holder.inside("mount", "--bind", programs, "/usr/local/bin", mount=True))
         variables = {"PATH": "/usr/local/bin:/usr/bin:/usr/sbin", "HOME": str(tmp_path), "DDLAUNCH_BIN": ddlaunch,
-                     "PYTHONDONTWRITEBYTECODE": "1", **variables}
+                     "XDG_CONFIG_HOME": "", "PYTHONDONTWRITEBYTECODE": "1", **variables}
         return lambda command: [host.run(command, {**variables, "NODE_RANK": str(host.index), "OWN_ADDRESS": host.ipv4})
                                 for host in hosts[:nodes(block)]]
 

@@ -96,8 +96,8 @@ def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunc
     assert job["job_id"] in ask(h0, "stop", code=1).err
     watch = h0.run([ddlaunch, "status", "--watch", "--json", job["job_id"]])
     wait_until(lambda: watch.out.count("\n") >= 2, "it is shown again", 30)
-    ask(h0, "stop", job["job_id"], env={"USER": "ann"})
-    assert first.expect(66).err.endswith("decided by ddlaunch: the job stops, as ann on h0 has asked\n")
+    ask(h0, "stop", job["job_id"])
+    assert first.expect(66).err.endswith("decided by ddlaunch: the job stops, as root on h0 has asked\n")
     watch.expect(0)
     assert second.running
 

@@ -1,31 +1,22 @@
 """What other users of a node can see of a job."""
 import json
 import os
-import shutil
 import tempfile
-from pathlib import Path
 
 import pytest
-from harness.namespaces import run_checked
+from harness.accounts import UIDS, SharedHosts
 from harness.waiting import wait_until
 
-OWNER, OTHER = 200_001, 200_002
+OWNER, OTHER = "ann", "bob"
 
 
 class Node:
-    """A host with a /dev/shm of its own, and a folder with the launcher that all users can write to."""
-
-    def __init__(self, host, ddlaunch, folder):
-        self.host, self.folder = host, folder
-        folder.chmod(0o1777)
-        self.ddlaunch = shutil.copy(ddlaunch, folder)
-        self.logs = folder / f"ddlaunch-logs-{OWNER}"
-        run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+    def __init__(self, hosts):
+        self.hosts, self.folder, self.ddlaunch = hosts, hosts.folder, hosts.ddlaunch
+        self.logs = self.folder / f"ddlaunch-logs-{UIDS[OWNER]}"
 
     def run(self, user, *command):
-        become = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups"]
-        return self.host.run([*become, "env", f"--chdir={self.folder}", "--unset=XDG_RUNTIME_DIR", *command],
-                             env={"TMPDIR": str(self.folder)})
+        return self.hosts.run(0, user, *command)
 
     def launch(self, script, *flags):
         return self.run(OWNER, self.ddlaunch, "--standalone", *flags, "--no-python", "sh", "-c", script)
@@ -34,7 +25,7 @@ class Node:
 @pytest.fixture
 def node(cluster, ddlaunch):
     with tempfile.TemporaryDirectory(dir="/tmp") as folder:
-        yield Node(cluster(1)[0], ddlaunch, Path(folder))
+        yield Node(SharedHosts(cluster(1), ddlaunch, folder))
 
 
 @pytest.mark.parametrize("is_left_open", [False, True])
@@ -62,9 +53,9 @@ def test_no_logs_go_into_a_default_directory_that_another_user_has_made(node):
 def test_only_root_lists_the_jobs_of_others_and_stops_none_by_mistake(node):
     job = node.launch("touch up; exec sleep 600", "--rdzv-id=theirs")
     wait_until((node.folder / "up").exists, job.describe, 30)
-    assert node.run(0, node.ddlaunch, "status").expect(0).out.startswith(f"A job of user {OWNER}:\n")
-    assert json.loads(node.run(0, node.ddlaunch, "status", "--json").expect(0).out)["job_id"] == "theirs"
+    assert node.run("root", node.ddlaunch, "status").expect(0).out.startswith(f"A job of user {UIDS[OWNER]}:\n")
+    assert json.loads(node.run("root", node.ddlaunch, "status", "--json").expect(0).out)["job_id"] == "theirs"
     node.run(OTHER, node.ddlaunch, "status").expect(1)
-    node.run(0, node.ddlaunch, "stop").expect(1)
+    node.run("root", node.ddlaunch, "stop").expect(1)
     node.run(OWNER, node.ddlaunch, "stop").expect(0)
     job.expect(66)

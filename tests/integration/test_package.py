@@ -259,8 +259,8 @@ def test_a_parent_may_ask_for_more(tmp_path):
 def test_the_library_is_configured_without_the_launchers_packages(tmp_path):
     checked("cmake", "-S", ROOT, "-B", ".", "-G", "Ninja", "-DDDLAUNCH_LAUNCHER=OFF", *WITHOUT_PACKAGES, cwd=tmp_path)
     commands = checked("ninja", "-t", "commands", "all", cwd=tmp_path)
-    assert set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) == {"ddl_headers", "ddl_common", "ddl_worker",
-                                                                   "ddlaunch_worker_first_soname"}
+    compiled = set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) - {"ddl_worker_whole"}  # the same sources, with LTO
+    assert compiled == {"ddl_headers", "ddl_common", "ddl_worker", "ddlaunch_worker_first_soname"}
     assert "libddlaunch_worker.a" in commands and "libddlaunch_worker.so.1" in commands
 
 

@@ -101,8 +101,10 @@ def test_store_clients_need_an_address(cluster, ddlaunch):
     first.wait_for_text("--store-allow=")
 
 
-def test_missing_module_is_one_line(cluster, ddlaunch, mark):
-    done = cluster(1)[0].run(node(ddlaunch), env={"DDLAUNCH_TOKEN": TOKEN, "DDLAUNCH_MODULE_DIR": "/nowhere"})
+def test_missing_library_is_one_line(cluster, ddlaunch, mark, tmp_path):
+    for name in ("libssl.so.3", "libssl.so.1.1"):
+        (tmp_path / name).touch()
+    done = cluster(1)[0].run(node(ddlaunch), env={"DDLAUNCH_TOKEN": TOKEN, "LD_LIBRARY_PATH": str(tmp_path)})
     done.expect(2, 20)
     assert len(done.err.splitlines()) == 1 and "libssl3" in done.err, done.describe()
     assert marked(mark) == []

@@ -1,4 +1,4 @@
-"""PyTorch 2.16's TCPStore speaks TLS when TORCH_TCPSTORE_TLS_* say so: its rank 0 serves it then, not the agent."""
+"""PyTorch 2.16's TCPStore speaks TLS when TORCH_TCPSTORE_TLS_* say so: to its rank 0, or with --store-tls to the agent."""
 import os
 
 import pytest
@@ -63,6 +63,15 @@ def test_two_nodes_and_a_restart(cluster, ddlaunch, command, tls, backend):
     assert "".join(process.out for process in agents).count("sum 2 in round 1") == 2
 
 
+@pytest.mark.parametrize("backend", ["c10d", pytest.param("static", marks=pytest.mark.tier("release"))])
+def test_the_flag_makes_the_agent_serve_tls(cluster, ddlaunch, command, backend):
+    agents = [host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0", f"--rdzv-backend={backend}", "--store-tls",
+                        "--max_restarts=1", *command], env={"DDLAUNCH_TOKEN": "t" * 16}) for host in cluster(2)]
+    for process in agents:
+        assert "sum 2 in round 1" in process.expect(0, 200).out
+        assert messages.RANK_0_SERVES_TLS not in process.err
+
+
 def test_a_plain_store_refuses_at_once(run, ddlaunch, torch_python, tls):
     server = run([ddlaunch, "store", "--port", "0"], name="store")
     server.wait_for_text("listening on port", stream="out", seconds=60)
@@ -84,4 +93,6 @@ def test_our_client_names_a_store_that_wants_tls(run, torch_python, tls):
     client = run([store_client, "127.0.0.1", server.out.split()[-1]], name="client")
     assert client.wait(20) != 0
     assert messages.STORE_SPEAKS_TLS in client.err
+    if "TORCH_TCPSTORE_TLS_PSK_FILE" in tls:
+        run([store_client, "127.0.0.1", server.out.split()[-1]], name="client with the key", env=tls).expect(0, 60)
     server.signal(9)

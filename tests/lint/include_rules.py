@@ -40,10 +40,10 @@ LAYERS = {
     # Of net the store's server alone, which rank 0 serves where no launcher does.
     "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
                                                     "os/unix_socket.hpp", "net/socket.hpp",
-                                                    "net/store_server.hpp"}, posix=True),
-    "modules": Layer(headers={"net/http_abi.hpp", "net/crypto_abi.hpp", "os/topology_abi.hpp",
+                                                    "net/store_server.hpp", "net/tls.hpp"}, posix=True),
+    "modules": Layer(headers={"net/http_abi.hpp", "os/topology_abi.hpp",
                               "plan/config/yaml_abi.hpp"}, posix=True,
-                     libraries={"curl@etcd_http.cpp", "openssl@crypto.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
+                     libraries={"curl@etcd_http.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
     "main.cpp": Layer({"base", "cli", "plan", "run", "net", "os"}),
     "ddlaunch": Layer(libraries={"nccl@nccl*", "cuda_runtime_api@nccl*", "gloo@gloo.hpp", "torch@c10d*.hpp"}),
 }

@@ -137,6 +137,10 @@ bool Agent::idle() const {
     return state_ != State::kInRound && state_ != State::kEnding;
 }
 
+Users Agent::job_users() const {
+    return job_.users.empty() ? context_.settings.node.users() : job_.users;
+}
+
 // ---- finding and losing the coordinator --------------------------------------------------------------------------
 
 void Agent::seek() {
@@ -159,6 +163,7 @@ void Agent::greet() {
     hello.last = round_.generation();
     hello.last_group_rank = round_.group_rank();
     hello.restart_count = job_.restart_count;
+    hello.job_users = job_.users;
     for (const Instant at : job_.restarts_at) {
         hello.restart_ages.push_back(context_.now - at);
     }
@@ -342,7 +347,7 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
     if (lease_.begin_round(context_, assignment, local_)) {
         state_ = State::kInRound;
         interruption_.begin_round(context_, assignment.config.is_final);
-        remember_job(assignment.restart_count, assignment.restart_ages);
+        remember_job(assignment.restart_count, assignment.restart_ages, assignment.job_users);
         store_.begin_round(assignment, context_.now);
         round_.begin(context_, assignment, job_.id);
     } else if (Interruption::is_tolerated(context_)) {
@@ -357,12 +362,13 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
 // A spare may be the only one that is left to tell the next coordinator how much of the budget has been used.
 void Agent::on_propose(const wire::Propose& propose) {
     if (propose.agreed) {
-        remember_job(propose.restart_count, propose.restart_ages);
+        remember_job(propose.restart_count, propose.restart_ages, propose.job_users);
     }
 }
 
-void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages) {
+void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users) {
     search_.become_member();
+    job_.users = users;
     job_.restart_count = restart_count;
     job_.restarts_at.clear();
     for (const Duration age : restart_ages) {

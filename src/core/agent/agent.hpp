@@ -61,7 +61,8 @@ public:
 
     [[nodiscard]] std::vector<AgentEffect> step(const AgentEvent& event, Instant now);
     [[nodiscard]] std::optional<Instant> next_deadline() const;
-    [[nodiscard]] bool idle() const;  // nothing of a round runs on this node
+    [[nodiscard]] bool idle() const;        // nothing of a round runs on this node
+    [[nodiscard]] Users job_users() const;  // the owner first; before the first round, those that this node knows
 
 private:
     enum class State : std::uint8_t {
@@ -79,6 +80,7 @@ private:
         std::string id;
         int restart_count = 0;
         std::vector<Instant> restarts_at;
+        Users users;
     };
     struct Outcome {
         wire::JobOver over;
@@ -111,7 +113,7 @@ private:
     void on_store_prepared(const StorePrepared& event);
     void on_assignment(const wire::Assignment& assignment);
     void on_propose(const wire::Propose& propose);
-    void remember_job(int restart_count, const std::vector<Duration>& restart_ages);
+    void remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users);
     void on_notice(const wire::Notice& notice);
     void on_store_used(const StoreUsed& event);
     void on_workers_hung(const WorkersHung& event);

@@ -7,7 +7,7 @@ namespace ddl::core {
 namespace {
 
 std::string asked_by(const wire::LiveWord& request) {
-    constexpr std::size_t kMost = 100;
+    constexpr std::size_t kMost = 160;
     return ", as " + printable(request.by.substr(0, kMost)) + " has asked";
 }
 

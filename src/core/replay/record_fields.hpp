@@ -38,7 +38,7 @@ DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, o
            keep_children, join_timeout, rejoin_timeout, restart_grace, shutdown_timeout, ends_at, end_notice)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
            last_call_timeout, rejoin_timeout, farewell_timeout, restart_rules, restart_grace, scale_up,
-           scale_up_deadline, announced_nodes, node_names, self)
+           scale_up_deadline, announced_nodes, node_names, self, is_authenticated)
 DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------

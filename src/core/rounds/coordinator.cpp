@@ -91,6 +91,12 @@ Overview Coordinator::overview() const {
     return view;
 }
 
+std::optional<PeerId> Coordinator::member_at(const std::string& address) const {
+    const auto found = members_by_address_.find(address);
+    return found != members_by_address_.end() && job_.roster.contains(found->second) ? std::optional(found->second)
+                                                                                     : std::nullopt;
+}
+
 // A round that is being agreed on opens as it is, and is then asked to change.
 void Coordinator::on_resized(int nodes) {
     job_.resized_to = nodes;
@@ -173,6 +179,9 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
         refuse(id, hello.node.name, admission_.objection(job_, hello));
         return;
     }
+    if (id != PeerId::kLocal && turn_away_other_user(id, hello)) {
+        return;
+    }
     greeted_.insert(hello.node.name);
     mandate_->succession().note_return(hello);
     // It has left its first connection, and this end has not noticed. That one's hello may be the later to arrive.
@@ -201,7 +210,25 @@ void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
     }
 }
 
+// A refusal would end a member of another job, which has only lost its coordinator and looks for it at this port.
+bool Coordinator::turn_away_other_user(PeerId id, const wire::Hello& hello) {
+    if (users_.is_of_another_job(job_, hello)) {
+        drop(id, "it is a node of another user's job");
+    } else if (!users_.admits(job_, hello.node.user)) {
+        refuse(id, hello.node.name, refusal_of_user(hello.node.user, users_.all()));
+    }
+    return !job_.roster.contains(id);
+}
+
 void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
+    for (const PeerId foreign : users_.learn_from(job_, hello)) {
+        if (job_.roster.contains(foreign)) {
+            static_cast<void>(turn_away_other_user(foreign, wire::Hello(*job_.roster.at(foreign).hello)));
+        }
+    }
+    if (is_over()) {
+        return;
+    }
     Succession& succession = mandate_->succession();
     job_.roster.greet(id, hello);
     history_.adopt(job_, id, succession.trusts(job_, hello));
@@ -363,7 +390,7 @@ void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
     drop(id, how);
     const wire::JobTerms& terms = job_.settings.terms;
     const bool other_job = terms.job_id_typed && !unable.job_id.empty() && unable.job_id != terms.job_id;
-    if (is<Gathering>() && !other_job && !job_.roster.is_present(unable.node)) {
+    if (is<Gathering>() && !other_job && users_.admits(job_, unable.user) && !job_.roster.is_present(unable.node)) {
         admission_.report_unable(job_, unable.node, how);
         absences_.note_unable(job_, unable.node, how, unable.exit_code);
         end_if_too_few_can_come();
@@ -595,6 +622,8 @@ void Coordinator::open_round() {
                                     Growth(job_, static_cast<int>(round.order.size()), history_.largest_round()),
                                     RoundSilence(job_.now)});
     job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
+    members_by_address_ = members_by_address(job_, round);
+    users_.on_round_opened(job_);
     for (wire::Assignment& assignment : assignments_of(job_, round)) {
         const PeerId id = round.order[static_cast<std::size_t>(assignment.group_rank)].peer;
         job_.roster.update(id, [&assignment](PeerState& peer) {
@@ -605,6 +634,7 @@ void Coordinator::open_round() {
         assignment.lease_limit = leases_.grant(id, mandate_->until(), job_.now);
         assignment.restart_count = policy_.restart_count();
         assignment.restart_ages = policy_.ages(job_.now);
+        assignment.job_users = users_.all();
         job_.send(id, std::move(assignment));
     }
     for (const auto& [id, peer] : job_.roster) {
@@ -622,7 +652,8 @@ void Coordinator::open_round() {
 void Coordinator::tell_spare(PeerId id) {
     const Running& round = std::get<Running>(phase_);
     if (!round.config.voters.empty()) {
-        job_.send(id, wire::Propose{round.config, {}, true, policy_.restart_count(), policy_.ages(job_.now)});
+        job_.send(id,
+                  wire::Propose{round.config, {}, true, policy_.restart_count(), policy_.ages(job_.now), users_.all()});
     }
     if (job_.roster.at(id).ready) {
         round.growth.tell_newcomer(job_, id);

@@ -28,6 +28,7 @@
 #include <optional>
 #include <set>
 #include <string>
+#include <unordered_map>
 #include <variant>
 #include <vector>
 
@@ -39,6 +40,7 @@
 #include "core/rounds/gathering.hpp"
 #include "core/rounds/growth.hpp"
 #include "core/rounds/job.hpp"
+#include "core/rounds/job_users.hpp"
 #include "core/rounds/leases.hpp"
 #include "core/rounds/overview.hpp"
 #include "core/rounds/proposal.hpp"
@@ -59,7 +61,8 @@ public:
     [[nodiscard]] LeadsIn standing() const;
     [[nodiscard]] RoundInProgress round_in_progress() const;
     [[nodiscard]] Overview overview() const;
-    [[nodiscard]] const std::vector<wire::Happening>& news() const {  // of the last step
+    [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // of the last round
+    [[nodiscard]] const std::vector<wire::Happening>& news() const {                  // of the last step
         return job_.news;
     }
 
@@ -102,6 +105,7 @@ private:
     void on_resized(int nodes);
     void on_time();
 
+    [[nodiscard]] bool turn_away_other_user(PeerId id, const wire::Hello& hello);
     void welcome(PeerId id, const wire::Hello& hello);
     void refuse(PeerId id, const std::string& name, const std::string& reason, bool awaited = false);
     void drop(PeerId id, const std::string& why);
@@ -142,6 +146,8 @@ private:
     Leases leases_;
     SilentNodes silent_;
     Admission admission_;
+    JobUsers users_;
+    std::unordered_map<std::string, PeerId> members_by_address_;
     Absences absences_;
     std::set<std::string> greeted_;  // names of all nodes that have ever said hello
     Instant notice_at_{};            // all nodes are told what they wait for

@@ -32,6 +32,7 @@ struct CoordinatorSettings {
     int announced_nodes = 0;                // how many a scheduler has started; 0: not known
     std::vector<std::string> node_names{};  // their names; empty: not known
     wire::Contact self;                     // this agent, as other agents reach it
+    bool is_authenticated = false;          // agents prove a token, or MUNGE their user: their own word is not asked
 };
 
 struct PeerArrived {

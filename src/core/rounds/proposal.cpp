@@ -82,7 +82,27 @@ std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& rou
     }
     assignments.front().serves_store = true;
     assignments.front().store_clients = store_clients(job, round.order);
+    for (std::size_t i = 1; i < assignments.size(); ++i) {
+        if (round.order[i].peer == PeerId::kLocal) {  // for the store on its rendezvous port
+            assignments[i].store_clients = assignments.front().store_clients;
+        }
+    }
     return assignments;
+}
+
+// Several nodes may list one address, as a container bridge's; the one that was seen there comes first.
+std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const Proposal& round) {
+    std::unordered_map<std::string, PeerId> members;
+    for (const Candidate& node : round.order) {
+        if (node.facts.user.is_known()) {  // else its release does not check clients
+            members[job.roster.at(node.peer).address] = node.peer;
+            for (const std::string& address : node.facts.addresses) {
+                members.try_emplace(address, node.peer);
+            }
+        }
+    }
+    members.erase("");
+    return members;
 }
 
 wire::Contact contact_of(const Job& job, PeerId id) {

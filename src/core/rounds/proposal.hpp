@@ -3,6 +3,8 @@
 // Pure functions of the roster. The order of the nodes is core/rounds/placement.hpp's.
 #pragma once
 
+#include <string>
+#include <unordered_map>
 #include <vector>
 
 #include "core/rounds/job.hpp"
@@ -22,6 +24,7 @@ struct Proposal {
 
 // By group rank; without leases and the ages of restarts.
 [[nodiscard]] std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& round);
+[[nodiscard]] std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const Proposal& round);
 
 // Where other agents reach a remote node.
 [[nodiscard]] wire::Contact contact_of(const Job& job, PeerId id);

@@ -75,6 +75,9 @@ public:
     // The connection ended: its waits, watches and half a request are forgotten.
     void closed(ConnectionId connection);
 
+    void set_ceiling(std::size_t bytes) {
+        table_.set_ceiling(bytes);
+    }
     [[nodiscard]] const KvTable& table() const {
         return table_;
     }

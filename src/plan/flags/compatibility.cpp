@@ -18,7 +18,7 @@ struct VariableNote {
     std::string_view meaning;
 };
 
-constexpr std::array<VariableNote, 24> kGiven = {{
+constexpr std::array<VariableNote, 27> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE", "the same on this node; LOCAL_RANK=0 with --virtual-local-rank"},
     {"GROUP_RANK, GROUP_WORLD_SIZE", "the node's rank and the number of nodes"},
@@ -49,12 +49,16 @@ constexpr std::array<VariableNote, 24> kGiven = {{
      "accelerate: --gpu_ids, for these vendors' devices"},
     {"DDLAUNCH_GENERATION", "the number of the round, for checkpoints and logs"},
     {"DDLAUNCH_TOKEN", "removed from the workers' environment"},
+    {"DDLAUNCH_CHECKPOINT_KEY", "with a token: encrypts checkpoints between nodes; inherited empty, it turns that off"},
+    {"DDLAUNCH_OPENSSL", "with a key: a portable package's libssl, for a machine that has none"},
+    {"TORCH_TCPSTORE_TLS_PSK, TORCH_TCPSTORE_TLS_REQUIRE", "with --store-tls: the store's key, and 1"},
 }};
 
-constexpr std::array<VariableNote, 20> kRead = {{
+constexpr std::array<VariableNote, 21> kRead = {{
     {"PET_*", "defaults of torchrun's flags; switches take 1/0, true/false, yes/no, on/off"},
     {"DDL_*", "defaults of ddlaunch's own flags"},
     {"DDLAUNCH_TOKEN", "the secret that all nodes of a job must know, unless --token-file names one"},
+    {"DDLAUNCH_REQUIRE_TOKEN", "1: a job of several nodes [needs a token](SECURITY.md#tokens)"},
     {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; workers do not inherit it"},
     {"PYTHON_EXEC", "the Python for scripts and modules, unless --python names one"},
     {"PATH", "searched for [Python](LAUNCHING.md#which-python-is-used)"},

@@ -38,7 +38,9 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
     {Flag::kLocalAddr, "local-addr", '\0', "ADDRESS", kRendezvous, kUsed, kTorchrun,
      "address under which the others reach this node"},
     {Flag::kTokenFile, "token-file", '\0', "FILE", kRendezvous, kUsed, kOursTyped,
-     "secret that a node must know to take part; else DDLAUNCH_TOKEN [none]"},
+     "secret to admit nodes and encrypt [DDLAUNCH_TOKEN, or ddlaunch token's file]"},
+    {Flag::kAllowUsers, "allow-users", '\0', "NAME|UID,...|any", kRendezvous, kUsed, kOurs,
+     "further users who may join or steer the job, and use its stores"},
     {Flag::kScaleUp, "scale-up", '\0', "now|at-checkpoint|never", kRendezvous, kUsed, kOurs,
      "when a running job below MAX takes in nodes that come later [now]"},
     {Flag::kScaleUpDeadline, "scale-up-deadline", '\0', "SPAN", kRendezvous, kUsed, kOurs,
@@ -70,6 +72,8 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
      "MASTER_PORT, or the range to take one from [a free one]"},
     {Flag::kStoreAllow, "store-allow", '\0', "CIDR,...|any", kStore, kUsed, kOurs,
      "further addresses that may use the workers' store"},
+    {Flag::kStoreTls, "store-tls", '\0', "", kStore, kUsed, kOurs,
+     "encrypt the workers' store; needs PyTorch 2.16, and a token on several nodes"},
     {Flag::kStoreCompat, "store-compat", '\0', "auto|1.13|2.1", kStore, kUsed, kOurs,
      "protocol of PyTorch clients older than 2.2 [auto]"},
     {Flag::kMaxRestarts, "max-restarts", '\0', "N[/SPAN]", kEnd, kUsed, kTorchrun,
@@ -236,7 +240,8 @@ constexpr std::array kOtherNames = {
 // A shortened name that means another flag has meant it before these came.
 constexpr std::array kInFullOnly = {Flag::kTestFirst,  Flag::kTestFailOn,   Flag::kMetricsPort, Flag::kStatusPage,
                                     Flag::kNoLiveLine, Flag::kVerbose,      Flag::kLogLevel,    Flag::kDebugLog,
-                                    Flag::kKeepLogs,   Flag::kGatherEvents, Flag::kPreload,     Flag::kMpi};
+                                    Flag::kKeepLogs,   Flag::kGatherEvents, Flag::kPreload,     Flag::kMpi,
+                                    Flag::kAllowUsers, Flag::kStoreTls};
 
 constexpr bool in_order() {
     for (std::size_t i = 0; i < kFlagCount; ++i) {

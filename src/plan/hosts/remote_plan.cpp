@@ -235,7 +235,7 @@ private:
     // The user's, or one that nobody but these agents will ever know.
     Result<void> share_token() {
         const std::optional<Setting>& file = requested_[Flag::kTokenFile];
-        const Result<Token> given = find_token(file ? std::optional(file->text) : std::nullopt, host_);
+        const Result<Token> given = find_token_or_standard(file ? std::optional(file->text) : std::nullopt, host_);
         if (!given) {
             return unexpected(given.error());
         }

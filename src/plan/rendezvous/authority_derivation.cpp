@@ -1,7 +1,6 @@
 #include "plan/rendezvous/authority_derivation.hpp"
 
 #include "plan/quoted.hpp"
-#include "plan/rendezvous/token.hpp"
 
 namespace ddl::plan {
 
@@ -73,24 +72,6 @@ void plan_scale_up(Asked& asked, RendezvousPlan& rendezvous) {
     }
 }
 
-void plan_token(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
-    const Result<Token> token =
-        find_token(asked.given(Flag::kTokenFile) ? std::optional(asked.text(Flag::kTokenFile)) : std::nullopt, host);
-    if (!token) {
-        return asked.refuse(token.error().message);
-    }
-    if (token->others_read) {
-        plan.notes.push_back(note_of_readers(*token));
-    }
-    if (plan.rendezvous.kind == Rendezvous::kLocal) {  // judged all the same: the next job may have more nodes
-        return asked.note_no_effect(Flag::kTokenFile);
-    }
-    plan.rendezvous.token = token->text;
-    if (!token->text.empty()) {
-        plan.sources["token"] = token->source;
-    }
-}
-
 void plan_password(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     EtcdPlan& etcd = plan.rendezvous.etcd;
     const Lookup variable = lookup(host.environment, kEtcdPasswordVariable);
@@ -146,7 +127,6 @@ void derive_authority(Asked& asked, const Meeting& meeting, const HostFacts& hos
     plan_interruptions(asked, meeting, plan.rendezvous);
     plan_takeover(asked, meeting, plan.rendezvous);
     plan_scale_up(asked, plan.rendezvous);
-    plan_token(asked, host, plan);
     if (plan.rendezvous.kind == Rendezvous::kEtcd) {
         return plan_etcd(asked, meeting, host, plan);
     }

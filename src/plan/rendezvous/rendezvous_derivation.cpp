@@ -6,6 +6,7 @@
 #include "base/store_tls.hpp"
 #include "base/text.hpp"
 #include "plan/quoted.hpp"
+#include "plan/rendezvous/access_derivation.hpp"
 #include "plan/rendezvous/authority_derivation.hpp"
 #include "plan/rendezvous/hosting.hpp"
 #include "plan/rendezvous/meeting.hpp"
@@ -148,7 +149,9 @@ void note_foreign_master(Asked& asked, const Meeting& meeting, const HostFacts& 
 }
 
 std::string_view tls_variable(const Asked& asked, const HostFacts& host) {
-    return store_tls_variable([&](std::string_view name) { return asked.variable(name, host.environment); });
+    return store_tls_variable([&](std::string_view name) {
+        return name == kStoreTlsRequired && asked.on(Flag::kStoreTls) ? "" : asked.variable(name, host.environment);
+    });
 }
 
 bool store_speaks_tls(const Asked& asked, const HostFacts& host) {
@@ -262,7 +265,9 @@ void read_worker_store(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (tls.empty()) {
         return;
     }
-    if (plan.worker_store == WorkerStore::kAgent) {
+    if (asked.on(Flag::kStoreTls)) {
+        asked.refuse(Flag::kStoreTls, "gives the store a key, but so does " + tls + "; leave out one of the two");
+    } else if (plan.worker_store == WorkerStore::kAgent) {
         asked.refuse(Flag::kWorkerStore, "agent: ddlaunch's store is a plain one, but " + tls +
                                              " makes workers speak TLS to it; leave out one of the two");
     } else if (!unshared && !asked.given(Flag::kWorkerStore)) {
@@ -342,6 +347,7 @@ void derive_rendezvous(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan.rendezvous.node_rank = meeting.node_rank;
     plan_meeting(asked, meeting, host, plan);
     derive_authority(asked, meeting, host, plan);
+    derive_access(asked, host, plan);
 }
 
 }  // namespace ddl::plan

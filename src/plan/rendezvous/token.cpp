@@ -1,6 +1,7 @@
 #include "plan/rendezvous/token.hpp"
 
 #include "base/text.hpp"
+#include "plan/flags/grammar.hpp"
 
 namespace ddl::plan {
 namespace {
@@ -8,29 +9,61 @@ namespace {
 constexpr std::size_t kShortest = 16;  // whoever answers in the coordinator's place could try out shorter ones
 constexpr std::size_t kLongest = 4096;
 
-}  // namespace
+constexpr char kDemandVariable[] = "DDLAUNCH_REQUIRE_TOKEN";
+constexpr char kDemandFile[] = "/etc/ddlaunch/require-token";
 
-Result<Token> find_token(const std::optional<std::string>& file, const HostFacts& host) {
-    Token token;
-    if (file) {
-        token.source = "--token-file " + *file;
-        const Result<SecretFile> secret = host.read_secret(*file);
-        if (!secret) {
-            return fail(token.source + ": " + secret.error().message);
-        }
-        token.text = trim(secret->text);
-        token.others_read = secret->others_read;
-    } else if (const Lookup variable = lookup(host.environment, kTokenVariable); variable.found) {
-        token.source = kTokenVariable;
-        token.text = trim(variable.value);
-    } else {
-        return token;
-    }
+Result<Token> checked_token(Token token) {
     if (token.text.size() < kShortest || token.text.size() > kLongest) {
         return fail(token.source + ": " + std::to_string(token.text.size()) + " characters are no token, which has " +
                     std::to_string(kShortest) + " to " + std::to_string(kLongest) + "; try: openssl rand -hex 32");
     }
     return token;
+}
+
+Result<Token> read_token(const std::string& path, const std::string& source, bool is_standard, const HostFacts& host) {
+    const Result<SecretFile> secret = host.read_secret(path);
+    if (!secret) {
+        return fail(source + ": " + secret.error().message);
+    }
+    return checked_token({std::string(trim(secret->text)), source, secret->others_read, is_standard});
+}
+
+}  // namespace
+
+Result<Token> find_token(const std::optional<std::string>& file, const HostFacts& host) {
+    if (file) {
+        return read_token(*file, "--token-file " + *file, false, host);
+    }
+    const Lookup variable = lookup(host.environment, kTokenVariable);
+    return variable.found ? checked_token({std::string(trim(variable.value)), kTokenVariable}) : Token();
+}
+
+Result<Token> find_token_or_standard(const std::optional<std::string>& file, const HostFacts& host) {
+    Result<Token> named = find_token(file, host);
+    if (!named || !named->text.empty()) {
+        return named;
+    }
+    const std::string path = standard_token_path(host);
+    return !path.empty() && host.probe(path).exists ? read_token(path, path, true, host) : Token();
+}
+
+// The XDG Base Directory Specification: a relative path in its variable is ignored.
+std::string standard_token_path(const HostFacts& host) {
+    const std::string config(lookup(host.environment, "XDG_CONFIG_HOME").value);
+    const std::string home(lookup(host.environment, "HOME").value);
+    if (config.starts_with('/')) {
+        return config + "/ddlaunch/token";
+    }
+    return home.empty() ? "" : home + "/.config/ddlaunch/token";
+}
+
+// A value that is neither yes nor no demands one: a typing mistake must not turn protection off.
+std::string token_demand(const HostFacts& host) {
+    const std::string_view value = lookup(host.environment, kDemandVariable).value;
+    if (!value.empty() && parse_boolean(value).value_or(true)) {
+        return kDemandVariable;
+    }
+    return host.probe(kDemandFile).exists ? kDemandFile : "";
 }
 
 std::string note_of_readers(const Token& token) {

@@ -32,6 +32,7 @@
 #include "run/commands/ray_start.hpp"
 #include "run/commands/subcommands.hpp"
 #include "run/commands/test_place.hpp"
+#include "run/worker_keys.hpp"
 
 namespace ddl::run {
 namespace {
@@ -398,6 +399,7 @@ int perform(const plan::RayNode& wish, const plan::HostFacts& host) {
     if (!signals) {
         return complain(signals.error());
     }
+    set_own_store_key(host);  // Ray's processes get `host`'s environment
     plan::HostFacts own = host;
     std::error_code error;  // this program's own place says which Python is meant
     own.invoked_as = std::filesystem::read_symlink("/proc/self/exe", error).string();

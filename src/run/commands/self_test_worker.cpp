@@ -16,6 +16,7 @@
 #include <optional>
 #include <string_view>
 
+#include "base/store_tls.hpp"
 #include "base/text.hpp"
 #include "net/socket.hpp"
 #include "os/clock.hpp"
@@ -23,6 +24,7 @@
 #include "run/commands/test_place.hpp"
 #include "run/health/judge.hpp"
 #include "run/health/survey.hpp"
+#include "run/worker_keys.hpp"
 #include "worker/store_service.hpp"
 
 namespace ddl::run {
@@ -153,11 +155,14 @@ int become(std::vector<std::string>& program) {
     return error == ENOENT ? 127 : 126;
 }
 
-int test_and_go_on(const health::Settings& settings, std::vector<std::string> program) {
+int test_and_go_on(const health::Settings& settings, std::vector<std::string> program, bool has_own_key) {
     const Instant start = os::now();
     const Result<TestPlace> place = test_place(settings.variables);
     const TestOutcome outcome = place ? SelfTest(*place, settings).run() : TestOutcome{false, place.error().message};
     if (outcome.passed && !program.empty()) {
+        if (has_own_key) {
+            ::unsetenv(std::string(kStoreTlsKey).c_str());
+        }
         return become(program);
     }
     if (outcome.passed && place->local_rank == 0) {
@@ -192,7 +197,8 @@ int perform(const plan::SelfTestWorker& wish, const plan::HostFacts& host) {
         }
     }
     // Without exit handlers: a thread may be stuck in a driver.
-    ::_exit(test_and_go_on(settings, {dashes + (dashes == wish.words.end() ? 0 : 1), wish.words.end()}));
+    ::_exit(test_and_go_on(settings, {dashes + (dashes == wish.words.end() ? 0 : 1), wish.words.end()},
+                           set_own_store_key(host)));
 }
 
 }  // namespace ddl::run

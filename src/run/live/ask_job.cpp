@@ -23,9 +23,8 @@ wire::LiveWord request_of(const plan::AskJob& wish, const plan::HostFacts& host,
                       : wish.verb == "resize" ? Kind::kResize
                       : wish.stacks           ? Kind::kStacks
                                               : Kind::kStatus;
-    const std::string user(plan::lookup(host.environment, "USER").value);
-    const std::string by = (user.empty() ? "user " + std::to_string(host.user_id) : user) + " on " + host.host_name;
-    return {kind, 1, wish.node, wish.nodes, wish.job_id, by, token};
+    const User user = host.user();
+    return {kind, 1, wish.node, wish.nodes, wish.job_id, user_text(user) + " on " + host.host_name, token, {}, user};
 }
 
 std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish, const plan::HostFacts& host) {
@@ -72,15 +71,19 @@ int watch_job(const JobAddress& job, const wire::LiveWord& request, const plan::
 }  // namespace
 
 int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
-    const auto token = plan::find_token(wish.token_file.empty() ? std::nullopt : std::optional(wish.token_file), host);
+    const auto token =
+        plan::find_token_or_standard(wish.token_file.empty() ? std::nullopt : std::optional(wish.token_file), host);
     if (!token) {
         return complain(token.error());
     }
     const wire::LiveWord request = request_of(wish, host, token->text);
     const bool root_lists = host.user_id == 0 && !request.steers() && !wish.watch && !wish.stacks;
-    const Result<std::vector<JobAddress>> jobs = find_jobs(wish.job, wish.job_id, root_lists);
+    Result<std::vector<JobAddress>> jobs = find_jobs(wish.job, wish.job_id, root_lists);
     if (!jobs) {
         return not_done(wish, jobs.error().message);
+    }
+    for (JobAddress& job : *jobs) {
+        job.may_lack_token = token->is_standard;
     }
     if (jobs->size() > 1 && (request.steers() || wish.watch)) {
         std::vector<std::string> names;

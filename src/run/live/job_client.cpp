@@ -137,8 +137,10 @@ JobAnswer ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
     callbacks.retrying = [&](const std::string& why, bool nobody_listens) {
         give_up(nobody + " (" + why + "); try it on one of the job's nodes", !nobody_listens);
     };
-    callbacks.refused = [&](const std::string& why, bool /*other_job*/) {
-        give_up(why + "; give the token and the --rdzv-id that the job was started with", false);
+    callbacks.refused = [&](const std::string& why, bool other_job) {
+        answer = unexpected<NoAnswer>(
+            NoAnswer{why + "; give the token and the --rdzv-id that the job was started with", false, !other_job});
+        end();
     };
     net::Timer limit(loop);
     limit.start(patience_for(request), end);
@@ -207,6 +209,11 @@ JobAnswer ask_job(const JobAddress& address, wire::LiveWord request) {
     for (auto endpoint = address.endpoints.begin(); !answer && endpoint != address.endpoints.end(); ++endpoint) {
         const bool one_is_silent = answer.error().may_be_there;
         answer = ask_at(*endpoint, request);
+        if (!answer && answer.error().lacks_token && address.may_lack_token) {
+            wire::LiveWord without_token = request;
+            without_token.token.clear();
+            answer = ask_at(*endpoint, std::move(without_token));
+        }
         if (!answer && one_is_silent) {
             answer = no_answer(answer.error().message, true);
         }

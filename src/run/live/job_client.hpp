@@ -15,13 +15,15 @@ namespace ddl::run {
 struct JobAddress {
     std::string socket{};  // of an agent on this machine; empty: ask at the endpoints
     std::vector<plan::Endpoint> endpoints{};
-    std::string name{};        // for people
-    std::string other_user{};  // whose job it is; empty: the caller's
+    std::string name{};           // for people
+    std::string other_user{};     // whose job it is; empty: the caller's
+    bool may_lack_token = false;  // then it is asked again without the request's
 };
 
 struct NoAnswer {
     std::string message;
     bool may_be_there = false;  // the agent is frozen, busy or out of reach, rather than gone
+    bool lacks_token = false;   // the job has none, but the request has
 };
 using JobAnswer = Expected<wire::LiveWord, NoAnswer>;
 

@@ -27,6 +27,8 @@ LiveJob::LiveJob(LiveParts parts)
       marks_(
           parts_.loop, [this](core::Party to, wire::LiveWord word) { send(to, std::move(word)); },
           [this] { return follows(); }),
+      client_checks_(parts_.loop, parts_.node, parts_.neighbours,
+                     [this](core::Party to, wire::LiveWord word) { send(to, std::move(word)); }),
       timer_(parts_.loop) {
     parts_.channel.when_marked([this](std::string_view request) { return marks_.on_request(request); });
     parts_.channel.when_asked([this](os::Fd fd, std::string_view bytes) { on_local_call(std::move(fd), bytes); });
@@ -117,18 +119,41 @@ void LiveJob::on_piece(core::Party from, const wire::Aside& piece) {
 }
 
 void LiveJob::on_word(core::Party from, wire::LiveWord word) {
-    if (word.is_request()) {
+    const auto stranger = from.way == Way::kPort ? strangers_.find(from.peer) : strangers_.end();
+    if (stranger != strangers_.end()) {
+        if (word.is_request()) {
+            on_request_from_outside(stranger->second, std::move(word));
+        }
+    } else if (word.is_request()) {
         on_request(from, word);
     } else if (word.kind == WordKind::kAnswer || word.kind == WordKind::kRefusal) {
         deliver(inquiries_.on_answer(from, std::move(word)));
     } else if (word.kind == WordKind::kEvent) {
         on_event_line(from, std::move(word));
     } else if (word.kind == WordKind::kMarks) {
-        if (!strangers_.contains(from.peer)) {
-            marks_.on_marks(from, word.text);
-        }
+        marks_.on_marks(from, word.text);
+    } else if (word.kind == WordKind::kCheckClient || word.kind == WordKind::kClientChecked) {
+        client_checks_.on_word(from, std::move(word));
     } else if (from == core::kRemoteCoordinator || from == core::kThisNode) {
         obey(from, word);
+    }
+}
+
+void LiveJob::on_request_from_outside(const core::PortArrived& caller, wire::LiveWord request) {
+    constexpr std::size_t kMaxAskerBytes = 100;
+    constexpr int kRefusalsSaid = 8;
+    const core::Party from{Way::kPort, caller.peer};
+    request.by = request.by.substr(0, kMaxAskerBytes) + " (" + caller.address + ")";
+    const bool is_private = request.steers() || request.kind == WordKind::kStacks;
+    const Users users = parts_.node.job_users();
+    if (!is_private || parts_.is_authenticated || is_admitted(request.user, users)) {
+        on_request(from, request);
+        return;
+    }
+    const std::string why = refusal_of_user(request.user, users);
+    send(from, {WordKind::kRefusal, request.id, why});
+    if (++refused_requests_ <= kRefusalsSaid) {
+        parts_.warn("refused a request of " + printable(request.by) + ": " + why);
     }
 }
 
@@ -226,7 +251,7 @@ void LiveJob::flush_events(bool last) {
 }
 
 void LiveJob::on_event_line(core::Party from, wire::LiveWord word) {
-    if (strangers_.contains(from.peer) || word.text.find('\n') != std::string::npos) {
+    if (word.text.find('\n') != std::string::npos) {
         return;
     }
     if (parts_.plan.gather_events) {

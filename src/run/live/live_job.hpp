@@ -15,6 +15,7 @@
 
 #include "core/live/inquiries.hpp"
 #include "core/live/steering.hpp"
+#include "run/live/client_checks.hpp"
 #include "run/live/journal.hpp"
 #include "run/live/local_call.hpp"
 #include "run/live/mark_relay.hpp"
@@ -32,9 +33,12 @@ struct LiveParts {
     EventLog& events;
     const LogPump& pump;
     WorkerChannel& channel;
-    bool by_starter;  // then the token may be one that no person knows
+    Neighbours& neighbours;
+    bool by_starter;        // then the token may be one that no person knows
+    bool is_authenticated;  // whoever has a session at the port has proved that they may
     std::function<void(core::NodeEvent)> happened;
     std::function<void(const std::string&)> say;
+    std::function<void(const std::string&)> warn;
     std::function<void(const std::string& why)> leave;
 };
 
@@ -44,6 +48,9 @@ public:
 
     void filter(core::NodeEvent event);                          // passes on to `happened` what is not its own
     void ask(std::function<void(const wire::JobStatus&)> done);  // as wire::StatusSource says
+    void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
+        client_checks_.ask(client, server, std::move(done));
+    }
     [[nodiscard]] wire::JobStatus whole_history() const;
     // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
     void flush_events(bool last = false);
@@ -53,6 +60,7 @@ private:
     void on_local_call(os::Fd fd, std::string_view bytes);
     void on_piece(core::Party from, const wire::Aside& piece);
     void on_word(core::Party from, wire::LiveWord word);
+    void on_request_from_outside(const core::PortArrived& caller, wire::LiveWord request);
     void on_request(core::Party from, const wire::LiveWord& request);
     void on_event_line(core::Party from, wire::LiveWord word);
     void obey(core::Party from, const wire::LiveWord& order);
@@ -68,7 +76,9 @@ private:
     core::Steering steering_;
     RankReports reports_;
     MarkRelay marks_;
+    ClientChecks client_checks_;
     net::Timer timer_;
+    int refused_requests_ = 0;
     std::map<PeerId, core::PortArrived> strangers_;  // at the port; core hears of one when it speaks as an agent
     std::map<core::Party, wire::LiveReader> readers_;
     std::map<PeerId, std::unique_ptr<LocalCall>> calls_;

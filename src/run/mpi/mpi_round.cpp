@@ -53,7 +53,8 @@ MpiRound::MpiRound(net::Loop& loop, const plan::LaunchPlan& plan, const wire::As
         on_layout(records);
         return;
     }
-    exchange_ = std::make_unique<NodeExchange>(loop, round, [this](const auto& all) { on_exchanged(all); });
+    exchange_ = std::make_unique<NodeExchange>(
+        loop, round, [this](const auto& all) { on_exchanged(all); }, plan.store_key);
     exchange_->exchange(std::move(records));
 }
 

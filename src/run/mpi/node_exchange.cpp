@@ -6,6 +6,7 @@
 
 #include "net/agent_sessions.hpp"
 #include "net/socket.hpp"
+#include "net/tls.hpp"
 
 namespace ddl::run {
 namespace {
@@ -17,13 +18,14 @@ constexpr const char* kStoreLost = "the server closed the connection";  // as co
 
 }  // namespace
 
-NodeExchange::NodeExchange(net::Loop& loop, const wire::Assignment& round, Done done)
+NodeExchange::NodeExchange(net::Loop& loop, const wire::Assignment& round, Done done, std::string tls_key)
     : loop_(loop),
       host_(round.serves_store ? "127.0.0.1" : round.master_addr),
       port_(round.master_port),
       prefix_("/ddlaunch/mpi/" + std::to_string(round.generation.number()) + "/"),
       nodes_(round.group_world_size),
       done_(std::move(done)),
+      tls_key_(std::move(tls_key)),
       self_(std::make_shared<NodeExchange*>(this)),
       pause_(loop) {
 }
@@ -63,11 +65,13 @@ void NodeExchange::connect(const std::string& address) {
         }
         net::tune_socket(fd->get(), net::kWorkersSilenceLimit);
         stream_ = std::make_unique<ByteStream>(
-            loop_, std::move(*fd), [this](std::string_view bytes) { on_bytes(bytes); }, [this] { on_closed(); });
+            loop_, std::move(*fd), [this](std::string_view bytes) { cipher_ ? decrypt(bytes) : on_bytes(bytes); },
+            [this] { on_closed(); });
         parser_ = {};
+        cipher_ = tls_key_.empty() ? nullptr : net::open_tls(wire::Cipher::End::kClient, tls_key_, net::kStoreIdentity);
         std::string handshake;
         wire::append_handshake(handshake);
-        stream_->send(handshake);
+        send(handshake);
         ask();
     });
 }
@@ -83,7 +87,20 @@ void NodeExchange::ask() {
     wire::append_request(requests, wire::op::Barrier{key + "/barrier", nodes_});
     replies_due_ = 2;
     parser_.expect(wire::ReplyParser::Shape::kByte);
-    stream_->send(requests);
+    send(requests);
+}
+
+void NodeExchange::send(std::string_view requests) {
+    cipher_ ? stream_->send(cipher_->encrypt(requests)) : stream_->send(requests);
+}
+
+// After a failure the store closes the connection.
+void NodeExchange::decrypt(std::string_view bytes) {
+    std::string text;
+    std::string reply;
+    static_cast<void>(cipher_->decrypt(bytes, text, reply));
+    stream_->send(reply);
+    on_bytes(text);
 }
 
 void NodeExchange::on_bytes(std::string_view bytes) {
@@ -100,7 +117,7 @@ void NodeExchange::on_bytes(std::string_view bytes) {
             std::string request;  // not sooner: the store answers further requests while a barrier waits
             wire::append_request(request, wire::op::Get{prefix_ + std::to_string(completed_)});
             parser_.expect(wire::ReplyParser::Shape::kBlob);
-            stream_->send(request);
+            send(request);
         } else {
             ++completed_;
             done_(std::get<wire::reply::Blob>(**reply).value.copy());

@@ -15,6 +15,7 @@
 #include "net/timer.hpp"
 #include "run/mpi/byte_stream.hpp"
 #include "wire/agent_message.hpp"
+#include "wire/cipher.hpp"
 #include "wire/tcpstore.hpp"
 
 namespace ddl::run {
@@ -24,7 +25,8 @@ public:
     // Gets the bytes of all nodes, in any order. Runs from the loop; it may call exchange(), but not destroy this.
     using Done = std::function<void(const Result<std::string>&)>;
 
-    NodeExchange(net::Loop& loop, const wire::Assignment& round, Done done);
+    // `tls_key`: the store's; empty: it has none.
+    NodeExchange(net::Loop& loop, const wire::Assignment& round, Done done, std::string tls_key = "");
 
     void exchange(std::string bytes);
 
@@ -33,6 +35,8 @@ private:
     void connect(const std::string& address);
     void dial_later();
     void ask();
+    void send(std::string_view requests);
+    void decrypt(std::string_view bytes);
     void on_bytes(std::string_view bytes);
     void on_closed();
     void give_up(const std::string& why);
@@ -43,6 +47,8 @@ private:
     std::string prefix_;
     int nodes_;
     Done done_;
+    std::string tls_key_;
+    std::unique_ptr<wire::Cipher> cipher_;
     std::shared_ptr<NodeExchange*> self_;  // a lookup of the host may outlive this object
     std::size_t tries_ = 0;
     net::Timer pause_;

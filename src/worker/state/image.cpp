@@ -10,6 +10,7 @@
 
 #include "base/concat.hpp"
 #include "worker/state/checksum.hpp"
+#include "worker/stream.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -63,6 +64,25 @@ bool fill_from(int fd, const std::string& name, std::string& buffer, const WaitL
     return true;
 }
 
+// The same from an encrypted socket. `surplus`: what has been decrypted beyond the last buffer.
+bool fill_decrypted(int fd, wire::Cipher& cipher, const std::string& name, std::string& buffer, std::string& surplus,
+                    const WaitLimit& limit) {
+    limit.check_round();
+    const std::size_t wanted = buffer.size();
+    for (buffer = surplus; buffer.size() < wanted;) {
+        const Result<Transfer> got = receive_some(fd, &cipher, buffer, Deadline(std::chrono::seconds(0)));
+        if (!got) {
+            return false;
+        }
+        if (*got == Transfer::kTimeout) {
+            limit.wait(fd, POLLIN, name);
+        }
+    }
+    surplus.assign(buffer, wanted);
+    buffer.resize(wanted);
+    return true;
+}
+
 }  // namespace
 
 void write_checkpoint(int fd, const std::string& name, const Stamp& stamp, Parts parts, const WaitLimit& limit,
@@ -112,9 +132,15 @@ Image Image::of(const Stamp& stamp, Parts parts, const WaitLimit& limit) {
     return seal(std::move(memory));
 }
 
-Result<Image> Image::read(int fd, const std::string& name, const Stamp& stamp, const WaitLimit& limit) {
+Result<Image> Image::read(int fd, const std::string& name, const Stamp& stamp, const WaitLimit& limit,
+                          wire::Cipher* cipher) {
     std::string chunk(kCheckpointHeaderBytes, '\0');
-    if (!fill_from(fd, name, chunk, limit)) {
+    std::string surplus;
+    const auto fill_chunk = [&] {
+        return cipher != nullptr ? fill_decrypted(fd, *cipher, name, chunk, surplus, limit)
+                                 : fill_from(fd, name, chunk, limit);
+    };
+    if (!fill_chunk()) {
         return fail(name + kCutShort);
     }
     const auto header = decode_header(chunk);
@@ -130,7 +156,7 @@ Result<Image> Image::read(int fd, const std::string& name, const Stamp& stamp, c
     Checksum checksum;
     for (std::uint64_t at = 0; at < header->size; at += chunk.size()) {
         chunk.resize(std::min<std::uint64_t>(kChunkBytes, header->size - at));
-        if (!fill_from(fd, name, chunk, limit)) {
+        if (!fill_chunk()) {
             return fail(name + kCutShort);
         }
         checksum.add(chunk);

@@ -11,6 +11,7 @@
 
 #include "base/result.hpp"
 #include "os/fd.hpp"
+#include "wire/cipher.hpp"
 #include "worker/state/format.hpp"
 #include "worker/state/io.hpp"
 
@@ -29,8 +30,8 @@ public:
     explicit Image(os::Fd sealed);
     [[nodiscard]] static Image of(const Stamp& stamp, Parts parts, const WaitLimit& limit);
     // From a file or a socket. Error: what is wrong with its bytes.
-    [[nodiscard]] static Result<Image> read(int fd, const std::string& name, const Stamp& stamp,
-                                            const WaitLimit& limit);
+    [[nodiscard]] static Result<Image> read(int fd, const std::string& name, const Stamp& stamp, const WaitLimit& limit,
+                                            wire::Cipher* cipher = nullptr);
 
     [[nodiscard]] int fd() const {
         return fd_.get();

@@ -9,9 +9,11 @@
 
 #include "ddlaunch/route.hpp"
 #include "net/socket.hpp"
+#include "net/tls.hpp"
 #include "os/unix_socket.hpp"
 #include "wire/words.hpp"
 #include "worker/stream.hpp"
+#include "worker/tls_keys.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -19,11 +21,10 @@ namespace {
 constexpr std::size_t kGreetingBytes = 2 * wire::kWordBytes;
 constexpr std::size_t kMostStrangers = 64;
 
-struct Caller {
-    os::Fd fd;
-    bool local = false;
-    std::string greeting;
-};
+std::unique_ptr<wire::Cipher> checkpoint_cipher(wire::Cipher::End end) {
+    const std::string key = checkpoint_key();
+    return key.empty() ? nullptr : net::open_tls(end, key, net::kCheckpointIdentity);
+}
 
 // As a lost store's error, so that the failure report does not blame this rank.
 [[noreturn]] void throw_peer_lost(const std::string& what) {
@@ -36,8 +37,10 @@ std::string local_name_of(const Contact& contact) {
 }
 
 // True once it has given the secret. One that cannot any more is closed.
-bool has_greeted(Caller& caller, std::uint64_t secret) {
-    const bool open = receive_some(caller.fd.get(), caller.greeting, Deadline(std::chrono::seconds(0))).has_value();
+bool has_greeted(Receiver& caller, std::uint64_t secret) {
+    const bool open =
+        receive_some(caller.fd.get(), caller.cipher.get(), caller.greeting, Deadline(std::chrono::seconds(0)))
+            .has_value();
     const bool whole = caller.greeting.size() >= kGreetingBytes;
     if (!open || (whole && wire::word_at(caller.greeting, 0) != secret)) {
         caller.fd.reset();
@@ -56,6 +59,17 @@ void send_bytes(int fd, std::string_view bytes, const std::string& receiver, con
         } else if (errno != EINTR) {
             throw_peer_lost("cannot send to " + receiver);
         }
+    }
+}
+
+void send_through(int fd, wire::Cipher* cipher, std::string_view bytes, const std::string& receiver,
+                  const WaitLimit& limit) {
+    if (cipher == nullptr) {
+        send_bytes(fd, bytes, receiver, limit);
+        return;
+    }
+    for (std::size_t at = 0; at < bytes.size(); at += kChunkBytes) {
+        send_bytes(fd, cipher->encrypt(bytes.substr(at, kChunkBytes)), receiver, limit);
     }
 }
 
@@ -95,20 +109,20 @@ ImageServer::ImageServer(const ddlaunch::World& world) : contact_{random_word(),
 
 // Lower ranks first: they have more receivers of their own.
 void ImageServer::serve(const Image& image, std::uint64_t receivers, const WaitLimit& limit) const {
-    for (const auto& [rank, fd] : admit(image, receivers, limit)) {
-        send_bytes(fd.get(), image.bytes(), "rank " + std::to_string(rank), limit);
+    for (const auto& [rank, receiver] : admit(image, receivers, limit)) {
+        send_through(receiver.fd.get(), receiver.cipher.get(), image.bytes(), "rank " + std::to_string(rank), limit);
     }
 }
 
 // Serves the receivers on this host at once, and returns the others by rank.
-std::map<std::uint64_t, os::Fd> ImageServer::admit(const Image& image, std::uint64_t receivers,
-                                                   const WaitLimit& limit) const {
+std::map<std::uint64_t, Receiver> ImageServer::admit(const Image& image, std::uint64_t receivers,
+                                                     const WaitLimit& limit) const {
     const Deadline deadline(limit.timeout);
-    std::map<std::uint64_t, os::Fd> remote;
-    std::vector<Caller> callers;
+    std::map<std::uint64_t, Receiver> remote;
+    std::vector<Receiver> callers;
     while (receivers > 0) {
         std::vector<pollfd> any{{local_.get(), POLLIN, 0}, {tcp_.get(), POLLIN, 0}};
-        for (const Caller& caller : callers) {
+        for (const Receiver& caller : callers) {
             any.push_back({caller.fd.get(), POLLIN, 0});
         }
         const std::string awaited =
@@ -117,18 +131,18 @@ std::map<std::uint64_t, os::Fd> ImageServer::admit(const Image& image, std::uint
         limit.wait(any, deadline, awaited);
         net::SocketEnd from;
         if (auto peer = os::accept_peer(local_.get())) {
-            callers.push_back({std::move(peer->fd), true, {}});
+            callers.push_back({std::move(peer->fd), nullptr, true});
         } else if (os::Fd fd = net::accept_next(tcp_.get(), from)) {
-            callers.push_back({std::move(fd), false, {}});
+            callers.push_back({std::move(fd), checkpoint_cipher(wire::Cipher::End::kServer)});
         } else if (errno != EAGAIN) {
             throw_with_errno("cannot accept another rank's connection");
         }
-        for (Caller& caller : callers) {
+        for (Receiver& caller : callers) {
             if (receivers > 0 && has_greeted(caller, contact_.secret)) {
                 --receivers;
                 os::Fd fd = std::move(caller.fd);
                 if (!caller.local) {
-                    remote[wire::word_at(caller.greeting, 1)] = std::move(fd);
+                    remote[wire::word_at(caller.greeting, 1)] = {std::move(fd), std::move(caller.cipher)};
                 } else if (!os::send_whole(fd.get(), "-", image.fd())) {
                     throw_peer_lost("cannot send to rank " + std::to_string(wire::word_at(caller.greeting, 1)));
                 }
@@ -137,7 +151,7 @@ std::map<std::uint64_t, os::Fd> ImageServer::admit(const Image& image, std::uint
         if (callers.size() > receivers + kMostStrangers) {
             callers.front().fd.reset();
         }
-        std::erase_if(callers, [](const Caller& caller) { return !caller.fd; });
+        std::erase_if(callers, [](const Receiver& caller) { return !caller.fd; });
     }
     return remote;
 }
@@ -156,9 +170,10 @@ Image fetch_image(const ddlaunch::World& world, const LoadTask& task, const Wait
         return Image(std::move(passed));
     }
     const std::string& host = contact.address.empty() ? world.master_addr : contact.address;
+    const std::unique_ptr<wire::Cipher> cipher = checkpoint_cipher(wire::Cipher::End::kClient);
     const os::Fd remote = dial_rank(host, static_cast<std::uint16_t>(contact.port), source, limit);
-    send_bytes(remote.get(), greeting, source, limit);
-    auto image = Image::read(remote.get(), "the copy from " + source, task.newest, limit);
+    send_through(remote.get(), cipher.get(), greeting, source, limit);
+    auto image = Image::read(remote.get(), "the copy from " + source, task.newest, limit, cipher.get());
     if (!image && image.error().message.ends_with(kCutShort)) {
         throw_peer_lost(image.error().message);
     }

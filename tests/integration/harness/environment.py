@@ -8,4 +8,4 @@ FOREIGN = ("PET_", "DDL_", "DDLAUNCH_", "TORCHELASTIC_", "SLURM_", "OMPI_", "PMI
 
 def clean_environment(**more):
     kept = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
-    return {**kept, **more}
+    return {**kept, "XDG_CONFIG_HOME": "/dev/null/config", **more}  # no token can be there, or be put there

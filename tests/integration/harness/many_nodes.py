@@ -17,7 +17,7 @@ class LargeJob:
         port = self._ports.enter_context(reserved_port())
         build = Path(ddlaunch).parent
         self._folder = folder
-        self._environment = {**environment, "DDLAUNCH_TOKEN": secrets.token_hex(16), "DDLAUNCH_MODULE_DIR": str(build)}
+        self._environment = {**environment, "DDLAUNCH_TOKEN": secrets.token_hex(16)}
         self._command = [ddlaunch, f"--nnodes={nodes}", "--nproc-per-node=1", f"--rdzv-endpoint=127.0.0.1:{port}",
                          "--rdzv-id=large", *flags, "--no-python", "/bin/sleep", "1000"]
         self.start_coordinator()

@@ -26,7 +26,7 @@ ddl_unit_test(etcd_election_test
           etcd_parts_test.cpp
   LINKS ddl_core nlohmann_json::nlohmann_json)
 
-ddl_unit_test(own_arguments_test SOURCES own_arguments_test.cpp LINKS ddl_core)
+ddl_unit_test(own_arguments_test SOURCES job_users_test.cpp own_arguments_test.cpp LINKS ddl_core)
 
 ddl_unit_test(large_job_test SOURCES large_job_test.cpp LINKS ddl_core)
 

@@ -143,5 +143,15 @@ TEST(LiveWord, OfALargeJobCrossesInPieces) {
     EXPECT_TRUE(reader.take({"1,1,1,,0,,,,"}));
 }
 
+TEST(LiveWord, NamesItsUserAlsoIfItIsOfTheFirstRelease) {
+    const auto user_of = [](const wire::Aside& piece) {
+        return (*wire::LiveReader().take(piece))->user;
+    };
+    EXPECT_EQ(user_of(wire::pieces_of({.kind = Kind::kStop, .by = "x", .user = {"ann", 0}}).front()), (User{"ann", 0}));
+    EXPECT_EQ(user_of({"1,3,1,,0,,ann@corp on h0,,"}), (User{"ann@corp"}));
+    EXPECT_EQ(user_of({"1,3,1,,0,,ann@login1,,"}), (User{"ann"}));
+    EXPECT_EQ(user_of({"1,3,1,,0,,user 7 on h0,,"}), (User{"", 7}));
+}
+
 }  // namespace
 }  // namespace ddl::core

@@ -7,11 +7,7 @@ ddl_unit_test(net_test ALONE
 # Counted by store_server_test.cpp.
 target_link_options(net_test PRIVATE LINKER:--wrap=epoll_ctl,--wrap=recv,--wrap=send,--wrap=sendmsg)
 
-if(TARGET ddlaunch_crypto)
-  ddl_unit_test(token_test SOURCES token_credentials_test.cpp LINKS ddl_net)
-  add_dependencies(token_test ddlaunch_crypto)
-  set_tests_properties(unit/token_test PROPERTIES ENVIRONMENT "DDLAUNCH_MODULE_DIR=${PROJECT_BINARY_DIR}")
-endif()
+ddl_unit_test(token_test SOURCES strangers_test.cpp socket_owner_test.cpp tls_test.cpp token_credentials_test.cpp LINKS ddl_net)
 
 if(TARGET ddlaunch_etcd)
   ddl_unit_test(http_test SOURCES http_client_test.cpp LINKS ddl_net)

@@ -210,9 +210,15 @@ TEST_F(Hub, HandsOverWhoeverSpeaksHttp) {  // Horovod's workers find a static re
     EXPECT_TRUE(run_until(loop, [&] { return store_fds.size() == 1; }));
 }
 
+TEST_F(Hub, HandsOverWhoeverSpeaksTls) {  // as do the workers of a static job with --store-tls
+    const auto client = connect();
+    client->send("\x16\x03\x01");
+    EXPECT_TRUE(run_until(loop, [&] { return store_fds.size() == 1; }));
+}
+
 TEST_F(Hub, ClosesWhatItDoesNotKnow) {
-    for (const std::string& bytes : {std::string("\x16\x03\x01"), std::string("\xDD\x4C\x41\x02"),
-                                     std::string("\x00\xff\xff\xff\xff\xff", 6), std::string("\xff")}) {
+    for (const std::string& bytes :
+         {std::string("\xDD\x4C\x41\x02"), std::string("\x00\xff\xff\xff\xff\xff", 6), std::string("\xff")}) {
         const auto client = connect();
         client->send(bytes);
         EXPECT_TRUE(run_until(loop, [&] { return client->ended(); })) << testing::PrintToString(bytes);
@@ -323,6 +329,7 @@ TEST_F(Hub, APeerThatTakesNothingIsGivenUp) {
 }
 
 TEST_F(Hub, SilentConnectionsAreLimited) {
+    hub->expect(250);  // so that the limit on all strangers is higher
     PeerId id{};
     const auto working = agent(id);
     std::vector<std::unique_ptr<RawClient>> silent;

@@ -64,6 +64,70 @@ TEST_F(Store, RefusesUntilItServes) {
     EXPECT_EQ(connect()->connect_error(), 0);
 }
 
+class CheckedStore : public Store {
+protected:
+    void SetUp() override {
+        StoreOptions options{.warn = [this](std::string line) {
+            warnings.push_back(std::move(line));
+        }};
+        options.check_client = [this](const SocketEnd&, const SocketEnd&, ClientVerdict done) {
+            verdicts.push_back(std::move(done));
+        };
+        server = std::move(*StorePort::bind(loop, options));
+        serve();
+    }
+    std::unique_ptr<RawClient> held_setter() {
+        const std::size_t before = verdicts.size();
+        auto client = join();
+        client->send(request(wire::op::Set{"key", "value"}));
+        EXPECT_TRUE(run_until(loop, [&] { return verdicts.size() > before; }));
+        return client;
+    }
+    testing::AssertionResult has_keys(std::int64_t count) {
+        const std::size_t before = verdicts.size();
+        const auto client = join();
+        client->send(request(wire::op::NumKeys{}));
+        EXPECT_TRUE(run_until(loop, [&] { return verdicts.size() > before; }));
+        verdicts.back()("");
+        return client->gets(loop, reply(Integer{count}));
+    }
+
+    std::vector<ClientVerdict> verdicts;
+};
+
+TEST_F(CheckedStore, ReadsNothingBeforeTheVerdict) {
+    const auto client = held_setter();
+    EXPECT_TRUE(has_keys(0));
+    verdicts.front()("");
+    EXPECT_TRUE(works(*client));
+    EXPECT_TRUE(has_keys(1));
+}
+
+TEST_F(CheckedStore, ClosesAndNamesAClientThatIsRefused) {
+    const auto client = held_setter();
+    verdicts.front()("because of this");
+    EXPECT_TRUE(run_until(loop, [&] { return client->ended(); }));
+    EXPECT_TRUE(has_keys(0));
+    EXPECT_THAT(warnings, testing::ElementsAre(testing::EndsWith("from 127.0.0.1, because of this")));
+}
+
+TEST_F(CheckedStore, IgnoresAClientThatHasResetItsConnectionToEscapeTheCheck) {
+    const auto client = held_setter();
+    constexpr linger kReset{1, 0};
+    ::setsockopt(client->fd().get(), SOL_SOCKET, SO_LINGER, &kReset, sizeof kReset);
+    client->fd().reset();
+    EXPECT_TRUE(has_keys(0));
+    verdicts.front()("");
+    EXPECT_TRUE(has_keys(0));
+}
+
+TEST_F(CheckedStore, ForgetsTheChecksOfTheRoundBefore) {
+    const auto client = held_setter();
+    serve();
+    verdicts.front()("");
+    EXPECT_TRUE(has_keys(0));
+}
+
 TEST_F(Store, ServesASession) {
     serve();
     const auto client = join();

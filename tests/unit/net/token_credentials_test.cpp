@@ -1,10 +1,8 @@
-// The module ddlaunch-crypto.so, and what is said without it.
+// What follows from a token: proofs and keys.
 #include "net/token_credentials.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-
-#include <cstdlib>
 
 namespace ddl::net {
 namespace {
@@ -39,16 +37,11 @@ TEST(TokenCredentials, ALongTokenCountsWhole) {
     EXPECT_FALSE((*one)->holds("text", (*other)->prove("text")));
 }
 
-TEST(TokenCredentials, AMissingModuleIsOneLine) {
-    const std::string before = std::getenv("DDLAUNCH_MODULE_DIR");
-    ::setenv("DDLAUNCH_MODULE_DIR", "/nowhere", 1);
-    const auto credentials = token_credentials("0123456789abcdef", "");
-    ::setenv("DDLAUNCH_MODULE_DIR", before.c_str(), 1);
-    ASSERT_FALSE(credentials);
-    EXPECT_THAT(credentials.error().message,
-                testing::AllOf(testing::HasSubstr("a job with a token needs ddlaunch-crypto.so"),
-                               testing::HasSubstr("libssl3"), testing::Not(testing::HasSubstr("0123456789"))));
-    EXPECT_TRUE(can_use_tokens());
+TEST(TokenCredentials, KeysDifferByTokenAndPurpose) {
+    ASSERT_TRUE(can_use_tokens());
+    EXPECT_EQ(derive_key("t", "p"), "5defd4b8a6e7fff0c2c6e1bc5bb5d7e4dcf08f1b4f16c76bd8cd26133d1cc0bc");
+    EXPECT_NE(derive_key("t", "p"), derive_key("u", "p"));
+    EXPECT_NE(derive_key("t", "p"), derive_key("t", "q"));
 }
 
 TEST(Nonce, IsFreshAndWhole) {

@@ -50,6 +50,54 @@ TEST(Token, ComesFromAFileOrAVariable) {
               "of the file, which was typed");
 }
 
+HostFacts with_standard_file(const std::string& path, std::vector<std::string> environment) {
+    HostFacts host = machine({{path, testing::plain_file()}}, std::move(environment));
+    host.read_secret = [](const std::string& read) {
+        return SecretFile{"the text of " + read};
+    };
+    return host;
+}
+
+TEST(Token, ComesFromTheStandardFileIfNoneIsNamed) {
+    const std::string path = "/h/.config/ddlaunch/token";
+    EXPECT_EQ(token_of(two_nodes(), with_standard_file(path, {"HOME=/h", "XDG_CONFIG_HOME=x"})), "the text of " + path);
+    EXPECT_EQ(token_of(two_nodes(), with_standard_file("/x/ddlaunch/token", {"HOME=/h", "XDG_CONFIG_HOME=/x"})),
+              "the text of /x/ddlaunch/token");
+    EXPECT_EQ(token_of(two_nodes(), with_standard_file(path, {"HOME=/other"})), "");
+    EXPECT_EQ(token_of(two_nodes(), with_standard_file(path, {"HOME=/h", std::string("DDLAUNCH_TOKEN=") + kSecret})),
+              kSecret);
+}
+
+TEST(Token, MayBeDemandedByTheSite) {
+    const HostFacts by_file = with_standard_file("/etc/ddlaunch/require-token", {"DDLAUNCH_REQUIRE_TOKEN=0"});
+    EXPECT_THAT(error_of(two_nodes(), by_file), HasSubstr("/etc/ddlaunch/require-token: this site demands a token"));
+    EXPECT_TRUE(make_plan(two_nodes("/secret"), by_file));
+    EXPECT_TRUE(make_plan(request({{Flag::kStandalone, "1"}}), by_file)) << "it has no port for other nodes";
+    EXPECT_FALSE(make_plan(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=yes please"})));
+    EXPECT_TRUE(make_plan(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=0"})));
+}
+
+TEST(Token, GivesTheStoreItsKeyAndEncryptsCheckpoints) {
+    const std::string variable = std::string("DDLAUNCH_TOKEN=") + kSecret;
+    Requested requested = two_nodes();
+    EXPECT_FALSE(make_plan(requested, machine())->encrypts_checkpoints);
+    EXPECT_TRUE(make_plan(requested, machine({}, {variable}))->encrypts_checkpoints);
+    EXPECT_FALSE(make_plan(requested, machine({}, {variable, "DDLAUNCH_CHECKPOINT_KEY="}))->encrypts_checkpoints);
+    requested.set(Flag::kStoreTls, {"1", "--store-tls", true});
+    EXPECT_THAT(error_of(requested, machine()), HasSubstr("--store-tls: its key comes from a token"));
+    EXPECT_THAT(error_of(requested, machine({}, {variable, "TORCH_TCPSTORE_TLS_PSK=k"})), HasSubstr("but so does"));
+    EXPECT_EQ(make_plan(requested, machine({}, {variable, "TORCH_TCPSTORE_TLS_REQUIRE=1"}))->worker_store,
+              WorkerStore::kAgent);
+}
+
+TEST(AllowedUsers, AreNamesOrUids) {
+    EXPECT_THAT(make_plan(request({{Flag::kAllowUsers, "bob, 7,any"}}), machine())->allowed_users,
+                ::testing::ElementsAre(User{"bob"}, User{"", 7}, User{std::string(kAnyUser)}));
+    for (const char* text : {"bob,", "bob carl", "-1", "*"}) {
+        EXPECT_THAT(error_of(request({{Flag::kAllowUsers, text}}), machine()), HasSubstr("is no user")) << text;
+    }
+}
+
 TEST(Token, OneThatIsNoneIsRefused) {
     EXPECT_EQ(error_of(two_nodes(), machine({}, {"DDLAUNCH_TOKEN="})),
               "DDLAUNCH_TOKEN: 0 characters are no token, which has 16 to 4096; try: openssl rand -hex 32")

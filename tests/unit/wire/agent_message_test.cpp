@@ -260,9 +260,25 @@ TEST(AgentMessage, WhatEarlierReleasesDoNotSendKeepsItsDefault) {
 
 TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
     const auto came_later = [](const std::string& text, const Message& sample) {
-        constexpr std::array kLater = {"told_to_end", "ran_on",          "head_start_ns", "log_file", "program",
-                                       "warning",     "common",          "origin",        "interim",  "rounds",
-                                       "cause",       "interruption_ns", "final"};
+        constexpr std::array kLater = {"told_to_end",
+                                       "ran_on",
+                                       "head_start_ns",
+                                       "log_file",
+                                       "program",
+                                       "warning",
+                                       "common",
+                                       "origin",
+                                       "interim",
+                                       "rounds",
+                                       "cause",
+                                       "interruption_ns",
+                                       "final",
+                                       "job_users",
+                                       "user",
+                                       "allowed_users",
+                                       "nodes_are_replaced",
+                                       "endpoint_name",
+                                       "handed_over"};
         return std::any_of(kLater.begin(), kLater.end(),
                            [&text](const char* name) { return text.ends_with(std::string("\"") + name); }) ||
                (std::holds_alternative<Hello>(sample) && text.ends_with("\"accepted")) ||
