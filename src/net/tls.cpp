@@ -15,6 +15,7 @@ namespace {
 // From <openssl/ssl.h>, <openssl/tls1.h> and <openssl/crypto.h>; the same in 1.1.1 and 3.
 constexpr int kCtrlMode = 33;
 constexpr long kModeReleaseBuffers = 0x10;
+constexpr int kCtrlSetGroups = 92;
 constexpr int kCtrlSetMinVersion = 123;
 constexpr long kTls13 = 0x0304;
 constexpr int kVerifyPeer = 1;
@@ -55,7 +56,8 @@ struct OpenSsl {
     int (*write_buffer)(void*, const void*, int);
     const void* (*sha256)();
     unsigned char* (*hmac)(const void*, const void*, int, const void*, std::size_t, void*, unsigned*);
-    void* context;
+    void* client_context;
+    void* server_context;
 };
 
 OpenSsl openssl;  // written once, by set_up_openssl()
@@ -63,7 +65,9 @@ OpenSsl openssl;  // written once, by set_up_openssl()
 class Tls final : public wire::Cipher {
 public:
     Tls(End end, std::string_view key, std::string_view identity)
-        : key_(key), identity_(identity), ssl_(openssl.new_ssl(openssl.context)) {
+        : key_(key),
+          identity_(identity),
+          ssl_(openssl.new_ssl(end == End::kClient ? openssl.client_context : openssl.server_context)) {
         if (ssl_ != nullptr) {
             input_ = openssl.new_buffer(openssl.memory_buffer());
             output_ = openssl.new_buffer(openssl.memory_buffer());
@@ -208,6 +212,31 @@ bool find_functions(void* library) {
     return has_all;
 }
 
+void* make_context() {
+    void* const context = openssl.new_context(openssl.method());
+    if (context == nullptr || openssl.control(context, kCtrlSetMinVersion, kTls13, nullptr) != 1 ||
+        openssl.set_suites(context, "TLS_AES_128_GCM_SHA256") != 1 || openssl.set_tickets(context, 0) != 1) {
+        return nullptr;
+    }
+    openssl.control(context, kCtrlMode, kModeReleaseBuffers, nullptr);
+    openssl.set_client_key(context, Tls::client_key);
+    openssl.set_server_key(context, Tls::server_key);
+    return context;
+}
+
+// A coordinator shakes hands with every node, and P-384 costs it ten times as much as X25519. Servers keep the groups
+// that the machine's configuration allows, and ask for another if the first is not among them. A list with a name that
+// this release does not know is refused whole.
+void offer_cheap_group_first(void* context) {
+    for (std::string groups :
+         {"X25519MLKEM768:X25519:P-256:P-384:P-521:SecP256r1MLKEM768:SecP384r1MLKEM1024", "X25519:P-256:P-384:P-521"}) {
+        if (openssl.control(context, kCtrlSetGroups, 0, groups.data()) == 1) {
+            break;
+        }
+    }
+    openssl.clear_errors();
+}
+
 // Returns what is wrong; empty: nothing.
 std::string set_up_openssl(const char* bundled) {
     void* library = nullptr;
@@ -223,14 +252,12 @@ std::string set_up_openssl(const char* bundled) {
     if (!find_functions(library) || openssl.init(kInitNoAtExit, nullptr) != 1) {
         return "this machine's libssl has no TLS 1.3 with pre-shared keys";
     }
-    void* const context = openssl.context = openssl.new_context(openssl.method());
-    if (context == nullptr || openssl.control(context, kCtrlSetMinVersion, kTls13, nullptr) != 1 ||
-        openssl.set_suites(context, "TLS_AES_128_GCM_SHA256") != 1 || openssl.set_tickets(context, 0) != 1) {
+    openssl.client_context = make_context();
+    openssl.server_context = make_context();
+    if (openssl.client_context == nullptr || openssl.server_context == nullptr) {
         return "this machine's libssl is configured to refuse TLS 1.3 with AES-128-GCM";
     }
-    openssl.control(context, kCtrlMode, kModeReleaseBuffers, nullptr);
-    openssl.set_client_key(context, Tls::client_key);
-    openssl.set_server_key(context, Tls::server_key);
+    offer_cheap_group_first(openssl.client_context);
     return "";
 }
 

@@ -11,7 +11,16 @@ CONNECTIONS, SECONDS, STORE_PORT = 5000, 5, 31000
 PAIRS = 1 if QUICK else 8
 METHOD = f"""A DDP job with Gloo has one worker on each of two hosts, which keep both cores busy. In {PAIRS} periods of
 {SECONDS} s, a third host opens {CONNECTIONS:,} idle, slow and garbage connections to the rendezvous port and the
-worker store. Each period is compared with the quiet ones before and after it. The third host shares the cores."""
+worker store. Each period is compared with the quiet ones before and after it. The third host has no core of its
+own, so its program runs at the lowest priority. To show what that host costs by itself, each flood is also aimed at
+ports of a fourth host, where only the kernel answers."""
+
+LISTENER = f"""
+import signal, socket
+ports = [socket.create_server(("", port), backlog={CONNECTIONS}) for port in (29400, {STORE_PORT})]
+print("listens", flush=True)
+signal.pause()
+"""
 
 PROGRAM = """
 import time, torch, torch.distributed as dist
@@ -38,10 +47,10 @@ def quiet_period(agent):
     return step_time(agent, begin, time.monotonic())
 
 
-def flooded_period(agent, outsider):
+def flooded_period(agent, outsider, target):
     begin = time.monotonic()
-    flood = outsider.run([sys.executable, ROOT / "tests/integration/workers/flood.py", "h0", CONNECTIONS, SECONDS,
-                          29400, STORE_PORT])
+    flood = outsider.run(["chrt", "--idle", "0", sys.executable, ROOT / "tests/integration/workers/flood.py", target,
+                          CONNECTIONS, SECONDS, 29400, STORE_PORT])
     time.sleep(SECONDS)
     flood.wait_for_text(f"open {CONNECTIONS}", 60, "out")
     taken = step_time(agent, begin, time.monotonic())
@@ -50,26 +59,40 @@ def flooded_period(agent, outsider):
     return taken
 
 
+def control_period(agent, outsider, bystander):
+    listener = bystander.run([sys.executable, "-c", LISTENER])
+    listener.wait_for_text("listens", 30, "out")
+    taken = flooded_period(agent, outsider, bystander.name)
+    listener.signal(signal.SIGKILL)
+    listener.wait()
+    return taken
+
+
 def slowdowns(variables):
-    with sandbox() as (folder, environment), hosts(3, folder, environment) as cluster:
+    """(flooded / quiet, flooded elsewhere / quiet) of each period."""
+    with sandbox() as (folder, environment), hosts(4, folder, environment) as cluster:
         (folder / "train.py").write_text(PROGRAM)
-        line = [launcher(), "--nnodes=2", "--rdzv-endpoint=h0", f"--store-port={STORE_PORT}", "--preload=off", "--omp=1",
-                f"--python={os.environ['TORCH_PYTHON']}", "train.py"]
+        line = [launcher(), "--nnodes=2", "--rdzv-endpoint=h0", f"--store-port={STORE_PORT}", "--preload=off",
+                "--omp=1", f"--python={os.environ['TORCH_PYTHON']}", "train.py"]
         agent, _ = [host.run(line, env={"GLOO_SOCKET_IFNAME": "eth0", **variables}) for host in cluster[:2]]
         agent.wait_for_text("\n", 120, "out")
         quiet, ratios = [quiet_period(agent)], []
         for _ in range(PAIRS):
-            flooded = flooded_period(agent, cluster[2])
+            flooded = flooded_period(agent, cluster[2], "h0")
+            control = control_period(agent, cluster[2], cluster[3])
             quiet.append(quiet_period(agent))
-            ratios.append(flooded / statistics.mean(quiet[-2:]))
+            ratios.append([taken / statistics.mean(quiet[-2:]) for taken in (flooded, control)])
         return ratios
 
 
 def main():
     cases = {"without a token": {}, "with a token": {"DDLAUNCH_TOKEN": os.urandom(16).hex()}}
-    finish("A flood of connections", METHOD,
-           [median(f"Step time, flooded / quiet, {name}", slowdowns(variables), "times", at_most=1.05)
-            for name, variables in cases.items()])
+    rows = []
+    for name, variables in cases.items():
+        flooded, control = zip(*slowdowns(variables), strict=True)
+        rows += [median(f"Step time, flooded / quiet, {name}", list(flooded), "times", at_most=1.05),
+                 median(f"Step time, fourth host flooded / quiet, {name}", list(control), "times")]
+    finish("A flood of connections", METHOD, rows)
 
 
 if __name__ == "__main__":

@@ -67,7 +67,8 @@ def readable_in_a_job(hosts, ddlaunch, folder, track, *flags, env):
     capture.expect(0)
     frames = (folder / "frames").read_bytes()
     assert len(frames) > 2_100_000, "the checkpoint has crossed the bridge"
-    secret = {**OF_DDLAUNCH, **OF_WORKERS, "argument": b"patients", "token": env.get("DDLAUNCH_TOKEN", "?" * 16).encode()}
+    secret = {**OF_DDLAUNCH, **OF_WORKERS, "argument": b"patients",
+              "token": env.get("DDLAUNCH_TOKEN", "?" * 16).encode()}
     return {name for name, text in secret.items() if text in frames}
 
 
@@ -126,3 +127,14 @@ def test_a_worker_with_a_key_uses_a_plain_store_unless_tls_is_required(two_worke
     program = (f"import os; os.environ.update(TORCH_TCPSTORE_TLS_PSK='k' * 32, TORCH_TCPSTORE_TLS_REQUIRE='{required}')"
                + USES_THE_STORE)
     two_workers(program=program).expect(status)
+
+
+def test_a_job_forms_where_only_p384_is_allowed(cluster, ddlaunch, tmp_path):
+    """The dialling node offers a cheaper group first, and is asked for this one."""
+    (tmp_path / "openssl.cnf").write_text("openssl_conf = init\n[init]\nssl_conf = ssl\n[ssl]\n"
+                                          "system_default = tls\n[tls]\nGroups = P-384\n")
+    env = {"DDLAUNCH_TOKEN": secrets.token_hex(16), "OPENSSL_CONF": str(tmp_path / "openssl.cnf")}
+    agents = [host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0:29400", "--no-python", "/bin/true"], env=env)
+              for host in cluster(2)]
+    for agent in agents:
+        agent.expect(0)
