@@ -13,17 +13,26 @@
 #include "plan/dry_run.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/make_plan.hpp"
+#include "plan/schedulers/platform_table.hpp"
 #include "run/commands/subcommands.hpp"
 #include "run/hosts/orders.hpp"
 #include "run/launch.hpp"
 #include "run/mpi/pmix_server.hpp"
 #include "run/mpi/with_mpi.hpp"
+#include "run/output/termination_message.hpp"
 #include "run/own_address.hpp"
 #include "run/preload/preloader.hpp"
 #include "run/unable.hpp"
 
 namespace {
 using namespace ddl;
+
+// For a launch that cannot begin: the other nodes need not wait for it, and its platform shows why.
+void announce_refusal(const plan::Requested& requested, const plan::HostFacts& facts, int exit_code,
+                      const Error& error) {
+    run::write_termination_message(plan::read_platform_plan(facts).failure_file, "ddlaunch: " + error.message + "\n");
+    run::tell_coordinator(requested, facts, exit_code, error.message);
+}
 
 int perform(const cli::PrintText& command, run::Orders& /*orders*/) {
     return run::print(command.text);
@@ -34,7 +43,8 @@ int perform(const auto& subcommand, run::Orders& orders) {
 }
 
 int perform(const cli::Launch& command, run::Orders& orders) {
-    const plan::HostFacts facts = run::host_facts(orders.words.front());
+    plan::HostFacts facts = run::host_facts(orders.words.front());
+    facts.by_starter = static_cast<bool>(orders.lifeline);
     if (plan::names_hosts(command.requested)) {
         return run::start_hosts(command.requested, facts, command.dry_run);
     }
@@ -45,7 +55,7 @@ int perform(const cli::Launch& command, run::Orders& orders) {
     if (!plan) {
         const int exit_code = run::complain(plan.error());
         if (!command.dry_run && !orders.lifeline) {  // a starter hears the complaint itself
-            run::tell_coordinator(command.requested, facts, exit_code, plan.error().message);
+            announce_refusal(command.requested, facts, exit_code, plan.error());
         }
         return exit_code;
     }
@@ -74,8 +84,7 @@ int main(int argc, char** argv) {
     }
     const int exit_code = run::complain(command.error());
     if (orders && !orders->lifeline) {  // what a scheduler says of the job is known all the same
-        run::tell_coordinator(plan::Requested(), run::host_facts(orders->words.front()), exit_code,
-                              command.error().message);
+        announce_refusal(plan::Requested(), run::host_facts(orders->words.front()), exit_code, command.error());
     }
     return exit_code;
 }

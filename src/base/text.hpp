@@ -41,4 +41,8 @@ namespace ddl {
 // Numeric address without a v4-mapped prefix and without a scope: "::ffff:10.0.0.1" -> "10.0.0.1".
 [[nodiscard]] std::string plain_address(std::string_view address);
 
+[[nodiscard]] inline std::string_view first_label(std::string_view host_name) {
+    return host_name.substr(0, host_name.find('.'));
+}
+
 }  // namespace ddl

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/dns_cache.hpp"
 #include "base/loopback.hpp"
 #include "core/deadline.hpp"
 #include "core/election/service_election.hpp"
@@ -90,6 +91,7 @@ void Node::route(const NodeEvent& event) {
         },
         [this](const EndpointElsewhere& e) {
             if (coordinator_ && !coordinator_->standing().opened) {
+                end_probe();
                 probe_ = {e.endpoint.incarnation};
                 emit(Call{e.endpoint});
             }
@@ -196,6 +198,8 @@ void Node::on_coordinator_said(const wire::Message& message) {
     } else if (refused != nullptr && link_.up && settings_.shares_ports && terms.job_id_typed &&
                !refused->job_id.empty() && refused->job_id != terms.job_id) {
         on_link_down("job " + refused->job_id + " has that port", false);
+    } else if (refused != nullptr && link_.up && may_be_misled(*refused)) {
+        on_link_down("its name still leads to a pod of another job", false);
     } else if (is_any_of<wire::Redirect>(message)) {
         to_election(CallSaid{"", message});
     } else if (is_any_of<wire::VoteRequest>(message)) {
@@ -215,6 +219,7 @@ void Node::on_coordinator_said(const wire::Message& message) {
         }
         link_.leader = welcome->coordinator.incarnation;
         link_.leader_leaves = false;
+        link_.misled_since.reset();
         terms.job_id = welcome->job_id;  // it stays the job's, whoever coordinates next
         to_election(*welcome);
         to_agent(FromCoordinator{message});
@@ -228,6 +233,25 @@ void Node::on_coordinator_said(const wire::Message& message) {
         }
         to_agent(FromCoordinator{message});
     }
+}
+
+// A stale DNS answer can lead a pod to another job. If it lasts, it is not stale: then another id is a mistake, and
+// another name is a second name of the same endpoint.
+bool Node::may_be_misled(const wire::Refused& refused) {
+    wire::JobTerms& terms = settings_.coordinator.terms;
+    wire::JobTerms theirs;
+    theirs.job_id = refused.job_id;
+    theirs.endpoint_name = refused.endpoint_name;
+    const bool other_id = terms.job_id_typed && !refused.job_id.empty() && refused.job_id != terms.job_id;
+    if (terms.endpoint_name.empty() || !(other_id || terms.has_another_endpoint_than(theirs))) {
+        return false;
+    }
+    link_.misled_since = link_.misled_since.value_or(now_);
+    if (now_ - *link_.misled_since < kStaleNameLasts) {
+        return true;
+    }
+    terms.endpoint_name.clear();
+    return !other_id;
 }
 
 void Node::on_time() {
@@ -307,6 +331,8 @@ void Node::tell_coordinator(wire::Message message) {
         election_->describe(*hello);
         hello->node.hub_port = settings_.coordinator.self.port;
         hello->node.candidate = at_an_endpoint_;
+        hello->terms.endpoint_name = settings_.coordinator.terms.endpoint_name;
+        hello->handed_over = link_.handed_over && hello->terms.nodes_are_replaced;
         greeted_ = coordinates();
     }
     if (coordinator_ && greeted_) {

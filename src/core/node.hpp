@@ -62,12 +62,13 @@ public:
     }
 
 private:
-    struct Link {                    // to a remote coordinator
-        std::optional<LinkUp> up;    // while it carries a session
-        std::string leader;          // the incarnation that has welcomed this node last
-        bool leader_leaves = false;  // its node was told to stop
-        bool handed_over = false;    // and nothing of its last round runs any more
-        std::optional<Dial> next;    // while it is kept in silence: what comes after it
+    struct Link {                             // to a remote coordinator
+        std::optional<LinkUp> up;             // while it carries a session
+        std::string leader;                   // the incarnation that has welcomed this node last
+        bool leader_leaves = false;           // its node was told to stop
+        bool handed_over = false;             // and nothing of its last round runs any more
+        std::optional<Dial> next;             // while it is kept in silence: what comes after it
+        std::optional<Instant> misled_since;  // the endpoint's name has led to another job
     };
     struct Caller {  // at the port
         std::string address;
@@ -79,6 +80,7 @@ private:
     void on_port_said(PeerId id, const wire::Message& message);
     void on_port_gone(const PortGone& gone);
     void on_coordinator_said(const wire::Message& message);
+    [[nodiscard]] bool may_be_misled(const wire::Refused& refused);
     void on_link_down(const std::string& why, bool ended);
     void on_link_interrupted(const std::string& why);
     void on_probe_answer(const wire::Message& message);

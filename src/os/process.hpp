@@ -75,6 +75,9 @@ struct ExitStatus {
 // True if its main thread was stopped by a signal or by a debugger.
 [[nodiscard]] bool is_stopped(pid_t pid);
 
+// True if it has a handler for this signal.
+[[nodiscard]] bool catches(pid_t pid, int signal);
+
 // A child that has ended and was not reaped yet, if there is one; never blocks.
 [[nodiscard]] std::optional<pid_t> ended_child();
 

@@ -5,8 +5,10 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <charconv>
 #include <cstring>
 
+#include "base/small_file.hpp"
 #include "os/process.hpp"
 #include "os/procfs.hpp"
 
@@ -40,6 +42,17 @@ bool is_ending(pid_t pid) {
 bool is_stopped(pid_t pid) {
     const auto facts = read_process(pid);
     return facts && (facts->state == 'T' || facts->state == 't');
+}
+
+bool catches(pid_t pid, int signal) {
+    constexpr std::string_view kKey = "\nSigCgt:\t";
+    const std::string status = read_small_bytes("/proc/" + std::to_string(pid) + "/status").value_or("");
+    const std::size_t line = status.find(kKey);
+    std::uint64_t mask = 0;
+    if (line != std::string::npos) {
+        std::from_chars(status.data() + line + kKey.size(), status.data() + status.size(), mask, 16);
+    }
+    return ((mask >> static_cast<unsigned>(signal - 1)) & 1U) != 0;
 }
 
 std::optional<pid_t> ended_child() {

@@ -20,6 +20,7 @@ struct FileFacts {
     bool is_directory = false;
     bool executable = false;  // by this user
     std::string first_bytes;  // up to 256, as the kernel looks at; enough for ELF and a #! line
+    bool read_only = false;   // of a directory: this user can make no file in it
 };
 
 struct SecretFile {
@@ -39,10 +40,14 @@ struct HostFacts {
     std::string fresh_id;                  // random text: the id of a job that was given none
     std::int64_t now = 0;                  // seconds since 1970
     bool is_another = false;               // which will judge for itself whether its programs can be executed
+    bool by_starter = false;               // another ddlaunch has started this one, for --hostfile
     std::function<FileFacts(const std::string& path)> probe;  // follows links
     // Whether the kernel would not execute that file. Exact and slow: asked only of a file that looks wrong.
     std::function<bool(const std::string& path)> refuses_to_execute;
     std::function<Result<SecretFile>(const std::string& path)> read_secret;  // of a token file
+    // A platform's list of nodes, and what a command of the platform prints ("" if it fails). Unset: not known.
+    std::function<Result<std::string>(const std::string& path)> read_file;
+    std::function<std::string(const std::vector<std::string>& command)> answer_of;
     // Whether a numeric address belongs to an interface of this machine. Asked only where several nodes meet at one.
     std::function<bool(const std::string& address)> owns_address;
     // Whether a process is in this one's group; true where nobody can say, as if unset. Asked only in a terminal of

@@ -103,6 +103,21 @@ struct RendezvousPlan {
     ScaleUp scale_up = ScaleUp::kNow;
     Duration scale_up_deadline{};  // with kAtCheckpoint: longest wait for the workers' word
     EtcdPlan etcd;
+    bool nodes_are_replaced = false;   // they are pods: a new one comes for each that ends
+    std::string endpoint_name;         // of pods: the first label of the endpoint's host, if that is a name
+    bool is_told_by_platform = false;  // nobody has typed the endpoint
+};
+
+// What a platform sends before its SIGKILL.
+enum class PlatformStop : std::uint8_t { kTerm, kInterruptThenTerm, kUsr2 };
+
+// How the platform that has started this launcher treats it; from plan/schedulers/platform_table.
+struct PlatformPlan {
+    std::string name;             // empty: none of the table
+    bool is_pod = false;          // a controller acts on the exit code, and replaces it
+    Duration shutdown_timeout{};  // a little less than it waits before it kills; zero: the usual default fits
+    PlatformStop stop = PlatformStop::kTerm;
+    std::string failure_file;  // where it reads why a job has failed; empty: nowhere
 };
 
 struct Program {
@@ -197,6 +212,7 @@ struct TestPlan {
 };
 
 struct LaunchPlan {
+    PlatformPlan platform;
     RendezvousPlan rendezvous;
     int workers = 1;  // on this node
     std::string role = "default";
@@ -231,6 +247,7 @@ struct LaunchPlan {
     std::string error_file;  // where whoever started us wants to read why we failed; empty: nowhere
     bool gather_events = false;
     bool exit_code_class = false;
+    bool exit_code_pod = false;
     std::string store_compat = "auto";     // auto | 1.13 | 2.1: opcode table of pre-2.2 clients
     std::vector<std::string> store_allow;  // --store-allow: CIDRs, or "any"
     bool store_tls = false;                // the workers' store serves only TLS

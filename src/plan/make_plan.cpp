@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "base/path_component.hpp"
 #include "base/slurm_step.hpp"
@@ -19,6 +20,7 @@
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/rendezvous_derivation.hpp"
+#include "plan/schedulers/platform_table.hpp"
 #include "plan/schedulers/scheduler.hpp"
 #include "plan/supervision_derivation.hpp"
 
@@ -113,6 +115,14 @@ void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
     }
     const std::string_view temporary = lookup(host.environment, "TMPDIR").value;
     plan.logs.directory = temporary.empty() ? "/tmp" : temporary;
+    if (host.probe(plan.logs.directory).read_only) {
+        if (to_files == plan.logs.tees) {  // the 64 MB of a container's /dev/shm are needed by the workers
+            plan.notes.push_back("logs: only on the console, since " + std::exchange(plan.logs.directory, "") +
+                                 " is read-only; try --log-dir");
+            return;
+        }
+        plan.logs.directory = "/dev/shm";
+    }
     plan.logs.directory += "/ddlaunch-logs-" + std::to_string(host.user_id);
     const RendezvousPlan& rendezvous = plan.rendezvous;
     const bool id_is_known = rendezvous.job_id_typed || rendezvous.kind == Rendezvous::kLocal;
@@ -221,7 +231,9 @@ WorkerVariables read_worker_variables(Asked& asked, const Requested& requested) 
 }
 
 void plan_ends(Asked& asked, LaunchPlan& plan) {
-    plan.exit_code_class = one_of(asked, Flag::kExitCode, std::array{"exact", "class"}) == "class";
+    const std::string codes = one_of(asked, Flag::kExitCode, std::array{"exact", "class", "pod"});
+    plan.exit_code_class = codes == "class";
+    plan.exit_code_pod = asked.given(Flag::kExitCode) ? codes == "pod" : plan.platform.is_pod;
     plan.store_compat = one_of(asked, Flag::kStoreCompat, std::array{"auto", "1.13", "2.1"});
     plan.store_allow = asked.value(Flag::kStoreAllow, std::vector<std::string>(), parse_networks);
 }
@@ -330,12 +342,17 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     }
     Asked asked(scheduler->requested);
     LaunchPlan plan;
+    plan.platform = read_platform_plan(host);
+    if (!requested.program.empty() && requested.program.front() == kOwnProgram) {  // `ddlaunch test` has its own codes
+        plan.platform.is_pod = false;
+    }
     plan.worker_variables = read_worker_variables(asked, requested);
     plan.fixed_environment = requested.environment;
     plan.inherited_environment = requested.inherited;
     plan.notes = scheduler->requested.notes;
     refuse_unavailable(asked);
     plan.rendezvous.own_endpoint = scheduler->own_endpoint;
+    plan.rendezvous.is_told_by_platform = scheduler->tells_endpoint;
     plan.rendezvous.announced_nodes = scheduler->nodes;
     plan.rendezvous.one_console = scheduler->one_console;
     derive_rendezvous(asked, host, plan);
@@ -343,7 +360,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
         plan.rendezvous.node_names = scheduler->node_names;
     }
     add_second_ports(plan.rendezvous);
-    plan_workers(asked, host, requested, plan);
+    plan_workers(asked, host, scheduler->requested, plan);
     derive_node_test(asked, host, plan);
     take_from_scheduler(*scheduler, host, plan);
     name_sources(asked, plan);

@@ -23,19 +23,22 @@ Result<Duration> parse_pause(std::string_view text) {
     return parse_duration(text, 0, kLongestPause);
 }
 
-void plan_restarts(Asked& asked, Supervision& supervision) {
+void plan_restarts(Asked& asked, LaunchPlan& plan) {
+    Supervision& supervision = plan.supervision;
     const RestartBudget budget = asked.value(Flag::kMaxRestarts, RestartBudget{}, parse_restart_budget);
     supervision.max_restarts = budget.restarts;
     supervision.restart_window = budget.window;
     supervision.no_restart_codes = asked.value(Flag::kNoRestartExitCodes, std::vector<int>(), parse_exit_codes);
-    supervision.free_node_loss = asked.on(Flag::kFreeNodeLoss);
+    const bool is_default = plan.rendezvous.nodes_are_replaced && !asked.given(Flag::kMaxRestarts);
+    supervision.free_node_loss = asked.given(Flag::kFreeNodeLoss) ? asked.on(Flag::kFreeNodeLoss) : is_default;
     supervision.restart_backoff = asked.value(Flag::kRestartBackoff, Duration(0s), parse_pause);
     supervision.crash_loop_window = asked.value(Flag::kCrashLoopWindow, Duration(5s), parse_pause);
 }
 
-void plan_graces(Asked& asked, const HostFacts& host, Supervision& supervision) {
+void plan_graces(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
+    Supervision& supervision = plan.supervision;
     supervision.restart_grace = asked.value(Flag::kRestartGrace, Duration(2s), parse_grace);
-    Duration shutdown = 30s;
+    Duration shutdown = plan.platform.shutdown_timeout > 0s ? plan.platform.shutdown_timeout : 30s;
     const Lookup inherited = lookup(host.environment, "TORCH_ELASTIC_SHUTDOWN_TIMEOUT");
     if (!asked.given(Flag::kShutdownTimeout) && !inherited.value.empty()) {
         const Result<Duration> value = parse_grace(inherited.value);
@@ -83,6 +86,15 @@ void plan_signals(Asked& asked, LaunchPlan& plan) {
     supervision.forward_signals = asked.value(
         Flag::kForwardSignals, std::vector<int>(),
         [&supervision](std::string_view text) { return parse_forwarded_signals(text, supervision.signals); });
+    if (plan.platform.stop == PlatformStop::kUsr2) {
+        const bool is_typed = std::ranges::count(supervision.forward_signals, SIGUSR2) > 0 ||
+                              std::ranges::count(supervision.signals, SIGUSR2) > 0;
+        if (is_typed) {
+            plan.platform.stop = PlatformStop::kTerm;
+        } else {
+            supervision.signals.push_back(SIGUSR2);
+        }
+    }
     pass_on_by_default(supervision);
     const bool given = asked.given(Flag::kSignalsToHandle);
     if (plan.worker_variables == WorkerVariables::kTorchrun) {
@@ -95,8 +107,8 @@ void plan_signals(Asked& asked, LaunchPlan& plan) {
 }  // namespace
 
 void derive_supervision(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
-    plan_restarts(asked, plan.supervision);
-    plan_graces(asked, host, plan.supervision);
+    plan_restarts(asked, plan);
+    plan_graces(asked, host, plan);
     plan_end(asked, host, plan.supervision);
     plan_signals(asked, plan);
     plan.supervision.signal_ranks_only = asked.on(Flag::kSignalRanksOnly);

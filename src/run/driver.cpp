@@ -14,6 +14,7 @@
 #include "os/leftovers.hpp"
 #include "run/output/log_files.hpp"
 #include "run/output/report.hpp"
+#include "run/output/termination_message.hpp"
 #include "run/settings.hpp"
 
 namespace ddl::run {
@@ -174,7 +175,8 @@ core::Node Driver::make_node() {
 }
 
 LiveParts Driver::live_parts() {
-    const auto leave = [this](const std::string& why) {
+    const auto leave = [this](const std::string& why, bool job_stops) {
+        stopped_on_purpose_ = stopped_on_purpose_ || job_stops;
         if (!stop_signals_.any() && !exit_code_) {  // a second signal would kill
             steered_away_ = why;
             pass_signal(SIGTERM);
@@ -325,6 +327,17 @@ void Driver::pass_signal(int signal) {
         console_.warn(signal_name(signal) + ": taken for a SIGTERM");
         signal = SIGTERM;
     }
+    const PlatformSignals::Meaning meaning = platform_signals_.next(signal);
+    if (meaning == PlatformSignals::Meaning::kReminder) {
+        workers_.signal(workers_.ranks_that_catch(signal), signal, true);
+        return;
+    }
+    if (meaning == PlatformSignals::Meaning::kKillWarning && workers_.ranks_that_catch(signal).empty()) {
+        if (!stop_signals_.any()) {
+            console_.warn(signal_name(signal) + ": " + plan_.platform.name + " will kill the job; taken for a SIGTERM");
+        }
+        signal = SIGTERM;
+    }
     const bool impatient = is_impatient(signal);
     if (!exit_code_) {
         put(core::AgentEvent(core::SignalCame{signal, workers_.order_steps({}).able}));
@@ -348,7 +361,9 @@ void Driver::lifeline_ready() {
         over_elsewhere_ = true;
         console_.warn("the job has ended without this node");
     }
-    pass_signal(byte == wire::kInterruptByte ? SIGINT : SIGTERM);
+    const bool is_warning = byte == wire::kWarningByte && plan_.platform.stop == plan::PlatformStop::kUsr2;
+    const int stop = is_warning ? SIGUSR2 : SIGTERM;
+    pass_signal(byte == wire::kInterruptByte ? SIGINT : stop);
     work();
 }
 
@@ -448,6 +463,7 @@ std::string Driver::begin_log(const core::StartWorkers& effect) {
 void Driver::perform(const core::StartWorkers& effect) {
     const wire::Assignment& round = effect.assignment;
     journal_.begin_round(effect, begin_log(effect));
+    rendezvous_.note_round();
     if (plan_.rendezvous.max_nodes > 1) {
         say_once(journal_.round_line(round));
     }
@@ -513,6 +529,13 @@ void Driver::perform(const core::Say& effect) {
     parts_.events.write("said", {}, {{"text", effect.text}}, effect.severity);
 }
 
+int Driver::reported_exit_code(const wire::JobOver& over) const {
+    if (plan_.exit_code_pod) {
+        return exit_code_of_pod(over, stopped_on_purpose_);
+    }
+    return plan_.exit_code_class ? exit_code_class(over) : over.exit_code;
+}
+
 void Driver::perform(const core::Report& effect) {
     wire::JobOver over = effect.over;
     if (!steered_away_.empty() && over.why.ends_with("stopped by SIGTERM")) {  // which nobody has sent
@@ -521,7 +544,7 @@ void Driver::perform(const core::Report& effect) {
     pump_.close_round();
     parts_.events.write("job_over", {{"exit_code", over.exit_code}, {"restart_count", over.restart_count}},
                         {{"why", over.why}}, over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
-    reported_exit_code_ = plan_.exit_code_class ? exit_code_class(over) : over.exit_code;
+    reported_exit_code_ = reported_exit_code(over);
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";
     const std::string report = failure_report(over, *reported_exit_code_, os::wall_now(), served_store);
@@ -542,6 +565,9 @@ void Driver::perform(const core::Report& effect) {
     }
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));
+    }
+    if (plan_.platform.failure_file != plan_.result_file) {
+        write_termination_message(plan_.platform.failure_file, termination_message(over, *reported_exit_code_));
     }
 }
 

@@ -31,6 +31,7 @@
 #include "run/output/file_process.hpp"
 #include "run/output/log_pump.hpp"
 #include "run/output/result_file.hpp"
+#include "run/platform_signals.hpp"
 #include "run/rendezvous.hpp"
 #include "run/store_host.hpp"
 #include "run/views/live_line.hpp"
@@ -80,6 +81,7 @@ private:
     void signal_ready();
     void lifeline_ready();
     void pass_signal(int signal);
+    [[nodiscard]] int reported_exit_code(const wire::JobOver& over) const;
     [[nodiscard]] bool is_impatient(int signal);
     void workers_hang(std::vector<core::Hung> hung);
     void open_views();
@@ -135,7 +137,9 @@ private:
     Journal journal_;
     LiveJob live_;
     os::TerminalSettings terminal_;
-    core::StopSignals stop_signals_;  // for the time after core's part
+    PlatformSignals platform_signals_{plan_.platform.stop};
+    bool stopped_on_purpose_ = false;  // by `ddlaunch stop`
+    core::StopSignals stop_signals_;   // for the time after core's part
     std::unique_ptr<net::Watch> signal_watch_;
     std::unique_ptr<net::Watch> guard_watch_;
     std::unique_ptr<net::Watch> lifeline_watch_;

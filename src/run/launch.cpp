@@ -33,6 +33,7 @@
 #include "run/driver.hpp"
 #include "run/output/log_files.hpp"
 #include "run/output/result_file.hpp"
+#include "run/output/termination_message.hpp"
 #include "run/own_address.hpp"
 #include "run/program_file.hpp"
 #include "run/program_version.hpp"
@@ -45,7 +46,8 @@ namespace ddl::run {
 namespace {
 
 constexpr int kNonceBytes = 8;
-constexpr auto kVersionLimit = std::chrono::seconds(5);  // a Python on a slow file server
+constexpr auto kVersionLimit = std::chrono::seconds(5);    // a Python on a slow file server
+constexpr auto kPlatformLimit = std::chrono::seconds(20);  // all nodes of a job ask at once
 
 plan::FileFacts probe(const std::string& path) {
     plan::FileFacts facts;
@@ -56,6 +58,7 @@ plan::FileFacts probe(const std::string& path) {
     facts.exists = true;
     facts.is_directory = S_ISDIR(info.st_mode);
     facts.executable = ::access(path.c_str(), X_OK) == 0;
+    facts.read_only = facts.is_directory && ::access(path.c_str(), W_OK) != 0;
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     char bytes[256];
     const ssize_t got = file ? ::read(file.get(), bytes, sizeof bytes) : 0;
@@ -234,6 +237,10 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.probe = probe;
     facts.refuses_to_execute = os::kernel_refuses;
     facts.read_secret = read_secret;
+    facts.read_file = read_small_file;
+    facts.answer_of = [](const std::vector<std::string>& command) {
+        return answer_of(command, kPlatformLimit);
+    };
     facts.owns_address = owns_address;
     facts.version_of = [](const std::string& path) {
         return version_of_program(path, kVersionLimit);
@@ -252,7 +259,9 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
     }
     const auto credentials = load_modules(plan);
     Result<Outputs> files = credentials ? open_outputs(plan) : unexpected(credentials.error());
-    if (const Result<void> names = files ? find_nodes_of_slurm(plan.rendezvous, console) : Result<void>(); !names) {
+    const bool may_be_slurm = files && plan.platform.name.empty();
+    if (const Result<void> names = may_be_slurm ? find_nodes_of_slurm(plan.rendezvous, console) : Result<void>();
+        !names) {
         files = unexpected(names.error());
     }
     if (const Result<void> address = files ? check_own_address(plan, console) : Result<void>(); !address) {
@@ -261,6 +270,7 @@ int launch(const plan::LaunchPlan& made, os::Fd lifeline) {
     if (!files) {
         console.error(files.error().message);
         drain(outputs);
+        write_termination_message(plan.platform.failure_file, "ddlaunch: " + files.error().message + "\n");
         if (!lifeline) {  // else the starter has heard it
             const auto known = credentials_of(plan.rendezvous);
             tell_coordinator(plan, known.value_or(nullptr), plan::kUsageError, files.error().message);

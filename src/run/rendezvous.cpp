@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/dns_cache.hpp"
 #include "base/text.hpp"
+#include "core/deadline.hpp"
 #include "net/address.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
@@ -14,6 +16,7 @@ namespace ddl::run {
 namespace {
 
 constexpr auto kLookAgain = std::chrono::milliseconds(500);
+constexpr auto kWatchName = std::chrono::seconds(2);
 constexpr auto kSomebodyHosts = std::chrono::seconds(3);
 // Whoever refuses this agent at a port that jobs share may belong to another job; by then its own host is there, too.
 constexpr auto kHostComes = std::chrono::seconds(5);
@@ -213,6 +216,10 @@ void Rendezvous::begin() {
         begin_at_own_endpoint();
     } else if (plan::never_hosts(rendezvous)) {
         join();
+    } else if (plan::is_pod_of_endpoint(plan_)) {
+        // Workers get its address where they can: on their nodes the name may lead to its predecessor for a while.
+        own_.front() = true;
+        host(plan::is_known_by_endpoint(plan_, plan::Leads::kElsewhere));
     } else {
         look(0);
     }
@@ -250,6 +257,36 @@ void Rendezvous::looked(std::size_t endpoint, const Result<std::vector<std::stri
         return;
     }
     decide();
+    if (!plan_.rendezvous.endpoint_name.empty() && endpoints_.size() == 1) {
+        watch_at_ = os::now() + kWatchName;
+        callbacks_.deadlines_changed();
+    }
+}
+
+// Pods come and go, and DNS tells of it late. So until the first round, who hosts follows the name.
+void Rendezvous::watch_name() {
+    net::resolve(loop_, plan_.rendezvous.endpoint.host, [this](const Result<std::vector<std::string>>& found) {
+        if (formed_ || shares_machine_) {
+            return;
+        }
+        watch_at_ = os::now() + kWatchName;
+        callbacks_.deadlines_changed();
+        if (found) {
+            follow_name(*found);
+        }
+    });
+}
+
+void Rendezvous::follow_name(const std::vector<std::string>& addresses) {
+    const std::vector<std::string> own = os::interface_addresses();
+    if (!holds_endpoint_port() && leads_here(addresses, own)) {
+        looked(0, addresses);
+    } else if (const std::string first = first_of_several(addresses, own);
+               !first.empty() && first != std::exchange(endpoints_.front().host, first)) {
+        own_.front() = false;
+        shares_name_ = true;
+        doubt_endpoint();
+    }
 }
 
 plan::Leads Rendezvous::where_endpoint_leads() const {
@@ -280,7 +317,8 @@ void Rendezvous::decide() {
     }
 }
 
-// Every node was told that another hosts; or the agent beside this one, which did, has ended before the job began.
+// Every node was told that another hosts; or the agent beside this one, which did, has ended before the job began; or
+// the name has come to lead here.
 void Rendezvous::host_if_nobody_does() {
     if (shares_machine_) {
         begin();
@@ -291,6 +329,8 @@ void Rendezvous::host_if_nobody_does() {
         const plan::Hosting hosting = plan::decide_hosting(plan_.rendezvous, where_endpoint_leads());
         if (!formed_ && hosting == plan::Hosting::kHostsIfNobodyDoes) {
             host();
+        } else if (!formed_ && own_.front() && !holds_endpoint_port() && hosting != plan::Hosting::kJoins) {
+            looked(0, found);
         } else {
             own_.front() = false;
         }
@@ -308,7 +348,7 @@ std::optional<Instant> Rendezvous::next_deadline() const {
     if (etcd_) {
         return etcd_->next_deadline();
     }
-    return next_look_ && host_after_ ? std::min(next_look_, host_after_) : next_look_ ? next_look_ : host_after_;
+    return core::earliest({next_look_, host_after_, watch_at_});
 }
 
 void Rendezvous::tick(Instant now) {
@@ -322,6 +362,9 @@ void Rendezvous::tick(Instant now) {
     if (host_after_ && *host_after_ <= now) {
         host_after_.reset();
         host_if_nobody_does();
+    }
+    if (core::take_if_due(watch_at_, now) && !formed_) {
+        watch_name();
     }
 }
 
@@ -346,6 +389,15 @@ std::vector<net::LinkTarget> Rendezvous::places_to_look() const {
     return targets;
 }
 
+// Of a refused proof. `other_job`: the refusal says that it is another job's.
+bool Rendezvous::may_be_another_jobs_port(bool other_job) {
+    if (!plan_.rendezvous.endpoint_name.empty()) {
+        refused_since_ = refused_since_.value_or(os::now());
+        return os::now() < *refused_since_ + kStaleNameLasts;
+    }
+    return other_job && endpoints_.front().second_port != 0 && os::now() <= begun_at_ + kHostComes;
+}
+
 void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
     dialled_ = targets;
     if (link_ != nullptr) {
@@ -359,6 +411,7 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
     net::LinkCallbacks callbacks;
     callbacks.up = [this](std::string own) {
         host_after_.reset();
+        refused_since_.reset();
         callbacks_.happened(core::LinkUp{std::move(own), link_->target().host, link_->target().port});
     };
     callbacks.received = [this](wire::Message message) {
@@ -383,7 +436,7 @@ void Rendezvous::dial(std::vector<net::LinkTarget> targets) {
         if (plan_.rendezvous.token_is_standard) {
             why += " (this node's token is in " + plan_.sources.at("token") + ")";
         }
-        if (!other_job || endpoints_.front().second_port == 0 || os::now() > begun_at_ + kHostComes) {
+        if (!may_be_another_jobs_port(other_job)) {
             callbacks_.happened(core::AgentEvent(core::JoinForbidden{std::move(why)}));
         }
     };
@@ -436,6 +489,9 @@ void Rendezvous::perform(const core::Call& effect) {
     };
     std::vector<net::LinkTarget> target = {{effect.contact.address, effect.contact.port}};
     calls_[name] = std::make_unique<net::AgentLink>(loop_, std::move(target), std::move(callbacks), credentials_);
+    if (plan_.rendezvous.nodes_are_replaced) {  // a new head must hear of the job before it stops listening for one
+        calls_[name]->hurry();
+    }
 }
 
 void Rendezvous::perform(const core::HangUp& effect) {

@@ -51,6 +51,10 @@ public:
     void perform(const core::SayTo& effect);
     void perform(const core::EtcdEvent& effect);
 
+    // This node's workers start.
+    void note_round() {
+        formed_ = true;
+    }
     void close_when_sent();
     // This process is about to leave. `job_over`: it coordinates, and the job has ended.
     void leave(bool job_over);
@@ -66,6 +70,9 @@ private:
     [[nodiscard]] plan::Leads where_endpoint_leads() const;
     void decide();
     void host_if_nobody_does();
+    void watch_name();
+    void follow_name(const std::vector<std::string>& addresses);
+    [[nodiscard]] bool may_be_another_jobs_port(bool other_job);
     void host(bool named = true);
     void share_port(const std::string& why);
     void doubt_endpoint();
@@ -94,6 +101,8 @@ private:
     bool shares_machine_ = false;        // with the agent that hosts
     bool formed_ = false;                // a round: from then on the job decides who hosts
     std::optional<Instant> host_after_;  // if nobody listens at the endpoint until then
+    std::optional<Instant> watch_at_;    // of a pod: whether the endpoint's name has changed
+    std::optional<Instant> refused_since_;
     // These still have something to send.
     std::vector<std::unique_ptr<net::ResumingLink>> leaving_links_;
     std::vector<std::unique_ptr<net::AgentLink>> leaving_calls_;

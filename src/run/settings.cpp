@@ -1,9 +1,11 @@
 #include "run/settings.hpp"
 
 #include <chrono>
+#include <csignal>
 
 #include "base/text.hpp"
 #include "base/unicode.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
 #include "plan/rendezvous/hosting.hpp"
@@ -39,6 +41,8 @@ wire::JobTerms job_terms(const plan::LaunchPlan& plan) {
     terms.takeover = plan.rendezvous.takeover;
     terms.hang_timeout = plan.supervision.hang_timeout;
     terms.command_digest = plan.rendezvous.command_digest;
+    terms.nodes_are_replaced = plan.rendezvous.nodes_are_replaced;
+    terms.endpoint_name = plan.rendezvous.endpoint_name;
     return terms;
 }
 
@@ -158,6 +162,25 @@ int exit_code_class(const wire::JobOver& over) {
         return kDontRetry;
     }
     return over.exit_code == 2 ? 2 : kRetry;
+}
+
+int exit_code_of_pod(const wire::JobOver& over, bool stopped_on_purpose) {
+    constexpr int kStoppedOnPurpose = 69;
+    constexpr int kRetry = core::kExitSignalBase + core::kExitTooFewNodes;
+    const int code = over.exit_code;
+    if (code == 0) {
+        return 0;
+    }
+    if (over.origin == wire::ExitOrigin::kWorker) {
+        return code < core::kExitSignalBase ? code : core::kExitDontRetry;
+    }
+    if (stopped_on_purpose) {
+        return kStoppedOnPurpose;
+    }
+    if (code == core::kExitUsage || code == core::kExitDontRetry) {
+        return code;
+    }
+    return code == core::kExitStopped || code > core::kExitSignalBase ? core::kExitSignalBase + SIGTERM : kRetry;
 }
 
 }  // namespace ddl::run

@@ -42,16 +42,24 @@ struct JobTerms {
     int min_nodes = 1;
     int max_nodes = 1;
     int max_restarts = 0;
-    std::string backend;         // "c10d" | "static" | "etcd"
-    std::string command_digest;  // of program and arguments
-    Duration lease{};            // silence after which a node may be replaced; zero: a job of one node, no leases
-    bool takeover = false;       // a majority of a round's voters may replace a lost coordinator
-    Duration hang_timeout{};     // a round in which no worker writes anything for so long hangs; zero: never
-    Duration interruption{};     // how much longer than the lease an intact round waits for a silent node
+    std::string backend;              // "c10d" | "static" | "etcd"
+    std::string command_digest;       // of program and arguments
+    Duration lease{};                 // silence after which a node may be replaced; zero: a job of one node, no leases
+    bool takeover = false;            // a majority of a round's voters may replace a lost coordinator
+    Duration hang_timeout{};          // a round in which no worker writes anything for so long hangs; zero: never
+    Duration interruption{};          // how much longer than the lease an intact round waits for a silent node
+    bool nodes_are_replaced = false;  // they are pods: a new one comes for each that ends
+    std::string endpoint_name{};      // of pods: the first label of the endpoint's host, if that is a name
 
+    // A stale DNS answer can lead to a pod of another job. Without ids, only the endpoint's name tells the jobs apart.
+    [[nodiscard]] bool has_another_endpoint_than(const JobTerms& other) const {
+        return job_id != other.job_id && !endpoint_name.empty() && !other.endpoint_name.empty() &&
+               endpoint_name != other.endpoint_name;
+    }
     // Ids that nobody typed differ from process to process.
     [[nodiscard]] bool names_the_job_of(const JobTerms& other) const {
-        return (job_id == other.job_id || (!job_id_typed && !other.job_id_typed)) &&
+        return (job_id == other.job_id ||
+                (!job_id_typed && !other.job_id_typed && !has_another_endpoint_than(other))) &&
                command_digest == other.command_digest;
     }
     friend bool operator==(const JobTerms&, const JobTerms&) = default;
@@ -136,6 +144,7 @@ struct Hello {
     Term promised = 0;                   // it follows no coordinator of an earlier term
     Term followed = 0;                   // the latest term of a coordinator that it was told of
     Users job_users{};                   // as it was told with its last round (core/rounds/job_users.hpp)
+    bool handed_over = false;            // the coordinator of that round has left in order
 
     [[nodiscard]] Generation latest() const {
         return accepted.empty() ? config.generation : accepted.back().generation;
@@ -311,7 +320,8 @@ struct Welcome {
 // The agent does not belong to this job; it ends with exit code 2 and this reason.
 struct Refused {
     std::string reason;
-    std::string job_id{};  // of the job that refuses it; empty: not said
+    std::string job_id{};         // of the job that refuses it; empty: not said
+    std::string endpoint_name{};  // likewise
 
     friend bool operator==(const Refused&, const Refused&) = default;
 };
@@ -400,7 +410,7 @@ struct StepOrder {
 // As the last word of a node that was told to stop: its vote is the coordinator's, and nothing runs there any more.
 struct Retire {
     Term term = 0;
-    Contact successor;
+    Contact successor;  // empty: none, so pods wait for a new host of the endpoint
     std::string why;
     std::vector<std::string> votes = {};   // incarnations of others that have left so: theirs go with it
     int agents = 0;                        // that are still there, spares included: the successor hears from them all

@@ -34,6 +34,8 @@ void fields(Archive& archive, JobTerms& v) {
     archive("takeover", v.takeover);
     archive("hang_timeout_ns", v.hang_timeout);
     archive.since("interruption_ns", v.interruption);
+    archive.since("nodes_are_replaced", v.nodes_are_replaced);
+    archive.since("endpoint_name", v.endpoint_name);
 }
 
 template <class Archive>
@@ -129,6 +131,7 @@ void fields(Archive& archive, Hello& v) {
     archive("promised", v.promised);
     archive("followed", v.followed);
     archive.since("job_users", v.job_users);
+    archive.since("handed_over", v.handed_over);
 }
 
 template <class Archive>
@@ -224,6 +227,7 @@ template <class Archive>
 void fields(Archive& archive, Refused& v) {
     archive("reason", v.reason);
     archive("job_id", v.job_id);
+    archive.since("endpoint_name", v.endpoint_name);
 }
 
 template <class Archive>

@@ -30,7 +30,7 @@ struct LiveWord {
         kRefusal,  // text: why
         // From the coordinator to an agent.
         kReport,  // number: bytes of each rank's stack, 0 for none. Answered with a status of one node
-        kLeave,   // text: why
+        kLeave,   // text: why; number: 1 if the whole job stops
         kSize,    // number: nodes; text: why
         // text: a line for --events. A coordinator that gathers none sends it back.
         kEvent,

@@ -3,7 +3,7 @@
 // which everybody on that host can read.
 //
 // A header line "ddlaunch-job 1 BYTES\n", then that many bytes of fields, each a letter, a text and a NUL. Behind them
-// single bytes follow while the job runs (kStopByte, kInterruptByte, kOverByte); the end of the stream means that the
+// single bytes follow while the job runs (kStopByte and the others below); the end of the stream means that the
 // starter is gone. The agent says kAgentGreeting on its standard output once it can take part, and a farewell as its
 // last words there: a line that begins with kFarewellMark, then the report to the stream's end. Pure; reads and writes
 // nothing.
@@ -21,7 +21,8 @@ namespace ddl::wire {
 
 constexpr char kStopByte = 'T';
 constexpr char kInterruptByte = 'I';
-constexpr char kOverByte = 'O';  // as kStopByte, for an agent that has lost a job which is over
+constexpr char kWarningByte = 'W';  // Grid Engine's SIGUSR2; as kStopByte for an agent outside its job
+constexpr char kOverByte = 'O';     // as kStopByte, for an agent that has lost a job which is over
 constexpr std::string_view kAgentGreeting = "ddlaunch-agent 1\n";
 // In the place of the greeting: this host cannot resolve the name that kFirstHostVariable gives.
 constexpr std::string_view kFirstHostUnknown = "ddlaunch-agent does not know the first host\n";

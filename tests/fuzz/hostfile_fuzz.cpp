@@ -9,6 +9,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const std::string_view input(reinterpret_cast<const char*>(data), size);
     const std::size_t end = input.find('\n');
     const std::string_view filter = input.substr(0, end);
+    for (const auto& host : ddl::plan::parse_node_file(input).value_or(std::vector<ddl::plan::HostSlots>())) {
+        ddl::fuzz::promise(ddl::plan::check_host_name(host.host) && !host.slots.empty(),
+                           "a node has a name and a slot");
+    }
     const auto file = ddl::plan::parse_hostfile(end == std::string_view::npos ? input : input.substr(end + 1), "f");
     if (!file) {
         return 0;

@@ -96,6 +96,12 @@ plan::HostFacts host_of(const Input& input) {
     host.refuses_to_execute = [](const std::string&) {
         return true;
     };
+    host.read_file = [&input](const std::string&) {
+        return Result<std::string>(input.file);
+    };
+    host.answer_of = [&input](const std::vector<std::string>&) {
+        return input.file;
+    };
     host.read_secret = [&input](const std::string&) {
         return Result<plan::SecretFile>(plan::SecretFile{input.file, false});
     };

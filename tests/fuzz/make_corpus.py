@@ -134,6 +134,13 @@ def launch_lines():
         b"store\n--port=7\n--allow=10.0.0.0/8,fd00::1", b"status\n--json\nh0:7", b"drain\nh1\n--rdzv-id=j",
         b"resize\n2", b"timeline\n-o\nt\nevents", b"replace-torchrun\n--undo", b"ray-node\n--\npython\nx.py",
         b"x.py\n\n" + SLURM_STEP, b"x.py\n\n" + OPEN_MPI,
+        b"x.py\n\nPBS_JOBID=7\nPBS_NODEFILE=f\nPMI_SIZE=2\nPMI_RANK=1\n\nm\nm\nn0\n",
+        b"--nnodes=2\nx.py\n\nLSB_JOBID=7\nLSB_MCPU_HOSTS=m 2 n0 2",
+        b"--launcher=qrsh\nx.py\n\nPE_HOSTFILE=f\n\nm 2 q@m",
+        b"x.py\n\nFLUX_JOB_ID=f\nFLUX_JOB_NNODES=2\nFLUX_JOB_SIZE=2\nFLUX_TASK_RANK=0\n\nn[0-1]",
+        b'x.py\n\nTRAINING_JOB_ARN=a\n\n{"current_host":"b","hosts":["a","b"]}',
+        b'x.py\n\nCLUSTER_SPEC={"cluster":{"chief":["a:1"],"worker":["b:1"]},"task":{"type":"worker","index":0}}',
+        b"x.py\n\nKUBERNETES_SERVICE_HOST=k\nVC_A_HOSTS=a,b\nVC_TASK_INDEX=1",
         b"x.py\n\nKUBERNETES_SERVICE_HOST=k\nWORLD_SIZE=2\nRANK=1\nMASTER_ADDR=h0\nMASTER_PORT=7")
 
 

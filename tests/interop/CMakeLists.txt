@@ -5,11 +5,13 @@ foreach(file ${files})
 endforeach()
 
 # These import PyTorch in several processes at once, on all cores.
-foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax libtorch numa_binding own_master_port
-             preloaded_programs ray store_clients store_tls tools torch_culprits torch_nccl torch_state world)
+foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch numa_binding
+             own_master_port preloaded_programs ray store_clients store_tls tools torch_culprits torch_nccl torch_state
+             world)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
 set_tests_properties(interop/comparison interop/doors PROPERTIES TIMEOUT 3600) # all their rows, in --release
+set_tests_properties(interop/kubernetes PROPERTIES TIMEOUT 3600) # 40 faults, in --release
 
 add_executable(store_client store_client.cpp)
 target_link_libraries(store_client PRIVATE ddlaunch::worker Threads::Threads)

@@ -229,7 +229,7 @@ def test_what_is_missing_there(hosts, flag, text):
     ("-oProxyCommand=x slots=2\n", [], "no host's name"),
     ("\ufeff# with a byte order mark\nme@ slots=2\n", [], "hosts:2"),
     ("localhost:0 slots=2\n", [], "without a port"),
-    ("h0\r\n", [], f'hosts:1: "h0" {messages.NO_SLOTS}'),
+    ("h0\r\nh1 slots=2\r\n", [], f'hosts:1: "h0" {messages.NO_SLOTS}'),
 ])
 def test_bad_input_starts_nothing(run, ddlaunch, tmp_path, text, flags, line):
     hostfile = tmp_path / "hosts"

@@ -1,4 +1,4 @@
-"""PyTorch 2.16's TCPStore speaks TLS when TORCH_TCPSTORE_TLS_* say so: to its rank 0, or with --store-tls to the agent."""
+"""PyTorch 2.16's TCPStore with TORCH_TCPSTORE_TLS_* speaks TLS to its rank 0, or with --store-tls to the agent."""
 import os
 
 import pytest

@@ -64,6 +64,29 @@ fill_nccl_newest() {
     pip_into nccl_newest --no-deps nvidia-nccl-cu13==2.32.7
 }
 
+# Unpacks Debian packages without installing them. It keeps package lists of its own, so it needs no root.
+unpack_debs() ( # FOLDER PACKAGE…
+    mkdir -p "$1/apt/lists/partial" && cd "$1/apt" || exit
+    apt=(apt-get -qq -o "Dir::State::Lists=$PWD/lists" -o "Dir::Cache=$PWD" -o "APT::Sandbox::User=$(id -un)")
+    "${apt[@]}" update && "${apt[@]}" download "${@:2}" || exit
+    for file in *.deb; do dpkg -x "$file" "$1" || exit; done
+    rm -r "$1/apt"
+)
+
+# The programs of tests/interop/kubelab, and the schema of Kubeflow Trainer.
+fill_kubernetes() {
+    pip_into kubernetes 'py-rattler==0.25.*' pyyaml kubeflow-trainer-api==2.3.0 &&
+        "$venvs/kubernetes/bin/python" tests/setup/conda_install.py "$venvs/kubernetes/conda" \
+            'kubernetes-server 1.34.*' 'kubernetes-client 1.34.*' etcd coredns &&
+        unpack_debs "$venvs/kubernetes/debian" containerd runc containernetworking-plugins busybox-static
+}
+
+# The programs of tests/interop/sgelab.
+fill_gridengine() {
+    unpack_debs "$venvs/gridengine/debian" gridengine-master gridengine-exec gridengine-client gridengine-common \
+        libjemalloc2
+}
+
 recipe_of() { # NAME
     declare -f "fill_$1"
     if [ "$1" = lint ]; then cat tests/lint/requirements.txt; fi

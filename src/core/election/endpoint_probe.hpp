@@ -21,17 +21,22 @@ struct EndpointProbe {
     // once.
     std::optional<Instant> answer_by{};
 
-    // A coordinator whose job runs with all its nodes is left over from an earlier job.
+    // A coordinator whose job runs with all its nodes is left over from an earlier job, unless they are pods:
+    // then this one may be a replacement.
     [[nodiscard]] Finding judge(const wire::Redirect& answer, const wire::JobTerms& terms,
                                 const wire::Contact& self) const {
-        const bool has_room = !answer.opened || answer.terms.min_nodes < answer.terms.max_nodes;
+        const bool has_room =
+            !answer.opened || answer.terms.min_nodes < answer.terms.max_nodes || answer.terms.nodes_are_replaced;
         if (answer_by) {
             return has_room && terms.names_the_job_of(answer.terms) ? Finding::kAnotherHosts : Finding::kStranger;
         }
         if (answer.leader.incarnation == self.incarnation) {
             return Finding::kThisNodeHosts;
         }
-        return has_room ? Finding::kAnotherHosts : Finding::kNothingYet;
+        const bool other_job =
+            terms.nodes_are_replaced && (terms.has_another_endpoint_than(answer.terms) ||
+                                         (terms.job_id_typed && terms.job_id != answer.terms.job_id));
+        return has_room && !other_job ? Finding::kAnotherHosts : Finding::kNothingYet;
     }
 };
 

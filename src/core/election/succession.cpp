@@ -37,7 +37,8 @@ std::optional<wire::Death> Succession::on_welcome(const Job& job, PeerId id) {
     }
     // A node that is cut off goes on running a final round. The loss then ends the job, so no other round joins it.
     const bool is_free = peer.hello->config.is_final ? former_.handed_over : former_.may_be_alive || former_.excused;
-    if (peer.survivor_of < 0 || is_free || std::exchange(loss_counted_, true)) {
+    const bool was_evicted = job.settings.terms.nodes_are_replaced && peer.hello->handed_over;
+    if (peer.survivor_of < 0 || is_free || was_evicted || std::exchange(loss_counted_, true)) {
         return std::nullopt;
     }
     return loss(job, peer.hello->config);

@@ -190,8 +190,10 @@ void VoterElection::on_retire(const wire::Retire& retire) {
     if (!retire.rounds.empty()) {
         ballot_.learn(retire.rounds.front());  // this node may have missed it
     }
-    note_other({retire.successor, retire.term});
-    leader_round_voters_.push_back(retire.successor);  // a newcomer knows no other voter
+    if (!retire.successor.incarnation.empty()) {
+        note_other({retire.successor, retire.term});
+        leader_round_voters_.push_back(retire.successor);  // a newcomer knows no other voter
+    }
     promise_until_ = now_;
     ended_ = {*leader_, now_ + kEndIsNoticed};
     search(kHeadStart);

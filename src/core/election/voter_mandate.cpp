@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/dns_cache.hpp"
 #include "core/election/ballot.hpp"
 
 namespace ddl::core {
@@ -45,13 +46,15 @@ VoterMandate::VoterMandate(Duration lease, const std::string& self, Term term, c
 
 // Below MAX an interim coordinator first listens whether the job goes on elsewhere. If it knows that it does, and
 // nobody here was part of that, it waits for all nodes, until its time limit: else it would begin a second job.
+// A new pod listens until the job's coordinator can have learned its address.
 Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const {
     constexpr Duration kListen = std::chrono::seconds(3);
     Turnout turnout = Mandate::turnout(job, history);
     if (interim_) {
         turnout.more_expected = true;
-        turnout.last_call = std::max(turnout.last_call.value_or(kListen), kListen);
         const std::vector<wire::RoundConfig>& known = quorum_.rounds();
+        const Duration listen = job.settings.terms.nodes_are_replaced && known.empty() ? kStaleNameLasts : kListen;
+        turnout.last_call = std::max(turnout.last_call.value_or(listen), listen);
         if (elsewhere_ && (known.empty() || (elsewhere_->opened && known.front().was_opened_by(job.settings.self)))) {
             turnout.min = turnout.max;
         }

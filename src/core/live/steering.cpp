@@ -40,7 +40,7 @@ Result<Steering::Decision> Steering::decide(const wire::LiveWord& request, const
     using Kind = wire::LiveWord::Kind;
     if (request.kind == Kind::kStop) {
         stop_ = "the job stops" + asked_by(request);
-        return order_for_all({Kind::kLeave, 0, stop_}, view);
+        return order_for_all({Kind::kLeave, 0, stop_, 1}, view);
     }
     bool ends = !stop_.empty() || view.status.state == "over";
     for (const wire::NodeStatus& node : view.status.nodes) {
@@ -93,7 +93,7 @@ Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const 
 Letters Steering::standing_orders(PeerId node, std::optional<int> size) const {
     const Party to{Party::Way::kPort, node};
     if (!stop_.empty()) {
-        return {{to, {wire::LiveWord::Kind::kLeave, 0, stop_}}};
+        return {{to, {wire::LiveWord::Kind::kLeave, 0, stop_, 1}}};
     }
     return size ? Letters{{to, {wire::LiveWord::Kind::kSize, 0, "", *size}}} : Letters{};
 }

@@ -87,6 +87,10 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
         return other_program ? of_another_job(job, hello, own)
                              : differs.settled("--rdzv-id", theirs.job_id, ours.job_id);
     }
+    if (theirs.has_another_endpoint_than(ours)) {
+        return differs.about("the endpoint", theirs.endpoint_name, ours.endpoint_name) +
+               "; if both are parts of one job, give them the same --rdzv-id";
+    }
     // Without an id or a place of its own it may as well be another job's node that found this port.
     const bool belongs_here =
         (theirs.job_id_typed && ours.job_id_typed) || ours.backend == "static" || has_number_of_its_own(job, hello);
@@ -147,7 +151,7 @@ void Admission::refuse(Job& job, PeerId id, const std::string& name, const std::
             }
         }
     }
-    job.send(id, wire::Refused{reason, job.settings.terms.job_id});
+    job.send(id, wire::Refused{reason, job.settings.terms.job_id, job.settings.terms.endpoint_name});
 }
 
 void Admission::report_unable(Job& job, const std::string& node, const std::string& how) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <csignal>
 #include <utility>
 
 #include "base/text.hpp"
@@ -174,8 +175,9 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
 }
 
 void Coordinator::on_hello(PeerId id, const wire::Hello& hello) {
-    const bool other_job = hello.terms.job_id_typed && hello.terms.job_id != job_.settings.terms.job_id;
-    if (other_job) {
+    const wire::JobTerms& terms = job_.settings.terms;
+    if ((hello.terms.job_id_typed && hello.terms.job_id != terms.job_id) ||
+        hello.terms.has_another_endpoint_than(terms)) {
         refuse(id, hello.node.name, admission_.objection(job_, hello));
         return;
     }
@@ -345,7 +347,8 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     const std::string why = "node " + job_.name_of(peer) + " " + how;
     const bool begun = history_.has_begun();
     const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.settings.terms.min_nodes;
-    if (!enough || (id == PeerId::kLocal && !(begun && mandate_->successor(job_)))) {
+    const bool is_evicted = job_.settings.terms.nodes_are_replaced && leaving.signal == SIGTERM;
+    if (!is_evicted && (!enough || (id == PeerId::kLocal && !(begun && mandate_->successor(job_))))) {
         end_job(launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why));
         return;
     }
@@ -732,16 +735,19 @@ void Coordinator::give_up_gathering() {
 // Nothing runs anywhere: the successor opens the next round.
 void Coordinator::hand_over() {
     const std::string node = "node " + job_.settings.local_name;
-    std::optional<Handover> handover = mandate_->successor(job_);
-    if (!handover) {
+    const std::optional<Handover> handover = mandate_->successor(job_);
+    if (!handover && !job_.settings.terms.nodes_are_replaced) {
         end_job(launcher_verdict(kExitStopped, node + " was told to stop, and nobody is left to hand over to"));
         return;
     }
-    handover->word.why = node + " leaves and hands over";
-    handover->word.agents = job_.roster.counts().present;
-    job_.say(Severity::kWarning, "handing over to node " + job_.roster.at(handover->to).node().name);
+    wire::Retire word = handover ? handover->word : wire::Retire{};
+    word.why = node + (handover ? " leaves and hands over" : " leaves; its replacement will coordinate");
+    word.agents = job_.roster.counts().present;
+    if (handover) {
+        job_.say(Severity::kWarning, "handing over to node " + job_.roster.at(handover->to).node().name);
+    }
     for (const PeerId id : job_.roster.remote()) {
-        job_.send(id, handover->word);
+        job_.send(id, word);
         job_.emit(DropPeer{id});
         job_.roster.remove(id);
     }

@@ -241,6 +241,11 @@ void derive_threads(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
                !value_for_workers(host, plan, "OMP_NUM_THREADS")) {
         plan.fixed_environment.push_back({"OMP_NUM_THREADS", "1", "default with several workers"});
         plan.notes.emplace_back("OMP_NUM_THREADS is not set: every worker gets 1; --omp auto shares the cores out");
+    } else if (const auto threads = value_for_workers(host, plan, "OMP_NUM_THREADS");
+               plan.workers > 1 && !plan.platform.name.empty() && threads && *threads != "1" &&
+               *threads == lookup(host.environment, "NCPUS").value) {
+        plan.notes.push_back(plan.platform.name + " has set OMP_NUM_THREADS=" + std::string(*threads) +
+                             " for the whole node, and every worker inherits it; --omp auto shares the cores out");
     }
 }
 

@@ -238,6 +238,36 @@ Result<Hostfile> parse_hostfile(std::string_view text, const std::string& name) 
                               : Result<Hostfile>(std::move(file));
 }
 
+std::optional<std::vector<HostSlots>> parse_node_file(std::string_view text) {
+    std::vector<HostSlots> hosts;
+    std::map<std::string, std::size_t, std::less<>> places;
+    for (const std::string_view whole : typed_lines(text)) {
+        const std::string plain = with_plain_blanks(whole.substr(0, whole.find('#')));
+        std::vector<std::string_view> words = split(plain, ' ');
+        std::erase(words, "");
+        if (words.empty()) {
+            continue;
+        }
+        const bool has_queue = words.size() >= 3 && words[2].find('@') != std::string_view::npos;
+        const Result<int> count = has_queue ? parse_count(words[1], 1, kMaxWorkersPerNode) : Result<int>(1);
+        if ((words.size() > 1 && !has_queue) || !count || !check_host_name(words.front())) {
+            return std::nullopt;
+        }
+        const auto [place, is_new] = places.try_emplace(std::string(words.front()), hosts.size());
+        if (is_new) {
+            hosts.push_back({place->first, {}});
+        }
+        std::vector<int>& slots = hosts[place->second].slots;
+        const std::size_t before = slots.size();
+        slots.resize(before + static_cast<std::size_t>(*count));
+        std::iota(slots.begin() + static_cast<std::ptrdiff_t>(before), slots.end(), static_cast<int>(before));
+        if (std::ssize(slots) > kMaxWorkersPerNode || std::ssize(hosts) > kMaxNodes) {
+            return std::nullopt;
+        }
+    }
+    return hosts.empty() ? std::nullopt : std::optional(std::move(hosts));
+}
+
 Result<std::vector<HostSlots>> include_hosts(const std::vector<HostSlots>& pool, std::string_view filter) {
     return filtered(pool, filter, true);
 }

@@ -4,6 +4,7 @@
 // plan/launchers. An error says where it is and what was expected there. Never opens a file, never looks up a name.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +32,10 @@ struct Hostfile {
 
 // `name` is what messages call the file.
 [[nodiscard]] Result<Hostfile> parse_hostfile(std::string_view text, const std::string& name);
+
+// A batch system's list: a line with a bare host for each slot (PBS, LSF), or HOST SLOTS QUEUE@HOST ... (Grid Engine).
+// None: some line is of another kind.
+[[nodiscard]] std::optional<std::vector<HostSlots>> parse_node_file(std::string_view text);
 
 // The names in a hostfile of Open MPI ("h1 slots=4"), Intel MPI or MPICH ("h1:4"), in its order, each once.
 [[nodiscard]] Result<std::vector<std::string>> hosts_of_mpi(std::string_view text, const std::string& file);

@@ -61,13 +61,25 @@ Result<void> cut(const Requested& requested, std::vector<HostSlots>& hosts) {
     return {};
 }
 
-Result<RemoteHosts> of_hostfile(const Requested& requested, const RemoteFacts& facts) {
-    const std::string name = requested.text(Flag::kHostfile);
+// A batch system's slots are often cores, or one for each node. So --nproc-per-node wins over them.
+void count_workers_of_node_file(const Requested& requested, const std::string& name, RemoteHosts& chosen) {
+    if (requested[Flag::kNprocPerNode]) {
+        chosen.counted = false;
+        for (HostSlots& host : chosen.hosts) {
+            host.slots.clear();
+        }
+    } else if (std::ranges::all_of(chosen.hosts, [](const HostSlots& host) { return host.slots.size() == 1; })) {
+        chosen.notes.push_back(name + " gives each host one slot, so each runs one worker; try --nproc-per-node");
+    }
+}
+
+Result<RemoteHosts> of_hostfile(const Requested& requested, const std::string& name, const RemoteFacts& facts) {
     const Result<std::string> text = facts.read_file(name);
     if (!text) {
         return fail("--hostfile: " + text.error().message + "; expected a file with lines HOST slots=N");
     }
-    Result<Hostfile> file = parse_hostfile(*text, name);
+    const std::optional<std::vector<HostSlots>> nodes = parse_node_file(*text);
+    Result<Hostfile> file = nodes ? Result<Hostfile>(Hostfile{*nodes, {}}) : parse_hostfile(*text, name);
     if (!file) {
         return unexpected(file.error());
     }
@@ -82,7 +94,11 @@ Result<RemoteHosts> of_hostfile(const Requested& requested, const RemoteFacts& f
     if (hosts->empty()) {
         return fail("--hostfile: no host with a slot is left of " + name);
     }
-    return RemoteHosts{std::move(*hosts), std::move(file->warnings)};
+    RemoteHosts chosen{std::move(*hosts), std::move(file->warnings)};
+    if (nodes && !requested[Flag::kNumGpus]) {
+        count_workers_of_node_file(requested, name, chosen);
+    }
+    return chosen;
 }
 
 // Those of the batch script or `salloc` shell that we are in.
@@ -143,7 +159,12 @@ Result<RemoteHosts> choose_remote_hosts(const Requested& requested, const HostFa
         return RemoteHosts{requested.hosts, {}};
     }
     if (requested[Flag::kHostfile]) {
-        return of_hostfile(requested, facts);
+        return of_hostfile(requested, requested.text(Flag::kHostfile), facts);
+    }
+    if (requested.text(Flag::kLauncher) == "qrsh") {
+        const std::string name(lookup(host.environment, "PE_HOSTFILE").value);
+        return name.empty() ? Result<RemoteHosts>(fail("--launcher qrsh: PE_HOSTFILE is not set; try qsub -pe"))
+                            : of_hostfile(requested, name, facts);
     }
     const bool by_srun = requested.text(Flag::kLauncher) == "srun";
     const Result<void> sound = check_needs(requested, by_srun);

@@ -19,7 +19,8 @@ struct Known {
 };
 constexpr std::array kKnown = {
     Known{"ssh", RemoteKind::kSsh, "openssh-client"}, Known{"pdsh", RemoteKind::kPdsh, "pdsh"},
-    Known{"srun", RemoteKind::kSrun, "slurm-client"}, Known{"mpirun", RemoteKind::kMpirun, "openmpi-bin"}};
+    Known{"srun", RemoteKind::kSrun, "slurm-client"}, Known{"mpirun", RemoteKind::kMpirun, "openmpi-bin"},
+    Known{"qrsh", RemoteKind::kQrsh, "gridengine-client"}};
 
 // A host that is gone for good would never end its session: ssh gives it up after five minutes of silence.
 constexpr std::string_view kAlive = "-o ServerAliveInterval=30 -o ServerAliveCountMax=30";
@@ -29,7 +30,7 @@ Result<Known> asked_launcher(const Requested& requested, const RemoteFacts& fact
     const std::string name = requested[Flag::kLauncher] ? requested.text(Flag::kLauncher) : kKnown.front().name;
     const auto* known = std::find_if(kKnown.begin(), kKnown.end(), [&name](const Known& k) { return name == k.name; });
     if (known == kKnown.end()) {
-        return fail("--launcher: " + quoted(name) + " is not one of ssh, pdsh, srun, mpirun");
+        return fail("--launcher: " + quoted(name) + " is not one of ssh, pdsh, srun, mpirun, qrsh");
     }
     if (known->kind == RemoteKind::kSsh || facts.is_installed(name)) {
         return *known;
@@ -143,6 +144,10 @@ Result<RemoteLauncher> choose_remote_launcher(const Requested& requested, const 
         case RemoteKind::kMpirun:
             call_mpirun(launcher, host, std::move(*typed));
             break;
+        case RemoteKind::kQrsh:
+            launcher.before = {"qrsh", "-inherit"};
+            launcher.before.insert(launcher.before.end(), typed->begin(), typed->end());
+            break;
     }
     return launcher;
 }
@@ -153,8 +158,10 @@ std::vector<std::string> command_for(const RemoteLauncher& launcher, const std::
     command.push_back(host);
     command.insert(command.end(), launcher.behind.begin(), launcher.behind.end());
     const std::string line = "exec " + command_line(words);  // for the login shell there
-    if (launcher.kind == RemoteKind::kSsh || launcher.kind == RemoteKind::kPdsh) {
-        command.push_back(launcher.kind == RemoteKind::kSsh ? line : without_percents(line));
+    if (launcher.kind == RemoteKind::kSsh || launcher.kind == RemoteKind::kQrsh) {
+        command.push_back(line);
+    } else if (launcher.kind == RemoteKind::kPdsh) {
+        command.push_back(without_percents(line));
     } else {
         command.insert(command.end(), words.begin(), words.end());
     }

@@ -1,5 +1,5 @@
-// What starts an agent on another host from here: ssh, pdsh, srun or mpirun, one process of it for each host, so that
-// every agent has streams and an exit code of its own.
+// What starts an agent on another host from here: ssh, pdsh, srun, mpirun or qrsh, one process of it for each
+// host, so that every agent has streams and an exit code of its own.
 //
 // Called by make_remote_plan(); pure. Nothing but the agent's own command line, which holds no variable and nothing of
 // the job, is put behind it: an agent is told the rest over its standard input, or where that does not reach it (pdsh)
@@ -16,7 +16,7 @@
 
 namespace ddl::plan {
 
-enum class RemoteKind : std::uint8_t { kSsh, kPdsh, kSrun, kMpirun };
+enum class RemoteKind : std::uint8_t { kSsh, kPdsh, kSrun, kMpirun, kQrsh };
 
 struct RemoteLauncher {
     RemoteKind kind = RemoteKind::kSsh;
@@ -36,7 +36,7 @@ struct RemoteLauncher {
     }
     // Whether it ends by itself, after the agent, when its input has. srun must not be killed: its step would go on.
     [[nodiscard]] bool ends_with_input() const {
-        return kind == RemoteKind::kSrun || kind == RemoteKind::kMpirun;
+        return kind == RemoteKind::kSrun || kind == RemoteKind::kMpirun || kind == RemoteKind::kQrsh;
     }
 };
 

@@ -396,7 +396,9 @@ private:
         for (std::size_t rank = 0; rank < hosts_.size(); ++rank) {
             RemoteHost host;
             host.name = hosts_[rank].host;
-            host.workers = static_cast<int>(hosts_[rank].slots.size());
+            host.workers = counted_
+                               ? static_cast<int>(hosts_[rank].slots.size())
+                               : parse_count(requested_.text(Flag::kNprocPerNode), 1, kMaxWorkersPerNode).value_or(0);
             host.arguments = words(agent_flags(rank));
             if (std::optional<std::string> devices = chosen_devices(hosts_[rank].slots)) {
                 host.environment.push_back(std::move(*devices));
@@ -429,6 +431,7 @@ private:
         }
         plan_.notes.insert(plan_.notes.end(), notes->begin(), notes->end());
         plan_.shutdown_timeout = plan->supervision.shutdown_timeout;
+        plan_.stop = plan->platform.stop;
         plan_.lease_timeout = plan->rendezvous.lease_timeout;
         plan_.waits_out_interruptions = plan->rendezvous.interruption_timeout > Duration::zero();
         plan_.rejoin_timeout = plan->rendezvous.rejoin_timeout;
@@ -472,8 +475,8 @@ std::string names_of(const std::vector<std::string>& variables) {
 
 bool names_hosts(const Requested& requested) {
     // What a file says beside that is for launches of which the hosts are typed.
-    const bool by_file = requested.is_in_file(Flag::kHostfile) ||
-                         (requested.is_in_file(Flag::kLauncher) && requested.text(Flag::kLauncher) == "srun");
+    const std::string launcher = requested.is_in_file(Flag::kLauncher) ? requested.text(Flag::kLauncher) : "";
+    const bool by_file = requested.is_in_file(Flag::kHostfile) || launcher == "srun" || launcher == "qrsh";
     return by_file || !requested.hosts.empty() ||
            std::any_of(kStarterFlags.begin(), kStarterFlags.end(),
                        [&requested](Flag flag) { return flag != Flag::kDryRun && requested.is_typed(flag); });

@@ -18,6 +18,7 @@
 #include "plan/flags/requested.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/hosts/remote_facts.hpp"
+#include "plan/launch_plan.hpp"
 
 namespace ddl::plan {
 
@@ -55,9 +56,10 @@ struct RemotePlan {
     std::string directory;
     std::vector<std::string> launcher_environment;  // NAME=VALUE, beside our own, for `command`
     Duration shutdown_timeout{};
-    bool waits_out_interruptions = false;  // if not,
-    Duration lease_timeout{};              // a host that lost the others ends its workers within this time,
-    Duration rejoin_timeout{};             // and itself after this one
+    PlatformStop stop = PlatformStop::kTerm;  // of the batch system that this command runs in
+    bool waits_out_interruptions = false;     // if not,
+    Duration lease_timeout{};                 // a host that lost the others ends its workers within this time,
+    Duration rejoin_timeout{};                // and itself after this one
     std::vector<std::string> notes;
     LogLevel log_level = LogLevel::kInfo;
 };

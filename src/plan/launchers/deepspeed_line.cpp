@@ -174,9 +174,6 @@ private:
         const std::string& name = hosts_.front().host;
         const std::string host = name.substr(name.find('@') + 1);  // npos + 1 is 0
         const Result<std::string> here = facts_.read_file("/proc/sys/kernel/hostname");
-        const auto first_label = [](std::string_view text) {
-            return text.substr(0, text.find('.'));
-        };
         if (from_hostfile_ && here && !is_loopback_host(host) && first_label(host) != first_label(trim(*here))) {
             requested_.notes.push_back("the only host is " + name +
                                        ", but as with DeepSpeed its workers run here, on " + printable(trim(*here)) +

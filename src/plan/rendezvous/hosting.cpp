@@ -39,6 +39,12 @@ Hosting decide_hosting(const RendezvousPlan& rendezvous, Leads leads) {
     return leads == Leads::kToSeveral || claims_to_host(rendezvous) ? Hosting::kHostsUnlessAnswered : Hosting::kJoins;
 }
 
+bool is_pod_of_endpoint(const LaunchPlan& plan) {
+    const RendezvousPlan& rendezvous = plan.rendezvous;
+    return rendezvous.endpoints.size() == 1 && !rendezvous.endpoint_name.empty() &&
+           rendezvous.endpoint_name == first_label(plan.node_name);
+}
+
 bool has_store_at_endpoint(const LaunchPlan& plan) {
     const RendezvousPlan& rendezvous = plan.rendezvous;
     const bool same_port = rendezvous.kind == Rendezvous::kDynamic && plan.store_ports.fixed() &&
@@ -54,7 +60,7 @@ bool is_known_by_endpoint(const LaunchPlan& plan, Leads leads) {
 std::string line_for_others(const LaunchPlan& plan) {
     const RendezvousPlan& rendezvous = plan.rendezvous;
     const bool typed = rendezvous.kind == Rendezvous::kDynamic || rendezvous.kind == Rendezvous::kStatic;
-    if (!typed || rendezvous.own_endpoint || rendezvous.max_nodes < 2) {
+    if (!typed || rendezvous.own_endpoint || rendezvous.is_told_by_platform || rendezvous.max_nodes < 2) {
         return "";
     }
     const std::string& host = rendezvous.endpoint.host;

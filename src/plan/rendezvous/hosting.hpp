@@ -34,6 +34,9 @@ enum class Hosting : std::uint8_t { kHosts, kHostsUnlessAnswered, kHostsIfNobody
 [[nodiscard]] bool never_hosts(const RendezvousPlan& rendezvous);
 [[nodiscard]] bool claims_to_host(const RendezvousPlan& rendezvous);
 
+// Whether the endpoint is this pod's name. DNS can take 30 s longer to say so.
+[[nodiscard]] bool is_pod_of_endpoint(const LaunchPlan& plan);
+
 // Whether the agent that holds the endpoint's port serves the workers' store there as well.
 [[nodiscard]] bool has_store_at_endpoint(const LaunchPlan& plan);
 

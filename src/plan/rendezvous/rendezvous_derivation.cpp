@@ -236,6 +236,7 @@ void read_job(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     const NodeRange nodes = asked.value(Flag::kNnodes, NodeRange{}, parse_node_range);
     plan.rendezvous.min_nodes = nodes.min;
     plan.rendezvous.max_nodes = nodes.max;
+    plan.rendezvous.nodes_are_replaced = plan.platform.is_pod && nodes.max > 1;
     plan.rendezvous.job_id_typed = !asked.text(Flag::kRdzvId).empty();
     plan.rendezvous.job_id =
         plan.rendezvous.job_id_typed ? asked.value(Flag::kRdzvId, host.fresh_id, parse_job_id) : host.fresh_id;
@@ -301,9 +302,6 @@ void plan_alone(Asked& asked, Meeting meeting, LaunchPlan& plan) {
 // Workers look for rank 0 there: most often somebody forgot to say how many nodes there are. By name alone, as looking
 // at the interfaces costs a start of one node too much.
 void note_other_node(Asked& asked, const std::string& master, const HostFacts& host, LaunchPlan& plan) {
-    const auto first_label = [](const std::string& name) {
-        return name.substr(0, name.find('.'));
-    };
     const bool named = asked.typed(Flag::kMasterAddr) && !is_numeric_address(master) && !is_loopback_host(master);
     if (named && first_label(master) != first_label(host.host_name)) {
         plan.notes.push_back(asked.origin(Flag::kMasterAddr) + ": " + master + " is not this node, " + host.host_name +
@@ -337,6 +335,14 @@ void plan_meeting(Asked& asked, const Meeting& meeting, const HostFacts& host, L
     adopt_static_form(asked, meeting, plan);
 }
 
+void name_endpoint(RendezvousPlan& rendezvous) {
+    const std::string& host = rendezvous.endpoint.host;
+    if (rendezvous.nodes_are_replaced && rendezvous.kind != Rendezvous::kEtcd && !is_numeric_address(host) &&
+        !is_loopback_host(host)) {
+        rendezvous.endpoint_name = first_label(host);
+    }
+}
+
 }  // namespace
 
 void derive_rendezvous(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
@@ -346,6 +352,7 @@ void derive_rendezvous(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     read_limits(asked, meeting, plan.rendezvous);
     plan.rendezvous.node_rank = meeting.node_rank;
     plan_meeting(asked, meeting, host, plan);
+    name_endpoint(plan.rendezvous);
     derive_authority(asked, meeting, host, plan);
     derive_access(asked, host, plan);
 }

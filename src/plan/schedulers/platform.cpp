@@ -4,6 +4,7 @@
 
 #include "base/slurm_step.hpp"
 #include "plan/schedulers/mpi_environment.hpp"
+#include "plan/schedulers/platform_table.hpp"
 #include "plan/schedulers/slurm.hpp"
 
 namespace ddl::plan {
@@ -72,7 +73,7 @@ Platform platform_of(const MpiProcess& process) {
 
 // A launcher that a worker starts is no task of the step any more; and what an mpirun has started is a process of it,
 // even where the mpirun itself used a step of Slurm to get there.
-Result<Platform> read_platform(const HostFacts& host) {
+Result<Platform> read_platform(const HostFacts& host, bool with_table) {
     const std::vector<std::string>& environment = host.environment;
     if (lookup(environment, "DDLAUNCH_SPAWN_ID").found) {
         return Platform{};
@@ -82,6 +83,9 @@ Result<Platform> read_platform(const HostFacts& host) {
         return unexpected(found.error());
     }
     const std::optional<MpiProcess>& mpi = *found;
+    if (std::optional<TaskGroup> group = with_table ? read_group_of_table(host, mpi) : std::nullopt) {
+        return Platform{std::move(*group)};
+    }
     if (mpi && mpi->by_starter) {
         return platform_of(*mpi);
     }

@@ -1,7 +1,7 @@
 // What a platform's variables say about the launchers that it has started, in the same terms for every platform.
 //
 // Pure; called by ask_scheduler(), which alone decides how much of it applies to the typed job. Knows nothing of the
-// command's flags. A further platform needs only a function that fills in a TaskGroup.
+// command's flags. Slurm and mpirun are read here, all other platforms by plan/schedulers/platform_table.
 #pragma once
 
 #include <cstdint>
@@ -36,6 +36,11 @@ struct TaskGroup {
     bool has_munge = false;
     std::string one_per_node;  // the command that starts one task on each node: "srun --ntasks-per-node=1"
     std::string more_nodes;    // the command that takes a number of nodes: "srun -N"
+    std::string head;          // without node_names: the host of node 0
+    bool one_console = true;   // it shows the output of all nodes in one place
+    bool is_of_table = false;
+    // Not empty: the job has several nodes, but nothing says that a launcher was started on each. What to type for it.
+    std::string doubt;
 };
 
 // A shell or a batch script that holds several nodes, and runs on one of them.
@@ -47,7 +52,7 @@ struct Allocation {
 
 using Platform = std::variant<std::monostate, Allocation, TaskGroup>;
 
-// Error: the variables are incomplete or contradict each other.
-[[nodiscard]] Result<Platform> read_platform(const HostFacts& host);
+// Error: the variables are incomplete or contradict each other. `with_table`: also ask the platforms of the table.
+[[nodiscard]] Result<Platform> read_platform(const HostFacts& host, bool with_table);
 
 }  // namespace ddl::plan

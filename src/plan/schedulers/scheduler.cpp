@@ -65,7 +65,7 @@ std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job)
     if (group.tasks == 0 && !job.nodes_said) {
         return Obstacle{group.name + " has started several of these (" + group.index_variable + " is " +
                             std::to_string(group.index) + ") but does not say how many",
-                        "--nnodes with their number, and " + endpoint};
+                        "--nnodes with their number" + (group.port == 0 ? ", and " + endpoint : "")};
     }
     if (group.port == 0 && !job.names_place()) {
         return Obstacle{group.name + " has started " + (group.tasks > 0 ? std::to_string(group.tasks) : "several") +
@@ -93,7 +93,8 @@ Result<void> check_can_meet(const TaskGroup& group, const TypedJob& job, const R
     if (!job.names_place() && job.nodes.min > group.nodes) {
         const std::string needed = std::to_string(job.nodes.min);
         return fail("--nnodes: " + needed + " nodes are needed, but " + group.name + " has " +
-                    std::to_string(group.nodes) + "; try " + group.more_nodes + " " + needed);
+                    std::to_string(group.nodes) + "; try " +
+                    (group.more_nodes.empty() ? "a job with more nodes" : group.more_nodes + " " + needed));
     }
     // An operator tells node 0 "localhost" and the others its name, but a group's tasks all get the same command.
     const NodeRange nodes = job.nodes_said ? job.nodes : NodeRange{group.nodes, group.nodes};
@@ -141,7 +142,7 @@ void supply_order(const TaskGroup& group, const TypedJob& job, Scheduler& schedu
     scheduler.order_variable = group.order_variable;
     scheduler.nodes = group.nodes;
     scheduler.node_names = group.node_names;
-    scheduler.one_console = group.nodes != 1;
+    scheduler.one_console = group.one_console && group.nodes != 1;
     scheduler.default_id = group.job_id.text;
     if (job.is_etcd) {  // which cannot do without one
         offer(scheduler, Flag::kRdzvId, group.job_id);
@@ -170,7 +171,13 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
         offer(scheduler, Flag::kNnodes, {std::to_string(group.nodes), group.nodes_variable});
         supplied.push_back(counted(group.nodes, "node"));
     }
-    if (!job.names_place() && group.nodes > 1) {
+    if (!job.names_place() && !group.head.empty()) {  // with node ranks, so that only the head's port must be open
+        const std::string endpoint = host_and_port(group.head, job.master_port != 0 ? job.master_port : group.port);
+        offer(scheduler, Flag::kRdzvEndpoint, {endpoint, group.names_variable});
+        offer(scheduler, Flag::kNodeRank, {std::to_string(group.index), group.index_variable});
+        scheduler.tells_endpoint = true;
+        supplied.push_back("endpoint " + endpoint);
+    } else if (!job.names_place() && group.nodes > 1) {
         const std::vector<std::string> endpoints = endpoints_of(group, job);
         offer(scheduler, Flag::kRdzvEndpoint, {join(endpoints, ","), group.names_variable});
         scheduler.own_endpoint = static_cast<std::size_t>(group.index) < endpoints.size() ? group.index : -1;
@@ -185,8 +192,11 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
 
 void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& scheduler) {
     supply_node_facts(group, scheduler);
-    if (fit >= Fit::kNeedsMore && !scheduler.requested[Flag::kDevices]) {  // which starts a worker for each device
+    // --devices starts a worker for each device. A command with an endpoint has one worker, as with torchrun.
+    const bool counts_workers = !scheduler.requested[Flag::kDevices] && !(group.is_of_table && job.names_place());
+    if (fit >= Fit::kNeedsMore && counts_workers && !scheduler.requested[Flag::kNprocPerNode]) {
         offer(scheduler, Flag::kNprocPerNode, group.workers);
+        scheduler.requested.one_without_gpus |= group.is_of_table;
     }
     if (fit >= Fit::kMayHaveMore) {
         supply_order(group, job, scheduler);
@@ -198,7 +208,20 @@ void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& sch
     }
 }
 
+void note_doubt(const TaskGroup& group, const TypedJob& job, Requested& requested) {
+    if (!job.nodes_said && job.place != Place::kShared) {
+        requested.notes.push_back(group.name + " has " +
+                                  (group.nodes > 0 ? counted(group.nodes, "node") : "other nodes") +
+                                  ", but this launcher runs a job of its own, as with " + requested.alone_flag +
+                                  "; for one job of all nodes " + group.doubt);
+    }
+}
+
 Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& scheduler) {
+    if (!group.doubt.empty() && (!job.nodes_said || job.rank_said || group.port == 0)) {
+        note_doubt(group, job, scheduler.requested);
+        return {};
+    }
     // The first of an unknown number of tasks may as well be the only one.
     const bool maybe_single = group.tasks == 0 && group.index == 0 && group.tasks_per_node == 1 && !job.nodes_said;
     if (maybe_single) {
@@ -236,8 +259,8 @@ Result<void> ask(const Allocation& allocation, const TypedJob& job, Scheduler& s
 
 Result<void> ask(const Result<Platform>& platform, TypedJob job, Scheduler& scheduler) {
     const TaskGroup* group = platform ? std::get_if<TaskGroup>(&*platform) : nullptr;
-    const bool has_endpoint =
-        group != nullptr && group->port != 0 && group->tasks_per_node == 1 && job.nodes.min <= group->nodes;
+    const bool has_endpoint = group != nullptr && group->port != 0 && group->doubt.empty() &&
+                              group->tasks_per_node == 1 && job.nodes.min <= group->nodes;
     if (job.defaults_to_localhost && !has_endpoint) {
         job.place = Place::kLoopback;
     }
@@ -257,7 +280,9 @@ Result<void> ask(const Result<Platform>& platform, TypedJob job, Scheduler& sche
 Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
     Scheduler scheduler{typed};
     drop_contradicted_variables(scheduler.requested, host.environment);
-    const Result<void> asked = ask(read_platform(host), read_typed_job(scheduler.requested), scheduler);
+    const TypedJob job = read_typed_job(scheduler.requested);
+    const bool says_all = job.standalone || (job.nodes_said && job.is_complete());
+    const Result<void> asked = ask(read_platform(host, !says_all), job, scheduler);
     return asked ? Result<Scheduler>(std::move(scheduler)) : unexpected(asked.error());
 }
 

@@ -1,4 +1,5 @@
-// Fills the gaps of a command from the platform that has started it (Slurm, or an mpirun). What was typed comes first:
+// Fills the gaps of a command from the platform that has started it (Slurm, an mpirun, or one of
+// plan/schedulers/platform_table). What was typed comes first:
 //
 //  the typed job, against the group of launchers | the group supplies
 //  ----------------------------------------------+---------------------------------------------------------------
@@ -8,7 +9,8 @@
 //  fits in the group                             | also the size, the endpoint, a binding id and MUNGE
 //
 // Where the group cannot form the job (a batch script, several tasks on a node, no place to meet, half of the
-// variables), a command that gives its number of workers runs alone with a note. Any other is refused.
+// variables), a command that gives its number of workers runs alone with a note. Any other is refused. Where it is in
+// doubt whether the other nodes run a launcher at all, the command runs alone with a note, unless it has --nnodes.
 //
 // Pure; called by make_plan() before anything is derived. The values become settings like those of PET_* variables,
 // blamed by the variable's name, so that every later rule and refusal holds for them as well.
@@ -40,6 +42,7 @@ struct Scheduler {
     std::string switches{};             // above this node, from the top; empty: not known
     std::vector<std::string> node_names{};  // that it has started, in its order; empty: not known
     bool one_console = false;               // it shows the output of all nodes in one place
+    bool tells_endpoint = false;
 };
 
 [[nodiscard]] Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host);

@@ -45,7 +45,7 @@ public:
     [[nodiscard]] Result<void> start(const std::string& directory, std::string_view common,
                                      const std::vector<std::string>& environment);
 
-    void send(char byte);   // wire::kStopByte, kInterruptByte, kOverByte; behind the job
+    void send(char byte);   // wire::kStopByte or one like it; behind the job
     void abandon();         // ends its standard input
     void kill(int signal);  // the process here
     void resume();          // the console has room again

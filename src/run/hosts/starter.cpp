@@ -97,7 +97,12 @@ void Starter::name_beginners() {
 
 void Starter::signal_ready() {
     while (const std::optional<os::CaughtSignal> signal = signals_.next()) {
-        if (signal->number == SIGUSR1 || signal->number == SIGUSR2 || signal->number == SIGXCPU) {
+        const PlatformSignals::Meaning meaning = platform_signals_.next(signal->number);
+        if (meaning == PlatformSignals::Meaning::kReminder) {
+            continue;
+        }
+        const bool is_for_workers = signal->number == SIGUSR1 || signal->number == SIGUSR2 || signal->number == SIGXCPU;
+        if (is_for_workers && meaning == PlatformSignals::Meaning::kAsUsual) {
             host_console_.lines[1].end_line();
             console_.warn(signal_name(signal->number) +
                           " does not reach the workers from here: send it to the agents " +
@@ -109,7 +114,8 @@ void Starter::signal_ready() {
                 lacking_host_.clear();
                 failure_ = core::kExitSignalBase + signal->number;
             }
-            end_all(signal->number == SIGINT ? wire::kInterruptByte : wire::kStopByte);
+            const char stop = meaning == PlatformSignals::Meaning::kKillWarning ? wire::kWarningByte : wire::kStopByte;
+            end_all(signal->number == SIGINT ? wire::kInterruptByte : stop);
         }
     }
 }

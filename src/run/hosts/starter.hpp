@@ -20,6 +20,7 @@
 #include "plan/hosts/remote_plan.hpp"
 #include "run/hosts/host_session.hpp"
 #include "run/output/console.hpp"
+#include "run/platform_signals.hpp"
 
 namespace ddl::run {
 
@@ -67,6 +68,7 @@ private:
     net::Timer start_timer_;      // for those that are still being reached
     bool over_ = false;
     bool told_ = false;  // they have been told
+    PlatformSignals platform_signals_{plan_.stop};
     core::StopSignals stop_signals_;
     int stops_ = 0;
 };

@@ -199,7 +199,7 @@ void LiveJob::obey(core::Party from, const wire::LiveWord& order) {
     }
     const plan::RendezvousPlan& job = parts_.plan.rendezvous;
     if (order.kind == WordKind::kLeave) {
-        parts_.leave(order.text);
+        parts_.leave(order.text, order.number == 1);
     } else if (order.number >= job.min_nodes && order.number <= job.max_nodes) {
         parts_.happened(core::Resized{order.number});
     }

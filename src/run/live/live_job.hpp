@@ -39,7 +39,7 @@ struct LiveParts {
     std::function<void(core::NodeEvent)> happened;
     std::function<void(const std::string&)> say;
     std::function<void(const std::string&)> warn;
-    std::function<void(const std::string& why)> leave;
+    std::function<void(const std::string& why, bool job_stops)> leave;
 };
 
 class LiveJob {

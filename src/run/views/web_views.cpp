@@ -42,6 +42,9 @@ WebViews::Answer WebViews::answer(const std::string& path, bool with_page) {
     if (with_page && path == "/") {
         return web_answer("text/html; charset=utf-8", std::string(kStatusPage));
     }
+    if (path == "/healthz") {  // asks no other node: a probe must not kill a pod for what another one does
+        return web_answer("text/plain", "ok\n");
+    }
     const bool is_json = with_page && path == "/status.json";
     if (!is_json && path != "/metrics") {
         return web_answer("text/plain", with_page ? "try /, /status.json or /metrics\n" : "try /metrics\n",

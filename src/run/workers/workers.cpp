@@ -697,6 +697,16 @@ void Workers::tell_guard() {
     }
 }
 
+std::vector<int> Workers::ranks_that_catch(int signal) const {
+    std::vector<int> ranks;
+    for (const TraceTarget& worker : targets()) {
+        if (os::catches(worker.pid, signal)) {
+            ranks.push_back(worker.local_rank);
+        }
+    }
+    return ranks;
+}
+
 std::vector<int> Workers::living_ranks() const {
     std::vector<int> ranks;
     for (const Worker& worker : workers_) {

@@ -82,6 +82,7 @@ public:
     // Tells a new guard of the living workers' sessions.
     void tell_guard();
     [[nodiscard]] std::vector<int> living_ranks() const;
+    [[nodiscard]] std::vector<int> ranks_that_catch(int signal) const;
 
 private:
     // MPI has failed in a worker that may not end by itself, or whose wrapper may hide the code.

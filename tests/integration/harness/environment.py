@@ -3,7 +3,9 @@ import os
 
 # Variables that would change what is tested when the caller's shell has them.
 FOREIGN = ("PET_", "DDL_", "DDLAUNCH_", "TORCHELASTIC_", "SLURM_", "OMPI_", "PMI", "OMP_NUM", "GLOO_", "MASTER_",
-           "RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "TORCH_")
+           "RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "TORCH_",
+           "KUBERNETES_", "PBS_", "LSB_", "SGE_", "PE_HOSTFILE", "FLUX_", "PALS_", "SM_", "TRAINING_JOB_", "AWS_BATCH_",
+           "AZUREML_", "CLUSTER_SPEC", "SKYPILOT_")
 
 
 def clean_environment(**more):

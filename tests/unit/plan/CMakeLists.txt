@@ -28,6 +28,7 @@ ddl_unit_test(plan_test
     meeting_matrix_test.cpp
     mpi_environment_test.cpp
     pasted_text_test.cpp
+    platform_table_test.cpp
     program_check_test.cpp
     program_choice_test.cpp
     python_numbers_test.cpp

@@ -315,7 +315,8 @@ TEST(EndsPlan, ChoicesAreChecked) {
     EXPECT_FALSE(plan_of(request({})).exit_code_class);
     EXPECT_TRUE(plan_of(request({{Flag::kExitCode, "class"}})).exit_code_class);
     EXPECT_FALSE(plan_of(request({{Flag::kExitCode, "exact"}})).exit_code_class);
-    EXPECT_EQ(error_of(request({{Flag::kExitCode, "klass"}})), "--exit-code: \"klass\" is not one of exact, class");
+    EXPECT_EQ(error_of(request({{Flag::kExitCode, "klass"}})),
+              "--exit-code: \"klass\" is not one of exact, class, pod");
     EXPECT_EQ(plan_of(request({})).store_compat, "auto");
     EXPECT_EQ(plan_of(request({{Flag::kStoreCompat, "1.13"}})).store_compat, "1.13");
     EXPECT_EQ(error_of(request({{Flag::kStoreCompat, "2.0"}})),

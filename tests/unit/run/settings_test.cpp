@@ -134,5 +134,22 @@ TEST(ExitCodeClass, SaysOnlyWhetherToTryAgain) {
     }
 }
 
+TEST(ExitCodeOfPod, Is128OrMoreOnlyWhereANewPodCanHelp) {
+    using wire::ExitOrigin;
+    const std::vector<Row> table = {
+        {0, ExitOrigin::kSuccess, 0},     {1, ExitOrigin::kWorker, 1},      {65, ExitOrigin::kWorker, 65},
+        {137, ExitOrigin::kWorker, 67},   {143, ExitOrigin::kWorker, 67},   {2, ExitOrigin::kLauncher, 2},
+        {64, ExitOrigin::kLauncher, 193}, {65, ExitOrigin::kLauncher, 193}, {66, ExitOrigin::kLauncher, 143},
+        {67, ExitOrigin::kLauncher, 67},  {68, ExitOrigin::kLauncher, 193}, {130, ExitOrigin::kLauncher, 143},
+    };
+    for (const Row& row : table) {
+        wire::JobOver over;
+        over.exit_code = row.exit_code;
+        over.origin = row.origin;
+        EXPECT_EQ(exit_code_of_pod(over, false), row.expected) << row.exit_code;
+        EXPECT_EQ(exit_code_of_pod(over, true), row.origin == ExitOrigin::kLauncher ? 69 : row.expected);
+    }
+}
+
 }  // namespace
 }  // namespace ddl::run

@@ -1,0 +1,104 @@
+# A job of 2 to 4 pods. If a pod is evicted or killed, the others go on without it, and take in its replacement.
+#   kubectl apply -f examples/kubernetes/elastic.yaml
+#   kubectl exec job/elastic -- ddlaunch status
+# Needs Kubernetes 1.31, the image of the Dockerfile, and a storage class that offers ReadWriteMany.
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: elastic
+spec:
+  accessModes: [ReadWriteMany]
+  resources:
+    requests: {storage: 1Gi}
+---
+# Gives each pod a name: elastic-0.elastic, elastic-1.elastic, and so on.
+apiVersion: v1
+kind: Service
+metadata:
+  name: elastic
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {batch.kubernetes.io/job-name: elastic}
+  ports:
+  - {name: metrics, port: 9400}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: elastic
+spec:
+  completionMode: Indexed
+  completions: 4  # both as the maximum of --nnodes
+  parallelism: 4
+  # A pod exits with 0 only when the whole job has succeeded.
+  successPolicy:
+    rules:
+    - succeededCount: 1
+  # 137: killed. 143: stopped by a signal. 193: another cause that a new pod may cure. All other codes are final.
+  podFailurePolicy:
+    rules:
+    - action: Ignore
+      onPodConditions: [{type: DisruptionTarget}]
+    - action: Ignore
+      onExitCodes: {operator: In, values: [137, 143, 193]}
+    - action: FailJob
+      onExitCodes: {operator: NotIn, values: [137, 143, 193]}
+  # Kubernetes replaces a pod after 10 s, and doubles that with each failure, ignored or not, up to 10 minutes.
+  # With a limit per index, only failures of the same index add to the delay.
+  backoffLimitPerIndex: 3
+  maxFailedIndexes: 0
+  # Ignored failures have no limit, so this is what ends a job that never gets going. Set it above your training time.
+  activeDeadlineSeconds: 604800
+  template:
+    spec:
+      subdomain: elastic
+      restartPolicy: Never
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+      - name: node
+        image: ddlaunch-train:1
+        command:
+        - ddlaunch
+        - --nnodes=2:4
+        - --nproc-per-node=1  # with GPUs: gpu
+        - --rdzv-endpoint=elastic-0.elastic:29400
+        - --rdzv-id=$(JOB_UID)
+        - --metrics-port=0.0.0.0:9400
+        - train.py
+        - --checkpoint=/checkpoints/model.pt
+        env:
+        - name: JOB_UID  # keeps pods of another Job out, also of an earlier one with this name
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/controller-uid']"}
+        ports:
+        - {name: metrics, containerPort: 9400}
+        livenessProbe:
+          httpGet: {path: /healthz, port: metrics}
+          periodSeconds: 10
+          timeoutSeconds: 10
+          failureThreshold: 6
+        resources:
+          requests: {cpu: 100m, memory: 512Mi}
+          # limits: {nvidia.com/gpu: 8}
+        securityContext:
+          readOnlyRootFilesystem: true
+          allowPrivilegeEscalation: false
+          capabilities: {drop: [ALL]}
+        volumeMounts:
+        - {name: checkpoints, mountPath: /checkpoints}
+        - {name: tmp, mountPath: /tmp}
+        - {name: shm, mountPath: /dev/shm}
+      volumes:
+      - name: checkpoints
+        persistentVolumeClaim: {claimName: elastic}
+      - name: tmp  # PyTorch keeps caches there
+        emptyDir: {}
+      - name: shm  # the default of 64 MB is too little for NCCL and data loaders
+        emptyDir: {medium: Memory}
