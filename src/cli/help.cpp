@@ -4,8 +4,10 @@
 #include <string_view>
 #include <utility>
 
+#include "base/concat.hpp"
 #include "plan/flags/flag_table.hpp"
 #include "plan/flags/flag_words.hpp"
+#include "plan/subcommand_table.hpp"
 
 namespace ddl::cli {
 
@@ -35,15 +37,13 @@ std::string help_text() {
         "  ddlaunch [flags] SCRIPT.py|PROGRAM [its arguments]\n"
         "  ddlaunch [flags] -m MODULE [its arguments]\n"
         "  ddlaunch torchrun|torch.distributed.launch|deepspeed|accelerate launch ...    as that launcher; see its "
-        "--help\n"
-        "  ddlaunch config                asks questions and writes a file for --config\n"
-        "  ddlaunch replace-torchrun      makes torchrun of this Python environment start ddlaunch, until --undo\n"
-        "  ddlaunch test [flags]          checks the nodes with workers of its own\n"
-        "  ddlaunch status [ENDPOINT]     shows a running job; stop, drain NODE and resize N steer it\n"
-        "  ddlaunch token                 makes a secret that protects all your later jobs\n"
-        "  ddlaunch env                   describes this machine, for a bug report\n"
-        "  ddlaunch store --port N        a store for PyTorch's TCPStore clients, nothing else\n"
-        "  ddlaunch timeline EVENTS...    draws what --events has written\n"
+        "--help\n";
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        std::string line = concat({"  ddlaunch ", command.name, " ", command.arguments});
+        line.resize(kColumn, ' ');
+        text.append(line).append(command.meaning).append("\n");
+    }
+    text +=
         "\n"
         "One machine:    ddlaunch --standalone --nproc-per-node 4 train.py\n"
         "Several nodes:  ddlaunch --nnodes 2 --nproc-per-node 4 --rdzv-endpoint h0:29400 train.py   (on each)\n"
@@ -57,9 +57,26 @@ std::string help_text() {
         }
     }
     return text +
-           "\nFlags end at the first word that is not one, or after --. Underscores do for dashes, and unambiguous\n"
-           "beginnings for whole names. Defaults can come from PET_<NAME> (torchrun's flags) and DDL_<NAME> (others):\n"
-           "PET_NNODES=2, DDL_WORKER_STORE=worker.\n";
+           "\nFlags end at the first word that is not one, or after --. A flag's name may be shortened, and written "
+           "with\n"
+           "underscores. Durations are in seconds, or have a unit: 90, 30m, 2h. Defaults can come from PET_<NAME>\n"
+           "(torchrun's flags) and DDL_<NAME> (others): PET_NNODES=2, DDL_WORKER_STORE=worker.\n";
+}
+
+std::string test_help_text() {
+    std::string text =
+        "Checks that a launch works, without a program of yours. Built-in workers meet at the store, exchange\n"
+        "messages, and compare the nodes to find a faulty one.\n"
+        "\n"
+        "  ddlaunch test --nnodes 2 --nproc-per-node 8 --rdzv-endpoint h0:29400   (on each node)\n"
+        "  ddlaunch test --hostfile hosts\n"
+        "\n";
+    for (const plan::Flag flag : {plan::Flag::kNnodes, plan::Flag::kNprocPerNode, plan::Flag::kRdzvEndpoint,
+                                  plan::Flag::kHostfile, plan::Flag::kTestFailOn}) {
+        const plan::FlagInfo& entry = plan::info(flag);
+        text += plan::help_line(entry.letter, entry.name, entry.value, entry.meaning, kColumn);
+    }
+    return text + "\nThe other flags of a launch work too; see ddlaunch --help.\n";
 }
 
 }  // namespace ddl::cli

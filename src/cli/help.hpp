@@ -6,5 +6,6 @@
 namespace ddl::cli {
 
 [[nodiscard]] std::string help_text();
+[[nodiscard]] std::string test_help_text();
 
 }  // namespace ddl::cli

@@ -14,6 +14,8 @@
 #include "base/small_file.hpp"
 #include "base/store_tls.hpp"
 #include "base/text.hpp"
+#include "cli/arguments.hpp"
+#include "cli/help.hpp"
 #include "cli/launch_line.hpp"
 #include "cli/ray_words.hpp"
 #include "plan/config/config_questions.hpp"
@@ -23,6 +25,7 @@
 #include "plan/node_test.hpp"
 #include "plan/quoted.hpp"
 #include "plan/shell_words.hpp"
+#include "plan/subcommand_table.hpp"
 
 namespace ddl::cli {
 
@@ -183,6 +186,9 @@ Result<Command> parse_replace_torchrun(const std::vector<std::string>& words) {
 
 // A launch whose program is ddlaunch itself: on every host the one that runs there.
 Result<Command> parse_test(const std::vector<std::string>& words, const std::vector<std::string>& environment) {
+    if (const Result<plan::Requested> typed = read_arguments(words); typed && typed->is_on(plan::Flag::kHelp)) {
+        return PrintText{test_help_text()};
+    }
     Result<Command> command = parse_launch(words, environment);
     Launch* launch = command ? std::get_if<Launch>(&*command) : nullptr;
     if (launch == nullptr) {
@@ -282,6 +288,14 @@ bool asks_a_job(const std::string& word, const std::vector<std::string>& environ
            is_no_program(word, environment);
 }
 
+// "help status" is "status --help". Whatever else follows is no program to run.
+std::vector<std::string> as_request_for_help(const std::vector<std::string>& words,
+                                             const std::vector<std::string>& environment) {
+    const bool names_command = words.size() > 1 && words[1] != "help" && is_no_program(words[1], environment) &&
+                               std::ranges::count(plan::kSubcommands, words[1], &plan::SubcommandInfo::name) > 0;
+    return names_command ? std::vector<std::string>{words[1], "--help"} : std::vector<std::string>{"--help"};
+}
+
 // The command that the first word names; a program's name is none of these.
 std::string take_command(std::vector<std::string>& words) {
     constexpr std::array<std::string_view, 9> kCommands = {"ray",  kRayNode, "store",         "config", "env",
@@ -310,6 +324,9 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
             return plan::HandOn{std::move(words)};
         }
         return parse_launcher({*link, "", std::move(words)}, {}, environment, yaml);
+    }
+    if (!words.empty() && words.front() == "help" && is_no_program(words.front(), environment)) {
+        words = as_request_for_help(words, environment);
     }
     if (!words.empty() && asks_a_job(words.front(), environment)) {
         return parse_ask_job(words);

@@ -10,6 +10,7 @@
 #include "plan/devices/amd_devices.hpp"
 #include "plan/devices/binding_derivation.hpp"
 #include "plan/devices/device_check.hpp"
+#include "plan/first_mistakes.hpp"
 #include "plan/flags/asked.hpp"
 #include "plan/flags/log_level.hpp"
 #include "plan/flags/typed_variables.hpp"
@@ -377,6 +378,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     judge_no_effect(asked, plan);
     judge_variables(asked, requested, plan);
     note_timers(host, plan);
+    note_first_mistakes(asked, host, plan);
     if (asked.error()) {
         return unexpected(*asked.error());
     }

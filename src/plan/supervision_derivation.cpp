@@ -52,8 +52,7 @@ void plan_graces(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
 
 // Only newer releases of Slurm tell; an end that cannot be read is no reason not to start.
 void plan_end(Asked& asked, const HostFacts& host, Supervision& supervision) {
-    supervision.end_notice = asked.value(Flag::kEndNotice, Duration(120s),
-                                         [](std::string_view text) { return parse_span(text, 0, kLongestPause); });
+    supervision.end_notice = asked.value(Flag::kEndNotice, Duration(120s), parse_pause);
     const Lookup end = lookup(host.environment, "SLURM_JOB_END_TIME");
     constexpr double kLatest = 8e9;  // as nanoseconds that fits
     if (const Result<Duration> since_1970 = parse_duration(end.value, 1, kLatest)) {

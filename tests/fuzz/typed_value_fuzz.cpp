@@ -49,7 +49,6 @@ void as_numbers(std::string_view text) {
         return budget.restarts >= 0 && (!budget.window || *budget.window > Duration::zero());
     };
     check(plan::parse_duration(text, 0, 86'400), is_within_a_day, "a duration keeps its limits");
-    check(plan::parse_span(text, 0, 86'400), is_within_a_day, "a span keeps its limits");
     check(plan::parse_node_range(text), is_range, "a range of nodes keeps its limits");
     check(plan::parse_exit_codes(text), are_exit_codes, "exit codes are bytes");
     check(plan::parse_streams(text, 8), has_eight, "each rank has its streams");

@@ -152,3 +152,18 @@ def test_a_lone_workers_stderr_is_a_terminal_and_is_quoted(on_terminal, ddlaunch
     code, said = said_until_end(pid, terminal)
     assert code == 1 and "columns 123" in said and said.count("last words") == 2, said
     assert_nothing_left(mark)
+
+
+def test_every_workers_stderr_is_as_wide_as_the_terminal(run, ddlaunch):
+    with_terminal = """
+import fcntl, os, pty, struct, sys, termios
+ours, theirs = pty.openpty()
+fcntl.ioctl(theirs, termios.TIOCSWINSZ, struct.pack("4H", 50, 133, 0, 0))
+os.dup2(theirs, 2)
+os.set_inheritable(ours, True)
+os.execv(sys.argv[1], sys.argv[1:])
+"""
+    width = "import os; os.write(1, b'%d\\n' % os.get_terminal_size(2).columns)"
+    done = run(["/usr/bin/python3", "-c", with_terminal, ddlaunch, "--nproc-per-node=3", "--no-python",
+                "/usr/bin/python3", "-c", width]).expect(0)
+    assert done.out.split() == ["133"] * 3

@@ -97,15 +97,21 @@ Result<NodeRange> parse_node_range(std::string_view text) {
 }
 
 Result<Duration> parse_duration(std::string_view text, double least, double most) {
-    const std::optional<double> value = parse_seconds(text);
-    if (!value) {
-        return fail(quoted(text) + " is not a number of seconds");
+    constexpr std::string_view kUnits = "smhd";
+    constexpr std::array<double, 4> kSeconds = {1, 60, 3'600, 86'400};
+    text = trim(text);
+    const std::size_t unit = text.empty() ? std::string_view::npos : kUnits.find(text.back());
+    const bool has_unit = unit != std::string_view::npos;
+    const std::optional<double> number = parse_seconds(text.substr(0, text.size() - (has_unit ? 1 : 0)));
+    if (!number) {
+        return fail(quoted(text) + " is not a span of time; try 90 (seconds), 30m, 1h or 1d");
     }
-    if (*value < least || *value > most) {
+    const double value = *number * (has_unit ? kSeconds.at(unit) : 1);
+    if (value < least || value > most) {
         return fail(quoted(text) + " is not between " + short_number(least) + " and " + short_number(most) +
                     " seconds");
     }
-    return std::chrono::duration_cast<Duration>(std::chrono::duration<double>(*value));
+    return std::chrono::duration_cast<Duration>(std::chrono::duration<double>(value));
 }
 
 Result<bool> parse_boolean(std::string_view text) {

@@ -30,7 +30,7 @@ struct NodeRange {
 [[nodiscard]] Result<NodeRange> parse_node_range(std::string_view text);  // "4", "1:4"
 
 [[nodiscard]] Result<int> parse_count(std::string_view text, int least, int most);
-[[nodiscard]] Result<Duration> parse_duration(std::string_view text, double least, double most);  // seconds
+[[nodiscard]] Result<Duration> parse_duration(std::string_view text, double least, double most);  // "90", "30m", "1h"
 [[nodiscard]] Result<bool> parse_boolean(std::string_view text);  // 1/0 true/false t/f yes/no y/n on/off, any case
 
 // "h0", "h0:29400", "10.0.0.1:0", "[fd00::1]", "[fd00::1]:29400". Without a port: `default_port`. An IPv6 address
@@ -55,8 +55,6 @@ struct NodeRange {
 // What is passed on to workers: as above, but nothing that stops the job.
 [[nodiscard]] Result<std::vector<int>> parse_forwarded_signals(std::string_view text,
                                                                const std::vector<int>& that_stop);
-
-[[nodiscard]] Result<Duration> parse_span(std::string_view text, double least, double most);  // "90", "30m", "1h", "1d"
 
 struct RestartBudget {
     int restarts = 0;

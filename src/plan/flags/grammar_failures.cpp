@@ -1,6 +1,5 @@
-// Budgets, exit codes, spans of time and signals: the values of the flags about failures.
+// Budgets, exit codes and signals: the values of the flags about failures.
 #include <algorithm>
-#include <array>
 #include <csignal>
 #include <set>
 
@@ -16,12 +15,6 @@ constexpr int kMaxRestarts = 1'000'000;
 constexpr int kMaxRestartsOfWindow = 100;  // an agent keeps no more of them for the coordinator that may follow
 constexpr double kYear = 365.0 * 86'400;
 constexpr int kLargestExitCode = 255;
-
-struct Unit {
-    char letter;
-    double seconds;
-};
-constexpr std::array<Unit, 4> kUnits = {{{'s', 1}, {'m', 60}, {'h', 3'600}, {'d', 86'400}}};
 
 // "3" or "10-20".
 Result<void> add_codes(std::string_view text, std::set<int>& codes) {
@@ -43,23 +36,6 @@ Result<void> add_codes(std::string_view text, std::set<int>& codes) {
 
 }  // namespace
 
-Result<Duration> parse_span(std::string_view text, double least, double most) {
-    text = trim(text);
-    const auto unit = std::find_if(kUnits.begin(), kUnits.end(),
-                                   [text](const Unit& known) { return !text.empty() && text.back() == known.letter; });
-    const std::string_view number = unit == kUnits.end() ? text : text.substr(0, text.size() - 1);
-    const std::optional<double> value = parse_seconds(number);
-    if (!value) {
-        return fail(quoted(text) + " is not a span of time; try 90 (seconds), 30m, 1h or 1d");
-    }
-    const double in_seconds = *value * (unit == kUnits.end() ? 1 : unit->seconds);
-    if (in_seconds < least || in_seconds > most) {
-        return fail(quoted(text) + " is not between " + std::to_string(static_cast<long>(least)) + " and " +
-                    std::to_string(static_cast<long>(most)) + " seconds");
-    }
-    return std::chrono::duration_cast<Duration>(std::chrono::duration<double>(in_seconds));
-}
-
 Result<RestartBudget> parse_restart_budget(std::string_view text) {
     const std::size_t slash = text.find('/');
     RestartBudget budget;
@@ -71,7 +47,7 @@ Result<RestartBudget> parse_restart_budget(std::string_view text) {
     }
     budget.restarts = *restarts;
     if (windowed) {
-        const Result<Duration> window = parse_span(text.substr(slash + 1), 1, kYear);
+        const Result<Duration> window = parse_duration(text.substr(slash + 1), 1, kYear);
         if (!window) {
             return unexpected(window.error());
         }

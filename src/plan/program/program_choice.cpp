@@ -5,6 +5,7 @@
 
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
+#include "plan/first_mistakes.hpp"
 #include "plan/launchers/launcher_line.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/program/program_check.hpp"
@@ -12,6 +13,7 @@
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
 #include "plan/shell_words.hpp"
+#include "plan/subcommand_table.hpp"
 #include "plan/template_text.hpp"
 
 namespace ddl::plan {
@@ -84,6 +86,17 @@ std::string behind_starter(const std::vector<std::string>& program) {
     return "";
 }
 
+std::optional<std::string> nearest_command(const std::string& name) {
+    std::vector<std::string> names;
+    for (const SubcommandInfo& command : kSubcommands) {
+        if (command.name != name) {  // behind flags it is no subcommand
+            names.emplace_back(command.name);
+        }
+    }
+    const std::optional<std::string> launcher = nearest_launcher(name);
+    return launcher || name.find('.') != std::string::npos ? launcher : nearest_name(name, names);
+}
+
 // What to type instead of a program that is not there.
 std::string advice_for_missing(const Asked& asked, const HostFacts& host, const std::string& name) {
     if (const std::string pasted = why_pasted(name); !pasted.empty()) {
@@ -115,9 +128,9 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
     if (bare && !find_in_path(host, lookup(host.environment, "PATH").value, name).empty()) {
         return missing + "for the program in PATH try --no-python " + name;
     }
-    const std::optional<std::string> launcher = bare ? nearest_launcher(name) : std::nullopt;
-    return missing + (launcher ? "did you mean " + *launcher + "?"
-                               : "for a Python module try -m, and put ddlaunch's own options before the script");
+    const std::optional<std::string> command = bare ? nearest_command(name) : std::nullopt;
+    return missing + (command ? "did you mean " + *command + "?"
+                              : "for a Python module try -m, and put ddlaunch's own options before the script");
 }
 
 void refuse_missing(Asked& asked, const HostFacts& host, const std::string& name) {
@@ -238,7 +251,9 @@ Program by_its_looks(Asked& asked, const HostFacts& host) {
 
 Program choose_program(Asked& asked, const HostFacts& host) {
     if (asked.program().empty() || asked.program().front().empty()) {
-        asked.refuse("no program to run; try: ddlaunch --standalone --nproc-per-node 2 train.py");
+        const std::string why = why_program_is_missing(asked);
+        asked.refuse("no program to run; " +
+                     (why.empty() ? "try: ddlaunch --standalone --nproc-per-node 2 train.py" : why));
         return {};
     }
     if (asked.on(Flag::kModule) && (asked.on(Flag::kNoPython) || asked.on(Flag::kRunPath))) {

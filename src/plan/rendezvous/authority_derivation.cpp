@@ -61,7 +61,7 @@ void plan_scale_up(Asked& asked, RendezvousPlan& rendezvous) {
                                : fail(quoted(text) + " is not one of now, at-checkpoint, never");
     });
     rendezvous.scale_up_deadline = asked.value(Flag::kScaleUpDeadline, Duration(1800s), [](std::string_view text) {
-        return parse_span(text, 1, kLongestDeadline);
+        return parse_duration(text, 1, kLongestDeadline);
     });
     const bool may_grow = rendezvous.kind == Rendezvous::kDynamic || rendezvous.kind == Rendezvous::kEtcd;
     if (!may_grow) {

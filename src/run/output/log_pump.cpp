@@ -217,8 +217,7 @@ struct LogPump::Impl {
 
     Result<os::Fd> open_pipe(StreamTargets targets, ConsoleOutput* console, std::unique_ptr<Channel>& channel) {
         os::CopiedTerminal ends;
-        const bool lone = plan.workers == 1 && plan.rendezvous.max_nodes == 1;
-        if (lone && console != nullptr && targets.prefix.empty() && ::isatty(console->fd()) == 1) {
+        if (console != nullptr && targets.prefix.empty() && ::isatty(console->fd()) == 1) {
             ends = os::open_copied_terminal(console->fd()).value_or(os::CopiedTerminal());
         }
         const bool is_terminal = static_cast<bool>(ends.ours);

@@ -8,6 +8,7 @@
 
 #include "plan/flags/compatibility.hpp"
 #include "plan/flags/grammar.hpp"
+#include "plan/subcommand_table.hpp"
 #include "support/messages.hpp"
 #include "unit/cli/cli_fixture.hpp"
 
@@ -39,6 +40,19 @@ TEST(LaunchCommand, IsTheDefault) {
     EXPECT_EQ(value_of(launch, Flag::kNprocPerNode), "4");
     EXPECT_THAT(launch.requested.program, ElementsAre("./digits", "x"));
     EXPECT_FALSE(launch.dry_run);
+}
+
+TEST(Help, IsThereForEverySubcommand) {
+    const std::string main_help = text_of({"--help"});
+    EXPECT_EQ(text_of({"help"}), main_help);
+    EXPECT_EQ(text_of({"help", "train.py"}), main_help);
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        const std::string name(command.name);
+        EXPECT_THAT(main_help, HasSubstr("  ddlaunch " + name + " "));
+        EXPECT_EQ(text_of({"help", name}), text_of({name, "--help"}));
+        EXPECT_THAT(text_of({"help", name}), HasSubstr("ddlaunch " + name));
+        EXPECT_EQ(text_of({"help", name}) == main_help, name == "help");
+    }
 }
 
 TEST(LaunchCommand, MayBeCalledRun) {

@@ -15,6 +15,7 @@ ddl_unit_test(plan_test
     foreign_line_test.cpp
     dry_run_test.cpp
     env_file_test.cpp
+    first_mistakes_test.cpp
     flag_table_test.cpp
     grammar_failures_test.cpp
     grammar_network_test.cpp

@@ -20,20 +20,20 @@ std::string reason(const Result<T>& result) {
 }
 
 TEST(SpanGrammar, TakesUnits) {
-    EXPECT_EQ(*parse_span("90", 1, 1e6), Duration(90s));
-    EXPECT_EQ(*parse_span("1.5s", 1, 1e6), Duration(1500ms));
-    EXPECT_EQ(*parse_span("30m", 1, 1e6), Duration(30min));
-    EXPECT_EQ(*parse_span(" 1.5h ", 1, 1e6), Duration(90min));
-    EXPECT_EQ(*parse_span("2d", 1, 1e6), Duration(48h));
+    EXPECT_EQ(*parse_duration("90", 1, 1e6), Duration(90s));
+    EXPECT_EQ(*parse_duration("1.5s", 1, 1e6), Duration(1500ms));
+    EXPECT_EQ(*parse_duration("30m", 1, 1e6), Duration(30min));
+    EXPECT_EQ(*parse_duration(" 1.5h ", 1, 1e6), Duration(90min));
+    EXPECT_EQ(*parse_duration("2d", 1, 1e6), Duration(48h));
 }
 
 TEST(SpanGrammar, SaysWhatIsWrong) {
     const std::string shape = " is not a span of time; try 90 (seconds), 30m, 1h or 1d";
     for (const char* text : {"", "h", "1 h", "1w", "-1h", "1hh", "soon"}) {
-        EXPECT_EQ(reason(parse_span(text, 1, 100)), "\"" + std::string(text) + "\"" + shape);
+        EXPECT_EQ(reason(parse_duration(text, 1, 100)), "\"" + std::string(text) + "\"" + shape);
     }
-    EXPECT_EQ(reason(parse_span("0.5", 1, 100)), "\"0.5\" is not between 1 and 100 seconds");
-    EXPECT_EQ(reason(parse_span("2m", 1, 100)), "\"2m\" is not between 1 and 100 seconds");
+    EXPECT_EQ(reason(parse_duration("0.5", 1, 100)), "\"0.5\" is not between 1 and 100 seconds");
+    EXPECT_EQ(reason(parse_duration("2m", 1, 100)), "\"2m\" is not between 1 and 100 seconds");
 }
 
 TEST(BudgetGrammar, IsANumberOrOnePerTime) {

@@ -152,7 +152,7 @@ TEST_P(RandomGrammar, NonsenseIsRefusedInOneLineOrMeansSomethingInRange) {
         expect_a_line(parse_networks(text), text);
         expect_a_line(parse_endpoints(text, 29400), text);
         expect_a_line(parse_restart_budget(text), text);
-        expect_a_line(parse_span(text, 1, 86'400), text);
+        expect_a_line(parse_duration(text, 1, 86'400), text);
         expect_a_line(parse_exit_codes(text), text);
         expect_a_line(parse_forwarded_signals(text, {1, 3}), text);
         expect_a_line(parse_boolean(text), text);

@@ -57,10 +57,10 @@ TEST(DurationGrammar, IsInSecondsWithFractions) {
     EXPECT_EQ(parse_duration("0", 0, 60), Duration(0s));
     EXPECT_EQ(reason(parse_duration("61", 0, 60)), "\"61\" is not between 0 and 60 seconds");
     EXPECT_EQ(reason(parse_duration("0", 0.001, 60)), "\"0\" is not between 0.001 and 60 seconds");
-    EXPECT_EQ(reason(parse_duration("10s", 0, 60)), "\"10s\" is not a number of seconds");
-    EXPECT_EQ(reason(parse_duration("-1", 0, 60)), "\"-1\" is not a number of seconds");
-    EXPECT_EQ(reason(parse_duration("", 0, 60)), "\"\" is not a number of seconds");
-    EXPECT_EQ(reason(parse_duration("inf", 0, 60)), "\"inf\" is not a number of seconds");
+    EXPECT_EQ(parse_duration("10s", 0, 60), Duration(10s));
+    for (const char* text : {"-1", "", "inf"}) {
+        EXPECT_FALSE(parse_duration(text, 0, 60)) << text;
+    }
 }
 
 TEST(BooleanGrammar, TakesWordsAndDigitsInAnyCase) {

@@ -173,8 +173,8 @@ TEST(SupervisionPlan, SaysWhatIsWrong) {
     EXPECT_EQ(error_of(request({{Flag::kMaxRestarts, "abc"}})),
               "--max-restarts: " + messages::of(parse_count("abc", 0, 1)));
     EXPECT_EQ(error_of(request({{Flag::kMaxRestarts, "-1"}})), "--max-restarts: \"-1\" is not between 0 and 1000000");
-    EXPECT_EQ(error_of(request({{Flag::kRestartGrace, "2s"}})),
-              "--restart-grace: " + messages::of(parse_duration("2s", 0, 1)));
+    EXPECT_EQ(error_of(request({{Flag::kRestartGrace, "2x"}})),
+              "--restart-grace: " + messages::of(parse_duration("2x", 0, 1)));
     EXPECT_EQ(error_of(request({{Flag::kShutdownTimeout, "x"}})),
               "--shutdown-timeout: " + messages::of(parse_duration("x", 0, 1)));
     EXPECT_EQ(error_of(request({{Flag::kSignalsToHandle, "SIGTRM"}})),
