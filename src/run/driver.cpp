@@ -538,7 +538,9 @@ int Driver::reported_exit_code(const wire::JobOver& over) const {
 
 void Driver::perform(const core::Report& effect) {
     wire::JobOver over = effect.over;
-    if (!steered_away_.empty() && over.why.ends_with("stopped by SIGTERM")) {  // which nobody has sent
+    const bool by_sigterm = over.origin == wire::ExitOrigin::kLauncher &&
+                            (over.exit_code == core::kExitStopped || over.exit_code == core::kExitSignalBase + SIGTERM);
+    if (!steered_away_.empty() && by_sigterm) {  // which nobody has sent
         over.why = steered_away_;
     }
     pump_.close_round();

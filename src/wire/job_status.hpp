@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/time.hpp"
+#include "wire/job_states.hpp"
 
 namespace ddl::wire {
 
@@ -18,7 +19,7 @@ struct RankStatus {
     int rank = 0;
     int local_rank = 0;
     int pid = 0;
-    std::string state{};                    // running, stopped (state T), finished, failed, ended (as it was told to)
+    RankState state{};
     std::optional<int> exit_code{};         // 128+n for a signal
     std::optional<Duration> silent_for{};   // since its last output, or its start; unset: the agent does not see it
     bool stdout_seen = true;                // false: its stdout bypasses the agent, so only stderr counts as output
@@ -31,7 +32,7 @@ struct RankStatus {
 struct NodeStatus {
     std::string name{};
     std::string address{};
-    std::string state{};   // running, finished, stopping, waiting, spare, leaving, lost, left
+    NodeState state{};
     bool answered = true;  // false: nothing is known of its ranks
     bool coordinator = false;
     int group_rank = -1;  // -1: it has no part in the round
@@ -40,6 +41,10 @@ struct NodeStatus {
     int pid = 0;  // of its agent
     std::string logs{};
     std::vector<RankStatus> ranks{};
+
+    [[nodiscard]] bool is_gone() const {
+        return state == NodeState::kLost || state == NodeState::kLeft;
+    }
 };
 
 struct RoundStatus {
@@ -49,17 +54,17 @@ struct RoundStatus {
     int world_size = 0;
     std::int64_t began_ms = 0;
     std::optional<std::int64_t> ended_ms{};
-    std::string outcome{};  // running, failed, changed (its membership), finished, stopped
+    RoundOutcome outcome{};
     std::string why{};
 };
 
 struct Happening {
-    std::string event{};  // node_joined, node_left, node_lost, waiting, round_stopping, hang, restart, steered
+    EventKind event{};
     std::string text{};
     std::string host{};  // that it is about; empty: none
     std::optional<int> rank{};
-    std::string cause{};          // of a restart: exited, signalled, start_failed, node_lost, out_of_memory, hung
-    std::optional<int> status{};  // exit code or signal, by cause
+    std::optional<DeathKind> cause{};  // of a restart or a hang
+    std::optional<int> status{};       // exit code or signal, by cause
     std::uint64_t generation = 0;
     std::int64_t time_ms = 0;
 };
@@ -68,7 +73,7 @@ struct JobStatus {
     std::string job_id{};
     std::string endpoint{};  // empty: a job of one node
     std::string program{};
-    std::string state{};    // gathering, running, stopping, over, no_coordinator (only the asked node is listed)
+    JobState state{};
     std::string waiting{};  // for what, unless it runs
     std::string store{};    // "h0:31368"
     std::uint64_t generation = 0;

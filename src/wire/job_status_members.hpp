@@ -7,12 +7,27 @@
 
 namespace ddl::wire {
 
+// Archives see a kind as its name, whether they write or read.
+template <class Archive, class Kind>
+void by_name(Archive& archive, const char* key, std::optional<Kind>& kind) {
+    std::string name(kind ? name_of(*kind) : "");
+    archive(key, name);
+    kind = kind_named<Kind>(name);
+}
+
+template <class Archive, class Kind>
+void by_name(Archive& archive, const char* key, Kind& kind) {
+    std::optional<Kind> known = kind;
+    by_name(archive, key, known);
+    kind = known.value_or(Kind::kUnknown);
+}
+
 template <class Archive>
 void members(Archive& archive, RankStatus& v) {
     archive("rank", v.rank);
     archive("local_rank", v.local_rank);
     archive("pid", v.pid);
-    archive("state", v.state);
+    by_name(archive, "state", v.state);
     archive("exit_code", v.exit_code);
     archive("silent_for_s", v.silent_for);
     archive("stdout_seen", v.stdout_seen);
@@ -26,7 +41,7 @@ template <class Archive>
 void members(Archive& archive, NodeStatus& v) {
     archive("name", v.name);
     archive("address", v.address);
-    archive("state", v.state);
+    by_name(archive, "state", v.state);
     archive("answered", v.answered);
     archive("coordinator", v.coordinator);
     archive("group_rank", v.group_rank);
@@ -45,17 +60,17 @@ void members(Archive& archive, RoundStatus& v) {
     archive("world_size", v.world_size);
     archive("began_ms", v.began_ms);
     archive("ended_ms", v.ended_ms);
-    archive("outcome", v.outcome);
+    by_name(archive, "outcome", v.outcome);
     archive("why", v.why);
 }
 
 template <class Archive>
 void members(Archive& archive, Happening& v) {
-    archive("event", v.event);
+    by_name(archive, "event", v.event);
     archive("text", v.text);
     archive("host", v.host);
     archive("rank", v.rank);
-    archive("cause", v.cause);
+    by_name(archive, "cause", v.cause);
     archive("status", v.status);
     archive("generation", v.generation);
     archive("time_ms", v.time_ms);
@@ -66,7 +81,7 @@ void members(Archive& archive, JobStatus& v) {
     archive("job_id", v.job_id);
     archive("endpoint", v.endpoint);
     archive("program", v.program);
-    archive("state", v.state);
+    by_name(archive, "state", v.state);
     archive("waiting", v.waiting);
     archive("store", v.store);
     archive("generation", v.generation);

@@ -120,6 +120,7 @@ struct WordReader {
     }
     void operator()(const char* /*name*/, std::string& value) {
         const std::string_view text = next();
+        value.clear();
         for (std::size_t i = 0; i < text.size(); i += text[i] == '%' ? 3U : 1U) {
             value += text[i] == '%' ? static_cast<char>(number(text.substr(i + 1, 2), 16)) : text[i];
         }

@@ -1,7 +1,6 @@
 #include "core/live/chronicle.hpp"
 
 #include <algorithm>
-#include <array>
 #include <set>
 #include <utility>
 
@@ -29,16 +28,12 @@ std::vector<T> last_of(const std::deque<T>& all, std::size_t most) {
     return {all.end() - static_cast<std::ptrdiff_t>(std::min(all.size(), most)), all.end()};
 }
 
-wire::Happening happening_of(const char* event, const wire::Death& cause, const std::string& text) {
+wire::Happening happening_of(wire::EventKind event, const wire::Death& cause, const std::string& text) {
     using wire::DeathKind;
-    constexpr std::array kCauses = {"exited", "signalled", "start_failed", "node_lost", "out_of_memory", "hung"};
     const bool has_status = cause.kind != DeathKind::kNodeLost && cause.kind != DeathKind::kHung;
-    return {event,
-            text,
-            cause.node,
-            cause.rank < 0 ? std::nullopt : std::optional(cause.rank),
-            kCauses.at(static_cast<std::size_t>(cause.kind)),
-            has_status ? std::optional(cause.status) : std::nullopt};
+    return {event,      text,
+            cause.node, cause.rank < 0 ? std::nullopt : std::optional(cause.rank),
+            cause.kind, has_status ? std::optional(cause.status) : std::nullopt};
 }
 
 }  // namespace
@@ -48,14 +43,16 @@ void Chronicle::on_event(const AgentEvent& event, Instant now) {
         on_message(said->message, now);
     } else if (const auto* down = std::get_if<SessionDown>(&event)) {
         welcomed_ = false;
-        stop_round("failed", "lost the coordinator: " + down->why, now);
+        stop_round(wire::RoundOutcome::kFailed, "lost the coordinator: " + down->why, now);
     } else if (const auto* started = std::get_if<WorkerStarted>(&event)) {
         const int local_rank = started->local_rank;
-        rank(local_rank) = {base_rank_ + local_rank, local_rank, started->pid, "running"};
+        rank(local_rank) = {base_rank_ + local_rank, local_rank, started->pid, wire::RankState::kRunning};
     } else if (const auto* ended = std::get_if<WorkerEnded>(&event)) {
         wire::RankStatus& one = rank(ended->local_rank);
         one.exit_code = ended->status + (ended->signalled ? kExitSignalBase : 0);
-        one.state = ended->stopped ? "ended" : one.exit_code == 0 ? "finished" : "failed";
+        one.state = ended->stopped       ? wire::RankState::kEnded
+                    : one.exit_code == 0 ? wire::RankState::kFinished
+                                         : wire::RankState::kFailed;
     }
 }
 
@@ -68,13 +65,16 @@ void Chronicle::on_message(const wire::Message& message, Instant now) {
         }
         coordinator_ = welcome->coordinator.name;
     } else if (const auto* stop = std::get_if<wire::Stop>(&message)) {
-        stop_round(stop->reason == wire::StopReason::kFailure ? "failed" : "changed", stop->why, now);
+        stop_round(
+            stop->reason == wire::StopReason::kFailure ? wire::RoundOutcome::kFailed : wire::RoundOutcome::kChanged,
+            stop->why, now);
     } else if (const auto* notice = std::get_if<wire::Notice>(&message); notice != nullptr && notice->cause) {
-        if (!std::exchange(restart_told_, true) && !rounds_.empty() && rounds_.back().outcome == "failed") {
+        if (!std::exchange(restart_told_, true) && !rounds_.empty() &&
+            rounds_.back().outcome == wire::RoundOutcome::kFailed) {
             rounds_.back().why = notice->text.substr(0, kMostTextBytes);  // the first to be noticed may be a victim
         }
         note_cause(*notice->cause, notice->text, now);
-        note(happening_of("restart", *notice->cause, notice->text), now);
+        note(happening_of(wire::EventKind::kRestart, *notice->cause, notice->text), now);
     }
 }
 
@@ -88,7 +88,9 @@ void Chronicle::on_effect(const AgentEffect& effect, Instant now) {
         if (round_runs()) {
             wire::RoundStatus& round = rounds_.back();
             round.ended_ms = ms_of(now);
-            round.outcome = over.exit_code == 0 ? "finished" : over.exit_code == kExitStopped ? "stopped" : "failed";
+            round.outcome = over.exit_code == 0              ? wire::RoundOutcome::kFinished
+                            : over.exit_code == kExitStopped ? wire::RoundOutcome::kStopped
+                                                             : wire::RoundOutcome::kFailed;
             round.why = over.why;
         }
         if (!over.deaths.empty()) {
@@ -101,49 +103,49 @@ void Chronicle::on_effect(const AgentEffect& effect, Instant now) {
 void Chronicle::note_coordinator_left(Instant now) {
     const std::uint64_t generation = rounds_.empty() ? 0 : rounds_.back().generation;
     const bool lost = std::any_of(history_.begin(), history_.end(), [this, generation](const wire::Happening& one) {
-        return one.event == "node_lost" && one.host == coordinator_ && one.generation == generation;
+        return one.event == wire::EventKind::kNodeLost && one.host == coordinator_ && one.generation == generation;
     });
     if (!lost && !coordinator_.empty()) {
-        note({"node_left", "node " + coordinator_ + " left", coordinator_}, now);
+        note({wire::EventKind::kNodeLeft, "node " + coordinator_ + " left", coordinator_}, now);
     }
 }
 
 void Chronicle::begin_round(const StartWorkers& start, Instant now) {
     const wire::Assignment& round = start.assignment;
-    stop_round("failed", "no lease was left", now);  // the only end that nobody announces
+    stop_round(wire::RoundOutcome::kFailed, "no lease was left", now);  // the only end that nobody announces
     // This node had no coordinator when the restart was announced.
     if (!std::exchange(restart_told_, false) && !rounds_.empty() &&
         round.restart_count > rounds_.back().restart_count) {
-        note({"restart", rounds_.back().why}, now);
+        note({wire::EventKind::kRestart, rounds_.back().why}, now);
     }
     append_bounded(rounds_, {round.generation.number(), round.restart_count, round.group_world_size, round.world_size,
-                             ms_of(now), std::nullopt, "running"});
+                             ms_of(now), std::nullopt, wire::RoundOutcome::kRunning});
     base_rank_ = round.base_rank;
     for (wire::RankStatus& one : ranks_) {
         one.rank = base_rank_ + one.local_rank;
     }
 }
 
-void Chronicle::stop_round(const char* outcome, const std::string& why, Instant now) {
+void Chronicle::stop_round(wire::RoundOutcome outcome, const std::string& why, Instant now) {
     if (round_runs()) {
         rounds_.back().ended_ms = ms_of(now);
         rounds_.back().outcome = outcome;
         rounds_.back().why = why.substr(0, kMostTextBytes);
-        note({"round_stopping", why}, now);
+        note({wire::EventKind::kRoundStopping, why}, now);
     }
 }
 
 void Chronicle::note_cause(const wire::Death& cause, const std::string& text, Instant now) {
     if (cause.kind == wire::DeathKind::kHung) {
-        note(happening_of("hang", cause, text), now);
+        note(happening_of(wire::EventKind::kHang, cause, text), now);
     } else if (cause.kind == wire::DeathKind::kNodeLost) {
         // A coordinator here has noted it when it happened.
-        for (auto one = history_.rbegin(); one != history_.rend() && one->event != "restart"; ++one) {
-            if (one->event == "node_lost" && one->host == cause.node) {
+        for (auto one = history_.rbegin(); one != history_.rend() && one->event != wire::EventKind::kRestart; ++one) {
+            if (one->event == wire::EventKind::kNodeLost && one->host == cause.node) {
                 return;
             }
         }
-        note({"node_lost", text, cause.node}, now);
+        note({wire::EventKind::kNodeLost, text, cause.node}, now);
     }
 }
 
@@ -151,7 +153,8 @@ void Chronicle::note(wire::Happening happening, Instant now) {
     happening.text.resize(std::min(happening.text.size(), kMostTextBytes));
     happening.generation = rounds_.empty() ? 0 : rounds_.back().generation;
     happening.time_ms = ms_of(now);
-    if (happening.event == "waiting" && news_ == 0 && !history_.empty() && history_.back().event == "waiting") {
+    if (happening.event == wire::EventKind::kWaiting && news_ == 0 && !history_.empty() &&
+        history_.back().event == wire::EventKind::kWaiting) {
         history_.pop_back();
     }
     append_bounded(history_, std::move(happening));
@@ -181,9 +184,11 @@ void Chronicle::describe(wire::JobStatus& status, std::size_t most, std::int64_t
     status.history = last_of(history_, most);
     for (auto one = status.history.rbegin(); one != status.history.rend(); ++one) {
         one->time_ms += zero_ms;
-        const bool lost = one->event == "node_lost";
-        if ((lost || one->event == "node_left") && listed.insert(one->host).second) {
-            status.nodes.push_back({.name = one->host, .state = lost ? "lost" : "left", .answered = false});
+        const bool lost = one->event == wire::EventKind::kNodeLost;
+        if ((lost || one->event == wire::EventKind::kNodeLeft) && listed.insert(one->host).second) {
+            status.nodes.push_back({.name = one->host,
+                                    .state = lost ? wire::NodeState::kLost : wire::NodeState::kLeft,
+                                    .answered = false});
         }
     }
 }

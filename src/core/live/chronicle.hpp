@@ -43,7 +43,7 @@ private:
     void on_message(const wire::Message& message, Instant now);
     void note_coordinator_left(Instant now);
     void begin_round(const StartWorkers& start, Instant now);
-    void stop_round(const char* outcome, const std::string& why, Instant now);
+    void stop_round(wire::RoundOutcome outcome, const std::string& why, Instant now);
     void note_cause(const wire::Death& cause, const std::string& text, Instant now);
     [[nodiscard]] bool round_runs() const;
     [[nodiscard]] wire::RankStatus& rank(int local_rank);

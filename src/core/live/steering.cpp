@@ -12,7 +12,7 @@ std::string asked_by(const wire::LiveWord& request) {
 }
 
 Steering::Decision order_for_all(const wire::LiveWord& order, const Overview& view) {
-    Steering::Decision decision{{"steered", order.text}, {}};
+    Steering::Decision decision{{wire::EventKind::kSteered, order.text}, {}};
     for (const PeerId peer : view.peers) {
         decision.orders.push_back({{Party::Way::kPort, peer}, order});
     }
@@ -42,9 +42,9 @@ Result<Steering::Decision> Steering::decide(const wire::LiveWord& request, const
         stop_ = "the job stops" + asked_by(request);
         return order_for_all({Kind::kLeave, 0, stop_, 1}, view);
     }
-    bool ends = !stop_.empty() || view.status.state == "over";
+    bool ends = !stop_.empty() || view.status.state == wire::JobState::kOver;
     for (const wire::NodeStatus& node : view.status.nodes) {
-        ends = ends || node.state == "finished";
+        ends = ends || node.state == wire::NodeState::kFinished;
     }
     if (ends) {
         return fail("the job is ending");
@@ -67,7 +67,7 @@ Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const 
         if (node.name == wanted || node.name.starts_with(wanted + ".") || node.address == wanted ||
             (node.group_rank >= 0 && std::to_string(node.group_rank) == wanted)) {
             found.push_back(i);
-        } else if (node.state != "leaving" && !drained_.contains(view.peers[i])) {
+        } else if (node.state != wire::NodeState::kLeaving && !drained_.contains(view.peers[i])) {
             ++others;
         }
     }
@@ -86,7 +86,7 @@ Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const 
     const PeerId peer = view.peers[found.front()];
     drained_.insert(peer);
     const std::string text = "node " + node.name + " leaves the job" + asked_by(request);
-    return Decision{{"steered", text, node.name},
+    return Decision{{wire::EventKind::kSteered, text, node.name},
                     {{{Party::Way::kPort, peer}, {wire::LiveWord::Kind::kLeave, 0, text}}}};
 }
 

@@ -83,8 +83,9 @@ RoundInProgress Coordinator::round_in_progress() const {
 }
 
 Overview Coordinator::overview() const {
-    constexpr std::array<const char*, std::variant_size_v<Phase>> kStates = {"gathering", "running", "stopping", "over",
-                                                                             "over"};
+    constexpr std::array<wire::JobState, std::variant_size_v<Phase>> kStates = {
+        wire::JobState::kGathering, wire::JobState::kRunning, wire::JobState::kStopping, wire::JobState::kOver,
+        wire::JobState::kOver};
     Overview view = overview_of(job_, history_.places(), kStates.at(phase_.index()));
     view.status.restart_count = policy_.restart_count();
     view.status.waiting = is<Gathering>() || is<Stopping>() ? progress_text() : "";
@@ -245,7 +246,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     absences_.note_present(hello.node.name);
     const bool taken_over = !job_.has_opened() && hello.knows_a_round();
     if (job_.settings.terms.max_nodes > 1 && !taken_over) {
-        job_.note("node_joined", job_.roster.at(id), "joined");
+        job_.note(wire::EventKind::kNodeJoined, job_.roster.at(id), "joined");
     }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());
     job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
@@ -444,7 +445,8 @@ void Coordinator::on_gone(PeerId id, const std::string& how) {
 
 void Coordinator::note_loss(const Peer& peer, const std::string& why) {
     const bool in_order = peer.leaving || peer.finished;
-    job_.note(in_order ? "node_left" : "node_lost", peer, in_order ? "left" : "was lost: " + why);
+    job_.note(in_order ? wire::EventKind::kNodeLeft : wire::EventKind::kNodeLost, peer,
+              in_order ? "left" : "was lost: " + why);
     mandate_->on_gone(peer);
     withdraw_proposal();
     if (in_order) {
@@ -496,7 +498,7 @@ void Coordinator::on_time() {
     }
     if ((is<Gathering>() || is<Stopping>()) && notice_at_ <= job_.now) {
         notice_at_ = job_.now + kNoticeInterval;
-        job_.news.push_back({"waiting", progress_text()});
+        job_.news.push_back({wire::EventKind::kWaiting, progress_text()});
         job_.notify_all(job_.news.back().text);
     }
 }

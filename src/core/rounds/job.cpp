@@ -25,7 +25,7 @@ void Job::notify_all(const std::string& text, bool warning) {
     notify_all(wire::Notice{text, warning, true});
 }
 
-void Job::note(const char* event, const Peer& about, const std::string& what) {
+void Job::note(wire::EventKind event, const Peer& about, const std::string& what) {
     const std::string name = name_of(about);
     news.push_back({event, "node " + name + " " + what, name});
 }

@@ -38,7 +38,7 @@ struct Job {
     void say(Severity severity, std::string text);                   // on this node
     void notify_all(const std::string& text, bool warning = false);  // on every node
     void notify_all(const wire::Notice& notice);
-    void note(const char* event, const Peer& about, const std::string& what);
+    void note(wire::EventKind event, const Peer& about, const std::string& what);
 
     [[nodiscard]] std::string name_of(const Peer& peer) const;  // with its address where others have the same name
     [[nodiscard]] std::string names_of(const std::vector<PeerId>& ids) const;

@@ -7,19 +7,19 @@
 namespace ddl::core {
 namespace {
 
-const char* state_of_peer(const Peer& peer, bool round_runs) {
+wire::NodeState state_of_peer(const Peer& peer, bool round_runs) {
     if (peer.leaving || peer.finished) {
-        return peer.leaving ? "leaving" : "finished";
+        return peer.leaving ? wire::NodeState::kLeaving : wire::NodeState::kFinished;
     }
     if (round_runs) {
-        return peer.member ? "running" : "spare";
+        return peer.member ? wire::NodeState::kRunning : wire::NodeState::kSpare;
     }
-    return peer.is_ending_workers() ? "stopping" : "waiting";
+    return peer.is_ending_workers() ? wire::NodeState::kStopping : wire::NodeState::kWaiting;
 }
 
 }  // namespace
 
-Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, const std::string& state) {
+Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wire::JobState state) {
     Overview view;
     view.status.state = state;
     view.status.generation = job.generation.number();
@@ -40,7 +40,7 @@ Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, con
         view.peers.push_back(id);
         view.status.nodes.push_back({.name = peer.node().name,
                                      .address = id == PeerId::kLocal ? job.settings.self.address : peer.address,
-                                     .state = state_of_peer(peer, state == "running"),
+                                     .state = state_of_peer(peer, state == wire::JobState::kRunning),
                                      .answered = false,
                                      .coordinator = id == PeerId::kLocal,
                                      .group_rank = peer.member.value_or(-1),

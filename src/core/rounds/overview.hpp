@@ -20,7 +20,7 @@ struct Overview {
     bool can_hand_over = false;
 };
 
-// `state`: as in wire::JobStatus. `places`: of the current or last round.
-[[nodiscard]] Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, const std::string& state);
+// `places`: of the current or last round.
+[[nodiscard]] Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wire::JobState state);
 
 }  // namespace ddl::core

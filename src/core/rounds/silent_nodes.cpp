@@ -11,7 +11,7 @@ std::string subject_of(const Job& job, const std::vector<PeerId>& nodes) {
     return nodes.size() == 1 ? "node " + job.names_of(nodes) + " is" : "nodes " + job.names_of(nodes) + " are";
 }
 
-void note_each(Job& job, const char* event, const std::vector<PeerId>& nodes, const std::string& what) {
+void note_each(Job& job, wire::EventKind event, const std::vector<PeerId>& nodes, const std::string& what) {
     for (const PeerId id : std::span(nodes).first(std::min(nodes.size(), kNamesShown))) {
         job.note(event, job.roster.at(id), what);
     }
@@ -33,7 +33,7 @@ std::vector<PeerId> SilentNodes::overdue(Job& job, const std::vector<PeerId>& si
     std::erase_if(back_, [&job](PeerId id) { return !job.roster.contains(id); });
     if (const std::vector<PeerId> back = std::exchange(back_, {}); !back.empty()) {
         job.say(Severity::kInfo, subject_of(job, back) + " back");
-        note_each(job, "node_back", back, "is back");
+        note_each(job, wire::EventKind::kNodeBack, back, "is back");
     }
     std::vector<PeerId> fresh;
     std::vector<PeerId> overdue;
@@ -48,7 +48,7 @@ std::vector<PeerId> SilentNodes::overdue(Job& job, const std::vector<PeerId>& si
     if (!fresh.empty()) {
         job.say(Severity::kWarning, subject_of(job, fresh) + " silent; waiting up to " + whole_seconds(limit) +
                                         ", or until a worker fails (--rdzv-conf interruption_timeout)");
-        note_each(job, "node_silent", fresh, "is silent");
+        note_each(job, wire::EventKind::kNodeSilent, fresh, "is silent");
     }
     return overdue;
 }

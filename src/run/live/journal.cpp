@@ -15,7 +15,7 @@ std::string ranks_on(int first, int count, const std::string& host) {
 
 void Journal::write_news() {
     for (const wire::Happening& news : node_.chronicle().take_news()) {
-        const bool for_successor = news.event == "node_left" && news.host == plan_.node_name;
+        const bool for_successor = news.event == wire::EventKind::kNodeLeft && news.host == plan_.node_name;
         if (!plan_.gather_events || (node_.coordinates() && !for_successor)) {  // else a coordinator writes the same
             events_.write(news);
         }

@@ -195,7 +195,7 @@ void LiveJob::obey(core::Party from, const wire::LiveWord& order) {
         return;
     }
     if (from != core::kThisNode && !order.text.empty()) {
-        announce({"steered", order.text});
+        announce({wire::EventKind::kSteered, order.text});
     }
     const plan::RendezvousPlan& job = parts_.plan.rendezvous;
     if (order.kind == WordKind::kLeave) {
@@ -282,10 +282,11 @@ core::Overview LiveJob::overview() const {
     status.began_ms = time_of_day_ms(began_);
     status.time_ms = time_of_day_ms(os::now());
     if (!parts_.node.coordinates()) {
-        status.state = "no_coordinator";
+        status.state = wire::JobState::kNoCoordinator;
         status.waiting =
             follows() ? "the coordinator does not answer" : "looking for the coordinator at " + status.endpoint;
-        status.nodes = {{.name = plan.node_name, .state = "waiting", .answered = false, .workers = plan.workers}};
+        status.nodes = {
+            {.name = plan.node_name, .state = wire::NodeState::kWaiting, .answered = false, .workers = plan.workers}};
         view.peers = {PeerId::kLocal};
     }
     parts_.node.chronicle().describe(status, kShown, time_of_day_ms({}));

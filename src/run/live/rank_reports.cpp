@@ -37,7 +37,7 @@ RankReports::~RankReports() {
 void RankReports::complete(Ranks ranks, int stack_bytes, std::function<void(Ranks)> done) {
     std::vector<TraceTarget> targets;
     for (wire::RankStatus& rank : ranks) {
-        if (rank.state == "running") {
+        if (rank.state == wire::RankState::kRunning) {
             look_at(rank);
             targets.push_back({rank.local_rank, rank.rank, rank.pid});
         }
@@ -56,7 +56,7 @@ void RankReports::complete(Ranks ranks, int stack_bytes, std::function<void(Rank
 }
 
 void RankReports::look_at(wire::RankStatus& rank) const {
-    rank.state = os::is_stopped(rank.pid) ? "stopped" : "running";
+    rank.state = os::is_stopped(rank.pid) ? wire::RankState::kStopped : wire::RankState::kRunning;
     const SeenOutput seen = pump_.seen_output(rank.local_rank);
     rank.stdout_seen = seen.has_stdout;
     rank.silent_for = os::now() - seen.last;

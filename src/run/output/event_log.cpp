@@ -67,11 +67,12 @@ void EventLog::write(const wire::Happening& happening) {
         }
     }
     std::vector<std::pair<std::string, std::string>> texts = {
-        {"host", happening.host}, {"cause", happening.cause}, {"text", happening.text}};
+        {"host", happening.host},
+        {"cause", std::string(happening.cause ? name_of(*happening.cause) : "")},
+        {"text", happening.text}};
     std::erase_if(texts, [](const auto& entry) { return entry.second.empty(); });
-    const std::string& event = happening.event;
-    const bool bad = event == "node_lost" || event == "hang" || event == "restart";
-    write(event, numbers, texts, bad ? LogLevel::kWarning : LogLevel::kInfo);
+    write(std::string(name_of(happening.event)), numbers, texts,
+          is_failure(happening.event) ? LogLevel::kWarning : LogLevel::kInfo);
 }
 
 void EventLog::write_line(const std::string& line) {

@@ -331,14 +331,15 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
 
 // With the keys of its event.
 nlohmann::ordered_json json_of(const wire::Happening& happening) {
-    nlohmann::ordered_json entry{{"event", happening.event},
+    nlohmann::ordered_json entry{{"event", std::string(name_of(happening.event))},
                                  {"time", os::iso_time(os::WallTime(std::chrono::milliseconds(happening.time_ms)))},
                                  {"generation", happening.generation},
                                  {"text", happening.text}};
-    for (const auto& [key, text] : {std::pair("host", happening.host), std::pair("cause", happening.cause)}) {
-        if (!text.empty()) {
-            entry[key] = text;
-        }
+    if (!happening.host.empty()) {
+        entry["host"] = happening.host;
+    }
+    if (happening.cause) {
+        entry["cause"] = std::string(name_of(*happening.cause));
     }
     for (const auto& [key, number] : {std::pair("rank", happening.rank), std::pair("status", happening.status)}) {
         if (number) {

@@ -8,10 +8,12 @@
 #include <string>
 #include <string_view>
 
+#include "wire/job_states.hpp"
+
 namespace ddl::run {
 
 struct EventLine {
-    std::string event;
+    std::string event;       // as written, also if it is of a later release
     std::string node;        // that wrote it
     std::string host;        // that it is about
     std::string text;        // "text" or "why"
@@ -27,6 +29,10 @@ struct EventLine {
     std::int64_t signalled = -1;
     std::int64_t stopped = -1;
     std::int64_t status = -1;  // "status" or "exit_code"
+
+    [[nodiscard]] wire::EventKind kind() const {
+        return wire::kind_named<wire::EventKind>(event).value_or(wire::EventKind::kUnknown);
+    }
 };
 
 [[nodiscard]] std::optional<EventLine> read_event_line(std::string_view line);  // nullopt: cut off, or no event

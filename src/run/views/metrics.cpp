@@ -26,15 +26,17 @@ void add_metric(std::string& text, std::string_view name, const char* help, std:
     add_metric(text, name, help, Series{{"", value}});
 }
 
-std::string state_label(std::string_view state) {
-    return filled("{state={}}", {string_literal(state)});
+template <class State>
+std::string state_label(State state) {
+    return filled("{state={}}", {string_literal(name_of(state))});
 }
 
 // A series that appears only when it is 1 is of no use to an alert.
-Series zero_for(std::initializer_list<const char*> states) {
+template <class State>
+Series zero_for_each() {
     Series series;
-    for (const char* state : states) {
-        series[state_label(state)] = 0;
+    for (std::size_t known = 1; known < names_in_status(State{}).size(); ++known) {
+        series[state_label(static_cast<State>(known))] = 0;
     }
     return series;
 }
@@ -43,7 +45,7 @@ void add_job_metrics(std::string& text, const wire::JobStatus& status) {
     add_metric(
         text, "job_info", "The job's id and program.",
         Series{{filled("{job_id={},program={}}", {string_literal(status.job_id), string_literal(status.program)}), 1}});
-    Series states = zero_for({"gathering", "running", "stopping", "over", "no_coordinator"});
+    Series states = zero_for_each<wire::JobState>();
     states[state_label(status.state)] = 1;
     add_metric(text, "job_state", "1 for the state that the job is in.", states);
     add_metric(text, "job_start_time_seconds", "When the job began, since 1970.", status.began_ms);
@@ -62,8 +64,8 @@ void add_job_metrics(std::string& text, const wire::JobStatus& status) {
 }  // namespace
 
 std::string metrics_text(const wire::JobStatus& status) {
-    Series nodes = zero_for({"running", "finished", "stopping", "waiting", "spare", "leaving", "lost", "left"});
-    Series ranks = zero_for({"running", "stopped", "finished", "failed", "ended"});
+    Series nodes = zero_for_each<wire::NodeState>();
+    Series ranks = zero_for_each<wire::RankState>();
     Series node_up;
     Series rank_up;
     Series silent;
@@ -73,11 +75,11 @@ std::string metrics_text(const wire::JobStatus& status) {
     for (const wire::NodeStatus& node : status.nodes) {
         const std::string name = string_literal(node.name);
         ++nodes[state_label(node.state)];
-        node_up[filled("{node={}}", {name})] |= node.answered && node.state != "lost" && node.state != "left" ? 1 : 0;
+        node_up[filled("{node={}}", {name})] |= node.answered && !node.is_gone() ? 1 : 0;
         for (const wire::RankStatus& rank : node.ranks) {
             const std::string labels = filled("{node={},rank=\"{}\"}", {name, rank.rank});
             ++ranks[state_label(rank.state)];
-            rank_up[labels] = rank.state == "running" ? 1 : 0;
+            rank_up[labels] = rank.state == wire::RankState::kRunning ? 1 : 0;
             if (rank.silent_for) {
                 silent[labels] = *rank.silent_for / kUnit;
             }

@@ -24,14 +24,36 @@ constexpr std::array<const char*, kColumns> kHeadings = {"NODE",  "ADDRESS",    
 
 struct TableRow {
     std::array<std::string, kColumns> cells;
+    std::string_view state_colour;
     std::string_view stack;
 };
 
-std::string_view colour_of(std::string_view state) {
-    if (state.starts_with("failed") || state == "lost" || state == "no answer" || state == "no_coordinator") {
-        return kRed;
+std::string_view colour_of(wire::RankState state) {
+    using State = wire::RankState;
+    return state == State::kFailed ? kRed : state == State::kRunning || state == State::kFinished ? kGreen : kYellow;
+}
+
+std::string_view colour_of(wire::NodeState state) {
+    using State = wire::NodeState;
+    if (state == State::kRunning || state == State::kFinished) {
+        return kGreen;
     }
-    return state == "running" || state == "finished" ? kGreen : state == "spare" || state == "left" ? kDim : kYellow;
+    return state == State::kLost ? kRed : state == State::kSpare || state == State::kLeft ? kDim : kYellow;
+}
+
+std::string_view colour_of(wire::JobState state) {
+    return state == wire::JobState::kNoCoordinator ? kRed : state == wire::JobState::kRunning ? kGreen : kYellow;
+}
+
+std::string_view colour_of(wire::EventKind kind) {
+    return kind == wire::EventKind::kRestart ? kYellow : is_failure(kind) ? kRed : "";
+}
+
+template <class Kind>
+std::string words_for(Kind kind) {
+    std::string words(name_of(kind));
+    std::replace(words.begin(), words.end(), '_', ' ');
+    return words;
 }
 
 // Lines of coloured pieces, cut at the terminal's edge.
@@ -112,7 +134,8 @@ TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank) {
     row.cells[kRank] = std::to_string(rank.rank);
     row.cells[kPid] = std::to_string(rank.pid);
     const int code = rank.exit_code.value_or(0);
-    row.cells[kState] = filled(code == 0 ? "{}" : "{} ({})", {rank.state, code});
+    row.cells[kState] = filled(code == 0 ? "{}" : "{} ({})", {name_of(rank.state), code});
+    row.state_colour = colour_of(rank.state);
     row.cells[kLastOutput] = rank.silent_for ? duration_text(*rank.silent_for) + " ago" : "";
     row.cells[kStep] = rank.step ? std::to_string(*rank.step) : "";
     row.cells[kSection] = rank.section;
@@ -131,12 +154,15 @@ TableRow node_row(const wire::NodeStatus& node) {
     if (node.base_rank >= 0) {
         row.cells[kRank] = NumberRange{node.base_rank, std::int64_t{node.base_rank} + node.workers - 1}.text();
     }
-    row.cells[kState] = node.answered || node.state == "lost" || node.state == "left" ? node.state : "no answer";
+    const bool is_known = node.answered || node.is_gone();
+    row.cells[kState] = is_known ? name_of(node.state) : "no answer";
+    row.state_colour = is_known ? colour_of(node.state) : kRed;
     std::optional<Duration> silent;
     for (const wire::RankStatus& rank : node.ranks) {
         silent = std::max(silent, rank.silent_for);
-        if (rank.state == "failed" || rank.state == "stopped") {
-            row.cells[kState] = filled("{}: rank {}", {rank.state, rank.rank});
+        if (rank.state == wire::RankState::kFailed || rank.state == wire::RankState::kStopped) {
+            row.cells[kState] = filled("{}: rank {}", {name_of(rank.state), rank.rank});
+            row.state_colour = colour_of(rank.state);
         }
     }
     row.cells[kLastOutput] = silent ? duration_text(*silent) + " ago" : "";
@@ -164,7 +190,7 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
     rows.clear();
     for (const bool healthy : {false, true}) {
         for (const wire::NodeStatus& node : status.nodes) {
-            if (TableRow row = node_row(node); (colour_of(row.cells[kState]) == kGreen) == healthy) {
+            if (TableRow row = node_row(node); (row.state_colour == kGreen) == healthy) {
                 rows.push_back(std::move(row));
             }
         }
@@ -194,7 +220,10 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
         for (std::size_t column = 0; column < kColumns; ++column) {
             if (const std::string& cell = rows[i].cells[column]; !cell.empty()) {
                 screen.move_to(starts[column]);
-                screen.add(cell, column == kState ? colour_of(cell) : column != kNode ? "" : repeats ? kDim : kBold);
+                screen.add(cell, column == kState  ? rows[i].state_colour
+                                 : column != kNode ? ""
+                                 : repeats         ? kDim
+                                                   : kBold);
             }
         }
         screen.end_line();
@@ -208,15 +237,15 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
 }
 
 std::string round_summary(const wire::JobStatus& status) {
-    if (status.state == "no_coordinator") {
+    if (status.state == wire::JobState::kNoCoordinator) {
         return filled("only this node is known; its last round was {}", {status.generation});
     }
     std::int64_t nodes = 0;
     std::int64_t running = 0;
     for (const wire::NodeStatus& node : status.nodes) {
-        nodes += node.group_rank >= 0 && node.state != "lost" && node.state != "left" ? 1 : 0;
+        nodes += node.group_rank >= 0 && !node.is_gone() ? 1 : 0;
         for (const wire::RankStatus& rank : node.ranks) {
-            running += rank.state == "running" ? 1 : 0;
+            running += rank.state == wire::RankState::kRunning ? 1 : 0;
         }
     }
     return filled("round {}, {} of {} running on {}",
@@ -231,7 +260,7 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
         }
     };
     screen.add("job " + status.job_id, kBold).add("  ");
-    screen.add(status.state == "no_coordinator" ? "no coordinator" : status.state, colour_of(status.state));
+    screen.add(words_for(status.state), colour_of(status.state));
     screen.add(filled(", started {} ago", {span_text(status.time_ms - status.began_ms)})).end_line();
     fact("program", status.program);
     fact("now", status.generation > 0 ? round_summary(status) : "");
@@ -241,8 +270,8 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
     std::vector<std::string> lost;
     std::vector<std::string> leaving;
     for (const wire::NodeStatus& node : status.nodes) {
-        if (node.state == "lost" || node.state == "leaving") {
-            (node.state == "lost" ? lost : leaving).push_back(node.name);
+        if (node.state == wire::NodeState::kLost || node.state == wire::NodeState::kLeaving) {
+            (node.state == wire::NodeState::kLost ? lost : leaving).push_back(node.name);
         }
         if (node.coordinator && !status.endpoint.empty()) {
             fact("endpoint", filled(status.store.empty() ? "{}, coordinator {}" : "{}, coordinator {}, store {}",
@@ -258,8 +287,8 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
 void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t most, bool whole) {
     std::vector<const wire::Happening*> notable;
     for (const wire::Happening& one : status.history) {
-        const bool routine = one.event == "waiting" || one.event == "round_stopping" ||
-                             (one.event == "node_joined" && one.generation == 0);
+        const bool routine = one.event == wire::EventKind::kWaiting || one.event == wire::EventKind::kRoundStopping ||
+                             (one.event == wire::EventKind::kNodeJoined && one.generation == 0);
         if (!routine) {
             notable.push_back(&one);
         }
@@ -277,10 +306,8 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
         screen.add(age >= kDayMs ? filled("{}d ago", {age / kDayMs})
                                  : os::time_of_day(os::WallTime(std::chrono::milliseconds(one.time_ms))));
         screen.move_to(10);
-        screen.add(std::to_string(one.generation)).move_to(17);
-        std::string name = one.event;
-        std::replace(name.begin(), name.end(), '_', ' ');
-        screen.add(name, name == "node lost" || name == "hang" ? kRed : name == "restart" ? kYellow : "").move_to(30);
+        screen.add(std::to_string(one.generation) + " ").move_to(17);
+        screen.add(words_for(one.event), colour_of(one.event)).add(" ").move_to(30);
         const std::string& text = one.text.empty() ? one.host : one.text;
         (whole ? screen.add_whole(text) : screen.add(text)).end_line();
     }
@@ -303,8 +330,8 @@ std::string status_table(const wire::JobStatus& status, const TableStyle& style)
 
 std::string status_line(const wire::JobStatus& status) {
     std::string line = filled("ddlaunch {} | ", {span_text(status.time_ms - status.began_ms)});
-    if (status.state != "running") {
-        return line + plain_text(status.waiting.empty() ? status.state : status.waiting);
+    if (status.state != wire::JobState::kRunning) {
+        return line + plain_text(status.waiting.empty() ? words_for(status.state) : status.waiting);
     }
     line += round_summary(status);
     NumberRange steps;

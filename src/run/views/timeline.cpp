@@ -13,11 +13,13 @@
 namespace ddl::run {
 namespace {
 
+using wire::EventKind;
+
 // Clocks that count from boot are set by the first round that a node shares with another: all begin it at once.
 void align_boot_clocks(std::vector<EventLine>& events) {
     std::multimap<std::int64_t, const EventLine*> rounds;
     for (const EventLine& event : events) {
-        if (event.event == "round" && event.time.empty()) {
+        if (event.kind() == EventKind::kRound && event.time.empty()) {
             rounds.emplace(event.generation, &event);
         }
     }
@@ -123,17 +125,17 @@ class TimelineBuilder {
 public:
     void take(const EventLine& event, std::int64_t at) {
         made_.length = at;
-        if (event.event == "round") {
+        if (event.kind() == EventKind::kRound) {
             begin_round(event, at);
-        } else if (event.event == "worker_exec" || event.event == "worker_kept") {
+        } else if (event.kind() == EventKind::kWorkerExec || event.kind() == EventKind::kWorkerKept) {
             begin_worker(event, at);
-        } else if (event.event == "worker_reaped") {
+        } else if (event.kind() == EventKind::kWorkerReaped) {
             end_worker(event, at);
-        } else if (event.event == "round_stopping") {
+        } else if (event.kind() == EventKind::kRoundStopping) {
             note("stopping", round_of(event, at), event.node, at);
-        } else if (event.event == "job_over") {
+        } else if (event.kind() == EventKind::kJobOver) {
             end_node(event, at);
-        } else if (event.event != "said" && event.event != "waiting") {
+        } else if (event.kind() != EventKind::kSaid && event.kind() != EventKind::kWaiting) {
             add_incident(event, at);
         }
     }
@@ -203,7 +205,7 @@ private:
     }
 
     void begin_worker(const EventLine& event, std::int64_t at) {
-        if (Timeline::Worker* before = event.event == "worker_kept" ? running_worker(event) : nullptr) {
+        if (Timeline::Worker* before = event.kind() == EventKind::kWorkerKept ? running_worker(event) : nullptr) {
             before->to = at;
             before->end = End::kKept;
             before->how = "kept for the next round";
@@ -243,23 +245,25 @@ private:
     }
 
     void add_incident(const EventLine& event, std::int64_t at) {
-        if (event.event == "node_joined" && event.generation <= 0) {
+        if (event.kind() == EventKind::kNodeJoined && event.generation <= 0) {
             return;
         }
         const auto known = rounds_.find(event.generation);
         const std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
-        const bool blames = event.event == "restart" || event.event == "hang";
+        const bool blames = event.kind() == EventKind::kRestart || event.kind() == EventKind::kHang;
         if (blames) {
             note("blamed", round, event.rank, at);
-        } else if (event.event == "node_left") {
+        } else if (event.kind() == EventKind::kNodeLeft) {
             jobs_.back().note_left(event.host);
         }
-        const std::string subject = event.event == "restart" ? "" : event.event == "steered" ? event.text : event.host;
+        const std::string subject = event.kind() == EventKind::kRestart   ? ""
+                                    : event.kind() == EventKind::kSteered ? event.text
+                                                                          : event.host;
         if (!note(event.event, round, subject, at)) {  // every node tells of it
             return;
         }
         Timeline::Incident incident{at, event.event, event.text.empty() ? event.host : event.text,
-                                    blames || event.event == "node_lost"};
+                                    is_failure(event.kind())};
         std::replace(incident.name.begin(), incident.name.end(), '_', ' ');
         made_.incidents.push_back(std::move(incident));
     }
@@ -268,7 +272,7 @@ private:
     void settle(const std::string& node, Timeline::Worker& worker) {
         const std::size_t next = worker.round + 1;
         const std::int64_t limit = next < made_.rounds.size() ? made_.rounds[next].from : made_.length;
-        const std::int64_t* lost = noted("node_lost", worker.round, node);
+        const std::int64_t* lost = noted(name_of(EventKind::kNodeLost), worker.round, node);
         const bool is_open = worker.end == End::kUnknown;
         if (is_open) {
             worker.to = std::max(worker.from, lost != nullptr ? *lost : limit);

@@ -15,11 +15,11 @@ using ::testing::HasSubstr;
 constexpr Party kAsker{Party::Way::kLocal, PeerId{1}};
 
 Overview three_nodes() {
-    Overview view{{.state = "running", .generation = 2, .min_nodes = 2, .max_nodes = 4},
+    Overview view{{.state = wire::JobState::kRunning, .generation = 2, .min_nodes = 2, .max_nodes = 4},
                   {PeerId{0}, PeerId{5}, PeerId{6}}};
     for (const char* name : {"head.cluster", "twin", "twin"}) {
         const auto place = static_cast<int>(view.status.nodes.size());
-        view.status.nodes.push_back({name, "", "running", false, place == 0, place});
+        view.status.nodes.push_back({name, "", wire::NodeState::kRunning, false, place == 0, place});
     }
     return view;
 }
@@ -89,7 +89,7 @@ TEST(Chronicle, KnowsOfARestartThatItWasNotToldOf) {
     wire::JobStatus status;
     chronicle.describe(status, 10, 500);
     EXPECT_EQ(status.rounds.at(0).ended_ms, 2500);
-    EXPECT_EQ(status.history.at(1).event, "restart");
+    EXPECT_EQ(status.history.at(1).event, wire::EventKind::kRestart);
     EXPECT_EQ(status.history.at(1).text, "lost the coordinator: reset");
 }
 
@@ -104,20 +104,20 @@ TEST(Chronicle, KnowsThatACoordinatorWhichHandedOverHasLeftUnlessItWasLost) {
     welcome_by("drained");
     chronicle.on_handover();
     welcome_by("unfit");
-    chronicle.note({"node_lost", "", "unfit"}, {});
+    chronicle.note({wire::EventKind::kNodeLost, "", "unfit"}, {});
     chronicle.on_handover();
     welcome_by("last");
     wire::JobStatus status;
     chronicle.describe(status, 10, 0);
     ASSERT_EQ(status.nodes.size(), 2U);
-    EXPECT_EQ(status.nodes[0].name + " " + status.nodes[0].state, "unfit lost");
-    EXPECT_EQ(status.nodes[1].name + " " + status.nodes[1].state, "drained left");
+    EXPECT_EQ(status.nodes[0].name + " " + std::string(name_of(status.nodes[0].state)), "unfit lost");
+    EXPECT_EQ(status.nodes[1].name + " " + std::string(name_of(status.nodes[1].state)), "drained left");
 }
 
 TEST(Chronicle, KeepsTheLatestOnly) {
     Chronicle chronicle;
     for (std::size_t i = 0; i <= Chronicle::kKept; ++i) {
-        chronicle.note({"steered", std::to_string(i)}, {});
+        chronicle.note({wire::EventKind::kSteered, std::to_string(i)}, {});
     }
     EXPECT_EQ(chronicle.take_news().front().text, "1");
     EXPECT_TRUE(chronicle.take_news().empty());
@@ -141,6 +141,21 @@ TEST(LiveWord, OfALargeJobCrossesInPieces) {
     EXPECT_THAT(wire::status_json(read->status), HasSubstr("\"silent_for_s\":1.050,"));
     EXPECT_FALSE(reader.take({"2,1,1,,0,,,,"})) << "another version";
     EXPECT_TRUE(reader.take({"1,1,1,,0,,,,"}));
+}
+
+TEST(LiveWord, CarriesKindsByTheirReleasedNames) {
+    wire::LiveWord word{Kind::kAnswer};
+    word.status.state = wire::JobState::kNoCoordinator;
+    word.status.history = {{.event = wire::EventKind::kRestart, .cause = wire::DeathKind::kOutOfMemory},
+                           {.event = wire::EventKind::kNodeLeft}};
+    std::string text = wire::pieces_of(word).front().piece;
+    const std::string json = wire::status_json((*wire::LiveReader().take({text}))->status);
+    for (const char* part : {R"("state":"no_coordinator")", R"("event":"restart")", R"("cause":"out_of_memory")",
+                             R"("event":"node_left")", R"("cause":"")"}) {
+        EXPECT_THAT(json, HasSubstr(part));
+    }
+    text.replace(text.find("node_left"), 4, "rack");  // an event of a later release
+    EXPECT_EQ((*wire::LiveReader().take({text}))->status.history.at(1).event, wire::EventKind::kUnknown);
 }
 
 TEST(LiveWord, NamesItsUserAlsoIfItIsOfTheFirstRelease) {

@@ -15,7 +15,7 @@ using testing::Not;
 wire::JobStatus job_of(int nodes, int workers) {
     wire::JobStatus job{.job_id = "j",
                         .program = "train.py",
-                        .state = "running",
+                        .state = wire::JobState::kRunning,
                         .generation = 2,
                         .world_size = nodes * workers,
                         .restart_count = 1,
@@ -23,13 +23,16 @@ wire::JobStatus job_of(int nodes, int workers) {
                         .time_ms = 185'000};
     for (int n = 0; n < nodes; ++n) {
         job.nodes.push_back({.name = filled("h{}", {n}),
-                             .state = "running",
+                             .state = wire::NodeState::kRunning,
                              .group_rank = n,
                              .base_rank = n * workers,
                              .workers = workers});
         for (int w = 0; w < workers; ++w) {
-            job.nodes.back().ranks.push_back(
-                {.rank = n * workers + w, .pid = 100 + w, .state = "running", .silent_for = 2050ms, .step = 7 + w});
+            job.nodes.back().ranks.push_back({.rank = n * workers + w,
+                                              .pid = 100 + w,
+                                              .state = wire::RankState::kRunning,
+                                              .silent_for = 2050ms,
+                                              .step = 7 + w});
         }
     }
     return job;
@@ -56,8 +59,8 @@ h1    2-3        no answer
 
 TEST(StatusTable, AThousandNodesFitTheWindowAndTroubleStaysVisible) {
     wire::JobStatus job = job_of(1000, 8);
-    job.nodes[777].ranks[1].state = "failed";
-    job.history.assign(20, {.event = "restart", .text = std::string(300, 'x')});
+    job.nodes[777].ranks[1].state = wire::RankState::kFailed;
+    job.history.assign(20, {.event = wire::EventKind::kRestart, .text = std::string(300, 'x')});
     for (const std::size_t width : {1U, 20U, 80U}) {
         const std::string table = status_table(job, {.width = width, .height = 24});
         EXPECT_EQ(split(table, '\n').size(), 24U);
@@ -70,20 +73,27 @@ TEST(StatusTable, AThousandNodesFitTheWindowAndTroubleStaysVisible) {
 
 TEST(StatusTable, CausesAreWrappedAndANodeThatIsCutOffSpeaksForItself) {
     wire::JobStatus job = job_of(1, 1);
-    job.state = "no_coordinator";
-    job.history.push_back({.event = "restart", .text = "the loss is NaN"});
+    job.state = wire::JobState::kNoCoordinator;
+    job.history.push_back({.event = wire::EventKind::kRestart, .text = "the loss is NaN"});
     const std::string table = status_table(job, {.width = 40});
     EXPECT_THAT(table, HasSubstr("the loss\n" + std::string(30, ' ') + "is NaN\n"));
     EXPECT_THAT(table, HasSubstr("only this node is known"));
+}
+
+TEST(StatusTable, ColumnsStayApartAfterATakeover) {
+    wire::JobStatus job = job_of(1, 1);
+    job.history.push_back({.event = wire::EventKind::kSteered, .text = "x", .generation = 1'000'010});
+    EXPECT_THAT(status_table(job), HasSubstr("1000010 steered"));
 }
 
 TEST(StatusTable, UsersTextStaysText) {
     const std::string odd = "\x1b[2J\r\nnext\x9b{}";
     wire::JobStatus job = job_of(1, 1);
     wire::NodeStatus& node = job.nodes[0];
-    job.job_id = job.program = job.state = job.waiting = node.name = node.address = node.logs = odd;
+    job.job_id = job.program = job.waiting = node.name = node.address = node.logs = odd;
+    job.state = wire::JobState::kGathering;
     node.ranks[0].section = node.ranks[0].stack = odd;
-    job.history.push_back({.event = odd, .text = odd});
+    job.history.push_back({.event = wire::EventKind::kSteered, .text = odd});
     for (const std::string& shown : {status_table(job), status_line(job), metrics_text(job)}) {
         EXPECT_EQ(shown.find_first_of("\x1b\r\x9b"), std::string::npos);
         EXPECT_THAT(shown, Not(HasSubstr("\nnext")));
@@ -93,7 +103,7 @@ TEST(StatusTable, UsersTextStaysText) {
 
 TEST(Metrics, ANodeThatCameBackIsOneSeries) {
     wire::JobStatus job = job_of(1, 1);
-    job.nodes.push_back({.name = "h0", .state = "lost", .answered = false});
+    job.nodes.push_back({.name = "h0", .state = wire::NodeState::kLost, .answered = false});
     const std::string text = metrics_text(job);
     EXPECT_THAT(text, HasSubstr("gauge\nddlaunch_node_up{node=\"h0\"} 1\n#"));
     EXPECT_THAT(text, HasSubstr("ddlaunch_rank_silent_seconds{node=\"h0\",rank=\"0\"} 2.050\n"));

@@ -1,0 +1,110 @@
+// The states of a job, its nodes, ranks and rounds, and the kinds of its events.
+//
+// Their names are released: status, events, result files and metrics show them, and agents send them to each other.
+// kUnknown stands for none, and for a name of a later release.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "wire/death.hpp"
+
+namespace ddl::wire {
+
+// kStopped: suspended by a signal. kEnded: as it was told to.
+enum class RankState : std::uint8_t { kUnknown, kRunning, kStopped, kFinished, kFailed, kEnded };
+inline constexpr auto kRankStateNames =
+    std::to_array<std::string_view>({"", "running", "stopped", "finished", "failed", "ended"});
+constexpr std::span<const std::string_view> names_in_status(RankState /*tag*/) {
+    return kRankStateNames;
+}
+
+enum class NodeState : std::uint8_t {
+    kUnknown,
+    kRunning,
+    kFinished,
+    kStopping,
+    kWaiting,
+    kSpare,
+    kLeaving,
+    kLost,
+    kLeft
+};
+inline constexpr auto kNodeStateNames = std::to_array<std::string_view>(
+    {"", "running", "finished", "stopping", "waiting", "spare", "leaving", "lost", "left"});
+constexpr std::span<const std::string_view> names_in_status(NodeState /*tag*/) {
+    return kNodeStateNames;
+}
+
+// kNoCoordinator: only the node that was asked is known.
+enum class JobState : std::uint8_t { kUnknown, kGathering, kRunning, kStopping, kOver, kNoCoordinator };
+inline constexpr auto kJobStateNames =
+    std::to_array<std::string_view>({"", "gathering", "running", "stopping", "over", "no_coordinator"});
+constexpr std::span<const std::string_view> names_in_status(JobState /*tag*/) {
+    return kJobStateNames;
+}
+
+// kChanged: its membership.
+enum class RoundOutcome : std::uint8_t { kUnknown, kRunning, kFailed, kChanged, kFinished, kStopped };
+inline constexpr auto kRoundOutcomeNames =
+    std::to_array<std::string_view>({"", "running", "failed", "changed", "finished", "stopped"});
+constexpr std::span<const std::string_view> names_in_status(RoundOutcome /*tag*/) {
+    return kRoundOutcomeNames;
+}
+
+// Those up to kSteered are in a job's history; the others only in --events.
+enum class EventKind : std::uint8_t {
+    kUnknown,
+    kNodeJoined,
+    kNodeLeft,
+    kNodeLost,
+    kNodeSilent,
+    kNodeBack,
+    kWaiting,
+    kRoundStopping,
+    kHang,
+    kRestart,
+    kSteered,
+    kRound,
+    kWorkerExec,
+    kWorkerKept,
+    kWorkerReaped,
+    kJobOver,
+    kSaid
+};
+inline constexpr auto kEventKindNames = std::to_array<std::string_view>(
+    {"", "node_joined", "node_left", "node_lost", "node_silent", "node_back", "waiting", "round_stopping", "hang",
+     "restart", "steered", "round", "worker_exec", "worker_kept", "worker_reaped", "job_over", "said"});
+constexpr std::span<const std::string_view> names_in_status(EventKind /*tag*/) {
+    return kEventKindNames;
+}
+
+inline constexpr auto kCauseNames =
+    std::to_array<std::string_view>({"exited", "signalled", "start_failed", "node_lost", "out_of_memory", "hung"});
+constexpr std::span<const std::string_view> names_in_status(DeathKind /*tag*/) {
+    return kCauseNames;
+}
+
+template <class Kind>
+[[nodiscard]] constexpr std::string_view name_of(Kind kind) {
+    return names_in_status(kind)[static_cast<std::size_t>(kind)];
+}
+
+template <class Kind>
+[[nodiscard]] constexpr std::optional<Kind> kind_named(std::string_view name) {
+    const std::span<const std::string_view> names = names_in_status(Kind{});
+    const auto found = std::find(names.begin(), names.end(), name);
+    return found == names.end() ? std::nullopt : std::optional(static_cast<Kind>(found - names.begin()));
+}
+
+// A failure that the job has had.
+[[nodiscard]] constexpr bool is_failure(EventKind kind) {
+    return kind == EventKind::kNodeLost || kind == EventKind::kHang || kind == EventKind::kRestart;
+}
+
+}  // namespace ddl::wire
