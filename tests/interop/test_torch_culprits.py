@@ -23,6 +23,7 @@ KINDS = [
     Kind("too_early", 1, ranks=2),
     Kind("never_comes", 1, "hung"),
     Kind("in_a_lock", 134, "hung", flags=(f"--hang-timeout={2 * TIME_SCALE:g}",), ranks=2),
+    Kind("under_ddp", 134, "hung", flags=(f"--hang-timeout={2 * TIME_SCALE:g}",), ranks=2),
     Kind("before_the_group", 1, ANY_END, ranks=2),
 ]
 

@@ -76,12 +76,34 @@ GivenUp who_gave_up(const std::vector<wire::Death>& deaths) {
     return given_up;
 }
 
+// PyTorch's functions that wait for other ranks without a Python frame of a collective. They also call the user's
+// code, which may be what is stuck, so they count only as the innermost frame.
+bool waits_inside_pytorch(std::string_view what) {
+    constexpr std::array<std::string_view, 13> kWaiting = {
+        "_engine_run_backward (graph.py:",  // DDP's and FSDP's gradients
+        "backward (__init__.py:",           // the same before PyTorch 2.3
+        "_pre_forward (distributed.py:",    // DDP agrees on its buckets
+        "_distributed_broadcast_coalesced (distributed.py:",
+        "_verify_param_shape_across_processes (utils.py:",
+        "_sync_params_and_buffers (utils.py:",
+        "foreach_all_gather_copy_out (_fsdp_collectives.py:",
+        "wait_tensor (_functional_collectives.py:",
+        "_wait_batch_p2p (schedules.py:",  // a pipeline's stage
+        "synchronize (__init__.py:",       // a device, whose kernels wait
+        "synchronize (streams.py:",
+        "_wait_for_computation_stream (_runtime_utils.py:",
+        "wait_for_unshard (_fsdp_param_group.py:"};
+    const std::string innermost = without_source(std::string(what));
+    return std::any_of(kWaiting.begin(), kWaiting.end(),
+                       [&innermost](std::string_view frame) { return innermost.starts_with(frame); });
+}
+
 // Where others have given up, or in a call that is known to end only when all ranks have come.
 bool waits_for_others(std::string_view what, const std::set<std::string>& places) {
     const bool is_with_others = std::any_of(places.begin(), places.end(), [what](const std::string& place) {
         return !place.empty() && what.find(place) != std::string_view::npos;
     });
-    if (is_with_others) {
+    if (is_with_others || waits_inside_pytorch(what)) {
         return true;
     }
     constexpr std::array<std::string_view, 6> kCollectives = {

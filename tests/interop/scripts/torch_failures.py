@@ -96,6 +96,17 @@ def never_comes():
 in_a_lock = never_comes
 
 
+def train_until_stuck():
+    """Rank 1 sticks in its loader. The other waits inside the wrapper, where no Python frame names a collective."""
+    model = torch.nn.parallel.DistributedDataParallel(torch.nn.Linear(4, 1))
+    for step in range(9):
+        if step == 3:
+            fall_silent()
+            if RANK == 1:
+                never_comes()
+        model(torch.ones(2, 4)).sum().backward()
+
+
 def before_the_group():
     """The others wait for it in init_process_group()."""
     raise FileNotFoundError("/data/train")
@@ -114,13 +125,15 @@ def wait_for_all_imports():
 
 
 def main(_round=None):
-    if KIND != "in_a_lock":
+    if KIND not in ("in_a_lock", "under_ddp"):
         fall_silent()
     if KIND in PATIENCE:
         wait_for_all_imports()
     if KIND == "before_the_group" and RANK == 1:
         before_the_group()
     dist.init_process_group("gloo", timeout=datetime.timedelta(seconds=PATIENCE.get(KIND, 60) * TIME_SCALE))
+    if KIND == "under_ddp":
+        train_until_stuck()
     for _ in range(3):
         all_reduce()
     fall_silent()
