@@ -28,6 +28,14 @@ class Pods:
         self.hosts[host].run(["hostname", name]).expect(0)
         return self.hosts[host].run([self.ddlaunch, *flags, *WORKER], env={**POD, "POD": str(host)})
 
+    def start_all(self, *flags):
+        """A pod on every host; returns their agents once they form one world."""
+        hosts = range(self.hosts.count)
+        self.point([0])
+        agents = [self.start(host, f"train-{host}", *flags) for host in hosts]
+        self.wait_for_world(*hosts)
+        return agents
+
     def places(self, host):
         file = self.folder / f"was.{host}"
         return file.read_text().split() if file.exists() else []
@@ -169,9 +177,7 @@ def test_a_replacement_joins_a_head_that_shares_its_network(cluster, ddlaunch, t
 
 def test_a_stop_on_purpose_is_told_from_an_eviction(pods):
     job = pods(3)
-    job.point([0])
-    agents = [job.start(index, f"train-{index}", "--nnodes=3", *DYNAMIC) for index in range(3)]
-    job.wait_for_world(0, 1, 2)
+    agents = job.start_all("--nnodes=3", *DYNAMIC)
     job.hosts[1].run([job.ddlaunch, "stop", "train-0.train:29400"]).expect(0, 30)
     for agent in agents:
         agent.expect(69)
@@ -179,9 +185,7 @@ def test_a_stop_on_purpose_is_told_from_an_eviction(pods):
 
 def test_all_pods_of_a_deleted_job_end_at_once(pods):
     job = pods(3)
-    job.point([0])
-    agents = [job.start(index, f"train-{index}", "--nnodes=3", *DYNAMIC) for index in range(3)]
-    job.wait_for_world(0, 1, 2)
+    agents = job.start_all("--nnodes=3", *DYNAMIC)
     began = time.monotonic()
     for agent in agents:
         agent.signal(signal.SIGTERM)
