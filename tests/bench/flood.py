@@ -11,9 +11,10 @@ CONNECTIONS, SECONDS, STORE_PORT = 5000, 5, 31000
 PAIRS = 1 if QUICK else 8
 METHOD = f"""A DDP job with Gloo has one worker on each of two hosts, which keep both cores busy. In {PAIRS} periods of
 {SECONDS} s, a third host opens {CONNECTIONS:,} idle, slow and garbage connections to the rendezvous port and the
-worker store. Each period is compared with the quiet ones before and after it. The third host has no core of its
-own, so its program runs at the lowest priority. To show what that host costs by itself, each flood is also aimed at
-ports of a fourth host, where only the kernel answers."""
+worker store. Each period is compared with the quiet ones before and after it."""
+CONTROL = ("The third host has no core of its own, so its program runs at the lowest priority. Each flood is also "
+           "aimed at a fourth host, where only the kernel answers. Those rows show what the third host costs by "
+           "itself.")
 
 LISTENER = f"""
 import signal, socket
@@ -92,7 +93,7 @@ def main():
         flooded, control = zip(*slowdowns(variables), strict=True)
         rows += [median(f"Step time, flooded / quiet, {name}", list(flooded), "times", at_most=1.05),
                  median(f"Step time, fourth host flooded / quiet, {name}", list(control), "times")]
-    finish("A flood of connections", METHOD, rows)
+    finish("A flood of connections", METHOD, rows, notes=[CONTROL])
 
 
 if __name__ == "__main__":
