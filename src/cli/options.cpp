@@ -243,6 +243,7 @@ Result<Command> parse_ray(const std::vector<std::string>& words, const std::vect
 
 Result<Command> parse_ask_job(const std::vector<std::string>& words) {
     plan::AskJob wish;
+    std::string sample;
     const auto not_empty = [](const std::string& text) {  // else an unset "$JOB" would stop whichever runs here
         return std::string(text.empty() ? "is empty" : "");
     };
@@ -253,6 +254,7 @@ Result<Command> parse_ask_job(const std::vector<std::string>& words) {
         app.add_flag("--watch", wish.watch, "again every 2 s, until the job ends");
         app.add_flag("--json", wish.json, "one line of JSON for each job");
         app.add_flag("--stacks", wish.stacks, "also what each rank is doing");
+        app.add_flag("--sample{3}", sample, "Sample stacks and name the rank that the others wait for");
     } else if (verb == "drain") {
         app.description("Takes a node out of a running job, which goes on without it.");
         app.add_option("NODE", wish.node, "its name, address or group rank")->required()->check(not_empty);
@@ -268,6 +270,13 @@ Result<Command> parse_ask_job(const std::vector<std::string>& words) {
         ->type_name("FILE");
     if (std::optional<Result<Command>> other = read_by(app, {words.begin() + 1, words.end()}, verb)) {
         return std::move(*other);
+    }
+    if (!sample.empty()) {
+        const Result<Duration> duration = plan::parse_duration(sample, 0.1, 30);
+        if (!duration) {
+            return fail("status: --sample: " + duration.error().message);
+        }
+        wish.sample = *duration;
     }
     return wish;
 }

@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "base/time.hpp"
 #include "plan/config/config_file.hpp"
 
 namespace ddl::plan {
@@ -67,6 +68,7 @@ struct AskJob {
     bool watch = false;
     bool json = false;
     bool stacks = false;
+    std::optional<Duration> sample = std::nullopt;  // for how long to sample the ranks' stacks
 };
 
 // One of the workers that `ddlaunch test` or --test-first starts.

@@ -85,6 +85,20 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
      "pause before the second restart in a row, then doubled, up to 60 s [0]"},
     {Flag::kCrashLoopWindow, "crash-loop-window", '\0', "SECONDS", kEnd, kUsed, kOurs,
      "the same failure twice this soon after a start ends the job [5; 0: never]"},
+    {Flag::kNodeFailureLimit, "node-failure-limit", '\0', "N", kEnd, kUsed, kOurs,
+     "Replace a node with a spare after it causes N failures in a row [3; 0: off]"},
+    {Flag::kShrinkOnSickNode, "shrink-on-sick-node", '\0', "", kEnd, kUsed, kOurs,
+     "At --node-failure-limit, remove the node even without a spare, if enough remain"},
+    {Flag::kSameErrorLimit, "same-error-limit", '\0', "N", kEnd, kUsed, kOurs,
+     "End the job after the same error N times in a row without progress [0: off]"},
+    {Flag::kNodeCheck, "node-check", '\0', "COMMAND", kEnd, kUsed, kOurs,
+     "Shell command to check this node before each round; on failure the node leaves"},
+    {Flag::kOnNodeExcluded, "on-node-excluded", '\0', "COMMAND", kEnd, kUsed, kOurs,
+     "Shell command to run on a node when it is excluded from the job as sick"},
+    {Flag::kOnJobEnd, "on-job-end", '\0', "COMMAND", kEnd, kUsed, kOurs,
+     "Shell command to run on each node when the job ends"},
+    {Flag::kHookTimeout, "hook-timeout", '\0', "DURATION", kEnd, kUsed, kOurs,
+     "Time limit for --node-check, --on-node-excluded and --on-job-end [60]"},
     {Flag::kEndNotice, "end-notice", '\0', "SPAN", kEnd, kUsed, kOurs,
      "before a Slurm job's time ends, ask workers for a checkpoint [2m; 0: don't]"},
     {Flag::kRestartGrace, "restart-grace", '\0', "SECONDS", kEnd, kUsed, kOurs,
@@ -238,10 +252,13 @@ constexpr std::array kOtherNames = {
 };
 
 // A shortened name that means another flag has meant it before these came.
-constexpr std::array kInFullOnly = {Flag::kTestFirst,  Flag::kTestFailOn,   Flag::kMetricsPort, Flag::kStatusPage,
-                                    Flag::kNoLiveLine, Flag::kVerbose,      Flag::kLogLevel,    Flag::kDebugLog,
-                                    Flag::kKeepLogs,   Flag::kGatherEvents, Flag::kPreload,     Flag::kMpi,
-                                    Flag::kAllowUsers, Flag::kStoreTls};
+constexpr std::array kInFullOnly = {Flag::kTestFirst,        Flag::kTestFailOn,     Flag::kMetricsPort,
+                                    Flag::kStatusPage,       Flag::kNoLiveLine,     Flag::kVerbose,
+                                    Flag::kLogLevel,         Flag::kDebugLog,       Flag::kKeepLogs,
+                                    Flag::kGatherEvents,     Flag::kPreload,        Flag::kMpi,
+                                    Flag::kAllowUsers,       Flag::kStoreTls,       Flag::kNodeFailureLimit,
+                                    Flag::kShrinkOnSickNode, Flag::kSameErrorLimit, Flag::kNodeCheck,
+                                    Flag::kOnNodeExcluded,   Flag::kOnJobEnd,       Flag::kHookTimeout};
 
 constexpr bool in_order() {
     for (std::size_t i = 0; i < kFlagCount; ++i) {

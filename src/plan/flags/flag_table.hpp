@@ -1,7 +1,7 @@
 // Every flag of the launcher, once: names, kind, what it does here, and whether it counts.
 //
 // The single source for parsing (cli), PET_*/DDL_* names, nearest-name hints, --help, the classes "used", "harmless
-// here" and "refused", and docs/COMPATIBILITY.md. A new flag is one line in the table, its use in plan/, and a test.
+// here" and "refused", and docs/reference/cli.md. A new flag is one line in the table, its use in plan/, and a test.
 // Constant data; it never looks at what was typed.
 #pragma once
 
@@ -56,6 +56,13 @@ enum class Flag : std::uint8_t {
     kFreeNodeLoss,
     kRestartBackoff,
     kCrashLoopWindow,
+    kNodeFailureLimit,
+    kShrinkOnSickNode,
+    kSameErrorLimit,
+    kNodeCheck,
+    kOnNodeExcluded,
+    kOnJobEnd,
+    kHookTimeout,
     kEndNotice,
     kRestartGrace,
     kShutdownTimeout,

@@ -15,8 +15,8 @@ namespace {
 
 // Names of files, of people's choice and the like, by what the help calls them. Anything may stand within one.
 bool is_free_text(const FlagInfo& entry) {
-    constexpr std::array<std::string_view, 8> kFree = {"FILE", "DIR",      "PATH",       "TEXT",
-                                                       "NAME", "TEXT,...", "NAME=VALUE", "ID"};
+    constexpr std::array<std::string_view, 9> kFree = {"COMMAND", "FILE",     "DIR",        "PATH", "TEXT",
+                                                       "NAME",    "TEXT,...", "NAME=VALUE", "ID"};
     return std::find(kFree.begin(), kFree.end(), entry.value) != kFree.end();
 }
 
