@@ -34,7 +34,8 @@ LAYERS = {
     "os": Layer({"base"}, posix=True, libraries={"sanitizer@process.cpp"}),
     "net": Layer({"base", "wire", "core"}, {"os/fd.hpp", "os/clock.hpp", "os/module.hpp"}, posix=True,
                 libraries={"asio"}),
-    "run": Layer({"base", "wire", "plan", "core", "os", "net", "ddlaunch"}, {"worker/store_service.hpp"}, posix=True,
+    "run": Layer({"base", "wire", "plan", "core", "os", "net", "ddlaunch"},
+                {"worker/quiet_thread.hpp", "worker/store_service.hpp"}, posix=True,
                 libraries={"nlohmann@event_log.cpp", "nlohmann@report*.cpp", "nlohmann@error_file.cpp", "spdlog@*1"}),
     "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
     # Of net the store's server alone, which rank 0 serves where no launcher does.
