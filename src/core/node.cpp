@@ -298,7 +298,7 @@ void Node::work() {
             if (const RoundInProgress round = coordinator_->round_in_progress(); round != round_before) {
                 to_election(round);
             }
-            for (const wire::Happening& news : coordinator_->news()) {
+            for (const wire::JobEvent& news : coordinator_->news()) {
                 chronicle_.note(news, now_);
             }
             perform_all(std::move(effects));

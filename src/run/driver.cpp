@@ -526,7 +526,7 @@ void Driver::perform(const core::SweepFamilies& effect) {
 void Driver::perform(const core::Say& effect) {
     pump_.end_line();
     console_.say(effect.severity, effect.text);
-    parts_.events.write("said", {}, {{"text", effect.text}}, effect.severity);
+    parts_.events.write({.event = wire::EventKind::kSaid, .text = effect.text}, effect.severity);
 }
 
 int Driver::reported_exit_code(const wire::JobOver& over) const {
@@ -544,8 +544,11 @@ void Driver::perform(const core::Report& effect) {
         over.why = steered_away_;
     }
     pump_.close_round();
-    parts_.events.write("job_over", {{"exit_code", over.exit_code}, {"restart_count", over.restart_count}},
-                        {{"why", over.why}}, over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
+    parts_.events.write({.event = wire::EventKind::kJobOver,
+                         .exit_code = over.exit_code,
+                         .restart_count = over.restart_count,
+                         .why = over.why},
+                        over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
     reported_exit_code_ = reported_exit_code(over);
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";

@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <optional>
 #include <span>
+#include <string>
 #include <string_view>
 
 #include "wire/death.hpp"
@@ -69,6 +70,7 @@ enum class EventKind : std::uint8_t {
     kRoundStopping,
     kHang,
     kRestart,
+    kNodeExcluded,
     kSteered,
     kRound,
     kWorkerExec,
@@ -77,9 +79,10 @@ enum class EventKind : std::uint8_t {
     kJobOver,
     kSaid
 };
-inline constexpr auto kEventKindNames = std::to_array<std::string_view>(
-    {"", "node_joined", "node_left", "node_lost", "node_silent", "node_back", "waiting", "round_stopping", "hang",
-     "restart", "steered", "round", "worker_exec", "worker_kept", "worker_reaped", "job_over", "said"});
+inline constexpr auto kEventKindNames =
+    std::to_array<std::string_view>({"", "node_joined", "node_left", "node_lost", "node_silent", "node_back", "waiting",
+                                     "round_stopping", "hang", "restart", "node_excluded", "steered", "round",
+                                     "worker_exec", "worker_kept", "worker_reaped", "job_over", "said"});
 constexpr std::span<const std::string_view> names_in_status(EventKind /*tag*/) {
     return kEventKindNames;
 }
@@ -100,6 +103,21 @@ template <class Kind>
     const std::span<const std::string_view> names = names_in_status(Kind{});
     const auto found = std::find(names.begin(), names.end(), name);
     return found == names.end() ? std::nullopt : std::optional(static_cast<Kind>(found - names.begin()));
+}
+
+// Archives see a kind as its name, whether they write or read.
+template <class Archive, class Kind>
+void by_name(Archive& archive, const char* key, std::optional<Kind>& kind) {
+    std::string name(kind ? name_of(*kind) : "");
+    archive(key, name);
+    kind = kind_named<Kind>(name);
+}
+
+template <class Archive, class Kind>
+void by_name(Archive& archive, const char* key, Kind& kind) {
+    std::optional<Kind> known = kind;
+    by_name(archive, key, known);
+    kind = known.value_or(Kind::kUnknown);
 }
 
 // A failure that the job has had.

@@ -19,6 +19,10 @@ struct StatusJson {
         put(value);
     }
     template <class T>
+    void since(const char* name, T& value) {
+        (*this)(name, value);
+    }
+    template <class T>
     void put(T& value) {
         if constexpr (std::is_integral_v<T>) {
             out += std::to_string(value);
@@ -71,13 +75,39 @@ struct StatusJson {
     }
 };
 
+struct EventJson {
+    StatusJson json{"{"};
+
+    template <class T>
+    void operator()(const char* name, T& value) {
+        if (value != T{}) {
+            json(name, value);
+        }
+    }
+};
+
+template <class T>
+std::string json_of_members(T value) {
+    StatusJson writer;
+    writer.put(value);
+    return writer.out;
+}
+
 }  // namespace
 
 std::string status_json(const JobStatus& status) {
-    JobStatus copy = status;
-    StatusJson writer;
-    writer.put(copy);
-    return writer.out;
+    return json_of_members(status);
+}
+
+std::string account_json(const JobAccount& account) {
+    return json_of_members(account);
+}
+
+std::string event_json(const JobEvent& event) {
+    JobEvent copy = event;
+    EventJson writer;
+    file_members(writer, copy);
+    return writer.json.out + '}';
 }
 
 }  // namespace ddl::wire

@@ -11,23 +11,10 @@
 #include <vector>
 
 #include "base/time.hpp"
-#include "wire/job_states.hpp"
+#include "wire/job_event.hpp"
+#include "wire/rank_status.hpp"
 
 namespace ddl::wire {
-
-struct RankStatus {
-    int rank = 0;
-    int local_rank = 0;
-    int pid = 0;
-    RankState state{};
-    std::optional<int> exit_code{};         // 128+n for a signal
-    std::optional<Duration> silent_for{};   // since its last output, or its start; unset: the agent does not see it
-    bool stdout_seen = true;                // false: its stdout bypasses the agent, so only stderr counts as output
-    std::string section{};                  // its open progress sections, "epoch/backward"
-    std::optional<Duration> section_for{};  // in the innermost one; without one, since its last heartbeat
-    std::optional<std::int64_t> step{};
-    std::string stack{};  // only if asked for: "(Python stack): inner < outer"
-};
 
 struct NodeStatus {
     std::string name{};
@@ -56,17 +43,7 @@ struct RoundStatus {
     std::optional<std::int64_t> ended_ms{};
     RoundOutcome outcome{};
     std::string why{};
-};
-
-struct Happening {
-    EventKind event{};
-    std::string text{};
-    std::string host{};  // that it is about; empty: none
-    std::optional<int> rank{};
-    std::optional<DeathKind> cause{};  // of a restart or a hang
-    std::optional<int> status{};       // exit code or signal, by cause
-    std::uint64_t generation = 0;
-    std::int64_t time_ms = 0;
+    int round = 0;  // counted 1, 2, 3
 };
 
 struct JobStatus {
@@ -85,9 +62,13 @@ struct JobStatus {
     std::optional<int> resized_to{};
     std::int64_t began_ms = 0;
     std::int64_t time_ms = 0;
-    std::vector<NodeStatus> nodes{};    // by group rank, then the others
-    std::vector<RoundStatus> rounds{};  // the oldest first; the last 200
-    std::vector<Happening> history{};   // likewise
+    std::vector<NodeStatus> nodes{};           // by group rank, then the others
+    std::vector<RoundStatus> rounds{};         // the oldest first; the last 200
+    std::vector<JobEvent> history{};           // likewise
+    std::optional<JobAccount> account{};       // unset: the job runs 0.1.0
+    std::optional<Duration> restart_window{};  // of --max-restarts=N/SPAN
+    int restarts_in_window = 0;
+    Diagnosis diagnosis{};
 };
 
 // How code in an agent's loop asks: run::Driver::status_source(). `done` is called once, from the loop and never from
@@ -96,5 +77,8 @@ using StatusSource = std::function<void(std::function<void(const JobStatus&)> do
 
 // One line of JSON whose keys are the members' names; durations are seconds, with "_s" behind the name.
 [[nodiscard]] std::string status_json(const JobStatus& status);
+[[nodiscard]] std::string account_json(const JobAccount& account);
+// As files have it: without its time and generation, and without the members that it does not have.
+[[nodiscard]] std::string event_json(const JobEvent& event);
 
 }  // namespace ddl::wire

@@ -1,41 +1,12 @@
 // The members of a job's status, named once for its JSON and for its way between processes.
 //
-// members(archive, value) calls archive(name, member) for each. Included by job_status.cpp and live_word.cpp.
+// members(archive, value) calls archive(name, member) for each, and archive.since(name, member) for one that 0.1.0
+// does not have. Included by the archives: job_status.cpp, live_word.cpp and run/views/event_line.cpp.
 #pragma once
 
 #include "wire/job_status.hpp"
 
 namespace ddl::wire {
-
-// Archives see a kind as its name, whether they write or read.
-template <class Archive, class Kind>
-void by_name(Archive& archive, const char* key, std::optional<Kind>& kind) {
-    std::string name(kind ? name_of(*kind) : "");
-    archive(key, name);
-    kind = kind_named<Kind>(name);
-}
-
-template <class Archive, class Kind>
-void by_name(Archive& archive, const char* key, Kind& kind) {
-    std::optional<Kind> known = kind;
-    by_name(archive, key, known);
-    kind = known.value_or(Kind::kUnknown);
-}
-
-template <class Archive>
-void members(Archive& archive, RankStatus& v) {
-    archive("rank", v.rank);
-    archive("local_rank", v.local_rank);
-    archive("pid", v.pid);
-    by_name(archive, "state", v.state);
-    archive("exit_code", v.exit_code);
-    archive("silent_for_s", v.silent_for);
-    archive("stdout_seen", v.stdout_seen);
-    archive("section", v.section);
-    archive("section_for_s", v.section_for);
-    archive("step", v.step);
-    archive("stack", v.stack);
-}
 
 template <class Archive>
 void members(Archive& archive, NodeStatus& v) {
@@ -62,18 +33,74 @@ void members(Archive& archive, RoundStatus& v) {
     archive("ended_ms", v.ended_ms);
     by_name(archive, "outcome", v.outcome);
     archive("why", v.why);
+    archive.since("round", v.round);
 }
 
 template <class Archive>
-void members(Archive& archive, Happening& v) {
+void members(Archive& archive, NodeFailures& v) {
+    archive("name", v.name);
+    archive("failures", v.failures);
+    archive("in_a_row", v.in_a_row);
+    archive("excluded", v.excluded);
+}
+
+template <class Archive>
+void members(Archive& archive, JobAccount& v) {
+    archive("rounds", v.rounds);
+    archive("failures", v.failures);
+    archive("total_s", v.total);
+    archive("training_s", v.training);
+    archive("detecting_s", v.detecting);
+    archive("stopping_s", v.stopping);
+    archive("waiting_s", v.waiting);
+    archive("starting_s", v.starting);
+    archive("repeating_s", v.repeating);
+    archive("repeated_steps", v.repeated_steps);
+    archive("nodes", v.nodes);
+    archive("same_error_rounds", v.same_error_rounds);
+    archive("program_fault_rank", v.program_fault_rank);
+}
+
+template <class Archive>
+void common_members(Archive& archive, JobEvent& v) {
     by_name(archive, "event", v.event);
     archive("text", v.text);
     archive("host", v.host);
     archive("rank", v.rank);
     by_name(archive, "cause", v.cause);
     archive("status", v.status);
+}
+
+// In a status.
+template <class Archive>
+void members(Archive& archive, JobEvent& v) {
+    common_members(archive, v);
     archive("generation", v.generation);
     archive("time_ms", v.time_ms);
+    archive.since("round", v.round);
+}
+
+// In --events and in the result file.
+template <class Archive>
+void file_members(Archive& archive, JobEvent& v) {
+    archive("local_rank", v.local_rank);
+    common_members(archive, v);
+    archive("pid", v.pid);
+    archive("preloaded", v.preloaded);
+    archive("signalled", v.signalled);
+    archive("stopped", v.stopped);
+    archive("exit_code", v.exit_code);
+    archive("restart_count", v.restart_count);
+    archive("group_rank", v.group_rank);
+    archive("world_size", v.world_size);
+    archive("base_rank", v.base_rank);
+    archive("workers", v.workers);
+    archive("nodes", v.nodes);
+    archive("store", v.store);
+    archive("logs", v.logs);
+    archive("why", v.why);
+    archive("round", v.round);
+    archive("account", v.account);
 }
 
 template <class Archive>
@@ -96,6 +123,10 @@ void members(Archive& archive, JobStatus& v) {
     archive("nodes", v.nodes);
     archive("rounds", v.rounds);
     archive("history", v.history);
+    archive.since("account", v.account);
+    archive.since("restart_window_s", v.restart_window);
+    archive.since("restarts_in_window", v.restarts_in_window);
+    archive.since("diagnosis", v.diagnosis);
 }
 
 }  // namespace ddl::wire

@@ -14,6 +14,8 @@ namespace {
 constexpr int kLiveVersion = 1;
 constexpr std::size_t kPieceBytes = kMaxMessageBytes / 2;
 constexpr std::size_t kMostWordBytes = 16U << 20U;
+// Members that 0.1.0 does not have follow this mark, behind all that it reads. No escaped text contains it.
+constexpr std::string_view kNewerMembers = "%;";
 
 template <class Archive>
 void word_members(Archive& archive, LiveWord& v) {
@@ -45,7 +47,14 @@ User user_in(std::string_view by) {
 
 struct WordWriter {
     std::string out;
+    std::string newer{};
 
+    template <class T>
+    void since(const char* name, T& value) {
+        WordWriter writer;
+        writer(name, value);
+        newer += writer.out;
+    }
     template <class T>
     void operator()(const char* /*name*/, T& value) {
         if constexpr (std::is_integral_v<T>) {
@@ -91,8 +100,18 @@ struct WordWriter {
 
 struct WordReader {
     std::string_view rest;
+    std::optional<std::string_view> newer{};
     bool good = true;
 
+    template <class T>
+    void since(const char* name, T& value) {
+        if (newer) {
+            WordReader reader{*newer};
+            reader(name, value);
+            newer = reader.rest;
+            good = good && reader.good;
+        }
+    }
     template <class T>
     void operator()(const char* /*name*/, T& value) {
         if constexpr (std::is_integral_v<T>) {
@@ -148,6 +167,9 @@ std::vector<Aside> pieces_of(LiveWord word) {
     if (word.is_request() && word.user.is_known()) {
         user_members(writer, word.user);
     }
+    if (!writer.newer.empty()) {
+        writer.out.append(kNewerMembers).append(writer.newer);
+    }
     std::vector<Aside> pieces;
     for (std::size_t at = 0; at < writer.out.size(); at += kPieceBytes) {
         pieces.push_back({writer.out.substr(at, kPieceBytes), at + kPieceBytes < writer.out.size()});
@@ -161,7 +183,11 @@ Result<std::optional<LiveWord>> LiveReader::take(const Aside& aside) {
         return std::nullopt;
     }
     const std::string text = std::exchange(text_, {});
-    WordReader reader{text};
+    const std::size_t mark = text.find(kNewerMembers);
+    WordReader reader{std::string_view(text).substr(0, mark)};
+    if (mark != std::string::npos) {
+        reader.newer = std::string_view(text).substr(mark + kNewerMembers.size());
+    }
     const std::int64_t version = reader.number(reader.next());
     const std::int64_t kind = reader.number(reader.next());
     if (!aside.more && version == kLiveVersion && kind >= 0 &&

@@ -92,6 +92,7 @@ struct Hung {
     std::string what;      // "in section 'step' for 12.0 s, limit 10 s"
     Duration ago{};        // that the limit was missed
     bool stopped = false;  // by a signal or a debugger
+    Duration limit{};
 };
 struct WorkersHung {  // they have missed limits of their own; none has: this answers TakeTraces
     std::vector<Hung> workers;

@@ -28,7 +28,7 @@ std::vector<T> last_of(const std::deque<T>& all, std::size_t most) {
     return {all.end() - static_cast<std::ptrdiff_t>(std::min(all.size(), most)), all.end()};
 }
 
-wire::Happening happening_of(wire::EventKind event, const wire::Death& cause, const std::string& text) {
+wire::JobEvent happening_of(wire::EventKind event, const wire::Death& cause, const std::string& text) {
     using wire::DeathKind;
     const bool has_status = cause.kind != DeathKind::kNodeLost && cause.kind != DeathKind::kHung;
     return {event,      text,
@@ -102,7 +102,7 @@ void Chronicle::on_effect(const AgentEffect& effect, Instant now) {
 // One that a worker has excluded hands over, too, but stays lost.
 void Chronicle::note_coordinator_left(Instant now) {
     const std::uint64_t generation = rounds_.empty() ? 0 : rounds_.back().generation;
-    const bool lost = std::any_of(history_.begin(), history_.end(), [this, generation](const wire::Happening& one) {
+    const bool lost = std::any_of(history_.begin(), history_.end(), [this, generation](const wire::JobEvent& one) {
         return one.event == wire::EventKind::kNodeLost && one.host == coordinator_ && one.generation == generation;
     });
     if (!lost && !coordinator_.empty()) {
@@ -149,7 +149,7 @@ void Chronicle::note_cause(const wire::Death& cause, const std::string& text, In
     }
 }
 
-void Chronicle::note(wire::Happening happening, Instant now) {
+void Chronicle::note(wire::JobEvent happening, Instant now) {
     happening.text.resize(std::min(happening.text.size(), kMostTextBytes));
     happening.generation = rounds_.empty() ? 0 : rounds_.back().generation;
     happening.time_ms = ms_of(now);
@@ -161,7 +161,7 @@ void Chronicle::note(wire::Happening happening, Instant now) {
     ++news_;
 }
 
-std::vector<wire::Happening> Chronicle::take_news() {
+std::vector<wire::JobEvent> Chronicle::take_news() {
     return last_of(history_, std::exchange(news_, 0));
 }
 

@@ -25,9 +25,9 @@ public:
     void on_handover() {
         handed_over_ = true;
     }
-    void note(wire::Happening happening, Instant now);
+    void note(wire::JobEvent happening, Instant now);
 
-    [[nodiscard]] std::vector<wire::Happening> take_news();  // what was noted since the last call
+    [[nodiscard]] std::vector<wire::JobEvent> take_news();  // what was noted since the last call
 
     // Sets the job's id, the last `most` rounds and happenings, and adds the nodes that are gone. `zero_ms`: the time
     // of day of Instant{}.
@@ -56,7 +56,7 @@ private:
     bool restart_told_ = false;  // since the last round began
     std::vector<wire::RankStatus> ranks_;
     std::deque<wire::RoundStatus> rounds_;  // times count from Instant{}
-    std::deque<wire::Happening> history_;   // likewise
+    std::deque<wire::JobEvent> history_;    // likewise
     std::size_t news_ = 0;
 };
 

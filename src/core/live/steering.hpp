@@ -17,7 +17,7 @@ namespace ddl::core {
 class Steering {
 public:
     struct Decision {
-        wire::Happening what;
+        wire::JobEvent what;
         Letters orders;
     };
 

@@ -42,7 +42,7 @@ DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name,
 DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------
-DDL_FIELDS(Hung, local_rank, what, ago, stopped)
+DDL_FIELDS(Hung, local_rank, what, ago, stopped, limit)
 DDL_FIELDS(FormerPlace, name, workers)
 DDL_FIELDS(RoundRecord, generation, restart_count, places)
 DDL_FIELDS(SessionUp, own_address, local)

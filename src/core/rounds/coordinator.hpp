@@ -62,7 +62,7 @@ public:
     [[nodiscard]] RoundInProgress round_in_progress() const;
     [[nodiscard]] Overview overview() const;
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // of the last round
-    [[nodiscard]] const std::vector<wire::Happening>& news() const {                  // of the last step
+    [[nodiscard]] const std::vector<wire::JobEvent>& news() const {                   // of the last step
         return job_.news;
     }
 

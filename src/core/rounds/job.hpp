@@ -23,7 +23,7 @@ struct Job {
     Roster roster{};
     Generation generation{};  // of this coordinator's current or last round
     std::vector<CoordinatorEffect> effects{};
-    std::vector<wire::Happening> news{};  // of this step, for the node's chronicle
+    std::vector<wire::JobEvent> news{};  // of this step, for the node's chronicle
     std::optional<int> resized_to{};
 
     [[nodiscard]] int most_nodes() const {  // in a round

@@ -14,10 +14,10 @@ std::string ranks_on(int first, int count, const std::string& host) {
 }  // namespace
 
 void Journal::write_news() {
-    for (const wire::Happening& news : node_.chronicle().take_news()) {
+    for (const wire::JobEvent& news : node_.chronicle().take_news()) {
         const bool for_successor = news.event == wire::EventKind::kNodeLeft && news.host == plan_.node_name;
         if (!plan_.gather_events || (node_.coordinates() && !for_successor)) {  // else a coordinator writes the same
-            events_.write(news);
+            events_.write(news, is_failure(news.event) ? LogLevel::kWarning : LogLevel::kInfo);
         }
     }
 }
@@ -26,15 +26,16 @@ void Journal::begin_round(const core::StartWorkers& start, const std::string& lo
     const wire::Assignment& round = start.assignment;
     store_ = host_and_port(round.master_addr, round.master_port);
     logs_ = logs;
-    events_.begin_round(round.generation.number());
-    events_.write("round",
-                  {{"restart_count", round.restart_count},
-                   {"group_rank", round.group_rank},
-                   {"world_size", round.world_size},
-                   {"base_rank", round.base_rank},
-                   {"workers", plan_.workers},
-                   {"nodes", round.group_world_size}},
-                  {{"store", store_}, {"logs", logs_}});
+    events_.begin_round(round.generation.number(), static_cast<int>(round.generation.counter));
+    events_.write({.event = wire::EventKind::kRound,
+                   .restart_count = round.restart_count,
+                   .group_rank = round.group_rank,
+                   .world_size = round.world_size,
+                   .base_rank = round.base_rank,
+                   .workers = plan_.workers,
+                   .nodes = round.group_world_size,
+                   .store = store_,
+                   .logs = logs_});
     if (plan_.logs.kept_rounds > 0 && !logs_.empty()) {
         joined_late_ = rounds_ == 0 ? round.generation.number() > 1 : joined_late_;
         prune(start.kept);

@@ -205,7 +205,7 @@ void LiveJob::obey(core::Party from, const wire::LiveWord& order) {
     }
 }
 
-void LiveJob::announce(wire::Happening what) {
+void LiveJob::announce(wire::JobEvent what) {
     parts_.say(what.text);
     parts_.node.chronicle().note(std::move(what), os::now());
     parts_.journal.write_news();

@@ -64,7 +64,7 @@ private:
     void on_request(core::Party from, const wire::LiveWord& request);
     void on_event_line(core::Party from, wire::LiveWord word);
     void obey(core::Party from, const wire::LiveWord& order);
-    void announce(wire::Happening what);
+    void announce(wire::JobEvent what);
     void deliver(core::Letters letters);
     void send(core::Party to, wire::LiveWord word);
     [[nodiscard]] core::Overview overview() const;

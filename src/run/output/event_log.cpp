@@ -32,47 +32,26 @@ void EventLog::write_through(FileProcess& files) {
     }
 }
 
-void EventLog::write(const std::string& name, const std::vector<std::pair<std::string, std::int64_t>>& numbers,
-                     const std::vector<std::pair<std::string, std::string>>& texts, LogLevel level) {
+void EventLog::write(wire::JobEvent event, LogLevel level) {
     if (!file_ && !sink_) {
         return;
     }
-    nlohmann::ordered_json line{{"event", name},
+    nlohmann::ordered_json line{{"event", name_of(event.event)},
                                 {"time", os::iso_time(os::wall_now())},
                                 {"t_ns", os::now().time_since_epoch().count()},
                                 {"level", name_of(level)},
                                 {"node", node_}};
     if (generation_ != 0) {
         line["generation"] = generation_;
+        event.round = round_;
     }
-    for (const auto& [key, number] : numbers) {
-        line[key] = number;
-    }
-    for (const auto& [key, text] : texts) {
-        line[key] = text;
-    }
+    line.update(nlohmann::ordered_json::parse(wire::event_json(event), nullptr, false));
     if (!std::exchange(has_named_release_, true)) {
         line["format"] = 1;
         line["release"] = DDLAUNCH_VERSION;
     }
     const std::string text = line.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
     taker_ ? taker_(text) : write_line(text);
-}
-
-void EventLog::write(const wire::Happening& happening) {
-    std::vector<std::pair<std::string, std::int64_t>> numbers;
-    for (const auto& [key, number] : {std::pair("rank", happening.rank), std::pair("status", happening.status)}) {
-        if (number) {
-            numbers.emplace_back(key, *number);
-        }
-    }
-    std::vector<std::pair<std::string, std::string>> texts = {
-        {"host", happening.host},
-        {"cause", std::string(happening.cause ? name_of(*happening.cause) : "")},
-        {"text", happening.text}};
-    std::erase_if(texts, [](const auto& entry) { return entry.second.empty(); });
-    write(std::string(name_of(happening.event)), numbers, texts,
-          is_failure(happening.event) ? LogLevel::kWarning : LogLevel::kInfo);
 }
 
 void EventLog::write_line(const std::string& line) {

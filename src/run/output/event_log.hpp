@@ -9,7 +9,6 @@
 #include <memory>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "base/log_level.hpp"
 #include "base/result.hpp"
@@ -32,15 +31,14 @@ public:
     }
 
     // Whatever comes now belongs to that round.
-    void begin_round(std::uint64_t generation) {
+    void begin_round(std::uint64_t generation, int round) {
         generation_ = generation;
+        round_ = round;
     }
 
-    // {"event": name, "time": ISO 8601, "t_ns": CLOCK_BOOTTIME, "level": …, "node": …, "generation": …, numbers…,
-    // texts…}, written whole. Before the first round there is no generation.
-    void write(const std::string& name, const std::vector<std::pair<std::string, std::int64_t>>& numbers,
-               const std::vector<std::pair<std::string, std::string>>& texts = {}, LogLevel level = LogLevel::kInfo);
-    void write(const wire::Happening& happening);
+    // {"event": …, "time": ISO 8601, "t_ns": CLOCK_BOOTTIME, "level": …, "node": …, "generation": …, its members…},
+    // written whole. Before the first round there is no generation.
+    void write(wire::JobEvent event, LogLevel level = LogLevel::kInfo);
 
     // From now on write() gives its lines, without their ends, to `taker`. An empty one: to the file again.
     void divert(std::function<void(const std::string&)> taker) {
@@ -55,6 +53,7 @@ private:
     std::unique_ptr<ByteSink> sink_;
     std::string node_;
     std::uint64_t generation_ = 0;
+    int round_ = 0;
     bool has_named_release_ = false;  // the first event does
 };
 

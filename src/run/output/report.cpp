@@ -281,24 +281,6 @@ std::string further_failures(const std::vector<Death>& deaths, os::WallTime now)
     return report;
 }
 
-const char* kind_name(DeathKind kind) {
-    switch (kind) {
-        case DeathKind::kExited:
-            return "exited";
-        case DeathKind::kSignalled:
-            return "signalled";
-        case DeathKind::kStartFailed:
-            return "start_failed";
-        case DeathKind::kNodeLost:
-            return "node_lost";
-        case DeathKind::kOutOfMemory:
-            return "out_of_memory";
-        case DeathKind::kHung:
-            return "hung";
-    }
-    return "";
-}
-
 const char* origin_name(wire::ExitOrigin origin) {
     switch (origin) {
         case wire::ExitOrigin::kSuccess:
@@ -313,7 +295,7 @@ const char* origin_name(wire::ExitOrigin origin) {
 
 nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallTime now,
                                std::string_view served_store) {
-    return {{"kind", kind_name(death.kind)},
+    return {{"kind", name_of(death.kind)},
             {"rank", death.rank},
             {"local_rank", death.local_rank},
             {"node", death.node},
@@ -330,22 +312,12 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
 }
 
 // With the keys of its event.
-nlohmann::ordered_json json_of(const wire::Happening& happening) {
+nlohmann::ordered_json json_of(const wire::JobEvent& happening) {
     nlohmann::ordered_json entry{{"event", std::string(name_of(happening.event))},
                                  {"time", os::iso_time(os::WallTime(std::chrono::milliseconds(happening.time_ms)))},
                                  {"generation", happening.generation},
                                  {"text", happening.text}};
-    if (!happening.host.empty()) {
-        entry["host"] = happening.host;
-    }
-    if (happening.cause) {
-        entry["cause"] = std::string(name_of(*happening.cause));
-    }
-    for (const auto& [key, number] : {std::pair("rank", happening.rank), std::pair("status", happening.status)}) {
-        if (number) {
-            entry[key] = *number;
-        }
-    }
+    entry.update(nlohmann::ordered_json::parse(wire::event_json(happening), nullptr, false));
     return entry;
 }
 
@@ -398,7 +370,7 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
         result["traces"].push_back({{"ranks", trace.ranks}, {"what", trace.what}});
     }
     result["history"] = nlohmann::ordered_json::array();
-    for (const wire::Happening& happening : past.history) {
+    for (const wire::JobEvent& happening : past.history) {
         result["history"].push_back(json_of(happening));
     }
     result["format"] = 1;

@@ -285,8 +285,8 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
 }
 
 void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t most, bool whole) {
-    std::vector<const wire::Happening*> notable;
-    for (const wire::Happening& one : status.history) {
+    std::vector<const wire::JobEvent*> notable;
+    for (const wire::JobEvent& one : status.history) {
         const bool routine = one.event == wire::EventKind::kWaiting || one.event == wire::EventKind::kRoundStopping ||
                              (one.event == wire::EventKind::kNodeJoined && one.generation == 0);
         if (!routine) {
@@ -300,7 +300,7 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
     screen.add("TIME      ROUND  EVENT", kBold);
     screen.add(filled(notable.size() > most ? " (the last {} of {})" : "", {most, notable.size()})).end_line();
     for (std::size_t i = notable.size() - std::min(most, notable.size()); i < notable.size(); ++i) {
-        const wire::Happening& one = *notable[i];
+        const wire::JobEvent& one = *notable[i];
         const std::int64_t age = status.time_ms - one.time_ms;
         constexpr std::int64_t kDayMs = 86'400'000;
         screen.add(age >= kDayMs ? filled("{}d ago", {age / kDayMs})

@@ -367,7 +367,10 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
         told.environment.emplace_back(variable.name, variable.value);
     }
     channel_.tell(place.local_rank, told);
-    events_.write("worker_kept", {{"local_rank", place.local_rank}, {"rank", place.rank}, {"pid", worker->child.pid}});
+    events_.write({.event = wire::EventKind::kWorkerKept,
+                   .rank = place.rank,
+                   .local_rank = place.local_rank,
+                   .pid = worker->child.pid});
 }
 
 void Workers::break_round(const std::vector<int>& local_ranks, const std::string& why) {
@@ -429,10 +432,11 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     }
     guard_.note_session(child->pid);
     scratch_.on_worker_started();
-    events_.write("worker_exec", {{"local_rank", start.local_rank},
-                                  {"rank", base_rank_ + start.local_rank},
-                                  {"pid", child->pid},
-                                  {"preloaded", is_fork ? 1 : 0}});
+    events_.write({.event = wire::EventKind::kWorkerExec,
+                   .rank = base_rank_ + start.local_rank,
+                   .local_rank = start.local_rank,
+                   .pid = child->pid,
+                   .preloaded = is_fork ? 1 : 0});
     Worker& worker = workers_.emplace_back();
     worker.local_rank = start.local_rank;
     worker.serial = start.serial;
@@ -469,14 +473,14 @@ void Workers::ended(int serial) {
     ended.stopped = worker.stopped && !killed_by_others;
     const bool succeeded = !status->signalled && status->number == 0;
     const bool failed = !ended.stopped && !succeeded;
-    events_.write("worker_reaped",
-                  {{"local_rank", worker.local_rank},
-                   {"rank", base_rank_ + worker.local_rank},
-                   {"pid", worker.child.pid},
-                   {"signalled", status->signalled ? 1 : 0},
-                   {"status", status->number},
-                   {"stopped", ended.stopped ? 1 : 0}},
-                  {}, failed ? LogLevel::kWarning : LogLevel::kInfo);
+    events_.write({.event = wire::EventKind::kWorkerReaped,
+                   .rank = base_rank_ + worker.local_rank,
+                   .status = status->number,
+                   .local_rank = worker.local_rank,
+                   .pid = worker.child.pid,
+                   .signalled = status->signalled ? 1 : 0,
+                   .stopped = ended.stopped ? 1 : 0},
+                  failed ? LogLevel::kWarning : LogLevel::kInfo);
     if (!ended.stopped && status->signalled) {  // whoever sent it to this agent, too, will have sent it to the group
         told_.push_back({worker.child.pid, status->number});
     }

@@ -20,9 +20,9 @@ TEST(EventLog, WritesOneJsonLinePerEvent) {
     {
         auto log = EventLog::open(path, "n1");
         ASSERT_TRUE(log);
-        log->write("worker_exec", {{"pid", 17}, {"rank", -1}}, {{"text", "a \"quoted\"\nline \xff"}});
-        log->begin_round(4);
-        log->write("end", {}, {}, LogLevel::kWarning);
+        log->write({.event = wire::EventKind::kWorkerExec, .text = "a \"quoted\"\nline \xff", .rank = -1, .pid = 17});
+        log->begin_round(4, 3);
+        log->write({wire::EventKind::kJobOver}, LogLevel::kWarning);
     }
     const std::string text = testing::content_of(path);
     const auto lines = split(text, '\n');
@@ -37,9 +37,10 @@ TEST(EventLog, WritesOneJsonLinePerEvent) {
     EXPECT_EQ(first["level"], "info");
     EXPECT_FALSE(first.contains("generation")) << "before the first round";
     const auto second = nlohmann::json::parse(lines[1]);
-    EXPECT_EQ(second["event"], "end");
+    EXPECT_EQ(second["event"], "job_over");
     EXPECT_EQ(second["level"], "warning");
     EXPECT_EQ(second["generation"], 4);
+    EXPECT_EQ(second["round"], 3);
     EXPECT_GE(first["t_ns"].get<std::int64_t>(), before.time_since_epoch().count());
     EXPECT_GE(second["t_ns"], first["t_ns"]);
 }
@@ -50,7 +51,7 @@ TEST(EventLog, AppendsAndNamesTheHostByDefault) {
     for (int i = 0; i < 2; ++i) {
         auto log = EventLog::open(path);
         ASSERT_TRUE(log);
-        log->write("start", {});
+        log->write({wire::EventKind::kRound});
     }
     const std::string text = testing::content_of(path);
     EXPECT_EQ(split(text, '\n').size(), 3U);
@@ -67,7 +68,7 @@ TEST(EventLog, APipeThatNobodyReadsHoldsNothingUp) {
     ASSERT_TRUE(log);
     const std::string text(1000, 'x');
     for (int i = 0; i < 100; ++i) {  // more than a pipe holds
-        log->write("event", {}, {{"text", text}});
+        log->write({wire::EventKind::kSaid, text});
     }
     std::string first(text.size(), '\0');
     EXPECT_EQ(::read(reader.get(), first.data(), first.size()), static_cast<ssize_t>(first.size()));
@@ -75,7 +76,7 @@ TEST(EventLog, APipeThatNobodyReadsHoldsNothingUp) {
 
 TEST(EventLog, WithoutAFileNothingHappens) {
     EventLog log;
-    log.write("start", {});
+    log.write({wire::EventKind::kRound});
     const auto failed = EventLog::open("/nonexistent/events");
     ASSERT_FALSE(failed);
     EXPECT_NE(failed.error().message.find("/nonexistent/events"), std::string::npos);

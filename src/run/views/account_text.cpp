@@ -1,0 +1,70 @@
+#include "run/views/account_text.hpp"
+
+#include <algorithm>
+#include <cstdint>
+
+#include "base/text.hpp"
+#include "run/views/view_text.hpp"
+
+namespace ddl::run {
+namespace {
+
+std::string account_time(Duration time) {
+    const std::int64_t ms = time / std::chrono::milliseconds(1);
+    const std::int64_t tenths = (ms + 50) / 100;
+    return time < std::chrono::minutes(1) ? filled("{}.{}s", {tenths / 10, tenths % 10}) : span_text(ms);
+}
+
+std::string lost_time_line(const wire::JobAccount& account) {
+    std::vector<std::string> parts;
+    for (const wire::LostTime& lost : wire::kLostTimes) {
+        const std::string time = account_time(account.*lost.time);
+        if (lost.time != &wire::JobAccount::repeating) {
+            parts.push_back(filled("{} {}", {time, lost.label}));
+        } else if (account.repeated_steps) {
+            parts.push_back(filled("{} repeating {}", {time, counted_text(*account.repeated_steps, "step")}));
+        }
+    }
+    return "time lost: " + join(parts, ", ");
+}
+
+std::string failures_line(const wire::JobAccount& account) {
+    constexpr std::size_t kShown = 5;
+    std::vector<std::string> parts;
+    for (const wire::NodeFailures& node : account.nodes) {
+        if (parts.size() == kShown) {
+            parts.emplace_back("and others");
+            break;
+        }
+        parts.push_back(filled("{} {} of {}{}", {plain_text(node.name), node.failures, account.failures,
+                                                 node.excluded ? " (excluded)" : ""}));
+    }
+    return "failures by node: " + join(parts, ", ");
+}
+
+}  // namespace
+
+std::vector<std::string> account_lines(const wire::JobAccount& account) {
+    const double share = account.total > Duration::zero() ? seconds(account.training) / seconds(account.total) : 0;
+    const bool may_repeat = account.rounds > 1 && !account.repeated_steps;
+    std::vector<std::string> lines = {
+        filled("ran for {} in {}: {} of training ({} %){}",
+               {account_time(account.total), counted_text(account.rounds, "round"), account_time(account.training),
+                static_cast<int>(100 * std::clamp(share, 0.0, 1.0)),
+                may_repeat ? ", including any steps repeated after a restart" : ""}),
+        lost_time_line(account)};
+    if (!account.nodes.empty()) {
+        lines.push_back(failures_line(account));
+    }
+    if (account.program_fault_rank) {
+        lines.push_back(filled("the last failure followed rank {} to another node: look at the program or its data",
+                               {*account.program_fault_rank}));
+    }
+    if (account.same_error_rounds > 1) {
+        lines.push_back(
+            filled("the same error ended {} rounds in a row, with no sign of progress", {account.same_error_rounds}));
+    }
+    return lines;
+}
+
+}  // namespace ddl::run
