@@ -61,8 +61,8 @@ std::optional<Instant> Node::next_deadline() const {
                      probe_ ? probe_->answer_by : std::nullopt});
 }
 
-std::optional<Overview> Node::overview() const {
-    return coordinator_ ? std::optional(coordinator_->overview()) : std::nullopt;
+std::optional<Overview> Node::overview(Instant now) const {
+    return coordinator_ ? std::optional(coordinator_->overview(now)) : std::nullopt;
 }
 
 std::optional<PeerId> Node::member_at(const std::string& address) const {
@@ -142,7 +142,8 @@ void Node::on_agent_event(const AgentEvent& event) {
     const auto* signal = std::get_if<SignalCame>(&event);
     const auto* judged = std::get_if<WorkerJudged>(&event);
     if ((signal != nullptr && std::find(forwarded.begin(), forwarded.end(), signal->signal) == forwarded.end()) ||
-        (judged != nullptr && judged->verdict.kind == wire::VerdictKind::kExcludeNode)) {
+        (judged != nullptr && judged->verdict.kind == wire::VerdictKind::kExcludeNode) ||
+        std::holds_alternative<NodeCheckFailed>(event)) {
         to_election(LeavingJob{});
     }
     to_agent(event);

@@ -49,10 +49,16 @@ public:
     [[nodiscard]] bool coordinates() const {
         return coordinator_ != nullptr;
     }
-    [[nodiscard]] std::optional<Overview> overview() const;                           // if it coordinates
+    [[nodiscard]] std::optional<Overview> overview(Instant now) const;                // if it coordinates
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // likewise
     [[nodiscard]] Users job_users() const {
         return agent_.job_users();
+    }
+    [[nodiscard]] const std::string& fault() const {
+        return agent_.fault();
+    }
+    [[nodiscard]] const std::string& job_id() const {
+        return settings_.coordinator.terms.job_id;
     }
     [[nodiscard]] std::optional<int> resized_to() const {
         return resized_to_;

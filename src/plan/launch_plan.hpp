@@ -178,7 +178,14 @@ struct Supervision {
     std::vector<int> signals;                // --signals-to-handle, as numbers
     bool signal_ranks_only = false;
     bool keep_children = false;
-    Duration hang_timeout{};  // a round in which no worker writes anything for so long has failed; 0: never
+    Duration hang_timeout{};   // a round in which no worker writes anything for so long has failed; 0: never
+    int same_error_limit = 0;  // this and the next two: as core::RestartRules has them
+    int node_failure_limit = 0;
+    bool shrink_on_sick_node = false;
+    std::string node_check;  // shell commands; empty: none
+    std::string on_node_excluded;
+    std::string on_job_end;
+    Duration hook_timeout{};
 };
 
 enum class MemoryRule : std::uint8_t { kNone, kPrefer, kBind };

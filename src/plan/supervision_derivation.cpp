@@ -35,6 +35,21 @@ void plan_restarts(Asked& asked, LaunchPlan& plan) {
     supervision.crash_loop_window = asked.value(Flag::kCrashLoopWindow, Duration(5s), parse_pause);
 }
 
+void plan_sick_nodes(Asked& asked, Supervision& supervision) {
+    const auto parse_limit = [](std::string_view text) {
+        return parse_count(text, 0, 1'000'000);
+    };
+    supervision.same_error_limit = asked.value(Flag::kSameErrorLimit, 0, parse_limit);
+    supervision.node_failure_limit = asked.value(Flag::kNodeFailureLimit, 3, parse_limit);
+    supervision.shrink_on_sick_node = asked.on(Flag::kShrinkOnSickNode);
+    supervision.node_check = asked.text(Flag::kNodeCheck);
+    supervision.on_node_excluded = asked.text(Flag::kOnNodeExcluded);
+    supervision.on_job_end = asked.text(Flag::kOnJobEnd);
+    supervision.hook_timeout = asked.value(Flag::kHookTimeout, Duration(60s), [](std::string_view text) {
+        return parse_duration(text, 0.1, kLongestPause);
+    });
+}
+
 void plan_graces(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     Supervision& supervision = plan.supervision;
     supervision.restart_grace = asked.value(Flag::kRestartGrace, Duration(2s), parse_grace);
@@ -107,6 +122,7 @@ void plan_signals(Asked& asked, LaunchPlan& plan) {
 
 void derive_supervision(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan_restarts(asked, plan);
+    plan_sick_nodes(asked, plan.supervision);
     plan_graces(asked, host, plan);
     plan_end(asked, host, plan.supervision);
     plan_signals(asked, plan);

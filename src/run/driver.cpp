@@ -40,11 +40,12 @@ Driver::Driver(const plan::LaunchPlan& plan, DriverParts parts, Console& console
       neighbours_([this] { return node_.job_users(); }),
       store_(
           loop_, plan, [this](const std::string& text) { console_.warn(text); }, store_access()),
-      channel_(loop_, [this](core::AgentEvent event) { happened(std::move(event)); }),
+      channel_(loop_, [this](core::AgentEvent event) { round_progress_.pass_on(std::move(event)); }),
       progress_(channel_, [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
+      round_progress_(loop_, channel_, [this](core::AgentEvent event) { happened(std::move(event)); }),
       silence_(plan.supervision.hang_timeout),
       workers_(loop_, plan, parts_.estate.nonce, parts_.guard, parts_.cgroup, files_, pump_, parts_.events, channel_,
-               [this](core::AgentEvent event) { happened(std::move(event)); }),
+               [this](core::AgentEvent event) { round_progress_.pass_on(std::move(event)); }),
       store_wait_(loop_, store_, workers_,
                   [this](const std::string& text) {
                       perform(core::Say{LogLevel::kWarning, text});
@@ -64,7 +65,11 @@ Driver::Driver(const plan::LaunchPlan& plan, DriverParts parts, Console& console
       node_(make_node()),
       journal_(plan, node_, parts_.events, files_),
       live_(live_parts()),
+      hooks_(
+          loop_, plan, parts_.guard, [this] { return node_.job_id(); },
+          [this](const std::string& text) { console_.warn(text); }),
       terminal_(STDIN_FILENO) {
+    workers_.spare([this] { return hooks_.pids(); });
     parts_.events.write_through(files_);
     for (ConsoleOutput* output : {&outputs_.out, &outputs_.err}) {
         output->write_through([this](int file) { return files_.way_into(file); });
@@ -91,7 +96,8 @@ int Driver::run() {
         files_.start();
     }
     if (const Result<void> open = channel_.open(parts_.estate.socket); !open) {
-        console_.warn("workers cannot call this agent: " + open.error().message + "; all else works");
+        console_.warn("workers cannot call this agent: " + open.error().message +
+                      "; section limits, in-process restart and a local `ddlaunch status` will not work");
     }
     watch_guard();
     signal_watch_ = loop_.watch_readable(parts_.signals.fd(), [this] { signal_ready(); });
@@ -123,12 +129,15 @@ int Driver::run() {
     channel_.close();
     workers_.end_mpi();
     parts_.cgroup.reset();
-    parts_.guard.let_go();  // nothing is left that it would have to remove; parts_ waits until it has gone, too
+    if (plan_.supervision.on_job_end.empty() && hooks_.pids().empty()) {
+        parts_.guard.let_go();  // nothing is left that it would have to remove; parts_ waits until it has gone, too
+    }
     store_.release();
     terminal_.restore();
     os::clear_leftovers(os::scratch_base());
     say_farewell();
     finish_files();
+    hooks_.finish(parts_.signals.fd(), [this] { return is_told_to_hurry(); });
     drain_console();
     return *exit_code_;
 }
@@ -209,6 +218,9 @@ StoreAccess Driver::store_access() {
             },
             [this](const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
                 live_.check_client(client, server, std::move(done));
+            },
+            [this] {
+                round_progress_.on_store_connection();
             }};
 }
 
@@ -240,12 +252,16 @@ void Driver::step(const core::NodeEvent& event) {
     if (told) {
         tell(event);
     }
+    const bool was_healthy = node_.fault().empty();
     const std::vector<core::NodeEffect> effects = node_.step(event, now);
     if (parts_.debug_log.is_open()) {
         parts_.debug_log.step(event, now, effects);
     }
     live_.flush_events();
     journal_.write_news();
+    if (was_healthy && !node_.fault().empty()) {
+        hooks_.on_node_excluded(node_.fault());
+    }
     for (const core::NodeEffect& effect : effects) {
         std::visit([this](const auto& e) { perform(e); }, effect);
         if (told) {
@@ -324,7 +340,7 @@ void Driver::pass_signal(int signal) {
     };
     const bool is_typed = is_among(plan_.supervision.signals) || is_among(plan_.supervision.forward_signals);
     if ((signal == SIGALRM || signal == SIGPWR) && !is_typed) {
-        console_.warn(signal_name(signal) + ": taken for a SIGTERM");
+        console_.warn(signal_name(signal) + ": treating it as SIGTERM");
         signal = SIGTERM;
     }
     const PlatformSignals::Meaning meaning = platform_signals_.next(signal);
@@ -334,13 +350,14 @@ void Driver::pass_signal(int signal) {
     }
     if (meaning == PlatformSignals::Meaning::kKillWarning && workers_.ranks_that_catch(signal).empty()) {
         if (!stop_signals_.any()) {
-            console_.warn(signal_name(signal) + ": " + plan_.platform.name + " will kill the job; taken for a SIGTERM");
+            console_.warn(signal_name(signal) + ": " + plan_.platform.name +
+                          " will kill the job; treating it as SIGTERM");
         }
         signal = SIGTERM;
     }
     const bool impatient = is_impatient(signal);
     if (!exit_code_) {
-        put(core::AgentEvent(core::SignalCame{signal, workers_.order_steps({}).able}));
+        put(core::AgentEvent(core::SignalCame{signal, workers_.order_steps({}).able, !steered_away_.empty()}));
     } else if (impatient) {  // only others are waited for
         leave();
     }
@@ -429,12 +446,16 @@ void Driver::guard_ended() {
 // ---- effects of the agent ---------------------------------------------------------------------------------------
 
 void Driver::perform(const core::PrepareStore& /*effect*/) {
-    const Result<std::uint16_t> port = store_.prepare(rendezvous_.holds_endpoint_port());
-    if (port) {
-        put(core::AgentEvent(core::StorePrepared{*port}));
-    } else {
-        put(core::AgentEvent(core::SystemFailed{"worker store: " + port.error().message}));
-    }
+    hooks_.check_node([this](const std::string& failure) {
+        if (!failure.empty()) {
+            put(core::AgentEvent(core::NodeCheckFailed{"--node-check " + failure}));
+        } else if (const Result<std::uint16_t> port = store_.prepare(rendezvous_.holds_endpoint_port())) {
+            put(core::AgentEvent(core::StorePrepared{*port}));
+        } else {
+            put(core::AgentEvent(core::SystemFailed{"worker store: " + port.error().message}));
+        }
+        work();
+    });
 }
 
 void Driver::perform(const core::CloseStore& /*effect*/) {
@@ -456,7 +477,8 @@ std::string Driver::begin_log(const core::StartWorkers& effect) {
     std::string folder = LogFiles(plan_.logs.directory, plan_.node_name).node_directory(place);
     const std::shared_ptr<ByteSink> file =
         files_.append(folder + "/launcher.log", "log files below " + plan_.logs.directory);
-    console_.begin_round(place.generation, [file](std::string_view lines) { file->write(lines); });
+    console_.begin_round(static_cast<std::uint64_t>(effect.assignment.round()),
+                         [file](std::string_view lines) { file->write(lines); });
     return folder;
 }
 
@@ -476,6 +498,7 @@ void Driver::perform(const core::StartWorkers& effect) {
     tracer_.forget();
     store_wait_.begin_round(plan_, round);
     progress_.begin_round();
+    round_progress_.begin_round(round);
     silence_.begin_round(os::now());
     pump_.usual_silence().begin_round(os::now());
     if (live_line_) {
@@ -547,9 +570,11 @@ void Driver::perform(const core::Report& effect) {
     parts_.events.write({.event = wire::EventKind::kJobOver,
                          .exit_code = over.exit_code,
                          .restart_count = over.restart_count,
-                         .why = over.why},
+                         .why = over.why,
+                         .account = over.account},
                         over.exit_code == 0 ? LogLevel::kInfo : LogLevel::kError);
     reported_exit_code_ = reported_exit_code(over);
+    hooks_.note_end(*reported_exit_code_, over.why, node_.coordinates() && !over.without_quorum);
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";
     const std::string report = failure_report(over, *reported_exit_code_, os::wall_now(), served_store);
@@ -562,6 +587,9 @@ void Driver::perform(const core::Report& effect) {
         }
     } else if (over.exit_code != 0 && !over_elsewhere_) {
         console_.print(report);
+    } else if (const std::string account = account_report(over);
+               !account.empty() && over.exit_code == 0 && !effect.told_elsewhere) {
+        console_.print(account);
     }
     if (!plan_.result_file.empty()) {
         wire::JobStatus past = live_.whole_history();

@@ -22,6 +22,7 @@
 #include "os/signals.hpp"
 #include "os/terminal.hpp"
 #include "plan/launch_plan.hpp"
+#include "run/hooks.hpp"
 #include "run/live/live_job.hpp"
 #include "run/neighbours.hpp"
 #include "run/output/console.hpp"
@@ -37,6 +38,7 @@
 #include "run/views/live_line.hpp"
 #include "run/views/web_views.hpp"
 #include "run/workers/progress_watch.hpp"
+#include "run/workers/round_progress_watch.hpp"
 #include "run/workers/store_wait_watch.hpp"
 #include "run/workers/tracer.hpp"
 #include "run/workers/worker_channel.hpp"
@@ -128,6 +130,7 @@ private:
     StoreHost store_;
     WorkerChannel channel_;
     ProgressWatch progress_;
+    RoundProgressWatch round_progress_;
     core::OutputWatch silence_;
     Workers workers_;
     StoreWaitWatch store_wait_;
@@ -136,6 +139,7 @@ private:
     core::Node node_;
     Journal journal_;
     LiveJob live_;
+    Hooks hooks_;
     os::TerminalSettings terminal_;
     PlatformSignals platform_signals_{plan_.platform.stop};
     bool stopped_on_purpose_ = false;  // by `ddlaunch stop`

@@ -89,6 +89,7 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.node.incarnation = nonce;
     settings.node.user = plan.user;
     settings.node.allowed_users = plan.allowed_users;
+    settings.node.has_check = !plan.supervision.node_check.empty();
     settings.node.workers = plan.workers;
     settings.node.role = escape_invalid_bytes(plan.role);
     settings.node.requested_rank = plan.rendezvous.node_rank;
@@ -126,10 +127,14 @@ core::CoordinatorSettings coordinator_settings(const plan::LaunchPlan& plan, con
     settings.last_call_timeout = plan.rendezvous.last_call_timeout;
     settings.rejoin_timeout = plan.rendezvous.rejoin_timeout;
     settings.farewell_timeout = plan.supervision.shutdown_timeout + kFarewellMargin;
+    if (!plan.supervision.node_check.empty()) {  // a node reports the end of its workers after its check
+        settings.farewell_timeout += plan.supervision.hook_timeout;
+    }
     settings.restart_grace = plan.supervision.restart_grace;
-    settings.restart_rules = {plan.supervision.max_restarts,      plan.supervision.restart_window,
-                              plan.supervision.no_restart_codes,  plan.supervision.restart_backoff,
-                              plan.supervision.crash_loop_window, plan.supervision.free_node_loss};
+    settings.restart_rules = {
+        plan.supervision.max_restarts,     plan.supervision.restart_window,     plan.supervision.no_restart_codes,
+        plan.supervision.restart_backoff,  plan.supervision.crash_loop_window,  plan.supervision.free_node_loss,
+        plan.supervision.same_error_limit, plan.supervision.node_failure_limit, plan.supervision.shrink_on_sick_node};
     settings.scale_up = plan.rendezvous.scale_up;
     settings.scale_up_deadline = plan.rendezvous.scale_up_deadline;
     settings.line_for_others = plan::line_for_others(plan);

@@ -57,6 +57,9 @@ net::StoreOptions StoreHost::options(std::uint16_t port) {
 }
 
 void StoreHost::check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
+    if (access_.on_connection) {
+        access_.on_connection();
+    }
     const auto is_own = [this](const std::string& address) {
         if (!own_addresses_) {
             own_addresses_ = os::interface_addresses();

@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 
 #include "wire/agent_message_fields.hpp"
+#include "wire/job_states.hpp"
 #include "wire/json_depth.hpp"
 #include "wire/json_text.hpp"
 
@@ -30,15 +31,14 @@ constexpr std::array<const char*, std::variant_size_v<Message::Variant>> kTypeNa
     "welcome", "refused",  "notice",          "assignment",      "stop",          "job_over",
     "lease",   "propose",  "step_order",      "retire",          "seek",          "vote_request",
     "vote",    "redirect", "silent",          "unable",          "still_running", "store_clients",
-    "quiet",   "who_runs", "aside",           "resume"};
+    "quiet",   "who_runs", "aside",           "resume",          "round_progress"};
 
-constexpr std::array kDeathKinds = {"exited", "signalled", "start_failed", "node_lost", "out_of_memory", "hung"};
 constexpr std::array kStepActions = {"ask", "propose", "agree", "withdraw", "done"};
 constexpr std::array kStopReasons = {"failure", "membership"};
 constexpr std::array kExitOrigins = {"success", "worker", "launcher"};
 
 const auto& names_of(DeathKind /*tag*/) {
-    return kDeathKinds;
+    return kCauseNames;
 }
 const auto& names_of(StepAction /*tag*/) {
     return kStepActions;
@@ -161,7 +161,7 @@ private:
             const auto& names = names_of(value);
             const auto* text = in.get_ptr<const std::string*>();
             const auto found = std::find_if(names.begin(), names.end(),
-                                            [&](const char* name) { return text != nullptr && *text == name; });
+                                            [&](std::string_view name) { return text != nullptr && *text == name; });
             value = static_cast<T>(found - names.begin());
             return found != names.end();
         } else if constexpr (std::is_same_v<T, bool>) {

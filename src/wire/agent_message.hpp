@@ -20,11 +20,12 @@
 #include "base/time.hpp"
 #include "base/user.hpp"
 #include "wire/death.hpp"
+#include "wire/job_record.hpp"
 
 namespace ddl::wire {
 
 inline constexpr std::array<std::uint8_t, 4> kSessionMagic = {0xDD, 0x4C, 0x41, 0x01};  // DD 'L' 'A', version 1
-inline constexpr int kProtocolVersion = 4;
+inline constexpr int kProtocolVersion = 5;
 inline constexpr std::size_t kMaxMessageBytes = 256 * 1024;
 inline constexpr std::size_t kMaxStderrTailLines = 20;
 inline constexpr std::size_t kMaxLineBytes = 2048;
@@ -92,7 +93,8 @@ struct NodeFacts {
     bool candidate = false;              // it owns one of several endpoints: it takes over before others
     ProgramFacts program;
     User user{};
-    Users allowed_users{};  // --allow-users
+    Users allowed_users{};   // --allow-users
+    bool has_check = false;  // --node-check
 
     [[nodiscard]] Users users() const {  // its own first
         Users all = allowed_users;
@@ -145,6 +147,7 @@ struct Hello {
     Term followed = 0;                   // the latest term of a coordinator that it was told of
     Users job_users{};                   // as it was told with its last round (core/rounds/job_users.hpp)
     bool handed_over = false;            // the coordinator of that round has left in order
+    std::optional<JobRecord> record{};   // unset: it knows of no round
 
     [[nodiscard]] Generation latest() const {
         return accepted.empty() ? config.generation : accepted.back().generation;
@@ -219,7 +222,7 @@ struct Silent {
     friend bool operator==(const Silent&, const Silent&) = default;
 };
 
-// This node was told to stop: by a signal, or by a worker that holds it for unfit.
+// This node was told to stop: by a signal, or because a worker or --node-check found it faulty.
 struct Leaving {
     int signal = 0;
     std::string unfit;  // why; empty: a signal it was
@@ -296,6 +299,16 @@ struct Quiet {
     friend bool operator==(const Quiet&, const Quiet&) = default;
 };
 
+// For the job's account. The first two nodes of a round send it; the coordinator passes news of the start on to all.
+struct RoundProgress {
+    Generation generation;
+    std::optional<Duration> start_time{};  // until all ranks had connected to the store
+    std::optional<std::int64_t> first_step{};
+    std::optional<std::int64_t> last_step{};  // that was begun
+
+    friend bool operator==(const RoundProgress&, const RoundProgress&) = default;
+};
+
 // A worker says that another try would fail in the same way.
 struct DoNotRetry {
     Generation generation;
@@ -328,10 +341,13 @@ struct Refused {
 
 // One line for people on every node: who is missing from a forming round (about every 10 s), why a round was restarted.
 struct Notice {
-    std::string text;              // "2 of 4 nodes: n0, n1; missing 2; 590 s left"
-    bool warning = false;          // it is about something that is wrong
-    bool common = false;           // all nodes are told the same: on a console that they share one line is enough
-    std::optional<Death> cause{};  // of the restart that it announces, without its texts
+    std::string text;                   // "2 of 4 nodes: n0, n1; missing 2; 590 s left"
+    bool warning = false;               // it is about something that is wrong
+    bool common = false;                // all nodes are told the same: on a console that they share one line is enough
+    std::optional<Death> cause{};       // of the restart that it announces, without its texts
+    std::optional<JobRecord> record{};  // with that failure in it
+    std::string excluded{};             // the node whose exclusion it announces
+    bool is_recipient = false;          // that node
 
     friend bool operator==(const Notice&, const Notice&) = default;
 };
@@ -359,6 +375,12 @@ struct Assignment {
     std::vector<Duration> restart_ages;  // as in Hello
     int state_source = -1;               // the lowest rank whose process has stayed; -1: all are fresh
     Users job_users{};                   // the owner first
+    std::optional<JobRecord> record{};
+
+    // Counted 1, 2, 3. A generation's counter also counts proposals that came to nothing.
+    [[nodiscard]] int round() const {
+        return record ? record->account.rounds : static_cast<int>(generation.counter);
+    }
 
     friend bool operator==(const Assignment&, const Assignment&) = default;
 };
@@ -389,6 +411,7 @@ struct Propose {
     int restart_count = 0;               // once agreed on: as in Assignment
     std::vector<Duration> restart_ages;  // likewise
     Users job_users{};                   // likewise
+    std::optional<JobRecord> record{};   // likewise
 
     friend bool operator==(const Propose&, const Propose&) = default;
 };
@@ -422,7 +445,7 @@ struct Retire {
 enum class StopReason : std::uint8_t { kFailure, kMembership };
 
 // End all workers of this round, then say Ready. kFailure uses the restart grace, kMembership the shutdown timeout; so
-// does the job's last failure.
+// does the job's last failure. A spare with a node check is sent one, too: it repeats the check and says Ready again.
 struct Stop {
     Generation generation;
     StopReason reason = StopReason::kFailure;
@@ -446,6 +469,7 @@ struct JobOver {
     int restart_count = 0;
     std::vector<Trace> traces{};  // if the last round hung
     bool without_quorum = false;  // who says so had lost the others: the job may go on, or have ended in another way
+    std::optional<JobAccount> account{};
 
     friend bool operator==(const JobOver&, const JobOver&) = default;
 };
@@ -518,7 +542,7 @@ struct Resume {
 struct Message : OneOf<Hello, Ready, Failed, FirstExit, Finished, Leaving, Beat, Accepted, CheckpointDone,
                        CheckpointWish, StepReport, DoNotRetry, Welcome, Refused, Notice, Assignment, Stop, JobOver,
                        Lease, Propose, StepOrder, Retire, Seek, VoteRequest, Vote, Redirect, Silent, Unable,
-                       StillRunning, StoreClients, Quiet, WhoRuns, Aside, Resume> {
+                       StillRunning, StoreClients, Quiet, WhoRuns, Aside, Resume, RoundProgress> {
     using OneOf::OneOf;
     Message() = default;
     Message(const Message&);

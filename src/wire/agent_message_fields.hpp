@@ -64,6 +64,7 @@ void fields(Archive& archive, NodeFacts& v) {
     archive.since("program", v.program);
     archive.since("user", v.user);
     archive.since("allowed_users", v.allowed_users);
+    archive.since("has_check", v.has_check);
 }
 
 template <class Archive>
@@ -101,12 +102,68 @@ void fields(Archive& archive, Death& v) {
     archive.since("ran_on", v.ran_on);
     archive.since("head_start_ns", v.head_start);
     archive.since("log_file", v.log_file);
+    archive.since("hang_limit_ns", v.hang_limit);
 }
 
 template <class Archive>
 void fields(Archive& archive, Trace& v) {
     archive("ranks", v.ranks);
     archive("what", v.what);
+}
+
+template <class Archive>
+void fields(Archive& archive, NodeFailures& v) {
+    archive("name", v.name);
+    archive("failures", v.failures);
+    archive("in_a_row", v.in_a_row);
+    archive("excluded", v.excluded);
+}
+
+template <class Archive>
+void fields(Archive& archive, JobAccount& v) {
+    archive("rounds", v.rounds);
+    archive("failures", v.failures);
+    archive("total_ns", v.total);
+    archive("training_ns", v.training);
+    archive("detecting_ns", v.detecting);
+    archive("stopping_ns", v.stopping);
+    archive("waiting_ns", v.waiting);
+    archive("starting_ns", v.starting);
+    archive("repeating_ns", v.repeating);
+    archive("repeated_steps", v.repeated_steps);
+    archive("nodes", v.nodes);
+    archive("same_error_rounds", v.same_error_rounds);
+    archive("program_fault_rank", v.program_fault_rank);
+}
+
+template <class Archive>
+void fields(Archive& archive, FailureStreak& v) {
+    archive("node", v.node);
+    archive("rank", v.rank);
+    archive("signature", v.signature);
+    archive("error_line", v.error_line);
+    archive("round_age_ns", v.round_age);
+    archive("step", v.step);
+    archive("on_this_node", v.on_this_node);
+    archive("same_error", v.same_error);
+    archive("followed_from", v.followed_from);
+}
+
+template <class Archive>
+void fields(Archive& archive, JobRecord& v) {
+    archive("account", v.account);
+    archive("streak", v.streak);
+    archive("failed_round", v.failed_round);
+    archive("reached_step", v.reached_step);
+    archive("step_time_ns", v.step_time);
+}
+
+template <class Archive>
+void fields(Archive& archive, RoundProgress& v) {
+    archive("generation", v.generation);
+    archive("start_time_ns", v.start_time);
+    archive("first_step", v.first_step);
+    archive("last_step", v.last_step);
 }
 
 template <class Archive>
@@ -132,6 +189,7 @@ void fields(Archive& archive, Hello& v) {
     archive("followed", v.followed);
     archive.since("job_users", v.job_users);
     archive.since("handed_over", v.handed_over);
+    archive.since("record", v.record);
 }
 
 template <class Archive>
@@ -236,6 +294,9 @@ void fields(Archive& archive, Notice& v) {
     archive.since("warning", v.warning);
     archive.since("common", v.common);
     archive.since("cause", v.cause);
+    archive.since("record", v.record);
+    archive.since("excluded", v.excluded);
+    archive.since("is_recipient", v.is_recipient);
 }
 
 template <class Archive>
@@ -315,6 +376,7 @@ void fields(Archive& archive, Assignment& v) {
     archive("restart_ages_ns", v.restart_ages);
     archive("state_source", v.state_source);
     archive.since("job_users", v.job_users);
+    archive.since("record", v.record);
 }
 
 template <class Archive>
@@ -332,6 +394,7 @@ void fields(Archive& archive, Propose& v) {
     archive("restart_count", v.restart_count);
     archive("restart_ages_ns", v.restart_ages);
     archive.since("job_users", v.job_users);
+    archive.since("record", v.record);
 }
 
 template <class Archive>
@@ -396,6 +459,7 @@ void fields(Archive& archive, JobOver& v) {
     archive("restart_count", v.restart_count);
     archive("traces", v.traces);
     archive("doubtful", v.without_quorum);
+    archive.since("account", v.account);
 }
 
 }  // namespace ddl::wire

@@ -31,6 +31,7 @@ struct Death {
     bool told_to_end = false;     // by the launcher, after it had said its error; `status` is how it ended then
     bool ran_on = false;          // it was still in its main program then: it may have caught that error
     Duration head_start{};        // how long a preloader had run its imports before the round began
+    Duration hang_limit{};        // that it has missed
 
     friend bool operator==(const Death&, const Death&) = default;
 };

@@ -1,4 +1,4 @@
-// How a worker and its agent agree on the step that the worker stops after, by three words that both see.
+// How a worker and its agent agree on the step that the worker stops after, by a few words that both see.
 //
 // The worker asks before each step; the agent may have an order for it: a step that is proposed (whoever gets there
 // waits for what becomes of it) or agreed on. All functions are a few instructions and may run at the same time in both
@@ -19,6 +19,7 @@ struct StepWords {
     std::atomic<std::uint64_t> order;     // the agent's: a step, and below it kProposed or kAgreed; 0: none
     std::atomic<std::uint64_t> stop_by;   // the agent's: until when the worker may take its time; set before the order
     std::atomic<std::uint32_t> answered;  // the worker's: a StepAnswer; the agent clears it with a new order
+    std::atomic<std::uint64_t> first;     // as `asked`, for the job's account; the agent clears it with a new round
 };
 
 enum class StepAnswer : std::uint32_t { kNone, kStopped, kWentOn };
@@ -43,6 +44,9 @@ constexpr unsigned kKindBits = 2;
 
 [[nodiscard]] inline StepWord ask_about(StepWords& words, std::uint64_t step) {
     words.asked.store(step + 1, std::memory_order_seq_cst);
+    if (words.first.load(std::memory_order_relaxed) == 0) {
+        words.first.store(step + 1, std::memory_order_release);
+    }
     return word_about(words, step);
 }
 

@@ -47,6 +47,9 @@ void as_stderr(std::string_view text) {
         fuzz::promise(words.kind == core::Words::kNoError || !words.error.empty(), "an error has its line");
     }
     static_cast<void>(run::last_words(text));
+    wire::Death death;
+    death.stderr_tail = lines;
+    static_cast<void>(core::time_spent_waiting(death));
     run::OpenColour colour;
     colour.follow(text);
     fuzz::promise(colour.codes().find_first_not_of("\x1b[0123456789;:m") == std::string::npos, "only colours stay");

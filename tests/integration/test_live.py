@@ -147,8 +147,9 @@ def test_every_node_tells_of_all_and_of_those_that_do_not_answer(hosts, start, s
     running.wait_for_round(3)
     for job in (status(on[0], ranks=6), status(on[2], ranks=6), status(on[3], "h0:29400", ranks=6)):
         assert {rank["rank"]: rank["pid"] for rank in ranks_of(job)} == procfs.workers(mark)
-    running.agents[0].wait_for_text(f"ranks 0-1 on h0, 2-3 on h1, 4-5 on h2; store {job['store']}; logs in logs/j/gen")
-    running.agents[1].wait_for_text("ranks 2-3 on h1, of 6 on 3 nodes")
+    running.agents[0].wait_for_text(
+        f"ranks 0-1 on h0, ranks 2-3 on h1, ranks 4-5 on h2; store {job['store']}; logs in logs/j/gen")
+    running.agents[1].wait_for_text("ranks 2-3 on h1 (the job has 6 ranks on 3 nodes)")
 
     running.agents[1].signal(signal.SIGSTOP)
     assert [node["answered"] for node in status(on[0])["nodes"]] == [True, False, True]

@@ -26,7 +26,8 @@ Duration last_grace(const AgentSettings& settings) {
 
 }  // namespace
 
-Agent::Agent(AgentSettings settings, Instant now) : context_{std::move(settings), now}, checkpoint_(context_) {
+Agent::Agent(AgentSettings settings, Instant now)
+    : context_{std::move(settings), now}, ledger_(now), checkpoint_(context_) {
     if (!context_.settings.hosts) {
         search_.begin(context_);
     }
@@ -62,6 +63,8 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
         [this](const Swept& e) { on_swept(e); },
         [this](const SystemFailed& e) { on_system_failed(e); },
         [this](const SignalCame& e) { on_signal(e); },
+        [this](const ProgressSeen& e) { on_progress_seen(e.progress); },
+        [this](const NodeCheckFailed& e) { leave_as_faulty(e.why); },
         [this](const AgentTime&) { on_time(); },
     };
     context_.now = now;
@@ -86,6 +89,7 @@ void Agent::on_message(const wire::Message& message) {
         [this](const wire::Lease& m) { on_lease(m); },
         [this](const wire::StepOrder& m) { on_step_order(m); },
         [this](const wire::WhoRuns& m) { round_.on_who_runs(context_, m); },
+        [this](const wire::RoundProgress& m) { ledger_.note_progress(m, context_.now); },
         [this](const wire::Stop& m) { on_stop(m); },
         [this](const wire::JobOver& m) { finish_with(m); },
         [this](const wire::Refused& m) {
@@ -94,6 +98,7 @@ void Agent::on_message(const wire::Message& message) {
         },
         [&confused](const auto&) { confused(); },
     };
+    heard_at_ = context_.now;
     if (interruption_.on_answer(context_)) {
         lease_.expect_answer(context_);  // the beat may still be unanswered
     }
@@ -145,6 +150,7 @@ Users Agent::job_users() const {
 
 void Agent::seek() {
     state_ = State::kSeeking;
+    ledger_.end_round(context_.now);
     search_.begin(context_);
     if (session_ != Session::kDown) {
         greet();
@@ -164,6 +170,9 @@ void Agent::greet() {
     hello.last_group_rank = round_.group_rank();
     hello.restart_count = job_.restart_count;
     hello.job_users = job_.users;
+    if (wire::JobRecord record = ledger_.record(context_.now); record.account.rounds > 0) {
+        hello.record = std::move(record);
+    }
     for (const Instant at : job_.restarts_at) {
         hello.restart_ages.push_back(context_.now - at);
     }
@@ -208,6 +217,9 @@ void Agent::on_welcome(const wire::Welcome& welcome) {
 void Agent::on_session_down(const SessionDown& event) {
     if (std::exchange(session_, Session::kDown) == Session::kDown) {
         return;
+    }
+    if (context_.leased() && context_.now - heard_at_ > context_.settings.terms.lease / 2) {
+        ledger_.note_stall(context_.now - heard_at_, context_.now);
     }
     interruption_.on_session_down();
     held_assignment_.reset();
@@ -305,7 +317,7 @@ void Agent::fence_workers() {
     if (state_ == State::kInRound && local_) {
         end_workers({Next::kReadyAgain, Duration::zero()});
     } else if (state_ == State::kInRound) {
-        drop_session("it grants no lease");
+        drop_session("it has not renewed this node's lease");
     }
     kill_workers();
 }
@@ -347,7 +359,9 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
     if (lease_.begin_round(context_, assignment, local_)) {
         state_ = State::kInRound;
         interruption_.begin_round(context_, assignment.config.is_final);
-        remember_job(assignment.restart_count, assignment.restart_ages, assignment.job_users);
+        remember_job(assignment.restart_count, assignment.restart_ages, assignment.job_users, assignment.record);
+        job_.round = assignment.round();
+        fault_.clear();
         store_.begin_round(assignment, context_.now);
         round_.begin(context_, assignment, job_.id);
     } else if (Interruption::is_tolerated(context_)) {
@@ -355,18 +369,22 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
     } else if (local_) {  // this process was stopped: it asks for another round
         context_.send(wire::Ready{assignment.generation, store_.port(), {}, {}});
     } else {
-        drop_session("its assignment to round " + std::to_string(assignment.generation.number()) + " came too late");
+        drop_session("its assignment to round " + std::to_string(assignment.round()) + " came too late");
     }
 }
 
 // A spare may be the only one that is left to tell the next coordinator how much of the budget has been used.
 void Agent::on_propose(const wire::Propose& propose) {
     if (propose.agreed) {
-        remember_job(propose.restart_count, propose.restart_ages, propose.job_users);
+        remember_job(propose.restart_count, propose.restart_ages, propose.job_users, propose.record);
     }
 }
 
-void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users) {
+void Agent::remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users,
+                         const std::optional<wire::JobRecord>& record) {
+    if (record) {
+        ledger_.follow_round(*record, context_.now);
+    }
     search_.become_member();
     job_.users = users;
     job_.restart_count = restart_count;
@@ -376,7 +394,24 @@ void Agent::remember_job(int restart_count, const std::vector<Duration>& restart
     }
 }
 
+// All nodes know the same steps. Two of them tell, since one may be the node that is lost.
+void Agent::on_progress_seen(const wire::RoundProgress& progress) {
+    if (idle()) {
+        return;
+    }
+    ledger_.note_progress(progress, context_.now);
+    if (session_ == Session::kGreeted && round_.group_rank() < 2) {
+        context_.send(progress);
+    }
+}
+
 void Agent::on_notice(const wire::Notice& notice) {
+    if (notice.record) {
+        ledger_.adopt_if_later(*notice.record, context_.now);
+    }
+    if (notice.is_recipient) {
+        fault_ = notice.text;
+    }
     if (!notice.common || !is_said_elsewhere()) {
         context_.say(notice.warning ? Severity::kWarning : Severity::kInfo, notice.text);
     }
@@ -407,6 +442,10 @@ void Agent::on_stop(const wire::Stop& stop) {
     if (held_assignment_ && held_assignment_->generation == stop.generation) {
         held_assignment_.reset();
         context_.send(wire::Ready{stop.generation, store_.port(), {}, round_.workers().released()});
+    } else if (state_ == State::kWaiting && context_.settings.node.has_check && stop.generation > round_.generation()) {
+        state_ = State::kPreparing;
+        context_.emit(CloseStore{});
+        context_.emit(PrepareStore{});
     }
     if (stop.generation != round_.generation()) {
         return;
@@ -418,8 +457,7 @@ void Agent::on_stop(const wire::Stop& stop) {
         return;
     }
     if (!is_said_elsewhere()) {
-        context_.say(Severity::kWarning,
-                     "stopping round " + std::to_string(stop.generation.number()) + ": " + stop.why);
+        context_.say(Severity::kWarning, "stopping round " + std::to_string(job_.round) + ": " + stop.why);
     }
     if (stop.trace && round_.runs() && !round_.traced()) {
         held_stop_ = stop;
@@ -454,6 +492,7 @@ void Agent::end_workers(const WorkerEnding::Order& order) {
     checkpoint_.stop_waiting(context_);
     search_.end();
     round_.stop();
+    ledger_.stop_round(context_.now);
     ending_.emplace(view(), order);
     go_on_if_ended();
 }
@@ -517,6 +556,7 @@ void Agent::go_on_if_ended() {
     lease_.end_round();
     interruption_.end_round(context_);
     round_.swept();
+    ledger_.end_round(context_.now);
     switch (next) {
         case Next::kReadyAgain:
             state_ = State::kPreparing;
@@ -548,6 +588,7 @@ void Agent::on_signal(const SignalCame& event) {
         forward(event.signal);
         return;
     }
+    by_command_ = event.by_command;
     const bool job_ends = state_ == State::kAwaitingVerdict || (ending_ && ending_->next() == Next::kVerdict);
     const StopSignals::Meaning meaning = stop_signals_.next(event.signal, context_.now);
     if (meaning == StopSignals::Meaning::kKill) {
@@ -599,10 +640,17 @@ void Agent::on_worker_judged(const WorkerJudged& event) {
         }
         return;
     }
+    leave_as_faulty("rank " + std::to_string(rank) + " reported this node as faulty: " + event.verdict.why);
+}
+
+void Agent::leave_as_faulty(const std::string& fault) {
+    if (outcome_) {
+        return;
+    }
+    fault_ = fault;
     static_cast<void>(stop_signals_.next(SIGTERM, context_.now));  // the next one is the second
-    const std::string unfit = "its rank " + std::to_string(rank) + " holds it for unfit: " + event.verdict.why;
-    const std::string why = "node " + context_.settings.node.name + " takes no further part: " + unfit;
-    leave({SIGTERM, unfit}, own_verdict(kExitTooFewNodes, why), why, context_.settings.restart_grace);
+    const std::string why = "node " + context_.settings.node.name + " takes no further part: " + fault;
+    leave({SIGTERM, fault}, own_verdict(kExitTooFewNodes, why), why, context_.settings.restart_grace);
 }
 
 void Agent::on_system_failed(const SystemFailed& event) {
@@ -625,7 +673,7 @@ bool Agent::resume_leaving() {
 void Agent::leave_by_signal(int signal, Duration grace) {
     const int exit_code = round_.generation().counter > 0 ? kExitStopped : kExitSignalBase + signal;
     const std::string name = signal_name(signal);
-    leave({signal, ""}, own_verdict(exit_code, "stopped by " + name), name, grace);
+    leave({signal, ""}, own_verdict(exit_code, "stopped by " + name), by_command_ ? "as requested" : name, grace);
 }
 
 // For this node alone, as far as it can know.
@@ -674,6 +722,9 @@ void Agent::finish() {
     wire::JobOver& over = outcome_->over;
     for (wire::Death& death : over.deaths) {  // the workers may have taken long to end
         death.age += context_.now - outcome_->known_at;
+    }
+    if (!over.account) {
+        over.account = ledger_.record(context_.now).account;
     }
     context_.emit(Report{over, is_said_elsewhere() && !over.without_quorum});
     context_.emit(Finish{over.exit_code});

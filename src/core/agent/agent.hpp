@@ -52,6 +52,7 @@
 #include "core/agent/own_lease.hpp"
 #include "core/agent/stop_signals.hpp"
 #include "core/agent/worker_ending.hpp"
+#include "core/rounds/ledger.hpp"
 
 namespace ddl::core {
 
@@ -63,6 +64,9 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     [[nodiscard]] bool idle() const;        // nothing of a round runs on this node
     [[nodiscard]] Users job_users() const;  // the owner first; before the first round, those that this node knows
+    [[nodiscard]] const std::string& fault() const {  // why this node is excluded; empty: it is not
+        return fault_;
+    }
 
 private:
     enum class State : std::uint8_t {
@@ -81,6 +85,7 @@ private:
         int restart_count = 0;
         std::vector<Instant> restarts_at;
         Users users;
+        int round = 0;  // counted 1, 2, 3
     };
     struct Outcome {
         wire::JobOver over;
@@ -113,7 +118,9 @@ private:
     void on_store_prepared(const StorePrepared& event);
     void on_assignment(const wire::Assignment& assignment);
     void on_propose(const wire::Propose& propose);
-    void remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users);
+    void remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users,
+                      const std::optional<wire::JobRecord>& record);
+    void on_progress_seen(const wire::RoundProgress& progress);
     void on_notice(const wire::Notice& notice);
     void on_store_used(const StoreUsed& event);
     void on_workers_hung(const WorkersHung& event);
@@ -136,6 +143,7 @@ private:
     void on_step_order(const wire::StepOrder& order);
     void on_worker_judged(const WorkerJudged& event);
     void on_system_failed(const SystemFailed& event);
+    void leave_as_faulty(const std::string& fault);
     bool resume_leaving();
     void leave_by_signal(int signal, Duration grace);
     void leave(const wire::Leaving& word, wire::JobOver over, const std::string& cause, Duration grace);
@@ -152,13 +160,17 @@ private:
     AgentContext context_;
     State state_ = State::kSeeking;
     Session session_ = Session::kDown;
-    bool local_ = false;  // the last session is with a coordinator in this process
+    bool local_ = false;       // the last session is with a coordinator in this process
+    Instant heard_at_{};       // of the coordinator, last
+    bool by_command_ = false;  // it is told to leave
     Job job_;
     std::optional<wire::Stop> held_stop_;              // of a round that hangs, until the traces are there
     std::optional<wire::Assignment> held_assignment_;  // its lease was over: it waits for the next
     std::optional<Outcome> outcome_;                   // once it is certain that this agent finishes
-    std::set<int> said_signals_;                       // forwarded; negative: dropped
+    std::string fault_;
+    std::set<int> said_signals_;  // forwarded; negative: dropped
 
+    Ledger ledger_;
     CoordinatorSearch search_;
     OwnLease lease_;
     Interruption interruption_;

@@ -125,13 +125,21 @@ struct SystemFailed {  // a system resource that the agent cannot do without
 };
 struct SignalCame {
     int signal = 0;
-    bool asks = false;  // every worker asks before each step whether to write a checkpoint
+    bool asks = false;        // every worker asks before each step whether to write a checkpoint
+    bool by_command = false;  // nobody has sent one: it stands for `ddlaunch stop` or `drain`
+};
+struct ProgressSeen {
+    wire::RoundProgress progress;
+};
+struct NodeCheckFailed {  // answers PrepareStore
+    std::string why;
 };
 struct AgentTime {};
-struct AgentEvent : OneOf<SessionUp, SessionDown, RoundAwaited, SessionRetry, JoinForbidden, FromCoordinator,
-                          StorePrepared, WorkerStarted, StartFailed, WorkerEnded, WorkerRegistered, WorkerReleased,
-                          WorkerWroteCheckpoint, WorkerPassedStep, StepsHeard, WorkerJudged, WorkersHung, WorkersSilent,
-                          WorkersQuiet, StoreUsed, WorkerSeen, Swept, SystemFailed, SignalCame, AgentTime> {
+struct AgentEvent
+    : OneOf<SessionUp, SessionDown, RoundAwaited, SessionRetry, JoinForbidden, FromCoordinator, StorePrepared,
+            WorkerStarted, StartFailed, WorkerEnded, WorkerRegistered, WorkerReleased, WorkerWroteCheckpoint,
+            WorkerPassedStep, StepsHeard, WorkerJudged, WorkersHung, WorkersSilent, WorkersQuiet, StoreUsed, WorkerSeen,
+            Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, AgentTime> {
     using OneOf::OneOf;
     AgentEvent() = default;
     AgentEvent(const AgentEvent&);
@@ -146,7 +154,7 @@ struct AgentEvent : OneOf<SessionUp, SessionDown, RoundAwaited, SessionRetry, Jo
 struct ToCoordinator {
     wire::Message message;
 };
-struct PrepareStore {};  // take the next round's store port; answered by StorePrepared
+struct PrepareStore {};  // check the node and take the next round's store port; answered by StorePrepared
 struct DropSession {     // end the session with the coordinator, and dial again
     std::string why;
 };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <charconv>
 #include <cstddef>
 #include <iterator>
 #include <optional>
@@ -281,6 +282,20 @@ std::vector<std::string> without_frames(std::vector<std::string> lines) {
 
 LastWords last_words(const wire::Death& death) {
     return last_words(death.message, death.stderr_tail);
+}
+
+// Gloo: "Timed out waiting 1800000ms for"; c10d's watchdog: "ran for 600060 milliseconds before timing out".
+Duration time_spent_waiting(const wire::Death& death) {
+    std::uint32_t milliseconds = 0;
+    if (last_words(death).kind == Words::kTimedOut) {
+        const std::string text = death.message + "\n" + join(death.stderr_tail, "\n");
+        for (const std::string_view lead : {"Timed out waiting "sv, ") ran for "sv}) {
+            if (const std::size_t at = text.rfind(lead); at != std::string::npos) {
+                std::from_chars(text.data() + at + lead.size(), text.data() + text.size(), milliseconds);
+            }
+        }
+    }
+    return std::max<Duration>(death.hang_limit, std::chrono::milliseconds(milliseconds));
 }
 
 }  // namespace ddl::core

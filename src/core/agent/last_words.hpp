@@ -34,6 +34,9 @@ struct LastWords {
 [[nodiscard]] LastWords last_words(std::string_view message, const std::vector<std::string>& lines);
 [[nodiscard]] LastWords last_words(const wire::Death& death);
 
+// How long it had made no progress when it failed: the limit that it missed, or the timeout that its error names.
+[[nodiscard]] Duration time_spent_waiting(const wire::Death& death);
+
 // At most `limit` of many lines on stderr: those up to an error that is among them and a few after it; none: there is
 // no error.
 [[nodiscard]] std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, std::size_t limit);

@@ -128,6 +128,7 @@ void LocalRound::on_workers_hung(AgentContext& context, const WorkersHung& event
             death_of(context, hung.local_rank, wire::DeathKind::kHung, hung.stopped ? SIGSTOP : SIGABRT);
         death.message = hung.what + (hung.stopped ? "; it was stopped by a signal" : "");
         death.age = hung.ago;
+        death.hang_limit = hung.limit;
         note_death(context, std::move(death));
     }
 }

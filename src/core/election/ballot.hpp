@@ -1,4 +1,5 @@
-// What one voter has promised and accepted. All safety of the election rests on these rules (docs/RENDEZVOUS.md):
+// What one voter has promised and accepted. All safety of the election rests on these rules
+// (docs/internals/protocols.md):
 //
 //   - It votes once in a term, and only for a candidate that knows of every round that it has accepted itself.
 //   - It accepts no round of an earlier term than it has promised.

@@ -165,8 +165,7 @@ void EtcdElection::on(const StandDown& event) {
 
 void EtcdElection::on(const EtcdTime& /*event*/) {
     if (role_ != Role::kLeft && retries_.take_warning(now_)) {
-        say(Severity::kWarning,
-            "etcd at " + settings_.etcd_text + ": " + retries_.trouble()->why + "; trying again and again");
+        say(Severity::kWarning, "etcd at " + settings_.etcd_text + ": " + retries_.trouble()->why + "; retrying");
     }
 }
 
@@ -378,7 +377,7 @@ Result<void> EtcdElection::lease_replied(const EtcdCall& call, const HttpReply& 
     const bool ended = lease->seconds <= 0;
     if (call.kind == EtcdCall::kGrant) {
         if (ended) {
-            return fail("it granted a lease of no time");
+            return fail("it granted a lease of 0 seconds");
         }
         lease_.on_reply(*lease, call.sent_at, now_);
         address_ = address_for_others(start_, reply.local_address);
@@ -462,7 +461,7 @@ Result<void> EtcdElection::read(const std::string& body) {
 // If the watch has been faster, another look is due.
 Result<void> EtcdElection::look_at(std::int64_t revision) {
     if (revision < revision_) {
-        return fail("its reply is older than what it has said before");
+        return fail("its reply has an older revision than an earlier reply");
     }
     looked_ = true;
     revision_ = revision;
@@ -475,7 +474,7 @@ void EtcdElection::refused(const EtcdCall& call, const HttpReply& reply) {
     const bool lease_gone = reply.status == 404 && why.find("lease") != std::string::npos;
     if (call.kind == EtcdCall::kSignIn && why.find("not enabled") != std::string::npos) {
         sign_in_.on_not_enabled();
-        say(Severity::kInfo, "etcd does not ask for a user; going on without");
+        say(Severity::kInfo, "etcd has authentication turned off; continuing without logging in");
     } else if (call.kind == EtcdCall::kSignIn) {
         failed(call.kind, "user " + settings_.user + ": " + why);
     } else if (wire::etcd_wants_sign_in(reply.status, why)) {

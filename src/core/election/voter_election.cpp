@@ -211,10 +211,9 @@ void VoterElection::on_leader_lost(bool ended) {
     search(Duration::zero());
     const wire::RoundConfig& round = ballot_.rounds().front();
     if (round.voters.size() == 2 && campaign_.may_stand(ballot_)) {
-        emit(Say{Severity::kWarning, "no takeover is possible: of the 2 nodes of round " +
-                                         std::to_string(round.generation.number()) +
-                                         " only this one is left, which is no majority; waiting for " +
-                                         round.voters.front().name + " to come back"});
+        emit(Say{Severity::kWarning,
+                 "no takeover is possible: 1 of 2 nodes is no majority to elect a coordinator; waiting for " +
+                     round.voters.front().name + " to come back"});
     }
 }
 
@@ -312,8 +311,7 @@ void VoterElection::stand() {
     if (campaign_.current() && size > 2 && take_if_due(searching().stuck_at, now_)) {
         emit(Say{Severity::kWarning,
                  "no takeover is possible: " + std::to_string(count_votes(round, campaign_.current()->votes)) +
-                     " of the " + std::to_string(size) + " voters of round " +
-                     std::to_string(round.generation.number()) + " are left, " + std::to_string(size / 2 + 1) +
+                     " of the " + std::to_string(size) + " voting nodes are left, " + std::to_string(size / 2 + 1) +
                      " are needed; waiting for " + round.voters.front().name + " to come back"});
     }
     campaign_.begin_trial(ballot_, next_term(), now_);

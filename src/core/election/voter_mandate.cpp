@@ -211,8 +211,8 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
         job.emit(TermLost{accepted->promised});
     } else if (accepted != nullptr && accepted->generation == proposed_) {
         if (!accepted->agreed) {
-            job.say(Severity::kWarning, "node " + peer.node().name + " did not agree to round " +
-                                            std::to_string(proposed_.number()) + ": it knows of a later one");
+            job.say(Severity::kWarning,
+                    "node " + peer.node().name + " rejected the proposed round: it knows of a later one");
             return "it knows of a later round";
         }
         votes_.insert(peer.node().incarnation);

@@ -75,6 +75,8 @@ void Chronicle::on_message(const wire::Message& message, Instant now) {
         }
         note_cause(*notice->cause, notice->text, now);
         note(happening_of(wire::EventKind::kRestart, *notice->cause, notice->text), now);
+    } else if (notice != nullptr && !notice->excluded.empty()) {
+        note({wire::EventKind::kNodeExcluded, notice->text, notice->excluded}, now);
     }
 }
 
@@ -112,14 +114,15 @@ void Chronicle::note_coordinator_left(Instant now) {
 
 void Chronicle::begin_round(const StartWorkers& start, Instant now) {
     const wire::Assignment& round = start.assignment;
-    stop_round(wire::RoundOutcome::kFailed, "no lease was left", now);  // the only end that nobody announces
+    stop_round(wire::RoundOutcome::kFailed, "the node lost contact with the job",
+               now);  // the only end that nobody announces
     // This node had no coordinator when the restart was announced.
     if (!std::exchange(restart_told_, false) && !rounds_.empty() &&
         round.restart_count > rounds_.back().restart_count) {
         note({wire::EventKind::kRestart, rounds_.back().why}, now);
     }
     append_bounded(rounds_, {round.generation.number(), round.restart_count, round.group_world_size, round.world_size,
-                             ms_of(now), std::nullopt, wire::RoundOutcome::kRunning});
+                             ms_of(now), std::nullopt, wire::RoundOutcome::kRunning, "", round.round()});
     base_rank_ = round.base_rank;
     for (wire::RankStatus& one : ranks_) {
         one.rank = base_rank_ + one.local_rank;
@@ -152,6 +155,7 @@ void Chronicle::note_cause(const wire::Death& cause, const std::string& text, In
 void Chronicle::note(wire::JobEvent happening, Instant now) {
     happening.text.resize(std::min(happening.text.size(), kMostTextBytes));
     happening.generation = rounds_.empty() ? 0 : rounds_.back().generation;
+    happening.round = rounds_.empty() ? std::nullopt : std::optional(rounds_.back().round);
     happening.time_ms = ms_of(now);
     if (happening.event == wire::EventKind::kWaiting && news_ == 0 && !history_.empty() &&
         history_.back().event == wire::EventKind::kWaiting) {

@@ -72,8 +72,8 @@ Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const 
         }
     }
     if (found.size() != 1) {
-        return fail(found.empty() ? "the job has no node " + wanted + ", but " + node_list_text(names, kShown)
-                                  : "several nodes are called " + wanted + "; give an address or a group rank");
+        return fail(found.empty() ? "unknown node " + wanted + "; the job's nodes are " + node_list_text(names, kShown)
+                                  : "several nodes are called " + wanted + "; give an address or a node rank");
     }
     const wire::NodeStatus& node = view.status.nodes[found.front()];
     if (others < view.status.min_nodes) {

@@ -33,7 +33,8 @@ void fields(Archive& /*archive*/, Empty& /*v*/) {
 }
 
 // ---- settings -------------------------------------------------------------------------------------------------------
-DDL_FIELDS(RestartRules, max_restarts, window, no_restart_codes, backoff, crash_loop_window, free_node_loss)
+DDL_FIELDS(RestartRules, max_restarts, window, no_restart_codes, backoff, crash_loop_window, free_node_loss,
+           same_error_limit, node_failure_limit, shrink_on_sick_node)
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
            keep_children, join_timeout, rejoin_timeout, restart_grace, shutdown_timeout, ends_at, end_notice)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
@@ -69,7 +70,9 @@ DDL_FIELDS(StoreUsed, addresses)
 DDL_FIELDS(WorkerSeen, local_rank, doing)
 DDL_FIELDS(Swept, remaining, certain, example, out_of_reach)
 DDL_FIELDS(SystemFailed, what)
-DDL_FIELDS(SignalCame, signal, asks)
+DDL_FIELDS(SignalCame, signal, asks, by_command)
+DDL_FIELDS(ProgressSeen, progress)
+DDL_FIELDS(NodeCheckFailed, why)
 DDL_FIELDS(OwnsEndpoint, named)
 DDL_FIELDS(PortOpened, port, candidate, host)
 DDL_FIELDS(EndpointElsewhere, endpoint)

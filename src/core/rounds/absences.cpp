@@ -95,7 +95,7 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
         names.push_back(place.name);
     }
     if (names = not_present(job, names); !names.empty()) {
-        return count + ", lately lost: " + node_list_text(names, kNamesShown);
+        return count + ", recently lost: " + node_list_text(names, kNamesShown);
     }
     for (const auto& [name, absence] : absent_) {
         names.push_back(name);
@@ -142,8 +142,8 @@ std::string Absences::why_missing(const std::vector<std::string>& names) const {
 std::string count_text(const Job& job) {
     const int min = job.settings.terms.min_nodes;
     const int max = job.settings.terms.max_nodes;
-    return std::to_string(job.roster.counts().present) + " of " + (min == max ? "" : std::to_string(min) + " to ") +
-           std::to_string(max) + " nodes here";
+    return std::to_string(job.roster.counts().present) + " of " + std::to_string(max) + " nodes here" +
+           (min == max ? "" : " (minimum " + std::to_string(min) + ")");
 }
 
 std::string peers_text(const Job& job, bool (Peer::*property)() const, bool mark_unready) {

@@ -124,14 +124,14 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
     }
     if (theirs.command_digest != ours.command_digest && !belongs_here) {
         return how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) +
-               "; type the same there, or, if they are to differ, the same --rdzv-id on all nodes";
+               "; type the same there, or, if they are meant to differ, the same --rdzv-id on all nodes";
     }
     if (const auto unfit = banned_.find(hello.node.name); unfit != banned_.end()) {
         return hello.node.name + " takes no further part in this job: " + unfit->second;
     }
     if (hello.node.workers < 1 || hello.node.workers > kMaxWorkersPerNode) {
         return "--nproc-per-node is " + std::to_string(hello.node.workers) + " on " + hello.node.name +
-               "; possible are 1 to " + std::to_string(kMaxWorkersPerNode);
+               "; the allowed range is 1 to " + std::to_string(kMaxWorkersPerNode);
     }
     return "";
 }

@@ -9,6 +9,7 @@
 #include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
 #include "core/rounds/large_job.hpp"
+#include "core/rounds/sick_nodes.hpp"
 
 namespace ddl::core {
 namespace {
@@ -17,10 +18,6 @@ using wire::StopReason;
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(10);
 
-wire::Notice notice_of(const RestartPolicy::Decision& restart) {
-    return {restart.text, false, true, restart.cause};
-}
-
 }  // namespace
 
 Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> mandate, Instant now)
@@ -28,6 +25,7 @@ Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> 
       mandate_(std::move(mandate)),
       history_(mandate_->succession().rounds()),
       policy_(job_.settings.restart_rules),
+      ledger_(now),
       leases_(job_.settings.terms.lease, now) {
     gather(Duration::zero());
     mandate_->succession().hold_for_spares(job_, std::get<Gathering>(phase_));
@@ -82,12 +80,15 @@ RoundInProgress Coordinator::round_in_progress() const {
     return {is<Gathering>() ? Generation{} : job_.generation};
 }
 
-Overview Coordinator::overview() const {
+Overview Coordinator::overview(Instant now) const {
     constexpr std::array<wire::JobState, std::variant_size_v<Phase>> kStates = {
         wire::JobState::kGathering, wire::JobState::kRunning, wire::JobState::kStopping, wire::JobState::kOver,
         wire::JobState::kOver};
     Overview view = overview_of(job_, history_.places(), kStates.at(phase_.index()));
     view.status.restart_count = policy_.restart_count();
+    view.status.restart_window = job_.settings.restart_rules.window;
+    view.status.restarts_in_window = static_cast<int>(policy_.ages(now).size());
+    view.status.account = ledger_.record(now).account;
     view.status.waiting = is<Gathering>() || is<Stopping>() ? progress_text() : "";
     view.can_hand_over = history_.has_begun() && mandate_->successor(job_);
     return view;
@@ -127,6 +128,8 @@ void Coordinator::on_message(PeerId id, const wire::Message& message) {
         on_ready(id, *ready);
     } else if (const auto* failed = std::get_if<wire::Failed>(&message)) {
         on_failed(id, *failed);
+    } else if (const auto* progress = std::get_if<wire::RoundProgress>(&message)) {
+        on_progress(id, *progress);
     } else if (const auto* leaving = std::get_if<wire::Leaving>(&message)) {
         on_leaving(id, *leaving);
     } else if (const auto* verdict = std::get_if<wire::DoNotRetry>(&message)) {
@@ -159,6 +162,7 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
     } else if (const auto* steps = std::get_if<wire::StepReport>(&message); counts(steps)) {
         round->growth.on_checkpoint(job_, round->checkpoint.on_report(job_, id, *steps));
     } else if (counts(std::get_if<wire::CheckpointDone>(&message))) {
+        policy_.work().wrote_checkpoint = true;
         round->growth.on_checkpoint(job_, round->checkpoint.on_written(job_));
     } else if (const auto* running = std::get_if<wire::StillRunning>(&message); counts(running)) {
         round->stragglers.on_answer(job_, id, *running);
@@ -168,6 +172,7 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
         round->silence.on_quiet(job_, id, *quiet);
     } else if (const auto* silent = std::get_if<wire::Silent>(&message); counts(silent)) {
         if (const std::optional<wire::Death> hang = round->silence.on_silent(job_, id, silent->lasted)) {
+            ledger_.note_stall(job_.settings.terms.hang_timeout, job_.now);
             settlement_.note(*hang, job_.now);
             stop_round(StopReason::kFailure, describe(*hang), true);
         }
@@ -238,6 +243,9 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     if (!job_.has_opened() || hello.restart_count > policy_.restart_count()) {
         policy_.adopt(hello.restart_count, hello.restart_ages, job_.now);
     }
+    if (!job_.has_opened() && hello.record && ledger_.adopt_if_later(*hello.record, job_.now)) {
+        policy_.adopt(hello.record->streak);
+    }
     count_loss(succession.on_welcome(job_, id));
     if (is_over()) {
         return;
@@ -266,7 +274,8 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
         return;
     }
     if (peer.member && is<Running>()) {
-        stop_round(StopReason::kFailure, "node " + job_.name_of(peer) + " ended its workers for want of a lease");
+        stop_round(StopReason::kFailure,
+                   "node " + job_.name_of(peer) + " stopped its workers after losing contact with the job");
     }
     if (of_this_round && is<Stopping>()) {
         settlement_.note(job_, id, ready);
@@ -282,6 +291,7 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
         state.kept = lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, workers - 1));
     });
     if (auto* round = in<Running>()) {
+        mark_excluded(job_, ledger_.record(job_.now).account);
         round->growth.on_newcomer(job_, round->checkpoint);
         tell_spare(id);
     }
@@ -303,9 +313,25 @@ void Coordinator::on_failed(PeerId id, const wire::Failed& failed) {
     wire::Death death = failed.death;
     death.node = job_.name_of(job_.roster.at(id));
     settlement_.note(death, job_.now);
+    if (is<Running>()) {
+        ledger_.note_stall(death.age + time_spent_waiting(death), job_.now);
+    }
     if (is<Running>() && !settlement_.awaits_cause(death, history_.places(), job_.now)) {
         // A rank that was waited for in vain still runs, and is found by what it does.
         stop_for_failure(death.kind == wire::DeathKind::kHung || last_words(death).kind == Words::kTimedOut);
+    }
+}
+
+// Whoever takes over has to know how this round began.
+void Coordinator::on_progress(PeerId id, const wire::RoundProgress& progress) {
+    const std::optional<int> place = job_.roster.at(id).member;
+    if (!place || progress.generation != job_.generation || is_over()) {
+        return;
+    }
+    ledger_.note_progress(progress, job_.now);
+    policy_.work().last_step = ledger_.last_step();
+    if (place == 0 && is<Running>() && !progress.last_step) {
+        job_.send_to_all(progress);
     }
 }
 
@@ -313,9 +339,9 @@ void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
     if (is_over() || verdict.generation != job_.generation) {
         return;
     }
-    wire::JobOver over = launcher_verdict(kExitDontRetry, "rank " + std::to_string(verdict.rank) + " on " +
-                                                              job_.roster.at(id).node().name +
-                                                              " says that another try is in vain: " + verdict.why);
+    wire::JobOver over = launcher_verdict(
+        kExitDontRetry, "rank " + std::to_string(verdict.rank) + " on " + job_.roster.at(id).node().name +
+                            " reported an error that a restart cannot fix: " + verdict.why);
     over.deaths = settlement_.deaths(job_.now);
     end_job(std::move(over));
 }
@@ -337,6 +363,7 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     }
     if (is<Stopping>() && settlement_.ends_the_job()) {  // the failure stays the reason
         if (auto decision = settlement_.judge(job_, policy_, history_.places()); decision && decision->over) {
+            ledger_.note_failure(policy_.streak());
             end_job(std::move(*decision->over));
             return;
         }
@@ -363,10 +390,15 @@ void Coordinator::on_unfit(PeerId id, const std::string& why) {
     wire::Death loss = loss_of_node(job_.roster.at(id).node().name, why);
     loss.status = kExitTooFewNodes;
     admission_.ban(loss.node, why);
-    if (!is<Gathering>()) {
+    ledger_.set_excluded(loss.node, true);
+    job_.note(wire::EventKind::kNodeExcluded, job_.roster.at(id), "is excluded: " + why);
+    if (job_.roster.at(id).member) {
         settlement_.note(loss, job_.now);
+    } else {
+        admission_.report_unable(job_, loss.node, why);
+        absences_.note_unable(job_, loss.node, why, kExitTooFewNodes);
     }
-    if (id == PeerId::kLocal && !mandate_->successor(job_)) {
+    if (id == PeerId::kLocal && !(history_.has_begun() && mandate_->successor(job_))) {
         wire::JobOver over =
             launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over from it");
         over.deaths = settlement_.deaths(job_.now);
@@ -374,6 +406,7 @@ void Coordinator::on_unfit(PeerId id, const std::string& why) {
         return;
     }
     let_go(id, StopReason::kFailure, describe(loss));
+    end_if_too_few_can_come();
 }
 
 void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why) {
@@ -517,7 +550,11 @@ void Coordinator::check_leases() {
         lost.push_back(id);
     }
     for (const PeerId id : lost) {
-        drop_unanswering(id, "silent for " + decimal(seconds(terms.lease + silent_.waited_for(id, job_.now))) + " s");
+        const Duration silence = terms.lease + silent_.waited_for(id, job_.now);
+        if (job_.roster.contains(id) && job_.roster.at(id).is_working()) {
+            ledger_.note_stall(silence, job_.now);
+        }
+        drop_unanswering(id, "silent for " + decimal(seconds(silence)) + " s");
     }
     // With time for interruptions it is the agents that give up on a lease.
     if (is<Running>() && terms.interruption == Duration::zero() &&
@@ -593,7 +630,9 @@ void Coordinator::gather(Duration pause) {
 void Coordinator::propose_round() {
     count_loss(mandate_->succession().on_complete(job_));
     if (!is_over() && mandate_->win_election(job_)) {
-        proposal_ = draft_round(job_, history_, history_.next_generation(mandate_->term()), policy_.restart_count());
+        const auto former_size = static_cast<int>(history_.places().size());
+        proposal_ = draft_round(job_, history_, history_.next_generation(mandate_->term()), policy_.restart_count(),
+                                nodes_to_leave_out(job_, ledger_.record(job_.now), former_size));
         const wire::JobTerms& terms = job_.settings.terms;
         proposal_->config.is_final = terms.interruption > Duration::zero() && terms.min_nodes == terms.max_nodes &&
                                      policy_.is_used_up_for_good(job_.now);
@@ -629,6 +668,10 @@ void Coordinator::open_round() {
     job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
     members_by_address_ = members_by_address(job_, round);
     users_.on_round_opened(job_);
+    policy_.work() = {};
+    ledger_.open_round(job_.now);
+    update_exclusions(job_, ledger_, round.left_out, round.order);
+    const wire::JobRecord record = ledger_.record(job_.now);
     for (wire::Assignment& assignment : assignments_of(job_, round)) {
         const PeerId id = round.order[static_cast<std::size_t>(assignment.group_rank)].peer;
         job_.roster.update(id, [&assignment](PeerState& peer) {
@@ -640,6 +683,7 @@ void Coordinator::open_round() {
         assignment.restart_count = policy_.restart_count();
         assignment.restart_ages = policy_.ages(job_.now);
         assignment.job_users = users_.all();
+        assignment.record = record;
         job_.send(id, std::move(assignment));
     }
     for (const auto& [id, peer] : job_.roster) {
@@ -657,8 +701,13 @@ void Coordinator::open_round() {
 void Coordinator::tell_spare(PeerId id) {
     const Running& round = std::get<Running>(phase_);
     if (!round.config.voters.empty()) {
-        job_.send(id,
-                  wire::Propose{round.config, {}, true, policy_.restart_count(), policy_.ages(job_.now), users_.all()});
+        job_.send(id, wire::Propose{round.config,
+                                    {},
+                                    true,
+                                    policy_.restart_count(),
+                                    policy_.ages(job_.now),
+                                    users_.all(),
+                                    ledger_.record(job_.now)});
     }
     if (job_.roster.at(id).ready) {
         round.growth.tell_newcomer(job_, id);
@@ -670,6 +719,10 @@ void Coordinator::stop_round(StopReason reason, const std::string& why, bool tra
         phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
         notice_at_ = job_.now + kNoticeInterval;
         settlement_.stop(job_, policy_, reason, why, trace);
+        ledger_.stop_round(job_.now);
+        if (!settlement_.ends_the_job()) {
+            repeat_checks_of_spares(job_);
+        }
     }
 }
 
@@ -683,21 +736,35 @@ void Coordinator::stop_without_mandate() {
 }
 
 void Coordinator::settle() {
+    const wire::FailureStreak before = policy_.streak();
+    ledger_.end_round(job_.now);
     std::optional<RestartPolicy::Decision> decision = settlement_.judge(job_, policy_, history_.places());
     job_.roster.update_all([](PeerState& peer) {
         peer.member.reset();
         peer.finished = false;
     });
     gather(decision ? decision->delay : Duration::zero());
-    if (decision) {
-        decision->over ? end_job(std::move(*decision->over)) : job_.notify_all(notice_of(*decision));
+    if (!decision) {
+        return;
     }
+    ledger_.note_failure(policy_.streak());
+    if (decision->over) {
+        end_job(std::move(*decision->over));
+    } else {
+        job_.notify_all(notice_of(*decision));
+        announce_pattern(job_, before, policy_.streak());
+    }
+}
+
+wire::Notice Coordinator::notice_of(const RestartPolicy::Decision& restart) const {
+    return {restart.text, false, true, restart.cause, ledger_.record(job_.now)};
 }
 
 // Of the node that had the coordinator before.
 void Coordinator::count_loss(const std::optional<wire::Death>& loss) {
     if (loss) {
         RestartPolicy::Decision decision = judge_deaths(policy_, {*loss}, Duration::zero(), job_.now);
+        ledger_.note_failure(policy_.streak());
         decision.over ? end_job(std::move(*decision.over))
                       : mandate_->succession().announce_loss(job_, notice_of(decision), history_.last_run());
     }
@@ -727,9 +794,10 @@ void Coordinator::give_up_gathering() {
         " at " + settings.endpoint_text + ": " + roster_text() + (lack.empty() ? "" : "; " + lack);
     const std::string limit = first_gathering_ ? "join_timeout " + whole_seconds(settings.join_timeout)
                                                : "rejoin_timeout " + whole_seconds(settings.rejoin_timeout);
-    wire::JobOver verdict = history_.has_begun()
-                                ? launcher_verdict(kExitTooFewNodes, "too few nodes were left for " + limit + where)
-                                : launcher_verdict(kExitJoinTimeout, "nodes did not come within " + limit + where);
+    wire::JobOver verdict =
+        history_.has_begun()
+            ? launcher_verdict(kExitTooFewNodes, "lost nodes were not replaced within " + limit + where)
+            : launcher_verdict(kExitJoinTimeout, "too few nodes joined within " + limit + where);
     verdict.without_quorum = !backed;
     end_job(std::move(verdict));
 }
@@ -759,6 +827,7 @@ void Coordinator::hand_over() {
 
 void Coordinator::end_job(wire::JobOver verdict) {
     verdict.restart_count = policy_.restart_count();
+    verdict.account = ledger_.record(job_.now).account;
     proposal_.reset();
     // The survivors of an earlier coordinator's round end their workers before they come.
     const Duration grace =

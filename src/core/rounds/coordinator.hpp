@@ -42,6 +42,7 @@
 #include "core/rounds/job.hpp"
 #include "core/rounds/job_users.hpp"
 #include "core/rounds/leases.hpp"
+#include "core/rounds/ledger.hpp"
 #include "core/rounds/overview.hpp"
 #include "core/rounds/proposal.hpp"
 #include "core/rounds/round_history.hpp"
@@ -60,7 +61,7 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     [[nodiscard]] LeadsIn standing() const;
     [[nodiscard]] RoundInProgress round_in_progress() const;
-    [[nodiscard]] Overview overview() const;
+    [[nodiscard]] Overview overview(Instant now) const;
     [[nodiscard]] std::optional<PeerId> member_at(const std::string& address) const;  // of the last round
     [[nodiscard]] const std::vector<wire::JobEvent>& news() const {                   // of the last step
         return job_.news;
@@ -97,6 +98,7 @@ private:
     void on_ready(PeerId id, const wire::Ready& ready);
     void on_beat(PeerId id, const wire::Beat& beat);
     void on_failed(PeerId id, const wire::Failed& failed);
+    void on_progress(PeerId id, const wire::RoundProgress& progress);
     void on_leaving(PeerId id, const wire::Leaving& leaving);
     void on_unfit(PeerId id, const std::string& why);
     void on_unable(PeerId id, const wire::Unable& unable);
@@ -126,6 +128,7 @@ private:
     void stop_for_failure(bool trace);
     void stop_without_mandate();
     void settle();
+    [[nodiscard]] wire::Notice notice_of(const RestartPolicy::Decision& restart) const;
     void count_loss(const std::optional<wire::Death>& loss);
     void end_if_too_few_can_come();
     void give_up_gathering();
@@ -143,6 +146,7 @@ private:
     Settlement settlement_;             // while running or stopping
     RoundHistory history_;
     RestartPolicy policy_;
+    Ledger ledger_;
     Leases leases_;
     SilentNodes silent_;
     Admission admission_;

@@ -27,7 +27,7 @@ void Growth::on_resized(Job& job, Checkpoint& checkpoint) {
         return;
     }
     vacancy_ = nodes_ < job.most_nodes() ? Vacancy::kFree : Vacancy::kFull;
-    if (shrinks(job) || (vacancy_ == Vacancy::kFree && job.roster.counts().ready > 0)) {
+    if (shrinks(job) || (vacancy_ == Vacancy::kFree && job.roster.counts().ready_and_healthy > 0)) {
         plan_change(job, checkpoint);
     } else {
         grow_at_.reset();
@@ -51,7 +51,9 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
     const auto tell = [&job, id](const std::string& text) {
         job.send(id, wire::Notice{text});
     };
-    if (vacancy_ == Vacancy::kFree) {
+    if (job.roster.at(id).excluded) {
+        tell("this node is excluded: it is used again only if the job has too few nodes");
+    } else if (vacancy_ == Vacancy::kFree) {
         tell("the job is running: this node takes part from its next round on, " +
              (settings.scale_up != plan::ScaleUp::kAtCheckpoint
                   ? "in a moment"
@@ -94,7 +96,7 @@ bool Growth::on_time(Job& job, Checkpoint& checkpoint) {
         checkpoint.request(job, *grow_at_);
     }
     // The newcomers may have left again.
-    return take_if_due(grow_at_, job.now) && (shrinks(job) || job.roster.counts().ready > 0);
+    return take_if_due(grow_at_, job.now) && (shrinks(job) || job.roster.counts().ready_and_healthy > 0);
 }
 
 std::optional<Instant> Growth::next_deadline() const {

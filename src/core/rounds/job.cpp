@@ -31,9 +31,13 @@ void Job::note(wire::EventKind event, const Peer& about, const std::string& what
 }
 
 void Job::notify_all(const wire::Notice& notice) {
+    send_to_all(notice);
+}
+
+void Job::send_to_all(const wire::Message& message) {
     for (const auto& [id, peer] : roster) {
         if (peer.hello) {
-            send(id, notice);
+            send(id, message);
         }
     }
 }

@@ -41,7 +41,7 @@ struct Copy {
 
 std::string describe(const Copy& copy) {
     return node_list_text(copy.nodes) + (copy.nodes.size() == 1 ? " has " : " have ") +
-           std::to_string(copy.program.bytes) + " bytes of " + date_text(copy.program.modified);
+           std::to_string(copy.program.bytes) + " bytes, modified " + date_text(copy.program.modified);
 }
 
 }  // namespace

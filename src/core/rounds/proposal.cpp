@@ -36,13 +36,13 @@ std::vector<std::string> store_clients(const Job& job, const std::vector<Candida
     return {addresses.begin(), addresses.end()};
 }
 
-std::vector<Candidate> ready_candidates(const Job& job) {
+std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& left_out) {
     // Workers that have sat out a round as spares hold an old state: nobody is to copy it.
     const bool survivors = std::any_of(job.roster.begin(), job.roster.end(),
                                        [](const auto& entry) { return entry.second.survivor_of >= 0; });
     std::vector<Candidate> all;
     for (const auto& [id, peer] : job.roster) {
-        if (!peer.ready) {
+        if (!peer.ready || left_out.contains(id)) {
             continue;
         }
         const bool local = id == PeerId::kLocal;
@@ -60,16 +60,18 @@ std::vector<Candidate> ready_candidates(const Job& job) {
 
 }  // namespace
 
-Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation, int restart_count) {
+Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation, int restart_count,
+                     const std::set<PeerId>& left_out) {
     std::vector<Candidate> order =
-        place(ready_candidates(job), history.places(), static_cast<std::size_t>(job.most_nodes()));
+        place(ready_candidates(job, left_out), history.places(), static_cast<std::size_t>(job.most_nodes()));
     const auto size = static_cast<int>(order.size());
     const bool takes_part =
         std::any_of(order.begin(), order.end(), [](const Candidate& node) { return node.peer == PeerId::kLocal; });
     return {{generation, {}, takes_part ? size : size + 1, std::max(history.largest_round(), size)},
             std::move(order),
             restart_count,
-            job.now};
+            job.now,
+            left_out};
 }
 
 std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& round) {

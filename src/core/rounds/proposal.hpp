@@ -3,6 +3,7 @@
 // Pure functions of the roster. The order of the nodes is core/rounds/placement.hpp's.
 #pragma once
 
+#include <set>
 #include <string>
 #include <unordered_map>
 #include <vector>
@@ -17,10 +18,11 @@ struct Proposal {
     std::vector<Candidate> order;  // by group rank
     int restart_count = 0;
     Instant made_at{};
+    std::set<PeerId> left_out{};  // as sick
 };
 
 [[nodiscard]] Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation,
-                                   int restart_count);
+                                   int restart_count, const std::set<PeerId>& left_out = {});
 
 // By group rank; without leases and the ages of restarts.
 [[nodiscard]] std::vector<wire::Assignment> assignments_of(const Job& job, const Proposal& round);

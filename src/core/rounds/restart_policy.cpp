@@ -3,9 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <csignal>
 #include <functional>
-#include <string_view>
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
@@ -48,47 +46,8 @@ bool may_loop(const wire::Death& death) {
     if (death.told_to_end && death.kind != wire::DeathKind::kHung) {
         return true;  // it had failed before
     }
-    constexpr std::array kSentByOthers = {SIGKILL, SIGTERM, SIGINT};
     const LoopRule rule = class_of(death).loop;
-    return rule == LoopRule::kAlways ||
-           (rule == LoopRule::kUnlessSentByOthers &&
-            std::find(kSentByOthers.begin(), kSentByOthers.end(), death.status) == kSentByOthers.end());
-}
-
-// Without the words that hold a digit: times, pids, ports and addresses are others each time.
-std::string lasting_part(std::string_view text) {
-    constexpr auto kIsDigit = [](char c) {
-        return c >= '0' && c <= '9';
-    };
-    constexpr auto kIsOfWord = [](char c) {
-        return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-    };
-    std::string rest;
-    while (!text.empty()) {
-        const auto* const end = std::find_if_not(text.begin(), text.end(), kIsOfWord);
-        const std::string_view word = text.substr(0, static_cast<std::size_t>(end - text.begin()));
-        if (std::none_of(word.begin(), word.end(), kIsDigit)) {
-            rest += word;
-        }
-        text.remove_prefix(word.size());
-        if (!text.empty()) {
-            rest += text.front();
-            text.remove_prefix(1);
-        }
-    }
-    return rest;
-}
-
-// Chance decides which rank dies first of an error that several have, and whether the launcher was faster to end it.
-// Without an error of their own ranks are told apart: what survivors say is the same for every cause.
-bool is_same_failure(const wire::Death& a, const wire::Death& b) {
-    const LastWords words_a = last_words(a);
-    const LastWords words_b = last_words(b);
-    if (words_a.kind != words_b.kind || lasting_part(words_a.error) != lasting_part(words_b.error)) {
-        return false;
-    }
-    const bool same_end = a.told_to_end || b.told_to_end || (a.kind == b.kind && a.status == b.status);
-    return same_end && (words_a.kind == Words::kOwnError || a.rank == b.rank);
+    return rule == LoopRule::kAlways || (rule == LoopRule::kUnlessSentByOthers && !was_killed_from_outside(death));
 }
 
 std::string budget_text(int used, int max) {
@@ -138,7 +97,7 @@ std::string describe(const wire::Death& death) {
             return process +
                    (death.told_to_end ? " failed, was told to end, and exited with code " : " exited with code ") +
                    std::to_string(death.status) + (left_early(death) ? " while others needed it" : "") +
-                   (death.memory_ran_out ? " after memory had run out there" : "");
+                   (death.memory_ran_out ? " (perhaps related: memory had run out on that node)" : "");
         case wire::DeathKind::kSignalled:
             return process + (death.told_to_end ? std::string(" failed, and was ended by the launcher")
                                                 : " was killed by " + signal_name(death.status));
@@ -148,7 +107,7 @@ std::string describe(const wire::Death& death) {
             return process + " was killed because memory ran out" + message;
         case wire::DeathKind::kHung:
             if (death.told_to_end) {
-                return who + " never came to where the others waited" + message;
+                return who + " was stuck while the other ranks waited for it" + message;
             }
             return (death.rank < 0 ? "the job" : process) + " hung" + message;
         case wire::DeathKind::kNodeLost:
@@ -192,6 +151,7 @@ RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& dea
     const wire::Death& first = deaths.front();
     Decision decision;
     decision.over = end_of_job(deaths, round_age, now);
+    streak_ = next_streak(streak_, deaths, round_age, work_);
     last_deaths_ = may_begin_loop(first, round_age) ? deaths : std::vector<wire::Death>{};
     if (decision.over) {
         decision.text = decision.over->why;
@@ -231,7 +191,11 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
     } else if (is_crash_loop(first, round_age)) {
         over = over_by_launcher(kExitDontRetry, describe(first) + "; a crash loop: the same failure twice, within " +
                                                     duration_text(rules_.crash_loop_window) +
-                                                    " of the start; to restart all the same: --crash-loop-window 0");
+                                                    " of the start; to restart anyway: --crash-loop-window 0");
+    } else if (rules_.same_error_limit > 0 &&
+               next_streak(streak_, deaths, round_age, work_).same_error >= rules_.same_error_limit) {
+        over = over_by_launcher(kExitDontRetry, describe(first) + "; restarts do not help (--same-error-limit " +
+                                                    std::to_string(rules_.same_error_limit) + ")");
     }
     if (over) {
         over->restart_count = restart_count_;

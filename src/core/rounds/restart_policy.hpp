@@ -1,9 +1,9 @@
 // What follows from a failure: another round, now or after a pause, or the end of the job and its exit code.
 //
 // Table-driven, one row per kind of death: every kind is answered by another round until one of the rules below says
-// otherwise, in this order: an exit code that is never restarted; a budget that is used up; a crash loop. All of them
-// judge by the first cause (core/rounds/first_cause.hpp). RestartPolicy is owned and called by the coordinator, once
-// every node has reported; it keeps the job's restarts and reads no clock.
+// otherwise, in this order: an exit code that is never restarted; a budget that is used up; a crash loop; the same
+// error too often. All of them judge by the first cause (core/rounds/first_cause.hpp). RestartPolicy is owned and
+// called by the coordinator, once every node has reported; it keeps the job's restarts and reads no clock.
 #pragma once
 
 #include <optional>
@@ -11,12 +11,13 @@
 #include <vector>
 
 #include "base/time.hpp"
+#include "core/rounds/failure_streak.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::core {
 
-// Exit codes that the launcher itself decides (docs/OPERATING.md).
+// Exit codes that the launcher itself decides (docs/reference/outputs.md).
 inline constexpr int kExitUsage = 2;
 inline constexpr int kExitJoinTimeout = 64;
 inline constexpr int kExitTooFewNodes = 65;
@@ -44,10 +45,12 @@ struct RestartRules {
     Duration backoff{};                 // before the second restart in a row, doubled from there up to kLongestBackoff
     Duration crash_loop_window{};       // zero: a crash loop is not looked for
     bool free_node_loss = false;
+    int same_error_limit = 0;    // rounds without progress that end the job; 0: none do
+    int node_failure_limit = 0;  // see core/rounds/sick_nodes.hpp; 0: no node is excluded
+    bool shrink_on_sick_node = false;
 };
 
 inline constexpr Duration kLongestBackoff = std::chrono::seconds(60);
-inline constexpr Duration kSteadyRound = std::chrono::minutes(10);  // after one that lasted longer, no back-off
 
 class RestartPolicy {
 public:
@@ -75,7 +78,8 @@ public:
     }
     // Another rule than the budget may end the job, which depends on the first cause.
     [[nodiscard]] bool cause_matters() const {
-        return !rules_.no_restart_codes.empty() || rules_.crash_loop_window > Duration::zero() || rules_.free_node_loss;
+        return !rules_.no_restart_codes.empty() || rules_.crash_loop_window > Duration::zero() ||
+               rules_.free_node_loss || rules_.same_error_limit > 0;
     }
     // As judge() would say.
     [[nodiscard]] bool would_end(const std::vector<wire::Death>& deaths, Duration round_age, Instant now) const {
@@ -90,6 +94,16 @@ public:
     [[nodiscard]] std::vector<Duration> ages(Instant now) const;
     // What an agent has kept, for a coordinator that took over. Whichever of both knows of more restarts is right.
     void adopt(int restart_count, const std::vector<Duration>& ages, Instant now);
+    void adopt(const wire::FailureStreak& streak) {
+        streak_ = streak;
+    }
+
+    [[nodiscard]] RoundWork& work() {  // of the round that is judged next
+        return work_;
+    }
+    [[nodiscard]] const wire::FailureStreak& streak() const {
+        return streak_;
+    }
 
 private:
     [[nodiscard]] int used(Instant now) const;
@@ -101,6 +115,8 @@ private:
     void count_restart(Instant now);
 
     RestartRules rules_;
+    RoundWork work_;
+    wire::FailureStreak streak_;
     int restart_count_ = 0;
     int in_a_row_ = 0;                      // failures of workers, none of them after a steady round
     std::vector<Instant> counted_;          // with a window: the latest first

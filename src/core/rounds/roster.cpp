@@ -73,6 +73,7 @@ void Roster::count(const Peer& peer, int sign) {
     counts_.present += peer.is_present() ? sign : 0;
     counts_.ready += peer.ready ? sign : 0;
     counts_.ready_survivors += peer.is_ready_survivor() ? sign : 0;
+    counts_.ready_and_healthy += peer.ready && !peer.excluded ? sign : 0;
     counts_.working += peer.is_working() ? sign : 0;
     counts_.ending_workers += peer.is_ending_workers() ? sign : 0;
 }

@@ -28,6 +28,7 @@ struct PeerState {
     int survivor_of = -1;          // its group rank in the job's last round
     bool finished = false;         // all its ranks of the current round have exited 0
     bool leaving = false;          // it was told to stop
+    bool excluded = false;         // see core/rounds/sick_nodes.hpp
     std::string why_unable;        // why its launcher is about to end
 };
 
@@ -58,6 +59,7 @@ public:
         int present = 0;
         int ready = 0;
         int ready_survivors = 0;
+        int ready_and_healthy = 0;
         int working = 0;
         int ending_workers = 0;
     };

@@ -65,7 +65,7 @@ void RoundSilence::on_quiet(Job& job, PeerId id, const wire::Quiet& quiet) {
     } else if (quiet_.erase(id) > 0 && quiet_.empty()) {
         const bool was_said = !std::exchange(say_at_, std::nullopt);
         if (was_said) {
-            job.notify_all("the workers write again, after " + whole_seconds(job.now - quiet_since_));
+            job.notify_all("the workers print again, after " + whole_seconds(job.now - quiet_since_));
         }
     }
 }

@@ -3,12 +3,14 @@
 #include <algorithm>
 
 #include "base/text.hpp"
+#include "os/clock.hpp"
 
 namespace ddl::run {
 namespace {
 
 std::string ranks_on(int first, int count, const std::string& host) {
-    return std::to_string(first) + (count > 1 ? "-" + std::to_string(first + count - 1) : "") + " on " + host;
+    return (count > 1 ? "ranks " : "rank ") + std::to_string(first) +
+           (count > 1 ? "-" + std::to_string(first + count - 1) : "") + " on " + host;
 }
 
 }  // namespace
@@ -26,7 +28,7 @@ void Journal::begin_round(const core::StartWorkers& start, const std::string& lo
     const wire::Assignment& round = start.assignment;
     store_ = host_and_port(round.master_addr, round.master_port);
     logs_ = logs;
-    events_.begin_round(round.generation.number(), static_cast<int>(round.generation.counter));
+    events_.begin_round(round.generation.number(), round.round());
     events_.write({.event = wire::EventKind::kRound,
                    .restart_count = round.restart_count,
                    .group_rank = round.group_rank,
@@ -45,7 +47,7 @@ void Journal::begin_round(const core::StartWorkers& start, const std::string& lo
 std::string Journal::round_line(const wire::Assignment& round) const {
     constexpr int kShown = 16;
     std::vector<std::string> places;
-    if (const std::optional<core::Overview> view = node_.overview()) {
+    if (const std::optional<core::Overview> view = node_.overview(os::now())) {
         for (const wire::NodeStatus& node : view->status.nodes) {
             if (node.group_rank >= 0 && node.group_rank < kShown) {
                 places.push_back(ranks_on(node.base_rank, node.workers, node.name));
@@ -55,12 +57,12 @@ std::string Journal::round_line(const wire::Assignment& round) const {
     if (places.empty()) {
         places.push_back(ranks_on(round.base_rank, plan_.workers, plan_.node_name));
     }
-    if (std::ssize(places) < round.group_world_size) {
-        places.push_back("of " + std::to_string(round.world_size) + " on " + std::to_string(round.group_world_size) +
-                         " nodes");
-    }
-    return "round " + std::to_string(round.generation.number()) + " begins: ranks " + join(places, ", ") + "; store " +
-           store_ + (logs_.empty() ? "" : "; logs in " + logs_.substr(0, logs_.rfind('/')));
+    const std::string all = std::ssize(places) < round.group_world_size
+                                ? " (the job has " + std::to_string(round.world_size) + " ranks on " +
+                                      std::to_string(round.group_world_size) + " nodes)"
+                                : "";
+    return "round " + std::to_string(round.round()) + " begins: " + join(places, ", ") + all + "; store " + store_ +
+           (logs_.empty() ? "" : "; logs in " + logs_.substr(0, logs_.rfind('/')));
 }
 
 void Journal::prune(const std::vector<int>& kept) {

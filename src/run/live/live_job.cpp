@@ -271,7 +271,7 @@ core::Overview LiveJob::overview() const {
     constexpr std::size_t kShown = 200;
     const plan::LaunchPlan& plan = parts_.plan;
     const plan::Endpoint& endpoint = plan.rendezvous.endpoint;
-    core::Overview view = parts_.node.overview().value_or(core::Overview());
+    core::Overview view = parts_.node.overview(os::now()).value_or(core::Overview());
     wire::JobStatus& status = view.status;
     status.job_id = plan.rendezvous.job_id;
     status.endpoint = endpoint.host.empty() ? "" : host_and_port(endpoint.host, endpoint.port);

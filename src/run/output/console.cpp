@@ -92,8 +92,8 @@ public:
         }
     }
 
-    void begin_round(std::uint64_t generation, Write file) {
-        round_ = "round " + std::to_string(generation);
+    void begin_round(std::uint64_t round, Write file) {
+        round_ = "round " + std::to_string(round);
         write_file_ = std::move(file);
         if (write_file_ && !early_.empty()) {
             write_file_(early_);
@@ -148,9 +148,9 @@ Console::Log& Console::log() const {
     return *log_;
 }
 
-void Console::begin_round(std::uint64_t generation, Write file) {
+void Console::begin_round(std::uint64_t round, Write file) {
     if (has_file_) {
-        log().begin_round(generation, std::move(file));
+        log().begin_round(round, std::move(file));
     }
 }
 

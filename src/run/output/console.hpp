@@ -36,7 +36,7 @@ public:
         return has_file_;
     }
     // From now on lines name that round, and go to `file` as well. An empty one: nowhere else.
-    void begin_round(std::uint64_t generation, Write file);
+    void begin_round(std::uint64_t round, Write file);
     void end_file();
 
     [[nodiscard]] bool shows(LogLevel level) const {

@@ -61,7 +61,7 @@ std::string DebugLines::on(const core::PortSaid& event) {
         peers_[event.peer] = node.name;
         return node.name + " asks to join: " + std::to_string(node.workers) + " workers, address " +
                (node.announced_address.empty() ? node.connection_address : node.announced_address) +
-               (hello->last == Generation{} ? "" : ", last in round " + std::to_string(hello->last.number()));
+               (hello->last == Generation{} ? "" : ", last generation " + std::to_string(hello->last.number()));
     }
     if (const auto* const request = std::get_if<wire::VoteRequest>(&event.message)) {
         return name_of(event.peer) + " asks for " + text_of(*request);
@@ -117,10 +117,10 @@ std::string DebugLines::on(const core::StorePrepared& event) {
 
 std::string DebugLines::on(const core::StartWorkers& effect) {
     const wire::Assignment& round = effect.assignment;
-    round_ = round.generation;
+    round_ = round.round();
     base_rank_ = round.base_rank;
     begun_ = now_;
-    return "round " + std::to_string(round_.number()) + " begins: node " + std::to_string(round.group_rank) + " of " +
+    return "round " + std::to_string(round_) + " begins: node " + std::to_string(round.group_rank) + " of " +
            std::to_string(round.group_world_size) + ", ranks from " + std::to_string(round.base_rank) + " of " +
            std::to_string(round.world_size) + ", worker store at " +
            host_and_port(round.master_addr, round.master_port) +
@@ -140,11 +140,11 @@ std::string DebugLines::on(const core::WorkerEnded& event) {
 }
 
 std::string DebugLines::on(const core::CloseStore& /*effect*/) {
-    if (round_ == Generation{} || closed_ > begun_) {
+    if (round_ == 0 || closed_ > begun_) {
         return "";
     }
     closed_ = now_;
-    return "round " + std::to_string(round_.number()) + " is over after " + text_of(now_ - begun_);
+    return "round " + std::to_string(round_) + " is over after " + text_of(now_ - begun_);
 }
 
 }  // namespace ddl::run

@@ -43,7 +43,7 @@ private:
 
     Instant now_{};
     std::map<PeerId, std::string> peers_;
-    Generation round_;
+    int round_ = 0;
     int base_rank_ = 0;
     Instant begun_{};
     std::optional<Instant> closed_;  // the round before

@@ -15,6 +15,7 @@
 #include "core/rounds/first_cause.hpp"
 #include "core/rounds/traces.hpp"
 #include "ddlaunch/version.h"
+#include "run/views/account_text.hpp"
 
 namespace ddl::run {
 namespace {
@@ -54,7 +55,8 @@ std::string what_happened(const Death& death) {
         case DeathKind::kOutOfMemory:
             return "was killed by the kernel because the memory ran out";
         case DeathKind::kHung:
-            return death.told_to_end ? "never came to where the others waited" : "made no progress and was ended";
+            return death.told_to_end ? "was stuck while the other ranks waited for it"
+                                     : "made no progress and was ended";
     }
     return "ended";
 }
@@ -72,7 +74,7 @@ std::string hint_for_signal(int number, bool said_why) {
             return "nobody inside the job sends SIGKILL: most often the kernel or a memory limit did (dmesg | grep -i "
                    "oom, memory.events of the cgroup), else a person or a scheduler";
         case SIGABRT:
-            return "the program gave up by itself (failed assertion, uncaught C++ exception, a watchdog of its "
+            return "the program aborted (failed assertion, uncaught C++ exception, a watchdog of its "
                    "communication library)" +
                    std::string(said_why ? "; the reason is in the lines above" : "");
         case SIGSEGV:
@@ -86,7 +88,7 @@ std::string hint_for_signal(int number, bool said_why) {
         case SIGUSR1:
         case SIGUSR2:
         case SIGXCPU:
-            return "somebody warned the job, and the launcher passed it on: the program has no handler for it";
+            return "ddlaunch forwarded this signal to the workers, and the program has no handler for it";
         case SIGTERM:
         case SIGINT:
         case SIGHUP:
@@ -158,13 +160,13 @@ std::string hint_for(const Death& death, std::string_view served_store) {
     if (death.kind == DeathKind::kNodeLost) {
         return death.status == 0
                    ? "look at the launcher's own lines on that node, and at its power, network and memory"
-                   : "its worker took it out of the job by exclude_this_node(); mend what it names before the next job";
+                   : "--node-check or exclude_this_node() found this node faulty; repair it before the next job";
     }
     if (death.kind == DeathKind::kStartFailed) {
         return hint_for_start(death.status);
     }
     if (death.memory_ran_out) {
-        return "before that, the kernel killed a process on this node because the memory ran out: most likely one that "
+        return "before that, the kernel killed a process on this node because the memory ran out: possibly one that "
                "this worker had started (a data loader), or another worker";
     }
     if (std::string hint = hint_for_taken_port(death, served_store); !hint.empty()) {
@@ -184,9 +186,9 @@ std::string hint_for(const Death& death, std::string_view served_store) {
     const core::Words words = core::last_words(death).kind;
     if (words == core::Words::kPeerLost || words == core::Words::kTimedOut) {
         return words == core::Words::kPeerLost
-                   ? "these are the words of a rank that had lost another one, but no other has failed: one may have "
+                   ? "this rank lost its connection to another, but no other rank failed: one may have "
                      "ended too early, with code 0"
-                   : "these are the words of a rank that had waited for another one, which never came";
+                   : "this rank timed out while it waited for another rank";
     }
     // Shells and wrappers report the signal of the program inside in their exit code.
     const bool of_a_child = death.kind == DeathKind::kExited && death.status > 128 && death.status < 128 + 32;
@@ -206,7 +208,7 @@ std::string hint_for_later(const Death& death, const Death& first, std::string_v
     const bool survivor = words == core::Words::kPeerLost || words == core::Words::kTimedOut;
     const bool aborted = (death.kind == DeathKind::kSignalled && death.status == SIGABRT) ||
                          (death.kind == DeathKind::kExited && death.status == 128 + SIGABRT);
-    return survivor || aborted ? "it ended because of what had happened before: look at " + who(first)
+    return survivor || aborted ? "it ended because of an earlier failure: look at " + who(first)
                                : hint_for(death, served_store);
 }
 
@@ -339,10 +341,24 @@ std::string verdict(const wire::JobOver& over, int reported) {
            (over.why.empty() ? "" : ": " + printable(over.why)) + "\n";
 }
 
+std::string account_report(const wire::JobOver& over) {
+    std::string report;
+    if (over.account && over.account->rounds > 1) {
+        for (const std::string& line : account_lines(*over.account)) {
+            report.append(report.empty() ? "ddlaunch: the job " : kMargin).append(line).append("\n");
+        }
+    }
+    return report;
+}
+
 std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store) {
     std::string report;
+    if (over.origin == wire::ExitOrigin::kWorker && over.restart_count > 0 && over.account) {
+        report = "ddlaunch: round " + std::to_string(over.account->rounds) +
+                 " failed, and no restart is left (--max-restarts)\n";
+    }
     if (!over.deaths.empty()) {
-        report = first_cause(over.deaths[0], now, served_store) + further_failures(over.deaths, now);
+        report += first_cause(over.deaths[0], now, served_store) + further_failures(over.deaths, now);
         if (!over.traces.empty()) {
             std::vector<std::string> lines;
             for (const wire::Trace& trace : over.traces) {
@@ -351,7 +367,7 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
             add_block(report, "what the ranks were doing:", lines);
         }
     }
-    return report + verdict(over, reported);
+    return report + account_report(over) + verdict(over, reported);
 }
 
 std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator) {
@@ -372,6 +388,10 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
     result["history"] = nlohmann::ordered_json::array();
     for (const wire::JobEvent& happening : past.history) {
         result["history"].push_back(json_of(happening));
+    }
+    if (over.account) {
+        result["began"] = os::iso_time(now - std::chrono::duration_cast<os::WallTime::duration>(over.account->total));
+        result["account"] = nlohmann::ordered_json::parse(wire::account_json(*over.account), nullptr, false);
     }
     result["format"] = 1;
     result["release"] = DDLAUNCH_VERSION;

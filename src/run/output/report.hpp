@@ -20,10 +20,13 @@ namespace ddl::run {
 [[nodiscard]] std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
                                          std::string_view served_store = {});
 
+// Its lines on where the time went. Empty for a job of one round.
+[[nodiscard]] std::string account_report(const wire::JobOver& over);
+
 // Its last line alone.
 [[nodiscard]] std::string verdict(const wire::JobOver& over, int reported);
 
-// --result-file: one JSON object (documented in docs/OPERATING.md). `past.store` is read as `served_store`.
+// --result-file: one JSON object (documented in docs/reference/outputs.md). `past.store` is read as `served_store`.
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
                                       const wire::JobStatus& past = {}, bool by_coordinator = false);
 

@@ -1,10 +1,13 @@
 #include "run/views/event_line.hpp"
 
+#include <algorithm>
 #include <chrono>
+#include <type_traits>
 #include <utility>
 
 #include "base/text.hpp"
 #include "plan/config/config_tree.hpp"
+#include "wire/job_status_members.hpp"
 
 namespace ddl::run {
 namespace {
@@ -30,22 +33,52 @@ std::optional<std::int64_t> microseconds_of(std::string_view time) {
     return ((((days * 24 + at(11)) * 60 + at(14) - zone) * 60 + at(17)) * 1000 + at(20, 3)) * 1000;
 }
 
-constexpr std::pair<std::string_view, std::string EventLine::*> kEventTexts[] = {
-    {"event", &EventLine::event}, {"node", &EventLine::node}, {"host", &EventLine::host},
-    {"text", &EventLine::text},   {"why", &EventLine::text},  {"time", &EventLine::time}};
+// A member that is missing, or whose value makes no sense, keeps its default.
+struct EventReader {
+    const plan::ConfigNode& object;
 
-constexpr std::pair<std::string_view, std::int64_t EventLine::*> kEventNumbers[] = {
-    {"t_ns", &EventLine::t_ns},
-    {"generation", &EventLine::generation},
-    {"group_rank", &EventLine::group_rank},
-    {"world_size", &EventLine::world_size},
-    {"rank", &EventLine::rank},
-    {"local_rank", &EventLine::local_rank},
-    {"pid", &EventLine::pid},
-    {"signalled", &EventLine::signalled},
-    {"stopped", &EventLine::stopped},
-    {"status", &EventLine::status},
-    {"exit_code", &EventLine::status}};
+    template <class T>
+    void operator()(std::string_view key, T& value) const {
+        const auto found = std::ranges::find(object.items, key, &plan::ConfigNode::key);
+        if (T read{}; found != object.items.end() && take(*found, read)) {
+            value = std::move(read);
+        }
+    }
+    template <class T>
+    static bool take(const plan::ConfigNode& item, T& value) {
+        if constexpr (std::is_integral_v<T>) {
+            const std::optional<std::int64_t> number = parse_integer(item.written);
+            value = static_cast<T>(number.value_or(0));
+            return number && std::in_range<T>(*number);
+        } else {
+            EventReader reader{item};
+            members(reader, value);
+            return item.kind == plan::ConfigNode::Kind::kMap;
+        }
+    }
+    template <class T>
+    static bool take(const plan::ConfigNode& item, std::optional<T>& value) {
+        return take(item, value.emplace());
+    }
+    template <class T>
+    static bool take(const plan::ConfigNode& item, std::vector<T>& values) {
+        return std::ranges::all_of(item.items, [&values](const auto& one) { return take(one, values.emplace_back()); });
+    }
+    static bool take(const plan::ConfigNode& item, std::string& value) {
+        value = item.written;
+        return true;
+    }
+    static bool take(const plan::ConfigNode& item, bool& value) {
+        value = item.written == "true";
+        return true;
+    }
+    static bool take(const plan::ConfigNode& item, Duration& value) {
+        constexpr double kLongest = 1e9;
+        const double time = std::clamp(parse_seconds(item.written).value_or(0), 0.0, kLongest);
+        value = std::chrono::round<std::chrono::milliseconds>(std::chrono::duration<double>(time));
+        return true;
+    }
+};
 
 }  // namespace
 
@@ -55,20 +88,15 @@ std::optional<EventLine> read_event_line(std::string_view line) {
         return std::nullopt;
     }
     EventLine event;
-    for (const plan::ConfigNode& item : tree->items) {
-        for (const auto& [key, member] : kEventTexts) {
-            if (item.key == key) {
-                event.*member = item.written;
-            }
-        }
-        for (const auto& [key, member] : kEventNumbers) {
-            if (item.key == key) {
-                event.*member = parse_integer(item.written).value_or(-1);
-            }
-        }
-    }
+    EventReader read{*tree};
+    wire::file_members(read, event);
+    read("event", event.name);
+    read("node", event.node);
+    read("time", event.time);
+    read("t_ns", event.t_ns);
+    read("generation", event.generation);
     const std::optional<std::int64_t> time = microseconds_of(event.time);
-    if (event.event.empty() || (!time && event.t_ns < 0)) {
+    if (event.name.empty() || (!time && event.t_ns < 0)) {
         return std::nullopt;
     }
     if (!time) {

@@ -17,9 +17,9 @@ using wire::EventKind;
 
 // Clocks that count from boot are set by the first round that a node shares with another: all begin it at once.
 void align_boot_clocks(std::vector<EventLine>& events) {
-    std::multimap<std::int64_t, const EventLine*> rounds;
+    std::multimap<std::uint64_t, const EventLine*> rounds;
     for (const EventLine& event : events) {
-        if (event.kind() == EventKind::kRound && event.time.empty()) {
+        if (event.event == EventKind::kRound && event.time.empty()) {
             rounds.emplace(event.generation, &event);
         }
     }
@@ -79,16 +79,17 @@ public:
         std::set<std::string> told;
         for (const NodeEnd& one : ends_) {
             const EventLine& event = *one.event;
-            const bool with_job = has_ended && (one.round == last_round_ || (event.status == of_job->event->status &&
-                                                                             event.text == of_job->event->text));
+            const bool with_job =
+                has_ended && (one.round == last_round_ ||
+                              (event.exit_code == of_job->event->exit_code && event.why == of_job->event->why));
             if (with_job || is_told_as_left(event)) {
                 continue;
             }
             if (one.round || (one.after_a_round && (!has_ended || one.at < of_job->at))) {
                 incidents.push_back({one.at, is_orderly(event) ? "node left" : "node gave up",
-                                     filled("{}: {}", {event.node, event.text}),
-                                     event.status != 0 && !is_orderly(event)});
-            } else if (told.insert(filled("{} {}", {one.after_a_round ? 1 : 0, event.status})).second) {
+                                     filled("{}: {}", {event.node, event.why.value_or("")}),
+                                     event.exit_code != 0 && !is_orderly(event)});
+            } else if (told.insert(filled("{} {}", {one.after_a_round ? 1 : 0, event.exit_code.value_or(-1)})).second) {
                 incidents.push_back(job_over(one));  // of a job that never had a round
             }
         }
@@ -103,8 +104,8 @@ private:
     };
 
     static bool is_orderly(const EventLine& end) {
-        return end.status == core::kExitStopped || end.status == core::kExitSignalBase + SIGTERM ||
-               end.status == core::kExitSignalBase + SIGINT;
+        return end.exit_code == core::kExitStopped || end.exit_code == core::kExitSignalBase + SIGTERM ||
+               end.exit_code == core::kExitSignalBase + SIGINT;
     }
     [[nodiscard]] bool is_told_as_left(const EventLine& end) const {
         return is_orderly(end) && left_.contains(end.node);
@@ -112,8 +113,9 @@ private:
     static Timeline::Incident job_over(const NodeEnd& end) {
         const EventLine& event = *end.event;
         return {end.at, "job over",
-                filled(event.text.empty() ? "exit code {}" : "exit code {}: {}", {event.status, event.text}),
-                event.status != 0};
+                filled(event.why.value_or("").empty() ? "exit code {}" : "exit code {}: {}",
+                       {event.exit_code.value_or(-1), event.why.value_or("")}),
+                event.exit_code != 0};
     }
 
     std::optional<std::size_t> last_round_;
@@ -125,17 +127,17 @@ class TimelineBuilder {
 public:
     void take(const EventLine& event, std::int64_t at) {
         made_.length = at;
-        if (event.kind() == EventKind::kRound) {
+        if (event.event == EventKind::kRound) {
             begin_round(event, at);
-        } else if (event.kind() == EventKind::kWorkerExec || event.kind() == EventKind::kWorkerKept) {
+        } else if (event.event == EventKind::kWorkerExec || event.event == EventKind::kWorkerKept) {
             begin_worker(event, at);
-        } else if (event.kind() == EventKind::kWorkerReaped) {
+        } else if (event.event == EventKind::kWorkerReaped) {
             end_worker(event, at);
-        } else if (event.kind() == EventKind::kRoundStopping) {
+        } else if (event.event == EventKind::kRoundStopping) {
             note("stopping", round_of(event, at), event.node, at);
-        } else if (event.kind() == EventKind::kJobOver) {
+        } else if (event.event == EventKind::kJobOver) {
             end_node(event, at);
-        } else if (event.kind() != EventKind::kSaid && event.kind() != EventKind::kWaiting) {
+        } else if (event.event != EventKind::kSaid && event.event != EventKind::kWaiting) {
             add_incident(event, at);
         }
     }
@@ -178,7 +180,8 @@ private:
     std::size_t round_of(const EventLine& event, std::int64_t at) {
         const auto [place, is_new] = rounds_.try_emplace(event.generation, made_.rounds.size());
         if (is_new) {
-            made_.rounds.push_back({event.generation, 0, at, at});
+            made_.rounds.push_back(
+                {event.generation, event.round.value_or(static_cast<int>(rounds_.size())), 0, at, at});
             jobs_.back().note_round(place->second);
         }
         return place->second;
@@ -186,31 +189,34 @@ private:
 
     void begin_round(const EventLine& event, std::int64_t at) {
         if (const auto known = rounds_.find(event.generation);
-            known != rounds_.end() && (noted("place", known->second, event.group_rank) != nullptr ||
+            known != rounds_.end() && (noted("place", known->second, event.group_rank.value_or(-1)) != nullptr ||
                                        noted("over", made_.rounds.size(), event.node) != nullptr)) {
             rounds_.clear();
+            made_.account.reset();
             jobs_.emplace_back();
         }
         const std::size_t round = round_of(event, at);
-        note("place", round, event.group_rank, at);
-        made_.rounds[round].world_size = event.world_size;
+        note("place", round, event.group_rank.value_or(-1), at);
+        made_.rounds[round].world_size = event.world_size.value_or(-1);
     }
 
     Timeline::Worker* running_worker(const EventLine& event) {
         std::vector<Timeline::Worker>& workers = nodes_[event.node].workers;
         const auto found = std::find_if(workers.rbegin(), workers.rend(), [&event](const Timeline::Worker& one) {
-            return one.end == End::kUnknown && one.pid == event.pid && one.local_rank == event.local_rank;
+            return one.end == End::kUnknown && one.pid == event.pid.value_or(-1) &&
+                   one.local_rank == event.local_rank.value_or(-1);
         });
         return found == workers.rend() ? nullptr : &*found;
     }
 
     void begin_worker(const EventLine& event, std::int64_t at) {
-        if (Timeline::Worker* before = event.kind() == EventKind::kWorkerKept ? running_worker(event) : nullptr) {
+        if (Timeline::Worker* before = event.event == EventKind::kWorkerKept ? running_worker(event) : nullptr) {
             before->to = at;
             before->end = End::kKept;
             before->how = "kept for the next round";
         }
-        nodes_[event.node].workers.push_back({round_of(event, at), event.rank, event.local_rank, event.pid, at, at});
+        nodes_[event.node].workers.push_back({round_of(event, at), event.rank.value_or(-1),
+                                              event.local_rank.value_or(-1), event.pid.value_or(-1), at, at});
     }
 
     // For files whose events do not say.
@@ -224,11 +230,11 @@ private:
         if (worker == nullptr) {
             return;
         }
-        const int signal = event.signalled > 0 ? static_cast<int>(event.status) : 0;
-        const bool told = event.stopped >= 0 ? event.stopped > 0 : seems_stopped(event.node, worker->round, signal);
+        const int signal = event.signalled > 0 ? event.status.value_or(-1) : 0;
+        const bool told = event.stopped ? event.stopped > 0 : seems_stopped(event.node, worker->round, signal);
         worker->to = at;
         worker->end = told ? End::kStopped : event.status == 0 ? End::kFinished : End::kFailed;
-        worker->how = signal != 0 ? signal_name(signal) : filled("exit code {}", {event.status});
+        worker->how = signal != 0 ? signal_name(signal) : filled("exit code {}", {event.status.value_or(-1)});
         if (worker->end == End::kFailed) {
             note("failure", worker->round, "", at);
         }
@@ -238,32 +244,36 @@ private:
         const auto known = rounds_.find(event.generation);
         const std::optional<std::size_t> round = known == rounds_.end() ? std::nullopt : std::optional(known->second);
         note("over", made_.rounds.size(), event.node, at);
-        if (round && event.status == core::kExitStopped) {
+        if (round && event.exit_code == core::kExitStopped) {
             note("stopped", *round, event.node, at);
+        }
+        // A node that was cut off ends late, with the account of an earlier round.
+        if (event.account && (!made_.account || event.account->rounds >= made_.account->rounds)) {
+            made_.account = event.account;
         }
         jobs_.back().note_end(event, at, round);
     }
 
     void add_incident(const EventLine& event, std::int64_t at) {
-        if (event.kind() == EventKind::kNodeJoined && event.generation <= 0) {
+        if (event.event == EventKind::kNodeJoined && event.generation == 0) {
             return;
         }
         const auto known = rounds_.find(event.generation);
         const std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
-        const bool blames = event.kind() == EventKind::kRestart || event.kind() == EventKind::kHang;
+        const bool blames = event.event == EventKind::kRestart || event.event == EventKind::kHang;
         if (blames) {
-            note("blamed", round, event.rank, at);
-        } else if (event.kind() == EventKind::kNodeLeft) {
+            note("blamed", round, event.rank.value_or(-1), at);
+        } else if (event.event == EventKind::kNodeLeft) {
             jobs_.back().note_left(event.host);
         }
-        const std::string subject = event.kind() == EventKind::kRestart   ? ""
-                                    : event.kind() == EventKind::kSteered ? event.text
-                                                                          : event.host;
-        if (!note(event.event, round, subject, at)) {  // every node tells of it
+        const std::string subject = event.event == EventKind::kRestart   ? ""
+                                    : event.event == EventKind::kSteered ? event.text
+                                                                         : event.host;
+        if (!note(event.name, round, subject, at)) {  // every node tells of it
             return;
         }
-        Timeline::Incident incident{at, event.event, event.text.empty() ? event.host : event.text,
-                                    is_failure(event.kind())};
+        Timeline::Incident incident{at, event.name, event.text.empty() ? event.host : event.text,
+                                    is_failure(event.event)};
         std::replace(incident.name.begin(), incident.name.end(), '_', ' ');
         made_.incidents.push_back(std::move(incident));
     }
@@ -306,8 +316,8 @@ private:
     Timeline made_;
     std::vector<JobEnds> jobs_ = std::vector<JobEnds>(1);  // the last is the present one
     std::map<std::string, Timeline::Node> nodes_;
-    std::map<std::int64_t, std::size_t> rounds_;  // of the present job, by generation
-    std::map<std::string, std::int64_t> notes_;   // when something was first told
+    std::map<std::uint64_t, std::size_t> rounds_;  // of the present job, by generation
+    std::map<std::string, std::int64_t> notes_;    // when something was first told
 };
 
 }  // namespace
@@ -317,7 +327,8 @@ Timeline make_timeline(std::vector<EventLine> events) {
     std::multimap<std::int64_t, const EventLine*> by_time;
     std::set<std::string> seen;
     for (const EventLine& event : events) {
-        if (seen.insert(filled("{} {} {} {} {}", {event.at_us, event.t_ns, event.pid, event.event, event.node}))
+        if (seen.insert(
+                    filled("{} {} {} {} {}", {event.at_us, event.t_ns, event.pid.value_or(-1), event.name, event.node}))
                 .second) {
             by_time.emplace(event.at_us, &event);
         }

@@ -18,7 +18,8 @@ struct Timeline {
     enum class End : std::uint8_t { kFinished, kKept, kUnknown, kStopped, kLost, kFailed };
 
     struct Round {
-        std::int64_t generation = 0;
+        std::uint64_t generation = 0;
+        int number = 0;  // counted 1, 2, 3
         std::int64_t world_size = 0;
         std::int64_t from = 0;
         std::int64_t to = 0;
@@ -51,6 +52,7 @@ struct Timeline {
     std::vector<Round> rounds;
     std::vector<Node> nodes;
     std::vector<Incident> incidents;
+    std::optional<wire::JobAccount> account;  // of the last job, if it has ended
 };
 
 [[nodiscard]] Timeline make_timeline(std::vector<EventLine> events);

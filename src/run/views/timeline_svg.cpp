@@ -1,9 +1,10 @@
-// From the top: title, legend, axis, rounds, a band for each node, and the incidents by number. No script.
+// From the top: title, legend, axis, rounds, a band for each node, the incidents by number, the account. No script.
 #include <algorithm>
 #include <array>
 #include <utility>
 
 #include "base/text.hpp"
+#include "run/views/account_text.hpp"
 #include "run/views/timeline.hpp"
 #include "run/views/view_text.hpp"
 
@@ -48,6 +49,7 @@ public:
         draw_nodes();
         const Pixels bottom = y_;
         draw_incidents();
+        draw_account();
         const std::string front = std::exchange(svg_, {});
         draw_title();
         draw_axis(bottom);
@@ -131,10 +133,10 @@ private:
         text(kMargin, y_ + 16, "bold", "Rounds");
         for (const Timeline::Round& round : timeline_.rounds) {
             const Pixels width = width_of(round.from, round.to);
-            const std::string name = filled("round {}: {}", {round.generation, counted_text(round.world_size, "rank")});
+            const std::string name = filled("round {}: {}", {round.number, counted_text(round.world_size, "rank")});
             box(x_of(round.from), y_, width, 24, "#3d4854",
                 filled("{}, {}", {name, offset_text(round.to - round.from)}));
-            label(x_of(round.from), y_ + 16, width, "small white", {name, filled("{}", {round.generation})});
+            label(x_of(round.from), y_ + 16, width, "small white", {name, filled("{}", {round.number})});
         }
         y_ += 34;
     }
@@ -224,6 +226,17 @@ private:
             text(kMargin + 32, y_, "dim", offset_text(all[i].at));
             text(kPlotLeft, y_, "bold", all[i].name, 104);
             text(kPlotLeft + 110, y_, "", all[i].text, kPictureWidth - kPlotLeft - 110);
+        }
+    }
+
+    void draw_account() {
+        if (!timeline_.account) {
+            return;
+        }
+        y_ += 16;
+        text(kMargin, y_ + 20, "bold", "The job");
+        for (const std::string& line : account_lines(*timeline_.account)) {
+            text(kPlotLeft, y_ += 20, "", line, kPictureWidth - kPlotLeft);
         }
     }
 

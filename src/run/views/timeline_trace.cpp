@@ -1,6 +1,7 @@
 // The job is the first process of the trace, each node a further one, and each lane a thread.
 #include "run/views/timeline.hpp"
 #include "run/views/view_text.hpp"
+#include "wire/job_status.hpp"
 
 namespace ddl::run {
 
@@ -20,7 +21,7 @@ std::string timeline_trace(const Timeline& timeline) {
     call("thread", next_id++, "rounds");
     call("thread", next_id++, "events");
     for (const Timeline::Round& round : timeline.rounds) {
-        add(filled("round {}", {round.generation}), process,
+        add(filled("round {}", {round.number}), process,
             filled(R"("cat":"round","ph":"X","ts":{},"dur":{},"args":{"world_size":{}})",
                    {round.from, round.to - round.from, round.world_size}));
     }
@@ -44,7 +45,9 @@ std::string timeline_trace(const Timeline& timeline) {
                         string_literal(worker.how)}));
         }
     }
-    return filled("{\"traceEvents\":[{}\n],\"otherData\":{\"began\":{}}}\n", {events, string_literal(timeline.began)});
+    return filled("{\"traceEvents\":[{}\n],\"otherData\":{\"began\":{}{}}}\n",
+                  {events, string_literal(timeline.began),
+                   timeline.account ? ",\"account\":" + wire::account_json(*timeline.account) : ""});
 }
 
 }  // namespace ddl::run

@@ -3,6 +3,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <cstring>
@@ -83,6 +84,10 @@ void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int wor
     base_rank_ = base_rank;
     count_ = workers;
     raised_ = {};
+    steps_of_ended_ = {};
+    for (const SharedPage& shared : pages()) {
+        shared.page->steps.first = 0;
+    }
 }
 
 void WorkerChannel::on_worker_ended(core::WorkerEnded& ended) {
@@ -190,6 +195,18 @@ std::vector<SharedPage> WorkerChannel::pages() const {
     return pages;
 }
 
+StepSpan WorkerChannel::steps() const {
+    StepSpan span = steps_of_ended_;
+    for (const SharedPage& shared : pages()) {
+        const auto first = static_cast<std::int64_t>(shared.page->steps.first - 1);
+        const auto last = static_cast<std::int64_t>(shared.page->steps.asked - 1);
+        if (first >= 0 && last >= 0) {
+            span = {std::min(span.first.value_or(first), first), std::max(span.last.value_or(last), last)};
+        }
+    }
+    return span;
+}
+
 wire::ProgressPage* WorkerChannel::page(int local_rank) const {
     wire::ProgressPage* found = nullptr;
     for (const SharedPage& shared : pages()) {
@@ -268,6 +285,9 @@ void WorkerChannel::tell(int local_rank, const wire::WorkerMessage& message) {
 void WorkerChannel::drop(int fd) {
     const auto found = workers_.find(fd);
     const int local_rank = found->second->stays ? found->second->local_rank : -1;
+    if (found->second->memory) {
+        steps_of_ended_ = steps();
+    }
     workers_.erase(found);
     if (local_rank >= 0) {
         sink_(core::WorkerRegistered{local_rank, false});

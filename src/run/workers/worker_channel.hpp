@@ -32,6 +32,11 @@ struct SharedPage {
     wire::ProgressPage* page = nullptr;
 };
 
+struct StepSpan {
+    std::optional<std::int64_t> first;
+    std::optional<std::int64_t> last;
+};
+
 class WorkerChannel {
 public:
     using Sink = std::function<void(core::AgentEvent)>;
@@ -60,6 +65,7 @@ public:
     [[nodiscard]] wire::ProgressPage* page(int local_rank) const;
     // Of all; a worker's helpers may have their own.
     [[nodiscard]] std::vector<SharedPage> pages() const;
+    [[nodiscard]] StepSpan steps() const;  // that workers have asked about in this round, ended ones included
     void when_stack_comes(std::function<void(int local_rank, const wire::StackTaken&)> came) {
         stack_came_.push_back(std::move(came));
     }
@@ -103,6 +109,7 @@ private:
     std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
     std::function<void(os::Fd, std::string_view)> asked_;
     std::function<std::string(std::string_view)> marked_;
+    StepSpan steps_of_ended_;
     HeldStates held_states_;
     std::string path_;
     std::optional<Listener> at_path_;

@@ -636,6 +636,10 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
     if (mpi_ && mpi_->pid() > 0) {
         query.spared.push_back(mpi_->pid());
     }
+    if (other_children_) {
+        const std::vector<pid_t> others = other_children_();
+        query.spared.insert(query.spared.end(), others.begin(), others.end());
+    }
     query.told = told_;
     for (const Worker& worker : workers_) {
         if (worker.reaped && (local_ranks == nullptr || contains(*local_ranks, worker.local_rank))) {

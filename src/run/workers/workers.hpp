@@ -79,6 +79,10 @@ public:
     void sweep(int signal, const std::vector<int>& at_once = {});
     // Orphans of workers are given to this process and would stay zombies. For SIGCHLD.
     void reap_orphans();
+    // Further children of the agent, which are no worker's orphans.
+    void spare(std::function<std::vector<pid_t>()> others) {
+        other_children_ = std::move(others);
+    }
     // Tells a new guard of the living workers' sessions.
     void tell_guard();
     [[nodiscard]] std::vector<int> living_ranks() const;
@@ -148,6 +152,7 @@ private:
     EventLog& events_;
     WorkerChannel& channel_;
     Sink sink_;
+    std::function<std::vector<pid_t>()> other_children_;
     net::Timer count_kills_;
     std::vector<std::string> inherited_;
     std::optional<std::size_t> descriptor_limit_;    // what the workers should get

@@ -28,6 +28,8 @@ ddl_unit_test(etcd_election_test
 
 ddl_unit_test(own_arguments_test SOURCES job_users_test.cpp own_arguments_test.cpp LINKS ddl_core)
 
+ddl_unit_test(account_test SOURCES failure_streak_test.cpp ledger_test.cpp sick_nodes_test.cpp LINKS ddl_core)
+
 ddl_unit_test(large_job_test SOURCES large_job_test.cpp LINKS ddl_core)
 
 ddl_unit_test(step_agreement_test

@@ -68,9 +68,9 @@ TEST(Coordinator, RefusesEachMismatchWithBothNodesAndTheFlagToGive) {
          "takeover is majority on n1 but off on n0; try --rdzv-conf takeover=off on n1"},
         {[](wire::Hello& h) { h.terms.backend = "static"; },
          "--rdzv-backend is static on n1 but c10d on n0; try --rdzv-backend c10d on n1"},
-        {[](wire::Hello& h) { h.node.workers = 0; }, "--nproc-per-node is 0 on n1; possible are 1 to 4096"},
+        {[](wire::Hello& h) { h.node.workers = 0; }, "--nproc-per-node is 0 on n1; the allowed range is 1 to 4096"},
         {[](wire::Hello& h) { h.node.workers = 2'000'000'000; },
-         "--nproc-per-node is 2000000000 on n1; possible are 1 to 4096"},
+         "--nproc-per-node is 2000000000 on n1; the allowed range is 1 to 4096"},
     };
     for (const Mismatch& mismatch : kCases) {
         C coordinator;
@@ -299,7 +299,8 @@ TEST(Coordinator, ARestartedHostNamesTheTimeoutThatItHasWaited) {
     coordinator.say(1, survivor);
     coordinator.advance(std::chrono::seconds(600));
     coordinator.time();
-    EXPECT_THAT(coordinator.sent<wire::JobOver>(1).why, HasSubstr("too few nodes were left for join_timeout 600 s"));
+    EXPECT_THAT(coordinator.sent<wire::JobOver>(1).why,
+                HasSubstr("lost nodes were not replaced within join_timeout 600 s"));
 }
 
 TEST(Coordinator, NumbersRoundsWithItsTerm) {
@@ -648,7 +649,7 @@ TEST(Coordinator, TellsHowLongItStillWaits) {
     coordinator.advance(milliseconds(10'001));
     coordinator.text(TimePassed{});
     EXPECT_EQ(coordinator.sent<wire::Notice>(0).text,
-              "waiting for nodes at h0:29400: 1 of 2 to 3 nodes here: n0; missing 1; 590 s left");
+              "waiting for nodes at h0:29400: 1 of 3 nodes here (minimum 2): n0; missing 1; 590 s left");
 }
 
 }  // namespace

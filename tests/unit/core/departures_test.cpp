@@ -33,7 +33,7 @@ TEST(Verdict, InVainNamesWhoSaysSo) {
     coordinator.say(0, coordinator.failed(0, 1));
     coordinator.say(1, wire::DoNotRetry{{0, 1}, 1, "no data"});
     const auto over = coordinator.sent<wire::JobOver>(0);
-    EXPECT_EQ(over.why, "rank 1 on n1 says that another try is in vain: no data");
+    EXPECT_EQ(over.why, "rank 1 on n1 reported an error that a restart cannot fix: no data");
     EXPECT_EQ(over.deaths.size(), 1U) << "what else is known";
 }
 
@@ -41,7 +41,7 @@ TEST(Verdict, TheAgentOfAnUnfitNodeSaysWhyItLeaves) {
     AgentHarness agent;
     agent.run();
     agent.step(WorkerJudged{1, {wire::VerdictKind::kExcludeNode, "ECC errors"}});
-    EXPECT_EQ(agent.last_message<wire::Leaving>().unfit, "its rank 3 holds it for unfit: ECC errors");
+    EXPECT_EQ(agent.last_message<wire::Leaving>().unfit, "its rank 3 reported it as faulty: ECC errors");
     EXPECT_EQ(agent.text(WorkerJudged{1, {wire::VerdictKind::kDoNotRetry, "late"}}), "-");
     agent.step(AgentHarness::ended(0, 0, true));
     agent.step(AgentHarness::ended(1, 3, true));

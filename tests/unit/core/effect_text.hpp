@@ -96,6 +96,9 @@ inline std::string text_of(const wire::Message& message) {
         std::string operator()(const wire::WhoRuns&) const {
             return "who runs";
         }
+        std::string operator()(const wire::RoundProgress&) const {
+            return "progress";
+        }
         std::string operator()(const wire::Aside&) const {
             return "aside";
         }

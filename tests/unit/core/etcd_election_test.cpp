@@ -455,7 +455,7 @@ TEST_F(Election, SilenceIsSaidOnceAMinute) {
     world.advance(20s);
     ASSERT_THAT(all<Say>(0), SizeIs(1));
     EXPECT_EQ(all<Say>(0)[0].severity, Severity::kWarning);
-    EXPECT_THAT(all<Say>(0)[0].text, HasSubstr("e:2379 does not answer; trying again and again"));
+    EXPECT_THAT(all<Say>(0)[0].text, HasSubstr("e:2379 does not answer; retrying"));
     world.advance(60s);
     EXPECT_THAT(all<Say>(0), SizeIs(2));
     at(0).cut = false;

@@ -47,7 +47,7 @@ TEST_F(DebugLinesTest, TellWhoComesAndGoes) {
     event(core::PortGone{PeerId{1}, "no answer"});
     event(core::LinkUp{"10.0.0.2", "h0", 29400});
     EXPECT_THAT(said_, ElementsAre("h1 asks to join: 8 workers, address 10.0.0.2",
-                                   "h2 asks to join: 8 workers, address trainer-2, last in round 3",
+                                   "h2 asks to join: 8 workers, address trainer-2, last generation 3",
                                    "h1 is gone: connection reset", "agent 1 is gone: no answer",
                                    "connected to the coordinator at h0:29400, from 10.0.0.2"));
 }

@@ -192,9 +192,10 @@ TEST(FailureReport, LostNodesHaveNoRank) {
 
 TEST(FailureReport, ANodeThatItsWorkerTookOutWasNotLost) {
     wire::Death out = death(-1, wire::DeathKind::kNodeLost, 65);
-    out.message = "its rank 3 holds it for unfit: ECC errors";
+    out.message = "its rank 3 reported it as faulty: ECC errors";
     const std::string report = report_of(out);
-    EXPECT_THAT(report, HasSubstr("first failure: node n1 takes no further part: its rank 3 holds it for unfit: ECC"));
+    EXPECT_THAT(report,
+                HasSubstr("first failure: node n1 takes no further part: its rank 3 reported it as faulty: ECC"));
     EXPECT_THAT(report, HasSubstr("hint: its worker took it out of the job by exclude_this_node()"));
     EXPECT_THAT(report, Not(HasSubstr("power")));
 }
@@ -297,11 +298,28 @@ TEST(FailureReport, LeadsFromSurvivorsToTheFirstFailure) {
         nlohmann::json::parse(result_json(over(1, wire::ExitOrigin::kWorker, {first, aborted, by_shell, survivor})));
     for (int later = 1; later < 4; ++later) {
         EXPECT_EQ(result["deaths"][later]["hint"],
-                  "it ended because of what had happened before: look at rank 2 on n1 (pid 402)");
+                  "it ended because of an earlier failure: look at rank 2 on n1 (pid 402)");
     }
     EXPECT_THAT(report_of(aborted), HasSubstr("the reason is in the lines above"));
     aborted.stderr_tail.clear();
     EXPECT_THAT(report_of(aborted), Not(HasSubstr("the lines above")));
+}
+
+TEST(Report, AJobOfSeveralRoundsEndsWithItsAccount) {
+    wire::JobOver end = over(1, wire::ExitOrigin::kWorker, {death(3, wire::DeathKind::kExited, 1)});
+    end.restart_count = 4;
+    end.account = {5, 5, 1h, 54min, 2min, 1500ms, 28500ms, 30s, 3min, 90, {{"n2", 3, 0, true}, {"n1", 2}}, 4, 3};
+    EXPECT_EQ(account_report(end),
+              "ddlaunch: the job ran for 1h 00m in 5 rounds: 54m 00s of training (90 %)\n"
+              "ddlaunch:   time lost: 2m 00s detecting failures, 1.5s stopping workers, 28.5s waiting for nodes, "
+              "30.0s starting workers, 3m 00s repeating 90 steps\n"
+              "ddlaunch:   failures by node: n2 3 of 5 (excluded), n1 2 of 5\n"
+              "ddlaunch:   the last failure followed rank 3 to another node: look at the program or its data\n"
+              "ddlaunch:   the same error ended 4 rounds in a row, with no sign of progress\n");
+    EXPECT_THAT(failure_report(end, 1), ::testing::StartsWith("ddlaunch: round 5 failed, and no restart is left"));
+    EXPECT_THAT(failure_report(end, 1), ::testing::EndsWith(account_report(end) + verdict(end, 1)));
+    end.account->rounds = 1;
+    EXPECT_EQ(account_report(end), "");
 }
 
 }  // namespace

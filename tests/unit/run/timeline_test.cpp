@@ -15,9 +15,10 @@ class Course {
 public:
     EventLine& add(const char* event, const char* node, int generation) {
         EventLine& line = events_.emplace_back();
-        line.event = event;
+        line.name = event;
+        line.event = wire::kind_named<wire::EventKind>(event).value();
         line.node = node;
-        line.generation = generation;
+        line.generation = static_cast<std::uint64_t>(std::max(generation, 0));
         line.time = "any";
         line.at_us = std::ssize(events_) * 1'000'000;
         return line;
@@ -37,8 +38,8 @@ public:
     }
     void over(const char* node, int generation, int exit_code, const char* why) {
         EventLine& line = add("job_over", node, generation);
-        line.status = exit_code;
-        line.text = why;
+        line.exit_code = exit_code;
+        line.why = why;
     }
 
     [[nodiscard]] End first_worker() const {

@@ -102,7 +102,24 @@ inline std::vector<Message> sample_messages() {
     all.emplace_back(DoNotRetry{{1, 6}, 3, "no data"});
     all.emplace_back(Welcome{"job", 1, sample_contact()});
     all.emplace_back(Refused{"--nnodes is 3 on this node but 2 in the running job", "job"});
-    all.emplace_back(Notice{"2 of 4 nodes here", true, true});
+    const JobRecord record{{7,
+                            5,
+                            Duration(21),
+                            Duration(1),
+                            Duration(2),
+                            Duration(3),
+                            Duration(4),
+                            Duration(5),
+                            Duration(6),
+                            40,
+                            {{"n1", 4, 3, true}},
+                            2,
+                            9},
+                           {"n1", 9, "ab", "cd", Duration(8), 70, 3, 2, "n0"},
+                           6,
+                           71,
+                           Duration(9)};
+    all.emplace_back(Notice{"2 of 4 nodes here", true, true, std::nullopt, record, "n1", true});
     all.emplace_back(sample_assignment());
     all.emplace_back(Stop{{1, 5}, StopReason::kMembership, "the job grows", true, true});
     all.emplace_back(JobOver{137, ExitOrigin::kWorker, "rank 3 was killed", {sample_death()}, 3, {{{}, "NCCL"}}, true});
@@ -122,6 +139,7 @@ inline std::vector<Message> sample_messages() {
     all.emplace_back(WhoRuns{{1, 6}});
     all.emplace_back(Aside{"1 status", true});
     all.emplace_back(Resume{"00ff", 48, true});
+    all.emplace_back(RoundProgress{{1, 6}, std::chrono::seconds(4), 100, 170});
     return all;
 }
 

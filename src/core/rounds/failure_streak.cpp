@@ -1,0 +1,111 @@
+#include "core/rounds/failure_streak.hpp"
+
+#include <algorithm>
+#include <csignal>
+#include <string>
+#include <string_view>
+
+#include "base/text.hpp"
+#include "core/agent/last_words.hpp"
+
+namespace ddl::core {
+namespace {
+
+// Without the words that hold a digit: times, pids, ports and addresses are others each time.
+std::string lasting_part(std::string_view text) {
+    constexpr auto kIsDigit = [](char c) {
+        return c >= '0' && c <= '9';
+    };
+    constexpr auto kIsOfWord = [](char c) {
+        return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+    };
+    std::string rest;
+    while (!text.empty()) {
+        const auto* const end = std::find_if_not(text.begin(), text.end(), kIsOfWord);
+        const std::string_view word = text.substr(0, static_cast<std::size_t>(end - text.begin()));
+        if (std::none_of(word.begin(), word.end(), kIsDigit)) {
+            rest += word;
+        }
+        text.remove_prefix(word.size());
+        if (!text.empty()) {
+            rest += text.front();
+            text.remove_prefix(1);
+        }
+    }
+    return rest;
+}
+
+// An error that a rank on another node has, too, is not this node's.
+bool is_shared_with_another_node(const std::vector<wire::Death>& deaths) {
+    constexpr std::ptrdiff_t kCompared = 64;
+    const wire::Death& first = deaths.front();
+    return std::any_of(deaths.begin(), deaths.begin() + std::min(std::ssize(deaths), kCompared),
+                       [&first](const wire::Death& other) {
+                           return other.rank >= 0 && other.node != first.node && is_same_failure(first, other);
+                       });
+}
+
+// Without steps, other numbers in the error are the only sign: "loss is nan at step 70".
+bool has_progressed(const wire::FailureStreak& before, const wire::FailureStreak& streak, const RoundWork& work) {
+    if (before.step && streak.step) {
+        return *streak.step > *before.step;
+    }
+    return work.wrote_checkpoint || streak.error_line != before.error_line || streak.round_age > kSteadyRound;
+}
+
+// The new node has to fail about as soon as the old one did. Else it is a fault of its own.
+bool follows_the_rank(const wire::FailureStreak& before, const wire::FailureStreak& streak) {
+    constexpr Duration kSlack = std::chrono::seconds(30);  // a spare has not imported the program before
+    return streak.rank >= 0 && streak.rank == before.rank && streak.node != before.node && !before.node.empty() &&
+           streak.round_age <= 3 * before.round_age + kSlack;
+}
+
+}  // namespace
+
+bool was_killed_from_outside(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kSignalled && !death.told_to_end &&
+           (death.status == SIGKILL || death.status == SIGTERM || death.status == SIGINT);
+}
+
+// Chance decides which rank dies first of an error that several have, and whether the launcher was faster to end it.
+// Without an error of their own ranks are told apart: what survivors say is the same for every cause.
+bool is_same_failure(const wire::Death& a, const wire::Death& b) {
+    const LastWords words_a = last_words(a);
+    const LastWords words_b = last_words(b);
+    if (words_a.kind != words_b.kind || lasting_part(words_a.error) != lasting_part(words_b.error)) {
+        return false;
+    }
+    const bool same_end = a.told_to_end || b.told_to_end || (a.kind == b.kind && a.status == b.status);
+    return same_end && (words_a.kind == Words::kOwnError || a.rank == b.rank);
+}
+
+wire::FailureStreak next_streak(const wire::FailureStreak& before, const std::vector<wire::Death>& deaths,
+                                Duration round_age, const RoundWork& work) {
+    const wire::Death& first = deaths.front();
+    const LastWords words = last_words(first);
+    const bool has_ended = first.kind == wire::DeathKind::kExited || first.kind == wire::DeathKind::kSignalled;
+    const std::string signature =
+        has_ended && words.kind != Words::kNoError
+            ? lasting_part(words.error)
+            : std::to_string(static_cast<int>(first.kind)) + " " + std::to_string(first.status);
+    wire::FailureStreak streak{first.node,          first.rank, digest(signature),
+                               digest(words.error), round_age,  work.last_step};
+
+    const bool is_same = streak.signature == before.signature;
+    const bool is_error = first.kind != wire::DeathKind::kNodeLost && !was_killed_from_outside(first);
+    if (is_error) {
+        streak.same_error = is_same && !has_progressed(before, streak, work) ? before.same_error + 1 : 1;
+    }
+    if (is_same && streak.rank == before.rank && !before.followed_from.empty()) {
+        streak.followed_from = before.followed_from;
+    } else if (is_same && (is_error || before.on_this_node > 1) && follows_the_rank(before, streak)) {
+        streak.followed_from = before.node;
+    }
+    const bool is_victim = has_ended && (words.kind == Words::kPeerLost || words.kind == Words::kTimedOut);
+    if (!streak.node.empty() && streak.followed_from.empty() && !is_victim && !is_shared_with_another_node(deaths)) {
+        streak.on_this_node = streak.node == before.node ? before.on_this_node + 1 : 1;
+    }
+    return streak;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,149 @@
+#include "core/rounds/ledger.hpp"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "core/deadline.hpp"
+
+namespace ddl::core {
+
+using wire::JobAccount;
+
+void Ledger::follow_round(const wire::JobRecord& record, Instant now) {
+    *this = Ledger(now);
+    record_ = record;
+    column_ = &JobAccount::training;
+}
+
+bool Ledger::adopt_if_later(const wire::JobRecord& record, Instant now) {
+    const auto knowledge = [](const wire::JobRecord& one) {
+        return std::tuple(one.account.rounds, one.account.failures, one.reached_step.has_value());
+    };
+    if (knowledge(record) <= knowledge(record_)) {
+        return false;
+    }
+    *this = Ledger(now);
+    record_ = record;
+    return true;
+}
+
+void Ledger::open_round(Instant now) {
+    follow_round(record(now), now);
+    ++record_.account.rounds;
+}
+
+void Ledger::note_progress(const wire::RoundProgress& progress, Instant now) {
+    if (column_ == &JobAccount::waiting) {
+        return;
+    }
+    book(now);
+    if (progress.start_time && !std::exchange(round_.has_started, true)) {
+        move_from_round(&JobAccount::starting, *progress.start_time);
+    }
+    if (progress.first_step >= 0 && !round_.first_step) {
+        round_.first_step = progress.first_step;
+        count_repeated_steps(*progress.first_step);
+    }
+    round_.last_step = std::max(round_.last_step, progress.last_step);
+}
+
+void Ledger::note_stall(Duration lasted, Instant now) {
+    if (column_ == &JobAccount::training) {
+        book(now);
+        round_.stalled_at = earliest({round_.stalled_at, now - std::clamp(lasted, Duration::zero(), round_.training)});
+    }
+}
+
+void Ledger::stop_round(Instant now) {
+    if (column_ == &JobAccount::training) {
+        book(now);
+        move_from_round(&JobAccount::detecting, now - round_.stalled_at.value_or(now));
+        column_ = &JobAccount::stopping;
+    }
+}
+
+void Ledger::end_round(Instant now) {
+    stop_round(now);
+    book(now);
+    if (std::exchange(column_, &JobAccount::waiting) == &JobAccount::waiting) {
+        return;
+    }
+    if (round_.first_step && round_.last_step >= round_.first_step) {
+        record_.reached_step = round_.last_step;
+        record_.step_time = round_.training / std::max<std::int64_t>(*round_.last_step - *round_.first_step, 1);
+    }
+}
+
+void Ledger::note_failure(const wire::FailureStreak& streak) {
+    JobAccount& account = record_.account;
+    record_.streak = streak;
+    record_.failed_round = account.rounds;
+    ++account.failures;
+    account.same_error_rounds = streak.same_error;
+    account.program_fault_rank = streak.followed_from.empty() ? std::nullopt : std::optional(streak.rank);
+    for (wire::NodeFailures& node : account.nodes) {
+        node.in_a_row = 0;
+        node.excluded = node.excluded && node.name != streak.followed_from;
+    }
+    if (!streak.node.empty()) {
+        wire::NodeFailures& node = entry(streak.node);
+        ++node.failures;
+        node.in_a_row = streak.on_this_node;
+        std::ranges::stable_sort(account.nodes, std::greater(), &wire::NodeFailures::failures);
+    }
+}
+
+bool Ledger::set_excluded(const std::string& node, bool excluded) {
+    return std::exchange(entry(node).excluded, excluded) != excluded;
+}
+
+wire::JobRecord Ledger::record(Instant now) const {
+    Ledger current = *this;
+    current.book(now);
+    return std::move(current.record_);
+}
+
+void Ledger::book(Instant now) {
+    const Duration passed = std::max(now - booked_until_, Duration::zero());
+    booked_until_ += passed;
+    record_.account.*column_ += passed;
+    record_.account.total += passed;
+    round_.training += column_ == &JobAccount::training ? passed : Duration::zero();
+}
+
+void Ledger::move_from_round(Column to, Duration time) {
+    const Duration moved = std::clamp(time, Duration::zero(), round_.training);
+    round_.training -= moved;
+    record_.account.training -= moved;
+    record_.account.*to += moved;
+}
+
+// The time that is lost is that of the earlier rounds, whose results were not saved.
+void Ledger::count_repeated_steps(std::int64_t first_step) {
+    JobAccount& account = record_.account;
+    const std::int64_t reached = std::exchange(record_.reached_step, std::nullopt).value_or(first_step);
+    const std::int64_t steps = std::max(reached, first_step) - first_step;
+    const Duration earlier = account.training - round_.training;
+    const bool exceeds = steps > 0 && record_.step_time > earlier / steps;
+    const Duration lost = exceeds ? earlier : record_.step_time * steps;
+    const std::int64_t before = account.repeated_steps.value_or(0);
+    account.repeated_steps = before + std::min(steps, INT64_MAX - before);
+    account.training -= lost;
+    account.repeating += lost;
+}
+
+// When the list is full, the node with the fewest failures makes room; one that is excluded only as a last resort.
+wire::NodeFailures& Ledger::entry(const std::string& node) {
+    std::vector<wire::NodeFailures>& nodes = record_.account.nodes;
+    if (const auto found = std::ranges::find(nodes, node, &wire::NodeFailures::name); found != nodes.end()) {
+        return *found;
+    }
+    if (nodes.size() >= wire::kMaxAccountNodes) {
+        nodes.erase(std::ranges::min_element(
+            nodes, {}, [](const wire::NodeFailures& one) { return std::pair(one.excluded, one.failures); }));
+    }
+    return nodes.emplace_back(wire::NodeFailures{node});
+}
+
+}  // namespace ddl::core

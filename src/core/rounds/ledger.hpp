@@ -1,0 +1,61 @@
+// Books every moment of a job to training or to a cause of loss, and every failure to a node.
+//
+// The coordinator's ledger counts. It sends its record with each round and each restart; every agent carries that on in
+// a ledger of its own, and offers it to the next coordinator. Only durations travel, so clocks need not agree. Pure.
+//
+// A running round is booked as training. What turns out to be start-up, a hang or repeated work is moved afterwards.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "wire/agent_message.hpp"
+
+namespace ddl::core {
+
+class Ledger {
+public:
+    explicit Ledger(Instant now) : booked_until_(now) {
+    }
+
+    void follow_round(const wire::JobRecord& record, Instant now);  // of a round that runs
+    bool adopt_if_later(const wire::JobRecord& record, Instant now);  // between rounds
+
+    void open_round(Instant now);
+    void note_progress(const wire::RoundProgress& progress, Instant now);
+    void note_stall(Duration lasted, Instant now);  // the running round has made no progress for so long
+    void stop_round(Instant now);
+    void end_round(Instant now);  // no worker is left
+
+    void note_failure(const wire::FailureStreak& streak);
+    bool set_excluded(const std::string& node, bool excluded);  // whether that is a change
+
+    [[nodiscard]] wire::JobRecord record(Instant now) const;
+    [[nodiscard]] std::optional<std::int64_t> last_step() const {  // of the latest round
+        return round_.last_step;
+    }
+
+private:
+    using Column = Duration wire::JobAccount::*;
+
+    struct Round {
+        Duration training{};
+        bool has_started = false;
+        std::optional<Instant> stalled_at{};
+        std::optional<std::int64_t> first_step{};
+        std::optional<std::int64_t> last_step{};
+    };
+
+    void book(Instant now);
+    void move_from_round(Column to, Duration time);
+    void count_repeated_steps(std::int64_t first_step);
+    [[nodiscard]] wire::NodeFailures& entry(const std::string& node);
+
+    wire::JobRecord record_;
+    Instant booked_until_;
+    Column column_ = &wire::JobAccount::waiting;
+    Round round_;
+};
+
+}  // namespace ddl::core

@@ -1,0 +1,122 @@
+#include "core/rounds/sick_nodes.hpp"
+
+#include <algorithm>
+#include <string>
+
+namespace ddl::core {
+namespace {
+
+// `name` is as Job::name_of() gives it. Several agents on one machine share theirs, and their health.
+std::vector<PeerId> ready_agents_of(const Job& job, const std::string& name) {
+    std::vector<PeerId> agents;
+    for (const PeerId id : job.roster.named(name.substr(0, name.rfind(" (")))) {
+        if (job.roster.at(id).ready && job.name_of(job.roster.at(id)) == name) {
+            agents.push_back(id);
+        }
+    }
+    return agents;
+}
+
+// A spare with other arguments or another number of workers would change what the job computes.
+bool has_equal_spare(const Job& job, const Peer& sick, const std::set<PeerId>& left_out) {
+    return std::any_of(job.roster.begin(), job.roster.end(), [&sick, &left_out](const auto& entry) {
+        const Peer& spare = entry.second;
+        return spare.ready && spare.survivor_of < 0 && &spare != &sick && !left_out.contains(entry.first) &&
+               spare.node().workers == sick.node().workers && spare.node().role == sick.node().role &&
+               spare.hello->terms.command_digest == sick.hello->terms.command_digest;
+    });
+}
+
+void announce_exclusion(Job& job, const wire::NodeFailures& node, const std::vector<PeerId>& agents) {
+    const std::string failures = node.in_a_row == 1 ? "failure" : std::to_string(node.in_a_row) + " failures";
+    wire::Notice notice{
+        "node " + node.name + " is excluded: it caused the last " + failures + " (--node-failure-limit)", true, true};
+    notice.excluded = node.name;
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.hello) {
+            notice.is_recipient = id == agents.front();
+            job.send(id, notice);
+        }
+    }
+}
+
+}  // namespace
+
+std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size) {
+    const RestartRules& rules = job.settings.restart_rules;
+    const int fewest = job.settings.terms.min_nodes;
+    std::set<PeerId> left_out;
+    const auto leave_out = [&job, &left_out](const std::vector<PeerId>& agents, int needed) {
+        // The static backend has rank 0 at the endpoint.
+        const bool is_fixed = job.settings.terms.backend == "static" && std::ranges::count(agents, PeerId::kLocal) > 0;
+        if (!is_fixed && job.roster.counts().ready - std::ssize(left_out) - std::ssize(agents) >= needed) {
+            left_out.insert(agents.begin(), agents.end());
+        }
+    };
+    for (const wire::NodeFailures& node : record.account.nodes) {
+        if (node.excluded) {
+            leave_out(ready_agents_of(job, node.name), fewest);
+        }
+    }
+    const bool is_sick = rules.node_failure_limit > 0 && record.streak.on_this_node >= rules.node_failure_limit &&
+                         record.failed_round == record.account.rounds;
+    const std::vector<PeerId> sick = is_sick ? ready_agents_of(job, record.streak.node) : std::vector<PeerId>();
+    if (rules.shrink_on_sick_node) {
+        leave_out(sick, fewest);
+    } else if (!sick.empty() && has_equal_spare(job, job.roster.at(sick.front()), left_out)) {
+        leave_out(sick, std::max(fewest, std::min(former_size, job.most_nodes())));
+    }
+    return left_out;
+}
+
+void update_exclusions(Job& job, Ledger& ledger, const std::set<PeerId>& left_out,
+                       const std::vector<Candidate>& members) {
+    const wire::JobAccount account = ledger.record(job.now).account;
+    for (const wire::NodeFailures& node : account.nodes) {
+        const std::vector<PeerId> agents = ready_agents_of(job, node.name);
+        if (agents.empty()) {
+            continue;
+        }
+        if (left_out.contains(agents.front()) && ledger.set_excluded(node.name, true)) {
+            announce_exclusion(job, node, agents);
+        } else if (node.excluded && std::ranges::count(members, agents.front(), &Candidate::peer) > 0) {
+            ledger.set_excluded(node.name, false);
+            job.notify_all("the excluded node " + node.name + " is used again: the job has too few nodes without it",
+                           true);
+        }
+    }
+    mark_excluded(job, ledger.record(job.now).account);
+}
+
+void mark_excluded(Job& job, const wire::JobAccount& account) {
+    for (const wire::NodeFailures& node : account.nodes) {
+        for (const PeerId id : ready_agents_of(job, node.name)) {
+            job.roster.update(id, [&node](PeerState& peer) { peer.excluded = node.excluded; });
+        }
+    }
+}
+
+void repeat_checks_of_spares(Job& job) {
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.ready && !peer.member && peer.node().has_check) {
+            job.roster.update(id, [](PeerState& state) { state.ready = false; });
+            job.send(id, wire::Stop{job.generation, wire::StopReason::kMembership, ""});
+        }
+    }
+}
+
+void announce_pattern(Job& job, const wire::FailureStreak& before, const wire::FailureStreak& streak) {
+    constexpr int kRoundsWorthANote = 3;
+    if (!streak.followed_from.empty() && before.followed_from.empty()) {
+        job.notify_all("rank " + std::to_string(streak.rank) + " failed on " + streak.node + " as it did on " +
+                           streak.followed_from + ": the cause is in the program or its data, not in a node",
+                       true);
+    }
+    if (streak.same_error == kRoundsWorthANote && job.settings.restart_rules.same_error_limit == 0) {
+        job.notify_all("this error has now ended " + std::to_string(streak.same_error) +
+                           " rounds with no sign of progress; --same-error-limit ends such a job early",
+                       true);
+    }
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,134 @@
+#include "core/rounds/ledger.hpp"
+
+#include <gtest/gtest.h>
+
+#include <random>
+
+#include "core/agent/last_words.hpp"
+#include "core/agent/start_time.hpp"
+
+namespace ddl::core {
+namespace {
+
+using namespace std::chrono_literals;
+
+Instant second(int count) {
+    return Instant(std::chrono::seconds(count));
+}
+
+// 5 s of waiting, 10 s of start, 100 steps of 1 s, a hang of 30 s, and 2 s to stop.
+Ledger after_a_hang() {
+    Ledger ledger(second(0));
+    ledger.open_round(second(5));
+    ledger.note_progress({{}, 10s}, second(20));
+    ledger.note_stall(30s, second(145));
+    ledger.stop_round(second(145));
+    ledger.note_progress({{}, 10s, 0, 100}, second(146));
+    ledger.end_round(second(147));
+    ledger.note_failure({.node = "n1", .on_this_node = 1});
+    return ledger;
+}
+
+TEST(Ledger, BooksEachPartOfAFailureToItsCause) {
+    Ledger ledger = after_a_hang();
+    ledger.open_round(second(150));
+    ledger.note_progress({{}, 1s, 80}, second(152));
+    ledger.note_progress({{}, 1s, 80, 200}, second(271));
+    EXPECT_EQ(ledger.record(second(271)).account,
+              (wire::JobAccount{2, 1, 271s, 200s, 30s, 2s, 8s, 11s, 20s, 20, {{"n1", 1, 1}}}));
+}
+
+TEST(Ledger, ARoundWithoutAStepDoesNotHideTheRepetition) {
+    Ledger ledger = after_a_hang();
+    ledger.open_round(second(147));
+    ledger.end_round(second(148));
+    ledger.open_round(second(148));
+    ledger.note_progress({{}, {}, 90}, second(149));
+    EXPECT_EQ(ledger.record(second(149)).account.repeated_steps, 10);
+}
+
+TEST(Ledger, ASuccessorGoesOnFromTheLatestRecordWhateverItsClock) {
+    const wire::JobRecord latest = after_a_hang().record(second(147));
+    wire::JobRecord stale = latest;
+    stale.account.failures = 0;
+    Ledger successor(second(9000));
+    EXPECT_TRUE(successor.adopt_if_later(latest, second(9001)));
+    EXPECT_FALSE(successor.adopt_if_later(stale, second(9002)));
+    EXPECT_EQ(successor.record(second(9004)), after_a_hang().record(second(150)));
+}
+
+TEST(Ledger, AFullListKeepsTheExcludedAndTheWorstNodes) {
+    Ledger ledger(second(0));
+    ledger.set_excluded("excluded", true);
+    ledger.note_failure({"worst"});
+    ledger.note_failure({"worst"});
+    for (int i = 0; i < 100; ++i) {
+        ledger.note_failure({"n" + std::to_string(i)});
+    }
+    const wire::JobAccount account = ledger.record(second(0)).account;
+    EXPECT_EQ(account.failures, 102);
+    ASSERT_EQ(account.nodes.size(), wire::kMaxAccountNodes);
+    EXPECT_EQ(account.nodes.front().name, "worst");
+    EXPECT_EQ(account.nodes.back().name, "excluded");
+}
+
+TEST(Ledger, ThePartsAddUpToTheElapsedTimeInAnyHistory) {
+    std::mt19937 random(29);
+    const auto below = [&random](unsigned limit) {
+        return static_cast<int>(random() % limit);
+    };
+    Ledger ledger(second(0));
+    for (int time = 0; time < 20'000; time += below(5)) {
+        const Instant now = second(time);
+        const Duration any = std::chrono::seconds(below(40) - 5);
+        switch (below(5)) {
+            case 0:
+                ledger.open_round(now);
+                break;
+            case 1:
+                ledger.note_progress({{}, any, below(100), below(9) == 0 ? INT64_MAX : below(200)}, now);
+                break;
+            case 2:
+                ledger.note_stall(any, now);
+                break;
+            case 3:
+                ledger.stop_round(now);
+                break;
+            default:
+                ledger.end_round(now);
+        }
+        const wire::JobAccount account = ledger.record(now).account;
+        Duration sum = account.training;
+        ASSERT_GE(sum, 0s) << time;
+        for (const wire::LostTime& lost : wire::kLostTimes) {
+            ASSERT_GE(account.*lost.time, 0s) << time;
+            sum += account.*lost.time;
+        }
+        ASSERT_EQ(sum, now - second(0));
+        ASSERT_EQ(sum, account.total);
+    }
+}
+
+TEST(Ledger, ACollectivesTimeoutWasSpentWaiting) {
+    const auto waited = [](const char* error) {
+        wire::Death death;
+        death.stderr_tail = {error};
+        return time_spent_waiting(death);
+    };
+    EXPECT_EQ(waited("RuntimeError: Timed out waiting 1800000ms for recv"), 30min);
+    EXPECT_EQ(waited("collective operation timeout: WorkNCCL(SeqNum=5) ran for 600060 milliseconds"), 600'060ms);
+    EXPECT_EQ(waited("ValueError: load() ran for 9000 rows"), 0s);
+}
+
+TEST(StartTime, EndsWithTheLastConnectionOnceThereIsOneForEachRank) {
+    StartTime start(2);
+    EXPECT_EQ(start.on_connection(8s), std::nullopt);
+    EXPECT_EQ(start.value(), std::nullopt);
+    EXPECT_EQ(start.on_connection(8s), 4s);
+    EXPECT_EQ(start.on_connection(10s), 5s);
+    EXPECT_EQ(start.on_connection(1h), std::nullopt);
+    EXPECT_EQ(start.value(), 10s);
+}
+
+}  // namespace
+}  // namespace ddl::core
