@@ -21,8 +21,11 @@ if(SKBUILD)
           RENAME libddlaunch_worker.so COMPONENT wheel EXCLUDE_FROM_ALL)
 endif()
 install(FILES LICENSE DESTINATION share/doc/ddlaunch RENAME copyright COMPONENT launcher)
-install(FILES README.md DESTINATION share/doc/ddlaunch COMPONENT launcher)
-install(DIRECTORY docs DESTINATION share/doc/ddlaunch COMPONENT launcher)
+# The manual, with all that it links to.
+install(FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION share/doc/ddlaunch COMPONENT launcher OPTIONAL)
+install(DIRECTORY docs examples include DESTINATION share/doc/ddlaunch COMPONENT launcher
+        PATTERN __pycache__ EXCLUDE PATTERN build EXCLUDE)
+include(${CMAKE_CURRENT_LIST_DIR}/ShellFiles.cmake)
 
 if(DDLAUNCH_PORTABLE)
   install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/lib/ DESTINATION lib/ddlaunch COMPONENT launcher)

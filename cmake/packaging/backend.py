@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     Settings = dict[str, str | list[str]]
 
 COMMIT_FILE = Path("cmake/commit.txt")
-SOURCES = ["CMakeLists.txt", "LICENSE", "README.md", "cmake/**/*", "docs/**/*", "examples/**/*", "include/**/*",
+SOURCES = ["CMakeLists.txt", "LICENSE", "*.md", "cmake/**/*", "docs/**/*", "examples/**/*", "include/**/*",
            "src/**/*"]
 DEBIAN_PACKAGES = {
     "span": "g++", "CLI/CLI.hpp": "libcli11-dev", "asio.hpp": "libasio-dev", "nlohmann/json.hpp": "nlohmann-json3-dev",

@@ -1,8 +1,8 @@
 // libtorch's process groups for the ranks of a round: ddlaunch::libtorch::make_gloo_group(round) and, where
 // USE_C10D_NCCL is defined, make_nccl_group(round). When the round breaks, connecting and collectives throw.
 //
-// Header only, for libtorch 2.16; docs/LIBTORCH.md has the compiler flags. Every rank of the group makes the call. It
-// blocks at most the timeout until all have come, and as long again until all are connected. It throws StoreError
+// Header only, for libtorch 2.16; docs/library/cpp.md has the compiler flags. Every rank of the group makes the call.
+// It blocks at most the timeout until all have come, and as long again until all are connected. It throws StoreError
 // (kTimeout names the missing ranks) or what libtorch throws, and may be called again then. A rank without colour gets
 // nullptr. The round keeps the group until it ends.
 #pragma once

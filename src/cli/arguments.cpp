@@ -10,6 +10,7 @@
 #include "plan/flags/typed_flag.hpp"
 #include "plan/pasted_text.hpp"
 #include "plan/quoted.hpp"
+#include "plan/schedulers/service_link.hpp"
 
 namespace ddl::cli {
 
@@ -76,12 +77,6 @@ const plan::FlagInfo* flag_of_variable(const std::string& name) {
     return nullptr;
 }
 
-// Kubernetes sets NAME_PORT=tcp://ADDRESS:PORT in all pods for each Service of their namespace.
-bool is_service_link(std::string_view name, std::string_view value) {
-    return name.ends_with("_PORT") &&
-           (value.starts_with("tcp://") || value.starts_with("udp://") || value.starts_with("sctp://"));
-}
-
 }  // namespace
 
 Result<plan::Requested> read_arguments(const std::vector<std::string>& words, plan::Requested requested) {
@@ -134,7 +129,7 @@ Result<void> add_variables(plan::Requested& requested, const std::vector<std::st
             continue;
         }
         std::string text = variable.substr(equals + 1);
-        if (is_service_link(name, text)) {
+        if (plan::is_service_link(name, text)) {
             continue;
         }
         if (const std::string pasted = plan::why_value_pasted(entry->flag, text); !pasted.empty()) {

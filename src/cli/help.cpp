@@ -1,82 +1,74 @@
 #include "cli/help.hpp"
 
-#include <array>
-#include <string_view>
-#include <utility>
+#include <algorithm>
 
 #include "base/concat.hpp"
-#include "plan/flags/flag_table.hpp"
+#include "base/text.hpp"
+#include "cli/option_info.hpp"
+#include "cli/options.hpp"
 #include "plan/flags/flag_words.hpp"
-#include "plan/subcommand_table.hpp"
 
 namespace ddl::cli {
 
 namespace {
 
-using plan::FlagGroup;
-
 constexpr std::size_t kColumn = 39;
 
-constexpr std::array<std::pair<FlagGroup, std::string_view>, 8> kGroups = {{
-    {FlagGroup::kWorkers, "Workers"},
-    {FlagGroup::kRendezvous, "Nodes and where they meet"},
-    {FlagGroup::kHosts, "Many hosts from one command"},
-    {FlagGroup::kStore, "The workers' store (MASTER_ADDR:MASTER_PORT)"},
-    {FlagGroup::kEnd, "Failures, signals and the end"},
-    {FlagGroup::kOutput, "Output"},
-    {FlagGroup::kThisCommand, "This command"},
-    {FlagGroup::kAccepted, "Accepted from torchrun's command lines, without effect here"},
-}};
+std::string indented(std::string_view lines) {
+    std::string text;
+    for (const std::string_view line : split(lines, '\n')) {
+        text += concat({"  ", line, "\n"});
+    }
+    return text;
+}
+
+std::string two_columns(std::string_view left, std::string_view right) {
+    std::string line = concat({"  ", left, "  "});
+    line.resize(std::max(line.size(), kColumn), ' ');
+    return concat({line, right, "\n"});
+}
+
+std::string option_lines(std::string_view title, const std::vector<OptionInfo>& options) {
+    std::string text = options.empty() ? "" : concat({"\n", title, "\n"});
+    for (const OptionInfo& option : options) {
+        text += option.name.empty()
+                    ? two_columns(option.value, option.meaning)
+                    : plan::help_line(option.letter, option.name, option.value, option.meaning, kColumn);
+    }
+    return text;
+}
 
 }  // namespace
 
-std::string help_text() {
-    std::string text =
-        "Starts, supervises and restarts the workers of a distributed training job.\n"
-        "\n"
-        "  ddlaunch [flags] SCRIPT.py|PROGRAM [its arguments]\n"
-        "  ddlaunch [flags] -m MODULE [its arguments]\n"
-        "  ddlaunch torchrun|torch.distributed.launch|deepspeed|accelerate launch ...    as that launcher; see its "
-        "--help\n";
-    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
-        std::string line = concat({"  ddlaunch ", command.name, " ", command.arguments});
-        line.resize(kColumn, ' ');
-        text.append(line).append(command.meaning).append("\n");
-    }
-    text +=
-        "\n"
-        "One machine:    ddlaunch --standalone --nproc-per-node 4 train.py\n"
-        "Several nodes:  ddlaunch --nnodes 2 --nproc-per-node 4 --rdzv-endpoint h0:29400 train.py   (on each)\n"
-        "Many by ssh:    ddlaunch --hostfile hosts train.py\n";
-    for (const auto& [group, title] : kGroups) {
-        text.append("\n").append(title).append("\n");
-        for (const plan::FlagInfo& entry : plan::flag_table()) {
-            if (entry.group == group) {
-                text += plan::help_line(entry.letter, entry.name, entry.value, entry.meaning, kColumn);
-            }
-        }
-    }
-    return text +
-           "\nFlags end at the first word that is not one, or after --. A flag's name may be shortened, and written "
-           "with\n"
-           "underscores. Durations are in seconds, or have a unit: 90, 30m, 2h. Defaults can come from PET_<NAME>\n"
-           "(torchrun's flags) and DDL_<NAME> (others): PET_NNODES=2, DDL_WORKER_STORE=worker.\n";
+std::string usage_of(const plan::SubcommandInfo& command) {
+    return concat({"ddlaunch ", command.name, command.arguments.empty() ? "" : " ", command.arguments});
 }
 
-std::string test_help_text() {
-    std::string text =
-        "Checks that a launch works, without a program of yours. Built-in workers meet at the store, exchange\n"
-        "messages, and compare the nodes to find a faulty one.\n"
-        "\n"
-        "  ddlaunch test --nnodes 2 --nproc-per-node 8 --rdzv-endpoint h0:29400   (on each node)\n"
-        "  ddlaunch test --hostfile hosts\n"
-        "\n";
-    for (const plan::Flag flag : {plan::Flag::kNnodes, plan::Flag::kNprocPerNode, plan::Flag::kRdzvEndpoint,
-                                  plan::Flag::kHostfile, plan::Flag::kTestFailOn}) {
-        const plan::FlagInfo& entry = plan::info(flag);
-        text += plan::help_line(entry.letter, entry.name, entry.value, entry.meaning, kColumn);
+std::string help_text() {
+    std::string text = concat({"Starts, supervises and restarts the workers of a distributed training job.\n\nUsage\n",
+                               indented(kLaunchUsage), "\nExamples\n", indented(kLaunchExamples), "\nSubcommands\n"});
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        text += two_columns(usage_of(command), command.meaning);
     }
-    return text + "\nThe other flags of a launch work too; see ddlaunch --help.\n";
+    for (const OptionGroup& group : launch_options()) {
+        text += option_lines(group.title, group.options);
+    }
+    return text +
+           "\nPut these flags before the program; whatever follows it goes to the program. Defaults are in [].\n"
+           "You can write _ for - in a flag's name. Durations are in seconds, or have units: 90, 500ms, 10m, 1h30m.\n"
+           "Most flags can also be set by a variable: PET_<NAME> for torchrun's flags, DDL_<NAME> for the others.\n"
+           "For example: PET_NNODES=2, DDL_HANG_TIMEOUT=10m. See man ddlaunch for more.\n";
+}
+
+std::string subcommand_help(std::string_view name) {
+    const auto* const command = std::ranges::find(plan::kSubcommands, name, &plan::SubcommandInfo::name);
+    if (command == plan::kSubcommands.end()) {
+        return help_text();
+    }
+    return concat(
+        {command->description, "\n\nUsage\n", indented(usage_of(*command)), "\nExamples\n", indented(command->examples),
+         option_lines("Arguments and flags", subcommand_options(name)),
+         command->takes_launch_flags ? "\nThe other flags of a launch work too; see ddlaunch --help.\n" : ""});
 }
 
 }  // namespace ddl::cli

@@ -10,6 +10,7 @@
 #include "base/small_file.hpp"
 #include "base/text.hpp"
 #include "cli/arguments.hpp"
+#include "cli/completion.hpp"
 #include "cli/help.hpp"
 #include "cli/version.hpp"
 #include "plan/config/config_file.hpp"
@@ -31,7 +32,8 @@ namespace {
 
 using plan::Flag;
 
-std::optional<PrintText> text_asked_for(const plan::Requested& requested) {
+std::optional<Result<Command>> text_asked_for(const plan::Requested& requested,
+                                              CalledAs called_as = CalledAs::kDdlaunch) {
     if (requested.is_on(Flag::kHelp)) {
         return PrintText{help_text()};
     }
@@ -40,6 +42,10 @@ std::optional<PrintText> text_asked_for(const plan::Requested& requested) {
     }
     if (requested.is_on(Flag::kPrintCompatibility)) {
         return PrintText{plan::compatibility_document()};
+    }
+    if (const std::optional<plan::Setting>& shell = requested[Flag::kPrintCompletion]) {
+        Result<std::string> script = completion_script(shell->text, called_as);
+        return script ? Result<Command>(PrintText{std::move(*script)}) : unexpected(script.error());
     }
     return std::nullopt;
 }
@@ -81,7 +87,7 @@ Result<Command> completed(plan::Requested requested, const std::vector<std::stri
 }
 
 Result<Command> launch(plan::Requested requested, const std::vector<std::string>& environment) {
-    if (std::optional<PrintText> text = text_asked_for(requested)) {
+    if (std::optional<Result<Command>> text = text_asked_for(requested)) {
         return std::move(*text);
     }
     return completed(std::move(requested), environment, environment);
@@ -134,7 +140,7 @@ Result<Command> parse_foreign_line(const ForeignLauncher& launcher, std::vector<
     if (own.is_on(Flag::kHelp)) {
         return PrintText{plan::foreign_help("ddlaunch " + name + " [flags] SCRIPT [its arguments]", launcher.flags())};
     }
-    if (std::optional<PrintText> text = text_asked_for(own)) {
+    if (std::optional<Result<Command>> text = text_asked_for(own)) {
         return std::move(*text);
     }
     const std::vector<std::string> shared = take_shared(own, launcher.flags());
@@ -151,7 +157,7 @@ Result<Command> parse_foreign_line(const ForeignLauncher& launcher, std::vector<
     if (const Result<void> added = plan::add_own_flags(*requested, own); !added) {
         return unexpected(added.error());
     }
-    if (std::optional<PrintText> text = text_asked_for(*requested)) {
+    if (std::optional<Result<Command>> text = text_asked_for(*requested)) {
         return std::move(*text);
     }
     // What that launcher has no flag for; PET_* speak of another one's job.
@@ -246,6 +252,9 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
     Result<plan::Requested> requested = read_arguments(line.words, std::move(own));
     if (!requested) {
         return unexpected(requested.error());
+    }
+    if (std::optional<Result<Command>> text = text_asked_for(*requested, CalledAs::kTorchrun)) {
+        return std::move(*text);
     }
     return (line.launcher == plan::Launcher::kTorchLaunch ? launch_telling_ranks : launch)(std::move(*requested),
                                                                                            environment);

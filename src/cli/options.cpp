@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <array>
 #include <filesystem>
+#include <map>
 #include <optional>
 
 #include <CLI/App.hpp>
@@ -18,6 +19,7 @@
 #include "cli/help.hpp"
 #include "cli/launch_line.hpp"
 #include "cli/ray_words.hpp"
+#include "cli/reference.hpp"
 #include "plan/config/config_questions.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
@@ -38,6 +40,11 @@ std::string one_line(std::string text) {
     return text;
 }
 
+std::string placeholder_of(const CLI::Option& option) {
+    const std::string value = option.get_type_name();  // and, behind a colon, how it is checked
+    return option.get_expected_max() == 0 ? "" : value.substr(0, value.find(':'));
+}
+
 // CLI11 counts the values that an option got; people want to know which it takes.
 std::string what_is_wrong(const CLI::App& app, const CLI::ParseError& error) {
     std::string text = one_line(error.what());
@@ -46,8 +53,7 @@ std::string what_is_wrong(const CLI::App& app, const CLI::ParseError& error) {
     if (option == nullptr || error.get_exit_code() != static_cast<int>(CLI::ExitCodes::ArgumentMismatch)) {
         return text;
     }
-    const std::string value = option->get_type_name();  // and, behind a colon, how it is checked
-    return flag + ": expected " + flag + " " + value.substr(0, value.find(':'));
+    return flag + ": expected " + flag + " " + placeholder_of(*option);
 }
 
 // What comes of it where that is not the command itself: help, or an error.
@@ -55,11 +61,146 @@ std::optional<Result<Command>> read_by(CLI::App& app, const std::vector<std::str
     try {
         app.parse(std::vector<std::string>(words.rbegin(), words.rend()));  // CLI11 takes them from the back
     } catch (const CLI::CallForHelp&) {
-        return PrintText{app.help()};
+        return PrintText{subcommand_help(name)};
     } catch (const CLI::ParseError& error) {
         return Result<Command>(fail(name + ": " + what_is_wrong(app, error) + "; see ddlaunch " + name + " --help"));
     }
     return std::nullopt;
+}
+
+struct StoreArgs {
+    plan::ServeStore store;
+    int port = -1;
+    std::string allow;
+};
+
+void declare(CLI::App& app, StoreArgs& args) {
+    app.add_option("--port", args.port, "Port to listen on (required); 0 picks a free port and prints it")
+        ->type_name("PORT")
+        ->required()
+        ->check(CLI::Range(0, 65'535));
+    app.add_flag("--everywhere", args.store.everywhere, "Listen on all addresses instead of loopback only");
+    app.add_option("--allow", args.allow, "Addresses and networks that may connect [any]")->type_name("CIDR,...|any");
+    app.add_option("--compat,--store-compat", args.store.compat,
+                   std::string(plan::info(plan::Flag::kStoreCompat).meaning))
+        ->type_name("auto|1.13|2.1")
+        ->check(CLI::IsMember({"auto", "1.13", "2.1"}));
+}
+
+struct ConfigArgs {
+    plan::WriteConfig request;
+    bool defaults = false;
+    std::vector<std::string> from;
+};
+
+void declare(CLI::App& app, ConfigArgs& args) {
+    app.add_flag("--default", args.defaults, "Skip the questions and write a file for one node");
+    app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [its default file]")
+        ->type_name("accelerate [FILE]")
+        ->expected(1, 2)
+        ->excludes("--default");
+    app.add_option("--output", args.request.output, "File to write [ddlaunch.conf]")->type_name("FILE");
+    app.add_flag("--force", args.request.force, "Overwrite an existing file");
+}
+
+void declare(CLI::App& app, plan::WriteTimeline& request) {
+    app.add_option("EVENTS", request.event_files, "Files written by --events")->type_name("FILE")->required();
+    app.add_option("-o,--output", request.output, "Name of the two output files, without extension [timeline]")
+        ->type_name("NAME");
+}
+
+void declare(CLI::App& app, plan::MakeToken& request) {
+    app.add_option("--output", request.output,
+                   "File to write, for --token-file [~/.config/ddlaunch/token, which all jobs use]")
+        ->type_name("FILE");
+    app.add_flag("--force", request.force, "Replace an existing token; running jobs keep the old one");
+}
+
+void declare(CLI::App& /*app*/, plan::DescribeMachine& /*request*/) {
+}
+
+void declare(CLI::App& app, plan::ReplaceTorchrun& request) {
+    app.add_option("--python", request.python, "Python of the environment to change [the one that would run workers]")
+        ->type_name("FILE");
+    app.add_flag("--undo", request.undo, "Restore PyTorch's own torchrun");
+}
+
+struct AskJobArgs {
+    explicit AskJobArgs(std::string_view verb) {
+        request.verb = verb;
+    }
+
+    plan::AskJob request;
+    std::string sample;
+};
+
+void declare(CLI::App& app, AskJobArgs& args) {
+    plan::AskJob& request = args.request;
+    const auto not_empty = [](const std::string& text) {  // else an unset "$JOB" would stop whichever runs here
+        return std::string(text.empty() ? "is empty" : "");
+    };
+    if (request.verb == "drain") {
+        app.add_option("NODE", request.node, "Name, address or node rank of the node")->required()->check(not_empty);
+    } else if (request.verb == "resize") {
+        app.add_option("N", request.nodes, "Number of nodes, within the job's --nnodes MIN:MAX")->required();
+    }
+    app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", request.job,
+                   "The job's HOST:PORT, or a local job's id [the job on this machine]")
+        ->type_name("ENDPOINT")
+        ->check(not_empty);
+    app.add_option("--rdzv-id,--rdzv_id", request.job_id, "Select the job with this id")
+        ->type_name("ID")
+        ->check(not_empty);
+    app.add_option("--token-file", request.token_file, "File with the job's token [found as for a launch]")
+        ->type_name("FILE");
+    if (request.verb == "status") {
+        app.add_flag("--watch", request.watch, "Refresh every 2 s until the job ends");
+        app.add_flag("--json", request.json, "Print one line of JSON per job");
+        app.add_flag("--stacks", request.stacks, "Also show each rank's stack");
+        app.add_flag("--sample{5}", args.sample,
+                     "Sample stacks for 5 s (up to --sample=30s) to find the rank others wait for");
+    }
+}
+
+struct HelpArgs {
+    std::string topic;
+    bool man = false;
+    bool markdown = false;
+};
+
+void declare(CLI::App& app, HelpArgs& args) {
+    app.allow_extras();
+    app.add_option("SUBCOMMAND", args.topic, "A subcommand, or a launcher such as deepspeed");
+    app.add_flag("--man", args.man, "Print the full reference as a man page");
+    app.add_flag("--markdown", args.markdown, "Print the full reference as Markdown");
+}
+
+std::optional<Result<Command>> read_into(auto& args, const std::vector<std::string>& words, const std::string& name) {
+    CLI::App app;
+    declare(app, args);
+    return read_by(app, words, name);
+}
+
+std::vector<OptionInfo> options_in(const CLI::App& app) {
+    std::vector<OptionInfo> options;
+    for (const CLI::Option* option : app.get_options()) {
+        std::string meaning = option->get_description();
+        if (option->get_positional()) {
+            options.push_back({'\0', "", option->get_name(true), meaning, ""});
+            meaning = "Same as " + option->get_name(true);
+        }
+        if (option->nonpositional() && option != app.get_help_ptr()) {
+            const char letter = option->get_snames().empty() ? '\0' : option->get_snames().front().front();
+            options.push_back({letter, option->get_lnames().front(), placeholder_of(*option), meaning, ""});
+        }
+    }
+    return options;
+}
+
+std::vector<OptionInfo> options_of(auto args) {
+    CLI::App app;
+    declare(app, args);
+    return options_in(app);
 }
 
 Result<Command> checked_store(plan::ServeStore store, const std::string& allow) {
@@ -74,31 +215,18 @@ Result<Command> checked_store(plan::ServeStore store, const std::string& allow) 
 }
 
 Result<Command> parse_store(const std::vector<std::string>& words) {
-    plan::ServeStore store;
-    int port = -1;
-    std::string allow;
-    CLI::App app("A store for PyTorch's TCPStore clients, until a signal comes.", "ddlaunch store");
-    app.add_option("--port", port, "port to listen on; 0: any free one, which is printed")
-        ->type_name("PORT")
-        ->required()
-        ->check(CLI::Range(0, 65'535));
-    app.add_flag("--everywhere", store.everywhere, "listen on all addresses, not on loopback only");
-    app.add_option("--allow", allow, "addresses and networks that may connect, with commas between, or any [any]")
-        ->type_name("NETWORKS");
-    app.add_option("--compat,--store-compat", store.compat, "protocol of clients older than PyTorch 2.2 [auto]")
-        ->type_name("VERSION")
-        ->check(CLI::IsMember({"auto", "1.13", "2.1"}));
-    if (std::optional<Result<Command>> other = read_by(app, words, "store")) {
+    StoreArgs args;
+    if (std::optional<Result<Command>> other = read_into(args, words, "store")) {
         return std::move(*other);
     }
-    store.port = static_cast<std::uint16_t>(port);
-    return checked_store(std::move(store), allow);
+    args.store.port = static_cast<std::uint16_t>(args.port);
+    return checked_store(std::move(args.store), args.allow);
 }
 
 // "accelerate" and maybe a file.
 Result<void> take_over(const std::vector<std::string>& from, const plan::ForeignFacts& facts, plan::WriteConfig& wish) {
     if (from.front() != "accelerate") {
-        return fail("config: --from: " + plan::quoted(from.front()) + " is not accelerate, the only one that is known");
+        return fail("config: --from: " + plan::quoted(from.front()) + " is not supported; only accelerate is");
     }
     Result<plan::AccelerateConversion> converted = plan::convert_accelerate(from.size() > 1 ? from[1] : "", facts);
     if (!converted) {
@@ -111,21 +239,11 @@ Result<void> take_over(const std::vector<std::string>& from, const plan::Foreign
 
 Result<Command> parse_config(const std::vector<std::string>& words, const std::vector<std::string>& environment,
                              const plan::YamlSource& yaml) {
-    plan::WriteConfig wish;
-    bool defaults = false;
-    std::vector<std::string> from;
-    CLI::App app("Asks how a job is to be started and writes the answers into a file for ddlaunch --config.",
-                 "ddlaunch config");
-    app.add_flag("--default", defaults, "ask nothing: a file for one machine, to be edited");
-    app.add_option("--from", from, "ask nothing: convert accelerate's file [the one that accelerate itself would use]")
-        ->type_name("accelerate [FILE]")
-        ->expected(1, 2)
-        ->excludes("--default");
-    app.add_option("--output", wish.output, "the file [ddlaunch.conf]")->type_name("FILE");
-    app.add_flag("--force", wish.force, "replace a file that is there");
-    if (std::optional<Result<Command>> other = read_by(app, words, "config")) {
+    ConfigArgs args;
+    if (std::optional<Result<Command>> other = read_into(args, words, "config")) {
         return std::move(*other);
     }
+    auto& [wish, defaults, from] = args;
     if (defaults) {
         wish.lines = plan::default_config();
     }
@@ -137,57 +255,16 @@ Result<Command> parse_config(const std::vector<std::string>& words, const std::v
     return wish;
 }
 
-Result<Command> parse_timeline(const std::vector<std::string>& words) {
-    plan::WriteTimeline wish;
-    CLI::App app("Draws a job's rounds, ranks and failures: NAME.svg, and NAME.json for Perfetto or chrome://tracing.",
-                 "ddlaunch timeline");
-    app.add_option("EVENTS", wish.event_files, "files that --events has written")->type_name("FILE")->required();
-    app.add_option("-o,--output", wish.output, "the name of both files [timeline]")->type_name("NAME");
-    if (std::optional<Result<Command>> other = read_by(app, words, "timeline")) {
-        return std::move(*other);
-    }
-    return wish;
-}
-
-Result<Command> parse_token(const std::vector<std::string>& words) {
-    plan::MakeToken wish;
-    CLI::App app("Makes a token: a secret that keeps others out of your jobs and encrypts their traffic.",
-                 "ddlaunch token");
-    app.add_option("--output", wish.output, "a file for --token-file [~/.config/ddlaunch/token, which all jobs use]")
-        ->type_name("FILE");
-    app.add_flag("--force", wish.force, "replace a token that is there; running jobs keep the old one");
-    if (std::optional<Result<Command>> other = read_by(app, words, "token")) {
-        return std::move(*other);
-    }
-    return wish;
-}
-
-Result<Command> parse_env(const std::vector<std::string>& words) {
-    CLI::App app("Prints what a bug report should say about this machine. Passwords and tokens are left out.",
-                 "ddlaunch env");
-    if (std::optional<Result<Command>> other = read_by(app, words, "env")) {
-        return std::move(*other);
-    }
-    return plan::DescribeMachine{DDLAUNCH_VERSION};
-}
-
-Result<Command> parse_replace_torchrun(const std::vector<std::string>& words) {
-    plan::ReplaceTorchrun wish;
-    CLI::App app("Makes torchrun and torch.distributed.run of one Python environment start ddlaunch.",
-                 "ddlaunch replace-torchrun");
-    app.add_option("--python", wish.python, "the environment's Python [the one that would run workers]")
-        ->type_name("PYTHON");
-    app.add_flag("--undo", wish.undo, "give the environment PyTorch's launcher back");
-    if (std::optional<Result<Command>> other = read_by(app, words, "replace-torchrun")) {
-        return std::move(*other);
-    }
-    return wish;
+// For a subcommand that needs no further checks.
+Result<Command> parse_plain(auto request, const std::vector<std::string>& words, const std::string& name) {
+    std::optional<Result<Command>> other = read_into(request, words, name);
+    return other ? std::move(*other) : Result<Command>(std::move(request));
 }
 
 // A launch whose program is ddlaunch itself: on every host the one that runs there.
 Result<Command> parse_test(const std::vector<std::string>& words, const std::vector<std::string>& environment) {
     if (const Result<plan::Requested> typed = read_arguments(words); typed && typed->is_on(plan::Flag::kHelp)) {
-        return PrintText{test_help_text()};
+        return PrintText{subcommand_help("test")};
     }
     Result<Command> command = parse_launch(words, environment);
     Launch* launch = command ? std::get_if<Launch>(&*command) : nullptr;
@@ -197,12 +274,12 @@ Result<Command> parse_test(const std::vector<std::string>& words, const std::vec
     plan::Requested& requested = launch->requested;
     if (!requested.program.empty()) {
         return fail("test: " + plan::shell_word(requested.program.front()) +
-                    ": takes flags of a launch only, and no program; it brings its own");
+                    ": unexpected argument; ddlaunch test runs built-in workers and no program");
     }
     for (const plan::Flag flag :
          {plan::Flag::kWorkerStore, plan::Flag::kWorkerVariables, plan::Flag::kModule, plan::Flag::kRunPath}) {
         if (requested.is_typed(flag)) {
-            return fail("test: " + plan::spelling(flag) + ": is for a program of yours; leave it out");
+            return fail("test: " + plan::spelling(flag) + ": does not apply to the built-in workers; leave it out");
         }
     }
     for (const auto& [flag, text] : {std::pair{plan::Flag::kMaxRestarts, "0"}, std::pair{plan::Flag::kOmp, "1"}}) {
@@ -231,7 +308,7 @@ Result<Command> parse_ray(const std::vector<std::string>& words, const std::vect
         return fail("ray: " + read.error().message);
     }
     if (read->help) {
-        return PrintText{ray_help()};
+        return PrintText{subcommand_help("ray")};
     }
     Result<Command> command = parse_launch(read->launch, environment);
     if (Launch* launch = command ? std::get_if<Launch>(&*command) : nullptr) {
@@ -242,37 +319,13 @@ Result<Command> parse_ray(const std::vector<std::string>& words, const std::vect
 }
 
 Result<Command> parse_ask_job(const std::vector<std::string>& words) {
-    plan::AskJob wish;
-    std::string sample;
-    const auto not_empty = [](const std::string& text) {  // else an unset "$JOB" would stop whichever runs here
-        return std::string(text.empty() ? "is empty" : "");
-    };
-    const std::string& verb = wish.verb = words.front();
-    CLI::App app("Ends a running job, as a SIGTERM to each of its nodes does.", "ddlaunch " + verb);
-    if (verb == "status") {
-        app.description("Shows a running job: its nodes, its ranks, and what has happened to it.");
-        app.add_flag("--watch", wish.watch, "again every 2 s, until the job ends");
-        app.add_flag("--json", wish.json, "one line of JSON for each job");
-        app.add_flag("--stacks", wish.stacks, "also what each rank is doing");
-        app.add_flag("--sample{3}", sample, "Sample stacks and name the rank that the others wait for");
-    } else if (verb == "drain") {
-        app.description("Takes a node out of a running job, which goes on without it.");
-        app.add_option("NODE", wish.node, "its name, address or group rank")->required()->check(not_empty);
-    } else if (verb == "resize") {
-        app.description("Sets how many nodes of a running job work. The others wait as spares.");
-        app.add_option("N", wish.nodes, "within the job's --nnodes MIN:MAX")->required();
-    }
-    app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", wish.job,
-                   "HOST:PORT, or the id of a job here [the job on this machine]")
-        ->check(not_empty);
-    app.add_option("--rdzv-id,--rdzv_id", wish.job_id, "only the job with this id")->type_name("ID")->check(not_empty);
-    app.add_option("--token-file", wish.token_file, "the job's token [DDLAUNCH_TOKEN, else that of ddlaunch token]")
-        ->type_name("FILE");
-    if (std::optional<Result<Command>> other = read_by(app, {words.begin() + 1, words.end()}, verb)) {
+    AskJobArgs args(words.front());
+    if (std::optional<Result<Command>> other = read_into(args, {words.begin() + 1, words.end()}, words.front())) {
         return std::move(*other);
     }
+    auto& [wish, sample] = args;
     if (!sample.empty()) {
-        const Result<Duration> duration = plan::parse_duration(sample, 0.1, 30);
+        const Result<Duration> duration = plan::parse_duration(sample, 1, 30);
         if (!duration) {
             return fail("status: --sample: " + duration.error().message);
         }
@@ -292,17 +345,31 @@ bool is_no_program(const std::string& word, const std::vector<std::string>& envi
     return !std::filesystem::is_regular_file(word, none) && !std::filesystem::exists(word + "/__main__.py", none);
 }
 
-bool asks_a_job(const std::string& word, const std::vector<std::string>& environment) {
-    return (word == "status" || word == "stop" || word == "drain" || word == "resize") &&
-           is_no_program(word, environment);
+bool asks_a_job(std::string_view word) {
+    return word == "status" || word == "stop" || word == "drain" || word == "resize";
 }
 
-// "help status" is "status --help". Whatever else follows is no program to run.
-std::vector<std::string> as_request_for_help(const std::vector<std::string>& words,
-                                             const std::vector<std::string>& environment) {
-    const bool names_command = words.size() > 1 && words[1] != "help" && is_no_program(words[1], environment) &&
-                               std::ranges::count(plan::kSubcommands, words[1], &plan::SubcommandInfo::name) > 0;
-    return names_command ? std::vector<std::string>{words[1], "--help"} : std::vector<std::string>{"--help"};
+Result<Command> parse_help(const std::vector<std::string>& words) {
+    HelpArgs args;
+    if (std::optional<Result<Command>> other = read_into(args, words, "help")) {
+        return std::move(*other);
+    }
+    if (args.man || args.markdown) {
+        return PrintText{args.man ? man_page() : markdown_reference()};
+    }
+    if (const std::optional<plan::Launcher> launcher = plan::launcher_of_file(args.topic)) {
+        const bool is_accelerate = *launcher == plan::Launcher::kAccelerate;
+        return parse_launcher({is_accelerate ? plan::Launcher::kAccelerateLaunch : *launcher, "", {"--help"}}, {}, {},
+                              {});
+    }
+    std::vector<std::string> names;
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        names.emplace_back(command.name);
+    }
+    if (const std::optional<std::string> nearest = nearest_name(args.topic, names); nearest && *nearest != args.topic) {
+        return fail("help: unknown subcommand " + plan::quoted(args.topic) + "; did you mean " + *nearest + "?");
+    }
+    return PrintText{subcommand_help(args.topic)};
 }
 
 // The command that the first word names; a program's name is none of these.
@@ -320,6 +387,26 @@ std::string take_command(std::vector<std::string>& words) {
 
 }  // namespace
 
+std::vector<OptionInfo> subcommand_options(std::string_view name) {
+    if (asks_a_job(name)) {
+        return options_of(AskJobArgs(name));
+    }
+    using enum plan::Flag;
+    std::map<std::string_view, std::vector<OptionInfo>> options = {
+        {"test",
+         {option_info(kNnodes), option_info(kNprocPerNode), option_info(kRdzvEndpoint), option_info(kHostfile),
+          option_info(kTestFailOn)}},
+        {"ray", {option_info(kNnodes), option_info(kRdzvEndpoint), option_info(kHostfile)}},
+        {"config", options_of(ConfigArgs{})},
+        {"token", options_of(plan::MakeToken{})},
+        {"replace-torchrun", options_of(plan::ReplaceTorchrun{})},
+        {"timeline", options_of(plan::WriteTimeline{})},
+        {"store", options_of(StoreArgs{})},
+        {"help", options_of(HelpArgs{})},
+    };
+    return std::move(options[name]);
+}
+
 Result<Command> parse(int argc, const char* const* argv, const std::vector<std::string>& environment) {
     return parse(std::vector<std::string>(argv, argv + argc), environment);
 }
@@ -335,19 +422,19 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
         return parse_launcher({*link, "", std::move(words)}, {}, environment, yaml);
     }
     if (!words.empty() && words.front() == "help" && is_no_program(words.front(), environment)) {
-        words = as_request_for_help(words, environment);
+        return parse_help({words.begin() + 1, words.end()});
     }
-    if (!words.empty() && asks_a_job(words.front(), environment)) {
+    if (!words.empty() && asks_a_job(words.front()) && is_no_program(words.front(), environment)) {
         return parse_ask_job(words);
     }
     if (!words.empty() && words.front() == "timeline" && is_no_program(words.front(), environment)) {
-        return parse_timeline({words.begin() + 1, words.end()});
+        return parse_plain(plan::WriteTimeline{}, {words.begin() + 1, words.end()}, "timeline");
     }
     if (!words.empty() && words.front() == "token" && is_no_program(words.front(), environment)) {
-        return parse_token({words.begin() + 1, words.end()});
+        return parse_plain(plan::MakeToken{}, {words.begin() + 1, words.end()}, "token");
     }
     if (!words.empty() && words.front() == "replace-torchrun" && is_no_program(words.front(), environment)) {
-        return parse_replace_torchrun({words.begin() + 1, words.end()});
+        return parse_plain(plan::ReplaceTorchrun{}, {words.begin() + 1, words.end()}, "replace-torchrun");
     }
     const std::string command = take_command(words);
     if (command == "store") {
@@ -363,7 +450,7 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
         return parse_config(words, environment, yaml);
     }
     if (command == "env") {
-        return parse_env(words);
+        return parse_plain(plan::DescribeMachine{DDLAUNCH_VERSION}, words, "env");
     }
     if (command == "test") {
         return parse_test(words, environment);

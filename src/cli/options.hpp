@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "cli/option_info.hpp"
 #include "plan/flags/requested.hpp"
 #include "plan/launchers/accelerate_config.hpp"
 #include "plan/subcommands.hpp"
@@ -37,5 +38,8 @@ using Command = std::variant<Launch, PrintText, plan::ServeStore, plan::WriteCon
 // The same; words[0] is the name that ddlaunch was called by. `yaml` loads what reads YAML, if a file has to be read.
 [[nodiscard]] Result<Command> parse(const std::vector<std::string>& words, const std::vector<std::string>& environment,
                                     const plan::YamlSource& yaml = {});
+
+// What the help of a subcommand lists, without --help itself.
+[[nodiscard]] std::vector<OptionInfo> subcommand_options(std::string_view name);
 
 }  // namespace ddl::cli

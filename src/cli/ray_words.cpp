@@ -161,17 +161,4 @@ plan::RayNode read_ray_node(const std::vector<std::string>& words) {
     return {{words.begin(), end}, {end == words.end() ? end : end + 1, words.end()}};
 }
 
-std::string ray_help() {
-    return "ddlaunch ray [flags] [--] COMMAND [its arguments]\n\n"
-           "Starts a Ray cluster on the nodes of the job, runs COMMAND on the first one with RAY_ADDRESS set, and ends "
-           "the cluster.\n\n"
-           "  ddlaunch ray train.py                                        this machine\n"
-           "  ddlaunch ray --nnodes=2 --rdzv-endpoint=h0:29400 train.py    the same line on each machine\n"
-           "  ddlaunch ray --hostfile hosts train.py                       one line for all of them\n"
-           "  srun --ntasks-per-node=1 ddlaunch ray train.py               the nodes of a Slurm step\n"
-           "  ddlaunch ray symmetric-run --address h0:6379 --min-nodes 2 -- python train.py\n\n"
-           "Flags are those of a launch (ddlaunch --help) and of `ray start`: --num-cpus, --num-gpus, --resources, "
-           "--object-store-memory, ...\n";
-}
-
 }  // namespace ddl::cli

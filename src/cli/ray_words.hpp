@@ -29,6 +29,4 @@ void make_ray_launch(const RayWords& words, plan::Requested& requested);
 
 [[nodiscard]] plan::RayNode read_ray_node(const std::vector<std::string>& words);
 
-[[nodiscard]] std::string ray_help();
-
 }  // namespace ddl::cli

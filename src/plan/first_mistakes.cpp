@@ -7,6 +7,7 @@
 #include "base/text.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/token.hpp"
+#include "plan/schedulers/service_link.hpp"
 #include "plan/typed_text.hpp"
 
 namespace ddl::plan {
@@ -68,8 +69,8 @@ void note_mistyped_variables(const HostFacts& host, LaunchPlan& plan) {
             continue;
         }
         const std::string name = variable.substr(0, variable.find('='));
-        const bool is_service_link = variable.find("=tcp://") != std::string::npos;
-        if (const std::optional<std::string> meant = is_service_link ? std::nullopt : meant_variable(name);
+        const bool is_link = is_service_link(name, lookup(host.environment, name).value);
+        if (const std::optional<std::string> meant = is_link ? std::nullopt : meant_variable(name);
             meant && !lookup(host.environment, *meant).found) {
             plan.notes.push_back(printable(name) + " has no effect; did you mean " + *meant + "?");
         }

@@ -1,4 +1,4 @@
-// The subcommands as the main help lists them. A mistyped one is compared with their names.
+// The subcommands, for the help, the reference and shell completion. A mistyped one is compared with their names.
 #pragma once
 
 #include <array>
@@ -9,23 +9,57 @@ namespace ddl::plan {
 struct SubcommandInfo {
     std::string_view name;
     std::string_view arguments;
-    std::string_view meaning;
+    std::string_view meaning;      // one line, for lists
+    std::string_view description;  // opens the subcommand's own help
+    std::string_view examples;     // one command per line
+    bool takes_launch_flags = false;
 };
 
 inline constexpr std::array<SubcommandInfo, 13> kSubcommands = {{
-    {"status", "[ENDPOINT]", "show a running job"},
-    {"stop", "[ENDPOINT]", "end a running job"},
-    {"drain", "NODE", "take a node out of a running job"},
-    {"resize", "N", "set how many nodes of a running job work"},
-    {"test", "[flags]", "check the nodes with built-in workers"},
-    {"ray", "[flags]", "start a Ray cluster on the nodes"},
-    {"config", "", "ask questions and write a file for --config"},
-    {"token", "", "make a secret that protects all your later jobs"},
-    {"replace-torchrun", "", "make this Python environment's torchrun start ddlaunch"},
-    {"timeline", "EVENTS...", "draw what --events has written"},
-    {"env", "", "describe this machine for a bug report"},
-    {"store", "--port N", "serve a store for PyTorch's TCPStore clients"},
-    {"help", "[COMMAND]", "show this help, or that of a command"},
+    {"status", "[ENDPOINT]", "Show the state of a running job", "Shows a running job's nodes, ranks and history.",
+     "ddlaunch status\nddlaunch status h0:29400 --stacks"},
+    {"stop", "[ENDPOINT]", "Stop a running job", "Stops a running job, as if each of its nodes had received SIGTERM.",
+     "ddlaunch stop h0:29400"},
+    {"drain", "NODE [ENDPOINT]", "Remove a node from a running job",
+     "Removes a node from a running job. The job continues on the other nodes.", "ddlaunch drain h3 h0:29400"},
+    {"resize", "N [ENDPOINT]", "Change how many nodes a running job uses",
+     "Changes how many nodes a running job uses. The other nodes wait as spares.", "ddlaunch resize 4 h0:29400"},
+    {"test", "[flags]", "Check the nodes and the network between them",
+     "Checks that a launch works, without Python, GPUs or your program. Built-in workers connect to the store,\n"
+     "exchange messages, and compare the nodes' links, names, limits, clocks and versions to find a faulty node.",
+     "ddlaunch test --nnodes 2 --nproc-per-node 8 --rdzv-endpoint h0:29400   # on each node\n"
+     "ddlaunch test --hostfile hosts",
+     true},
+    {"ray", "[flags] COMMAND", "Run a command on a temporary Ray cluster",
+     "Starts a Ray cluster on the job's nodes, runs COMMAND on the first node with RAY_ADDRESS set, and stops\n"
+     "the cluster. Accepts the flags of `ray start`, such as --num-cpus, --num-gpus and --resources.",
+     "ddlaunch ray train.py\n"
+     "ddlaunch ray --nnodes=2 --rdzv-endpoint=h0:29400 train.py   # on each node\n"
+     "ddlaunch ray --hostfile hosts train.py\n"
+     "srun --ntasks-per-node=1 ddlaunch ray train.py\n"
+     "ddlaunch ray symmetric-run --address h0:6379 --min-nodes 2 -- python train.py",
+     true},
+    {"config", "", "Create a file for --config interactively",
+     "Asks how to start your job, and writes the answers to a file for --config.",
+     "ddlaunch config\nddlaunch config --from accelerate --output job.conf"},
+    {"token", "", "Create a secret that protects all your later jobs",
+     "Creates a token: a secret that keeps others out of your jobs and encrypts the traffic between agents.",
+     "ddlaunch token"},
+    {"replace-torchrun", "", "Make this Python environment's torchrun start ddlaunch",
+     "Makes torchrun and torch.distributed.run start ddlaunch, in one Python environment.",
+     "ddlaunch replace-torchrun --python venv/bin/python"},
+    {"timeline", "EVENTS...", "Draw a job's timeline from its --events files",
+     "Draws a job's rounds, ranks and failures. Writes NAME.svg, and NAME.json for Perfetto or chrome://tracing.",
+     "ddlaunch timeline events.jsonl"},
+    {"env", "", "Describe this machine for a bug report",
+     "Describes this machine for a bug report: system, limits, network, GPUs, Python packages and variables.\n"
+     "Values that look like passwords, keys or tokens are hidden. Read the output before you share it.",
+     "ddlaunch env > machine.txt"},
+    {"store", "--port N", "Run a standalone server for PyTorch's TCPStore clients",
+     "Runs a standalone server for PyTorch's TCPStore clients, until SIGINT or SIGTERM.",
+     "ddlaunch store --port 29500"},
+    {"help", "[SUBCOMMAND]", "Show the main help, or the help of a subcommand",
+     "Shows the main help, or the help of a subcommand.", "ddlaunch help status\nddlaunch help --man | man -l -"},
 }};
 
 }  // namespace ddl::plan

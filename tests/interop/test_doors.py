@@ -60,8 +60,8 @@ def own_port(case):
 
 
 def intended_differences():
-    """{(tool, variable)} out of the table in docs/COMPATIBILITY.md."""
-    text = (ROOT / "docs" / "COMPATIBILITY.md").read_text()
+    """{(tool, variable)} out of the table in --print-compatibility."""
+    text = subprocess.check_output([DDLAUNCH, "--print-compatibility"], text=True)
     section = text.split("## Differences in what workers find", 1)[1].split("\n## ", 1)[0]
     rows = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("|")]
     named = set()

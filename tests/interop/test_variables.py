@@ -1,12 +1,10 @@
-"""Every environment variable that the real launchers read or set has its line in docs/COMPATIBILITY.md."""
+"""Every environment variable that the real launchers read or set has its line in --print-compatibility."""
 import ast
 import re
 import subprocess
 from pathlib import Path
 
 import pytest
-
-from harness.fixtures import ROOT
 
 LAUNCHERS = {
     "torchrun": ["torch/distributed/run.py", "torch/distributed/launch.py", "torch/distributed/argparse_util.py",
@@ -48,7 +46,7 @@ def variables(path):
 
 @pytest.mark.release_only
 @pytest.mark.parametrize("tool", LAUNCHERS)
-def test_has_its_line(tool, accelerate_python):
+def test_has_its_line(tool, accelerate_python, ddlaunch):
     package = LAUNCHERS[tool][0].split("/", 1)[0]
     asked = [accelerate_python, "-c", f"import importlib.util as u; print(u.find_spec({package!r}).origin)"]
     packages = Path(subprocess.run(asked, capture_output=True, text=True, check=True).stdout.strip()).parents[1]
@@ -56,7 +54,7 @@ def test_has_its_line(tool, accelerate_python):
              if file.is_file()]
     used = {name for file in files for name in variables(file)}
     assert len(used) > 20, files
-    listed = re.findall(r"[A-Z][A-Z0-9_]+\*?", (ROOT / "docs" / "COMPATIBILITY.md").read_text(encoding="utf-8"))
+    listed = re.findall(r"[A-Z][A-Z0-9_]+\*?", subprocess.check_output([ddlaunch, "--print-compatibility"], text=True))
     groups = tuple(name[:-1] for name in listed if name.endswith("*"))
     missing = {name for name in used if not name.startswith(groups) and not any(one.endswith(name) for one in listed)}
     assert not missing, missing

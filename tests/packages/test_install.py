@@ -179,6 +179,15 @@ def test_the_packaged_programs_are_hardened(wheel, tarball):
         assert weaknesses(file) <= {"packed relocations"}, file  # those take glibc 2.36
 
 
+def test_every_package_has_the_man_page_and_completion(wheel, tarball, dist):
+    deb = checked("dpkg-deb", "--contents", *dist.glob("*.deb"))
+    for name in ("man/man1/ddlaunch.1", "bash-completion/completions/ddlaunch", "zsh/vendor-completions/_ddlaunch",
+                 "fish/vendor_completions.d/ddlaunch.fish"):
+        assert f"/usr/share/{name}\n" in deb
+        for prefix in (wheel / "root/venv", tarball / "root/.local"):
+            assert "standalone" in (prefix / "share" / name).read_text()
+
+
 def test_every_bundled_library_has_its_licence(wheel, tarball):
     for prefix in (wheel / "root/venv", tarball / "root/.local"):
         licences = prefix / "share/doc/ddlaunch/licenses"

@@ -7,7 +7,7 @@ packages_of() { # TIER
     [ "$1" = default ] && return
     echo git python3-venv python3-torch nftables spin clang-format clang-tidy-22 abigail-tools
     echo etcd-server slurm-wlm munge openssh-client openssh-server pdsh openmpi-bin mpich
-    echo libmpich-dev libopenmpi-dev libpmix-dev python3-mpi4py make libfuse3-dev
+    echo libmpich-dev libopenmpi-dev libpmix-dev python3-mpi4py make libfuse3-dev zsh fish tcsh man-db
     [ "$1" = full ] && return
     echo libexpected-dev debootstrap slurmdbd mariadb-server-core chromium fonts-dejavu-core clang libclang-rt-dev
 }

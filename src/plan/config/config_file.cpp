@@ -19,7 +19,8 @@ namespace {
 
 constexpr std::string_view kBlanks = " \t";
 constexpr std::array kOfTheCommandLine = {
-    Flag::kConfig, Flag::kDryRun, Flag::kHelp, Flag::kUseEnv, Flag::kPrintCompatibility, Flag::kVersion};
+    Flag::kConfig,          Flag::kDryRun, Flag::kHelp, Flag::kUseEnv, Flag::kPrintCompatibility,
+    Flag::kPrintCompletion, Flag::kVersion};
 
 bool belongs_in_a_file(Flag flag) {
     return std::find(kOfTheCommandLine.begin(), kOfTheCommandLine.end(), flag) == kOfTheCommandLine.end();

@@ -13,14 +13,10 @@ namespace ddl::plan {
 
 namespace {
 
-struct VariableNote {
-    std::string_view name;
-    std::string_view meaning;
-};
-
-constexpr std::array<VariableNote, 27> kGiven = {{
+constexpr std::array<VariableNote, 24> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
-    {"LOCAL_RANK, LOCAL_WORLD_SIZE", "the same on this node; LOCAL_RANK=0 with --virtual-local-rank"},
+    {"LOCAL_RANK, LOCAL_WORLD_SIZE",
+     "the worker's rank and the number of workers on this node; LOCAL_RANK=0 with --virtual-local-rank"},
     {"GROUP_RANK, GROUP_WORLD_SIZE", "the node's rank and the number of nodes"},
     {"ROLE_NAME, ROLE_RANK, ROLE_WORLD_SIZE", "the worker's role, its rank in that role, and the role's size"},
     {"MASTER_ADDR", "rank 0's host: as given, or else a numeric address (torchrun: a full host name)"},
@@ -33,10 +29,22 @@ constexpr std::array<VariableNote, 27> kGiven = {{
     {"TORCHELASTIC_ERROR_FILE", "the file in which a worker can report its error"},
     {"TORCHELASTIC_SIGNALS_TO_HANDLE", "--signals-to-handle"},
     {"TORCH_NCCL_ASYNC_ERROR_HANDLING", "inherited, else 1"},
-    {"OMP_NUM_THREADS", "inherited; else 1 with several workers; --omp decides otherwise"},
+    {"OMP_NUM_THREADS", "set by --omp; else inherited; else 1 if there are several workers"},
     {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES",
      "inherited; --devices chooses among them; one each with --virtual-local-rank"},
     {"CUDA_DEVICE_ORDER", "inherited; else PCI_BUS_ID if workers are bound to all GPUs, and their models differ"},
+    {"DDLAUNCH_GENERATION", "an id of the round, which increases with each new round"},
+    {"DDLAUNCH_TOKEN", "removed from the workers' environment"},
+    {"DDLAUNCH_CHECKPOINT_KEY",
+     "encrypts checkpoints between nodes if the job has a token; set it empty to turn that off"},
+    {"DDLAUNCH_OPENSSL", "the libssl of a portable package, for encryption on a machine without one"},
+    {"TORCH_TCPSTORE_TLS_PSK, TORCH_TCPSTORE_TLS_REQUIRE", "with --store-tls: the store's key, and 1"},
+    {"DDLAUNCH_STATE_SOURCE", "the lowest rank that survived the previous round; unset if none did"},
+    {"DDLAUNCH_AGENT_SOCKET", "where the worker library reaches the agent"},
+    {"DDLAUNCH_SPAWN_ID", "marks the worker's descendants for cleanup; do not remove it"},
+}};
+
+constexpr std::array<VariableNote, 6> kGivenAsOthers = {{
     {"LOCAL_SIZE, CROSS_RANK, CROSS_SIZE", "deepspeed: LOCAL_WORLD_SIZE, GROUP_RANK and GROUP_WORLD_SIZE by its names"},
     {"ACCELERATE_USE_FSDP, ACCELERATE_USE_MEGATRON_LM, ACCELERATE_USE_DEEPSPEED, ACCELERATE_USE_PARALLELISM_CONFIG",
      "accelerate: true where that is in use"},
@@ -47,23 +55,18 @@ constexpr std::array<VariableNote, 27> kGiven = {{
     {"ZE_AFFINITY_MASK, MLU_VISIBLE_DEVICES, SDAA_VISIBLE_DEVICES, MUSA_VISIBLE_DEVICES, ASCEND_RT_VISIBLE_DEVICES, "
      "HABANA_VISIBLE_MODULES, NEURON_RT_VISIBLE_CORES",
      "accelerate: --gpu_ids, for these vendors' devices"},
-    {"DDLAUNCH_GENERATION", "the number of the round, for checkpoints and logs"},
-    {"DDLAUNCH_TOKEN", "removed from the workers' environment"},
-    {"DDLAUNCH_CHECKPOINT_KEY", "with a token: encrypts checkpoints between nodes; inherited empty, it turns that off"},
-    {"DDLAUNCH_OPENSSL", "with a key: a portable package's libssl, for a machine that has none"},
-    {"TORCH_TCPSTORE_TLS_PSK, TORCH_TCPSTORE_TLS_REQUIRE", "with --store-tls: the store's key, and 1"},
 }};
 
-constexpr std::array<VariableNote, 21> kRead = {{
+constexpr std::array<VariableNote, 20> kRead = {{
     {"PET_*", "defaults of torchrun's flags; switches take 1/0, true/false, yes/no, on/off"},
     {"DDL_*", "defaults of ddlaunch's own flags"},
     {"DDLAUNCH_TOKEN", "the secret that all nodes of a job must know, unless --token-file names one"},
-    {"DDLAUNCH_REQUIRE_TOKEN", "1: a job of several nodes [needs a token](SECURITY.md#tokens)"},
+    {"DDLAUNCH_REQUIRE_TOKEN", "if 1, a multi-node job refuses to start without a token"},
     {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; workers do not inherit it"},
     {"PYTHON_EXEC", "the Python for scripts and modules, unless --python names one"},
-    {"PATH", "searched for [Python](LAUNCHING.md#which-python-is-used)"},
-    {"VIRTUAL_ENV", "selects no Python; a note appears if another one comes first in PATH"},
-    {"OMP_NUM_THREADS", "if set, left alone"},
+    {"PATH", "searched for Python"},
+    {"VIRTUAL_ENV", "does not select the Python; a note appears if another Python comes first in PATH"},
+    {"OMP_NUM_THREADS", "passed to the workers unchanged, unless --omp is given"},
     {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES, ROCR_VISIBLE_DEVICES", "which GPUs `auto` and `gpu` count"},
     {"TORCH_DISABLE_SHARE_RDZV_TCP_STORE", "1 means --worker-store=worker"},
     {"TORCH_TCPSTORE_TLS_CERT, _KEY, _CA, _PSK, _PSK_FILE, _REQUIRE",
@@ -73,10 +76,15 @@ constexpr std::array<VariableNote, 21> kRead = {{
     {"TORCHELASTIC_ERROR_FILE",
      "where the launcher (with --hostfile: each agent) reports a failed job, as torchrun does"},
     {"TMPDIR", "where log files go without --log-dir, and files that live as long as the job"},
-    {"DS_ENV_FILE", "deepspeed: name of the file of variables for several hosts, instead of .deepspeed_env"},
-    {"KMP_AFFINITY", "deepspeed: rejected together with --bind_cores_to_rank, as in DeepSpeed"},
     {"AISC_JOB_NAME", "if set, remote hosts keep their own NCCL_IB_HCA and UCX_NET_DEVICES"},
     {"PDSH_SSH_ARGS_APPEND", "passed to pdsh, with --ssh-port appended; PDSH_RCMD_TYPE defaults to ssh"},
+    {"DDLAUNCH_MODULE_DIR", "the directory of ddlaunch's modules for etcd, CPU binding and YAML"},
+    {"DDLAUNCH_PMIX_LIBRARY", "the path of libpmix, for Open MPI programs"},
+}};
+
+constexpr std::array<VariableNote, 3> kReadAsOthers = {{
+    {"DS_ENV_FILE", "deepspeed: name of the file of variables for several hosts, instead of .deepspeed_env"},
+    {"KMP_AFFINITY", "deepspeed: rejected together with --bind_cores_to_rank, as in DeepSpeed"},
     {"HF_HOME, XDG_CACHE_HOME", "accelerate: where its configuration file is"},
 }};
 
@@ -168,7 +176,7 @@ constexpr std::array<Difference, 17> kDifferences = {{
     {"deepspeed, accelerate", "`PYTORCH_NVML_BASED_CUDA_CHECK`", "1", "left alone",
      "importing deepspeed sets it in the worker, too"},
     {"torchrun, torch.distributed.launch, deepspeed, accelerate", "`DDLAUNCH_*`", "none", "set",
-     "see [worker environment](LAUNCHING.md#worker-environment)"},
+     "the worker library and cleanup need them"},
 }};
 
 std::string cell(std::string_view text) {
@@ -284,11 +292,12 @@ std::string difference_rows() {
     return text;
 }
 
-template <std::size_t kCount>
-std::string variable_rows(const std::array<VariableNote, kCount>& notes) {
+std::string variable_rows(std::span<const VariableNote> own, std::span<const VariableNote> as_others) {
     std::string text = "| Variable | Meaning |\n|---|---|\n";
-    for (const VariableNote& note : notes) {
-        text += "| " + std::string(note.name) + " | " + cell(note.meaning) + " |\n";
+    for (const std::span<const VariableNote> notes : {own, as_others}) {
+        for (const VariableNote& note : notes) {
+            text += "| " + std::string(note.name) + " | " + cell(note.meaning) + " |\n";
+        }
     }
     return text;
 }
@@ -324,8 +333,8 @@ This page is generated by `ddlaunch --print-compatibility`. Defaults are in squa
 - Long flags take dashes or underscores, as `--flag VALUE` or `--flag=VALUE`.
 - Unambiguous prefixes work. A prefix of a torchrun flag keeps its meaning when ddlaunch adds flags.
 - Flags end at the first other argument, or after `--`.
-- The command line overrides variables, and variables override the [config file](CONFIG.md).
-- [Another launcher's command](MIGRATING.md) can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
+- The command line overrides variables, and variables override the config file.
+- Another launcher's command can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
 
 | Status | Meaning |
 |---|---|
@@ -366,6 +375,14 @@ constexpr std::string_view kOtherDifferences = R"(
 
 }  // namespace
 
+std::span<const VariableNote> variables_set() {
+    return kGiven;
+}
+
+std::span<const VariableNote> variables_read() {
+    return kRead;
+}
+
 std::string compatibility_document() {
     std::string text = std::string(kIntroduction) + release_rows();
     text += "\n## torchrun flags\n\n" + flag_rows(true);
@@ -374,8 +391,8 @@ std::string compatibility_document() {
     text += "\n## deepspeed flags\n\n" + foreign_rows(deepspeed_flags());
     text += "\n## horovodrun flags\n\n" + foreign_rows(horovod_flags());
     text += std::string(kAccelerateRules) + accelerate_rows();
-    text += "\n## Worker environment\n\n" + variable_rows(kGiven);
-    text += "\n## Variables read\n\n" + variable_rows(kRead);
+    text += "\n## Worker environment\n\n" + variable_rows(kGiven, kGivenAsOthers);
+    text += "\n## Variables read\n\n" + variable_rows(kRead, kReadAsOthers);
     text += "\n## Variables ignored\n\nWorkers still inherit these.\n\n" + left_out_rows();
     text += "\n## Differences in what workers find\n\n";
     text += "Workers get the same ranks, variables and arguments as under the original tool, except for these:\n\n";

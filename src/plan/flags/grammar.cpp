@@ -63,6 +63,23 @@ Result<int> parse_signal(std::string_view text) {
     return fail(quoted(text) + " is not a signal to handle; try " + (nearest ? *nearest : join(names, ", ")));
 }
 
+// "1h30m": every number has a unit, and larger units come first.
+std::optional<double> seconds_from_units(std::string_view text) {
+    constexpr std::array<std::pair<std::string_view, double>, 5> kMilliseconds = {
+        {{"d", 86'400'000}, {"h", 3'600'000}, {"m", 60'000}, {"s", 1'000}, {"ms", 1}}};
+    std::optional<double> total;
+    for (const auto& [unit, milliseconds] : kMilliseconds) {
+        const std::size_t begin = std::min(text.find_first_of("dhms"), text.size());
+        const std::size_t end = std::min(text.find_first_not_of("dhms", begin), text.size());
+        const std::optional<double> number = parse_seconds(text.substr(0, begin));
+        if (number && text.substr(begin, end - begin) == unit) {
+            total = total.value_or(0) + *number * milliseconds / 1'000;
+            text.remove_prefix(end);
+        }
+    }
+    return text.empty() ? total : std::nullopt;
+}
+
 }  // namespace
 
 Result<int> parse_count(std::string_view text, int least, int most) {
@@ -97,16 +114,13 @@ Result<NodeRange> parse_node_range(std::string_view text) {
 }
 
 Result<Duration> parse_duration(std::string_view text, double least, double most) {
-    constexpr std::string_view kUnits = "smhd";
-    constexpr std::array<double, 4> kSeconds = {1, 60, 3'600, 86'400};
     text = trim(text);
-    const std::size_t unit = text.empty() ? std::string_view::npos : kUnits.find(text.back());
-    const bool has_unit = unit != std::string_view::npos;
-    const std::optional<double> number = parse_seconds(text.substr(0, text.size() - (has_unit ? 1 : 0)));
+    const std::optional<double> plain = parse_seconds(text);
+    const std::optional<double> number = plain ? plain : seconds_from_units(text);
     if (!number) {
-        return fail(quoted(text) + " is not a span of time; try 90 (seconds), 30m, 1h or 1d");
+        return fail(quoted(text) + " is not a duration; try 90 (seconds), 500ms, 10m, 1h30m or 1d");
     }
-    const double value = *number * (has_unit ? kSeconds.at(unit) : 1);
+    const double value = *number;
     if (value < least || value > most) {
         return fail(quoted(text) + " is not between " + short_number(least) + " and " + short_number(most) +
                     " seconds");

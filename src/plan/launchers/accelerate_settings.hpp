@@ -2,7 +2,7 @@
 // tell the workers.
 //
 // One table, read by plan/launchers/accelerate_line, the reader of the file
-// (plan/launchers/accelerate_config) and docs/COMPATIBILITY.md. Names, kinds and defaults are those of accelerate 1.16,
+// (plan/launchers/accelerate_config) and --print-compatibility. Names, kinds and defaults are those of accelerate 1.16,
 // with what releases since 1.10 had beside them. Constant data.
 #pragma once
 

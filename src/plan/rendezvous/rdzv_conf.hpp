@@ -1,6 +1,6 @@
 // The keys of --rdzv-conf: which are used here, which are only torchrun's, and their ranges.
 //
-// Pure; called by the rendezvous' derivation. The table is also printed into docs/COMPATIBILITY.md.
+// Pure; called by the rendezvous' derivation. The table is also printed into docs/reference/cli.md.
 #pragma once
 
 #include <optional>

@@ -1,5 +1,5 @@
 """ddlaunch's worker library for Python: a process's place in its job, the job's store, and training that outlives the
-death of a peer. Needs nothing but the standard library; docs/WORKER_LIBRARY.md is the guide."""
+death of a peer. Needs nothing but the standard library; docs/library/python.md is the guide."""
 from ._collectives import all_gather, all_reduce, barrier, broadcast
 from ._elastic import Round, run_elastic
 from ._library import Error, Timeout, version

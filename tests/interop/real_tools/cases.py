@@ -1,6 +1,6 @@
 """Command lines that mean the same to a real launcher and to ours, and what may differ between their workers.
 
-A case's `differs` names exactly what is different, out of the table in docs/COMPATIBILITY.md ("Differences in what
+A case's `differs` names exactly what is different, out of the table in --print-compatibility ("Differences in what
 workers find"); what depends on chance is in `either`. `refused`: neither of the two starts anything. {dump} writes what
 a worker finds, {node} is the node that the line is for, {port} one port for both, and {folder} where files are.
 """

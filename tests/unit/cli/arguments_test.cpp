@@ -24,9 +24,10 @@ std::string underscored(std::string name) {
     return name;
 }
 
-// --print-completion and the like are known here, too: it is make_plan() that refuses them.
+// --logs-specs is known here, too: it is make_plan() that refuses it.
 bool starts_workers(const plan::FlagInfo& entry) {
-    return entry.flag != Flag::kHelp && entry.flag != Flag::kVersion && entry.flag != Flag::kPrintCompatibility;
+    return entry.flag != Flag::kHelp && entry.flag != Flag::kVersion && entry.flag != Flag::kPrintCompatibility &&
+           entry.flag != Flag::kPrintCompletion;
 }
 
 // Not --config, which reads a file, and --env, which adds up: config_option_test.cpp.
@@ -52,7 +53,7 @@ TEST(Arguments, EveryFlagIsTakenInBothSpellings) {
 
 TEST(Arguments, ValuesMayFollowAnEqualsSign) {
     for (const plan::FlagInfo& entry : plan::flag_table()) {
-        if (!entry.takes_value() || !is_kept_as_typed(entry)) {
+        if (!entry.takes_value() || !starts_workers(entry) || !is_kept_as_typed(entry)) {
             continue;
         }
         const std::string name = plan::spelling(entry.flag);

@@ -82,7 +82,7 @@ TEST(SubCommands, ConfigAndEnv) {
     EXPECT_NE(subcommand_of<plan::DescribeMachine>(command_of({"env"})), nullptr);
     EXPECT_THAT(error_of({"env", "A=1", "./train"}), HasSubstr("ddlaunch env --help"));
     EXPECT_THAT(error_of({"config", "--defautl"}), HasSubstr("config: "));
-    EXPECT_THAT(error_of({"config", "--from", "torchrun", "x"}), HasSubstr("--from: \"torchrun\" is not accelerate"));
+    EXPECT_THAT(error_of({"config", "--from", "torchrun", "x"}), HasSubstr("--from: \"torchrun\" is not supported"));
     EXPECT_THAT(error_of({"config", "--from", "accelerate", "/nowhere"}),
                 HasSubstr("cannot read /nowhere: No such file"));
     EXPECT_THAT(error_of({"config", "--from", "accelerate", "--default"}), HasSubstr("excludes"));
@@ -100,7 +100,7 @@ TEST(SubCommands, TestIsALaunchOfOurselves) {
     EXPECT_EQ(launch.requested.command_line, "ddlaunch test --nproc_per_node=2");
     ASSERT_THAT(launch.requested.program, ElementsAre("/proc/self/exe", "work-for-test"));
     EXPECT_NE(subcommand_of<plan::SelfTestWorker>(command_of({"work-for-test"})), nullptr);
-    EXPECT_THAT(error_of({"test", "x.py"}), HasSubstr("test: x.py: takes flags of a launch only"));
+    EXPECT_THAT(error_of({"test", "x.py"}), HasSubstr("test: x.py: unexpected argument"));
     EXPECT_THAT(error_of({"test", "--module"}), HasSubstr("test: --module: "));
 }
 

@@ -4,6 +4,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "base/small_file.hpp"
+#include "base/text.hpp"
+
 #include <algorithm>
 
 #include "plan/flags/compatibility.hpp"
@@ -51,7 +54,8 @@ TEST(Help, IsThereForEverySubcommand) {
         EXPECT_THAT(main_help, HasSubstr("  ddlaunch " + name + " "));
         EXPECT_EQ(text_of({"help", name}), text_of({name, "--help"}));
         EXPECT_THAT(text_of({"help", name}), HasSubstr("ddlaunch " + name));
-        EXPECT_EQ(text_of({"help", name}) == main_help, name == "help");
+        EXPECT_THAT(text_of({"help", name}), StartsWith(std::string(command.description)));
+        EXPECT_EQ(subcommand_options(name).empty(), name == "env");
     }
 }
 
@@ -115,6 +119,43 @@ TEST(Texts, HelpLinesFitAWindow) {
     for (std::size_t start = 0; start < help.size(); start = help.find('\n', start) + 1) {
         EXPECT_LE(help.find('\n', start) - start, 118U) << help.substr(start, 120);
     }
+}
+
+TEST(Texts, HelpKnowsMistypedSubcommandsAndOtherLaunchers) {
+    EXPECT_EQ(error_of({"help", "stauts"}), "help: unknown subcommand \"stauts\"; did you mean status?");
+    EXPECT_EQ(text_of({"help", "deepspeed"}), text_of({"deepspeed", "--help"}));
+    EXPECT_THAT(text_of({"help", "accelerate", "launch"}), HasSubstr("--num_processes"));
+}
+
+TEST(Texts, HelpOfSubcommandsFitsAWindow) {
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        const std::string help = text_of({"help", std::string(command.name)});
+        for (const std::string_view line : split(help, '\n')) {
+            EXPECT_LE(line.size(), 118U) << line;
+        }
+    }
+}
+
+TEST(Texts, TheReferenceIsUpToDate) {
+    EXPECT_EQ(read_small_file(DDLAUNCH_CLI_REFERENCE).value_or("missing"), text_of({"help", "--markdown"}))
+        << "run: build/ddlaunch help --markdown > docs/reference/cli.md";
+}
+
+TEST(Texts, CompletionNeedsAKnownShell) {
+    EXPECT_THAT(text_of({"--print_completion=zsh"}), StartsWith("#compdef ddlaunch\n"));
+    EXPECT_EQ(error_of({"--print-completion", "ksh"}),
+              "--print-completion: \"ksh\" is not one of bash, zsh, fish, tcsh");
+}
+
+TEST(StatusCommand, SampleTakesItsDurationOnlyAfterAnEqualsSign) {
+    const auto request_of = [](const Words& words) {
+        return std::get<plan::AskJob>(command_of(words).value_or(PrintText{}));
+    };
+    EXPECT_EQ(request_of({"status"}).sample, std::nullopt);
+    EXPECT_EQ(request_of({"status", "--sample", "h0:1"}).sample, std::chrono::seconds(5));
+    EXPECT_EQ(request_of({"status", "--sample", "h0:1"}).job, "h0:1");
+    EXPECT_EQ(request_of({"status", "--sample=1500ms"}).sample, std::chrono::milliseconds(1500));
+    EXPECT_THAT(error_of({"status", "--sample=31"}), StartsWith("status: --sample: \"31\""));
 }
 
 TEST(Texts, HelpOfTheProgramIsItsOwn) {

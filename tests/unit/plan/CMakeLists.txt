@@ -46,8 +46,6 @@ ddl_unit_test(plan_test
     typed_variables_test.cpp
     worker_environment_test.cpp
   LINKS ddl_plan)
-target_compile_definitions(plan_test PRIVATE
-  DDLAUNCH_COMPATIBILITY_DOCUMENT="${PROJECT_SOURCE_DIR}/docs/COMPATIBILITY.md")
 
 # With the module that reads YAML, which run loads.
 if(TARGET ddlaunch_yaml)

@@ -1,11 +1,8 @@
-// docs/COMPATIBILITY.md is what the launcher prints of itself, and complete.
+// What --print-compatibility prints is complete.
 #include "plan/flags/compatibility.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
-
-#include <fstream>
-#include <iterator>
 
 #include "plan/flags/flag_table.hpp"
 
@@ -14,13 +11,6 @@ namespace {
 
 using ::testing::HasSubstr;
 using ::testing::Not;
-
-TEST(Compatibility, TheDocumentIsUpToDate) {
-    std::ifstream file(DDLAUNCH_COMPATIBILITY_DOCUMENT);
-    ASSERT_TRUE(file.is_open()) << DDLAUNCH_COMPATIBILITY_DOCUMENT;
-    const std::string text{std::istreambuf_iterator<char>(file), std::istreambuf_iterator<char>()};
-    EXPECT_EQ(text, compatibility_document()) << "run: ddlaunch --print-compatibility > docs/COMPATIBILITY.md";
-}
 
 TEST(Compatibility, NamesEveryFlagAndItsVariable) {
     const std::string text = compatibility_document();

@@ -38,10 +38,11 @@ TEST(FirstMistakes, AVariableWithAnotherPrefixOrATypoIsNamed) {
     for (const auto& [variable, meant] : rows) {
         EXPECT_THAT(first_notes(request({}), {variable}), ElementsAre(HasSubstr(meant)));
     }
-    EXPECT_THAT(first_notes(request({}), {"DDLAUNCH_BIN=x", "DDLAUNCH_MODULE_DIR=x", "DDL_ETCD_PASSWORD=x",
-                                          "DDL_METRICS_SERVICE_HOST=x", "DDL_MASTER_PORT=tcp://10.0.0.1:1",
-                                          "DDL_OPTIONS=x", "PET_NNODES=1", "DDL_NNODES=1"}),
-                IsEmpty());
+    EXPECT_THAT(
+        first_notes(request({}), {"DDLAUNCH_BIN=x", "DDLAUNCH_MODULE_DIR=x", "DDL_ETCD_PASSWORD=x",
+                                  "DDL_METRICS_SERVICE_HOST=x", "DDL_MASTER_PORT=tcp://10.0.0.1:1",
+                                  "PET_STORE_PORT=udp://10.0.0.1:1", "DDL_OPTIONS=x", "PET_NNODES=1", "DDL_NNODES=1"}),
+        IsEmpty());
 }
 
 TEST(FirstMistakes, AFlagThatHasTakenTheScriptIsBlamed) {

@@ -25,11 +25,14 @@ TEST(SpanGrammar, TakesUnits) {
     EXPECT_EQ(*parse_duration("30m", 1, 1e6), Duration(30min));
     EXPECT_EQ(*parse_duration(" 1.5h ", 1, 1e6), Duration(90min));
     EXPECT_EQ(*parse_duration("2d", 1, 1e6), Duration(48h));
+    EXPECT_EQ(*parse_duration("500ms", 0, 1e6), Duration(500ms));
+    EXPECT_EQ(*parse_duration("1h30m", 1, 1e6), Duration(90min));
+    EXPECT_EQ(*parse_duration("1d2h3m4s250ms", 1, 1e6), Duration(26h + 3min + 4250ms));
 }
 
 TEST(SpanGrammar, SaysWhatIsWrong) {
-    const std::string shape = " is not a span of time; try 90 (seconds), 30m, 1h or 1d";
-    for (const char* text : {"", "h", "1 h", "1w", "-1h", "1hh", "soon"}) {
+    const std::string shape = " is not a duration; try 90 (seconds), 500ms, 10m, 1h30m or 1d";
+    for (const char* text : {"", "h", "1 h", "1w", "-1h", "1hh", "1h30", "30m1h", "1m1m", "1h-5m", "ms", "soon"}) {
         EXPECT_EQ(reason(parse_duration(text, 1, 100)), "\"" + std::string(text) + "\"" + shape);
     }
     EXPECT_EQ(reason(parse_duration("0.5", 1, 100)), "\"0.5\" is not between 1 and 100 seconds");

@@ -361,9 +361,7 @@ TEST(NoEffect, IsAnErrorWithStrict) {
 
 TEST(Refused, FlagsSayWhy) {
     EXPECT_EQ(error_of(request({{Flag::kLogsSpecs, "x"}})),
-              "--logs-specs: only default: Python log plug-ins cannot be loaded; try --log-dir, --redirects and --tee");
-    EXPECT_EQ(error_of(request({{Flag::kPrintCompletion, "bash"}})),
-              "--print-completion: there is no completion script");
+              "--logs-specs: Python log plug-ins are not supported; use --log-dir, --redirects and --tee");
 }
 
 TEST(Errors, TheFirstOneIsToldOnOneLine) {

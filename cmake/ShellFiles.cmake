@@ -1,0 +1,25 @@
+# The man page and the completion scripts. The launcher prints them, so it has to run on the machine that builds it.
+if(CMAKE_CROSSCOMPILING AND NOT CMAKE_CROSSCOMPILING_EMULATOR)
+  message(STATUS "No man page or shell completion: a cross build needs CMAKE_CROSSCOMPILING_EMULATOR for them")
+  return()
+endif()
+
+# ddl_shell_file(<name> ARGS <the launcher's arguments…> INTO <folders in share/…>)
+function(ddl_shell_file name)
+  cmake_parse_arguments(ARG "" "" "ARGS;INTO" ${ARGN})
+  set(file ${PROJECT_BINARY_DIR}/${name})
+  add_custom_command(OUTPUT ${file} COMMAND ddlaunch ${ARG_ARGS} > ${file} DEPENDS ddlaunch VERBATIM)
+  target_sources(ddl_shell_files PRIVATE ${file})
+  string(REGEX REPLACE "\\.bash$" "" installed_name ${name})
+  foreach(folder ${ARG_INTO})
+    # OPTIONAL: a build of the target ddlaunch alone can be installed, too.
+    install(FILES ${file} DESTINATION share/${folder} RENAME ${installed_name} COMPONENT launcher OPTIONAL)
+  endforeach()
+endfunction()
+
+add_custom_target(ddl_shell_files ALL)
+ddl_shell_file(ddlaunch.1 ARGS help --man INTO man/man1)
+ddl_shell_file(ddlaunch.bash ARGS --print-completion bash INTO bash-completion/completions)
+ddl_shell_file(ddlaunch.fish ARGS --print-completion fish INTO fish/vendor_completions.d)
+# Under /usr, Debian's zsh reads only vendor-completions.
+ddl_shell_file(_ddlaunch ARGS --print-completion zsh INTO zsh/site-functions zsh/vendor-completions)

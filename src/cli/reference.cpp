@@ -1,0 +1,246 @@
+#include "cli/reference.hpp"
+
+#include <algorithm>
+#include <cctype>
+#include <span>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "cli/help.hpp"
+#include "cli/option_info.hpp"
+#include "cli/options.hpp"
+#include "plan/flags/compatibility.hpp"
+#include "plan/rendezvous/rdzv_conf.hpp"
+
+namespace ddl::cli {
+
+namespace {
+
+struct Definition {
+    std::string term;
+    std::string meaning;
+    std::string variable = {};
+};
+
+struct Section {
+    std::string title;
+    bool nested = false;
+    std::string text = {};            // paragraphs, and items that begin with "- "; code is in backticks
+    std::string_view term_kind = {};  // the heading of the first column
+    std::vector<Definition> definitions = {};
+};
+
+constexpr std::string_view kSyntaxRules =
+    R"(- Put ddlaunch's flags before the program. They end at the first other argument, or after `--`.
+- Write `--flag VALUE` or `--flag=VALUE`, with dashes or underscores in the name.
+- Most flags can be shortened to an unambiguous prefix. A prefix of a torchrun flag always keeps its meaning.
+- A duration is in seconds, or has the units `ms`, `s`, `m`, `h` and `d`: `90`, `500ms`, `1h30m`.
+- The command line overrides variables, and variables override the config file. `--dry-run` shows where each value comes from.
+- An unknown or contradictory flag gives exit code 2. A flag that has no effect gives a note.
+- Another launcher's command can follow `ddlaunch`. After its name, spell ddlaunch's flags in full.
+
+`ddlaunch --print-compatibility` lists the flags of torchrun, DeepSpeed, Accelerate and Horovod, and how ddlaunch differs from each.)";
+
+constexpr std::string_view kConfigRules =
+    R"(`--config FILE` or `DDL_CONFIG` names a file of flags. An empty `--config=` overrides the variable.
+
+- Each line is `flag: value`, such as `max-restarts: 3/1h`. Use the flag's full name, in any letter case.
+- Switches take `yes` or `no`. Nothing is expanded.
+- `#` starts a comment at the beginning of a line or after a space, except inside quotes.
+- An unknown name, a repeated name or a bad value gives exit code 2, with the file and line.
+- `env: NAME=VALUE` sets a variable for the workers, unless your shell sets it, and may be repeated. Quotes go after the `=`.
+- Variables that ddlaunch sets, such as `RANK`, cannot be overridden. `--env` rejects them, and `env:` prints a note.
+- With `--hostfile`, the hosts need no copy of the file.
+- `deepspeed` and `accelerate launch` read the file only with an explicit `--config`. Their own settings override it.)";
+
+constexpr std::string_view kCompletionSetup =
+    "The packages install the man page and completion for bash, zsh and fish under `share/` in their prefix. "
+    "If your shell does not look there, add its line to its startup file. In zsh, run `compinit` first.";
+
+std::vector<Definition> definitions_of(const std::vector<OptionInfo>& options) {
+    std::vector<Definition> definitions;
+    for (const OptionInfo& option : options) {
+        definitions.push_back({option.usage(), option.meaning, option.variable});
+    }
+    return definitions;
+}
+
+std::vector<Definition> definitions_of(std::span<const plan::VariableNote> variables) {
+    std::vector<Definition> definitions;
+    for (const plan::VariableNote& variable : variables) {
+        definitions.push_back({std::string(variable.name), std::string(variable.meaning)});
+    }
+    return definitions;
+}
+
+Section rdzv_conf_section() {
+    Section section{"Keys of --rdzv-conf", false, "", "Key"};
+    std::vector<std::string> ignored;
+    for (const plan::RdzvConfKey& key : plan::rdzv_conf_keys()) {
+        if (key.used) {
+            section.definitions.push_back({std::string(key.name), std::string(key.meaning)});
+        } else {
+            ignored.emplace_back(key.name);
+        }
+    }
+    section.text =
+        concat({"The table lists the keys that ddlaunch uses. It accepts and ignores `", join(ignored, "`, `"), "`."});
+    return section;
+}
+
+Section subcommand_section(const plan::SubcommandInfo& command) {
+    Section section{concat({"ddlaunch ", command.name}), true, std::string(command.description), "Argument"};
+    if (command.takes_launch_flags) {
+        section.text += "\nThe flags of a launch apply.";
+    } else {
+        section.definitions = definitions_of(subcommand_options(command.name));
+    }
+    return section;
+}
+
+std::vector<Section> reference_sections() {
+    std::vector<Section> sections = {{"Syntax", false, std::string(kSyntaxRules)},
+                                     {"Flags", false, "Defaults are in square brackets."}};
+    for (const OptionGroup& group : launch_options()) {
+        sections.push_back({std::string(group.title), true, "", "Flag", definitions_of(group.options)});
+    }
+    sections.push_back(rdzv_conf_section());
+    sections.push_back({"Config files", false, std::string(kConfigRules)});
+    sections.push_back({"Subcommands", false, "`ddlaunch help SUBCOMMAND` also shows examples."});
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        sections.push_back(subcommand_section(command));
+    }
+    sections.push_back({"Worker environment", false, "Workers inherit your environment, with these changes.",
+                        "Variable", definitions_of(plan::variables_set())});
+    sections.push_back({"Variables read", false, "", "Variable", definitions_of(plan::variables_read())});
+    sections.push_back({"Shell completion",
+                        false,
+                        std::string(kCompletionSetup),
+                        "Shell",
+                        {{"bash", "`source <(ddlaunch --print-completion bash)`"},
+                         {"zsh", "`source <(ddlaunch --print-completion zsh)`"},
+                         {"fish", "`ddlaunch --print-completion fish | source`"}}});
+    return sections;
+}
+
+std::string markdown_cell(std::string_view text) {
+    std::string cell = "| ";
+    bool in_code = false;
+    for (const char c : text) {
+        in_code = in_code != (c == '`');
+        cell += c == '|' || (!in_code && std::string_view("*$<").find(c) != std::string_view::npos) ? "\\" : "";
+        cell += c;
+    }
+    return cell + " ";
+}
+
+std::string markdown_table(const Section& section) {
+    const bool has_variables =
+        std::ranges::any_of(section.definitions, [](const Definition& one) { return !one.variable.empty(); });
+    std::string text =
+        concat({"\n| ", section.term_kind, " | Meaning |", has_variables ? " Variable |\n|---" : "\n", "|---|---|\n"});
+    for (const Definition& one : section.definitions) {
+        const std::string variable = one.variable.empty() ? "" : concat({"`", one.variable, "`"});
+        text += concat({markdown_cell(concat({"`", one.term, "`"})), markdown_cell(one.meaning),
+                        has_variables ? markdown_cell(variable) : "", "|\n"});
+    }
+    return text;
+}
+
+// Code becomes bold. Characters that roff would typeset stay as they must be typed.
+std::string roff_line(std::string_view text) {
+    std::string line = text.starts_with('.') ? "\\&" : "";
+    bool in_code = false;
+    for (const char c : text) {
+        switch (c) {
+            case '`':
+                in_code = !in_code;
+                line += in_code ? "\\fB" : "\\fR";
+                break;
+            case '\\':
+                line += "\\e";
+                break;
+            case '-':
+                line += "\\-";
+                break;
+            case '\'':
+                line += "\\(aq";
+                break;
+            case '~':
+                line += "\\(ti";
+                break;
+            case '|':
+                line += "|\\:";
+                break;
+            default:
+                line += c;
+        }
+    }
+    return line + "\n";
+}
+
+std::string roff_commands(std::string_view commands) {
+    std::string text;
+    for (const std::string_view line : split(commands, '\n')) {
+        const std::vector<std::string_view> parts = split(line, '#');
+        text += parts.size() > 1 ? concat({".TP\n", roff_line(concat({trim(parts[1]), ":"}))}) : ".PP\n";
+        text += roff_line(trim(parts[0]));
+    }
+    return text;
+}
+
+std::string roff_section(const Section& section) {
+    std::string capitals = section.title;
+    for (std::size_t i = 0; i < capitals.size() && capitals[i] != '-'; ++i) {  // a flag's name keeps its case
+        capitals[i] = static_cast<char>(std::toupper(static_cast<unsigned char>(capitals[i])));
+    }
+    std::string text = section.nested ? ".SS " + roff_line(section.title) : ".SH " + roff_line(capitals);
+    for (const std::string_view line : split(section.text, '\n')) {
+        if (line.starts_with("- ")) {
+            text += concat({".IP \\(bu 2\n", roff_line(line.substr(2))});
+        } else if (!section.text.empty()) {
+            text += line.empty() ? ".PP\n" : roff_line(line);
+        }
+    }
+    for (const Definition& one : section.definitions) {
+        const std::string variable = one.variable.empty() ? "" : concat({" (", one.variable, ")"});
+        text += concat({".TP\n", roff_line(concat({"`", one.term, "`", variable})), roff_line(one.meaning)});
+    }
+    return text;
+}
+
+}  // namespace
+
+std::string markdown_reference() {
+    std::string text = R"(# Command-line reference
+
+[Flags](#flags) · [Config files](#config-files) · [Subcommands](#subcommands) · [Variables](#worker-environment) · [Shell completion](#shell-completion)
+
+This page is generated by `ddlaunch help --markdown`. `man ddlaunch` shows it too.
+)";
+    for (const Section& section : reference_sections()) {
+        text += concat({section.nested ? "\n### " : "\n## ", section.title, "\n"});
+        text += section.text.empty() ? "" : concat({"\n", section.text, "\n"});
+        text += section.definitions.empty() ? "" : markdown_table(section);
+    }
+    return text;
+}
+
+std::string man_page() {
+    std::string text = concat({".TH DDLAUNCH 1 \"\" \"ddlaunch " DDLAUNCH_VERSION "\"\n.nh\n.ad l\n.SH NAME\n"
+                               "ddlaunch \\- start, supervise and restart the workers of a distributed training job\n"
+                               ".SH SYNOPSIS\n",
+                               roff_commands(kLaunchUsage), ".PP\n"});
+    for (const plan::SubcommandInfo& command : plan::kSubcommands) {
+        text += concat({roff_line(usage_of(command)), ".br\n"});
+    }
+    text += concat({".SH EXAMPLES\n", roff_commands(kLaunchExamples)});
+    for (const Section& section : reference_sections()) {
+        text += roff_section(section);
+    }
+    return text + roff_section({"See also", false,
+                                "The manual is in `share/doc/ddlaunch` under the installation's prefix. "
+                                "Its page `docs/reference/outputs.md` lists the exit codes."});
+}
+
+}  // namespace ddl::cli
