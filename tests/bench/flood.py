@@ -49,12 +49,11 @@ def quiet_period(agent):
 
 
 def flooded_period(agent, outsider, target):
-    begin = time.monotonic()
     flood = outsider.run(["chrt", "--idle", "0", sys.executable, ROOT / "tests/integration/workers/flood.py", target,
                           CONNECTIONS, SECONDS, 29400, STORE_PORT])
     time.sleep(SECONDS)
     flood.wait_for_text(f"open {CONNECTIONS}", 60, "out")
-    taken = step_time(agent, begin, time.monotonic())
+    taken = step_time(agent, float(flood.out.split()[-1]), time.monotonic())
     flood.signal(signal.SIGKILL)
     flood.wait()
     return taken

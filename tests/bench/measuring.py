@@ -10,7 +10,7 @@ import random
 import statistics
 import sys
 import tempfile
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -101,8 +101,11 @@ class Row:
         verdict = "met" if self._meets(self.value) else "MISSED" if self.missed else "undecided"
         bounds = {"at most": self.at_most, "at least": self.at_least}
         goal = "".join(f"{word} {number(bound)}: {verdict}" for word, bound in bounds.items() if bound is not None)
+        return [*self.figures(), goal]
+
+    def figures(self):
         spread = "" if self.low == self.high else f"{number(self.low)} to {number(self.high)}"
-        return [self.what, f"{number(self.value)} {self.unit}".strip(), spread, goal]
+        return [self.what, f"{number(self.value)} {self.unit}".strip(), spread]
 
 
 def median(what, samples, unit, **goal):
@@ -126,14 +129,15 @@ def print_rows(rows):
         print("  ".join(map(str.ljust, line, widths)).rstrip())
 
 
-def finish(title, method, rows, charts=(), notes=()):
-    """Ends the script with one section of docs/BENCHMARKS.md. `method` and `notes` are sentences in Markdown."""
+def finish(title, method, rows, charts=(), notes=(), details=()):
+    """Ends the script with one section of the page. The texts are Markdown; `details` go only to the data file."""
     print_rows(rows)
-    for note in notes:
+    notes, details = ([" ".join(text.split()) for text in texts] for texts in (notes, details))
+    for note in notes + details:
         print(note)
     if path := os.environ.get(RESULT_VARIABLE):
-        section = {"title": title, "method": " ".join(method.split()), "rows": [asdict(row) for row in rows],
-                   "charts": charts, "notes": notes}
+        section = {"title": title, "method": " ".join(method.split()), "rows": [row.figures() for row in rows],
+                   "charts": charts, "notes": notes, "details": details}
         Path(path).write_text(json.dumps(section), encoding="utf-8")
     missed = [row.what for row in rows if row.missed]
     sys.exit(f"goals missed: {'; '.join(missed)}" if missed and not QUICK else 0)

@@ -33,10 +33,8 @@ RATIOS = {"start": [("first launch / --preload=off", FIRST, OFF, {"at_most": 1.0
 METHOD = f"""{WORKERS} workers, with a core for each, form a Gloo group and train a tiny model for one step: with plain
 DDP, or with Hugging Face's Trainer and `datasets`. The times run from the launch, or from a `kill -9` of one worker,
 until the last worker is done."""
-ROW_NOTES = ["A first launch has no record of the program's imports, and a second launch has the first one's. "
-             "Restarts are those of a first launch whose preloader is ready.",
-             "Memory is the PSS of all the job's processes while the workers sleep. "
-             "That of a first launch includes its preloader."]
+ROW_NOTE = f"""A second launch has the first one's record of imports. Memory is the PSS of all the job's processes. The
+slow file system adds {DELAY_MS} ms to each request. Most of these figures are single samples."""
 SLOW_NOTE = f"""The slow file system is a read-only FUSE view of PyTorch's `site-packages`. Each lookup, listing, open
 and read waits {DELAY_MS} ms, as for a file server on the local network. As with NFS, the kernel keeps contents, keeps
 names and attributes for at most {CACHE_SECONDS} s, and asks the server at each open. Each launch begins with an empty
@@ -265,8 +263,8 @@ def rows_of(case):
 def notes_on(cases):
     counts = "; ".join(f"{case.name}: {len(case.samples['start', OFF])}" for case in cases)
     yield (f"First launches and starts with `--preload=off` take turns, this many of each: {counts}. "
-           f"The preloaded job is restarted {RESTARTS} times. Every other figure is one sample, whose scatter the "
-           "interval of a ratio leaves out.")
+           f"A first launch is restarted {RESTARTS} times, once its preloader is ready. Every other figure is one "
+           "sample, whose scatter the interval of a ratio leaves out.")
     yield from (f"{case.name}: ddlaunch reported `{case.outcome}`." for case in cases if case.outcome)
 
 
@@ -276,11 +274,10 @@ def main():
     if not (reason := why_no_slow_file_system()):
         cases.append(Case("DDP on a slow file system", TORCH_PYTHON, DDP_STEP, slow=True))
     measure(cases)
-    charts = [chart(f"{case.name}: {figure} of {WORKERS} workers", unit, samples_of(case, figure))
-              for case in cases for figure, (unit, _) in FIGURES.items() if figure != "memory"]
-    slow_note = f"A slow file system was not measured: {reason}." if reason else " ".join(SLOW_NOTE.split())
-    finish("Preloading PyTorch", METHOD, [row for case in cases for row in rows_of(case)], charts,
-           [] if QUICK and not reason else [*ROW_NOTES, *notes_on(cases), slow_note])
+    restarts = chart(f"DDP: restart of {WORKERS} workers", "s", samples_of(cases[0], "restart"))
+    slow_note = f"A slow file system was not measured: {reason}." if reason else SLOW_NOTE
+    finish("Preloading PyTorch", METHOD, [row for case in cases for row in rows_of(case)], [restarts], [ROW_NOTE],
+           [*notes_on(cases), slow_note])
 
 
 if __name__ == "__main__":

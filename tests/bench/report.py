@@ -1,21 +1,27 @@
-"""Turns the sections that the benchmarks hand in into docs/BENCHMARKS.md and its plots. Pure."""
+"""Turns the sections that the benchmarks hand in into docs/reference/benchmarks.md, its data and its plots. Pure."""
+import json
 import math
 import re
 from xml.sax.saxutils import escape
 
-from measuring import COLUMNS, Row, number
+from measuring import number
 
 INTRODUCTION = """# Benchmarks
 
-`tests/bench/run` measured these figures, and wrote this page.
-They come from one run, unless a section says otherwise.
-[Testing](TESTING.md#benchmarks) says how to repeat it.
-
-Results are medians unless a row says otherwise. Intervals are bootstrapped.
-A goal is undecided if the result misses it but the interval does not.
+`tests/bench/run` measured these figures and wrote this page. [Testing](../TESTING.md#benchmarks) says how to run it.
+Figures are medians. [benchmarks.json](benchmarks.json) has further rows, 95% intervals and all versions.
 """
-PAGE, PLOTS = "BENCHMARKS.md", "benchmarks"
-SETUP_COLUMNS = ["Part", "Used"]
+PAGE, DATA, PLOT_PREFIX = "reference/benchmarks.md", "reference/benchmarks.json", "images/benchmark-"
+# The page shows the rows whose names match. The groups give each its place in the table.
+LAYOUTS = {
+    "goodput": r"(?P<line>.*): (?P<column>.*)",
+    "startup": r"(?P<line>[^/,]*)(, \d+ runs)?",
+    "restart": r"(?!.*percentile)(?P<line>.*)",
+    "preload": r"(?P<column>[^,]*), (?P<line>[^/]*)",
+    "store": r"(?P<line>`.*?)(: (?P<column>.*PyTorch.*)|(?<=connection)|(?<=connections))",
+    "scale": r"(?P<column>.* nodes): (?P<line>all join|CPU.*|most memory|a (worker fails|node's agent dies),.*)",
+    "flood": r"(?P<line>.*), (?P<column>with.*)",
+}
 LINE, BAR_WIDTH, CHARACTER = 26, 380, 7.5  # pixels
 OURS, OTHERS = "#0969da", "#8c959f"
 
@@ -54,38 +60,27 @@ def plot(chart):
     return "\n".join([*parts, "</svg>\n"])
 
 
-def section_files(name, section):
-    """Its text, and {path below docs: text} of its plots."""
-    plots, parts = {}, [f"## {section['title']}\n", f"{section['method']} The script is `tests/bench/{name}.py`.\n"]
-    for chart in section["charts"]:
-        path = f"{PLOTS}/{'-'.join(re.findall('[a-z0-9]+', chart['title'].lower()))}.svg"
-        plots[path] = plot(chart)
-        parts.append(f"![{chart['title']}]({path})\n")
-    parts.append(table(COLUMNS, [Row(**row).cells() for row in section["rows"]]))
-    return "\n".join(parts + [f"{note}\n" for note in section["notes"]]), plots
+def figures_table(layout, rows):
+    lines = {}
+    for what, result, _ in rows:
+        if place := re.fullmatch(layout, what):
+            lines.setdefault(place["line"], {})[place.groupdict().get("column") or "Result"] = result
+    columns = list(dict.fromkeys(column for cells in lines.values() for column in cells))
+    return table(["", *columns], [[line, *[cells.get(column, "") for column in columns]]
+                                  for line, cells in lines.items()])
 
 
-def files(sections, setup):
-    """{path below docs: text}. `sections`: by the name of their script; `setup`: machine and versions."""
+def files(sections):
+    """{path below docs: text}. `sections`: by the name of their script, each with the "setup" of its run."""
     made, page = {}, [INTRODUCTION]
     for name, section in sections.items():
-        text, plots = section_files(name, section)
-        page.append(text)
-        made.update(plots)
-    page += ["## Machine and versions\n", table(SETUP_COLUMNS, setup.items())]
-    return {**made, PAGE: "\n".join(page)}
-
-
-def updated_files(page, sections, setup):
-    """As files(), but the other sections of `page` stay, and so do its machine and versions."""
-    _, *texts, old_setup = re.split(r"\n(?=## )", page)
-    differing = [line for line in setup.items() if table_line(line) not in old_setup]
-    remark = "\nThis section comes from a run of its own.\n"
-    if differing:
-        remark += f"That run differs from the last table in these parts:\n\n{table(SETUP_COLUMNS, differing)}"
-    made, by_script = {}, {re.search(r"The script is `tests/bench/(\w+)", text)[1]: text for text in texts}
-    for name, section in sections.items():
-        text, plots = section_files(name, section)
-        by_script[name] = text + remark
-        made.update(plots)
-    return {**made, PAGE: "\n".join([INTRODUCTION, *by_script.values(), old_setup])}
+        page += [f"## {section['title']}\n", f"{section['method']}\n"]
+        for chart in section["charts"]:
+            path = f"{PLOT_PREFIX}{'-'.join(re.findall('[a-z0-9]+', chart['title'].lower()))}.svg"
+            made[path] = plot(chart)
+            page.append(f"![{chart['title']}](../{path})\n")
+        page.append(figures_table(LAYOUTS.get(name, "(?P<line>.*)"), section["rows"]))
+        page += [f"{note}\n" for note in section["notes"]]
+        page.append(f"`tests/bench/run {name}`, on {section['setup']['Machine']}.\n")
+    data = re.sub(r"\n {4,}|\n {3}(?=[]}])", " ", json.dumps(sections, indent=1, ensure_ascii=False))  # a row a line
+    return {**made, PAGE: "\n".join(page), DATA: data + "\n"}

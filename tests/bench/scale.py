@@ -6,7 +6,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from measuring import QUICK, chart, clean_environment, finish, launcher, median, number
+from measuring import QUICK, clean_environment, finish, launcher, median, number
 
 # isort: split
 from harness.many_nodes import LargeJob
@@ -61,7 +61,7 @@ def projection(samples):
             f"With 100,000 nodes and a lease ten times as long, joining would take {number(at['all join'])} s, "
             f"a fault would reach all in {number(at['a worker fails, until all have heard'])} s, "
             f"the next round would begin after {number(at['a worker fails on every node, until the next round'])} s, "
-            f"and the coordinator would need {number(at['most memory'])} MiB. [Scaling](SCALING.md) explains it.")
+            f"and the coordinator would need {number(at['most memory'])} MiB.")
 
 
 def main():
@@ -75,8 +75,7 @@ def main():
                 samples.setdefault((nodes, what, unit), []).append(value)
     rows = [median(f"{nodes:,} nodes: {what}", values, unit, at_most=GOALS.get(what))
             for (nodes, what, unit), values in samples.items()]
-    bars = {what: values for (nodes, what, unit), values in samples.items() if nodes == SIZES[-1] and unit == "s"}
-    finish("Many nodes", METHOD, rows, [chart(f"{SIZES[-1]:,} nodes", "s", bars)], [projection(samples)])
+    finish("Many nodes", METHOD, rows, details=[projection(samples)])
 
 
 if __name__ == "__main__":

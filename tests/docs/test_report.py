@@ -1,12 +1,13 @@
 """The page that tests/bench/run writes says what was measured."""
+import json
 import sys
-from dataclasses import asdict
 from xml.etree import ElementTree
 
 import pytest
 from pages import ROOT
 
 sys.path.insert(0, str(ROOT / "tests" / "bench"))
+import goodput_faults  # noqa: E402
 import measuring  # noqa: E402
 import report  # noqa: E402
 
@@ -23,37 +24,39 @@ def test_a_goal_is_met_by_the_result_and_missed_by_the_whole_interval(goal, verd
 
 def test_page_and_plot_show_the_medians():
     samples = {"a <b> & c": [1, 40, 50], "ddlaunch": [10]}
-    section = {"title": "Start", "method": "Timed.", "notes": [],
+    section = {"title": "Start", "method": "Timed.", "notes": [], "setup": {"Machine": "an abacus"},
                "charts": [measuring.chart("One & all", "s", samples)],
-               "rows": [asdict(measuring.ratio("a | b", *samples.values()))]}
-    files = report.files({"start": section}, {"sh": "dash"})
-    assert "| a \\| b | 4 times | 0.1 to 5 |" in files["BENCHMARKS.md"]
-    assert "(benchmarks/one-all.svg)" in files["BENCHMARKS.md"]
-    plot = ElementTree.fromstring(files["benchmarks/one-all.svg"])
+               "rows": [measuring.ratio("a | b", *samples.values(), at_most=1).figures()]}
+    files = report.files({"start": section})
+    assert "| a \\| b | 4 times |\n" in files[report.PAGE]
+    assert "(../images/benchmark-one-all.svg)" in files[report.PAGE] and "an abacus" in files[report.PAGE]
+    assert json.loads(files[report.DATA])["start"]["rows"] == [["a | b", "4 times", "0.1 to 5"]]
+    plot = ElementTree.fromstring(files["images/benchmark-one-all.svg"])
     assert [text.text for text in plot.findall("{*}text")] == ["One & all", "ddlaunch", "10 s", "a <b> & c", "40 s"]
     ours, theirs = (int(bar.get("width")) for bar in plot.findall("{*}rect[@x]"))
     assert theirs == 4 * ours
 
 
-def timed(title, seconds):
-    return {"title": title, "method": "Timed.", "notes": [], "charts": [measuring.chart(title, "s", {"a": [seconds]})],
-            "rows": [asdict(measuring.median(title, [seconds], "s"))]}
+def test_a_layout_selects_rows_and_places_them():
+    rows = [["a: x", "1", ""], ["other", "2", ""], ["b: y", "3", ""], ["b: x", "4", ""]]
+    assert report.figures_table("(?P<line>.*): (?P<column>.*)", rows) == report.table(
+        ["", "x", "y"], [["a", "1", ""], ["b", "4", "3"]])
 
 
-def test_an_update_replaces_one_section_and_says_what_differed():
-    setup = {"Date": "Monday", "sh": "dash"}
-    sections = {"first": timed("First", 1), "second": timed("Second", 2), "third": timed("Third", 3)}
-    page = report.files(sections, setup)["BENCHMARKS.md"]
-    for day in ("Tuesday", "Friday"):
-        files = report.updated_files(page, {"second": timed("Renamed", 9)}, {**setup, "Date": day})
-        page = files["BENCHMARKS.md"]
-    assert set(files) == {"BENCHMARKS.md", "benchmarks/renamed.svg"}
-    before, _, rest = page.partition("\nThis section comes from a run of its own.\n")
-    remark, heading, after = rest.partition("\n## Third")
-    assert before + heading + after == report.files({**sections, "second": timed("Renamed", 9)}, setup)["BENCHMARKS.md"]
-    assert remark.endswith("| --- | --- |\n| Date | Friday |\n")
+def test_the_real_page_and_plots_show_the_data_file():
+    for path, text in report.files(json.loads((ROOT / "docs" / report.DATA).read_text(encoding="utf-8"))).items():
+        assert (ROOT / "docs" / path).read_text(encoding="utf-8") == text, path
 
 
-def test_an_update_keeps_the_sections_of_the_real_page():
-    page = (ROOT / "docs/BENCHMARKS.md").read_text(encoding="utf-8")
-    assert report.updated_files(page, {}, {})["BENCHMARKS.md"].partition("\n## ")[2] == page.partition("\n## ")[2]
+def test_a_seed_gives_one_schedule_with_every_kind_of_fault():
+    faults = goodput_faults.schedule(1, 15, 900, 120)
+    assert faults == goodput_faults.schedule(1, 15, 900, 120) != goodput_faults.schedule(2, 15, 900, 120)
+    assert len(faults) == 15 and {fault.kind for fault in faults} == set(goodput_faults.Kind)
+    assert faults == sorted(faults) and faults[-1][:2] == (780, goodput_faults.Kind.SICK)
+
+
+def test_a_fault_costs_the_pause_and_the_repeated_steps():
+    steps = [(1, 1), (2, 2), (3, 3), (6, 2), (7, 3), (8, 4), (9, 5)]
+    faults = [goodput_faults.Fault(at, goodput_faults.Kind.WORKER, 0) for at in (3, 9)]
+    assert goodput_faults.useful_steps(steps, 0, 12) == 5
+    assert goodput_faults.lost_seconds(steps, faults, 12, rate=1) == [4, 3]

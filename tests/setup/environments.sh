@@ -39,6 +39,14 @@ fill_trainer() {
             jax==0.10.2 jaxlib==0.10.2
 }
 
+# NVIDIA's ft_launcher, and torchrun's etcd client. The wheel asks for a newer glibc, which only its profiler needs.
+fill_resiliency() {
+    share_torch resiliency &&
+        pip_into resiliency defusedxml grpcio httpx nvidia-ml-py packaging protobuf psutil pyyaml python-etcd==0.4.5 &&
+        pip_into resiliency --no-deps --platform "manylinux_2_39_$(uname -m)" \
+            --target "$(echo "$venvs"/resiliency/lib/python3*/site-packages)" nvidia-resiliency-ext==0.6.0
+}
+
 # Its Python files alone: its library takes minutes to build.
 fill_horovod() {
     pip_into horovod setuptools wheel cloudpickle psutil pyyaml packaging cffi &&

@@ -1,6 +1,7 @@
 """flood.py HOST COUNT SECONDS PORT...: opens COUNT idle, slow and garbage connections within SECONDS.
 
-It then prints "open", and holds those that are left until it is ended."""
+It then prints "open", their number and when it began, and holds those that are left until it is ended. It shares the
+cores of the job that it floods, so it does what it can beforehand."""
 import contextlib
 import itertools
 import random
@@ -20,19 +21,23 @@ noise = random.Random(1)
 idle = [b"", STORE]
 slow = [AGENT[:1], AGENT + struct.pack("<I", 200_000), bytes.fromhex("dd4c4102") + b"E\x16\x03\x01\x10\x00",
         STORE + b"\x01" + struct.pack("<Q", 8000)]
-kinds = itertools.cycle(itertools.product([*idle, *slow, None], ports))
-held, trickling, began = [], [], time.monotonic()
-for number in range(count):
-    first, port = next(kinds)
+kinds = itertools.islice(itertools.cycle(itertools.product([*idle, *slow, None], ports)), count)
+address = socket.gethostbyname(host)
+planned = [(socket.socket(), port, noise.randbytes(1000) if first is None else first) for first, port in kinds]
+for one, _, _ in planned:
+    one.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, struct.pack("ll", 5, 0))  # also limits connect()
+opened, trickling, began = 0, [], time.monotonic()
+for number, (one, port, first) in enumerate(planned):
     with contextlib.suppress(OSError):
-        held.append(socket.create_connection((host, port), 5))
-        held[-1].send(noise.randbytes(1000) if first is None else first)
+        one.connect((address, port))
+        opened += 1
+        one.send(first)
         if first in slow:
-            trickling.append(held[-1])
+            trickling.append(one)
     if number % BATCH == BATCH - 1:
-        for one in noise.sample(trickling, min(BATCH, len(trickling))):
+        for chosen in noise.sample(trickling, min(BATCH, len(trickling))):
             with contextlib.suppress(OSError):
-                one.send(b"x")
+                chosen.send(b"x")
         time.sleep(max(0.0, began + seconds * (number + 1) / count - time.monotonic()))
-print("open", len(held), flush=True)
+print("open", opened, began, flush=True)
 time.sleep(600)

@@ -1,0 +1,120 @@
+"""How much of a DDP job's time goes into training while it meets faults, under ddlaunch and under its peers."""
+import contextlib
+import json
+import os
+import sched
+import shutil
+import sys
+import time
+from pathlib import Path
+
+import goodput_jobs as jobs
+from goodput_faults import Kind, lost_seconds, schedule, useful_steps
+from measuring import QUICK, chart, finish, hosts, launcher, median, sandbox
+
+SEED = 1
+FAULTS, SECONDS, SICK_SECONDS, SHIFT_SECONDS = (6, 170, 20, 10) if QUICK else (15, 900, 120, 18)
+START_SECONDS, SETTLE_SECONDS = 300, 10
+OURS, UNDISTURBED = "ddlaunch", "undisturbed"
+CONTENDERS = {OURS: jobs.Ddlaunch, "torchrun": jobs.Torchrun, "ft_launcher": jobs.FtLauncher}
+SCHEDULE = schedule(SEED, FAULTS, SECONDS, SICK_SECONDS)
+
+METHOD = f"""Goodput is a job's useful steps over those of an undisturbed run. An unmodified DDP script trains with Gloo
+on three hosts and a spare, and saves every {jobs.CHECKPOINT_SECONDS} s. Once it runs, it meets the same {FAULTS} seeded
+faults in {SECONDS / 60:.0f} minutes under each launcher. Each ran once."""
+NOTES = [f"""A killed node returns after {jobs.DOWN_SECONDS} s, and a cut lasts {jobs.CUT_SECONDS} s. A hang ends by the
+script's collective timeout of {jobs.TIMEOUT_SECONDS} s. The sick node cannot read its data for the last {SICK_SECONDS}
+s, and no launcher has a health check for that.""",
+         f"""ddlaunch has its default timeouts. The peers have shortened ones, and a fifth host that never fails: etcd
+for torchrun, `nvrx-control` for NVIDIA's ft_launcher. Their "coordinator" is the node of rank 0. For all, a supervisor
+restarts dead launchers, and a job that makes no step for {jobs.STUCK_SECONDS} s. `tests/bench/goodput_jobs.py` has the
+flags."""]
+
+
+def idle_seconds():
+    """Since the boot, per core."""
+    return float(Path("/proc/uptime").read_text(encoding="ascii").split()[1]) / os.cpu_count()
+
+
+def run_until(timers, end):
+    while (left := end - time.monotonic()) > 0:
+        time.sleep(min(left, timers.run(blocking=False)))
+
+
+def keep_logs(folder, target):
+    target.mkdir(parents=True)
+    for path in [*folder.glob("*.err"), folder / "steps"]:
+        shutil.copy(path, target)
+
+
+def start(kind, timers, stack, logs):
+    folder, environment = stack.enter_context(sandbox())
+    job = kind(stack.enter_context(hosts(jobs.HOSTS, folder, environment)), timers)
+    stack.callback(keep_logs, folder, logs)
+    deadline = time.monotonic() + START_SECONDS
+    while not job.log():
+        if time.monotonic() > deadline:
+            sys.exit(f"the job has not started; see {logs}")
+        run_until(timers, time.monotonic() + 0.5)
+    return job
+
+
+def measure(logs):
+    """The steps of each job and the idle time of the cores, by the time since that job's schedule began."""
+    timers, idle = sched.scheduler(), []
+    with contextlib.ExitStack() as stack:
+        running = {name: start(kind, timers, stack, logs / name)
+                   for name, kind in {UNDISTURBED: jobs.Ddlaunch, **CONTENDERS}.items()}
+        zero = time.monotonic() + SETTLE_SECONDS
+        begins = {UNDISTURBED: zero} | {name: zero + SHIFT_SECONDS * index for index, name in enumerate(CONTENDERS)}
+        for name in CONTENDERS:
+            for fault in SCHEDULE:
+                timers.enterabs(begins[name] + fault.at, 0, running[name].suffer, [fault])
+        while time.monotonic() < max(begins.values()) + SECONDS:
+            run_until(timers, time.monotonic() + 1)
+            idle.append((time.monotonic() - zero, idle_seconds()))
+        steps = {name: [(at - begins[name], step) for at, step, rank, *_ in job.log() if rank == 0]
+                 for name, job in running.items()}
+        return {"idle": idle, "steps": steps}
+
+
+def rows_of(steps):
+    most = useful_steps(steps[UNDISTURBED], 0, SECONDS)
+    losses = {name: lost_seconds(steps[name], SCHEDULE, SECONDS, most / SECONDS) for name in CONTENDERS}
+    for name, lost in losses.items():
+        yield median(f"Goodput: {name}", [useful_steps(steps[name], 0, SECONDS) / most], "",
+                     at_least=0.9 if name == OURS else None)
+        yield median(f"Time lost: {name}", [sum(lost)], "s")
+        for kind in Kind:
+            some = [seconds for fault, seconds in zip(SCHEDULE, lost, strict=True) if fault.kind is kind]
+            yield median(f"{kind.value} ({len(some)}): {name}", [round(sum(some), 1)], "s")
+    for what, count, goal in ("Loss / best peer's", FAULTS, 0.25), ("The same without the sick node", FAULTS - 1, None):
+        ours, *peers = (sum(lost[:count]) for lost in losses.values())
+        yield median(f"{what}: {OURS}", [ours / min(peers)], "", at_most=goal)
+
+
+def sharing_note(idle):
+    (begin, first), *_, (end, last) = [sample for sample in idle if 0 <= sample[0] <= SCHEDULE[-1].at]
+    return f"""The four jobs run side by side in network namespaces, with schedules {SHIFT_SECONDS} s apart. A step
+    sleeps to last {jobs.STEP_SECONDS} s, as if it waited for a GPU. The cores were
+    {(last - first) / (end - begin):.0%} idle until the sick node. A job's hosts share them, which slows the peers'
+    imports at each restart."""
+
+
+def report(raw):
+    rows = list(rows_of(raw["steps"]))
+    bars = {name: [row.value for row in rows if row.what == f"Goodput: {name}"] for name in CONTENDERS}
+    finish("Goodput", METHOD, rows, [chart("Goodput under faults", "", bars)], [*NOTES, sharing_note(raw["idle"])])
+
+
+def main():
+    logs = Path(launcher()).parent / "test-results/goodput"
+    shutil.rmtree(logs, ignore_errors=True)
+    raw = measure(logs)
+    (logs / "raw.json").write_text(json.dumps(raw), encoding="ascii")
+    print(f"logs and steps are in {logs}")
+    report(raw)
+
+
+if __name__ == "__main__":
+    main()
