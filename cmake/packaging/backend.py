@@ -1,7 +1,7 @@
 """The build backend that pip calls: scikit-build-core, with a toolchain of its own so that Python is all a host needs.
 
 pip builds in another folder each time. The sources are therefore mirrored into the user's cache and built there, and a
-second installation compiles only what has changed. docs/INSTALL.md lists the variables.
+second installation compiles only what has changed. docs/internals/testing.md lists the variables.
 """
 from __future__ import annotations
 

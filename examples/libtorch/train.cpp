@@ -2,7 +2,7 @@
 //
 //   ddlaunch --nproc-per-node=4 --max-restarts=3 ./train [gloo|nccl] [steps]
 //
-// docs/LIBTORCH.md shows how to compile it.
+// docs/library/cpp.md shows how to compile it.
 #include <cstdio>
 #include <ddlaunch/c10d.hpp>
 #include <string>

@@ -1,6 +1,6 @@
 """The manual's pages as data: prose, headings and fenced blocks.
 
-Words after a block's language, such as `sh on=ssh ranks=4`, say how it is tested; docs/TESTING.md lists them.
+Words after a block's language, such as `sh with=ssh ranks=4`, say how it is tested; tests/README.md lists them.
 """
 import re
 from dataclasses import dataclass
@@ -48,8 +48,17 @@ class Page:
         return re.findall(r"`([^`\n]+)`", self.prose)
 
 
+def pages_matching(*patterns: str) -> list[Page]:
+    return [Page(path) for pattern in patterns for path in sorted(ROOT.glob(pattern))]
+
+
 def all_pages() -> list[Page]:
-    return [Page(path) for pattern in ("*.md", "docs/*.md", "examples/**/*.md") for path in sorted(ROOT.glob(pattern))]
+    """The manual, which is installed."""
+    return pages_matching("*.md", "docs/**/*.md", "examples/**/*.md")
+
+
+def notes_beside_code() -> list[Page]:
+    return pages_matching("cmake/**/README.md", "src/**/README.md", "tests/**/README.md")
 
 
 def named_block(page: str, name: str) -> Block:

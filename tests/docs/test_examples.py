@@ -30,12 +30,10 @@ EXAMPLES = [pytest.param(page, block, id=block.where,
 # What the C++ examples leave to the reader.
 READERS_CODE = """
 #include <csignal>
-struct Model {} model;
 std::uint64_t steps, n;
 float *in, *out;
 cudaStream_t stream;
 const auto train = [](auto&&...) {};
-const auto save = train, broadcast = train, load_batch = train, load_checkpoint = train;
 """
 
 
@@ -48,7 +46,7 @@ def folder(page, tmp_path, ddlaunch):
     (tmp_path / "build").symlink_to(Path(ddlaunch).absolute().parent)
     for name in ("CMakeLists.txt", "LICENSE", "README.md", "cmake", "include", "src", "tests"):
         (tmp_path / name).symlink_to(ROOT / name)
-    (tmp_path / "docs").mkdir()
+    (tmp_path / "docs/reference").mkdir(parents=True)
     (tmp_path / "ranks").touch()
     for block in page.blocks:
         if "file" in block.options:

@@ -1,21 +1,31 @@
 """What the manual names exists, and none of its examples escapes the tests."""
 import re
+import subprocess
 from functools import cache
 
 import pytest
-from pages import ROOT, Page, all_pages
-
-each_page = pytest.mark.parametrize("page", all_pages(), ids=lambda page: str(page.path.relative_to(ROOT)))
+from pages import ROOT, Page, all_pages, notes_beside_code
 
 SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup"}
 COMMAND = re.compile(r"^ *(\$ |(\S*/)?(ddlaunch|srun|sbatch|mpirun|pip|cmake|ctest) +(-|install|.*\.py))", re.MULTILINE)
+PATH = re.compile(r"(src|include|tests|examples|docs|cmake)/[\w./-]*")
 SOURCES = ("src", "include", "tests", "examples", "cmake", "CMakeLists.txt")
+
+
+def each_of(pages):
+    return pytest.mark.parametrize("page", pages, ids=lambda page: str(page.path.relative_to(ROOT)))
 
 
 @cache
 def texts_under(*names):
     paths = [path for name in names for path in (ROOT / name, *(ROOT / name).rglob("*"))]
     return [path.read_text(errors="replace") for path in paths if path.is_file() and path.suffix not in (".md", ".pyc")]
+
+
+@pytest.fixture(scope="module")
+def known(ddlaunch):
+    """Text with every flag and variable, also those whose names the launcher puts together."""
+    return "".join(texts_under(*SOURCES)) + subprocess.check_output([ddlaunch, "--print-compatibility"], text=True)
 
 
 def is_run_elsewhere(page, block):
@@ -52,18 +62,17 @@ def commands_in_prose(page):
     return indented + [span for span in page.code_spans() if re.search(r"ddlaunch .*(\.py|\./\w+)", span)]
 
 
-@each_page
+@each_of(all_pages())
 def test_every_example_is_tested(page):
-    assert not [block.where for block in page.blocks if not is_tested(page, block)], "see docs/TESTING.md"
+    assert not [block.where for block in page.blocks if not is_tested(page, block)], "see tests/README.md"
     assert not commands_in_prose(page), "put them into a block"
 
 
-@each_page
-def test_links_and_names_exist(page):
+@each_of(all_pages() + notes_beside_code())
+def test_links_and_names_exist(page, known):
     assert not broken_links(page)
-    paths = [span for span in page.code_spans() if re.fullmatch(r"(src|include|tests|examples|docs)/[\w./-]*", span)]
+    paths = [span for span in page.code_spans() if PATH.fullmatch(span)]
     assert not [path for path in paths if not (ROOT / path).exists()]
-    known = "".join(texts_under(*SOURCES)) + (ROOT / "docs/COMPATIBILITY.md").read_text()
     assert not [name for name in re.findall(r"\b(?:DDLAUNCH|DDL|PET)_\w+", page.prose) if name not in known]
     known = known.replace("_", "-")
     assert not [flag for flag in re.findall(r"`(--[\w-]+)", page.prose) if flag.replace("_", "-") not in known]
@@ -74,8 +83,14 @@ def test_readme_links_to_every_page():
     assert not {page.path for page in all_pages()} - {readme.path, *(file for file, _ in readme.links())}
 
 
+def test_every_picture_is_shown():
+    shown = {file for page in all_pages() for file, _ in page.links()}
+    assert not set(ROOT.glob("docs/images/*")) - shown
+
+
 def test_pages_that_the_sources_name_exist():
-    for name, anchor in set(re.findall(r"(docs/[A-Z_]+\.md)(?:#([\w-]+))?", "".join(texts_under(*SOURCES)))):
+    named = re.findall(r"\b((?:docs|src|tests)/[\w/-]+\.md)(?:#([\w-]+))?", "".join(texts_under(*SOURCES)))
+    for name, anchor in set(named):
         assert anchor in {"", *Page(ROOT / name).anchors()}, name
 
 

@@ -1,4 +1,4 @@
-"""The program that opens docs/WORKER_LIBRARY.md: installed, and compiled and run by the page's own commands."""
+"""The complete program of docs/library/cpp.md: installed, and compiled and run by the page's own commands."""
 import os
 import signal
 import subprocess
@@ -14,7 +14,7 @@ from pages import named_block
 
 
 def test_the_page_shows_the_whole_file():
-    assert named_block("docs/WORKER_LIBRARY.md", "program").text == (ROOT / "examples/train.cpp").read_text()
+    assert named_block("docs/library/cpp.md", "program").text == (ROOT / "examples/train.cpp").read_text()
 
 
 @pytest.mark.release_only
@@ -23,7 +23,7 @@ def test_it_trains_through_a_kill_and_resumes(run, ddlaunch, tmp_path, mark):
     build, prefix = Path(ddlaunch).absolute().parent, tmp_path / "prefix"
     subprocess.run(["cmake", "--install", build / "src/worker", "--prefix", prefix], check=True)
     found = {"PKG_CONFIG_PATH": str(next(prefix.rglob("pkgconfig"))), "PATH": f"{build}:{os.environ['PATH']}"}
-    job = run(["bash", "-ec", f"cd {tmp_path}\n" + named_block("docs/WORKER_LIBRARY.md", "run").text], env=found)
+    job = run(["bash", "-ec", f"cd {tmp_path}\n" + named_block("docs/library/cpp.md", "build-and-run").text], env=found)
     job.wait_for_text("epoch 2:", stream="out", seconds=120)
     before = wait_for_workers(mark, 4)
     os.kill(before[0], signal.SIGKILL)

@@ -1,4 +1,4 @@
-"""The program of docs/NCCL.md before and after porting, built by the page's Makefile and run on the real NCCL."""
+"""The manual's NCCL program before and after porting, built by the page's Makefile and run on the real NCCL."""
 import os
 import re
 import subprocess
@@ -16,7 +16,7 @@ EXPECTED = ["rank 0: gradient 2, mean loss 0.5", "rank 1: gradient 2, mean loss 
 
 
 def text_of(name):
-    return named_block("docs/NCCL.md", name).text
+    return named_block("docs/library/cpp.md", name).text
 
 
 @pytest.fixture

@@ -20,7 +20,7 @@ class Row:
     job: Job
     quick: bool = False  # runs in --full, too
     torchrun_may_fail: bool = False  # ours must finish all the same
-    difference: str = ""  # ours differs on purpose: the first cell of its row in docs/MIGRATING.md
+    difference: str = ""  # ours differs on purpose: the first cell of its row in docs/guide/from-torchrun.md
     undo: str = ""  # the flags with which ours does not differ
 
 

@@ -67,7 +67,7 @@ def test_what_finishes_under_torchrun_finishes_here(outcomes, row):
     theirs, ours = outcomes(row, "torchrun"), outcomes(row, "ddlaunch")
     assert theirs.is_complete(row.job) or row.torchrun_may_fail, f"the row compares nothing; torchrun:\n{theirs}"
     if row.difference:
-        assert not is_as_good(ours, theirs, row.job), "the difference is gone: take it out of docs/MIGRATING.md"
+        assert not is_as_good(ours, theirs, row.job), "the difference is gone: take it out of the manual"
         if not row.undo:
             return
         ours = outcomes(row, "undone")
@@ -75,7 +75,8 @@ def test_what_finishes_under_torchrun_finishes_here(outcomes, row):
 
 
 def documented_differences():
-    section = (ROOT / "docs/MIGRATING.md").read_text().partition("\n## Main differences\n")[2].partition("\n## ")[0]
+    page = (ROOT / "docs/guide/from-torchrun.md").read_text()
+    section = page.partition("\n## Main differences\n")[2].partition("\n## ")[0]
     table = [[cell.strip() for cell in line.split("|")[1:-1]] for line in section.splitlines() if line.startswith("|")]
     return {cells[0]: dict(zip(table[0], cells, strict=True)) for cells in table[2:]}
 

@@ -171,7 +171,7 @@ def test_the_example_resumes_with_another_number_of_ranks(run, ddlaunch, tmp_pat
 
 
 def test_the_manuals_two_commands_fit_the_examples():
-    build, apply = (line.split() for line in named_block("docs/KUBERNETES.md", "first-job").commands())
+    build, apply = (line.split() for line in named_block("docs/guide/kubernetes.md", "first-job").commands())
     dockerfile = ROOT / build[build.index("-f") + 1]
     assert f"image: {build[build.index('-t') + 1]}\n" in (ROOT / apply[-1]).read_text()
     copied = [line.split()[1] for line in dockerfile.read_text().splitlines() if line.startswith("COPY ")]

@@ -1,6 +1,6 @@
-"""Who may include whom: the table of layers in docs/DESIGN.md, as data.
+"""Who may include whom: the table of layers in docs/internals/design.md, as data.
 
-A new dependency between layers is a decision: change the table here and in docs/DESIGN.md together.
+A new dependency between layers is a decision: change the table here and in docs/internals/design.md together.
 """
 
 import re
@@ -106,7 +106,7 @@ def main() -> None:
     for name in tree.code_files(top, "src", "include"):
         layer_name, text = layer_of(name), tree.read(top, name)
         if layer_name not in LAYERS:
-            findings.append(f"{name}:1: no such layer in the table of docs/DESIGN.md")
+            findings.append(f"{name}:1: no such layer in the table of docs/internals/design.md")
             continue
         for match in INCLUDE.finditer(text):
             problem = check_include(name, layer_name, match.group(2), match.group(1) == '"', users)

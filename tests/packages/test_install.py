@@ -1,4 +1,4 @@
-"""Every way of docs/INSTALL.md in a clean root, from its first command to a trained model.
+"""Every way to install that the manual shows, in a clean root, from its first command to a trained model.
 
 The sources are compiled twice: by pip, for itself and for the three packages, and by examples/run. With PACKAGES_FOLDER
 set, the roots and pip's build stay in that folder for the next run.
@@ -29,8 +29,8 @@ TRAIN_AFTER_UPGRADE = ("exec ddlaunch --standalone --nproc_per_node=4 --no-pytho
                        "'echo waiting; until [ -e upgraded ]; do sleep 0.1; done; exec ddlaunch-digits'")
 
 
-def manual(*names):
-    return "".join(named_block("docs/INSTALL.md", name).text for name in names)
+def manual(*names, page="docs/guide/quickstart.md"):
+    return "".join(named_block(page, name).text for name in names)
 
 
 def assert_trained(output, ranks=4):
@@ -302,8 +302,8 @@ def test_the_deb_upgrades_under_a_running_job_and_leaves_nothing_when_removed(no
 def test_a_clone_trains_and_installs_with_cmake(folder, bare):
     root = bare.copy(folder / "copies/clone")
     root.take_sources()
-    seconds_to_train("examples/run", root, manual("clone"))
-    root.shell(manual("cmake") + IMPORT)
+    seconds_to_train("examples/run", root, manual("clone", page="docs/internals/testing.md"))
+    root.shell(manual("cmake", page="docs/internals/testing.md") + IMPORT)
     assert len(list((root / "usr/local/lib/ddlaunch").glob("ddlaunch-*.so"))) == 4
     root.shell("rm -r /usr/local/{bin,lib}; cmake --install build --prefix ~/.local")
     root.shell("PATH=~/.local/bin:$PATH\n" + IMPORT)

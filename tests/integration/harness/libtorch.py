@@ -21,8 +21,8 @@ def compile_probe(ddlaunch, torch_python, folder):
                                         f"Cflags: -I{ROOT}/include -Wall -Wextra -Wshadow -Wconversion -Werror\n"
                                         f"Libs: -L{library} -Wl,-rpath,{library} -lddlaunch_worker\n")
     source = ROOT / "tests/interop/c10d_probe.cpp"
-    (folder / "all.cpp").write_text(named_block("docs/LIBTORCH.md", "usage").text + f'#include "{source}"\n')
-    command = named_block("docs/LIBTORCH.md", "compile").text.replace("examples/libtorch/train.cpp", "all.cpp")
+    (folder / "all.cpp").write_text(named_block("docs/library/cpp.md", "usage").text + f'#include "{source}"\n')
+    command = named_block("docs/library/cpp.md", "compile").text.replace("examples/libtorch/train.cpp", "all.cpp")
     path = f"{Path(torch_python).parent}:{os.environ['PATH']}"
     subprocess.run(["bash", "-ec", command], cwd=folder, check=True,
                    env={**os.environ, "PATH": path, "PKG_CONFIG_PATH": str(folder)})
