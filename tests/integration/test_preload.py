@@ -7,7 +7,7 @@ import signal
 import pytest
 from harness.fixtures import PYTHON, WORKERS
 from harness.launching import agent, wait_for_workers
-from harness.preloading import INTERPRETER, RESTARTS, SLOW, WAITS, preloaders
+from harness.preloading import INTERPRETER, RESTARTS, SLOW, WAITS, preloaded, preloaders
 from harness.procfs import assert_nothing_left, read, stat_fields
 from harness.waiting import wait_until
 
@@ -101,6 +101,26 @@ def test_a_job_with_restarts_builds_its_preloader_beside_the_first_round(project
     assert ran(project, 4) == "0000"
     assert restart(project, mark, 8) == "00001111"
     assert finish(project, launcher).err.count("preloaded") == 1
+
+
+def test_a_spare_preloads_what_the_other_nodes_have_recorded(project, cluster):
+    project.write("train.py", WAITS.replace("go", "begin") + RUNS + WAITS)
+    hosts = cluster(3)
+
+    def start(host):
+        return host.run([project.ddlaunch, "--nnodes=2", "--nproc-per-node=1", "--rdzv-endpoint=h0", *RESTARTS,
+                         f"--events={host.name}.events", "train.py"], env=project.variables)
+
+    first, lost = map(start, hosts[:2])
+    wait_until(lambda: preloaded(project.folder / "h1.events"), "the first round runs")
+    spare = start(hosts[2])
+    spare.wait_for_text("spare")
+    project.write("begin")
+    spare.wait_for_text("preloaded torch", 60)
+    lost.signal(signal.SIGKILL)
+    assert ran(project, 4) == "0011"
+    finish(project, first)
+    spare.expect(0)
 
 
 def test_a_long_import_is_no_pause(project):

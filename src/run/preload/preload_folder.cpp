@@ -172,9 +172,26 @@ bool PreloadFolder::fetch_record() {
     const std::optional<std::string> found = is_done_within(fetching, kCacheLimit) ? fetching.get() : std::nullopt;
     if (!found) {
         options_.cache.clear();
-    } else if (write_file(record_file(), *found) != 0) {
+    }
+    return found && adopt_record(*found);
+}
+
+bool PreloadFolder::poll_record() {
+    if (options_.cache.empty() || (polling_.valid() && !is_done_within(polling_, {}))) {
+        return false;
+    }
+    const std::string text = polling_.valid() ? polling_.get() : "";
+    polling_ = in_background([file = kept_file()] { return read_own_file(file); });
+    const std::string before = std::exchange(polled_digest_, digest(text));
+    return polled_digest_ == before && polled_digest_ != adopted_digest_ && adopt_record(text);
+}
+
+bool PreloadFolder::adopt_record(const std::string& text) {
+    if (write_file(record_file(), text) != 0) {
         clear_record();
     }
+    adopted_digest_ = digest(text);
+    cleared_ = false;
     stored_size_ = record_size();
     return stored_size_ > 0;
 }

@@ -42,6 +42,9 @@ public:
     [[nodiscard]] std::uintmax_t record_size() const;
     void clear_record();
     [[nodiscard]] bool fetch_record();  // whether the cache had one; waits 5 s at most
+    // Takes over a record that another node has put into the cache, once two reads in a row have found the same one.
+    // Never waits: each call starts a read, and looks at that of the call before.
+    [[nodiscard]] bool poll_record();
     // Unless it is unchanged, or the last one is still being written. An empty one removes the cache's.
     void store_record();
     void store_record_and_wait();  // 5 s at most for each write
@@ -51,6 +54,7 @@ public:
 private:
     [[nodiscard]] std::string record_file() const;
     [[nodiscard]] std::string kept_file() const;
+    bool adopt_record(const std::string& text);
 
     net::Loop& loop_;
     Options options_;
@@ -59,6 +63,9 @@ private:
     os::Fd news_;
     std::unique_ptr<net::Watch> watch_;
     std::string unfinished_line_;
+    std::future<std::string> polling_;
+    std::string polled_digest_;
+    std::string adopted_digest_;
     std::future<void> storing_;
     std::uintmax_t stored_size_ = 0;
     bool cleared_ = false;  // since it was stored

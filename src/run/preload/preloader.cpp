@@ -38,6 +38,7 @@ constexpr int kExitMilliseconds = 1000;
 constexpr auto kPause = std::chrono::seconds(1);  // without news from workers, before we import beside them
 constexpr int kMaxRefusals = 8;                   // each costs all imports once more
 constexpr int kObservers = 2;                     // enough to see what depends on the rank
+constexpr auto kRecordPoll = std::chrono::seconds(2);
 constexpr std::string_view kRoleVariable = "DDLAUNCH_PRELOAD_ROLE=";
 constexpr std::string_view kBetween("\0", 1);
 
@@ -130,7 +131,8 @@ Preloader::Preloader(net::Loop& loop, const plan::LaunchPlan& plan, Options opti
       may_restart_(plan::may_restart(plan)),
       import_limit_(loop),
       fork_limit_(loop),
-      pause_(loop) {
+      pause_(loop),
+      record_poll_(loop) {
     const std::vector<std::string> inherited = os::environment();
     auto environment = plan::prepare_preload(plan, inherited, is_elf_file(plan.program.argv.front()));
     if (!environment) {
@@ -160,6 +162,18 @@ Preloader::Preloader(net::Loop& loop, const plan::LaunchPlan& plan, Options opti
     } else {
         tell_(LogLevel::kDebug, "nothing yet: the first launch records what the program imports");
     }
+    if (!is_listed_ && !is_trial_ && may_restart_) {
+        await_record();
+    }
+}
+
+void Preloader::await_record() {
+    record_poll_.start(kRecordPoll, [this] {
+        if (pid() < 0 && folder_->poll_record()) {
+            start("kept");
+        }
+        await_record();
+    });
 }
 
 Preloader::~Preloader() {
@@ -378,6 +392,7 @@ bool Preloader::begin_round() {
     if (!folder_) {
         return false;
     }
+    record_poll_.cancel();
     folder_->read_news();
     has_warned_ = observing_ = in_background_ = false;
     importing_workers_ = 0;

@@ -2,6 +2,7 @@
 //
 // With a list, the process starts at once. With auto it needs a record of the program's imports: that of an earlier
 // launch, or one that fresh workers write. In the second case it starts in the background, when their imports pause.
+// A spare has no workers, so it watches the cache for the record of the other nodes.
 //
 // Owned by run::Workers; main thread only. Nothing but the destructor waits for the process. Each fork has a socket of
 // its own and does not run the program before it is told to, so a closed socket safely calls a start off, from either
@@ -73,6 +74,7 @@ private:
 
     void start(const std::string& argument = "");  // see Server in python/server.py
     void stop();
+    void await_record();
     void say_outcome(const std::string& outcome, bool disappoints, bool is_final);
     void say_nothing(const std::string& why, bool is_final);
     void give_up(const std::string& why, bool is_final = true);
@@ -104,6 +106,7 @@ private:
     net::Timer import_limit_;
     net::Timer fork_limit_;
     net::Timer pause_;
+    net::Timer record_poll_;  // until this node's first round
     bool importing_ = false;
     bool worth_starting_ = false;  // the last process was lost, or the record has grown since it gave up
     bool observing_ = false;       // in this round
