@@ -102,6 +102,9 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
                                forget(id);
                            }});
     connection->count_among(strangers, address);
+    if (strangers->count_from(address) > kRanksPerAddress) {
+        listener->expect_flood();
+    }
     silent.add(address, id);
     drop_silent(address);
 }

@@ -12,6 +12,7 @@ namespace ddl::net {
 namespace {
 
 constexpr int kAcceptsPerTurn = 64;
+constexpr auto kBatchTime = std::chrono::milliseconds(10);
 
 std::string failure_text(Reach reach, std::uint16_t port, bool port_is_agreed, int error) {
     const std::string where = reach == Reach::kLoopback ? "127.0.0.1" : "all addresses";
@@ -54,6 +55,7 @@ Listener::Listener(Loop& loop, Reach reach, std::uint16_t port, os::Fd fd)
 }
 
 Result<void> Listener::open(ListenerCallbacks callbacks) {
+    tune_socket(fd_.get());  // accepted sockets inherit it
     if (::listen(fd_.get(), kBacklog) != 0) {
         return fail(failure_text(reach_, port_, false, errno));
     }
@@ -82,12 +84,13 @@ void Listener::accept_waiting() {
         SocketEnd peer;
         os::Fd fd = accept_next(fd_.get(), peer);
         if (fd) {
-            tune_socket(fd.get());
             const auto callbacks = still_open.lock();
             callbacks->accepted(std::move(fd), std::move(peer.address));
         } else {
             if (errno != EAGAIN) {
                 pause(errno);
+            } else if (std::exchange(expects_flood_, false)) {
+                watch_after(kBatchTime);
             }
             return;
         }
@@ -97,9 +100,13 @@ void Listener::accept_waiting() {
     }
 }
 
-void Listener::pause(int error) {
+void Listener::watch_after(Duration wait) {
     watch_.reset();
-    pause_.start(kAcceptPause, [this] { watch(); });
+    pause_.start(wait, [this] { watch(); });
+}
+
+void Listener::pause(int error) {
+    watch_after(kAcceptPause);
     if (!warned_ && callbacks_->warn) {
         warned_ = true;
         callbacks_->warn("port " + std::to_string(port_) + ": cannot accept connections for the moment: " +

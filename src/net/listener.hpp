@@ -37,9 +37,15 @@ public:
     [[nodiscard]] Result<void> open(ListenerCallbacks callbacks);
     void accept_waiting();  // now, without waiting for the loop's next turn; at most so many
     void close();           // waiting connections are reset; the port stays taken
+    // For `accepted`: once no connection waits, those of the next 10 ms are taken together. Waking for each would
+    // interrupt a worker as often.
+    void expect_flood() {
+        expects_flood_ = true;
+    }
 
 private:
     void watch();
+    void watch_after(Duration wait);
     void pause(int error);
 
     Loop& loop_;
@@ -49,6 +55,7 @@ private:
     std::shared_ptr<const ListenerCallbacks> callbacks_;
     std::unique_ptr<Watch> watch_;
     Timer pause_;
+    bool expects_flood_ = false;
     bool warned_ = false;
 };
 

@@ -105,14 +105,17 @@ void StorePort::admit(os::Fd fd, const std::string& address, std::string_view fi
     }
     const bool member = service_->members.contains(address);
     if (!member && !service_->any) {
+        if (listener_) {
+            listener_->expect_flood();
+        }
         warn(refusals_.count(address, port()));
     } else if (service_->server || start_server()) {
-        tune_socket(fd.get(), kWorkersSilenceLimit);
         member ? admit_member(std::move(fd), address, first_bytes) : admit_other(std::move(fd), address, first_bytes);
     }
 }
 
 void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_view first_bytes) {
+    tune_socket(fd.get(), kWorkersSilenceLimit);
     if (!options_.check_client) {
         service_->visitors.insert(address);
         service_->server->adopt(std::move(fd), {address}, first_bytes);
@@ -166,6 +169,7 @@ void StorePort::admit_other(os::Fd fd, const std::string& address, std::string_v
         }
         limits.store_bytes = kMaxStoreBytesForOthers;
     }
+    tune_socket(fd.get(), kWorkersSilenceLimit);
     const StoreServer::Id id = server.hold(std::move(fd), {address}, limits);
     if (service_->limits_others) {
         service_->others.push_back(id);

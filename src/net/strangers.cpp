@@ -58,6 +58,11 @@ void Strangers::remove(Id id) {
     }
 }
 
+std::size_t Strangers::count_from(const std::string& address) const {
+    const auto found = by_address_.find(address);
+    return found == by_address_.end() ? 0 : found->second.size();
+}
+
 void Strangers::evict(Id id) {
     const std::function<void()> on_evicted = std::move(entries_.at(id).on_evicted);
     remove(id);

@@ -29,6 +29,7 @@ public:
     [[nodiscard]] std::size_t count() const {
         return entries_.size();
     }
+    [[nodiscard]] std::size_t count_from(const std::string& address) const;
 
 private:
     struct Entry {

@@ -54,6 +54,7 @@ struct OpenSsl {
     void* (*new_buffer)(const void*);
     int (*read_buffer)(void*, void*, int);
     int (*write_buffer)(void*, const void*, int);
+    std::size_t (*buffered)(void*);
     const void* (*sha256)();
     unsigned char* (*hmac)(const void*, const void*, int, const void*, std::size_t, void*, unsigned*);
     void* client_context;
@@ -102,7 +103,8 @@ public:
             has_failed_ = openssl.write_buffer(input_, bytes.data(), count) != count;
             bytes.remove_prefix(static_cast<std::size_t>(count));
             shake_hands(reply);
-            for (int got = 1; is_open_ && !has_failed_ && got > 0;) {
+            // OpenSSL does not read ahead, and each call takes a whole record. One more would allocate in vain.
+            for (int got = 1; is_open_ && !has_failed_ && got > 0 && openssl.buffered(input_) > 0;) {
                 openssl.clear_errors();
                 got = openssl.read(ssl_, record.data(), static_cast<int>(record.size()));
                 text.append(record.data(), static_cast<std::size_t>(std::max(got, 0)));
@@ -207,6 +209,7 @@ bool find_functions(void* library) {
     find(openssl.new_buffer, "BIO_new");
     find(openssl.read_buffer, "BIO_read");
     find(openssl.write_buffer, "BIO_write");
+    find(openssl.buffered, "BIO_ctrl_pending");
     find(openssl.sha256, "EVP_sha256");
     find(openssl.hmac, "HMAC");
     return has_all;

@@ -1,6 +1,7 @@
 // Listener: taking, opening and closing a port; what is said when somebody else has it.
 #include "net/listener.hpp"
 
+#include <netinet/tcp.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 
@@ -166,6 +167,38 @@ TEST(Listener, AcceptWaitingDoesNotWaitForTheLoop) {
     EXPECT_EQ(accepted.fds.size(), 1U);
     listener->accept_waiting();
     EXPECT_EQ(accepted.fds.size(), 1U);
+}
+
+TEST(Listener, AcceptedSocketsAreTuned) {
+    Loop loop;
+    Accepted accepted;
+    const auto listener = bound(loop, Reach::kEverywhere);
+    ASSERT_TRUE(listener->open(accepted.callbacks()).has_value());
+    const RawClient client(listener->port());
+    ASSERT_TRUE(run_until(loop, [&] { return !accepted.fds.empty(); }));
+    const auto option = [&accepted](int level, int name) {
+        int value = 0;
+        socklen_t size = sizeof value;
+        ::getsockopt(accepted.fds.at(0).get(), level, name, &value, &size);
+        return value;
+    };
+    EXPECT_EQ(option(IPPROTO_TCP, TCP_NODELAY), 1);
+    EXPECT_EQ(option(SOL_SOCKET, SO_KEEPALIVE), 1);
+    EXPECT_EQ(option(IPPROTO_TCP, TCP_KEEPIDLE), 15);
+    EXPECT_EQ(option(IPPROTO_TCP, TCP_USER_TIMEOUT), 60'000);
+}
+
+TEST(Listener, InAFloodTheNextConnectionWaitsForItsBatch) {
+    Loop loop;
+    Accepted accepted;
+    const auto listener = bound(loop, Reach::kLoopback);
+    ASSERT_TRUE(listener->open(accepted.callbacks()).has_value());
+    const auto began = std::chrono::steady_clock::now();
+    listener->expect_flood();
+    listener->accept_waiting();
+    const RawClient client(listener->port());
+    EXPECT_TRUE(run_until(loop, [&] { return !accepted.fds.empty(); }));
+    EXPECT_GE(std::chrono::steady_clock::now() - began, 10ms);
 }
 
 TEST(Listener, APortInUseNamesAddressPortAndOwner) {

@@ -61,5 +61,15 @@ TEST_F(StrangersAtAPort, WhoHasLeftCountsNoMore) {
     EXPECT_THAT(evicted_, IsEmpty());
 }
 
+TEST(StrangersCount, IsPerAddress) {
+    Strangers strangers;
+    const Strangers::Id first = strangers.add("a", [] {});
+    static_cast<void>(strangers.add("a", [] {}));
+    EXPECT_EQ(strangers.count_from("a"), 2U);
+    EXPECT_EQ(strangers.count_from("b"), 0U);
+    strangers.remove(first);
+    EXPECT_EQ(strangers.count_from("a"), 1U);
+}
+
 }  // namespace
 }  // namespace ddl::net
