@@ -1,9 +1,11 @@
 """What 5,000 connections from another host cost a running DDP job."""
+import contextlib
 import os
 import signal
 import statistics
 import sys
 import time
+from pathlib import Path
 
 from measuring import QUICK, ROOT, finish, hosts, launcher, median, sandbox
 
@@ -51,9 +53,14 @@ def quiet_period(agent):
 def flooded_period(agent, outsider, target):
     flood = outsider.run(["chrt", "--idle", "0", sys.executable, ROOT / "tests/integration/workers/flood.py", target,
                           CONNECTIONS, SECONDS, 29400, STORE_PORT])
+    with contextlib.suppress(FileNotFoundError):  # where the kernel groups by session, that priority counts
+        Path(f"/proc/{flood.pid}/autogroup").write_text("19", encoding="ascii")
     time.sleep(SECONDS)
     flood.wait_for_text(f"open {CONNECTIONS}", 60, "out")
-    taken = step_time(agent, float(flood.out.split()[-1]), time.monotonic())
+    begin, end = float(flood.out.split()[-1]), time.monotonic()
+    if end - begin > 1.2 * SECONDS and not QUICK:
+        sys.exit(f"the flood took {end - begin:.1f} s instead of {SECONDS}, so it was too weak")
+    taken = step_time(agent, begin, end)
     flood.signal(signal.SIGKILL)
     flood.wait()
     return taken
