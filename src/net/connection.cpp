@@ -47,8 +47,12 @@ void Connection::start(ConnectionCallbacks callbacks) {
     if (stream_.is_open()) {
         wait_readable();
     } else {
-        asio::post(stream_.get_executor(), [self = shared_from_this()] { self->finish(self->why_); });
+        finish_later();
     }
+}
+
+void Connection::finish_later() {
+    asio::post(stream_.get_executor(), [self = shared_from_this()] { self->finish(self->why_); });
 }
 
 void Connection::replace_callbacks(ConnectionCallbacks callbacks) {
@@ -145,9 +149,16 @@ void Connection::count_among(std::shared_ptr<Strangers> strangers, const std::st
     strangers_ = std::move(strangers);
     stranger_id_ = strangers_->add(address, [weak = weak_from_this()] {
         if (const auto self = weak.lock()) {
-            self->give_up("too many connections or bytes from outside the job");
+            self->evict();
         }
     });
+}
+
+// The descriptor goes at once: a flood evicts many more before the loop would read this one's end.
+void Connection::evict() {
+    asio::error_code ignored;
+    stream_.close(ignored);
+    give_up("too many connections or bytes from outside the job");
 }
 
 void Connection::trust() {
@@ -205,8 +216,12 @@ void Connection::give_up(std::string why) {
         why_ = std::move(why);
     }
     queue_ = {};
-    ::shutdown(fd(), SHUT_RDWR);
-    wait_readable();
+    if (stream_.is_open()) {
+        ::shutdown(fd(), SHUT_RDWR);
+        wait_readable();
+    } else {
+        finish_later();
+    }
 }
 
 void Connection::close() {

@@ -82,6 +82,8 @@ private:
     void on_writable();
     void give_up(std::string why);  // reported by the read side, so never from within a call of the owner
     void finish(const std::string& why);
+    void finish_later();
+    void evict();
     void end_lingering();
     void shut_down_sending_if_done();
 

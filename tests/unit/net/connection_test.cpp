@@ -61,6 +61,19 @@ TEST(Connection, SendsAtOnceWhenNothingIsQueued) {
     pair.connection->close();
 }
 
+TEST(Connection, AnEvictedOneFreesItsDescriptorAtOnceAndReportsLater) {
+    Loop loop;
+    Pair pair(loop);
+    pair.start();
+    const auto strangers = std::make_shared<Strangers>();
+    strangers->set_limits(1, kMiB);
+    pair.connection->count_among(strangers, "flood");
+    static_cast<void>(strangers->add("flood", [] {}));
+    EXPECT_FALSE(pair.connection->is_open());
+    EXPECT_EQ(pair.closed, 0);
+    EXPECT_TRUE(run_until(loop, [&] { return pair.closed == 1; }));
+}
+
 TEST(Connection, ReceivesInOrder) {
     Loop loop;
     Pair pair(loop);
