@@ -8,7 +8,8 @@ from measuring import number
 
 INTRODUCTION = """# Benchmarks
 
-`tests/bench/run` measured these figures and wrote this page. [Testing](../internals/testing.md#benchmarks) says how to run it.
+`tests/bench/run` measured these figures and wrote this page.
+[Testing](../internals/testing.md#benchmarks) says how to run it.
 Figures are medians. [benchmarks.json](benchmarks.json) has further rows, 95% intervals and all versions.
 """
 PAGE, DATA, PLOT_PREFIX = "reference/benchmarks.md", "reference/benchmarks.json", "images/benchmark-"
