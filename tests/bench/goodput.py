@@ -13,10 +13,11 @@ from goodput_faults import Kind, lost_seconds, schedule, useful_steps
 from measuring import QUICK, chart, finish, hosts, launcher, median, sandbox
 
 SEED = 1
-FAULTS, SECONDS, SICK_SECONDS, SHIFT_SECONDS = (6, 170, 20, 10) if QUICK else (15, 900, 120, 18)
-START_SECONDS, SETTLE_SECONDS = 300, 10
+FAULTS, SECONDS, SICK_SECONDS = (6, 230, 20) if QUICK else (15, 900, 120)
+START_SECONDS, SETTLE_SECONDS = 300, 20
 OURS, UNDISTURBED = "ddlaunch", "undisturbed"
 CONTENDERS = {OURS: jobs.Ddlaunch, "torchrun": jobs.Torchrun, "ft_launcher": jobs.FtLauncher}
+SHIFTS = {UNDISTURBED: 0, OURS: 0, "torchrun": 6, "ft_launcher": 25}  # a peer's restart fills two cores for 15 s
 SCHEDULE = schedule(SEED, FAULTS, SECONDS, SICK_SECONDS)
 
 METHOD = f"""Goodput is a job's useful steps over those of an undisturbed run. An unmodified DDP script trains with Gloo
@@ -66,7 +67,7 @@ def measure(logs):
         running = {name: start(kind, timers, stack, logs / name)
                    for name, kind in {UNDISTURBED: jobs.Ddlaunch, **CONTENDERS}.items()}
         zero = time.monotonic() + SETTLE_SECONDS
-        begins = {UNDISTURBED: zero} | {name: zero + SHIFT_SECONDS * index for index, name in enumerate(CONTENDERS)}
+        begins = {name: zero + shift for name, shift in SHIFTS.items()}
         for name in CONTENDERS:
             for fault in SCHEDULE:
                 timers.enterabs(begins[name] + fault.at, 0, running[name].suffer, [fault])
@@ -95,10 +96,10 @@ def rows_of(steps):
 
 def sharing_note(idle):
     (begin, first), *_, (end, last) = [sample for sample in idle if 0 <= sample[0] <= SCHEDULE[-1].at]
-    return f"""The four jobs run side by side in network namespaces, with schedules {SHIFT_SECONDS} s apart. A step
-    sleeps to last {jobs.STEP_SECONDS} s, as if it waited for a GPU. The cores were
-    {(last - first) / (end - begin):.0%} idle until the sick node. A job's hosts share them, which slows the peers'
-    imports at each restart."""
+    return f"""The four jobs run side by side in network namespaces, with schedules shifted so that their recoveries
+    take turns. A step sleeps to last {jobs.STEP_SECONDS} s, as if it waited for a GPU. The cores were
+    {(last - first) / (end - begin):.0%} idle until the sick node. A job's hosts share them, so the peers' imports at
+    each restart take longer than on hosts of their own."""
 
 
 def report(raw):

@@ -29,7 +29,7 @@ def schedule(seed, count, seconds, sick_seconds):
     kinds = list(itertools.islice(itertools.cycle(generator.sample(kinds, len(kinds))), count - 1))
     generator.shuffle(kinds)
     slot = (seconds - sick_seconds) / len(kinds)
-    times = [slot * (index + generator.uniform(0, 0.2)) for index in range(len(kinds))]
+    times = [slot * (index + generator.uniform(0, 0.1)) for index in range(len(kinds))]
     return [Fault(at, kind, generator.randrange(NODES))
             for at, kind in zip([*times, seconds - sick_seconds], [*kinds, Kind.SICK], strict=True)]
 

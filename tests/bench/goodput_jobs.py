@@ -9,7 +9,7 @@ from goodput_faults import NODES, Kind
 from measuring import ROOT, launcher, procfs
 
 STEP_SECONDS, CHECKPOINT_SECONDS, TIMEOUT_SECONDS = 0.25, 3, 10
-DOWN_SECONDS, CUT_SECONDS, STUCK_SECONDS = 20, 3, 45
+DOWN_SECONDS, CUT_SECONDS, STUCK_SECONDS = 35, 3, 60
 HOSTS = NODES + 2  # with a spare, and a host for the rendezvous service of a launcher that needs one
 HOST_VARIABLE = "GOODPUT_HOST"
 PROGRAM = [ROOT / "tests/bench/goodput_train.py", STEP_SECONDS, CHECKPOINT_SECONDS / STEP_SECONDS, TIMEOUT_SECONDS]
