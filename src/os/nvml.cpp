@@ -20,6 +20,11 @@ struct ProcessInfo {  // nvmlProcessInfo_v1_t, which belongs to the function wit
     unsigned long long bytes;  // all ones: unknown
 };
 
+struct Utilization {  // nvmlUtilization_t, in percent
+    unsigned gpu;
+    unsigned memory;
+};
+
 struct PciInfo {  // nvmlPciInfo_t, as nvmlDeviceGetPciInfo_v3 fills it
     char old_address[16];
     unsigned domain;
@@ -44,6 +49,7 @@ public:
         library_->find("nvmlDeviceGetUUID", uuid_);
         library_->find("nvmlDeviceGetName", name_);
         library_->find("nvmlDeviceGetComputeRunningProcesses", processes_);
+        library_->find("nvmlDeviceGetUtilizationRates", utilization_);
         library_->find("nvmlDeviceGetPciInfo_v3", pci_);
         library_->find("nvmlDeviceGetMigMode", mig_mode_);
         library_->find("nvmlDeviceGetMaxMigDeviceCount", most_instances_);
@@ -60,6 +66,10 @@ public:
         if (library_) {
             library_->unload();
         }
+    }
+
+    [[nodiscard]] bool started() const {
+        return started_;
     }
 
     [[nodiscard]] std::optional<std::vector<Gpu>> gpus() const {
@@ -87,8 +97,11 @@ public:
             std::array<ProcessInfo, kMost> infos{};
             unsigned count = kMost;
             const bool told = by_index_(index, &device) == kOk && processes_(device, &count, infos.data()) == kOk;
+            Utilization use{};
+            const bool has_use = told && utilization_ != nullptr && utilization_(device, &use) == kOk;
             for (unsigned i = 0; told && i < std::min(count, kMost); ++i) {
-                found.push_back({text(uuid_, device), infos[i].pid, static_cast<std::int64_t>(infos[i].bytes)});
+                found.push_back({text(uuid_, device), infos[i].pid, static_cast<std::int64_t>(infos[i].bytes),
+                                 has_use ? static_cast<int>(use.gpu) : -1});
             }
         }
         return found;
@@ -138,6 +151,7 @@ private:
     int (*uuid_)(Device, char*, unsigned) = nullptr;
     int (*name_)(Device, char*, unsigned) = nullptr;
     int (*processes_)(Device, unsigned*, ProcessInfo*) = nullptr;
+    int (*utilization_)(Device, Utilization*) = nullptr;
     int (*pci_)(Device, PciInfo*) = nullptr;
     int (*mig_mode_)(Device, unsigned*, unsigned*) = nullptr;
     int (*most_instances_)(Device, unsigned*) = nullptr;
@@ -153,6 +167,12 @@ std::optional<std::vector<Gpu>> gpus_by_nvml() {
 
 std::vector<GpuProcess> nvidia_processes() {
     return Nvml().processes();
+}
+
+void watch_nvidia_processes(const std::function<bool(const std::vector<GpuProcess>&)>& take) {
+    const Nvml nvml;
+    while (nvml.started() && take(nvml.processes())) {
+    }
 }
 
 std::string nvidia_driver() {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -22,7 +23,10 @@ struct GpuProcess {
     std::string gpu;  // its UUID
     unsigned pid = 0;
     std::int64_t bytes = 0;  // negative: unknown
+    int gpu_percent = -1;    // of the time in which the GPU ran a kernel of any process; negative: unknown
 };
 [[nodiscard]] std::vector<GpuProcess> nvidia_processes();  // that compute; a desktop is not among them
+// Reads them again and again, until `take` returns false. Returns at once without NVML.
+void watch_nvidia_processes(const std::function<bool(const std::vector<GpuProcess>&)>& take);
 
 }  // namespace ddl::os

@@ -143,6 +143,11 @@ std::optional<ProcessFacts> parse_stat(std::string_view text) {
     facts.exiting = (number_in<unsigned>(fields[kFlags]).value_or(0) & kExiting) != 0;
     constexpr std::size_t kIgnored = 30;  // field 33
     facts.ignored_signals = fields.size() > kIgnored ? number_in<std::uint64_t>(fields[kIgnored]).value_or(0) : 0;
+    for (std::size_t field = 11; field <= 14; ++field) {  // utime, stime, cutime, cstime
+        facts.cpu_ticks += std::clamp<std::int64_t>(parse_integer(fields[field]).value_or(0), 0, INT64_MAX / 4);
+    }
+    constexpr std::size_t kResident = 21;  // field 24
+    facts.resident_pages = fields.size() > kResident ? parse_integer(fields[kResident]).value_or(0) : 0;
     facts.ended = facts.state == 'X' || (facts.state == 'Z' && *threads <= 1);
     return facts;
 }
@@ -173,6 +178,18 @@ bool all_threads_are_exiting(pid_t pid) {
         const auto facts = read_thread(pid, thread);
         return !facts || facts->exiting;  // one that has vanished was
     });
+}
+
+std::optional<ThreadActivity> read_activity(pid_t pid) {
+    const std::string text = read_whole(path_of(pid, "status")).value_or("");
+    const auto value_of = [&text](std::string_view key) {
+        const std::size_t at = text.find(key);
+        const std::string_view rest = at == std::string::npos ? "" : std::string_view(text).substr(at + key.size());
+        return trim(rest.substr(0, rest.find('\n')));
+    };
+    const std::string_view state = value_of("\nState:");
+    const auto sleeps = number_in<std::uint64_t>(value_of("\nvoluntary_ctxt_switches:"));
+    return state.empty() || !sleeps ? std::nullopt : std::optional(ThreadActivity{state.front(), *sleeps});
 }
 
 std::vector<pid_t> children_of(pid_t pid) {

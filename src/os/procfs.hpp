@@ -27,6 +27,8 @@ struct ProcessFacts {
     std::uint64_t start_ticks = 0;  // since boot; with the pid it names one process for good
     std::string command;
     std::uint64_t ignored_signals = 0;  // bit n - 1 is signal n; none above 31 is shown
+    std::int64_t cpu_ticks = 0;         // with those of the children that it has reaped
+    std::int64_t resident_pages = 0;
 
     // False in the middle of an exec (the environment looks empty then), while ending, and for others' processes.
     bool has_image = false;
@@ -43,6 +45,13 @@ struct ProcessFacts {
 [[nodiscard]] std::vector<ProcessFacts> all_processes();
 [[nodiscard]] std::optional<ProcessFacts> read_thread(pid_t pid, pid_t thread);
 [[nodiscard]] bool all_threads_are_exiting(pid_t pid);
+
+struct ThreadActivity {
+    char state = '?';
+    std::uint64_t sleeps = 0;  // voluntary context switches
+};
+// Of the process's main thread.
+[[nodiscard]] std::optional<ThreadActivity> read_activity(pid_t pid);
 
 [[nodiscard]] std::vector<pid_t> children_of(pid_t pid);
 using ChildrenOf = std::function<std::vector<pid_t>(pid_t)>;

@@ -410,7 +410,7 @@ void Driver::workers_hang(std::vector<core::Hung> hung) {
 
 void Driver::open_views() {
     if (plan_.views.metrics || plan_.views.page) {
-        web_views_ = std::make_unique<WebViews>(loop_, plan_.views, status_source(), console_);
+        web_views_ = std::make_unique<WebViews>(loop_, plan_.views, live_.detailed_source(), console_);
     }
     if (!parts_.lifeline && LiveLine::is_wanted(plan_)) {
         live_line_ = std::make_unique<LiveLine>(loop_, outputs_, status_source(), [this] {

@@ -52,6 +52,9 @@ struct StatusJson {
     void put(bool& value) {
         out += value ? "true" : "false";
     }
+    void put(double& value) {
+        out += std::to_string(value);
+    }
     void put(Duration& value) {
         const auto ms = std::max<std::int64_t>(value / std::chrono::milliseconds(1), 0);
         out += std::to_string(ms / 1000) + "." + std::to_string(1000 + ms % 1000).substr(1);

@@ -1,6 +1,8 @@
 #include "wire/live_word.hpp"
 
+#include <algorithm>
 #include <charconv>
+#include <cmath>
 #include <string_view>
 #include <type_traits>
 #include <utility>
@@ -12,6 +14,7 @@ namespace ddl::wire {
 namespace {
 
 constexpr int kLiveVersion = 1;
+constexpr double kMillionths = 1e6;  // the unit of fractions
 constexpr std::size_t kPieceBytes = kMaxMessageBytes / 2;
 constexpr std::size_t kMostWordBytes = 16U << 20U;
 // Members that 0.1.0 does not have follow this mark, behind all that it reads. No escaped text contains it.
@@ -80,6 +83,9 @@ struct WordWriter {
     void operator()(const char* /*name*/, Duration& value) {
         number(value.count());
     }
+    void operator()(const char* /*name*/, double& value) {
+        number(std::llround(value * kMillionths));
+    }
     // Only what JSON takes as it is remains, so the text can be cut anywhere.
     void operator()(const char* /*name*/, std::string& value) {
         constexpr std::string_view kHex = "0123456789abcdef";
@@ -137,6 +143,10 @@ struct WordReader {
     void operator()(const char* /*name*/, Duration& value) {
         value = Duration(number(next()));
     }
+    void operator()(const char* /*name*/, double& value) {
+        constexpr std::int64_t kMaxExact = std::int64_t{1} << 50;
+        value = static_cast<double>(std::clamp(number(next()), -kMaxExact, kMaxExact)) / kMillionths;
+    }
     void operator()(const char* /*name*/, std::string& value) {
         const std::string_view text = next();
         value.clear();
@@ -158,6 +168,19 @@ struct WordReader {
 };
 
 }  // namespace
+
+std::optional<Duration> LiveWord::sampling_window() const {
+    constexpr std::int64_t kMaxMilliseconds = 60'000;
+    const std::optional<std::int64_t> asked = steers() ? std::nullopt : parse_integer(text);
+    if (!asked) {
+        return std::nullopt;
+    }
+    return std::chrono::milliseconds(std::clamp<std::int64_t>(*asked, 0, kMaxMilliseconds));
+}
+
+void LiveWord::set_sampling_window(Duration window) {
+    text = std::to_string(window / std::chrono::milliseconds(1));
+}
 
 std::vector<Aside> pieces_of(LiveWord word) {
     WordWriter writer;
@@ -204,7 +227,7 @@ Result<std::optional<LiveWord>> LiveReader::take(const Aside& aside) {
             return std::optional(std::move(word));
         }
     }
-    return fail("its words are damaged, or those of another version of ddlaunch");
+    return fail("the message is damaged, or comes from another version of ddlaunch");
 }
 
 }  // namespace ddl::wire

@@ -1,7 +1,7 @@
 // What is said about a running job, between `ddlaunch status` and its relatives, agents and the coordinator.
 //
 // A word travels as text, cut into Aside messages, since a large job's status exceeds one message. The text is the
-// word's members in order, each followed by a comma; docs/PROTOCOL.md has the details. Pure.
+// word's members in order, each followed by a comma; src/wire/README.md has the details. Pure.
 #pragma once
 
 #include <cstddef>
@@ -20,8 +20,8 @@ struct LiveWord {
     enum class Kind : std::uint8_t {
         // Requests, to any agent.
         kIdentify,  // answered at once, with what this agent knows by itself
-        kStatus,
-        kStacks,
+        kStatus,    // text: see sampling_window()
+        kStacks,    // likewise; with a window, the stacks are those that were sampled
         kStop,
         kDrain,   // text: the node
         kResize,  // number: nodes
@@ -29,9 +29,11 @@ struct LiveWord {
         kAnswer,
         kRefusal,  // text: why
         // From the coordinator to an agent.
-        kReport,  // number: bytes of each rank's stack, 0 for none. Answered with a status of one node
-        kLeave,   // text: why; number: 1 if the whole job stops
-        kSize,    // number: nodes; text: why
+        // number: bytes of each rank's stack, 0 for none; negated for sampled stacks, for which 0.1.0 takes none.
+        // text: see sampling_window(). Answered with a status of one node.
+        kReport,
+        kLeave,  // text: why; number: 1 if the whole job stops
+        kSize,   // number: nodes; text: why
         // text: a line for --events. A coordinator that gathers none sends it back.
         kEvent,
         // Between an agent and the coordinator. text: all checkpoint marks that the sender has.
@@ -51,6 +53,11 @@ struct LiveWord {
     std::string token{};   // of a request at the agent's Unix socket; never passed on
     JobStatus status{};
     User user{};  // of a request, as the asker says
+
+    // A status has the ranks' figures only if `text` is a number: for how many milliseconds stacks are sampled, or 0.
+    // The answer comes at once, with the samples that earlier requests have started.
+    [[nodiscard]] std::optional<Duration> sampling_window() const;
+    void set_sampling_window(Duration window);
 
     [[nodiscard]] bool is_request() const {
         return kind <= Kind::kResize;

@@ -1,10 +1,13 @@
 #include "wire/progress.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <optional>
+#include <tuple>
 #include <utility>
 
 #include "base/text.hpp"
+#include "wire/rank_status.hpp"
 
 namespace ddl::wire {
 namespace {
@@ -76,6 +79,16 @@ void read_thread(const ProgressPage& page, std::size_t slot, std::vector<OpenSec
     }
 }
 
+// The heartbeats of further threads take records whose names begin with this byte.
+bool counts_heartbeats(const ProgressPage& page, std::size_t index) {
+    return index == 0 || page.sections[index].name[0] == '\2';
+}
+
+// The worker may have written `end` after `now` was read.
+std::int32_t milliseconds_since(std::uint64_t end, std::uint64_t now) {
+    return std::max(static_cast<std::int32_t>(now - end), 0);
+}
+
 }  // namespace
 
 Progress read_progress(const ProgressPage& page) {
@@ -90,6 +103,55 @@ Progress read_progress(const ProgressPage& page) {
         }
     }
     return progress;
+}
+
+std::vector<SectionTime> read_section_times(const ProgressPage& page, std::uint64_t now) {
+    const auto duration = [](double milliseconds) {
+        return std::chrono::microseconds(std::llround(1000 * milliseconds));
+    };
+    std::vector<SectionTime> sections;
+    for (std::size_t index = 0; index < kMostSections; ++index) {
+        const SectionRecord& record = page.sections[index];
+        const auto count = static_cast<std::int64_t>(record.count);
+        if (count <= 0 || counts_heartbeats(page, index)) {
+            continue;
+        }
+        const auto averaged = static_cast<int>(std::min<std::int64_t>(count, SectionTime::kAveraged));
+        double mean = 0;
+        double mean_square = 0;
+        for (std::int64_t number = count - averaged; number < count; ++number) {
+            const double time = record.times[static_cast<std::size_t>(number) % kSectionTimes];
+            mean += time / averaged;
+            mean_square += time * time / averaged;
+        }
+        sections.push_back(
+            {name_of(record), count, duration(mean), duration(std::sqrt(std::max(mean_square - mean * mean, 0.0)))});
+        if (const std::uint64_t end = page.ends[index].last; end != 0) {
+            sections.back().ended_ago = duration(milliseconds_since(end, now));
+        }
+    }
+    return sections;
+}
+
+std::optional<double> read_steps_per_second(const ProgressPage& page, std::uint64_t now) {
+    const auto fitness = [&page](std::size_t index) {
+        const std::uint64_t count = page.sections[index].count;
+        return std::tuple(count > 1, name_of(page.sections[index]) == "step", counts_heartbeats(page, index), count);
+    };
+    std::size_t best = 0;
+    for (std::size_t index = 1; index < kMostSections; ++index) {
+        best = fitness(index) > fitness(best) ? index : best;
+    }
+    const std::uint64_t first = page.ends[best].previous_mark;
+    const std::uint64_t last = page.ends[best].last;
+    const double steps = static_cast<std::uint32_t>((last >> 32U) - (first >> 32U));
+    const double span = static_cast<std::uint32_t>(last - first);
+    if (first == 0 || steps == 0 || span == 0) {
+        return std::nullopt;
+    }
+    // The rate falls once the next step is overdue, and is zero when none has come for as long as was measured.
+    const double overdue = std::max(milliseconds_since(last, now) - span / steps, 0.0);
+    return overdue > std::max<double>(span, SectionEnds::kMarkInterval) ? 0 : 1000 * steps / (span + overdue);
 }
 
 }  // namespace ddl::wire

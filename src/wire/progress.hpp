@@ -5,12 +5,15 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "wire/progress_page.hpp"
 
 namespace ddl::wire {
+
+struct SectionTime;
 
 struct OpenSection {
     std::string name;                  // empty: the time between heartbeats
@@ -31,5 +34,12 @@ struct Progress {
 };
 
 [[nodiscard]] Progress read_progress(const ProgressPage& page);
+
+// Of the sections that have ended at least once. `now`: on the page's clock.
+[[nodiscard]] std::vector<SectionTime> read_section_times(const ProgressPage& page, std::uint64_t now);
+
+// A step is a section named "step", or else a heartbeat, or else the most frequent section. Unknown before the second
+// step, and with a library that records no ends.
+[[nodiscard]] std::optional<double> read_steps_per_second(const ProgressPage& page, std::uint64_t now);
 
 }  // namespace ddl::wire

@@ -34,6 +34,26 @@ struct SectionRecord {
     std::array<std::atomic<std::uint32_t>, kSectionTimes> times;  // what they took: number n is at n % kSectionTimes
 };
 
+// When sections of one name have ended, from which their rate follows. Each word has the low halves of a count and of
+// a time, which both wrap around; 0: none yet.
+struct SectionEnds {
+    static constexpr std::uint32_t kMarkInterval = 5000;
+
+    std::atomic<std::uint64_t> last;
+    std::atomic<std::uint64_t> mark;  // renewed by the first end after kMarkInterval
+    std::atomic<std::uint64_t> previous_mark;
+
+    void note(std::uint64_t count, std::uint64_t now) noexcept {
+        const std::uint64_t end = (count << 32U) | static_cast<std::uint32_t>(now);
+        const std::uint64_t marked = mark.load(std::memory_order_relaxed);
+        last.store(end, std::memory_order_relaxed);
+        if (marked == 0 || static_cast<std::uint32_t>(end - marked) >= kMarkInterval) {
+            previous_mark.store(marked == 0 ? end : marked, std::memory_order_release);
+            mark.store(end, std::memory_order_relaxed);
+        }
+    }
+};
+
 // Sent along with stack_signal to a process that was stopped, and had to be continued to answer.
 inline constexpr int kStopAgain = 0x53544F50;
 
@@ -51,6 +71,7 @@ struct ProgressPage {
     // Older libraries leave the rest zeroed, and older agents do not read it.
     std::array<OpenSections, kMostThreads - 1> more_open;
     std::array<std::atomic<std::int32_t>, kMostThreads> thread_ids;
+    std::array<SectionEnds, kMostSections> ends;
 
     [[nodiscard]] OpenSections& open_in(std::size_t slot) {
         return slot == 0 ? open : more_open[slot - 1];

@@ -102,15 +102,20 @@ public:
         return 0;
     }
 
-    [[nodiscard]] std::vector<std::string> frames(std::uint64_t thread) const {
+    [[nodiscard]] std::vector<std::string> frames(std::uint64_t thread, std::size_t most, FrameCache& cache) const {
         std::vector<std::string> names;
         constexpr std::uint64_t kCFrame = 56;
         const bool indirect = layout_.minor == 11 || layout_.minor == 12;
         std::uint64_t frame = pointer((indirect ? pointer(thread + kCFrame) : thread) + at(kFrame));
-        for (std::size_t i = 0; frame != 0 && i < 2 * kMostFrames && names.size() < kMostFrames; ++i) {
+        for (std::size_t i = 0; frame != 0 && i < 2 * most && names.size() < most; ++i) {
             constexpr unsigned kOfInterpreter = 3;  // and above
             if (at(kOwner) == 0 || number(frame + at(kOwner), 1) < kOfInterpreter) {
-                const std::string name = describe(frame);
+                const std::uint64_t code = pointer(frame + at(kCode));
+                const std::uint64_t instruction = number(frame + at(kInstruction), layout_.minor >= 11 ? 8 : 4);
+                std::string& name = cache[{code, instruction}];
+                if (name.empty()) {
+                    name = describe(frame, code, instruction);
+                }
                 if (name.empty()) {
                     break;
                 }
@@ -133,14 +138,13 @@ private:
         return number(address, 8) & ~kTag;
     }
 
-    [[nodiscard]] std::string describe(std::uint64_t frame) const {
-        const std::uint64_t code = pointer(frame + at(kCode));
+    [[nodiscard]] std::string describe(std::uint64_t frame, std::uint64_t code, std::uint64_t instruction) const {
         const std::string function = text(pointer(code + at(kFunction)));
         const std::string file = text(pointer(code + at(kFile)));
         if (function.empty() || file.empty()) {
             return "";
         }
-        const std::int64_t line = line_of(frame, code);
+        const std::int64_t line = line_of(frame, code, instruction);
         return function + " (" + file.substr(file.rfind('/') + 1) + (line > 0 ? ":" + std::to_string(line) : "") + ")";
     }
 
@@ -184,7 +188,7 @@ private:
         return number(copies + 8 + 8 * number(frame + at(kCopyIndex), 4), 8);
     }
 
-    [[nodiscard]] std::int64_t line_of(std::uint64_t frame, std::uint64_t code) const {
+    [[nodiscard]] std::int64_t line_of(std::uint64_t frame, std::uint64_t code, std::uint64_t instruction) const {
         constexpr std::uint64_t kSize = 16;
         constexpr std::uint64_t kBytes = 32;
         const std::uint64_t table = pointer(code + at(kLines));
@@ -195,10 +199,10 @@ private:
         }
         const std::string bytes = memory_(behind_head(table) + kBytes, size);
         if (layout_.minor >= 11) {
-            const std::uint64_t reached = number(frame + at(kInstruction), 8) - instructions(frame, code);
+            const std::uint64_t reached = instruction - instructions(frame, code);
             return line_by_locations(bytes, first, reached / 2);
         }
-        const auto last = static_cast<std::int32_t>(number(frame + at(kInstruction), 4));
+        const auto last = static_cast<std::int32_t>(instruction);
         return layout_.minor == 10 ? line_by_ranges(bytes, first, 2 * std::int64_t{last})
                                    : line_by_steps(bytes, first, last);
     }
@@ -288,14 +292,17 @@ std::optional<int> python_minor(std::string_view path) {
     return minor && is_release && *minor <= kMost ? std::optional(static_cast<int>(*minor)) : std::nullopt;
 }
 
-std::optional<std::vector<std::string>> python_frames(const ReadAt& memory, std::uint64_t runtime, int minor) {
+std::optional<std::vector<std::string>> python_frames(const ReadAt& memory, std::uint64_t runtime, int minor,
+                                                      std::size_t max_frames, FrameCache* cache) {
     const std::optional<Layout> layout = layout_of(memory, runtime, minor);
     if (!layout || memory(runtime, 8).size() < 8) {
         return std::nullopt;
     }
     const Interpreter interpreter(memory, *layout);
     const std::uint64_t thread = interpreter.main_thread(runtime);
-    return thread == 0 ? std::vector<std::string>{} : interpreter.frames(thread);
+    FrameCache own;
+    return thread == 0 ? std::vector<std::string>{}
+                       : interpreter.frames(thread, max_frames, cache != nullptr ? *cache : own);
 }
 
 }  // namespace ddl::wire

@@ -8,9 +8,11 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "wire/symbols.hpp"
@@ -22,9 +24,13 @@ inline constexpr std::size_t kMostFrames = 40;
 // The minor version of the interpreter in a file, by the file's name: "/usr/bin/python3.11", "libpython3.14t.so.1.0".
 [[nodiscard]] std::optional<int> python_minor(std::string_view path);
 
+// The texts of frames by code object and instruction. It saves a caller that samples most of the reading.
+using FrameCache = std::map<std::pair<std::uint64_t, std::uint64_t>, std::string>;
+
 // Innermost first: "wait (threading.py:327)". `runtime`: the address of the interpreter's symbol _PyRuntime. Empty:
 // it runs no Python code. nullopt: this version is not known, or the memory cannot be read.
 [[nodiscard]] std::optional<std::vector<std::string>> python_frames(const ReadAt& memory, std::uint64_t runtime,
-                                                                    int minor);
+                                                                    int minor, std::size_t max_frames = kMostFrames,
+                                                                    FrameCache* cache = nullptr);
 
 }  // namespace ddl::wire

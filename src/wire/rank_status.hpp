@@ -6,11 +6,56 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "base/time.hpp"
 #include "wire/job_states.hpp"
 
 namespace ddl::wire {
+
+// Of a worker and its descendants.
+struct Usage {
+    static constexpr Duration kMeasuringTime = std::chrono::milliseconds(250);  // the kernel counts in 10 ms
+
+    Duration cpu_time{};
+    std::optional<int> cpu_percent{};  // of one core, since the request before
+    std::int64_t memory_bytes = 0;     // resident, of the largest process
+    std::optional<int> gpu_percent{};  // of the GPU on which it has the most memory
+    std::optional<std::int64_t> gpu_memory_bytes{};
+    bool measuring = false;  // a request after kMeasuringTime may get more figures
+};
+
+struct SectionTime {
+    static constexpr int kAveraged = 50;
+
+    std::string name{};
+    std::int64_t count = 0;  // that have ended
+    Duration mean{};         // of the last kAveraged
+    Duration deviation{};
+    std::optional<Duration> ended_ago{};  // unset: the library is that of 0.1.0
+};
+
+struct SampledPlace {
+    std::string id{};  // the same for the same stack, on any node
+    int samples = 0;   // with those in its callees that are no places of their own
+    bool waits = false;
+    std::string stack{};  // "inner < outer"; only for those who may read stacks
+};
+
+// Counts samples of a rank's main thread.
+struct Profile {
+    int samples = 0;
+    int with_stack = 0;
+    int waiting = 0;  // for other ranks or a device
+    int running = 0;  // on a CPU, or ready to
+    Duration sampled_for{};
+    Duration still_for{};                // at least: in one call, without waking up
+    std::vector<SampledPlace> places{};  // the most samples first
+
+    [[nodiscard]] bool has_stacks() const {
+        return samples > 0 && with_stack > samples / 2;
+    }
+};
 
 struct RankStatus {
     int rank = 0;
@@ -24,9 +69,68 @@ struct RankStatus {
     std::optional<Duration> section_for{};  // in the innermost one; without one, since its last heartbeat
     std::optional<std::int64_t> step{};
     std::string stack{};  // only if asked for: "(Python stack): inner < outer"
+    std::optional<Usage> usage{};
+    std::optional<double> steps_per_second{};
+    std::vector<SectionTime> sections{};
+    std::optional<Profile> profile{};
+
+    [[nodiscard]] bool is_alive() const {
+        return state == RankState::kRunning || state == RankState::kStopped;
+    }
 };
 
-struct Diagnosis {};
+// kUneven: a rank differs from the others, but it is not known who waits for whom.
+enum class Pace : std::uint8_t { kUnknown, kEven, kUneven, kSlow, kHung };
+inline constexpr auto kPaceNames = std::to_array<std::string_view>({"", "even", "uneven", "slow", "hung"});
+constexpr std::span<const std::string_view> names_in_status(Pace /*tag*/) {
+    return kPaceNames;
+}
+
+struct Diagnosis {
+    Pace pace{};
+    std::vector<int> ranks{};  // that hold up the job, ascending; a hang may have none
+    std::string text{};
+    std::string section{};  // in which they lose the time, if it is known
+    std::string stack{};    // where the first of them loses it; only for those who may read stacks
+};
+
+template <class Archive>
+void members(Archive& archive, Usage& v) {
+    archive("cpu_time_s", v.cpu_time);
+    archive("cpu_percent", v.cpu_percent);
+    archive("memory_bytes", v.memory_bytes);
+    archive("gpu_percent", v.gpu_percent);
+    archive("gpu_memory_bytes", v.gpu_memory_bytes);
+    archive("measuring", v.measuring);
+}
+
+template <class Archive>
+void members(Archive& archive, SectionTime& v) {
+    archive("name", v.name);
+    archive("count", v.count);
+    archive("mean_s", v.mean);
+    archive("deviation_s", v.deviation);
+    archive("ended_ago_s", v.ended_ago);
+}
+
+template <class Archive>
+void members(Archive& archive, SampledPlace& v) {
+    archive("id", v.id);
+    archive("samples", v.samples);
+    archive("waits", v.waits);
+    archive("stack", v.stack);
+}
+
+template <class Archive>
+void members(Archive& archive, Profile& v) {
+    archive("samples", v.samples);
+    archive("with_stack", v.with_stack);
+    archive("waiting", v.waiting);
+    archive("running", v.running);
+    archive("sampled_for_s", v.sampled_for);
+    archive("still_for_s", v.still_for);
+    archive("places", v.places);
+}
 
 template <class Archive>
 void members(Archive& archive, RankStatus& v) {
@@ -41,10 +145,19 @@ void members(Archive& archive, RankStatus& v) {
     archive("section_for_s", v.section_for);
     archive("step", v.step);
     archive("stack", v.stack);
+    archive.since("usage", v.usage);
+    archive.since("steps_per_second", v.steps_per_second);
+    archive.since("sections", v.sections);
+    archive.since("profile", v.profile);
 }
 
 template <class Archive>
-void members(Archive& /*archive*/, Diagnosis& /*v*/) {
+void members(Archive& archive, Diagnosis& v) {
+    by_name(archive, "pace", v.pace);
+    archive("ranks", v.ranks);
+    archive("text", v.text);
+    archive("section", v.section);
+    archive("stack", v.stack);
 }
 
 }  // namespace ddl::wire

@@ -116,9 +116,11 @@ void note(ProgressPage& page, std::uint64_t open) noexcept {
     }
     SectionRecord& record = page.sections[ddl::wire::record_of_open(open)];
     const std::uint64_t count = record.count.load(memory_order_relaxed);
-    const std::uint64_t taken = now() - ddl::wire::since_of_open(open);
+    const std::uint64_t end = now();
+    const std::uint64_t taken = end - ddl::wire::since_of_open(open);
     record.times[count % record.times.size()].store(static_cast<std::uint32_t>(taken), memory_order_relaxed);
     record.count.store(count + 1, memory_order_relaxed);
+    page.ends[ddl::wire::record_of_open(open)].note(count + 1, end);
 }
 
 // Record 0 is for the heartbeats of slot 0. Those of other slots take one of the names.

@@ -5,6 +5,7 @@
 
 #include "core/agent/hang_watch.hpp"
 #include "fuzz_target.hpp"
+#include "wire/rank_status.hpp"
 
 using namespace ddl;
 
@@ -19,6 +20,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                       "a name has a limit");
         fuzz::promise(section.times.size() <= wire::kSectionTimes, "there are so many times");
     }
+    for (const wire::SectionTime& time : wire::read_section_times(*page, 1'000'000)) {
+        fuzz::promise(time.mean >= Duration::zero() && time.deviation >= Duration::zero(), "times are not negative");
+    }
+    fuzz::promise(wire::read_steps_per_second(*page, 1'000'000).value_or(0) >= 0, "a rate is a number");
     const core::Look look = core::look_at(progress, false, 1'000'000, 500'000);
     fuzz::promise(!look.again || *look.again > Duration::zero(), "nothing is looked at without a pause");
     fuzz::promise(!look.overdue || look.overdue->ago <= std::chrono::seconds(500), "not before the round");

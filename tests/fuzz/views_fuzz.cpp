@@ -2,6 +2,7 @@
 #include <string_view>
 
 #include "base/text.hpp"
+#include "core/rounds/stacks.hpp"
 #include "fuzz_target.hpp"
 #include "run/views/timeline.hpp"
 #include "wire/http_get.hpp"
@@ -9,6 +10,8 @@
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     using namespace ddl;
     const std::string_view text(reinterpret_cast<const char*>(data), size);
+    fuzz::promise(core::traceback_lines(text).size() <= size, "a frame takes a byte");
+    fuzz::promise(core::wait_in(text) != core::Wait::kInBackward || core::is_python_stack(text), "backward is Python");
     const auto request = wire::parse_http_get(text);
     fuzz::promise(!request || request->path.starts_with('/'), "a path is absolute");
     std::vector<run::EventLine> events;

@@ -96,7 +96,7 @@ if(TARGET ddlaunch::nccl AND NOT DDLAUNCH_SANITIZE)
   set_target_properties(nccl_c_probe PROPERTIES C_STANDARD 99 C_EXTENSIONS OFF)
 endif()
 
-set_property(TEST integration/binding integration/sick_nodes APPEND PROPERTY
+set_property(TEST integration/binding integration/rank_figures integration/sick_nodes APPEND PROPERTY
   ENVIRONMENT "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>")
 
 # What the ThreadSanitizer run is for: workers with threads, and the launcher's look-up of names. The rest of the

@@ -84,8 +84,8 @@ def test_a_python_stack_needs_no_tool(run, ddlaunch, tmp_path):
     """Python's start counts as silence."""
     process = run(agent(ddlaunch, [str(tmp_path / "train.py")], f"--hang-timeout={2 * TIME_SCALE:g}"),
                   env=python(tmp_path, HANGS="1")).expect(134, 30)
-    assert "ranks 0-1 (Python stack): " in process.err, process.describe()
-    assert "load_shard (train.py:4) < <module> (train.py:12)" in process.err, process.describe()
+    assert "ranks 0-1 (Python stack):" in process.err, process.describe()
+    assert process.err.rindex("line 12, in <module>") < process.err.rindex("line 4, in load_shard"), process.describe()
 
 
 def test_a_full_disk_under_the_log_files_is_named(run, ddlaunch, tmp_path):

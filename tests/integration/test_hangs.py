@@ -50,10 +50,10 @@ def stop_and_wait(launcher, pid):
 
 def doing(rank, text):
     """What the report says of a rank: ranks that do the same are told once."""
-    for who, what in re.findall(r"ranks? ([0-9,-]+) (\([^\n]+)", text):
+    for who, what in re.findall(r"ranks? ([0-9,-]+) (\(.+(?:\n.*  (?!ranks? )\S.*)*)", text):
         ranges = [list(map(int, part.split("-"))) for part in who.split(",")]
         if any(part[0] <= rank <= part[-1] for part in ranges):
-            return what
+            return re.sub(r"\n.*  ", " ", what)
     raise AssertionError(f"nothing about rank {rank}:\n{text}")
 
 
@@ -95,7 +95,7 @@ def test_without_the_handler(run, ddlaunch, probe, mark):
     launcher = run(agent(ddlaunch, ["--no-python", probe, 1000], workers_here=1))
     os.kill(pids([launcher], 1)[0], signal.SIGSTOP)
     launcher.expect(STOPPED)
-    assert re.match(r"\(stack by gdb\).*main|\(as /proc tells\): hang_probe, state T", doing(0, launcher.err))
+    assert re.match(r"\(stack by gdb\).*main|\(as /proc tells\):.* hang_probe, state T", doing(0, launcher.err))
     assert_nothing_left(mark)
 
 

@@ -88,7 +88,7 @@ def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunc
     assert {rank["rank"]: rank["pid"] for rank in ranks_of(job)} == procfs.workers(mark)
     assert all("load_shard" in rank["stack"] and not rank["stdout_seen"] for rank in ranks_of(job))
     table = ask(h0, "status").out
-    assert all(str(rank["pid"]) in table for rank in ranks_of(job)) and "Only stderr counts" in table
+    assert all(str(rank["pid"]) in table for rank in ranks_of(job)) and "LAST OUTPUT" not in table
 
     second = h0.run(line)
     second.wait_for_text("up", 30, "out")
@@ -219,7 +219,7 @@ def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, 
         agent.wait_for_text("of 4", 30, "out")
     for rank in ranks_of(status(on[1], "--stacks", ranks=4)):
         assert rank["section"] == "epoch/load" and rank["step"] > 0 and "signal handler" in rank["stack"]
-    assert "no node h9" in ask(on[1], "drain", "h9", code=1).err
+    assert "node h9" in ask(on[1], "drain", "h9", code=1).err
     assert len(ask(on[1], "drain", "a\nb", code=1).err.splitlines()) == 1
     for leaves, word, left in ((3, "h3", 3), (0, "0", 2)):
         ask(on[leaves], "drain", word)

@@ -94,12 +94,13 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     status = browser.value("fetch('status.json').then(answer => answer.json())")
     real = status["nodes"][0]
     nodes = [{**real, "name": f"n{n}", "coordinator": n == 0,
-              "ranks": [{**rank, "rank": 8 * n + rank["rank"], "silent_for_s": 1} for rank in real["ranks"]]}
+              "ranks": [{**rank, "rank": 8 * n + rank["rank"], "silent_for_s": 1, "stdout_seen": True}
+                        for rank in real["ranks"]]}
              for n in range(1000)]
     nodes[123]["ranks"][2].update(silent_for_s=400, section=MARKUP)
     nodes[500].update(name=MARKUP, state="lost", answered=False, ranks=[])
     nodes[777]["ranks"][1].update(state="failed", exit_code=1)
-    status.update(job_id=MARKUP, program=MARKUP, world_size=8000, nodes=nodes)
+    status.update(job_id=MARKUP, program=MARKUP, world_size=8000, nodes=nodes, diagnosis={"pace": "", "ranks": []})
     (tmp_path / "status.json").write_text(json.dumps(status))
     (tmp_path / "index.html").symlink_to(ROOT / "src/run/views/status_page.html")
     network[0].run([PYTHON, "-m", "http.server", "-b", "127.0.0.1", "9401"]).wait_for_text("Serving", 30, "out")

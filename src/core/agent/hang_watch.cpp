@@ -53,7 +53,8 @@ Look look_at(const wire::Progress& progress, bool stopped, std::uint64_t now, st
         } else if (!stopped && lasted < limit + doubt) {
             sooner(look.again, limit + doubt - lasted);
         } else {  // the innermost tells most
-            look.overdue = Overdue{text(section, lasted, limit), milliseconds(lasted - limit), section.thread};
+            look.overdue = Overdue{text(section, lasted, limit), milliseconds(lasted - limit), section.thread,
+                                   milliseconds(limit)};
         }
     }
     // A section may begin right after this look, and nobody will tell.

@@ -21,6 +21,7 @@ struct Overdue {
     std::string what;  // "in section 'step' for 12.0 s, limit 10 s"
     Duration ago{};    // that the limit was missed
     std::int32_t thread = 0;
+    Duration limit{};
 };
 
 struct Look {

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "core/deadline.hpp"
+#include "core/live/diagnosis.hpp"
 
 namespace ddl::core {
 
@@ -12,21 +13,29 @@ Letters Inquiries::begin(Party asker, const wire::LiveWord& request, Overview vi
     constexpr int kAllStacksBytes = 2 << 20;  // the answer shares a connection with the leases
     constexpr int kStackBytes = 4096;
     if (open_.size() >= kMostOpen) {
-        return {{asker, {Kind::kRefusal, request.id, "too many are asking at once; try again"}}};
+        return {{asker, {Kind::kRefusal, request.id, "the job has too many open requests; try again"}}};
     }
     const bool stacks = request.kind == Kind::kStacks;
     const int stack_bytes = std::min(kStackBytes, kAllStacksBytes / std::max(view.status.world_size, 1));
     Open& open = open_[++last_id_];
-    open.until = now + std::chrono::seconds((stacks ? 10 : 2) + (pass_on ? 1 : 0));
+    const bool sampled = request.sampling_window() > Duration::zero();
+    open.window = pass_on ? std::nullopt : request.sampling_window();
+    open.stacks = stacks;
+    open.until = now + std::chrono::seconds((stacks && !sampled ? 10 : 2) + (pass_on ? 1 : 0));
     Letters letters;
     if (request.steers()) {
         open.answer = {asker, {Kind::kRefusal, request.id, "the coordinator has not answered, but may still do it"}};
     } else {
         open.answer = {asker, {.kind = Kind::kAnswer, .id = request.id, .status = std::move(view.status)}};
+        wire::LiveWord report{Kind::kReport, last_id_};
+        report.number = !stacks || pass_on ? 0 : sampled ? -stack_bytes : stack_bytes;
+        if (open.window) {
+            report.set_sampling_window(*open.window);
+        }
         for (std::size_t i = 0; i < view.peers.size(); ++i) {
             const Party node{Party::Way::kPort, view.peers[i]};
             open.awaited[node] = i;
-            letters.push_back({node, {Kind::kReport, last_id_, "", stacks && !pass_on ? stack_bytes : 0}});
+            letters.push_back({node, report});
         }
     }
     if (pass_on) {
@@ -59,14 +68,29 @@ Letters Inquiries::on_answer(Party from, wire::LiveWord answer) {
             status.store = answer.status.store;
         }
     }
-    return open.awaited.empty() ? Letters{std::move(open_.extract(found).mapped().answer)} : Letters{};
+    return open.awaited.empty() ? Letters{conclude(std::move(open_.extract(found).mapped()))} : Letters{};
+}
+
+Letter Inquiries::conclude(Open open) {
+    wire::JobStatus& status = open.answer.word.status;
+    if (open.window) {
+        status.diagnosis = diagnose(status, *open.window);
+    }
+    for (wire::NodeStatus& node : status.nodes) {
+        for (wire::RankStatus& rank : node.ranks) {
+            if (rank.profile && !open.stacks) {
+                rank.profile->places.clear();
+            }
+        }
+    }
+    return std::move(open.answer);
 }
 
 Letters Inquiries::on_time(Instant now) {
     Letters letters;
     for (auto one = open_.begin(); one != open_.end();) {
         if (one->second.until <= now) {
-            letters.push_back(std::move(one->second.answer));
+            letters.push_back(conclude(std::move(one->second)));
             one = open_.erase(one);
         } else {
             ++one;

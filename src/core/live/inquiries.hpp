@@ -29,7 +29,11 @@ private:
         Letter answer;                         // as it stands
         std::map<Party, std::size_t> awaited;  // with the place among its nodes
         Instant until;
+        std::optional<Duration> window;  // unset: no diagnosis is to be made here
+        bool stacks = false;
     };
+
+    [[nodiscard]] static Letter conclude(Open open);
 
     std::map<std::uint64_t, Open> open_;
     std::uint64_t last_id_ = 0;

@@ -1,7 +1,6 @@
 #include "core/rounds/deadlock.hpp"
 
 #include <algorithm>
-#include <array>
 #include <csignal>
 #include <map>
 #include <set>
@@ -11,6 +10,7 @@
 #include "base/cpu_list.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
+#include "core/rounds/stacks.hpp"
 #include "core/rounds/traces.hpp"
 
 namespace ddl::core {
@@ -29,12 +29,6 @@ bool fell_silent(const wire::Death& death) {
 // A rank that was over its own limit; all that wait for another one are.
 bool is_overdue(const wire::Death& death) {
     return death.kind == wire::DeathKind::kHung && death.rank >= 0 && death.status != SIGSTOP;
-}
-
-// "(Python stack): load (train.py:5)" -> "load (train.py:5)"
-std::string without_source(const std::string& what) {
-    const std::size_t end = what.starts_with('(') ? what.find("): ") : std::string::npos;
-    return end == std::string::npos ? what : what.substr(end + 3);
 }
 
 // Where its traceback ends, as a trace has it: '  File "/x/ring.py", line 7, in reduce' -> "reduce (ring.py:".
@@ -76,40 +70,12 @@ GivenUp who_gave_up(const std::vector<wire::Death>& deaths) {
     return given_up;
 }
 
-// PyTorch's functions that wait for other ranks without a Python frame of a collective. They also call the user's
-// code, which may be what is stuck, so they count only as the innermost frame.
-bool waits_inside_pytorch(std::string_view what) {
-    constexpr std::array<std::string_view, 13> kWaiting = {
-        "_engine_run_backward (graph.py:",  // DDP's and FSDP's gradients
-        "backward (__init__.py:",           // the same before PyTorch 2.3
-        "_pre_forward (distributed.py:",    // DDP agrees on its buckets
-        "_distributed_broadcast_coalesced (distributed.py:",
-        "_verify_param_shape_across_processes (utils.py:",
-        "_sync_params_and_buffers (utils.py:",
-        "foreach_all_gather_copy_out (_fsdp_collectives.py:",
-        "wait_tensor (_functional_collectives.py:",
-        "_wait_batch_p2p (schedules.py:",  // a pipeline's stage
-        "synchronize (__init__.py:",       // a device, whose kernels wait
-        "synchronize (streams.py:",
-        "_wait_for_computation_stream (_runtime_utils.py:",
-        "wait_for_unshard (_fsdp_param_group.py:"};
-    const std::string innermost = without_source(std::string(what));
-    return std::any_of(kWaiting.begin(), kWaiting.end(),
-                       [&innermost](std::string_view frame) { return innermost.starts_with(frame); });
-}
-
 // Where others have given up, or in a call that is known to end only when all ranks have come.
 bool waits_for_others(std::string_view what, const std::set<std::string>& places) {
     const bool is_with_others = std::any_of(places.begin(), places.end(), [what](const std::string& place) {
         return !place.empty() && what.find(place) != std::string_view::npos;
     });
-    if (is_with_others || waits_inside_pytorch(what)) {
-        return true;
-    }
-    constexpr std::array<std::string_view, 6> kCollectives = {
-        "distributed_c10d.py", "c10d::", "gloo::", "nccl", "MPI_", "barrier ("};
-    return std::any_of(kCollectives.begin(), kCollectives.end(),
-                       [what](std::string_view name) { return what.find(name) != std::string_view::npos; });
+    return is_with_others || wait_in(what) != Wait::kNone;
 }
 
 // Without the numbers of lines: ranks that wait for the same do it in a loop.
@@ -162,6 +128,12 @@ const wire::Trace* odd_one(const Places& places, std::size_t given_up) {
     return elsewhere[0].ranks.size() > others ? nullptr : &elsewhere[0];
 }
 
+// A wait for a GPU in loss.item(), or for a collective in work.wait(), has no frame of its own. It shows as all other
+// ranks standing in one Python function.
+bool some_wait(const Places& places) {
+    return places.waiting > 0 || (places.elsewhere.size() == 2 && is_python_stack(places.elsewhere.back().what));
+}
+
 }  // namespace
 
 std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
@@ -173,7 +145,7 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     const GivenUp given_up = who_gave_up(deaths);
     const Places places = places_of(given_up, traces);
     const wire::Trace* const odd = odd_one(places, given_up.ranks.size());
-    if (odd == nullptr || (fell_silent(*first) && places.waiting == 0)) {  // nobody has said that it waits for another
+    if (odd == nullptr || (fell_silent(*first) && !some_wait(places))) {
         return std::nullopt;
     }
     const int rank = odd->ranks.front();
@@ -198,8 +170,8 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     stuck.status = SIGABRT;
     stuck.told_to_end = true;
     stuck.age = first->age;
-    stuck.message =
-        (odd->ranks.size() == 1 ? "" : "ranks " + cpu_list_text(odd->ranks) + " were in ") + without_source(odd->what);
+    stuck.message = (odd->ranks.size() == 1 ? "" : "ranks " + cpu_list_text(odd->ranks) + " were in ") +
+                    std::string(without_source(odd->what));
     return stuck;
 }
 

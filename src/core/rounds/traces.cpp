@@ -4,6 +4,8 @@
 #include <utility>
 
 #include "base/cpu_list.hpp"
+#include "base/text.hpp"
+#include "core/rounds/stacks.hpp"
 
 namespace ddl::core {
 
@@ -36,8 +38,12 @@ void put_odd_ones_first(std::vector<wire::Trace>& all) {
 }
 
 std::string describe(const wire::Trace& trace) {
-    const std::string ranks = trace.ranks.empty() ? "" : cpu_list_text(trace.ranks) + " ";
-    return (trace.ranks.empty() ? "" : trace.ranks.size() == 1 ? "rank " : "ranks ") + ranks + trace.what;
+    if (trace.ranks.empty()) {
+        return trace.what;
+    }
+    const std::string ranks = (trace.ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(trace.ranks) + " ";
+    const std::string source(source_of_stack(trace.what));
+    return ranks + (source.empty() ? trace.what : source + ":\n  " + join(traceback_lines(trace.what), "\n  "));
 }
 
 }  // namespace ddl::core

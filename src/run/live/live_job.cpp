@@ -102,10 +102,14 @@ void LiveJob::on_local_call(os::Fd fd, std::string_view bytes) {
     call->feed(bytes);
 }
 
-void LiveJob::ask(std::function<void(const wire::JobStatus&)> done) {
+void LiveJob::ask(std::function<void(const wire::JobStatus&)> done, std::optional<Duration> window) {
     const core::Party caller{Way::kLocal, PeerId{++last_local_}};
     own_questions_[caller.peer] = std::move(done);
-    parts_.loop.post([this, caller] { on_request(caller, {WordKind::kStatus}); });
+    wire::LiveWord request{WordKind::kStatus};
+    if (window) {
+        request.set_sampling_window(*window);
+    }
+    parts_.loop.post([this, caller, request] { on_request(caller, request); });
 }
 
 void LiveJob::on_piece(core::Party from, const wire::Aside& piece) {
@@ -187,7 +191,7 @@ void LiveJob::obey(core::Party from, const wire::LiveWord& order) {
         parts_.node.chronicle().describe(answer.status, 0, 0);
         answer.status.store = parts_.journal.store();
         answer.status.nodes = {{.pid = ::getpid(), .logs = parts_.journal.logs()}};
-        reports_.complete(parts_.node.chronicle().ranks(), order.number,
+        reports_.complete(parts_.node.chronicle().ranks(), order,
                           [this, from, answer](RankReports::Ranks ranks) mutable {
                               answer.status.nodes.front().ranks = std::move(ranks);
                               send(from, std::move(answer));

@@ -46,8 +46,12 @@ class LiveJob {
 public:
     explicit LiveJob(LiveParts parts);
 
-    void filter(core::NodeEvent event);                          // passes on to `happened` what is not its own
-    void ask(std::function<void(const wire::JobStatus&)> done);  // as wire::StatusSource says
+    void filter(core::NodeEvent event);  // passes on to `happened` what is not its own
+    // As wire::StatusSource says. `window`: see wire::LiveWord::sampling_window().
+    void ask(std::function<void(const wire::JobStatus&)> done, std::optional<Duration> window = std::nullopt);
+    [[nodiscard]] auto detailed_source() {
+        return std::bind_front(&LiveJob::ask, this);
+    }
     void check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
         client_checks_.ask(client, server, std::move(done));
     }

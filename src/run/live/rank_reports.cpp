@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "os/clock.hpp"
+#include "os/family.hpp"
 #include "os/wall_clock.hpp"
 #include "run/workers/progress_watch.hpp"
 #include "wire/progress.hpp"
@@ -34,13 +35,21 @@ RankReports::~RankReports() {
     }
 }
 
-void RankReports::complete(Ranks ranks, int stack_bytes, std::function<void(Ranks)> done) {
+void RankReports::complete(Ranks ranks, const wire::LiveWord& order, std::function<void(Ranks)> done) {
+    const std::optional<Duration> window = order.sampling_window();
+    const int stack_bytes = order.number;
     std::vector<TraceTarget> targets;
     for (wire::RankStatus& rank : ranks) {
         if (rank.state == wire::RankState::kRunning) {
             look_at(rank);
+            if (window) {
+                measure(rank);
+            }
             targets.push_back({rank.local_rank, rank.rank, rank.pid});
         }
+    }
+    if (window > Duration::zero() && !targets.empty()) {
+        sample(ranks, *window, static_cast<std::size_t>(-std::min<std::int64_t>(stack_bytes, 0)));
     }
     if (stack_bytes <= 0 || targets.empty()) {
         done(std::move(ranks));
@@ -78,6 +87,27 @@ void RankReports::look_at(wire::RankStatus& rank) const {
     }
     if (const std::uint64_t asked = page->steps.asked; asked != 0) {
         rank.step = static_cast<std::int64_t>(asked - 1);
+    }
+}
+
+void RankReports::measure(wire::RankStatus& rank) {
+    rank.usage = usage_.measure(rank.pid);
+    if (const wire::ProgressPage* const page = channel_.page(rank.local_rank)) {
+        rank.sections = wire::read_section_times(*page, page_clock());
+        rank.steps_per_second = wire::read_steps_per_second(*page, page_clock());
+    }
+}
+
+void RankReports::sample(Ranks& ranks, Duration window, std::size_t stack_bytes) {
+    std::vector<pid_t> programs;
+    for (wire::RankStatus& rank : ranks) {
+        if (rank.is_alive()) {
+            programs.push_back(os::program_of(rank.pid));
+            rank.profile = sampler_.profile(programs.back(), window, stack_bytes);
+        }
+    }
+    if (stack_bytes == 0) {  // the request for the stacks is the last one
+        sampler_.sample(std::move(programs), window);
     }
 }
 

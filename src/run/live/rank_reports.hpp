@@ -1,15 +1,18 @@
-// Looks at this node's workers when somebody asks: their output, their progress, and on request their stacks.
+// Looks at this node's workers when somebody asks: their output, their progress, their use of the node,
+// and their stacks.
 //
-// Owned by LiveJob. Does nothing between two questions, and tells core nothing of what it finds.
+// Owned by LiveJob. Does nothing unless somebody has asked lately, and tells core nothing of what it finds.
 #pragma once
 
 #include <functional>
 #include <memory>
 #include <vector>
 
+#include "run/live/stack_sampler.hpp"
+#include "run/live/usage_meter.hpp"
 #include "run/output/log_pump.hpp"
 #include "run/workers/tracer.hpp"
-#include "wire/job_status.hpp"
+#include "wire/live_word.hpp"
 
 namespace ddl::run {
 
@@ -18,12 +21,13 @@ public:
     using Ranks = std::vector<wire::RankStatus>;
 
     RankReports(net::Loop& loop, const LogPump& pump, WorkerChannel& channel)
-        : loop_(loop), pump_(pump), channel_(channel) {
+        : loop_(loop), pump_(pump), channel_(channel), usage_(loop) {
     }
     ~RankReports();
 
-    // Completes what the chronicle knows. Without stacks (0 bytes) `done` runs within this call.
-    void complete(Ranks ranks, int stack_bytes, std::function<void(Ranks)> done);
+    // Completes what the chronicle knows, as a kReport asks. Unless stacks are to be taken now, `done` runs within this
+    // call.
+    void complete(Ranks ranks, const wire::LiveWord& order, std::function<void(Ranks)> done);
 
 private:
     struct Waiting {
@@ -33,11 +37,15 @@ private:
     };
 
     void look_at(wire::RankStatus& rank) const;
+    void measure(wire::RankStatus& rank);
+    void sample(Ranks& ranks, Duration window, std::size_t stack_bytes);
     void traced(const std::vector<wire::Trace>& traces);
 
     net::Loop& loop_;
     const LogPump& pump_;
     WorkerChannel& channel_;
+    UsageMeter usage_;
+    StackSampler sampler_;
     std::unique_ptr<Tracer> tracer_;
     std::vector<Waiting> waiting_;
 };

@@ -1,6 +1,7 @@
 #include "run/views/metrics.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <map>
 
 #include "run/views/view_text.hpp"
@@ -10,15 +11,17 @@ namespace {
 
 using Series = std::map<std::string, std::int64_t>;  // by labels
 
-// As is Prometheus's custom, the end of a name tells type and unit. Seconds are given in milliseconds.
+// As is Prometheus's custom, the end of a name tells type and unit. Seconds and other fractions are given in
+// thousandths.
 void add_metric(std::string& text, std::string_view name, const char* help, const Series& series) {
     text += filled("# HELP ddlaunch_{} {}\n# TYPE ddlaunch_{} {}\n",
                    {name, help, name, name.ends_with("_total") ? "counter" : "gauge"});
+    const bool is_fraction = name.find("_second") != std::string_view::npos || name.ends_with("_ratio");
     for (const auto& [labels, value] : series) {
         const std::int64_t ms = std::max<std::int64_t>(value, 0);
-        text += name.ends_with("_seconds") ? filled("ddlaunch_{}{} {}.{}{}{}\n",
-                                                    {name, labels, ms / 1000, ms / 100 % 10, ms / 10 % 10, ms % 10})
-                                           : filled("ddlaunch_{}{} {}\n", {name, labels, value});
+        text += is_fraction ? filled("ddlaunch_{}{} {}.{}{}{}\n",
+                                     {name, labels, ms / 1000, ms / 100 % 10, ms / 10 % 10, ms % 10})
+                            : filled("ddlaunch_{}{} {}\n", {name, labels, value});
     }
 }
 
@@ -49,7 +52,8 @@ void add_job_metrics(std::string& text, const wire::JobStatus& status) {
     states[state_label(status.state)] = 1;
     add_metric(text, "job_state", "1 for the state that the job is in.", states);
     add_metric(text, "job_start_time_seconds", "When the job began, since 1970.", status.began_ms);
-    add_metric(text, "generation", "The number of the round.", static_cast<std::int64_t>(status.generation));
+    add_metric(text, "generation", "The id of the round; it jumps with a new coordinator.",
+               static_cast<std::int64_t>(status.generation));
     if (!status.rounds.empty()) {
         add_metric(text, "round_start_time_seconds", "When the round began, since 1970.",
                    status.rounds.back().began_ms);
@@ -61,6 +65,76 @@ void add_job_metrics(std::string& text, const wire::JobStatus& status) {
     add_metric(text, "max_nodes", "Nodes that a round can have.", status.max_nodes);
 }
 
+std::int64_t thousandths(Duration time) {
+    return time / std::chrono::milliseconds(1);
+}
+
+void add_account_metrics(std::string& text, const wire::JobStatus& status, const wire::JobAccount& account) {
+    Series lost;
+    for (const wire::LostTime& cause : wire::kLostTimes) {
+        lost[filled("{cause={}}", {string_literal(cause.key)})] = thousandths(account.*cause.time);
+    }
+    Series failures;
+    for (const wire::NodeStatus& node : status.nodes) {
+        failures[filled("{node={}}", {string_literal(node.name)})] = 0;
+    }
+    Series excluded = failures;
+    for (const wire::NodeFailures& node : account.nodes) {
+        const std::string labels = filled("{node={}}", {string_literal(node.name)});
+        failures[labels] = node.failures;
+        excluded[labels] = node.excluded ? 1 : 0;
+    }
+    add_metric(text, "round", "The number of the round, counted from 1.", account.rounds);
+    add_metric(text, "failures_total", "Rounds that failed.", account.failures);
+    add_metric(text, "restarts_in_window", "Restarts that count against max_restarts.",
+               status.restart_window ? status.restarts_in_window : status.restart_count);
+    // Gauges, because a failure moves time from training to its causes.
+    add_metric(text, "job_seconds", "Time since the job began.", thousandths(account.total));
+    add_metric(text, "training_seconds", "Time spent in training.", thousandths(account.training));
+    add_metric(text, "lost_seconds", "Time lost to each cause.", lost);
+    if (account.repeated_steps) {
+        add_metric(text, "repeated_steps", "Steps done again after restarts.", *account.repeated_steps);
+    }
+    add_metric(text, "node_failures_total", "Failures whose first cause was on the node.", failures);
+    add_metric(text, "node_excluded", "1 if the node is kept out of the rounds.", excluded);
+}
+
+struct RankFigures {
+    Series cpu, memory, gpu, gpu_memory, rate, means, suspected;
+
+    void take(const wire::RankStatus& rank, const std::string& labels, const wire::Diagnosis& found) {
+        if (const std::optional<wire::Usage>& usage = rank.usage) {
+            cpu[labels] = thousandths(usage->cpu_time);
+            memory[labels] = usage->memory_bytes;
+            if (usage->gpu_percent) {
+                gpu[labels] = std::int64_t{10} * *usage->gpu_percent;
+            }
+            if (usage->gpu_memory_bytes) {
+                gpu_memory[labels] = *usage->gpu_memory_bytes;
+            }
+        }
+        if (rank.steps_per_second) {
+            rate[labels] = std::llround(1000 * *rank.steps_per_second);
+        }
+        for (const wire::SectionTime& section : rank.sections) {
+            means[filled("{},section={}}", {labels.substr(0, labels.size() - 1), string_literal(section.name)})] =
+                thousandths(section.mean);
+        }
+        if (!rank.sections.empty() || found.pace != wire::Pace::kUnknown) {
+            suspected[labels] = std::ranges::binary_search(found.ranks, rank.rank) ? 1 : 0;
+        }
+    }
+    void add_to(std::string& text) const {
+        add_metric(text, "rank_cpu_seconds_total", "CPU time of the rank and its descendants.", cpu);
+        add_metric(text, "rank_memory_bytes", "Resident memory of the rank's largest process.", memory);
+        add_metric(text, "rank_gpu_utilization_ratio", "Share of the time in which the rank's GPU is busy.", gpu);
+        add_metric(text, "rank_gpu_memory_bytes", "GPU memory of the rank and its descendants.", gpu_memory);
+        add_metric(text, "rank_steps_per_second", "The rank's recent pace.", rate);
+        add_metric(text, "rank_section_mean_seconds", "Mean time of the rank's latest sections of a name.", means);
+        add_metric(text, "rank_outlier", "1 if status names the rank as slow, hung or uneven.", suspected);
+    }
+};
+
 }  // namespace
 
 std::string metrics_text(const wire::JobStatus& status) {
@@ -71,23 +145,24 @@ std::string metrics_text(const wire::JobStatus& status) {
     Series silent;
     Series steps;
     Series sections;
-    constexpr std::chrono::milliseconds kUnit(1);
+    RankFigures figures;
     for (const wire::NodeStatus& node : status.nodes) {
         const std::string name = string_literal(node.name);
         ++nodes[state_label(node.state)];
         node_up[filled("{node={}}", {name})] |= node.answered && !node.is_gone() ? 1 : 0;
         for (const wire::RankStatus& rank : node.ranks) {
             const std::string labels = filled("{node={},rank=\"{}\"}", {name, rank.rank});
+            figures.take(rank, labels, status.diagnosis);
             ++ranks[state_label(rank.state)];
             rank_up[labels] = rank.state == wire::RankState::kRunning ? 1 : 0;
             if (rank.silent_for) {
-                silent[labels] = *rank.silent_for / kUnit;
+                silent[labels] = thousandths(*rank.silent_for);
             }
             if (rank.step) {
                 steps[labels] = *rank.step;
             }
             if (rank.section_for) {
-                sections[labels] = *rank.section_for / kUnit;
+                sections[labels] = thousandths(*rank.section_for);
             }
         }
     }
@@ -101,6 +176,10 @@ std::string metrics_text(const wire::JobStatus& status) {
                "Time since the rank's last output; stdout counts with -t, -r or --hang-timeout.", silent);
     add_metric(text, "rank_step", "The rank's step.", steps);
     add_metric(text, "rank_section_seconds", "Time in the rank's section, or since its heartbeat.", sections);
+    figures.add_to(text);
+    if (status.account) {
+        add_account_metrics(text, status, *status.account);
+    }
     return text;
 }
 

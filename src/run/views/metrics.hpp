@@ -1,6 +1,7 @@
 // A job's status in Prometheus's text format, version 0.0.4.
 //
-// Pure; served by WebViews. docs/MONITORING.md lists the metrics. No series comes twice, even if nodes share a name.
+// Pure; served by WebViews. docs/reference/outputs.md lists the metrics. No series comes twice, even if nodes share a
+// name.
 #pragma once
 
 #include <string>

@@ -2,10 +2,14 @@
 
 #include <algorithm>
 #include <array>
+#include <utility>
 
 #include "base/node_list.hpp"
 #include "base/text.hpp"
+#include "core/rounds/stacks.hpp"
 #include "os/wall_clock.hpp"
+#include "run/views/account_text.hpp"
+#include "run/views/rank_text.hpp"
 #include "run/views/view_text.hpp"
 
 namespace ddl::run {
@@ -16,16 +20,36 @@ constexpr std::string_view kDim = "2";
 constexpr std::string_view kRed = "1;31";
 constexpr std::string_view kGreen = "32";
 constexpr std::string_view kYellow = "33";
+constexpr std::size_t kFactColumn = 10;
 constexpr std::size_t kShownHappenings = 8;
 
-enum Column : std::uint8_t { kNode, kAddress, kRank, kPid, kState, kLastOutput, kStep, kSection, kColumns };
-constexpr std::array<const char*, kColumns> kHeadings = {"NODE",  "ADDRESS",     "RANK", "PID",
-                                                         "STATE", "LAST OUTPUT", "STEP", "SECTION"};
+enum Column : std::uint8_t {
+    kNode,
+    kAddress,
+    kRank,
+    kPid,
+    kState,
+    kFailures,
+    kCpu,
+    kMemory,
+    kGpu,
+    kGpuMemory,
+    kWaits,
+    kLastOutput,
+    kStep,
+    kStepRate,
+    kSection,
+    kSectionMeans,
+    kColumns
+};
+constexpr std::array<const char*, kColumns> kHeadings = {
+    "NODE", "ADDRESS", "RANK",  "PID",         "STATE", "FAILURES", "CPU",     "MEM",
+    "GPU",  "GPU MEM", "WAITS", "LAST OUTPUT", "STEP",  "STEPS/S",  "SECTION", "MEAN TIMES"};
 
 struct TableRow {
     std::array<std::string, kColumns> cells;
     std::string_view state_colour;
-    std::string_view stack;
+    const wire::RankStatus* rank = nullptr;
 };
 
 std::string_view colour_of(wire::RankState state) {
@@ -47,6 +71,15 @@ std::string_view colour_of(wire::JobState state) {
 
 std::string_view colour_of(wire::EventKind kind) {
     return kind == wire::EventKind::kRestart ? kYellow : is_failure(kind) ? kRed : "";
+}
+
+std::string_view colour_of(wire::Pace pace) {
+    return pace == wire::Pace::kHung ? kRed : pace == wire::Pace::kEven ? kGreen : kYellow;
+}
+
+// 0.1.0 sends no round numbers. Its generation counts the rounds in the last six digits.
+std::int64_t round_shown(int round, std::uint64_t generation) {
+    return round > 0 ? round : static_cast<std::int64_t>(generation % 1'000'000);
 }
 
 template <class Kind>
@@ -94,6 +127,30 @@ public:
         column_ = 0;
         ++lines_;
     }
+    void add_stack(std::string_view heading, std::string_view stack, std::size_t indent) {
+        if (!heading.empty()) {
+            move_to(indent);
+            add(heading, kDim).add(":", kDim).end_line();
+        }
+        for (const std::string& line : core::traceback_lines(stack)) {
+            move_to(indent + 2);
+            add_whole(line).end_line();
+        }
+    }
+    void add_fact(std::string_view name, std::string_view text, std::string_view colour = {}) {
+        if (!text.empty()) {
+            add(name, kDim).move_to(kFactColumn);
+            add(text, colour).end_line();
+        }
+    }
+    // Wrapped, unless the lines are counted.
+    void add_long_fact(std::string_view name, std::string_view text, std::string_view name_colour) {
+        add(name, name_colour).move_to(kFactColumn);
+        (style_.height == 0 ? add_whole(text) : add(text)).end_line();
+    }
+    [[nodiscard]] const TableStyle& style() const {
+        return style_;
+    }
     [[nodiscard]] std::size_t lines() const {
         return lines_;
     }
@@ -128,7 +185,25 @@ std::string duration_text(Duration time) {
     return span_text(time / std::chrono::milliseconds(1));
 }
 
-TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank) {
+// Without its stdout, the time of a rank's last output is not known.
+std::optional<Duration> known_silence(const wire::RankStatus& rank) {
+    return rank.stdout_seen ? rank.silent_for : std::nullopt;
+}
+
+bool is_suspected(const wire::RankStatus& rank, const wire::Diagnosis& found) {
+    return rank.state == wire::RankState::kRunning && std::ranges::binary_search(found.ranks, rank.rank);
+}
+
+std::string failures_cell(const wire::JobStatus& status, const wire::NodeStatus& node) {
+    if (!status.account) {
+        return "";
+    }
+    const auto found = std::ranges::find(status.account->nodes, node.name, &wire::NodeFailures::name);
+    return found == status.account->nodes.end() ? ""
+                                                : filled(found->excluded ? "{}, excluded" : "{}", {found->failures});
+}
+
+TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank, const wire::Diagnosis& found) {
     TableRow row;
     row.cells[kNode] = node.name;
     row.cells[kRank] = std::to_string(rank.rank);
@@ -136,19 +211,33 @@ TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank) {
     const int code = rank.exit_code.value_or(0);
     row.cells[kState] = filled(code == 0 ? "{}" : "{} ({})", {name_of(rank.state), code});
     row.state_colour = colour_of(rank.state);
-    row.cells[kLastOutput] = rank.silent_for ? duration_text(*rank.silent_for) + " ago" : "";
+    if (is_suspected(rank, found)) {
+        row.cells[kState] = name_of(found.pace);
+        row.state_colour = colour_of(found.pace);
+    }
+    if (rank.usage) {
+        row.cells[kCpu] = percent_cell(rank.usage->cpu_percent);
+        row.cells[kMemory] = memory_cell(rank.usage->memory_bytes);
+        row.cells[kGpu] = percent_cell(rank.usage->gpu_percent);
+        row.cells[kGpuMemory] = memory_cell(rank.usage->gpu_memory_bytes);
+    }
+    row.cells[kWaits] = rank.profile ? sample_share_cell(*rank.profile, rank.profile->waiting) : "";
+    row.cells[kStepRate] = rate_cell(rank.steps_per_second);
+    row.cells[kSectionMeans] = section_means_cell(rank);
+    row.cells[kLastOutput] = known_silence(rank) ? duration_text(*rank.silent_for) + " ago" : "";
     row.cells[kStep] = rank.step ? std::to_string(*rank.step) : "";
     row.cells[kSection] = rank.section;
     if (rank.section_for) {
         row.cells[kSection] +=
             filled(rank.section.empty() ? "heartbeat {} ago" : " for {}", {duration_text(*rank.section_for)});
     }
-    row.stack = rank.stack;
+    row.rank = &rank;
     return row;
 }
 
-TableRow node_row(const wire::NodeStatus& node) {
+TableRow node_row(const wire::NodeStatus& node, const wire::JobStatus& status) {
     TableRow row;
+    row.cells[kFailures] = failures_cell(status, node);
     row.cells[kNode] = node.name;
     row.cells[kAddress] = node.address;
     if (node.base_rank >= 0) {
@@ -159,10 +248,13 @@ TableRow node_row(const wire::NodeStatus& node) {
     row.state_colour = is_known ? colour_of(node.state) : kRed;
     std::optional<Duration> silent;
     for (const wire::RankStatus& rank : node.ranks) {
-        silent = std::max(silent, rank.silent_for);
+        silent = std::max(silent, known_silence(rank));
         if (rank.state == wire::RankState::kFailed || rank.state == wire::RankState::kStopped) {
             row.cells[kState] = filled("{}: rank {}", {name_of(rank.state), rank.rank});
             row.state_colour = colour_of(rank.state);
+        } else if (is_suspected(rank, status.diagnosis)) {
+            row.cells[kState] = filled("{}: rank {}", {name_of(status.diagnosis.pace), rank.rank});
+            row.state_colour = colour_of(status.diagnosis.pace);
         }
     }
     row.cells[kLastOutput] = silent ? duration_text(*silent) + " ago" : "";
@@ -177,12 +269,13 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
     for (const wire::NodeStatus& node : status.nodes) {
         const std::size_t first = rows.size();
         for (const wire::RankStatus& rank : node.ranks) {
-            rows.push_back(rank_row(node, rank));
+            rows.push_back(rank_row(node, rank, status.diagnosis));
         }
         if (node.ranks.empty()) {
-            rows.push_back(node_row(node));
+            rows.push_back(node_row(node, status));
         }
         rows[first].cells[kAddress] = node.address;
+        rows[first].cells[kFailures] = failures_cell(status, node);
     }
     if (rows.size() <= room) {
         return rows;
@@ -190,12 +283,23 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
     rows.clear();
     for (const bool healthy : {false, true}) {
         for (const wire::NodeStatus& node : status.nodes) {
-            if (TableRow row = node_row(node); (row.state_colour == kGreen) == healthy) {
+            if (TableRow row = node_row(node, status);
+                (row.state_colour == kGreen && row.cells[kFailures].empty()) == healthy) {
                 rows.push_back(std::move(row));
             }
         }
     }
     return rows;
+}
+
+void draw_stacks(Screen& screen, const wire::RankStatus& rank) {
+    screen.add_stack(core::source_of_stack(rank.stack), rank.stack, 2);
+    if (rank.profile && screen.style().places) {
+        for (const wire::SampledPlace& place : rank.profile->places) {
+            const std::string share = sample_share_cell(*rank.profile, place.samples);
+            screen.add_stack(filled("{} {} of the time in", {place.waits ? "waits" : "works", share}), place.stack, 2);
+        }
+    }
 }
 
 // Columns that are empty throughout are left out.
@@ -220,15 +324,16 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
         for (std::size_t column = 0; column < kColumns; ++column) {
             if (const std::string& cell = rows[i].cells[column]; !cell.empty()) {
                 screen.move_to(starts[column]);
-                screen.add(cell, column == kState  ? rows[i].state_colour
-                                 : column != kNode ? ""
-                                 : repeats         ? kDim
-                                                   : kBold);
+                screen.add(cell, column == kState      ? rows[i].state_colour
+                                 : column == kFailures ? kRed
+                                 : column != kNode     ? ""
+                                 : repeats             ? kDim
+                                                       : kBold);
             }
         }
         screen.end_line();
-        if (!rows[i].stack.empty()) {
-            screen.add("    ").add_whole(rows[i].stack).end_line();
+        if (rows[i].rank != nullptr) {
+            draw_stacks(screen, *rows[i].rank);
         }
     }
     if (shown < rows.size()) {
@@ -237,8 +342,9 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
 }
 
 std::string round_summary(const wire::JobStatus& status) {
+    const std::int64_t round = round_shown(status.account ? status.account->rounds : 0, status.generation);
     if (status.state == wire::JobState::kNoCoordinator) {
-        return filled("only this node is known; its last round was {}", {status.generation});
+        return filled("only this node is known; its last round was {}", {round});
     }
     std::int64_t nodes = 0;
     std::int64_t running = 0;
@@ -249,24 +355,62 @@ std::string round_summary(const wire::JobStatus& status) {
         }
     }
     return filled("round {}, {} of {} running on {}",
-                  {status.generation, running, counted_text(status.world_size, "rank"), counted_text(nodes, "node")});
+                  {round, running, counted_text(status.world_size, "rank"), counted_text(nodes, "node")});
+}
+
+std::string restarts_text(const wire::JobStatus& status) {
+    if (!status.restart_window) {
+        return filled("{} of {} allowed", {status.restart_count, status.max_restarts});
+    }
+    return filled(
+        "{} of {} allowed in the last {}, {} in total",
+        {status.restarts_in_window, status.max_restarts, duration_text(*status.restart_window), status.restart_count});
+}
+
+void draw_account(Screen& screen, const wire::JobStatus& status) {
+    if (!status.account || (status.account->rounds < 2 && status.account->nodes.empty())) {
+        return;
+    }
+    std::string_view name = "account";
+    for (const std::string& line : account_lines(*status.account)) {
+        screen.add_long_fact(std::exchange(name, ""), line, kDim);
+    }
+    for (const wire::NodeFailures& node : status.account->nodes) {
+        const bool is_here = std::ranges::any_of(
+            status.nodes, [&node](const wire::NodeStatus& one) { return one.name == node.name && !one.is_gone(); });
+        if (node.in_a_row >= 2 && !node.excluded && is_here && status.nodes.size() > 1) {
+            screen.add_long_fact("suspect",
+                                 filled("{} caused the last {} failures; to remove it: ddlaunch drain {}",
+                                        {node.name, node.in_a_row, node.name}),
+                                 kRed);
+        }
+    }
+}
+
+void draw_diagnosis(Screen& screen, const wire::Diagnosis& found) {
+    if (found.text.empty()) {
+        return;
+    }
+    screen.add_long_fact(found.pace == wire::Pace::kUnknown ? "unclear" : name_of(found.pace), found.text,
+                         colour_of(found.pace));
+    screen.add_fact("", found.pace == wire::Pace::kHung ? "(a call that outlasts the sample looks the same)" : "",
+                    kDim);
+    if (!found.stack.empty() && !found.ranks.empty()) {
+        const std::size_t end = screen.style().height == 0 ? std::string::npos : found.stack.find(core::kCalledBy);
+        screen.add_stack(filled("rank {} spends that time in", {found.ranks.front()}), found.stack.substr(0, end),
+                         kFactColumn);
+    }
 }
 
 void draw_summary(Screen& screen, const wire::JobStatus& status) {
-    const auto fact = [&screen](const char* name, std::string_view text, std::string_view colour = {}) {
-        if (!text.empty()) {
-            screen.add(name, kDim).move_to(10);
-            screen.add(text, colour).end_line();
-        }
-    };
     screen.add("job " + status.job_id, kBold).add("  ");
     screen.add(words_for(status.state), colour_of(status.state));
     screen.add(filled(", started {} ago", {span_text(status.time_ms - status.began_ms)})).end_line();
-    fact("program", status.program);
-    fact("now", status.generation > 0 ? round_summary(status) : "");
-    fact("waiting", status.waiting, kYellow);
-    fact("restarts", filled("{} of {} allowed", {status.restart_count, status.max_restarts}));
-    fact("resized", status.resized_to ? "to " + counted_text(*status.resized_to, "node") : "");
+    screen.add_fact("program", status.program);
+    screen.add_fact("now", status.generation > 0 ? round_summary(status) : "");
+    screen.add_fact("waiting", status.waiting, kYellow);
+    screen.add_fact("restarts", restarts_text(status));
+    screen.add_fact("resized", status.resized_to ? "to " + counted_text(*status.resized_to, "node") : "");
     std::vector<std::string> lost;
     std::vector<std::string> leaving;
     for (const wire::NodeStatus& node : status.nodes) {
@@ -274,13 +418,16 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
             (node.state == wire::NodeState::kLost ? lost : leaving).push_back(node.name);
         }
         if (node.coordinator && !status.endpoint.empty()) {
-            fact("endpoint", filled(status.store.empty() ? "{}, coordinator {}" : "{}, coordinator {}, store {}",
-                                    {status.endpoint, node.name, status.store}));
+            screen.add_fact("endpoint",
+                            filled(status.store.empty() ? "{}, coordinator {}" : "{}, coordinator {}, store {}",
+                                   {status.endpoint, node.name, status.store}));
         }
     }
-    fact("logs", status.nodes.empty() ? "" : status.nodes.front().logs);
-    fact("lost", node_list_text(lost), kRed);
-    fact("leaving", node_list_text(leaving), kYellow);
+    screen.add_fact("logs", status.nodes.empty() ? "" : status.nodes.front().logs);
+    screen.add_fact("lost", node_list_text(lost), kRed);
+    screen.add_fact("leaving", node_list_text(leaving), kYellow);
+    draw_account(screen, status);
+    draw_diagnosis(screen, status.diagnosis);
     screen.end_line();
 }
 
@@ -306,8 +453,8 @@ void draw_history(Screen& screen, const wire::JobStatus& status, std::size_t mos
         screen.add(age >= kDayMs ? filled("{}d ago", {age / kDayMs})
                                  : os::time_of_day(os::WallTime(std::chrono::milliseconds(one.time_ms))));
         screen.move_to(10);
-        screen.add(std::to_string(one.generation) + " ").move_to(17);
-        screen.add(words_for(one.event), colour_of(one.event)).add(" ").move_to(30);
+        screen.add(std::to_string(round_shown(one.round.value_or(0), one.generation)) + " ").move_to(17);
+        screen.add(words_for(one.event), colour_of(one.event)).add(" ").move_to(32);
         const std::string& text = one.text.empty() ? one.host : one.text;
         (whole ? screen.add_whole(text) : screen.add(text)).end_line();
     }

@@ -14,6 +14,7 @@ struct TableStyle {
     bool colour = false;
     std::size_t width = 0;   // longer lines are cut, except stacks and causes; 0: no limit
     std::size_t height = 0;  // if a row per rank does not fit: a row per node, troubled ones first; 0: no limit
+    bool places = false;     // show where each rank was sampled
 };
 
 [[nodiscard]] std::string status_table(const wire::JobStatus& status, const TableStyle& style = {});

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "os/clock.hpp"
 #include "run/views/metrics.hpp"
 #include "run/views/view_text.hpp"
 
@@ -10,6 +11,7 @@ namespace ddl::run {
 namespace {
 
 constexpr auto kStatusLifetime = std::chrono::seconds(1);
+constexpr Duration kPageWindow = std::chrono::seconds(10);
 
 net::WebServer::Answer web_answer(std::string_view type, std::string body, std::string_view status = "200 OK") {
     return std::make_shared<const wire::HttpAnswer>(wire::HttpAnswer{status, type, std::move(body)});
@@ -17,7 +19,7 @@ net::WebServer::Answer web_answer(std::string_view type, std::string body, std::
 
 }  // namespace
 
-WebViews::WebViews(net::Loop& loop, const plan::ViewPlan& plan, wire::StatusSource source, const Console& console)
+WebViews::WebViews(net::Loop& loop, const plan::ViewPlan& plan, Source source, const Console& console)
     : source_(std::move(source)),
       expiry_(loop),
       metrics_server_(loop, [this](const std::string& path) { return answer(path, false); }),
@@ -50,9 +52,14 @@ WebViews::Answer WebViews::answer(const std::string& path, bool with_page) {
         return web_answer("text/plain", with_page ? "try /, /status.json or /metrics\n" : "try /metrics\n",
                           "404 Not Found");
     }
+    if (is_json) {
+        page_seen_at_ = os::now();
+    }
     if (!status_) {
         if (!std::exchange(asking_, true)) {
-            source_([this](const wire::JobStatus& status) { take(status); });
+            // A scraper asks all day, so only an open page has stacks sampled.
+            const bool samples = page_seen_at_ && os::now() - *page_seen_at_ < kPageWindow;
+            source_([this](const wire::JobStatus& status) { take(status); }, samples ? kPageWindow : Duration::zero());
         }
         return nullptr;
     }

@@ -19,7 +19,10 @@ extern const std::string_view kStatusPage;  // status_page.html
 
 class WebViews {
 public:
-    WebViews(net::Loop& loop, const plan::ViewPlan& plan, wire::StatusSource source, const Console& console);
+    // A wire::StatusSource with the ranks' figures, and with stack samples of that window unless it is zero.
+    using Source = std::function<void(std::function<void(const wire::JobStatus&)> done, Duration window)>;
+
+    WebViews(net::Loop& loop, const plan::ViewPlan& plan, Source source, const Console& console);
 
 private:
     using Answer = net::WebServer::Answer;
@@ -27,7 +30,8 @@ private:
     [[nodiscard]] Answer answer(const std::string& path, bool with_page);
     void take(const wire::JobStatus& status);
 
-    wire::StatusSource source_;
+    Source source_;
+    std::optional<Instant> page_seen_at_;
     bool asking_ = false;
     std::optional<wire::JobStatus> status_;  // while it is fresh
     Answer metrics_;                         // of status_, once somebody has wanted it

@@ -1,4 +1,4 @@
-// The workers' states in memory (docs/MEMORY.md): descriptors that the agent holds until it ends.
+// The workers' states in memory (docs/library/python.md): descriptors that the agent holds until it ends.
 //
 // Owned by WorkerChannel. Never reads, maps or copies a state. One that is replaced goes back to the worker, since
 // whoever closes it last waits while the kernel frees its pages.

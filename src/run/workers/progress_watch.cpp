@@ -50,7 +50,8 @@ void ProgressWatch::tick() {
             if (look.overdue->thread != 0) {
                 shared.page->thread = look.overdue->thread;
             }
-            hung.push_back({shared.local_rank, std::move(look.overdue->what), look.overdue->ago, stopped});
+            hung.push_back(
+                {shared.local_rank, std::move(look.overdue->what), look.overdue->ago, stopped, look.overdue->limit});
         }
     }
     look_at_ = again ? std::optional(os::now() + *again) : std::nullopt;

@@ -1,7 +1,8 @@
 // The Python stack of a process, found without any tool in it or beside it.
 //
-// Called by Tracer. Reads the process's memory through /proc, which an agent may do with what it has started, also
-// where tools may not trace (Yama, containers). The process runs on and notices nothing. Milliseconds; never blocks.
+// Called by Tracer and StackSampler. Reads the process's memory through /proc, which an agent may do with what it has
+// started, also where tools may not trace (Yama, containers). The process runs on and notices nothing. Milliseconds;
+// never blocks.
 #pragma once
 
 #include <sys/types.h>
@@ -10,7 +11,23 @@
 #include <string>
 #include <vector>
 
+#include "os/fd.hpp"
+#include "wire/python_frames.hpp"
+
 namespace ddl::run {
+
+// Finds the interpreter once, for many stacks.
+class PythonProcess {
+public:
+    [[nodiscard]] static std::optional<PythonProcess> open(pid_t pid);
+    [[nodiscard]] std::optional<std::vector<std::string>> stack(std::size_t max_frames);  // as python_stack()
+
+private:
+    os::Fd memory_;
+    std::uint64_t runtime_ = 0;
+    int minor_ = 0;
+    wire::FrameCache frames_;
+};
 
 // Of the main thread, innermost first; empty: it runs no Python code at the moment. nullopt: it is no Python that is
 // known, or may not be read.

@@ -2,6 +2,7 @@
 // file named by STAND_IN_NVML has one line for each GPU, "UUID DOMAIN:BUS:DEVICE MODEL [MIG-UUID…]" ("-": MIG is on,
 // without instances). Without the file, nvmlInit fails as it does without a driver.
 // STAND_IN_DRIVER is the driver's version, and STAND_IN_PROCESS, "GPU PID BYTES", a process that uses a GPU.
+// Or the file named by STAND_IN_PROCESS_FILE has "GPU PID BYTES PERCENT", with how busy that GPU is.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -80,8 +81,26 @@ struct Process {
     unsigned long long bytes;
 };
 
+static const char* process_text(void) {
+    static char line[kLine];
+    const char* path = getenv("STAND_IN_PROCESS_FILE");
+    FILE* file = path == NULL ? NULL : fopen(path, "re");
+    if (file == NULL) {
+        return getenv("STAND_IN_PROCESS");
+    }
+    const char* text = fgets(line, kLine, file);
+    fclose(file);
+    return text;
+}
+
+EXPORT int nvmlDeviceGetUtilizationRates(void* device, unsigned* gpu_and_memory) {
+    (void)device;
+    const char* text = process_text();
+    return text != NULL && sscanf(text, "%*s %*s %*s %u", gpu_and_memory) == 1 ? kOk : kNotFound;
+}
+
 EXPORT int nvmlDeviceGetComputeRunningProcesses(void* device, unsigned* count, struct Process* out) {
-    const char* text = getenv("STAND_IN_PROCESS");
+    const char* text = process_text();
     unsigned gpu = 0;
     const int given = text != NULL && *count > 0 && sscanf(text, "%u %u %llu", &gpu, &out->pid, &out->bytes) == 3;
     *count = given && gpu < gpu_count && device == &gpus[gpu] ? 1 : 0;

@@ -7,6 +7,7 @@
 
 #include <gmock/gmock.h>
 
+#include "core/rounds/stacks.hpp"
 #include "core/rounds/traces.hpp"
 
 #include "restart_policy_harness.hpp"
@@ -116,6 +117,30 @@ TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
             EXPECT_THAT(death->message, ::testing::HasSubstr("load (train.py:5)")) << row.name;
         }
     }
+}
+
+TEST(Deadlock, AWaitWithoutAFrameIsWhereAllOthersStand) {
+    const std::vector<wire::Trace> traces = {{{0, 1, 3}, "(Python stack): main (train.py:12)"}, {{2}, kLoads}};
+    EXPECT_EQ(stuck_rank({silence()}, traces).value().rank, 2);
+}
+
+TEST(Deadlock, AWaitingRankIsAVictimWhoeversTimerRanOut) {
+    for (const char* waits : {"DistributedDataParallel._pre_forward (distributed.py:1)",
+                              "Stream.synchronize (streams.py:1)", "synchronize (torch/cuda/__init__.py:1)",
+                              "_wait_all_gather (_fsdp_collectives.py:1)", "_wait_batch_p2p (schedules.py:1)",
+                              "OpOverloadPacket.__call__ (_ops.py:1) < wait_tensor (_functional_collectives.py:1)",
+                              "sched_yield (libc.so.6) < cudaStreamSynchronize (libcudart.so.12)"}) {
+        for (const wire::Death& first : {silence(), late(0), late(1)}) {
+            const auto stuck = stuck_rank({first}, {{{0}, waits}, {{1}, "load (train_nccl.py:5)"}});
+            EXPECT_EQ(stuck ? stuck->rank : -1, 1) << waits;
+        }
+    }
+}
+
+TEST(Stacks, AreShownAsPythonPrintsThem) {
+    EXPECT_THAT(traceback_lines("(x): poll (libc.so.6) < A.f (a (1).py:5) < <module> (<string>:9)"),
+                ::testing::ElementsAre("File \"<string>\", line 9, in <module>", "File \"a (1).py\", line 5, in A.f",
+                                       "poll (libc.so.6)"));
 }
 
 TEST(Traces, KeepOneDescriptionOfTheJob) {

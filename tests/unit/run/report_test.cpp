@@ -59,8 +59,10 @@ TEST(FailureReport, TellsWhatTheWorkersOfARoundThatHungWereDoing) {
     end.traces = {{{3}, "(stack by gdb): load"}, {{0, 1, 2}, "(stack by gdb): poll < barrier"}};
     const std::string report = report_of(end);
     EXPECT_THAT(report, HasSubstr("made no progress and was ended: in section 'step' for 12.0 s, limit 10 s\n"));
-    EXPECT_THAT(report, HasSubstr("what the ranks were doing:\nddlaunch:     rank 3 (stack by gdb): load\n"
-                                  "ddlaunch:     ranks 0-2 (stack by gdb): poll < barrier\n"));
+    EXPECT_THAT(report, HasSubstr("what the ranks were doing:\nddlaunch:     rank 3 (stack by gdb):\n"
+                                  "ddlaunch:       load\n"
+                                  "ddlaunch:     ranks 0-2 (stack by gdb):\n"
+                                  "ddlaunch:       barrier\nddlaunch:       poll\n"));
     EXPECT_THAT(report, Not(HasSubstr("stderr")));
     EXPECT_THAT(result_json(end), HasSubstr("\"what\": \"(stack by gdb): load\""));
 }

@@ -51,7 +51,8 @@ restarts  1 of 3 allowed
 NODE  RANK  PID  STATE      LAST OUTPUT  STEP
 h0    0     100  running    2s ago       7
 h0    1     101  running    2s ago       8
-    inner < outer
+    outer
+    inner
 h1    2-3        no answer
 )");
     EXPECT_EQ(status_line(job), "ddlaunch 3m 05s | round 2, 2 of 4 ranks running on 2 nodes | step 7-8 | 1 restart");
@@ -75,15 +76,53 @@ TEST(StatusTable, CausesAreWrappedAndANodeThatIsCutOffSpeaksForItself) {
     wire::JobStatus job = job_of(1, 1);
     job.state = wire::JobState::kNoCoordinator;
     job.history.push_back({.event = wire::EventKind::kRestart, .text = "the loss is NaN"});
-    const std::string table = status_table(job, {.width = 40});
-    EXPECT_THAT(table, HasSubstr("the loss\n" + std::string(30, ' ') + "is NaN\n"));
+    const std::string table = status_table(job, {.width = 42});
+    EXPECT_THAT(table, HasSubstr("the loss\n" + std::string(32, ' ') + "is NaN\n"));
     EXPECT_THAT(table, HasSubstr("only this node is known"));
 }
 
 TEST(StatusTable, ColumnsStayApartAfterATakeover) {
     wire::JobStatus job = job_of(1, 1);
     job.history.push_back({.event = wire::EventKind::kSteered, .text = "x", .generation = 1'000'010});
-    EXPECT_THAT(status_table(job), HasSubstr("1000010 steered"));
+    EXPECT_THAT(status_table(job), HasSubstr("  10     steered"));
+}
+
+TEST(StatusTable, ShowsTheFiguresThatAreKnownAndTheSlowRank) {
+    wire::JobStatus job = job_of(1, 2);
+    wire::RankStatus& rank = job.nodes[0].ranks[1];
+    rank.stdout_seen = false;
+    rank.usage = {.cpu_time = 1500ms, .cpu_percent = 130, .memory_bytes = 1536 << 20};
+    rank.steps_per_second = 3.987;
+    rank.sections = {{"load", 40, 250ms}};
+    job.diagnosis = {.pace = wire::Pace::kSlow, .ranks = {1}, .text = "why", .stack = "load (a.py:5)"};
+    EXPECT_THAT(status_table(job), HasSubstr(R"(
+slow      why
+          rank 1 spends that time in:
+            File "a.py", line 5, in load
+
+NODE  RANK  PID  STATE    CPU   MEM   LAST OUTPUT  STEP  STEPS/S  MEAN TIMES
+h0    0     100  running              2s ago       7
+h0    1     101  slow     130%  1.5G               8     3.99     load 250ms
+)"));
+    for (const char* series : {R"(cpu_seconds_total{node="h0",rank="1"} 1.500)", R"(rank="1",section="load"} 0.250)",
+                               R"(per_second{node="h0",rank="1"} 3.987)", R"(outlier{node="h0",rank="1"} 1)"}) {
+        EXPECT_THAT(metrics_text(job), HasSubstr(series));
+    }
+}
+
+TEST(StatusTable, SuggestsDrainingTheNodeBehindTheFailures) {
+    wire::JobStatus job = job_of(2, 1);
+    job.account = {.rounds = 6, .failures = 5, .waiting = 2s, .nodes = {{"h1", 4, 2}}};
+    job.restart_count = 5;
+    job.restart_window = 30s;
+    job.restarts_in_window = 2;
+    for (const char* text : {"round 6,", "2 of 3 allowed in the last 30s, 5 in total", "ddlaunch drain h1"}) {
+        EXPECT_THAT(status_table(job), HasSubstr(text));
+    }
+    EXPECT_THAT(metrics_text(job), HasSubstr("node_failures_total{node=\"h1\"} 4\n"));
+    EXPECT_THAT(metrics_text(job), HasSubstr("lost_seconds{cause=\"waiting\"} 2.000\n"));
+    job.account->nodes[0].excluded = true;
+    EXPECT_THAT(status_table(job), testing::AllOf(HasSubstr("4, excluded"), Not(HasSubstr("drain"))));
 }
 
 TEST(StatusTable, UsersTextStaysText) {
@@ -93,6 +132,9 @@ TEST(StatusTable, UsersTextStaysText) {
     job.job_id = job.program = job.waiting = node.name = node.address = node.logs = odd;
     job.state = wire::JobState::kGathering;
     node.ranks[0].section = node.ranks[0].stack = odd;
+    node.ranks[0].sections = {{odd}};
+    job.diagnosis = {wire::Pace::kSlow, {0}, odd, odd, odd};
+    job.account.emplace().nodes = {{odd, 2, 2}};
     job.history.push_back({.event = wire::EventKind::kSteered, .text = odd});
     for (const std::string& shown : {status_table(job), status_line(job), metrics_text(job)}) {
         EXPECT_EQ(shown.find_first_of("\x1b\r\x9b"), std::string::npos);

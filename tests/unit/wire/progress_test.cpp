@@ -6,6 +6,7 @@
 #include <string_view>
 
 #include "base/text.hpp"
+#include "wire/rank_status.hpp"
 
 namespace ddl::wire {
 namespace {
@@ -86,6 +87,31 @@ TEST_F(PageTest, BelievesNothing) {
     EXPECT_EQ(progress.open[0].name, printable(std::string(kSectionNameBytes, '\n')));
     EXPECT_THAT(progress.open[0].times, SizeIs(kSectionTimes));
     EXPECT_LT(progress.open[0].limit, 1ULL << 40U) << "it can be added to without an overflow";
+}
+
+TEST_F(PageTest, MeansAndRatesAreOfTheLatestSections) {
+    name(1, "load");
+    std::uint64_t now = (std::uint64_t{1} << 32U) - 26'000;  // its low half wraps near the end
+    for (std::uint64_t count = 0; count < 420; ++count) {
+        const std::uint32_t time = count < 300 ? 10 : 200;
+        now += time;
+        page_->sections[1].times[count % kSectionTimes] = time;
+        page_->ends[1].note(page_->sections[1].count = count + 1, now);
+    }
+    EXPECT_EQ(read_section_times(*page_, now).at(0).mean, std::chrono::milliseconds(200));
+    EXPECT_EQ(read_section_times(*page_, now + 7).at(0).ended_ago, std::chrono::milliseconds(7));
+    EXPECT_EQ(read_steps_per_second(*page_, now + 150), 5.0);
+    EXPECT_LT(read_steps_per_second(*page_, now + 3000), 4.0);
+    EXPECT_EQ(read_steps_per_second(*page_, now + 60'000), 0.0);
+}
+
+TEST_F(PageTest, AReleasedLibraryGivesMeansButNoRate) {
+    static_assert(offsetof(ProgressPage, ends) == 15872, "where the page of 0.1.0 ends");
+    name(1, "load");
+    page_->sections[1].count = 2;
+    page_->sections[1].times[0] = 10;
+    EXPECT_EQ(read_section_times(*page_, 9).at(0).mean, std::chrono::milliseconds(5));
+    EXPECT_FALSE(read_steps_per_second(*page_, 9));
 }
 
 }  // namespace

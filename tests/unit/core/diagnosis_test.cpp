@@ -1,0 +1,121 @@
+// From samples and sections to the ranks that hold up a job.
+#include "core/live/diagnosis.hpp"
+
+#include <gmock/gmock.h>
+
+#include "core/live/sample_history.hpp"
+
+namespace ddl::core {
+namespace {
+
+using namespace std::chrono_literals;
+using State = ThreadSample::State;
+
+constexpr const char* kInLoader = "load (a.py:5) < main (a.py:20)";
+constexpr const char* kInModel = "forward (a.py:9) < main (a.py:21)";
+constexpr const char* kInBackward = "_engine_run_backward (graph.py:8) < main (a.py:22)";
+constexpr const char* kInItem = "main (a.py:23)";
+
+wire::RankStatus sampled(const std::function<ThreadSample(unsigned)>& sample, unsigned count = 250) {
+    SampleHistory history;
+    for (unsigned i = 0; i < count; ++i) {
+        history.add(sample(i), Instant(i * 20ms));
+    }
+    return {.state = wire::RankState::kRunning, .profile = history.profile({}, 4096)};
+}
+
+// Of the 25 samples of a step, 13 are in the model, and the rest after the loader's wait.
+wire::RankStatus loading(unsigned samples, const char* wait = kInBackward, State state = State::kAsleep) {
+    return sampled([=](unsigned i) {
+        return ThreadSample{i % 25 < 13 ? kInModel : i % 25 < 13 + samples ? kInLoader : wait, state, i};
+    });
+}
+
+wire::RankStatus standing(const char* stack, State state = State::kAsleep, unsigned count = 250) {
+    return sampled([=](unsigned) { return ThreadSample{stack, state}; }, count);
+}
+
+wire::RankStatus looping(const char* stack) {
+    return sampled([stack](unsigned i) { return ThreadSample{stack, State::kAsleep, i / 50}; });
+}
+
+// In steps of 250 ms, which all ranks have just left.
+wire::RankStatus timed(Duration load, Duration deviation = 2ms) {
+    return {.state = wire::RankState::kRunning,
+            .sections = {{"load", 40, load, deviation, 250ms - load}, {"sync", 40, 250ms - load, deviation, 0ms}}};
+}
+
+wire::Diagnosis diagnosis_of(std::vector<wire::RankStatus> ranks) {
+    for (int number = 0; wire::RankStatus & rank : ranks) {
+        rank.rank = number++;
+    }
+    return diagnose({.state = wire::JobState::kRunning, .nodes = {{.ranks = std::move(ranks)}}}, 5s);
+}
+
+std::string verdict(std::vector<wire::RankStatus> ranks) {
+    const wire::Diagnosis found = diagnosis_of(std::move(ranks));
+    std::string text(name_of(found.pace));
+    for (const int rank : found.ranks) {
+        text += " " + std::to_string(rank);
+    }
+    return text;
+}
+
+TEST(Diagnosis, TheRankThatWaitsLeastIsSlow) {
+    const wire::Diagnosis found = diagnosis_of({loading(3), loading(11)});
+    EXPECT_EQ(found.text, "the other ranks wait for rank 1: they work 64% of the time, rank 1 works 96%");
+    EXPECT_EQ(found.stack, kInLoader) << "not the model, where it spends more, but so do all";
+    EXPECT_EQ(verdict({loading(11), loading(11), loading(3), loading(3)}), "slow 0 1");
+    EXPECT_EQ(verdict({loading(3), loading(3, kInBackward, State::kRunning)}), "slow 1") << "it computes gradients";
+    EXPECT_EQ(verdict({loading(9), loading(11)}), "even");
+    EXPECT_EQ(verdict({loading(11), loading(3), loading(11)}), "even") << "a fast rank holds up nobody";
+}
+
+TEST(Diagnosis, WithoutAKnownWaitOnlyAMinorityStandsOut) {
+    EXPECT_EQ(verdict({loading(3, kInItem), loading(11, kInItem), loading(3, kInItem)}), "uneven 1");
+    EXPECT_EQ(verdict({loading(3, kInItem), loading(11, kInItem)}), "");
+}
+
+TEST(Diagnosis, AHangNamesWhoDoesNotWait) {
+    EXPECT_EQ(verdict({standing(kInBackward), standing(kInLoader)}), "hung 1");
+    EXPECT_EQ(verdict({looping(kInLoader), standing(kInBackward)}), "hung 0");
+    EXPECT_EQ(verdict({standing(kInBackward), standing(kInBackward, State::kStopped)}), "hung 1");
+    EXPECT_EQ(verdict({standing(kInBackward), standing(kInBackward)}), "hung");
+    EXPECT_EQ(verdict({standing(""), standing("")}), "hung");
+    wire::RankStatus on_gpu = standing(kInItem, State::kRunning);
+    on_gpu.usage = {.cpu_percent = 100, .gpu_percent = 100};
+    EXPECT_EQ(verdict({on_gpu, standing(kInLoader)}), "hung 1");
+}
+
+TEST(Diagnosis, AnUnchangingStackIsNotYetAHang) {
+    EXPECT_EQ(verdict({looping(kInModel), looping(kInModel)}), "even");
+    EXPECT_EQ(verdict({looping(kInBackward), looping(kInBackward)}), "even");
+    EXPECT_EQ(verdict({standing("", State::kRunning)}), "");
+    EXPECT_EQ(verdict({standing(kInBackward, State::kAsleep, 50), standing(kInLoader, State::kAsleep, 50)}), "");
+    wire::RankStatus joins_a_thread = standing(kInItem);
+    joins_a_thread.usage = {.cpu_percent = 90};
+    EXPECT_EQ(verdict({joins_a_thread}), "");
+}
+
+TEST(Diagnosis, SectionsTellWorkingFromWaiting) {
+    EXPECT_EQ(diagnosis_of({timed(50ms), timed(250ms)}).text,
+              "section 'load' takes 250 ms on rank 1 and 50 ms on the other ranks");
+    EXPECT_EQ(verdict({timed(240ms), timed(160ms), timed(160ms)}), "slow 0");
+    EXPECT_EQ(verdict({timed(240ms), timed(50ms), timed(240ms)}), "");
+    EXPECT_EQ(verdict({timed(240ms), timed(220ms)}), "");
+    EXPECT_EQ(verdict({timed(150ms, 100ms), timed(100ms, 100ms)}), "") << "chance";
+    EXPECT_EQ(verdict({timed(8ms), timed(1ms)}), "") << "too small a part of the step";
+}
+
+TEST(SampleHistory, WorkOnManyLinesCountsForTheCaller) {
+    const auto spread = [](unsigned i) {
+        return ThreadSample{"decode (a.py:" + std::to_string(i % 40) + ") < " + kInLoader};
+    };
+    const wire::Profile profile = sampled(spread, 5000).profile.value();
+    ASSERT_EQ(profile.places.size(), 1U);
+    EXPECT_EQ(profile.places[0].stack, kInLoader);
+    EXPECT_EQ(profile.places[0].samples, static_cast<int>(SampleHistory::kMaxSamples));
+}
+
+}  // namespace
+}  // namespace ddl::core
