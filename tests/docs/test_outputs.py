@@ -12,12 +12,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 # Fails once and reports its progress, so that no list in the status is empty.
 WORKER = """import ddlaunch, itertools, time
-assert ddlaunch.World.from_environment().restart_count > 0
+restarted = ddlaunch.World.from_environment().restart_count > 0
 for step in itertools.count():
     ddlaunch.checkpoint_requested(step)
     with ddlaunch.section("load"):
         time.sleep(0.01)
-    print("step", step, flush=True)
+    assert restarted or step < 10
+    print(f"step {step}.", flush=True)
 """
 
 
@@ -25,7 +26,7 @@ for step in itertools.count():
 def fetch(run, ddlaunch):
     job = run(agent(ddlaunch, ["--no-python", PYTHON, "-c", WORKER], "--status-page=0", "--max-restarts=1/1h",
                     "--hang-timeout=1h"), env={"PYTHONPATH": python_package()})
-    wait_until(lambda: job.out.count("step 20\n") == 2, job.describe, 30)
+    wait_until(lambda: job.out.count("step 20.") == 2, job.describe, 30)
     address = re.search(r"http://127.0.0.1:\d+/", job.err)[0]
     direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
@@ -67,6 +68,7 @@ def test_the_reference_lists_every_metric_with_its_labels(fetch):
             assert sample.labels.keys() == listed[sample.name], sample.name
 
 
-def test_the_reference_lists_every_key_of_the_status(fetch):
+def test_the_reference_lists_every_key_of_the_status(fetch, run, ddlaunch):
     listed = {name for row in table_cells("Status as JSON") for cell in row for name in cell}
-    assert keys_in(json.loads(fetch("status.json"))) == listed
+    status = run([ddlaunch, "status", "--json", "--sample=1", json.loads(fetch("status.json"))["job_id"]]).expect(0)
+    assert keys_in(json.loads(status.out)) == listed
