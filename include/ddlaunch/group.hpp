@@ -117,7 +117,7 @@ inline Colour read_colour(int rank, const std::string& text) {
     } catch (const std::logic_error&) {  // falls through to the same complaint
     }
     throw StoreError(StoreErrc::kProtocol,
-                     "colour of rank " + std::to_string(rank) + ": not a colour and a key: " + text);
+                     "colour of rank " + std::to_string(rank) + ": expected a colour and a key, but found: " + text);
 }
 
 inline Group group_of(const World& world, const std::string& name, const std::vector<Colour>& colours) {
@@ -174,7 +174,7 @@ inline std::vector<Colour> exchange_colours(const World& world, Store store, con
     std::vector<Colour> colours;
     if (colouring.own && world.world_size > 1) {
         if (store == nullptr) {
-            throw std::invalid_argument("group " + name + ": colours are told over a store, and there is none");
+            throw std::invalid_argument("group " + name + ": splitting by colour needs a store, and there is none");
         }
         colours = detail::exchange_colours(world, *store, *colouring.own, timeout);
     }

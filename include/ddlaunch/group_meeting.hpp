@@ -95,10 +95,10 @@ public:
             if (in_time([this] { space_.wait({"full"}, timeout_); })) {
                 return;
             }
-            give_up("all ranks came, but the last one has stopped responding");
+            give_up("all ranks arrived, but the last one has stopped responding");
         }
         const std::string absent = not_on("came");
-        give_up(absent.empty() ? "all ranks came, but some had given up before the last one did"
+        give_up(absent.empty() ? "all ranks arrived, but some had given up before the last one did"
                                : absent + " never came");
     }
 
@@ -119,9 +119,10 @@ public:
     [[nodiscard]] std::string blame() {
         try {
             const std::string open = not_on("ready");
-            return open.empty() ? "all ranks came and got ready" : "all ranks came, not ready: " + open;
+            return open.empty() ? "all ranks arrived and were ready"
+                                : "all ranks arrived, but these are not ready: " + open;
         } catch (const StoreError&) {
-            return "the store does not tell which ranks got ready";
+            return "cannot read from the store which ranks are ready";
         }
     }
 

@@ -149,7 +149,7 @@ public:
 private:
     [[nodiscard]] detail::Supervisor& supervisor() const {
         if (!supervisor_) {
-            throw Error(Errc::kInvalid, "communicator " + group_.name + ": this rank has no part in it");
+            throw Error(Errc::kInvalid, "communicator " + group_.name + ": this rank is not a member");
         }
         return *supervisor_;
     }

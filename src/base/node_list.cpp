@@ -104,7 +104,7 @@ Result<std::size_t> entry_length(std::string_view text) {
             return fail("its brackets don't match");
         }
         if (static_cast<unsigned char>(c) <= 0x20 || c == 0x7F) {
-            return fail("a blank or control character is in it");
+            return fail("it contains a space or a control character");
         }
         if (c == ',' && !inside) {
             return i;

@@ -69,7 +69,8 @@ private:
     int descriptor_;
 };
 
-constexpr std::string_view kClosedFolder = ", as its folder is closed to you";  // who knows whether it is there
+constexpr std::string_view kClosedFolder =
+    ", because you have no access to its directory";  // who knows whether it is there
 
 unexpected<Error> unreadable(const std::string& path, int error) {
     return fail("cannot read " + path + ": " + std::strerror(error));
@@ -83,7 +84,7 @@ Result<std::string> as_text(std::string bytes, const std::string& path) {
     const std::size_t zero = bytes.find('\0');
     if (zero != std::string::npos) {
         const auto line = 1 + std::count(bytes.begin(), bytes.begin() + static_cast<std::ptrdiff_t>(zero), '\n');
-        return fail(path + ":" + std::to_string(line) + ": a zero byte; expected text in UTF-8");
+        return fail(path + ":" + std::to_string(line) + ": found a zero byte; expected text in UTF-8");
     }
     return bytes;
 }

@@ -37,8 +37,9 @@ Result<void> take_value(plan::FlagWords& line, Flag flag, const std::optional<st
         return plan::set_typed(requested, flag, std::move(*value));
     }
     const bool flag_follows = !attached && !line.rest().empty();
-    return fail(value.error().message +
-                (flag_follows ? "; for one with a dash in front write " + name + "=" + line.rest().front() : ""));
+    return fail(
+        value.error().message +
+        (flag_follows ? "; for a value that starts with a dash, write " + name + "=" + line.rest().front() : ""));
 }
 
 Result<void> take_long(plan::FlagWords& line, const plan::FlagWord& word, plan::Requested& requested) {

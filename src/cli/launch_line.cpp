@@ -101,7 +101,7 @@ Result<Command> launch_telling_ranks(plan::Requested requested, const std::vecto
         return command;
     }
     if (line->requested.is_on(Flag::kNoPython)) {
-        return fail("--no-python: needs --use-env, as a program takes no --local-rank argument");
+        return fail("--no-python: needs --use-env, because only Python scripts get a --local-rank argument");
     }
     std::vector<std::string>& program = line->requested.program;
     if (!program.empty()) {
@@ -177,7 +177,7 @@ Result<Command> parse_accelerate(std::vector<std::string> words, const plan::Req
                                  const std::vector<std::string>& environment, const plan::YamlSource& yaml) {
     if (words.empty() || words.front() != "launch") {
         return fail("accelerate: " + (words.empty() ? "no command" : plan::quoted(words.front())) +
-                    "; only accelerate launch is here, the others are accelerate's own");
+                    "; ddlaunch supports only accelerate launch, so run other commands with accelerate itself");
     }
     words.erase(words.begin());
     return parse_foreign_line(kAccelerateLine, words, own, environment, yaml);
@@ -215,7 +215,7 @@ Result<void> add_python(plan::Requested& own, const std::string& program, const 
     const bool is_python = plan::is_python_name(program);
     std::error_code error;
     if (!is_python && !std::filesystem::exists(program, error)) {
-        return fail(plan::quoted(program) + ": no such file; its name alone will do, without the folder");
+        return fail(plan::quoted(program) + ": no such file; give just the launcher's name, without a directory");
     }
     const std::string python = is_python ? program : python_of_launcher(program);
     const bool decided = own[Flag::kPython] || !plan::lookup(environment, plan::kPythonVariable).value.empty();

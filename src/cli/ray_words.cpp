@@ -88,7 +88,7 @@ Result<void> take_ray_flag(plan::FlagWords& line, const plan::FlagWord& word, Ra
     if (word.text == "-h" || name == "help") {
         result.help = true;
     } else if (contains(kOurs, name)) {
-        return fail("--" + name + ": is chosen here for every node; leave it out");
+        return fail("--" + name + ": ddlaunch sets this for every node; leave it out");
     } else if (contains(kSwitches, name)) {
         result.node.options.push_back("--" + name);
     } else if (!contains(kWithValue, name) && name != "address" && name != "min-nodes") {

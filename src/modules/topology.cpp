@@ -141,7 +141,7 @@ int node_of_device(hwloc_topology_t topology, const char* address) {
 void read_topology(const char* const* pci_addresses, std::size_t count, const DdlTopologySink* sink) {
     const Topology topology = load(count > 0);
     if (topology == nullptr) {
-        sink->failed(sink->context, "it cannot be loaded; if HWLOC_XMLFILE or HWLOC_SYNTHETIC is set, try without");
+        sink->failed(sink->context, "loading failed; if HWLOC_XMLFILE or HWLOC_SYNTHETIC is set, unset it");
         return;
     }
     if (hwloc_topology_is_thissystem(topology.get()) == 0) {

@@ -103,7 +103,7 @@ void read(const char* text, std::size_t size, const DdlYamlSink* sink) {
         const YAML::Node node = YAML::Load(whole);
         const Documents documents(whole);
         if (documents.has_second()) {
-            sink->failed(sink->context, documents.line(), "a second document begins; expected one");
+            sink->failed(sink->context, documents.line(), "a second YAML document begins here; only one is allowed");
             return;
         }
         Teller(*sink).tell(node);

@@ -120,7 +120,7 @@ Result<Guard> Guard::start(const Estate& estate) {
     std::array<int, 2> ends{};
     void* const shared = ::mmap(nullptr, sizeof(Notes), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (shared == MAP_FAILED || ::pipe2(ends.data(), O_CLOEXEC) != 0) {
-        return fail(std::string("cannot make the guard's pipe: ") + std::strerror(errno));
+        return fail(std::string("cannot create a pipe to the guard process: ") + std::strerror(errno));
     }
     SharedNotes notes(new (shared) Notes, [](Notes* all) { ::munmap(all, sizeof(Notes)); });
     Fd read_end(ends[0]);

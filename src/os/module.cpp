@@ -24,9 +24,9 @@ Result<const void*> table_in(const std::string& file, const ModuleNeed& need) {
     const void* const table = entry();
     const std::uint32_t version = *static_cast<const std::uint32_t*>(table);
     if (version != need.version) {
-        return fail(std::string(need.file) + " is of another release of ddlaunch (interface " +
+        return fail(std::string(need.file) + " belongs to another release of ddlaunch (interface " +
                     std::to_string(version) + ", expected " + std::to_string(need.version) +
-                    "); install both from the same one");
+                    "); install the launcher and its modules from one release");
     }
     return table;
 }
@@ -74,7 +74,7 @@ Result<const void*> module_table(const ModuleNeed& need, const std::vector<std::
         }
     }
     return fail(std::string(need.purpose) + " needs " + need.file + ", which is not in " + join(folders, " and ") +
-                "; set DDLAUNCH_MODULE_DIR to its folder, or build with " + need.development + " and run with " +
+                "; set DDLAUNCH_MODULE_DIR to its directory, or build with " + need.development + " and run with " +
                 need.package);
 }
 

@@ -194,7 +194,7 @@ Result<PortReservation> PortReservation::take(std::uint16_t first, std::uint16_t
         return fail("cannot look for a free port between " + between + ": too many open files (raise ulimit -n)");
     }
     if (found.finding == Finding::kTaken) {
-        return fail("no free port between " + between + ": each is in use or kept by another job" +
+        return fail("no free port between " + between + ": all are in use or reserved by another job" +
                     (directory.empty() ? "" : " (locks in " + directory + ")") + (given ? "; give a wider range" : ""));
     }
     return PortReservation(static_cast<std::uint16_t>(found.port), std::move(found.lock));

@@ -29,7 +29,7 @@ Result<SharedMemory> SharedMemory::map(Fd descriptor, std::size_t size) {
     const int seals = ::fcntl(descriptor.get(), F_GET_SEALS);
     if (seals < 0 || (seals & kSealedSize) != kSealedSize || ::fstat(descriptor.get(), &facts) != 0 ||
         facts.st_size < static_cast<off_t>(size)) {
-        return fail("shared memory: not of a fixed size of at least " + std::to_string(size) + " bytes");
+        return fail("shared memory: expected a fixed size of at least " + std::to_string(size) + " bytes");
     }
     void* const data = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_SHARED, descriptor.get(), 0);
     if (data == MAP_FAILED) {

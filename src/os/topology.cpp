@@ -73,7 +73,7 @@ Result<Topology> read_topology(const std::vector<std::string>& pci_addresses, co
     const DdlTopologySink sink{&read, take_cpu, take_node, take_device, take_made_up, take_failure};
     (*module)->read(addresses.data(), addresses.size(), &sink);
     if (!read.trouble.empty() || read.cores.empty()) {
-        return fail("hwloc cannot tell the topology: " + (read.trouble.empty() ? "it has no cpu" : read.trouble));
+        return fail("hwloc cannot read the CPU topology: " + (read.trouble.empty() ? "it has no cpu" : read.trouble));
     }
     for (auto& [first, core] : read.cores) {
         std::sort(core.cpus.begin(), core.cpus.end());

@@ -82,7 +82,7 @@ std::string describe_meeting_point(const LaunchPlan& plan) {
     const EtcdPlan& etcd = rendezvous.etcd;
     switch (rendezvous.kind) {
         case Rendezvous::kLocal:
-            return line("rendezvous", "none: this node alone");
+            return line("rendezvous", "none: single node");
         case Rendezvous::kStatic:
             return line("rendezvous", endpoint_list(rendezvous) + ", hosted by node rank 0" + source(plan, "endpoint"));
         case Rendezvous::kDynamic:
@@ -128,7 +128,7 @@ std::string describe_limits(const RendezvousPlan& rendezvous) {
 
 std::string describe_rendezvous(const LaunchPlan& plan) {
     const RendezvousPlan& rendezvous = plan.rendezvous;
-    const std::string job = rendezvous.job_id_typed ? rendezvous.job_id : rendezvous.job_id + " (made up)";
+    const std::string job = rendezvous.job_id_typed ? rendezvous.job_id : rendezvous.job_id + " (generated)";
     std::string text =
         line("job", job + source(plan, "job")) + line("nodes", node_count(rendezvous) + source(plan, "nodes"));
     text += describe_meeting_point(plan) + describe_limits(rendezvous);
@@ -162,20 +162,20 @@ std::string describe_restarts(const Supervision& supervision) {
     if (supervision.restart_window) {
         budget += " within " + in_seconds(*supervision.restart_window);
     }
-    std::string text =
-        line("restarts", budget + ", for the whole job" + (supervision.free_node_loss ? "; lost nodes are free" : ""));
+    std::string text = line(
+        "restarts", budget + ", for the whole job" + (supervision.free_node_loss ? "; lost nodes do not count" : ""));
     if (!supervision.no_restart_codes.empty()) {
-        text += line("never after", "exit code " + code_list(supervision.no_restart_codes));
+        text += line("no restart on", "exit code " + code_list(supervision.no_restart_codes));
     }
     if (supervision.restart_backoff > Duration::zero()) {
-        text += line("back-off", in_seconds(supervision.restart_backoff) +
-                                     " before the second restart in a row, doubled from there");
+        text += line("back-off",
+                     in_seconds(supervision.restart_backoff) + " before the second restart in a row, then doubling");
     }
     if (supervision.max_restarts > 0) {
         text += line("crash loop", supervision.crash_loop_window > Duration::zero()
                                        ? "the same failure twice within " + in_seconds(supervision.crash_loop_window) +
                                              " of the start"
-                                       : std::string("not looked for"));
+                                       : std::string("not checked"));
     }
     return text;
 }
@@ -199,14 +199,14 @@ std::string describe_supervision(const LaunchPlan& plan) {
         describe_restarts(supervision) + line("grace", in_seconds(supervision.restart_grace) + " before a restart, " +
                                                            in_seconds(supervision.shutdown_timeout) + " at a shutdown");
     if (supervision.ends_at && supervision.end_notice > Duration::zero()) {
-        text += line("end of time", "workers are asked for a checkpoint " + in_seconds(supervision.end_notice) +
-                                        " before it (SLURM_JOB_END_TIME)");
+        text += line("time limit", "workers are asked for a checkpoint " + in_seconds(supervision.end_notice) +
+                                       " before it (SLURM_JOB_END_TIME)");
     }
-    return text + line("passed on", signal_list(supervision.forward_signals));
+    return text + line("forwarded", signal_list(supervision.forward_signals));
 }
 
 std::string describe_logs(const LogPlan& logs) {
-    return line("to files", stream_names(logs.redirects)) + line("to both", stream_names(logs.tees)) +
+    return line("to files", stream_names(logs.redirects)) + line("teed to files", stream_names(logs.tees)) +
            line("log directory", logs.directory.empty() ? "none given" : logs.directory);
 }
 
@@ -310,7 +310,7 @@ std::string describe_python(const Program& program, const HostFacts& host) {
     const std::string& path = program.argv.front();
     const std::string version = host.version_of(path);
     return line("python", shell_word(path) + " (from " + program.python_source + "; " +
-                              (version.empty() ? "does not tell its version" : version) + ")");
+                              (version.empty() ? "version unknown" : version) + ")");
 }
 
 }  // namespace
@@ -339,7 +339,7 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::s
                                 " (" + printable(mpi.reason) + ")");
     }
     if (plan.test.when == NodeTest::kFirst) {
-        text += line("test", "of the nodes, before the program; --test-fail-on=" + plan.test.fail_on);
+        text += line("test", "check the nodes before the program starts; --test-fail-on=" + plan.test.fail_on);
     }
     text += describe_supervision(plan) + describe_logs(plan.logs) + describe_untyped(plan.untyped);
     if (!plan.rendezvous.token.empty()) {
@@ -356,7 +356,7 @@ std::string describe(const LaunchPlan& plan, const HostFacts& host, const std::s
         text += line("users", "also " + join(names, ", "));
     }
     if (plan.rendezvous.munge) {
-        text += line("token", "none; MUNGE instead, where it runs");
+        text += line("token", "none; MUNGE is used if it is running");
     }
     for (const std::string& note : plan.notes) {
         text += line("note", note);

@@ -90,7 +90,7 @@ std::string why_program_is_missing(const Asked& asked) {
         const std::string value = asked.text(entry.flag);
         if (asked.typed(entry.flag) && (value.ends_with(".py") || value.ends_with(".sh"))) {
             const std::string flag = spelling(entry.flag);
-            return flag + " needs a value and has taken " + quoted(value) + " for it; try " + flag + " " +
+            return flag + " needs a value, and took " + quoted(value) + " as that value; try " + flag + " " +
                    std::string(entry.value) + " " + printable(value);
         }
     }

@@ -45,7 +45,7 @@ void refuse_unavailable(Asked& asked) {
 // Why no GPU can be counted although there are some; empty: there are none, or they are hidden on purpose.
 std::string why_uncounted(const HostFacts& host, const LaunchPlan& plan, const GpuInventory& inventory) {
     if (!inventory.uncounted.empty()) {
-        return host.host_name + " has " + inventory.uncounted + ", which cannot be counted here";
+        return host.host_name + " has " + inventory.uncounted + ", which ddlaunch cannot count";
     }
     return why_none_is_left(device_variables(host, plan), inventory);
 }
@@ -58,8 +58,8 @@ int usable_cpus(const HostFacts& host) {
 
 Result<int> parse_workers(std::string_view text, const HostFacts& host, int devices, const std::string& uncounted) {
     if ((text == "auto" || text == "gpu") && devices == 0 && !uncounted.empty()) {
-        return fail(uncounted + "; try a number, or cpu for a worker on each of " + std::to_string(usable_cpus(host)) +
-                    " processors");
+        return fail(uncounted + "; give a number, or use cpu to start a worker on each of the " +
+                    std::to_string(usable_cpus(host)) + " processors");
     }
     if (text == "auto") {
         return devices > 0 ? devices : usable_cpus(host);
@@ -87,7 +87,7 @@ void plan_workers(Asked& asked, const HostFacts& host, const Requested& requeste
     plan.workers = asked.value(Flag::kNprocPerNode, asked.given(Flag::kDevices) ? std::max(1, count) : 1,
                                [&](std::string_view text) { return parse_workers(text, host, count, uncounted); });
     if (requested.one_without_gpus && !uncounted.empty()) {  // accelerate's own launch may know them
-        plan.notes.push_back(uncounted + ": one worker here; say how many");
+        plan.notes.push_back(uncounted + ": starting one worker; set the number of workers to get more");
     }
     check_devices(asked, host, requested, devices, plan);
     derive_binding(asked, host, devices, plan);
@@ -245,7 +245,7 @@ void judge_no_effect(Asked& asked, LaunchPlan& plan) {
     }
     const std::string names = join(asked.no_effect(), ", ");
     if (asked.on(Flag::kStrict)) {
-        asked.refuse(Flag::kStrict, "no effect here: " + names + "; leave out what has none");
+        asked.refuse(Flag::kStrict, "no effect here: " + names + "; remove these, or --strict");
     }
     plan.notes.push_back("no effect here: " + names);
 }
@@ -263,7 +263,7 @@ void note_timers(const HostFacts& host, LaunchPlan& plan) {
     constexpr std::string_view kTimers = "TORCHELASTIC_ENABLE_FILE_TIMER";
     if (lookup(host.environment, kTimers).value == "1") {
         plan.notes.push_back("no effect here: " + std::string(kTimers) +
-                             "; try --hang-timeout, or sections with limits");
+                             "; try --hang-timeout, or the worker library's section timeouts");
     }
 }
 

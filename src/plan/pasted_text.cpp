@@ -23,24 +23,24 @@ struct Kind {
 constexpr std::array<Kind, 21> kKinds = {{
     {0x0D, 0x0D, "a carriage return", ""},
     {0xA0, 0xA0, "a no-break space", " "},
-    {0xAB, 0xAB, "a quotation mark of typesetters", "\""},
+    {0xAB, 0xAB, "a typographic quotation mark", "\""},
     {0xAD, 0xAD, "a soft hyphen", ""},
-    {0xBB, 0xBB, "a quotation mark of typesetters", "\""},
-    {0x2000, 0x200A, "a space of typesetters", " "},
+    {0xBB, 0xBB, "a typographic quotation mark", "\""},
+    {0x2000, 0x200A, "a typographic space", " "},
     {0x200B, 0x200F, "an invisible character", ""},
-    {0x2010, 0x2012, "a hyphen of typesetters", "-"},
+    {0x2010, 0x2012, "a typographic hyphen", "-"},
     {0x2013, 0x2013, "an en dash", "-"},
     {0x2014, 0x2015, "an em dash", "-"},
     {0x2018, 0x201B, "a curly quote", "'"},
     {0x201C, 0x201F, "a curly quote", "\""},
     {0x2028, 0x202E, "an invisible character", ""},
     {0x202F, 0x202F, "a no-break space", " "},
-    {0x205F, 0x205F, "a space of typesetters", " "},
+    {0x205F, 0x205F, "a typographic space", " "},
     {0x2060, 0x2069, "an invisible character", ""},
     {0x2212, 0x2212, "a minus sign", "-"},
     {0x3000, 0x3000, "a wide space", " "},
     {0xFE58, 0xFE58, "an em dash", "-"},
-    {0xFE63, 0xFE63, "a hyphen of typesetters", "-"},
+    {0xFE63, 0xFE63, "a typographic hyphen", "-"},
     {0xFEFF, 0xFEFF, "a byte order mark", ""},
 }};
 
@@ -57,9 +57,9 @@ std::string with_number(std::string_view name, char32_t value) {
 
 std::string reason(const OddCharacter& odd, std::string_view word) {
     if (word[odd.at] == '\r') {
-        return "has a carriage return in it, as lines of Windows end; try sed -i 's/\\r$//' on the file it comes from";
+        return "has a carriage return (a Windows line ending); try sed -i 's/\\r$//' on the file it comes from";
     }
-    return "has " + odd.name + " in it, as text copied from documents does; try " + shell_word(as_typed(word));
+    return "has " + odd.name + " in it, probably copied from a document; try " + shell_word(as_typed(word));
 }
 
 // Where it begins; 0 for an empty text.

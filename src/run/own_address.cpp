@@ -104,7 +104,8 @@ Result<void> check_own_address(const plan::LaunchPlan& plan, const Console& cons
         return fail(flag + ": " + found.error().message + "; try an address of this machine, or leave it out");
     }
     if (!leads_here(*found, os::interface_addresses())) {
-        console.note(flag + ": " + address + " is no address of this machine; workers must reach it there");
+        console.note(flag + ": " + address +
+                     " is not an address of this machine; make sure that workers can reach this node at it");
     }
     return {};
 }

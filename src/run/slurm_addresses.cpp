@@ -62,7 +62,7 @@ Result<void> find_nodes_of_slurm(plan::RendezvousPlan& rendezvous, const Console
         }
         rendezvous.endpoint = rendezvous.endpoints.front();
         if (first) {
-            console.note("names of nodes cannot be resolved here: using the addresses that Slurm has, " +
+            console.note("node names cannot be resolved here: using the addresses from Slurm, such as " +
                          nodes.front() + " at " + addresses.front());
         }
         return {};
@@ -73,8 +73,8 @@ Result<void> find_nodes_of_slurm(plan::RendezvousPlan& rendezvous, const Console
         return {};
     }
     return fail(found.error().message +
-                ", the first node of this Slurm step, and scontrol does not tell its address; "
-                "try --rdzv-endpoint with an address of it");
+                ", the first node of this Slurm step, and scontrol gives no address for it; pass its address with "
+                "--rdzv-endpoint");
 }
 
 }  // namespace ddl::run

@@ -164,7 +164,7 @@ Result<json> parse_body(std::string_view body) {
     }
     json value = parse_json(body);
     if (!value.is_object()) {
-        return fail("etcd's reply is no JSON object; is it etcd 3.4 or later that answers there?");
+        return fail("etcd's reply is not a JSON object; check that the endpoint is etcd 3.4 or later");
     }
     return value;
 }
@@ -185,7 +185,7 @@ Result<json> parse_result(std::string_view body) {
 }
 
 unexpected<Error> bad(const char* what) {
-    return fail(std::string("etcd's reply has a field of a wrong kind: ") + what);
+    return fail(std::string("etcd's reply has a field of the wrong type: ") + what);
 }
 
 constexpr std::string_view kDigits = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
@@ -246,7 +246,7 @@ Result<EtcdTxnReply> decode_etcd_txn(std::string_view body) {
             reply.results.push_back(result_of(entry, sound));
         }
     }
-    return sound ? Result<EtcdTxnReply>(std::move(reply)) : bad("of a transaction");
+    return sound ? Result<EtcdTxnReply>(std::move(reply)) : bad("in a transaction");
 }
 
 Result<EtcdRangeReply> decode_etcd_range(std::string_view body) {
@@ -256,7 +256,7 @@ Result<EtcdRangeReply> decode_etcd_range(std::string_view body) {
     }
     bool sound = true;
     EtcdRangeReply reply{Fields(*value, sound).revision(), found_of(*value, sound)};
-    return sound ? Result<EtcdRangeReply>(std::move(reply)) : bad("of a range");
+    return sound ? Result<EtcdRangeReply>(std::move(reply)) : bad("in a range");
 }
 
 Result<EtcdLease> decode_etcd_lease(std::string_view body) {
@@ -267,7 +267,7 @@ Result<EtcdLease> decode_etcd_lease(std::string_view body) {
     bool sound = true;
     const Fields fields(*value, sound);
     const EtcdLease lease{fields.integer("ID"), fields.integer("TTL")};
-    return sound && lease.id != 0 ? Result<EtcdLease>(lease) : bad("of a lease");
+    return sound && lease.id != 0 ? Result<EtcdLease>(lease) : bad("in a lease");
 }
 
 Result<EtcdWatchLine> decode_etcd_watch(std::string_view line) {
@@ -290,7 +290,7 @@ Result<EtcdWatchLine> decode_etcd_watch(std::string_view line) {
             result.changes.push_back({type == "DELETE", pair != nullptr ? pair_of(*pair, sound) : EtcdKeyValue{}});
         }
     }
-    return sound ? Result<EtcdWatchLine>(std::move(result)) : bad("of a watch");
+    return sound ? Result<EtcdWatchLine>(std::move(result)) : bad("in a watch");
 }
 
 Result<std::string> decode_etcd_token(std::string_view body) {
@@ -304,7 +304,7 @@ Result<std::string> decode_etcd_token(std::string_view body) {
     for (const char c : token) {
         sound = sound && static_cast<unsigned char>(c) > 0x20 && static_cast<unsigned char>(c) < 0x7F;
     }
-    return sound && !token.empty() ? Result<std::string>(std::move(token)) : bad("of a token");
+    return sound && !token.empty() ? Result<std::string>(std::move(token)) : bad("in a token");
 }
 
 std::string etcd_error(int status, std::string_view body) {

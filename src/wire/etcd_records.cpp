@@ -93,7 +93,7 @@ Result<LeaderRecord> decode_leader(std::string_view text) {
     taker.take("address", record.address);
     taker.take("port", record.port);
     taker.take("lease", record.lease);
-    return taker.sound() ? Result<LeaderRecord>(std::move(record)) : fail("not the record of a leader");
+    return taker.sound() ? Result<LeaderRecord>(std::move(record)) : fail("not a valid leader record");
 }
 
 Result<StoredRound> decode_round(std::string_view text) {
@@ -112,7 +112,7 @@ Result<StoredRound> decode_round(std::string_view text) {
             sound = sound && place.sound();
         }
     }
-    return sound && taker.sound() ? Result<StoredRound>(std::move(record)) : fail("not the record of a round");
+    return sound && taker.sound() ? Result<StoredRound>(std::move(record)) : fail("not a valid round record");
 }
 
 }  // namespace ddl::wire

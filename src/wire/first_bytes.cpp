@@ -77,7 +77,7 @@ std::string describe_stranger(std::string_view bytes) {
     const auto end = std::find_if_not(bytes.begin(), bytes.end(), printable);
     const auto length = static_cast<std::size_t>(end - bytes.begin());
     if (bytes.empty()) {
-        return strange + "hangs up without a word";
+        return strange + "hangs up without answering";
     }
     if (length >= kMostHex) {
         return strange + "says \"" + std::string(bytes.substr(0, std::min(length, kMostCharacters))) + '"';
@@ -87,7 +87,7 @@ std::string describe_stranger(std::string_view bytes) {
         const auto byte = static_cast<std::uint8_t>(c);
         hex += {' ', kDigits[byte / 16U], kDigits[byte % 16U]};
     }
-    return strange + "begins with the bytes" + hex;
+    return strange + "answers with the bytes" + hex;
 }
 
 std::string describe_no_store(std::string_view bytes) {

@@ -239,28 +239,29 @@ std::string Handshake::explain(HandshakeEnd end) const {
             return std::string(proves_nothing(credentials_->kind));
         case HandshakeEnd::kWrongSecret:
             return credentials_->kind == kByMunge
-                       ? "is not this user's, says MUNGE; start all agents as one user, and compare the hosts' clocks"
+                       ? "failed MUNGE authentication as this user; start all agents as one user, and compare the "
+                         "hosts' clocks"
                        : "has another token; give all nodes the same --token-file or DDLAUNCH_TOKEN";
         case HandshakeEnd::kOtherJob:
             return "belongs to job " + other + ", this one to " + own + "; check --rdzv-id and the endpoint";
         case HandshakeEnd::kUnencrypted:
-            return "is of a release that does not encrypt; run the same ddlaunch release on all nodes";
+            return "runs a release without encryption; run the same ddlaunch release on all nodes";
         case HandshakeEnd::kNoHandshake:
         case HandshakeEnd::kProven:
             break;
     }
-    return "does not answer as an agent with a token does";
+    return "sent an invalid reply during token authentication";
 }
 
 std::string_view proves_nothing(char kind) {
     return kind == kByMunge
-               ? "does not prove itself by MUNGE, but this one does; give all nodes the same DDLAUNCH_TOKEN"
+               ? "does not authenticate with MUNGE, but this one does; give all nodes the same DDLAUNCH_TOKEN"
                : "has no token, but this one has; give all nodes the same --token-file or DDLAUNCH_TOKEN";
 }
 
 std::string_view proves_too_much(char kind) {
     return kind == kByMunge
-               ? "proves itself by MUNGE, but this one does not; give all nodes the same DDLAUNCH_TOKEN"
+               ? "authenticates with MUNGE, but this one does not; give all nodes the same DDLAUNCH_TOKEN"
                : "has a token, but this one has none; give all nodes the same --token-file or DDLAUNCH_TOKEN";
 }
 

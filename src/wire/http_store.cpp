@@ -79,11 +79,11 @@ Result<std::optional<HttpStoreRequest>> HttpStoreParser::next() {
     if (!request_) {
         const std::size_t line = input_.find(kLineEnd);  // a stranger may never say more
         if (line != std::string::npos && !is_request(std::string_view(input_).substr(0, line))) {
-            return fail("no HTTP request of Horovod's rendezvous: GET, PUT or DELETE /SCOPE/KEY");
+            return fail("not an HTTP request of Horovod's rendezvous; expected GET, PUT or DELETE /SCOPE/KEY");
         }
         const std::size_t end = input_.find(kHeadEnd);
         if (std::min(end, input_.size()) > kMaxHttpHeadBytes) {
-            return fail("an HTTP request with a head of more than " + std::to_string(kMaxHttpHeadBytes) + " bytes");
+            return fail("an HTTP request with headers of more than " + std::to_string(kMaxHttpHeadBytes) + " bytes");
         }
         if (end == std::string::npos) {
             return std::nullopt;

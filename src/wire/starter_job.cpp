@@ -31,12 +31,12 @@ Result<void> take(StarterJob& job, char kind, std::string_view text) {
             return {};
         case kVariable:
             if (text.find('=') == std::string_view::npos || text.front() == '=') {
-                return fail("the starter's message has a variable without a name or value");
+                return fail("the job description sent to this host has a variable without a name or value");
             }
             job.environment.emplace_back(text);
             return {};
         default:
-            return fail("the starter's message has a field of an unknown kind");
+            return fail("the job description sent to this host has a field of an unknown kind");
     }
 }
 
@@ -105,15 +105,16 @@ std::string encode_starter_job(const StarterJob& job) {
 Result<std::size_t> starter_job_size(std::string_view line) {
     const std::vector<std::string_view> words = split(line, ' ');
     if (words.size() != 3 || words[0] != kName) {
-        return fail("standard input is no starter's; --from-starter is for ddlaunch --hostfile alone");
+        return fail("standard input holds no job description; --from-starter is internal to ddlaunch --hostfile");
     }
     if (words[1] != kVersion) {
-        return fail("the starter speaks version " + std::string(words[1].substr(0, 16)) + ", this ddlaunch version " +
-                    std::string(kVersion) + "; install the same ddlaunch on all hosts");
+        return fail("the ddlaunch that started this host uses protocol version " + std::string(words[1].substr(0, 16)) +
+                    ", this ddlaunch version " + std::string(kVersion) + "; install the same ddlaunch on all hosts");
     }
     const std::optional<std::int64_t> size = parse_integer(words[2]);
     if (!size || *size < 0 || static_cast<std::size_t>(*size) > kMaxStarterJob) {
-        return fail("the starter's message has no size, or one above " + std::to_string(kMaxStarterJob) + " bytes");
+        return fail("the job description sent to this host has no size, or one above " +
+                    std::to_string(kMaxStarterJob) + " bytes");
     }
     return static_cast<std::size_t>(*size);
 }
@@ -123,7 +124,7 @@ Result<StarterJob> decode_starter_job(std::string_view fields) {
     while (!fields.empty()) {
         const std::size_t end = fields.find('\0');
         if (end == std::string_view::npos || end == 0) {
-            return fail("the starter's message is cut off or damaged");
+            return fail("the job description sent to this host is cut off or damaged");
         }
         if (const Result<void> taken = take(job, fields.front(), fields.substr(1, end - 1)); !taken) {
             return unexpected(taken.error());
@@ -131,7 +132,7 @@ Result<StarterJob> decode_starter_job(std::string_view fields) {
         fields.remove_prefix(end + 1);
     }
     if (job.directory.empty()) {
-        return fail("the starter's message names no folder");
+        return fail("the job description sent to this host names no directory");
     }
     return job;
 }

@@ -253,7 +253,7 @@ Result<std::optional<WorkerMessage>> WorkerMessageReader::next() {
     }
     const std::uint32_t length = length_at(rest);
     if (length == 0 || length > kMaxWorkerMessageBytes) {
-        return fail("a message of " + std::to_string(length) + " bytes");
+        return fail("a message has the invalid length of " + std::to_string(length) + " bytes");
     }
     if (rest.size() < kLengthBytes + length) {
         return std::nullopt;

@@ -21,7 +21,7 @@ using namespace ddl::worker::c;
 using ddlaunch::Store;
 
 ddl_status status_of(bool done) {
-    return done ? DDL_OK : failed(DDL_FAILED, "no agent of ddlaunch was reached");
+    return done ? DDL_OK : failed(DDL_FAILED, "cannot reach ddlaunch's agent");
 }
 
 constexpr char kNoStore[] = "store is NULL: it was never opened";
@@ -284,11 +284,12 @@ void ddl_exit_on_error(ddl_status status) {
 }
 
 ddl_status ddl_exclude_this_node(const char* why) {
-    return why == nullptr ? failed(DDL_INVALID, "why is NULL") : status_of(ddlaunch::exclude_this_node(why));
+    return why == nullptr ? failed(DDL_INVALID, "the argument `why` is NULL")
+                          : status_of(ddlaunch::exclude_this_node(why));
 }
 
 ddl_status ddl_do_not_retry(const char* why) {
-    return why == nullptr ? failed(DDL_INVALID, "why is NULL") : status_of(ddlaunch::do_not_retry(why));
+    return why == nullptr ? failed(DDL_INVALID, "the argument `why` is NULL") : status_of(ddlaunch::do_not_retry(why));
 }
 
 }  // extern "C"

@@ -56,7 +56,7 @@ public:
         if (pid_t other = 0; !caller_.compare_exchange_strong(other, ::getpid())) {
             throw std::logic_error(other == ::getpid()
                                        ? "run_elastic is running in this process already; use the round of that call"
-                                       : "run_elastic cannot run in a child that fork() has made within run_elastic");
+                                       : "run_elastic cannot run in a process that was forked inside run_elastic");
         }
     }
     ~OnlyCall() {
@@ -186,7 +186,7 @@ public:
 
     void run(const std::function<void(Round&)>& function) {
         if (!agent_.hello(world_, true)) {
-            throw RoundBroken("the agent is gone");
+            throw RoundBroken("the connection to ddlaunch's agent has ended");
         }
         for (auto state = begin(); !enter(function, state); state = begin()) {
             state->store.reset();
@@ -263,7 +263,7 @@ private:
         std::unique_lock<std::mutex> lock(mutex_);
         told_.wait(lock, [this] { return place_.has_value() || gone_; });
         if (!place_) {
-            throw RoundBroken("the agent is gone");
+            throw RoundBroken("the connection to ddlaunch's agent has ended");
         }
         ddl::worker::set_variables(std::exchange(place_, std::nullopt)->environment);
         world_ = World::from_environment();

@@ -268,7 +268,7 @@ std::int64_t Store::queue_len(std::string_view key, Timeout timeout) {
 
 void Store::barrier(std::string_view key, std::int64_t world_size, Timeout timeout) {
     if (world_size < 1) {
-        refuse("a barrier of " + std::to_string(world_size) + " callers");
+        refuse("cannot make a barrier of " + std::to_string(world_size) + " callers");
     }
     const std::string base(key);
     std::string members = wire_key(base + "/num_members");
@@ -289,7 +289,7 @@ void Store::barrier(std::string_view key, std::int64_t world_size, Timeout timeo
 void Store::barrier_of_rank(std::string_view key, int rank, std::int64_t world_size, Timeout timeout) {
     if (rank < 0 || rank >= world_size || world_size > kMostBarrierRanks) {
         refuse("a barrier for rank " + std::to_string(rank) + " of " + std::to_string(world_size) +
-               ": the rank must be from 0 to below the size, and the size at most " +
+               ": the rank must be at least 0 and below the size, and the size at most " +
                std::to_string(kMostBarrierRanks));
     }
     const std::string entry = std::to_string(rank) + ",";

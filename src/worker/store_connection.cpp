@@ -86,12 +86,12 @@ bool Store::Connection::greet(const Deadline& end) {
     if (!got) {
         throw StoreError(StoreErrc::kConnection,
                          name() + ": " + got.error().message +
-                             " at once: it is no store, or none that serves this machine; its log may say why");
+                             " at once: it is not a store, or it refuses this machine; its log may say why");
     }
     if (*got == Transfer::kTimeout) {
-        throw StoreError(StoreErrc::kTimeout, name() + ": connected, but without an answer within " +
+        throw StoreError(StoreErrc::kTimeout, name() + ": connected, but got no answer within " +
                                                   std::to_string(options.connect_timeout.count()) +
-                                                  " ms: is it a store that listens there?");
+                                                  " ms: check that the server at this address is a store");
     }
     const auto first = static_cast<std::uint8_t>(answer.front());
     if (answer.size() != 1 || (first != wire::reply::kReady && first != wire::reply::kNotReady)) {
@@ -133,9 +133,10 @@ Store::Call::Call(Connection& connection, Timeout timeout, std::string what, std
                 ": this connection was made before fork() and belongs to the parent; connect again in the child");
     }
     if (!connection_.turn.take(deadline_)) {
-        throw StoreError(StoreErrc::kTimeout, connection_.name() + ": " + what_ +
-                                                  ": another thread's call held the connection until the deadline; "
-                                                  "use a clone() where that must not happen");
+        throw StoreError(
+            StoreErrc::kTimeout,
+            connection_.name() + ": " + what_ +
+                ": another thread's call held the connection until the deadline; give each thread its own clone()");
     }
     if (!connection_.fd) {
         const std::string lost = connection_.lost;
@@ -157,7 +158,7 @@ void Store::Call::send(const wire::Request& request) {
         connection_lost(sent.error().message);
     }
     if (*sent == Transfer::kTimeout) {
-        give_up(StoreErrc::kTimeout, "the server took nothing more before the deadline");
+        give_up(StoreErrc::kTimeout, "the server did not read the request before the deadline");
     }
 }
 
@@ -234,7 +235,7 @@ void Store::Call::wait(std::vector<std::string> keys) {
     const std::string text = some_of(keys);
     if (!try_wait(std::move(keys))) {
         throw StoreError(StoreErrc::kTimeout,
-                         connection_.name() + ": " + what_ + ": nobody set all of these in time: " + text);
+                         connection_.name() + ": " + what_ + ": not all of these keys were set in time: " + text);
     }
 }
 
@@ -245,7 +246,7 @@ bool Store::Call::try_wait(std::vector<std::string> keys) {
     const bool answered = try_receive(Shape::kByte, 0, reply);
     allow_for_replies();  // what was waited for must not be taken and then lost
     if (answered && std::get<wire::reply::Byte>(reply).value != wire::reply::kStopWaiting) {
-        give_up(StoreErrc::kProtocol, "a wait ended with a byte that means nothing here");
+        give_up(StoreErrc::kProtocol, "the server sent an invalid reply to a wait");
     }
     return answered || cancel_wait();
 }
@@ -263,7 +264,7 @@ bool Store::Call::cancel_wait() {
         return false;
     }
     if (first != wire::reply::kStopWaiting || byte() != wire::reply::kWaitCancelled) {
-        give_up(StoreErrc::kProtocol, "a wait was cancelled, but not confirmed");
+        give_up(StoreErrc::kProtocol, "the server did not confirm that a wait was cancelled");
     }
     return true;
 }

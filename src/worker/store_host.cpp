@@ -77,7 +77,8 @@ const addrinfo* own_address(const World& world, const addrinfo* list) {
         at = at->ai_next;
     }
     if (at == nullptr && world.master_derived) {
-        refuse(world, world.master_addr + (list == nullptr ? " is not known here" : " is not this machine's address") +
+        refuse(world, world.master_addr +
+                          (list == nullptr ? " cannot be resolved here" : " is not this machine's address") +
                           ": set MASTER_ADDR to the host of rank 0, and MASTER_PORT");
     }
     return at;
@@ -98,10 +99,11 @@ os::Fd listen_for(const World& world, const Deadline& deadline) {
         return fd;
     }
     if (errno != EADDRINUSE || world.master_derived) {
-        refuse(world, std::generic_category().message(errno) +
-                          (world.master_derived ? "; the port comes from the job's number: set MASTER_ADDR and "
-                                                  "MASTER_PORT to others"
-                                                : ""));
+        refuse(world,
+               std::generic_category().message(errno) +
+                   (world.master_derived
+                        ? "; the port is derived from the job's number: set MASTER_ADDR and MASTER_PORT to use another"
+                        : ""));
     }
     return {};
 }
@@ -214,8 +216,8 @@ void check_whose_store(const World& world, ddlaunch::Store& store, const Deadlin
     }
     const std::string job = store.get(kJobKey, deadline.left());
     if (job != world.job_id) {
-        throw StoreError(StoreErrc::kConnection, endpoint(world) + "is of job " + job + ", not of " + world.job_id +
-                                                     ": set MASTER_ADDR and MASTER_PORT to others");
+        throw StoreError(StoreErrc::kConnection, endpoint(world) + "belongs to job " + job + ", not to " +
+                                                     world.job_id + ": set a different MASTER_ADDR and MASTER_PORT");
     }
 }
 

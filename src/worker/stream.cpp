@@ -192,8 +192,9 @@ Result<Transfer> receive_some(int fd, wire::Cipher* cipher, std::string& into, c
         const bool is_intact = cipher->decrypt(bytes, into, reply);
         if (!is_intact && into.size() == before) {
             static_cast<void>(send_all(fd, reply, Deadline(milliseconds::zero())));
-            return fail(std::string(bytes == wire::kNoTlsHere ? kServerIsPlain
-                                                              : "TLS has ended, or the two ends have different keys"));
+            return fail(std::string(bytes == wire::kNoTlsHere
+                                        ? kServerIsPlain
+                                        : "the TLS session has ended, or the two ends have different keys"));
         }
         if (Result<Transfer> sent = send_all(fd, reply, deadline); !sent || *sent == Transfer::kTimeout) {
             return sent;

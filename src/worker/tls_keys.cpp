@@ -29,7 +29,7 @@ std::string key_variable(std::string_view name) {
 
 std::string usable_key(std::string_view variable, std::string key) {
     if (key.size() < kMinKeyBytes || key.size() > kMaxKeyBytes) {
-        refuse_key(variable, "a key has 32 to 256 bytes");
+        refuse_key(variable, "the key must have 32 to 256 bytes");
     }
     if (const Result<void> loaded = net::load_openssl(key_variable(kBundledOpenSsl)); !loaded) {
         refuse_key(variable, concat({loaded.error().message, ", or set this variable to an empty value"}));

@@ -56,8 +56,8 @@ void refuse_past_round(const World& world) {
     const bool moved =
         text_of("MASTER_PORT") != std::to_string(world.master_port) || text_of("MASTER_ADDR") != world.master_addr;
     if (world.source == WorldSource::kDdlaunch && world.generation < current && moved) {
-        throw StoreError(StoreErrc::kInvalid, "store: this world is of round " + std::to_string(world.generation) +
-                                                  ", which is over; take the world of the current round");
+        throw StoreError(StoreErrc::kInvalid, "store: this World belongs to round " + std::to_string(world.generation) +
+                                                  ", which is over; use the World of the current round");
     }
 }
 

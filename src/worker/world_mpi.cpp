@@ -49,18 +49,18 @@ std::uint16_t port_of(const std::string& job) {
 }
 
 void derive_master(World& world) {
-    if (take_master(world, "mpirun must hand on both (-x or -env), or none")) {
+    if (take_master(world, "mpirun must pass on both (-x or -env), or neither")) {
         return;
     }
     if (world.nodes != 1) {
         throw EnvironmentError(
-            "mpirun has started ranks on several nodes and names no master: set MASTER_ADDR (the "
-            "host of rank 0) and MASTER_PORT, and have mpirun hand them on");
+            "mpirun has started ranks on several nodes, but rank 0's address is unknown: set MASTER_ADDR (the host of "
+            "rank 0) and MASTER_PORT, and have mpirun pass them on");
     }
     if (world.job_id.empty()) {
         throw EnvironmentError(
-            "mpirun names neither a master nor the job (OMPI_MCA_ess_base_jobid, PMIX_NAMESPACE): "
-            "set MASTER_ADDR=127.0.0.1 and MASTER_PORT to a free port");
+            "mpirun provides neither rank 0's address nor a job id (OMPI_MCA_ess_base_jobid, PMIX_NAMESPACE): set "
+            "MASTER_ADDR=127.0.0.1 and MASTER_PORT to a free port");
     }
     world.master_addr = "127.0.0.1";
     world.master_port = port_of(world.job_id);

@@ -24,7 +24,7 @@ const Names kAll = {"SLURM_JOB_ID",        "SLURM_STEP_ID", "SLURM_STEP_NUM_TASK
 void refuse_contradiction(const char* name, const char* other) {
     if (variable(name) && text_of(name) != text_of(other)) {
         throw EnvironmentError(std::string(name) + "=" + text_of(name) + " contradicts " + other + "=" +
-                               text_of(other) + ": unset the one that is not meant, or start the program with srun");
+                               text_of(other) + ": unset the wrong one, or start the program with srun");
     }
 }
 
@@ -52,7 +52,7 @@ void take_place(World& world) {
 }
 
 void derive_master(World& world) {
-    if (take_master(world, "set both, or none: then they are made from the step's variables")) {
+    if (take_master(world, "set both, or unset both to derive them from the Slurm step")) {
         return;
     }
     const std::vector<std::string> nodes =
@@ -89,7 +89,7 @@ bool in_slurm_step() {
 }
 
 World from_slurm() {
-    need_all(kAll, "hand all SLURM_* variables on (into the container, through sudo), or unset them all");
+    need_all(kAll, "pass on all SLURM_* variables (into the container, through sudo), or unset them all");
     refuse_contradiction("SLURM_NTASKS", "SLURM_STEP_NUM_TASKS");
     refuse_contradiction("RANK", "SLURM_PROCID");
     refuse_contradiction("WORLD_SIZE", "SLURM_STEP_NUM_TASKS");

@@ -75,8 +75,8 @@ void need_all(const Names& names, const char* advice) {
         (variable(name) ? there : missing).emplace_back(name);
     }
     if (!missing.empty()) {
-        throw EnvironmentError("the environment names a place in a job only in part: " + join(missing, ", ") +
-                               " missing, " + join(there, ", ") + " set: " + advice);
+        throw EnvironmentError("the job's environment variables are incomplete: " + join(missing, ", ") + " missing, " +
+                               join(there, ", ") + " set: " + advice);
     }
 }
 

@@ -102,7 +102,7 @@ def test_gpus_nearest_cores(plan, on):
                     "14-15,30-31"]
     assert devices == [str(gpu) for gpu in range(8)]
     assert text.count("OMP_NUM_THREADS=2") == 8
-    assert "not this machine's" in text
+    assert "replaces this machine's" in text
     assert plan("--devices=7,0", "--bind=numa", env=env)[:2] == (["8-15,24-31", "0-7,16-23"], ["7", "0"])
     assert plan("--nproc-per-node=gpu", "--bind=core-complex", env={**env, "CUDA_VISIBLE_DEVICES": "4,GPU-00000005,0"})[
         :2] == (["8-11,24-27", "12-15,28-31", "0-3,16-19"], ["4", "GPU-00000005", "0"])

@@ -35,7 +35,8 @@ def test_absent_rank_is_named_and_may_come_later(run, ddlaunch, probe):
 
 def test_connecting_ends_at_the_deadline_and_may_be_repeated(run, ddlaunch, probe):
     error, bits = said(run(agent(ddlaunch, [probe, "stuck", 2 * SECOND], workers_here=2)), 0)
-    assert f"not made within {2 * SECOND} ms: all ranks came, not ready: ranks 0 and 1" in error and bits == "3"
+    assert f"not made within {2 * SECOND} ms: all ranks arrived, but these are not ready: ranks 0 and 1" in error
+    assert bits == "3"
 
 
 def test_one_name_for_many_contexts(run, ddlaunch, probe):

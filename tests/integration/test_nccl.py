@@ -192,8 +192,8 @@ def test_graph_that_is_never_destroyed(fault, variant):
 @variants("call", "group", "abort", "close", "plain", in_full_tier=2)
 def test_frozen_peer(fault, gpus, variant):
     text = fault("frozen-peer", variant, flags=[KILL_AT_ONCE], code=3)[0]
-    assert re.match({"call": f"timeout: .*: send: NCCL has not taken it within {SHORT_MS} ms",
-                     "group": f"timeout: .*: ncclGroupEnd: NCCL has not taken it within {SHORT_MS} ms",
+    assert re.match({"call": f"timeout: .*: send: the NCCL call is not done within {SHORT_MS} ms",
+                     "group": f"timeout: .*: ncclGroupEnd: the NCCL call is not done within {SHORT_MS} ms",
                      "abort": "error: .*: send: the communicator was aborted",
                      "close": "returned" if gpus.version == "oldest" else "timeout: .*: close: not done within",
                      "plain": "error: .*: check: the communicator was aborted"}[variant], text)

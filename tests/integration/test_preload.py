@@ -363,7 +363,7 @@ def test_what_is_ruled_out_starts_no_interpreter(project):
     (project.folder / "wrapper").chmod(0o755)
     assert project.verdict("--preload=off") == "nothing: --preload=off"
     assert project.verdict() == "nothing yet: the first launch records what the program imports"
-    assert "gains nothing" in project.verdict(workers=1)
+    assert "would not speed up" in project.verdict(workers=1)
     assert "is a wrapper" in project.verdict("--python=./wrapper")
     assert "the option -I" in project.verdict(program=[INTERPRETER, "-I", "train.py"])
     assert "neither a script" in project.verdict(program=[INTERPRETER, "-c", "import torch"])

@@ -71,12 +71,12 @@ def test_a_second_call_is_refused(survived):
 
 def test_a_forked_child_is_told_and_leaves_its_parent_alone(survived):
     out = survived("forked")
-    assert out.count("made before fork()") == 4 and out.count("run_elastic cannot run in a child") == 4, out
+    assert out.count("made before fork()") == 4 and out.count("run_elastic cannot run in a process") == 4, out
 
 
 def test_clones_and_worlds_end_with_their_round(survived):
     out = survived("other_connections")
-    assert "wait(never): the round is broken" in out and "this world is of round 1, which is over" in out, out
+    assert "wait(never): the round is broken" in out and "this World belongs to round 1, which is over" in out, out
 
 
 def test_the_environment_that_a_thread_may_be_reading_stays_as_it_is(survived):

@@ -107,7 +107,7 @@ def test_the_others_may_save_after_the_last_failure(run, ddlaunch, mark, tmp_pat
               'trap "sleep 4; until [ -e go ]; do sleep 0.05; done; echo saved; exit 0" TERM; '
               'touch up; while :; do sleep 0.05; done')
     process = run(agent(ddlaunch, shell(script)))
-    process.wait_for_text("rank 0 has been told to end")
+    process.wait_for_text("rank 0 has been asked to stop")
     assert "--shutdown-timeout" in process.err, process.describe()
     process.signal(signal.SIGTERM)
     wait_until(lambda: not is_pending(process.pid, signal.SIGTERM), "the launcher has read the signal")

@@ -49,12 +49,12 @@ def test_config_leaves_files_alone(run, ddlaunch, tmp_path, environment):
     run([ddlaunch, "config", "--default", "--output", "a"]).expect(0)
     written = (tmp_path / "a").read_text()
     process = run([ddlaunch, "config", "--default", "--output", "a"]).expect(2)
-    assert process.err == "ddlaunch: a is there already; --force replaces it, --output FILE writes another one\n"
+    assert process.err == "ddlaunch: a already exists; use --force to replace it, or --output FILE\n"
     (tmp_path / "a").write_text("x")
     run([ddlaunch, "config", "--default", "--output", "a", "--force"]).expect(0)
     assert (tmp_path / "a").read_text() == written
     process = run([ddlaunch, "config", "--output", "b"]).expect(2)
-    assert "no terminal to answer at; try --default" in process.err
+    assert "needs a terminal to ask its questions; try --default" in process.err
     status, seen = talk([ddlaunch, "config", "--output", "b"], "one\n\x04", tmp_path, environment)
     assert status == 2 and "nothing was written" in seen
     assert not (tmp_path / "b").exists()
@@ -74,7 +74,7 @@ def test_typed_then_variables_then_file(run, ddlaunch, tmp_path):
                   env={"PET_MAX_RESTARTS": "2", "A": "shell"}).expect(0)
     for line in ("workers           3 on this node, role typed (from job.conf:1: nproc-per-node)",
                  "--max-restarts    2 (from PET_MAX_RESTARTS)",
-                 "A=shell  (environment, which goes before job.conf:4: env)",
+                 "A=shell  (environment, which overrides job.conf:4: env)",
                  "B=file  (job.conf:5: env)"):
         assert f"  {line}\n" in process.out, process.out
 
@@ -109,7 +109,7 @@ def test_test_says_what_is_wrong(run, ddlaunch):
     """Two workers that both believe to be rank 0."""
     process = run([ddlaunch, "--nproc-per-node=2", "--no-python", "/bin/sh", "-c",
                    'RANK=0 exec "$0" work-for-test', ddlaunch]).expect(1)
-    assert ", rank 0: there are two workers of this rank" in process.err
+    assert ", rank 0: two workers have this rank" in process.err
     assert "test passed" not in process.out
 
 

@@ -63,8 +63,8 @@ def test_a_name_that_all_nodes_share(cluster, ddlaunch):
 
 SEPARATE = {
     "each_names_itself": (c10d("h0"), c10d("h1"), f"--rdzv-endpoint h0:{PORT}", f"--rdzv-endpoint h1:{PORT}"),
-    "localhost_on_both": (c10d("localhost"), c10d("localhost"), f"the others need --rdzv-endpoint h0:{PORT}",
-                          f"the others need --rdzv-endpoint h1:{PORT}"),
+    "localhost_on_both": (c10d("localhost"), c10d("localhost"), f"start them with --rdzv-endpoint h0:{PORT}",
+                          f"start them with --rdzv-endpoint h1:{PORT}"),
     "each_names_the_other": (c10d("h1"), c10d("h0"), f"--rdzv-endpoint h1:{PORT}", f"--rdzv-endpoint h0:{PORT}"),
     "static_ranks_swapped": (static("h0", "--node_rank=1"), static("h0", "--node_rank=0"), "--master-addr h0",
                              "--master-addr h0"),

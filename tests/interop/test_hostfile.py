@@ -131,7 +131,7 @@ def test_first_host_that_only_this_machine_knows(hosts, ddlaunch, tool):
         two.command = [ddlaunch, *tool, "--no_local_rank", *two.command[1:]]
     done = two.start(*(["--no_python"] if tool else ["--no-python"]), "/bin/sh", "-c", "echo $RANK $MASTER_ADDR").expect(0, 60)
     assert sorted(done.out.splitlines()) == ["h0: 1 10.77.0.2", "mine: 0 10.77.0.2"], done.describe()
-    assert "host mine does not know the name mine: starting again with 10.77.0.2" in done.err, done.describe()
+    assert "host mine cannot resolve the name mine: starting again with 10.77.0.2" in done.err, done.describe()
     two.assert_nothing_left()
 
 
@@ -207,7 +207,7 @@ def test_host_that_is_not_reached(hosts):
     three.assert_nothing_left()
 
 
-@pytest.mark.parametrize("flag, text", [("--remote-path=/nowhere/ddlaunch", "--remote-path says where"),
+@pytest.mark.parametrize("flag, text", [("--remote-path=/nowhere/ddlaunch", "use --remote-path"),
                                         ("", "cannot enter /srv")], ids=["program", "folder"])
 def test_what_is_missing_there(hosts, flag, text):
     two = hosts()
@@ -226,7 +226,7 @@ def test_what_is_missing_there(hosts, flag, text):
     ("h0 slots=2\n", ["--include=h0:5"], "5"),
     ("h0 slots=2\n", ["--export=NOT_SET"], "NOT_SET"),
     ("h0 slots=2\n", ["--max-restarts=x"], "--max-restarts"),
-    ("-oProxyCommand=x slots=2\n", [], "no host's name"),
+    ("-oProxyCommand=x slots=2\n", [], "not a valid host"),
     ("\ufeff# with a byte order mark\nme@ slots=2\n", [], "hosts:2"),
     ("localhost:0 slots=2\n", [], "without a port"),
     ("h0\r\nh1 slots=2\r\n", [], f'hosts:1: "h0" {messages.NO_SLOTS}'),

@@ -57,5 +57,5 @@ def test_the_only_host_is_cut_off(hosts, mark):
     wait_for_workers(mark, 1, 30)
     two.cluster[1].link("down")
     assert starter.wait(40) == 255, starter.describe()
-    assert "warning: host h1: its session ended with 255" in starter.err, starter.describe()
+    assert "warning: host h1: the remote session ended with exit code 255" in starter.err, starter.describe()
     two.cluster[1].link("up")

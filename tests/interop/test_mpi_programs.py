@@ -218,7 +218,7 @@ def test_without_libpmix_one_line_says_so(machines, ddlaunch, probe, library):
     host = machines(1)[0]
     variables = {"DDLAUNCH_PMIX_LIBRARY": library}
     lines = host.run(agent(ddlaunch, [probe, "unused"]), env=variables).expect(0).err.splitlines()
-    assert len(lines) == 1 and "world of its own" in lines[0] and library in lines[0]
+    assert len(lines) == 1 and "separate MPI world" in lines[0] and library in lines[0]
     asked = host.run(agent(ddlaunch, [probe, "unused"], "--mpi=pmix"), env=variables)
     assert asked.wait() != 0 and library in asked.err
 

@@ -184,7 +184,7 @@ def test_dry_run_names_the_sources(slurm, ddlaunch):
 
 
 @pytest.mark.parametrize("words, said", [
-    (["-N3", "--ntasks-per-node=1", "--nnodes", "2", "--rdzv-endpoint", "localhost:1"], "is a different machine"),
+    (["-N3", "--ntasks-per-node=1", "--nnodes", "2", "--rdzv-endpoint", "localhost:1"], "would make each node"),
     (["-N3", "--ntasks-per-node=1", "--nnodes", "4"], "try srun -N 4"),
     (["-N2", "-n4", "--overcommit"], "try srun --ntasks-per-node=1"),
 ], ids=["localhost", "nodes", "tasks"])
@@ -300,13 +300,13 @@ def test_names_that_only_slurm_knows(slurm, ddlaunch, tmp_path):
     hosts.write_text("127.0.0.1 localhost\n", encoding="ascii")
     nameless = ["unshare", "--mount", "sh", "-c", f'mount --bind {hosts} /etc/hosts && exec "$@"', "sh"]
     step = slurm([*THREE, *nameless, ddlaunch, "--nproc-per-node=1", *SHOW]).expect(0, 30)
-    assert "using the addresses that Slurm has, n1 at 10.79.0.1" in step.err, step.describe()
+    assert "using the addresses from Slurm, such as n1 at 10.79.0.1" in step.err, step.describe()
     assert [line.split(" id ")[0] for line in sorted(step.out.splitlines())] == [
         f"n{node + 1} rank {node}/3 node {node} at 10.79.0.1" for node in range(3)]
     without = ["env", "PATH=/nowhere"]  # a container without Slurm's programs
     lost = slurm([*THREE, "--kill-on-bad-exit=1", "--wait=5", *nameless, *without, ddlaunch, *SLEEP])
     assert lost.wait(30) != 0
-    assert "the first node of this Slurm step, and scontrol does not tell its address" in lost.err, lost.describe()
+    assert "the first node of this Slurm step, and scontrol gives no address" in lost.err, lost.describe()
 
 
 def typed_in_terminal(slurm, words, line):

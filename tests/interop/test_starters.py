@@ -157,7 +157,8 @@ def test_host_that_mpich_does_not_reach(hosts, mark):
     three = hosts(3, launcher="mpirun.mpich")
     three.hostfile.write_text("h0 slots=2\nh1 slots=2\nh2 slots=2\n")
     starter = three.start(*SLEEP)
-    wait_until(lambda: re.search("host h2 (does not take part yet|was not reached|cannot take part): .*refused", starter.err),
+    wait_until(lambda: re.search("host h2 (has not joined yet|was not reached|cannot take part): .*refused",
+                                 starter.err),
                "the reason is said", 30)
     if "yet" in starter.err:
         os.kill(starter_pid(mark), signal.SIGTERM)

@@ -81,7 +81,7 @@ def test_a_plain_store_refuses_at_once(run, ddlaunch, torch_python, tls):
               "except Exception as error: print('TLS' in str(error), time.monotonic() - begun < 20)\n")
     process = run([torch_python, "-c", client, server.out.split()[-1]], name="client", env=tls).expect(0, 90)
     assert process.out.split() == ["True", "True"]
-    assert "it speaks TLS, and this store does not" in server.err
+    assert "the client uses TLS, but this store does not" in server.err
 
 
 def test_our_client_names_a_store_that_wants_tls(run, torch_python, tls):

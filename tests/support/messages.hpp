@@ -13,7 +13,7 @@ std::string of(const Failed& result) {
 }
 
 // A few words that tell one message from all others.
-inline const std::string kEndpointIsLoopback = "different machine for every";
+inline const std::string kEndpointIsLoopback = "node connect to itself";
 inline const std::string kServerClosed = "server closed the connection";
 inline const std::string kStoreSpeaksTls = "store there speaks TLS";
 inline const std::string kUnkillable = "although it was killed";

@@ -23,7 +23,7 @@ inline constexpr char kFailedList[] = "failed";
 inline std::string find_stalled_ranks(Meeting& meeting) try {
     using std::chrono::milliseconds;
     const auto named = [](const std::vector<int>& ranks, const char* why) {
-        return "all ranks came, not ready: " + world_ranks(ranks) + " (" + why + ")";
+        return "all ranks arrived, but these are not ready: " + world_ranks(ranks) + " (" + why + ")";
     };
     const std::vector<int>& members = meeting.group().members;
     if (const auto outside = meeting.unsigned_ranks(kEnteredList, members); !outside.empty()) {
@@ -33,7 +33,7 @@ inline std::string find_stalled_ranks(Meeting& meeting) try {
     for (milliseconds pause(20);; pause *= 2) {
         const auto unfinished = meeting.unsigned_ranks(kTimedOutList, meeting.unsigned_ranks("ready", members));
         if (unfinished.empty()) {
-            return "all ranks came and wait inside NCCL; check the network between them (NCCL_DEBUG=INFO)";
+            return "all ranks arrived and are waiting inside NCCL; check the network between them (NCCL_DEBUG=INFO)";
         }
         const auto silent = meeting.unsigned_ranks(kFailedList, unfinished);
         if (silent.empty()) {
@@ -46,7 +46,7 @@ inline std::string find_stalled_ranks(Meeting& meeting) try {
         std::this_thread::sleep_until(std::min(now + pause, deadline));
     }
 } catch (const StoreError&) {
-    return "the store does not tell which ranks got ready";
+    return "cannot read from the store which ranks are ready";
 }
 
 // The failure that is on its way matters more than an error of the store.

@@ -31,8 +31,8 @@ std::string_view bytes_of_part(const Part& part) {
     using Value = std::remove_pointer_t<decltype(first_value(part))>;
     constexpr bool kPointsElsewhere = std::is_pointer_v<Value> || (kIsContiguous<Value> && !std::is_aggregate_v<Value>);
     static_assert(std::is_trivially_copyable_v<Value> && !kPointsElsewhere,
-                  "a part of a checkpoint or collective "
-                  "is a plain value, or a vector, array, string or span of plain values");
+                  "each part of a checkpoint or collective must be a plain value, or a vector, array, string or span "
+                  "of plain values");
     std::size_t count = 1;
     if constexpr (kIsContiguous<Part>) {
         count = std::size(part);

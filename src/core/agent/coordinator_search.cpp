@@ -9,7 +9,7 @@ constexpr auto kFirstSeekNotice = std::chrono::seconds(2);
 constexpr auto kSeekNotice = std::chrono::seconds(10);
 constexpr auto kElectionAway = std::chrono::seconds(5);  // an election that fails is tried again within this time
 constexpr const char* kHelloUnanswered =
-    "connected, but no answer (is it ddlaunch that listens there, and does it run?)";
+    "connected, but no answer (another program may own that port, or ddlaunch there may be frozen)";
 
 }  // namespace
 

@@ -39,7 +39,7 @@ void Interruption::on_session_down() {
 // A coordinator that answers needs up to a lease timeout more to regain its own right to grant leases.
 void Interruption::on_lease_over(AgentContext& context) {
     unleased_ = true;
-    const std::string cause = "the coordinator or its quorum is out of reach: ";
+    const std::string cause = "cannot reach the coordinator, or it has lost its quorum: ";
     if (final_) {
         announce(context, cause + "the workers keep running");
         return;

@@ -24,7 +24,7 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     const Duration left = limit - limit / kEndingPart;
     wait_until_ = context.now + left;
     context.send(wire::CheckpointWish{round.generation(), left});
-    context.say(Severity::kWarning, "SIGTERM: leaving after a checkpoint of all workers, or in " +
+    context.say(Severity::kWarning, "SIGTERM: this node leaves when all workers have saved a checkpoint, or in " +
                                         std::to_string(static_cast<int>(seconds(left))) +
                                         " s; a second signal kills at once");
     return true;

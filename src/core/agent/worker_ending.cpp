@@ -215,7 +215,7 @@ void WorkerEnding::say_who_is_waited_for(const View& view) const {
     const std::string limit = "; SIGKILL in " + std::to_string(left.count()) + " s";
     if (awaited_ == Awaited::kFamilies) {
         view.context.say(Severity::kInfo,
-                         "the workers have ended; waiting for what they left: " + sweeps_.example + limit);
+                         "the workers have ended; waiting for their child processes: " + sweeps_.example + limit);
         return;
     }
     constexpr std::size_t kNamed = 8;
@@ -229,7 +229,7 @@ void WorkerEnding::say_who_is_waited_for(const View& view) const {
         running.size() == 1 ? "rank " + ranks[0] + " has" : "ranks " + join(ranks, ", ") + more + " have";
     const char* flag = flag_ == GraceFlag::kRestartGrace ? " (--restart-grace)" : " (--shutdown-timeout)";
     view.context.say(Severity::kInfo,
-                     who + " been told to end and may save work" + limit + flag + ", or at the second Ctrl-C");
+                     who + " been asked to stop and may be saving work" + limit + flag + ", or at the second Ctrl-C");
 }
 
 }  // namespace ddl::core

@@ -11,7 +11,7 @@ namespace {
 using RecordKind = wire::MpiRecord::Kind;
 
 constexpr std::size_t kMaxPutBytes = std::size_t{64} << 20U;  // of one node in one round
-constexpr std::string_view kSeparateWorlds = "; --mpi=off makes each worker a world of its own";
+constexpr std::string_view kSeparateWorlds = "; use --mpi=off to run each worker as a separate MPI world";
 
 }  // namespace
 

@@ -124,7 +124,8 @@ bool StoreSessions::start(ConnectionId connection, Session& session, StoreReacti
             session.http.feed(bytes);
             return true;
         case wire::FirstBytes::kTls:
-            close(connection, "it speaks TLS, and this store does not (TORCH_TCPSTORE_TLS_CERT and the like)",
+            close(connection,
+                  "the client uses TLS, but this store does not; check the client's TORCH_TCPSTORE_TLS_* variables",
                   reaction);
             reaction.outputs.back().bytes.tail() = wire::kNoTlsHere;
             reaction.outputs.back().worth_telling = true;
@@ -211,10 +212,10 @@ void StoreSessions::decide(ConnectionId connection, Session& session, StoreReact
     const wire::Dialect dialect = detector_.decide(connection);
     session.parser.change_dialect(dialect);
     reaction.notes.push_back(dialect == wire::Dialect::k1_13
-                                 ? "a store client is older than PyTorch 2.1 (by its silent second connection); "
-                                   "if that is wrong, say --store-compat 2.1"
-                                 : "a store client is taken for PyTorch 2.1 (no silent second connection seen); "
-                                   "if it is older, say --store-compat 1.13");
+                                 ? "a store client seems older than PyTorch 2.1 (it opened an idle second connection); "
+                                   "if that is wrong, use --store-compat 2.1"
+                                 : "a store client seems to be PyTorch 2.1 (it opened no idle second connection); if "
+                                   "it is older, use --store-compat 1.13");
 }
 
 void StoreSessions::close(ConnectionId connection, std::string why, StoreReaction& reaction) {
@@ -233,7 +234,7 @@ Result<OldRelease> parse_old_release(std::string_view text) {
     if (text == "2.1") {
         return OldRelease::k2_1;
     }
-    return fail("--store-compat: '" + std::string(text) + "' is none of auto, 1.13, 2.1");
+    return fail("--store-compat: '" + std::string(text) + "' is not one of auto, 1.13, 2.1");
 }
 
 }  // namespace ddl::core

@@ -13,7 +13,7 @@ bool ConfigBuilder::key(std::string_view name, int line) {
     const auto known =
         std::find_if(entries.begin(), entries.end(), [name](const ConfigNode& entry) { return entry.key == name; });
     if (known != entries.end()) {
-        return stop(line, quoted(name) + " is there already, in line " + std::to_string(known->line) +
+        return stop(line, quoted(name) + " is already set in line " + std::to_string(known->line) +
                               "; leave one of the two out");
     }
     has_key_ = true;
@@ -42,7 +42,7 @@ bool ConfigBuilder::add(ConfigNode node, int line) {
 }
 
 bool ConfigBuilder::check_encoding(std::string_view text, int line) {
-    return is_utf8(text) || stop(line, quoted(text) + " has a character that is no UTF-8; save the file as UTF-8");
+    return is_utf8(text) || stop(line, quoted(text) + " contains invalid UTF-8; save the file as UTF-8");
 }
 
 // Own entries go before those taken in, and of several sections the first, as in Python's YAML.

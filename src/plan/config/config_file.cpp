@@ -46,7 +46,7 @@ Result<std::string> unquoted(std::string_view text) {
     }
     const std::string_view rest = text.substr(end + 1);
     if (!bare_value(rest).empty()) {
-        return fail(quoted(trim(rest)) + " stands behind the closing quote");
+        return fail(quoted(trim(rest)) + " is not allowed after the closing quote");
     }
     return std::string(text.substr(1, end - 1));
 }
@@ -87,7 +87,8 @@ Result<Flag> flag_named(const std::string& name) {
     const std::optional<std::string> nearest =
         nearest_flag(wanted.substr(std::min(wanted.find_first_not_of('-'), wanted.size())));
     return fail(name + ": no such flag; " +
-                (nearest ? "did you mean " + nearest->substr(2) + "?" : "expected one of ddlaunch --help, without --"));
+                (nearest ? "did you mean " + nearest->substr(2) + "?"
+                         : "use a flag's name from ddlaunch --help, without the leading --"));
 }
 
 Result<ConfigLine> parse_line(std::string_view text, int number) {
@@ -133,7 +134,7 @@ Result<std::string> written(std::string_view value) {
             return quote + std::string(value) + quote;
         }
     }
-    return fail(quoted(value) + " has both kinds of quotes and needs some around it");
+    return fail(quoted(value) + " cannot be quoted, because it contains both kinds of quotes");
 }
 
 Result<std::string> written(const ConfigLine& line) {
@@ -156,7 +157,7 @@ void add_variable(Requested& requested, const ConfigLine& line, const std::strin
     const std::string name = line.value.substr(0, equals);
     const Lookup own = lookup(environment, name);
     if (own.found) {
-        requested.inherited.push_back({name, std::string(own.value), "environment, which goes before " + origin});
+        requested.inherited.push_back({name, std::string(own.value), "environment, which overrides " + origin});
     } else {
         requested.inherited.push_back({name, line.value.substr(equals + 1), origin});
     }
@@ -190,7 +191,7 @@ Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::s
         int& first = seen[static_cast<std::size_t>(one->flag)];
         if (first != 0 && one->flag != Flag::kEnv) {
             return fail(name + ":" + std::to_string(number) + ": " + std::string(info(one->flag).name) + ": line " +
-                        std::to_string(first) + " says it already");
+                        std::to_string(first) + " already sets this flag");
         }
         first = number;
         lines.push_back(std::move(*one));
@@ -200,8 +201,8 @@ Result<std::vector<ConfigLine>> parse_config(std::string_view text, const std::s
 
 Result<std::string> config_text(const std::vector<ConfigLine>& lines) {
     std::string text =
-        "# Flags for ddlaunch --config FILE, one on a line; any of ddlaunch --help may stand here, without --.\n"
-        "# What is typed goes first, then PET_* and DDL_* variables, then this file.\n";
+        "# Flags for ddlaunch --config FILE, one per line. Use any name from ddlaunch --help, without the leading "
+        "--.\n# The command line overrides PET_* and DDL_* variables, and both override this file.\n";
     std::optional<Flag> last;
     for (const ConfigLine& line : lines) {
         const std::string name(info(line.flag).name);

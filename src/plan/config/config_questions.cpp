@@ -44,7 +44,8 @@ Result<void> check_meeting_point(const std::string& answer) {
         return unexpected(endpoints.error());
     }
     return is_loopback_host(endpoints->front().host)
-               ? fail(quoted(answer) + " is a different machine for each of them; a name or address that all can reach")
+               ? fail(quoted(answer) +
+                      " would make each machine connect to itself; give a name or address that all can reach")
                : Result<void>();
 }
 
@@ -62,7 +63,7 @@ public:
         ask_workers();
         ask_variables();
         if (ended_) {
-            return fail("the answers ended before the questions did; nothing was written");
+            return fail("the input ended before the last question; nothing was written");
         }
         return std::move(lines_);
     }
@@ -107,34 +108,34 @@ private:
         } else if (where == "hand") {
             ask_meeting();
         } else if (where == "slurm") {
-            person_.tell("  Put srun --ntasks-per-node=1 in front of the command, then; the rest comes from Slurm.");
+            person_.tell("  Put srun --ntasks-per-node=1 before the command; ddlaunch gets the nodes from Slurm.");
         }
     }
 
     void ask_meeting() {
         const std::string nodes = set(Flag::kNnodes, "How many machines? A number, or 2:4 for at least 2 and at most 4",
                                       "2", by(parse_node_range));
-        set(Flag::kRdzvEndpoint, "Name or address of the machine where they meet, the same for all", host_name_,
+        set(Flag::kRdzvEndpoint, "Name or address of the machine that the others connect to", host_name_,
             check_meeting_point);
         const Result<NodeRange> range = parse_node_range(nodes);
         if (range && range->min < range->max) {
-            set(Flag::kScaleUp, "If a machine comes while the job runs, take it in: now, at-checkpoint or never", "now",
-                one_of({"now", "at-checkpoint", "never"}));
+            set(Flag::kScaleUp, "When should the job add a machine that arrives late? now, at-checkpoint or never",
+                "now", one_of({"now", "at-checkpoint", "never"}));
         }
     }
 
     void ask_workers() {
         if (!with_hostfile_) {  // which says it
             set(Flag::kNprocPerNode,
-                "How many workers on each machine? A number, or auto: one for each GPU, without GPUs for each cpu",
+                "How many workers on each machine? A number, or auto (one per GPU, or per CPU if there is no GPU)",
                 "auto", check_workers);
         }
         set(Flag::kMaxRestarts, "How often may the job start again after a failure? 3, or 3/1h for 3 times an hour",
             "0", by(parse_restart_budget));
-        set(Flag::kBind, "Keep each worker on cpus near its GPU? none, numa: of that NUMA node, cores: on its own ones",
-            "none", one_of({"none", "numa", "cores"}));
-        if (!set(Flag::kLogDir, "Folder for files with the output of each worker; Enter: no files", "", anything)
-                 .empty()) {
+        set(Flag::kBind,
+            "Bind each worker to CPUs near its GPU? none, numa (the whole NUMA node) or cores (its own cores)", "none",
+            one_of({"none", "numa", "cores"}));
+        if (!set(Flag::kLogDir, "Directory for the workers' log files (Enter for none)", "", anything).empty()) {
             lines_.push_back({Flag::kTee, "3", 0});
         }
     }
@@ -143,7 +144,7 @@ private:
         const Check check = by([](const std::string& text) { return parse_assignment(text, ""); });
         while (
             !ended_ &&
-            !set(Flag::kEnv, "A variable for the workers, like NCCL_DEBUG=WARN; Enter: no more", "", check).empty()) {
+            !set(Flag::kEnv, "A variable for the workers, like NCCL_DEBUG=WARN (Enter to finish)", "", check).empty()) {
         }
     }
 

@@ -31,7 +31,7 @@ struct ConfigNode {
 inline constexpr std::size_t kMaxConfigBytes = 1U << 20U;
 inline constexpr std::size_t kMaxConfigNodes = 10'000;
 inline constexpr int kMaxConfigDepth = 20;
-inline constexpr const char* kTooLong = "more than 1 MiB, which is no file of settings";
+inline constexpr const char* kTooLong = "larger than 1 MiB, the limit for a config file";
 
 // `file` is its name, for messages: "config.yaml:3: ...".
 [[nodiscard]] Result<ConfigNode> read_yaml(const DdlYamlModule& module, std::string_view text, const std::string& file);

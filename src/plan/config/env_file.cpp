@@ -78,9 +78,8 @@ bool is_variable_name(std::string_view text) {
 Result<void> check_variable_size(std::string_view name, std::string_view value) {
     return name.size() + value.size() + 2 <= kLongest
                ? Result<void>()
-               : fail(std::string(name) + " has " + std::to_string(value.size()) +
-                      " bytes; no program can be started with more than " + std::to_string(kLongest - name.size() - 2) +
-                      " in a variable of that name");
+               : fail(std::string(name) + " has " + std::to_string(value.size()) + " bytes, but Linux allows at most " +
+                      std::to_string(kLongest - name.size() - 2) + " in a variable of that name");
 }
 
 Result<std::vector<Variable>> parse_env_file(std::string_view text, const std::string& name) {

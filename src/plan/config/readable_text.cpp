@@ -46,7 +46,7 @@ std::string odd_line(std::string_view text) {
         const std::optional<OddCharacter> odd = odd_at(text, 0);
         const bool misread = odd && std::string_view("\"': -").find(odd->meant) != std::string_view::npos;
         const std::string what = indentation && first.value == '\t'       ? "a tab"
-                                 : indentation && text.starts_with("```") ? "a fence of Markdown"
+                                 : indentation && text.starts_with("```") ? "a Markdown code fence"
                                  : misread                                ? odd->name
                                                                           : "";
         if (!what.empty()) {

@@ -110,7 +110,7 @@ std::string why_none_is_left(const DeviceVariables& variables, const GpuInventor
                            !variables.hip.value_or(variables.cuda.value_or("")).empty();
     return two_lists && visible_devices(variables, inventory).empty()
                ? who_narrows(variables, inventory) +
-                     ": the second counts from 0 among what the first leaves, and names none of these"
+                     ": the second variable indexes the GPUs that the first selects (from 0), and matches none of them"
                : "";
 }
 

@@ -87,7 +87,7 @@ Result<Homes> homes_near_gpus(const Topology& topology, const std::vector<int>& 
         const std::size_t gpu = slot % gpu_nodes.size();
         if (cores_of(topology, {gpu_nodes[gpu]}).empty()) {
             return fail("visible GPU " + std::to_string(gpu) + " is at NUMA node " + std::to_string(gpu_nodes[gpu]) +
-                        ", none of whose cpus this process may use; give it cpus there, or leave the flag out");
+                        ", where this process may not use any CPU; allocate CPUs there, or remove the flag");
         }
         homes.push_back({gpu_nodes[gpu]});
     }

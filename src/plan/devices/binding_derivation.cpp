@@ -36,7 +36,7 @@ bool needs_devices(const Asked& asked, const LaunchPlan& plan) {
 void choose(Asked& asked, const HostFacts& host, Devices& devices) {
     const bool amd = devices.inventory.make == GpuMake::kAmd;
     if (!asked.text(Flag::kDevices).empty() && !amd && lookup(host.environment, kVisibleOnAmd).found) {
-        asked.refuse(Flag::kDevices, "HIP_VISIBLE_DEVICES is set; choose AMD's devices by that variable alone");
+        asked.refuse(Flag::kDevices, "HIP_VISIBLE_DEVICES is set; select AMD GPUs with that variable instead");
     }
     devices.visible = asked.value(Flag::kDevices, devices.visible, [&devices](std::string_view text) {
         return choose_devices(text, devices.visible, devices.inventory);
@@ -58,8 +58,8 @@ void settle_order(const Asked& asked, const HostFacts& host, const Devices& devi
         plan.fixed_environment.push_back({kOrder, "PCI_BUS_ID", "binding to GPUs of several models"});
     } else if (is_bound(asked) || asked.given(Flag::kDevices) || devices.visible.size() == gpus) {
         plan.notes.emplace_back(
-            "GPUs of several models, counted here in PCI order: set CUDA_DEVICE_ORDER=PCI_BUS_ID, "
-            "so that CUDA counts them so, too, or name them by UUID");
+            "this node has different GPU models, which CUDA may number differently from ddlaunch: set "
+            "CUDA_DEVICE_ORDER=PCI_BUS_ID, or select GPUs by UUID");
     }
 }
 
@@ -67,8 +67,8 @@ void note_instances(const Devices& devices, LaunchPlan& plan) {
     const int each = device_count(devices.visible, true);
     if (!plan.virtual_local_rank && each > 1 && device_count(devices.visible, false) == 1) {
         plan.notes.push_back(std::to_string(each) +
-                             " MIG instances are visible, but a process sees one only before driver R570: "
-                             "--virtual-local-rank gives every worker its own");
+                             " MIG instances are visible, but drivers before R570 show a process only one; use "
+                             "--virtual-local-rank to give each worker its own");
     }
 }
 
@@ -219,7 +219,8 @@ void derive_binding(Asked& asked, const HostFacts& host, const Devices& devices,
     plan.placements = *std::move(placements);
     plan.binding = asked.origin(flag) + " " + asked.text(flag);
     if (topology->made_up) {
-        plan.notes.emplace_back("the topology is not this machine's: HWLOC_XMLFILE or HWLOC_SYNTHETIC is set");
+        plan.notes.emplace_back(
+            "cannot bind, because HWLOC_XMLFILE or HWLOC_SYNTHETIC replaces this machine's topology");
     }
 }
 
@@ -240,12 +241,14 @@ void derive_threads(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     } else if (plan.workers > 1 && plan.worker_variables == WorkerVariables::kTorchrun &&
                !value_for_workers(host, plan, "OMP_NUM_THREADS")) {
         plan.fixed_environment.push_back({"OMP_NUM_THREADS", "1", "default with several workers"});
-        plan.notes.emplace_back("OMP_NUM_THREADS is not set: every worker gets 1; --omp auto shares the cores out");
+        plan.notes.emplace_back(
+            "OMP_NUM_THREADS is not set, so each worker gets 1 thread; --omp auto divides the cores among them");
     } else if (const auto threads = value_for_workers(host, plan, "OMP_NUM_THREADS");
                plan.workers > 1 && !plan.platform.name.empty() && threads && *threads != "1" &&
                *threads == lookup(host.environment, "NCPUS").value) {
-        plan.notes.push_back(plan.platform.name + " has set OMP_NUM_THREADS=" + std::string(*threads) +
-                             " for the whole node, and every worker inherits it; --omp auto shares the cores out");
+        plan.notes.push_back(
+            plan.platform.name + " has set OMP_NUM_THREADS=" + std::string(*threads) +
+            " for the whole node, and every worker inherits it; --omp auto divides the cores among them");
     }
 }
 

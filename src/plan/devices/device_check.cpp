@@ -66,7 +66,7 @@ void compare(Asked& asked, const HostFacts& host, const Requested& requested, co
         return asked.refuse(Flag::kNprocPerNode,
                             line + ", and " + one_each + " gives each worker its own; try " + std::to_string(count));
     }
-    plan.notes.push_back(line + ": a program that takes the GPU of its LOCAL_RANK fails from local rank " +
+    plan.notes.push_back(line + ": a program that uses LOCAL_RANK as its GPU index fails from local rank " +
                          std::to_string(count) + " on (\"invalid device ordinal\")");
 }
 

@@ -136,7 +136,7 @@ std::optional<VisibleDevice> visible_as(std::string_view uuid, const std::vector
 std::string why_not_visible(std::string_view entry, std::size_t visible, const GpuInventory& inventory) {
     const std::vector<VisibleDevice> meant = named(entry, inventory);
     if (meant.size() > 1) {
-        return " fits " + std::to_string(meant.size()) + " devices; give more of the UUID";
+        return " matches " + std::to_string(meant.size()) + " devices; give more of the UUID";
     }
     if (meant.size() == 1 && meant.front().mig && entry.starts_with(kGpu)) {
         return " is in MIG mode; name its instances as nvidia-smi -L does";
@@ -181,7 +181,7 @@ Result<std::vector<VisibleDevice>> choose_devices(std::string_view text, const s
         const std::string_view entry = trim(part);
         const std::optional<int> index = index_in(entry);
         if (!index && !is_uuid(entry)) {
-            return fail(quoted(entry) + " is neither the place of a visible device nor a UUID; try 0,2 or GPU-...");
+            return fail(quoted(entry) + " is neither the index of a visible device nor a UUID; try 0,2 or GPU-...");
         }
         const std::optional<VisibleDevice> found =
             index ? device_at(visible, *index) : visible_as(entry, visible, inventory);
@@ -222,7 +222,7 @@ Result<std::string> devices_of_slots(std::string_view slots, const std::optional
     const Result<std::vector<VisibleDevice>> chosen = choose_devices(slots, visible, {});
     if (!chosen) {
         return fail(chosen.error().message + "; unset CUDA_VISIBLE_DEVICES=" + *variable +
-                    " if the others are yours, too");
+                    " if you may use the other GPUs too");
     }
     std::vector<std::string> names;
     std::transform(chosen->begin(), chosen->end(), std::back_inserter(names),

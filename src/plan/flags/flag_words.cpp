@@ -58,7 +58,7 @@ std::string no_such_flag(const std::string& word, const std::optional<std::strin
 }
 
 std::string ambiguous_flag(const std::string& word, const std::vector<std::string>& meanings) {
-    return word + ": can mean " + join(meanings, " or ") + "; write more of it";
+    return word + ": can mean " + join(meanings, " or ") + "; use the full name";
 }
 
 std::string help_line(char letter, std::string_view name, std::string_view placeholder, std::string_view meaning,

@@ -60,7 +60,8 @@ Result<int> parse_signal(std::string_view text) {
         return fail(quoted(text) + " can't be handled; leave it out");
     }
     const std::optional<std::string> nearest = nearest_name("SIG" + name, names);
-    return fail(quoted(text) + " is not a signal to handle; try " + (nearest ? *nearest : join(names, ", ")));
+    return fail(quoted(text) + " is not a signal that ddlaunch can handle; try " +
+                (nearest ? *nearest : join(names, ", ")));
 }
 
 // "1h30m": every number has a unit, and larger units come first.

@@ -83,7 +83,7 @@ Result<std::vector<int>> parse_forwarded_signals(std::string_view text, const st
                     others.push_back(signal_name(other));
                 }
             }
-            return fail(name + " is one of --signals-to-handle, which stop the job; leave it out of one of the two: " +
+            return fail(name + " is also in --signals-to-handle, so it stops the job; to forward it instead, use " +
                         "--signals-to-handle " + join(others, ","));
         }
     }

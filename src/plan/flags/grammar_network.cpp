@@ -53,9 +53,10 @@ Result<Endpoint> parse_bare_ipv6(std::string_view text, std::uint16_t default_po
     const bool whole_fits = is_ipv6(text);
     const bool split_fits = is_ipv6(front) && parse_port(back).has_value() && !back.empty();
     if (whole_fits == split_fits) {
-        return fail(quoted(text) + (whole_fits ? " can be read with and without a port; try [" + std::string(front) +
-                                                     "]:" + std::string(back) + " or [" + std::string(text) + "]"
-                                               : std::string(" is not HOST:PORT; try h0:29400 or [fd00::1]:29400")));
+        return fail(quoted(text) + (whole_fits
+                                        ? " is ambiguous, as its last part may be a port; try [" + std::string(front) +
+                                              "]:" + std::string(back) + " or [" + std::string(text) + "]"
+                                        : std::string(" is not HOST:PORT; try h0:29400 or [fd00::1]:29400")));
     }
     return whole_fits ? Result<Endpoint>(Endpoint{std::string(text), default_port}) : with_port(front, back);
 }
@@ -77,7 +78,7 @@ Result<Endpoint> read_endpoint(std::string_view text, std::uint16_t default_port
         return Endpoint{std::string(host), default_port};
     }
     if (trim(text.substr(colon + 1)).empty()) {
-        return fail(quoted(text) + " has no port behind the colon; try " + host_and_port(host, default_port));
+        return fail(quoted(text) + " has no port after the colon; try " + host_and_port(host, default_port));
     }
     return with_port(host, text.substr(colon + 1));
 }
@@ -121,11 +122,10 @@ std::string_view without_decoration(std::string_view text) {
 std::optional<std::string> explain(std::string_view text) {
     if (has_variable(text)) {
         return quoted(text) +
-               " has a variable that nothing has filled in; try double quotes in a shell, or the host's "
-               "name";
+               " contains an unexpanded variable; use double quotes in the shell, or write the host's name";
     }
     if (const std::optional<std::string> first = first_of_node_list(text)) {
-        return quoted(text) + " is a list of nodes, but they meet at one of them; try " + *first;
+        return quoted(text) + " is a list of nodes, but the endpoint must be one node; try " + *first;
     }
     return std::nullopt;
 }
@@ -173,7 +173,7 @@ Result<std::vector<Endpoint>> parse_endpoints(std::string_view text, std::uint16
     }
     const std::vector<std::string_view> parts = split(text, ',');
     if (parts.size() > kMaxEndpoints) {
-        return fail(quoted(text) + " are " + std::to_string(parts.size()) + " endpoints; try at most " +
+        return fail(quoted(text) + " lists " + std::to_string(parts.size()) + " endpoints; try at most " +
                     std::to_string(kMaxEndpoints));
     }
     const Result<Endpoint> last = parse_endpoint(parts.back(), default_port);

@@ -50,7 +50,8 @@ Result<void> add_own_flags(Requested& line, const Requested& own) {
         }
         const std::optional<Setting>& known = line[entry.flag];
         if (known && known->text != typed->text && known->origin.starts_with("--")) {
-            return fail(typed->origin + ": on this line " + known->origin + " says that; try it instead");
+            return fail(typed->origin + ": conflicts with " + known->origin +
+                        ", which sets the same thing; use only that flag");
         }
         line.set(entry.flag, *typed);
     }

@@ -57,19 +57,18 @@ unexpected<Error> no_slots(std::string_view text, std::string_view host, bool ha
     const std::string_view number = colon == std::string_view::npos ? "" : host.substr(colon + 1);
     const std::string name(host.substr(0, colon));
     if (has_most) {
-        return fail(quoted(text) + " says how many workers there may be, not how many there are; expected " +
-                    printable(host) + " slots=N");
+        return fail(quoted(text) + " gives only a maximum number of workers; expected " + printable(host) + " slots=N");
     }
     if (!number.empty() && number.find_first_not_of(kDigits) == std::string_view::npos && check_host_name(name)) {
-        return fail(quoted(text) + " is a line for MPICH; expected " + name + " slots=" + std::string(number));
+        return fail(quoted(text) + " is in MPICH's format; expected " + name + " slots=" + std::string(number));
     }
     if (host.find_first_of("[,*") != std::string_view::npos) {
         return fail(quoted(text) +
-                    " is a list; expected each host in a line of its own, HOST slots=N (scontrol show hostnames takes "
-                    "Slurm's lists apart)");
+                    " is a list; put each host on its own line, as HOST slots=N (scontrol show hostnames expands "
+                    "Slurm's lists)");
     }
     if (host.size() == text.size() && check_host_name(host)) {
-        return fail(quoted(text) + " comes without its number of workers; expected " + std::string(host) + " slots=N");
+        return fail(quoted(text) + " has no slot count; expected " + std::string(host) + " slots=N");
     }
     return fail(quoted(text) + " is not a host; expected HOST slots=N" + unexpected_character(text));
 }
@@ -127,12 +126,12 @@ Result<const HostSlots*> known_host(const std::vector<HostSlots>& pool, const st
     for (const HostSlots& entry : pool) {
         names.push_back(without_user(entry.host));
         if (names.back() == name && host != nullptr) {
-            return fail(quoted(name) + " is " + host->host + " and " + entry.host +
+            return fail(quoted(name) + " matches both " + host->host + " and " + entry.host +
                         " in the hostfile; a filter cannot tell them apart");
         }
         host = names.back() == name ? &entry : host;
         if (!name.empty() && entry.host.starts_with(name + "@")) {
-            return fail(quoted(name) + " is a user of the hostfile; @ stands between hosts here, so try " +
+            return fail(quoted(name) + " is a user name in the hostfile, but in a filter @ separates hosts; try " +
                         names.back() + " alone");
         }
     }
@@ -140,7 +139,7 @@ Result<const HostSlots*> known_host(const std::vector<HostSlots>& pool, const st
         return host;
     }
     const std::optional<std::string> nearest = nearest_name(name, names);
-    return fail(quoted(name) + " is no host of the hostfile; " +
+    return fail(quoted(name) + " is not in the hostfile; " +
                 (nearest ? "did you mean " + *nearest + "?" : "expected HOST or HOST:N,N,... with @ between hosts"));
 }
 
@@ -205,7 +204,7 @@ Result<void> check_host_name(std::string_view text) {
     return sound_user && is_host(host)
                ? Result<void>()
                : fail(quoted(text) +
-                      " is no host's name; expected HOST or USER@HOST, by name or address, without a port" +
+                      " is not a valid host; expected HOST or USER@HOST, by name or address, without a port" +
                       unexpected_character(text));
 }
 

@@ -72,7 +72,8 @@ Result<void> put_exported(const std::string& names, const HostFacts& host, Varia
     for (const std::string_view name : split(names, ',')) {
         const Lookup found = lookup(host.environment, name);
         if (!found.found) {
-            return fail("--export: " + quoted(name) + " is not set here; expected names of variables, A,B");
+            return fail("--export: " + quoted(name) +
+                        " is not set in this shell; expected variable names, such as A,B");
         }
         variables.put(name, found.value);
     }

@@ -28,7 +28,7 @@ Result<std::vector<HostSlots>> filtered(const Requested& requested, const std::v
         return pool;
     }
     if (requested[Flag::kNumNodes] || requested[Flag::kNumGpus]) {
-        return fail("--num-nodes, --num-gpus: contradict --include and --exclude, which say it themselves");
+        return fail("--num-nodes and --num-gpus cannot be combined with --include or --exclude");
     }
     const Flag flag = include.empty() ? Flag::kExclude : Flag::kInclude;
     auto hosts = include.empty() ? exclude_hosts(pool, exclude) : include_hosts(pool, include);
@@ -43,8 +43,8 @@ Result<void> cut(const Requested& requested, std::vector<HostSlots>& hosts) {
         }
         const auto wanted = static_cast<std::size_t>(*nodes);
         if (wanted > hosts.size()) {
-            return fail("--num-nodes: " + std::to_string(*nodes) + " of " + std::to_string(hosts.size()) +
-                        " hosts; expected at most as many as --hostfile has");
+            return fail("--num-nodes: " + std::to_string(*nodes) + " requested, but there are only " +
+                        std::to_string(hosts.size()) + " hosts; lower it, or add hosts to --hostfile");
         }
         hosts.resize(wanted);
     }
@@ -92,7 +92,7 @@ Result<RemoteHosts> of_hostfile(const Requested& requested, const std::string& n
     }
     std::erase_if(*hosts, [](const HostSlots& host) { return host.slots.empty(); });
     if (hosts->empty()) {
-        return fail("--hostfile: no host with a slot is left of " + name);
+        return fail("--hostfile: no host with a slot remains in " + name);
     }
     RemoteHosts chosen{std::move(*hosts), std::move(file->warnings)};
     if (nodes && !requested[Flag::kNumGpus]) {
@@ -106,8 +106,8 @@ Result<RemoteHosts> of_allocation(const Requested& requested, const HostFacts& h
     const std::string_view list = lookup(host.environment, "SLURM_JOB_NODELIST").value;
     if (list.empty()) {
         return fail(
-            "--launcher srun: this shell has no Slurm job, and no --hostfile is given; try salloc -N 2 in front, or "
-            "srun --ntasks-per-node=1 ddlaunch without it");
+            "--launcher srun: needs a Slurm allocation or --hostfile; put salloc -N 2 before the command, or use srun "
+            "--ntasks-per-node=1 ddlaunch instead");
     }
     if (lookup(host.environment, "SLURM_HET_SIZE").found) {
         return fail(

@@ -37,7 +37,7 @@ Result<Known> asked_launcher(const Requested& requested, const RemoteFacts& fact
     }
     if (requested.is_typed(Flag::kLauncher)) {
         return fail("--launcher: there is no " + name + " in PATH; install it (package " + known->package +
-                    "), or leave the flag out for ssh");
+                    "), or remove the flag to use ssh");
     }
     note = name + " is not installed here: the hosts are reached by ssh";
     return kKnown.front();
@@ -114,8 +114,8 @@ Result<RemoteLauncher> choose_remote_launcher(const Requested& requested, const 
     launcher.kind = known->kind;
     if (launcher.kind == RemoteKind::kSrun && !lookup(host.environment, "SLURM_JOB_ID").found) {
         return fail(
-            "--launcher srun: outside a Slurm job every host would wait in a queue of its own; try salloc -N 2 "
-            "in front, or srun --ntasks-per-node=1 ddlaunch without a hostfile");
+            "--launcher srun: needs a Slurm allocation, or each host would be queued separately; put salloc -N 2 "
+            "before the command, or use srun --ntasks-per-node=1 ddlaunch without a hostfile");
     }
     Result<std::vector<std::string>> typed = shell_split(requested.text(Flag::kLauncherArgs));
     if (!typed) {
@@ -127,7 +127,8 @@ Result<RemoteLauncher> choose_remote_launcher(const Requested& requested, const 
         return fail("--ssh-port: " + number.error().message);
     }
     if (!port.empty() && !by_ssh) {
-        return fail("--ssh-port: is for ssh and pdsh; tell " + std::string(known->name) + " by --launcher-args");
+        return fail("--ssh-port: applies only to ssh and pdsh; pass the port to " + std::string(known->name) +
+                    " with --launcher-args");
     }
     switch (launcher.kind) {
         case RemoteKind::kSsh:

@@ -136,17 +136,17 @@ private:
         for (const Flag flag : kContradicted) {
             if (is_said(flag)) {
                 return fail(requested_[flag]->origin + ": contradicts " + from_ +
-                            ", which says the hosts and their order");
+                            ", which already sets the hosts and their order");
             }
         }
         if (counted_ && is_said(Flag::kNprocPerNode)) {
             return fail(requested_[Flag::kNprocPerNode]->origin + ": contradicts " + from_ +
-                        ", which says each host's slots");
+                        ", which already sets each host's number of workers");
         }
         if (is_said(Flag::kStdin) && requested_.text(Flag::kStdin) != "none") {
-            return fail(requested_[Flag::kStdin]->origin +
-                        ": the input of this command does not reach workers on other hosts; expected none, and a file "
-                        "that they can read");
+            return fail(
+                requested_[Flag::kStdin]->origin +
+                ": standard input cannot be sent to workers on other hosts; use none, and let them read a file");
         }
         return count_nodes();
     }
@@ -162,7 +162,7 @@ private:
         if (static_cast<std::size_t>(wanted->min) > hosts_.size() && (hosts_.size() == 1 || !meets_elsewhere)) {
             return fail(requested_[Flag::kNnodes]->origin + ": " + std::to_string(wanted->min) +
                         " nodes are needed, but " + from_ + " has " + std::to_string(hosts_.size()) +
-                        " for this job; expected at most as many");
+                        " for this job; ask for fewer nodes, or add hosts");
         }
         places_ = std::min(places_, static_cast<std::size_t>(wanted->max));
         return {};
@@ -184,8 +184,8 @@ private:
         const auto unnamed = std::find_if(hosts_.begin(), hosts_.end(),
                                           [this](const HostSlots& one) { return !launcher_.can_name(one.host); });
         return unnamed == hosts_.end() ? Result<void>()
-                                       : fail(from_ + ": " + launcher_.before.front() + " takes no " + unnamed->host +
-                                              "; expected a name there, or --launcher ssh");
+                                       : fail(from_ + ": " + launcher_.before.front() + " cannot address " +
+                                              unnamed->host + "; use a host name, or --launcher ssh");
     }
 
     // The others must know the first host by the name that they are told.
@@ -251,7 +251,8 @@ private:
             std::erase_if(environment_, [&start](const std::string& one) { return one.starts_with(start); });
             environment_.push_back(start + *token);
         } else {
-            plan_.notes.push_back("whoever reaches the first host's port can join this job: " + token.error().message);
+            plan_.notes.push_back("anyone who can reach the first host's port can join this job: " +
+                                  token.error().message);
         }
         return {};
     }
@@ -442,8 +443,8 @@ private:
         const bool fixed_places = plan->rendezvous.kind == Rendezvous::kStatic || !plan->master_addr.empty();
         if (places_ < hosts_.size() && fixed_places) {
             return fail(requested_[Flag::kNnodes]->origin + ": " + std::to_string(places_) + " of " +
-                        std::to_string(hosts_.size()) + " hosts, but with " + spelling(Flag::kMasterAddr) +
-                        " none can be a spare; try --num-nodes " + std::to_string(places_));
+                        std::to_string(hosts_.size()) + " hosts leaves spares, but " + spelling(Flag::kMasterAddr) +
+                        " does not allow spares; try --num-nodes " + std::to_string(places_));
         }
         return {};
     }
@@ -493,15 +494,15 @@ std::string describe(const RemotePlan& plan) {
     text += "  variables:   " + names_of(plan.environment) + "\n";
     if (plan.first_host) {
         text += "  " + std::string(kUnknownYet) + ":  the address of " + plan.first_host->name +
-                ", which is asked for it before the start\n";
+                ", which that host reports before the start\n";
     }
     for (const RemoteHost& host : plan.hosts) {
         text += "\nhost " + host.name + ": " +
-                (host.workers == 0 ? std::string("as many workers as it has devices or cpus for")
+                (host.workers == 0 ? std::string("one worker per GPU, or else per CPU")
                                    : std::to_string(host.workers) + " workers") +
                 "\n";
         text += "  started by:  " + printable(command_line(host.command)) + "\n";
-        text += "  told there:  ddlaunch " + printable(command_line(without_secrets(host.arguments))) + " -- ...\n";
+        text += "  runs there:  ddlaunch " + printable(command_line(without_secrets(host.arguments))) + " -- ...\n";
         if (!host.environment.empty()) {
             text += "  variables:   " + names_of(host.environment) + "\n";
         }

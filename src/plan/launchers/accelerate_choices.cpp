@@ -119,7 +119,7 @@ private:
              {std::pair("rdzv_backend", "static"), std::pair("enable_cpu_affinity", "False")}) {
             if (config.has(name) && !words_.has(name) && config.text(name) != usual) {
                 request_.notes.push_back(config.origin(name) + ": " + name + ": " + config.text(name) +
-                                         " is honoured here; accelerate's own launch overlooks it in the file");
+                                         " is used by ddlaunch, although accelerate itself ignores it in the file");
             }
         }
     }
@@ -174,7 +174,7 @@ private:
             request_.choices.text("fsdp_cpu_ram_efficient_loading") != "False") {
             return request_.choices.refuse(
                 "fsdp_sync_module_states",
-                "false needs fsdp_cpu_ram_efficient_loading: false, as rank 0 alone would have the weights");
+                "false needs fsdp_cpu_ram_efficient_loading: false, or only rank 0 would have the weights");
         }
         return {};
     }

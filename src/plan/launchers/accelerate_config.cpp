@@ -158,7 +158,7 @@ private:
 };
 
 Result<const DdlYamlModule*> load(const YamlSource& yaml) {
-    return yaml ? yaml() : fail("YAML cannot be read here; expected JSON, in a file that ends in .json");
+    return yaml ? yaml() : fail("YAML support is not available; use JSON, in a file that ends in .json");
 }
 
 std::string in_home(std::string_view path, const std::vector<std::string>& environment) {

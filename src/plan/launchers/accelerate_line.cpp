@@ -128,18 +128,19 @@ private:
         if (*processes < machines_) {
             return refuse("num_processes", std::to_string(*processes) + " workers are too few for " +
                                                std::to_string(machines_) +
-                                               " machines; it counts all machines' workers");
+                                               " machines; give the total number of workers on all machines");
         }
         const int each = *processes / machines_;
         if (each * machines_ != *processes) {
             requested_.notes.push_back(origin("num_processes") + ": " + std::to_string(*processes) + " workers on " +
                                        std::to_string(machines_) + " machines: " + std::to_string(each) +
-                                       " on each, the rest is left out");
+                                       " on each; the remainder is not started");
         }
         const std::string ids = choices_.text("gpu_ids");
         const bool one_device = !ids.empty() && ids != "all" && ids.find(',') == std::string::npos;
         if (one_device && each > 1 && machines_ == 1 && choices_.text("distributed_type").starts_with("MULTI_G")) {
-            return refuse("gpu_ids", "one device for " + std::to_string(each) + " workers; expected more, or all");
+            return refuse("gpu_ids", "one device for " + std::to_string(each) +
+                                         " workers is too few; list more devices, or use all");
         }
         set(Flag::kNprocPerNode, std::to_string(each), origin("num_processes"));
         return {};
@@ -217,8 +218,8 @@ private:
         if (!requested_.inherited.empty()) {
             requested_.inherited.clear();
             requested_.notes.emplace_back(
-                ".deepspeed_env is not read: accelerate's own launches leave what they tell in it; workers find the "
-                "variables of this shell");
+                ".deepspeed_env is ignored, because accelerate leaves settings of earlier launches in it; workers get "
+                "this shell's variables");
         }
         if (!requested_.hosts.empty()) {
             set(Flag::kExport, join(names_for_all_hosts(facts_.environment), ","), "accelerate");
@@ -229,7 +230,7 @@ private:
     // One command for all machines: their agents are started from here.
     Result<void> place_by_mpirun() {
         if (is_word(choices_.text("num_processes"))) {
-            return refuse("num_processes", "expected a number, as mpirun_hostfile's machines are reached from here");
+            return refuse("num_processes", "must be a number when mpirun_hostfile is used");
         }
         const std::string file = choices_.text("mpirun_hostfile");
         const Result<std::string> text = facts_.read_file(file);
@@ -263,8 +264,8 @@ private:
                                                  " machines need the address of machine 0, the same on all of them");
         }
         if (!rank_) {
-            return refuse("machine_rank", "which of the " + std::to_string(machines_) +
-                                              " machines is this? expected 0 to " + std::to_string(machines_ - 1));
+            return refuse("machine_rank", "must say which of the " + std::to_string(machines_) +
+                                              " machines this is; expected 0 to " + std::to_string(machines_ - 1));
         }
         set(Flag::kNodeRank, std::to_string(*rank_), origin("machine_rank"));
         return meet_at_main_process();
@@ -275,7 +276,7 @@ private:
         const int port = port_.value_or(kAcceleratePort);
         if (port == 0 || port + kAgentsBehind > 65'535) {
             return refuse("main_process_port", std::to_string(port) +
-                                                   " will not do on several machines; expected 1 to " +
+                                                   " cannot be used with several machines; expected 1 to " +
                                                    std::to_string(65'535 - kAgentsBehind));
         }
         const std::string backend = choices_.text("rdzv_backend");

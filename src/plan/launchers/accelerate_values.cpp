@@ -35,7 +35,7 @@ std::string expected(const AccelerateSetting& setting) {
         case kTruth:
             return "true or false";
         case kThreeBits:
-            return "three of true and false";
+            return "three values, each true or false";
         case kWhole:
             return "a whole number";
         case kProcesses:
@@ -140,8 +140,8 @@ Result<std::string> written_number(const AccelerateSetting& setting, const Confi
         return word;
     }
     if (const std::optional<std::int64_t> other = other_meaning(node); whole && other) {
-        return fail(quoted(node.written) + " is " + node.text + " in YAML, for its leading 0; write " + node.text +
-                    " or " + std::to_string(*other));
+        return fail(quoted(node.written) + " is " + node.text + " in YAML, because of its leading 0; write " +
+                    node.text + " or " + std::to_string(*other));
     }
     if (whole) {
         const std::optional<std::int64_t> number = whole_number(node);

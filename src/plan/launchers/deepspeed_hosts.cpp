@@ -74,7 +74,7 @@ private:
             return choose_local();
         }
         if (name.empty()) {  // --hostfile=$HOSTS, and HOSTS is not set
-            result_.notes.emplace_back("--hostfile has no value: this machine alone takes part");
+            result_.notes.emplace_back("--hostfile has no value, so the job runs only on this machine");
             return choose_local();
         }
         const Result<std::string> text = facts_.read_file(name);

@@ -33,46 +33,50 @@ constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kLauncher
                                                                                       {"mvapich", "mpirun"}}};
 
 constexpr std::array kFlags = {
-    ForeignFlag{"hostfile", "", 'H', "FILE", kSame, "hosts and their slots, lines HOST slots=N [/job/hostfile]"},
-    ForeignFlag{"include", "", 'i', "FILTER", kSame, "only these: HOST[:N,N...]@HOST..."},
-    ForeignFlag{"exclude", "", 'e', "FILTER", kSame, "all but these"},
-    ForeignFlag{"num_nodes", "", '\0', "N", kSame, "only the first N hosts"},
+    ForeignFlag{"hostfile", "", 'H', "FILE", kSame, "file of hosts, with lines HOST slots=N [/job/hostfile]"},
+    ForeignFlag{"include", "", 'i', "FILTER", kSame, "use only these hosts and slots: HOST[:N,N...]@HOST..."},
+    ForeignFlag{"exclude", "", 'e', "FILTER", kSame, "skip these hosts and slots"},
+    ForeignFlag{"num_nodes", "", '\0', "N", kSame, "use only the first N hosts"},
     ForeignFlag{"num_gpus", "num_accelerators", '\0', "N", kBetter,
-                "workers on every host, on the first N devices that are visible there"},
+                "start N workers on each host, on its first N visible devices"},
     ForeignFlag{"master_port", "", '\0', "PORT", kBetter, "MASTER_PORT [one node: a free one, so jobs do not collide]"},
     ForeignFlag{"master_addr", "", '\0', "HOST", kBetter, "MASTER_ADDR [127.0.0.1; several nodes: the first host]"},
-    ForeignFlag{"node_rank", "", '\0', "N", kSame, "place of this node, with --no_ssh"},
-    ForeignFlag{"no_ssh", "", '\0', "", kSame, "the same command is started on every node, with its own --node_rank"},
+    ForeignFlag{"node_rank", "", '\0', "N", kSame, "rank of this node, with --no_ssh"},
+    ForeignFlag{"no_ssh", "", '\0', "", kSame,
+                "do not use ssh; run this command on every node, each with its own --node_rank"},
     ForeignFlag{"module", "", '\0', "", kSame, "run a Python module, like python -m"},
-    ForeignFlag{"no_python", "", '\0', "", kSame, "execute the program itself"},
+    ForeignFlag{"no_python", "", '\0', "", kSame, "run the program directly, without Python"},
     ForeignFlag{"no_local_rank", "", '\0', "", kSame, "do not put --local_rank=N in front of the script's arguments"},
     ForeignFlag{"enable_each_rank_log", "", '\0', "DIR", kBetter,
-                "every rank's output to files in DIR, by rank and round"},
-    ForeignFlag{"quiet", "", 'q', "", kSame, "no notes"},
-    ForeignFlag{"launcher", "", '\0', "NAME", kBetter,
-                "what starts an agent on each host: pdsh, ssh, slurm (srun), openmpi, mpich, impi, mvapich (mpirun) "
-                "[pdsh, else ssh]"},
-    ForeignFlag{"launcher_args", "", '\0', "TEXT", kSame, "further arguments for it, as in a shell"},
-    ForeignFlag{"no_ssh_check", "", '\0', "", kNoEffect, "no host is tried out beforehand"},
-    ForeignFlag{"ssh_port", "", '\0', "PORT", kSame, "port of the hosts' sshd"},
+                "write each rank's output to files in DIR, by rank and round"},
+    ForeignFlag{"quiet", "", 'q', "", kSame, "hide ddlaunch's notes"},
+    ForeignFlag{
+        "launcher", "", '\0', "NAME", kBetter,
+        "how to reach the hosts: pdsh, ssh, slurm (srun), openmpi, mpich, impi, mvapich (mpirun) [pdsh, else ssh]"},
+    ForeignFlag{"launcher_args", "", '\0', "TEXT", kSame,
+                "extra arguments for the --launcher program, quoted as in a shell"},
+    ForeignFlag{"no_ssh_check", "", '\0', "", kNoEffect, "ddlaunch does not test ssh before the start"},
+    ForeignFlag{"ssh_port", "", '\0', "PORT", kSame, "SSH port of the hosts"},
     ForeignFlag{"venv_script", "", '\0', "FILE", kBetter,
-                "shell script that every host reads first, with any launcher"},
-    ForeignFlag{"force_multi", "", '\0', "", kSame, "reach a lone host of the hostfile, too, instead of staying here"},
+                "shell script to source on each host first, with any launcher"},
+    ForeignFlag{"force_multi", "", '\0', "", kSame, "start remotely even if the hostfile has only one host"},
     ForeignFlag{"save_pid", "", '\0', "", kNoEffect, "a stop signal to the launcher ends all workers"},
     ForeignFlag{"log_level", "", '\0', "LEVEL", kSame,
                 "debug, info, warning, error or critical; the last two are the same as --quiet"},
     ForeignFlag{
         "autotuning", "", '\0', "MODE", kRefused,
-        "tuning is no launcher's work; run DeepSpeed's own `deepspeed --autotuning`, then launch with its result"},
-    ForeignFlag{"bind_cores_to_rank", "", '\0', "", kBetter, "equal shares of the cores, set without numactl"},
-    ForeignFlag{"bind_core_list", "", '\0', "LIST", kSame, "the cpus that --bind_cores_to_rank shares out: 0-15,32"},
+        "autotuning is not supported; run DeepSpeed's own `deepspeed --autotuning`, then launch with its result"},
+    ForeignFlag{"bind_cores_to_rank", "", '\0', "", kBetter,
+                "bind each worker to an equal share of the cores; needs no numactl"},
+    ForeignFlag{"bind_core_list", "", '\0', "LIST", kSame,
+                "CPUs that --bind_cores_to_rank divides among the workers, such as 0-15,32"},
     ForeignFlag{"elastic_training", "", '\0', "", kRefused, "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
     ForeignFlag{"min_elastic_nodes", "", '\0', "N", kRefused,
                 "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
     ForeignFlag{"max_elastic_nodes", "", '\0', "N", kRefused,
                 "try ddlaunch --nnodes MIN:MAX --rdzv-endpoint HOST:PORT"},
-    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start no worker"},
-    ForeignFlag{"help", "", 'h', "", kSame, "print this"},
+    ForeignFlag{"dry_run", "", '\0', "", kBetter, "print the launch plan without starting workers (ddlaunch only)"},
+    ForeignFlag{"help", "", 'h', "", kSame, "print this help"},
 };
 
 class DeepspeedLine {
@@ -103,7 +107,7 @@ private:
             return std::nullopt;
         }
         if (least == 1 && words_.text(name) == "0") {  // what a script has counted
-            requested_.notes.push_back("--" + std::string(name) + " 0 leaves nothing out, as in DeepSpeed");
+            requested_.notes.push_back("--" + std::string(name) + " 0 means no limit, as in DeepSpeed");
             return std::nullopt;
         }
         const Result<int> value = parse_count(words_.text(name), least, most);
@@ -153,7 +157,8 @@ private:
         if (!words_.text("master_addr").empty() && from_hostfile_) {
             set(Flag::kMasterAddr, words_.text("master_addr"), "--master_addr");
         } else if (words_.has("master_addr")) {
-            requested_.notes.emplace_back("no effect here: --master_addr (no hostfile, so this machine alone)");
+            requested_.notes.emplace_back(
+                "no effect here: --master_addr (without a hostfile, the job runs only on this machine)");
         }
         if (numbers_.nodes || from_hostfile_) {  // otherwise a scheduler may know of more
             set(Flag::kNnodes, "1", numbers_.nodes ? "--num_nodes" : "hostfile");
@@ -195,8 +200,8 @@ private:
             return fail(origin + ": " + devices.error().message);
         }
         if (narrowed && *devices != places && *devices != visible.value) {
-            requested_.notes.push_back(origin + ": " + places + " of " + std::string(kVisibleDevices) + "=" +
-                                       std::string(visible.value) + ", which are " + *devices);
+            requested_.notes.push_back(origin + ": " + places + ", counted within " + std::string(kVisibleDevices) +
+                                       "=" + std::string(visible.value) + ", means GPU " + *devices);
         }
         set(Flag::kNprocPerNode, std::to_string(slots.size()), origin);
         requested_.environment.push_back({std::string(kVisibleDevices), *devices, origin});
@@ -210,9 +215,9 @@ private:
         const std::string master = typed.empty() ? first.substr(first.find('@') + 1) : typed;  // npos + 1 is 0
         const int port = master_port_.value_or(kPort);
         if (port == 0 || port + kAgentsBehind > 65'535) {
-            return fail("--master_port: " + std::to_string(port) + " will not do on several nodes; expected 1 to " +
-                        std::to_string(65'535 - kAgentsBehind) + ", as the agents meet " +
-                        std::to_string(kAgentsBehind) + " above it");
+            return fail("--master_port: " + std::to_string(port) +
+                        " cannot be used with several nodes; expected 1 to " + std::to_string(65'535 - kAgentsBehind) +
+                        ", because ddlaunch also needs the port " + std::to_string(kAgentsBehind) + " above it");
         }
         if (hosts_.size() > 1 || !typed.empty()) {  // a lone host may not know itself by that name
             set(Flag::kMasterAddr, master, typed.empty() ? "first host" : "--master_addr");
@@ -244,7 +249,8 @@ private:
         if (*node_rank_ > 0 && words_.text("master_addr").empty() && is_this_one(hosts_.front()) &&
             !std::all_of(hosts_.begin(), hosts_.end(), is_this_one)) {
             return fail("--no_ssh: the first host is " + hosts_.front().host +
-                        ", which means this one here; --master_addr HOST says how the others reach it");
+                        ", a loopback name on this machine; use --master_addr HOST to give an address that the others "
+                        "can reach");
         }
         set(Flag::kNodeRank, std::to_string(*node_rank_), "--node_rank");
         const Result<void> taken = take_slots(hosts_[static_cast<std::size_t>(*node_rank_)]);
@@ -313,7 +319,7 @@ private:
             return {};
         }
         if (lookup(facts_.environment, "KMP_AFFINITY").found) {
-            return fail("--bind_cores_to_rank: KMP_AFFINITY is set, and would place threads elsewhere; unset it");
+            return fail("--bind_cores_to_rank: KMP_AFFINITY is set, and would override the binding; unset it");
         }
         set(Flag::kBind, list.empty() ? "list" : "list:" + list,
             list.empty() ? "--bind_cores_to_rank" : "--bind_core_list");
@@ -345,7 +351,7 @@ private:
         const std::string directory = words_.text("enable_each_rank_log");
         if (!directory.empty() && directory != "None") {
             if (facts_.read_file(directory)) {
-                return fail("--enable_each_rank_log: " + directory + " is a file; expected a folder, or one to make");
+                return fail("--enable_each_rank_log: " + directory + " is a file; expected a directory");
             }
             set(Flag::kLogDir, directory, "--enable_each_rank_log");
             set(Flag::kRedirects, "3", "--enable_each_rank_log");

@@ -37,7 +37,7 @@ std::vector<Variable> horovod_environment(const LaunchPlan& plan, const RankPlac
     return {{"HOROVOD_HOSTNAME", plan.node_name + number, "host name"},
             {"HOROVOD_RANK", std::to_string(place.rank), rendezvous},
             {"HOROVOD_SIZE", std::to_string(place.world_size), rendezvous},
-            {"HOROVOD_LOCAL_RANK", std::to_string(place.local_rank), "place on this node"},
+            {"HOROVOD_LOCAL_RANK", std::to_string(place.local_rank), "index on this node"},
             {"HOROVOD_LOCAL_SIZE", std::to_string(plan.workers), "--nproc-per-node"},
             {"HOROVOD_CROSS_RANK", std::to_string(cross.rank), rendezvous},
             {"HOROVOD_CROSS_SIZE", std::to_string(cross.size), rendezvous},

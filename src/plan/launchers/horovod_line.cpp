@@ -20,57 +20,59 @@ using enum Support;
 
 constexpr std::string_view kElastic =
     "try ddlaunch --env HOROVOD_CONTROLLER=gloo --nnodes MIN:MAX --rdzv-endpoint HOST:PORT --max-restarts N train.py";
-constexpr std::string_view kNoMpi = "workers meet through Gloo here; to have MPI, start the program by mpirun itself";
-constexpr std::string_view kOwn = "is about Horovod itself; ask horovodrun";
+constexpr std::string_view kNoMpi = "ddlaunch runs Horovod with Gloo only; for MPI, start the program with mpirun";
+constexpr std::string_view kOwn = "reports on Horovod itself; use the real horovodrun";
 
 constexpr std::array kFlags = {
-    ForeignFlag{"num_proc", "np", '\0', "N", kSame, "workers in all; also -np N"},
-    ForeignFlag{"hosts", "", 'H', "HOST:N,...", kSame, "hosts and how many workers each takes [this one]"},
-    ForeignFlag{"hostfile", "hostfile", '\0', "FILE", kSame, "the same by a file, lines HOST slots=N"},
-    ForeignFlag{"ssh_port", "", 'p', "PORT", kSame, "port of the hosts' sshd"},
+    ForeignFlag{"num_proc", "np", '\0', "N", kSame, "total number of workers; also -np N"},
+    ForeignFlag{"hosts", "", 'H', "HOST:N,...", kSame, "hosts, and the number of workers on each [this machine]"},
+    ForeignFlag{"hostfile", "hostfile", '\0', "FILE", kSame, "file of hosts, with lines HOST slots=N"},
+    ForeignFlag{"ssh_port", "", 'p', "PORT", kSame, "SSH port of the hosts"},
     ForeignFlag{"ssh_identity_file", "", 'i', "FILE", kSame, "private key for ssh"},
-    ForeignFlag{"start_timeout", "", '\0', "SECONDS", kBetter, "until all hosts are there [600]"},
+    ForeignFlag{"start_timeout", "", '\0', "SECONDS", kBetter, "how long to wait for all hosts to join [600]"},
     ForeignFlag{"network_interfaces", "network_interface", '\0', "NAME,...", kSame,
-                "for Gloo the first, for NCCL all [the way to the first host]"},
-    ForeignFlag{"output_filename", "", '\0', "DIR", kBetter, "every rank's output to files in DIR, too"},
-    ForeignFlag{"config_file", "", '\0', "FILE", kSame, "YAML file of the settings below; typed flags go first"},
-    ForeignFlag{"gloo", "", '\0', "", kSame, "as always here"},
-    ForeignFlag{"fusion_threshold_mb", "", '\0', "N", kSame, "HOROVOD_FUSION_THRESHOLD, in bytes"},
-    ForeignFlag{"cycle_time_ms", "", '\0', "X", kSame, "HOROVOD_CYCLE_TIME"},
-    ForeignFlag{"cache_capacity", "", '\0', "N", kSame, "HOROVOD_CACHE_CAPACITY"},
-    ForeignFlag{"hierarchical_allreduce", "", '\0', "", kSame, "HOROVOD_HIERARCHICAL_ALLREDUCE=1"},
-    ForeignFlag{"no_hierarchical_allreduce", "", '\0', "", kSame, "and =0"},
-    ForeignFlag{"hierarchical_allgather", "", '\0', "", kSame, "HOROVOD_HIERARCHICAL_ALLGATHER=1"},
-    ForeignFlag{"no_hierarchical_allgather", "", '\0', "", kSame, "and =0"},
-    ForeignFlag{"torus_allreduce", "", '\0', "", kSame, "HOROVOD_TORUS_ALLREDUCE=1"},
-    ForeignFlag{"no_torus_allreduce", "", '\0', "", kSame, "and =0"},
-    ForeignFlag{"autotune", "", '\0', "", kSame, "HOROVOD_AUTOTUNE=1"},
-    ForeignFlag{"no_autotune", "", '\0', "", kSame, "also if the file has it"},
-    ForeignFlag{"autotune_log_file", "", '\0', "FILE", kSame, "HOROVOD_AUTOTUNE_LOG"},
-    ForeignFlag{"autotune_warmup_samples", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_WARMUP_SAMPLES"},
-    ForeignFlag{"autotune_steps_per_sample", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_STEPS_PER_SAMPLE"},
-    ForeignFlag{"autotune_bayes_opt_max_samples", "", '\0', "N", kSame, "HOROVOD_AUTOTUNE_BAYES_OPT_MAX_SAMPLES"},
-    ForeignFlag{"autotune_gaussian_process_noise", "", '\0', "X", kSame, "HOROVOD_AUTOTUNE_GAUSSIAN_PROCESS_NOISE"},
-    ForeignFlag{"timeline_filename", "", '\0', "FILE", kSame, "HOROVOD_TIMELINE"},
-    ForeignFlag{"timeline_mark_cycles", "", '\0', "", kSame, "HOROVOD_TIMELINE_MARK_CYCLES=1"},
-    ForeignFlag{"no_timeline_mark_cycles", "", '\0', "", kSame, "and =0"},
-    ForeignFlag{"no_stall_check", "", '\0', "", kSame, "HOROVOD_STALL_CHECK_DISABLE=1"},
-    ForeignFlag{"stall_check", "", '\0', "", kSame, "and =0"},
-    ForeignFlag{"stall_check_warning_time_seconds", "", '\0', "N", kSame, "HOROVOD_STALL_CHECK_TIME_SECONDS"},
-    ForeignFlag{"stall_check_shutdown_time_seconds", "", '\0', "N", kSame, "HOROVOD_STALL_SHUTDOWN_TIME_SECONDS"},
-    ForeignFlag{"mpi_threads_disable", "", '\0', "", kSame, "HOROVOD_MPI_THREADS_DISABLE=1"},
-    ForeignFlag{"no_mpi_threads_disable", "", '\0', "", kSame, "and =0"},
-    ForeignFlag{"tcp", "", '\0', "", kSame, "NCCL_IB_DISABLE=1"},
-    ForeignFlag{"num_nccl_streams", "", '\0', "N", kSame, "HOROVOD_NUM_NCCL_STREAMS"},
-    ForeignFlag{"thread_affinity", "", '\0', "N", kSame, "HOROVOD_THREAD_AFFINITY"},
-    ForeignFlag{"gloo_timeout_seconds", "", '\0', "N", kSame, "HOROVOD_GLOO_TIMEOUT_SECONDS"},
-    ForeignFlag{"log_level", "", '\0', "LEVEL", kSame, "HOROVOD_LOG_LEVEL"},
-    ForeignFlag{"log_with_timestamp", "no_log_hide_timestamp", '\0', "", kSame, "HOROVOD_LOG_HIDE_TIME=0"},
-    ForeignFlag{"log_without_timestamp", "log_hide_timestamp", '\0', "", kSame, "and =1"},
+                "interfaces for NCCL; Gloo uses the first [the one that leads to the first host]"},
+    ForeignFlag{"output_filename", "", '\0', "DIR", kBetter, "also write each rank's output to files in DIR"},
+    ForeignFlag{"config_file", "", '\0', "FILE", kSame, "YAML file of the settings below; flags override it"},
+    ForeignFlag{"gloo", "", '\0', "", kSame, "use Gloo, which ddlaunch always does"},
+    ForeignFlag{"fusion_threshold_mb", "", '\0', "N", kSame, "sets HOROVOD_FUSION_THRESHOLD, converted to bytes"},
+    ForeignFlag{"cycle_time_ms", "", '\0', "X", kSame, "sets HOROVOD_CYCLE_TIME"},
+    ForeignFlag{"cache_capacity", "", '\0', "N", kSame, "sets HOROVOD_CACHE_CAPACITY"},
+    ForeignFlag{"hierarchical_allreduce", "", '\0', "", kSame, "sets HOROVOD_HIERARCHICAL_ALLREDUCE=1"},
+    ForeignFlag{"no_hierarchical_allreduce", "", '\0', "", kSame, "sets HOROVOD_HIERARCHICAL_ALLREDUCE=0"},
+    ForeignFlag{"hierarchical_allgather", "", '\0', "", kSame, "sets HOROVOD_HIERARCHICAL_ALLGATHER=1"},
+    ForeignFlag{"no_hierarchical_allgather", "", '\0', "", kSame, "sets HOROVOD_HIERARCHICAL_ALLGATHER=0"},
+    ForeignFlag{"torus_allreduce", "", '\0', "", kSame, "sets HOROVOD_TORUS_ALLREDUCE=1"},
+    ForeignFlag{"no_torus_allreduce", "", '\0', "", kSame, "sets HOROVOD_TORUS_ALLREDUCE=0"},
+    ForeignFlag{"autotune", "", '\0', "", kSame, "sets HOROVOD_AUTOTUNE=1"},
+    ForeignFlag{"no_autotune", "", '\0', "", kSame, "turn autotuning off, even if the config file turns it on"},
+    ForeignFlag{"autotune_log_file", "", '\0', "FILE", kSame, "sets HOROVOD_AUTOTUNE_LOG"},
+    ForeignFlag{"autotune_warmup_samples", "", '\0', "N", kSame, "sets HOROVOD_AUTOTUNE_WARMUP_SAMPLES"},
+    ForeignFlag{"autotune_steps_per_sample", "", '\0', "N", kSame, "sets HOROVOD_AUTOTUNE_STEPS_PER_SAMPLE"},
+    ForeignFlag{"autotune_bayes_opt_max_samples", "", '\0', "N", kSame, "sets HOROVOD_AUTOTUNE_BAYES_OPT_MAX_SAMPLES"},
+    ForeignFlag{"autotune_gaussian_process_noise", "", '\0', "X", kSame,
+                "sets HOROVOD_AUTOTUNE_GAUSSIAN_PROCESS_NOISE"},
+    ForeignFlag{"timeline_filename", "", '\0', "FILE", kSame, "sets HOROVOD_TIMELINE"},
+    ForeignFlag{"timeline_mark_cycles", "", '\0', "", kSame, "sets HOROVOD_TIMELINE_MARK_CYCLES=1"},
+    ForeignFlag{"no_timeline_mark_cycles", "", '\0', "", kSame, "sets HOROVOD_TIMELINE_MARK_CYCLES=0"},
+    ForeignFlag{"no_stall_check", "", '\0', "", kSame, "sets HOROVOD_STALL_CHECK_DISABLE=1"},
+    ForeignFlag{"stall_check", "", '\0', "", kSame, "sets HOROVOD_STALL_CHECK_DISABLE=0"},
+    ForeignFlag{"stall_check_warning_time_seconds", "", '\0', "N", kSame, "sets HOROVOD_STALL_CHECK_TIME_SECONDS"},
+    ForeignFlag{"stall_check_shutdown_time_seconds", "", '\0', "N", kSame, "sets HOROVOD_STALL_SHUTDOWN_TIME_SECONDS"},
+    ForeignFlag{"mpi_threads_disable", "", '\0', "", kSame, "sets HOROVOD_MPI_THREADS_DISABLE=1"},
+    ForeignFlag{"no_mpi_threads_disable", "", '\0', "", kSame, "sets HOROVOD_MPI_THREADS_DISABLE=0"},
+    ForeignFlag{"tcp", "", '\0', "", kSame, "sets NCCL_IB_DISABLE=1"},
+    ForeignFlag{"num_nccl_streams", "", '\0', "N", kSame, "sets HOROVOD_NUM_NCCL_STREAMS"},
+    ForeignFlag{"thread_affinity", "", '\0', "N", kSame, "sets HOROVOD_THREAD_AFFINITY"},
+    ForeignFlag{"gloo_timeout_seconds", "", '\0', "N", kSame, "sets HOROVOD_GLOO_TIMEOUT_SECONDS"},
+    ForeignFlag{"log_level", "", '\0', "LEVEL", kSame, "sets HOROVOD_LOG_LEVEL"},
+    ForeignFlag{"log_with_timestamp", "no_log_hide_timestamp", '\0', "", kSame, "sets HOROVOD_LOG_HIDE_TIME=0"},
+    ForeignFlag{"log_without_timestamp", "log_hide_timestamp", '\0', "", kSame, "sets HOROVOD_LOG_HIDE_TIME=1"},
     ForeignFlag{"verbose", "", '\0', "", kNoEffect, "see --dry_run"},
-    ForeignFlag{"disable_cache", "", '\0', "", kNoEffect, "no check is remembered"},
-    ForeignFlag{"prefix_output_with_timestamp", "prefix_timestamp", '\0', "", kNoEffect, "lines name their rank alone"},
-    ForeignFlag{"mpi_args", "", '\0', "TEXT", kNoEffect, "there is no mpirun"},
+    ForeignFlag{"disable_cache", "", '\0', "", kNoEffect, "ddlaunch caches no checks"},
+    ForeignFlag{"prefix_output_with_timestamp", "prefix_timestamp", '\0', "", kNoEffect,
+                "the prefix shows only the rank"},
+    ForeignFlag{"mpi_args", "", '\0', "TEXT", kNoEffect, "ddlaunch does not use mpirun"},
     ForeignFlag{"binding_args", "", '\0', "TEXT", kNoEffect, "try DDL_BIND=cores"},
     ForeignFlag{"mpi", "", '\0', "", kRefused, kNoMpi},
     ForeignFlag{"jsrun", "", '\0', "", kRefused, kNoMpi},
@@ -83,8 +85,8 @@ constexpr std::array kFlags = {
     ForeignFlag{"host_discovery_script", "", '\0', "FILE", kRefused, kElastic},
     ForeignFlag{"check_build", "cb", '\0', "", kRefused, kOwn},
     ForeignFlag{"version", "", 'v', "", kRefused, kOwn},
-    ForeignFlag{"dry_run", "", '\0', "", kBetter, "ours: print the plan and start no worker"},
-    ForeignFlag{"help", "", 'h', "", kSame, "print this"},
+    ForeignFlag{"dry_run", "", '\0', "", kBetter, "print the launch plan without starting workers (ddlaunch only)"},
+    ForeignFlag{"help", "", 'h', "", kSame, "print this help"},
 };
 
 Result<std::vector<HostSlots>> parse_hosts(std::string_view text) {
@@ -133,7 +135,7 @@ private:
             return {};
         }
         const Result<std::string> text = facts_.read_file(file_name_);
-        const Result<const DdlYamlModule*> yaml = facts_.yaml ? facts_.yaml() : fail("YAML cannot be read here");
+        const Result<const DdlYamlModule*> yaml = facts_.yaml ? facts_.yaml() : fail("YAML support is not available");
         if (!text || !yaml) {
             return fail("--config_file: " + (text ? yaml.error() : text.error()).message);
         }
@@ -176,7 +178,7 @@ private:
     // The first hosts are filled first.
     Result<void> place() {
         if (!words_.has("num_proc")) {
-            return fail("how many workers? try: horovodrun -np 4 python train.py");
+            return fail("the number of workers is missing; try: horovodrun -np 4 python train.py");
         }
         const Result<int> wanted = parse_count(words_.text("num_proc"), 1, kMaxNodes * kMaxWorkersPerNode);
         if (!wanted) {
@@ -191,7 +193,7 @@ private:
             left -= host.slots.size();
         }
         if (left > 0) {
-            return fail("-np: " + std::to_string(*wanted) + " workers, but the hosts take " +
+            return fail("-np: " + std::to_string(*wanted) + " workers, but the hosts have slots for only " +
                         std::to_string(static_cast<std::size_t>(*wanted) - left));
         }
         std::erase_if(hosts_, [](const HostSlots& host) { return host.slots.empty(); });

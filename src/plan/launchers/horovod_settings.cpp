@@ -81,7 +81,7 @@ Result<std::string> count_of(const HorovodSetting& setting, const std::string& t
     constexpr std::int64_t kMost = std::int64_t{1} << 31U;
     const std::optional<std::int64_t> number = python_int(text);
     if (!number || *number < 0 || *number >= kMost) {
-        return fail(quoted(text) + " is not a whole number from 0");
+        return fail(quoted(text) + " is not a whole number of 0 or more");
     }
     return std::to_string(setting.kind == Kind::kMebibytes ? *number * kMebibyte : *number);
 }

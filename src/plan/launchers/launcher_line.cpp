@@ -65,7 +65,7 @@ Result<std::optional<LauncherLine>> behind_python(const std::vector<std::string>
     std::optional<Launcher> launcher;
     if (call.kind == PythonCall::Kind::kModule) {
         if (call.target == kDeepspeedInner) {
-            return fail(call.target + ": is what DeepSpeed's launcher starts on each host; try ddlaunch deepspeed");
+            return fail(call.target + ": is internal to DeepSpeed's launcher; try ddlaunch deepspeed");
         }
         launcher = launcher_of(kModules, call.target);
     } else if (call.kind == PythonCall::Kind::kScript) {

@@ -79,7 +79,7 @@ Result<void> provide_pmix(LaunchPlan& plan, const HostFacts& host, const MpiFact
     }
     mpi.pmix = false;
     plan.notes.push_back(mpi.pmi ? "only MPICH and its derivatives will form one world: " + missing
-                                 : "each worker will be an MPI world of its own: " + missing);
+                                 : "each worker will be a separate MPI world: " + missing);
     return {};
 }
 
@@ -182,7 +182,7 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
         if (!mpi.detect) {
             return fail(mpi.reason + ": " + why);
         }
-        plan.notes.push_back("each worker will be an MPI world of its own: " + why);
+        plan.notes.push_back("each worker will be a separate MPI world: " + why);
         mpi = {};
     }
     return mpi.pmix ? provide_pmix(plan, host, facts, linked) : Result<void>();

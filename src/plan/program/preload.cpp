@@ -115,13 +115,13 @@ Result<PreloadEnvironment> prepare_preload(const LaunchPlan& plan, const std::ve
         return fail("--preload=off");
     }
     if (plan.mpi.served()) {
-        return fail("MPI workers start fresh");
+        return fail("MPI workers cannot be forked");
     }
     if (plan.stdin_mode == StdinMode::kTerminalForSingleRank) {
-        return fail("the worker keeps the terminal");
+        return fail("the worker needs direct control of the terminal");
     }
     if (automatic && plan.workers == 1 && !may_restart(plan)) {
-        return fail("one worker without restarts gains nothing");
+        return fail("it would not speed up a single worker without restarts");
     }
     const PythonCall call = read_python_call(plan.program.argv);
     if (const std::string why = why_command_forbids(plan.program.argv, call); !why.empty()) {

@@ -30,14 +30,14 @@ unsigned number_at(std::string_view bytes, std::size_t at) {
 
 std::string flaw_of_binary(std::string_view bytes) {
     if (bytes.size() < kMachineAt + 2) {
-        return "is cut off";
+        return "is truncated";
     }
     const unsigned type = number_at(bytes, kTypeAt);
     if (type != kExecutable && type != kShared) {
-        return "is no program, but what a compiler makes one from, or a core dump";
+        return "is an object file or a core dump, not a program";
     }
     const bool foreign = kOwnMachine != 0 && number_at(bytes, kMachineAt) != kOwnMachine;
-    return foreign ? "was built for another kind of machine" : "";
+    return foreign ? "was built for another CPU architecture" : "";
 }
 
 // What follows #!, as the kernel reads it: an interpreter and at most one argument, blanks in it included.
@@ -73,14 +73,15 @@ std::string flaw_of_script(const HostFacts& host, std::string_view bytes) {
         return kWindows;
     }
     if (first.interpreter.empty()) {
-        return "names no interpreter behind #!";
+        return "names no interpreter after #!";
     }
     if (is_program(host, first.interpreter)) {
         return "";
     }
     return "its first line names " + quoted(first.interpreter) +
-           (host.probe(first.interpreter).exists ? ", which may not be executed"
-                                                 : ", which does not exist here; correct it, or install that");
+           (host.probe(first.interpreter).exists
+                ? ", which is not executable"
+                : ", which does not exist here; correct the line, or install that interpreter");
 }
 
 // `#!/usr/bin/env python3`: env itself is there, so the kernel has no objection. What follows is one word for env,
@@ -100,7 +101,8 @@ std::string flaw_for_env(const HostFacts& host, std::string_view bytes, std::str
     }
     const bool has_arguments = program.find_first_of(kBlanks) != std::string::npos;
     return "its first line asks for " + quoted(program) + ", which is not in PATH; " +
-           (has_arguments ? "for a program with arguments write env -S" : "correct it, or install that");
+           (has_arguments ? "to pass arguments in that line, use env -S"
+                          : "correct the line, or install that interpreter");
 }
 
 }  // namespace
@@ -146,7 +148,7 @@ std::string why_not_executable(const HostFacts& host, const std::string& file, c
                                  "ELF")) {
         flaw = flaw_of_binary(bytes);
     } else {
-        flaw = "is neither a program nor a script with #! in its first line; a Python script runs without --no-python";
+        flaw = "is neither a binary nor a script that starts with #!; for a Python script, remove --no-python";
     }
     if (!flaw.empty() && host.refuses_to_execute(file)) {
         return flaw;
@@ -160,7 +162,7 @@ std::string why_no_package(const HostFacts& host, const std::string& folder) {
             return "";
         }
     }
-    return "is a folder without __main__.py, which Python would run; name the script in it";
+    return "is a directory without __main__.py; give the path of the script";
 }
 
 }  // namespace ddl::plan

@@ -29,13 +29,13 @@ std::string why_not_started(const Asked& asked, const HostFacts& host, const std
         return "no such program in PATH; try python3";
     }
     if (file.empty()) {
-        return "no such program in PATH; for one in this folder try ./" + name;
+        return "no such program in PATH; for one in this directory try ./" + name;
     }
     const FileFacts facts = host.probe(file);
     if (!facts.exists || facts.is_directory) {
         return facts.exists ? "is a directory" : "no such file";
     }
-    return facts.executable ? why_not_executable(host, file, facts, path) : "may not be executed; try chmod +x";
+    return facts.executable ? why_not_executable(host, file, facts, path) : "is not executable; try chmod +x";
 }
 
 Program with_python(Asked& asked, const HostFacts& host, bool module) {
@@ -118,7 +118,7 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
         const std::string first = name.substr(0, blank);
         const auto line = find_launcher_line({first}, false);
         if (is_python_name(first) || (line && *line) || host.probe(first).exists) {
-            return missing + "it is one word in quotes; leave them out";
+            return missing + "the quotes make it a single file name; remove them";
         }
     }
     const bool script = name.find('.') != std::string::npos;  // whose arguments may name a Python
@@ -229,10 +229,10 @@ Program by_its_looks(Asked& asked, const HostFacts& host) {
     }
     if (!facts.executable) {
         if (elf) {
-            asked.refuse(quoted(name) + ": is a program that may not be executed; try chmod +x");
+            asked.refuse(quoted(name) + ": is a program, but is not executable; try chmod +x");
         }
         if (is_for_a_shell(facts.first_bytes)) {
-            asked.refuse(quoted(name) + ": is a shell's script that may not be executed; try chmod +x");
+            asked.refuse(quoted(name) + ": is a shell script, but is not executable; try chmod +x");
         }
         return with_python(asked, host, false);
     }

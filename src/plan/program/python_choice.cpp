@@ -101,9 +101,10 @@ std::string note_of_idle_environment(const Program& program, const HostFacts& ho
     const std::string idle = python_in(host, folder);
     // What stands in for every Python, as pyenv's, goes by VIRTUAL_ENV itself.
     const bool stand_in = folder_of(program.argv.front()).ends_with("/shims");
-    return idle.empty() || stand_in ? ""
-                                    : std::string(kVirtualEnv) + " has no effect: " + program.argv.front() +
-                                          " comes first in PATH; for the other one try --python " + shell_word(idle);
+    return idle.empty() || stand_in
+               ? ""
+               : std::string(kVirtualEnv) + " has no effect: " + program.argv.front() +
+                     " comes first in PATH; to use the virtual environment, try --python " + shell_word(idle);
 }
 
 }  // namespace ddl::plan

@@ -20,7 +20,7 @@ Result<Users> parse_users(std::string_view text) {
         const std::string_view name = trim(part);
         const std::optional<std::int64_t> uid = parse_integer(name);
         if (name.empty() || uid.value_or(0) < 0 || name.find_first_of(" *") != std::string_view::npos) {
-            return fail(quoted(name) + " is no user; try names or uids with commas between, or any");
+            return fail(quoted(name) + " is not a known user; give comma-separated names or uids, or any");
         }
         users.push_back(uid ? User{"", uid} : User{escape_invalid_bytes(name == "any" ? kAnyUser : name)});
     }
@@ -48,7 +48,8 @@ void plan_token(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (!token->text.empty()) {
         plan.sources["token"] = token->source;
     } else if (const std::string demand = token_demand(host); !demand.empty()) {
-        asked.refuse(demand + ": this site demands a token of every job with a rendezvous port; " + kHowToGetAToken);
+        asked.refuse(demand + ": this site requires a token for every job that opens a rendezvous port; " +
+                     kHowToGetAToken);
     }
 }
 
@@ -69,7 +70,7 @@ void derive_access(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan.encrypts_checkpoints = has_token && !is_set_to_nothing(kCheckpointKey, host, plan);
     plan.store_tls = asked.on(Flag::kStoreTls);
     if (plan.store_tls && !has_token && plan.rendezvous.kind != Rendezvous::kLocal) {
-        asked.refuse(Flag::kStoreTls, std::string("its key comes from a token; ") + kHowToGetAToken);
+        asked.refuse(Flag::kStoreTls, std::string("needs a token to derive its key from; ") + kHowToGetAToken);
     }
 }
 

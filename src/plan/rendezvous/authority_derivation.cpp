@@ -43,8 +43,8 @@ void plan_takeover(Asked& asked, const Meeting& meeting, RendezvousPlan& rendezv
     }
     if (rendezvous.kind == Rendezvous::kStatic) {
         return asked.refuse(Flag::kRdzvConf,
-                            "takeover=majority, but node rank 0 alone hosts a static rendezvous; try --rdzv-backend "
-                            "c10d with --rdzv-endpoint, or leave takeover out");
+                            "takeover=majority does not work with the static backend; try --rdzv-backend c10d with "
+                            "--rdzv-endpoint, or remove takeover");
     }
     asked.note_no_effect(Flag::kRdzvConf, "takeover");
 }
@@ -100,19 +100,19 @@ void plan_etcd(Asked& asked, const Meeting& meeting, const HostFacts& host, Laun
                             conf.key_file};
     if (!plan.rendezvous.job_id_typed) {
         asked.refuse(Flag::kRdzvId,
-                     "is needed with --rdzv-backend etcd, which other jobs may use, too; add "
-                     "--rdzv-id NAME, the same on all nodes of this job and of no other");
+                     "is required with --rdzv-backend etcd; add --rdzv-id NAME, unique to this job and the same on all "
+                     "its nodes");
     }
     if (has_certificates && !plan.rendezvous.etcd.tls) {
         asked.refuse(Flag::kRdzvConf, "protocol=http uses no certificates; try protocol=https, or leave them out");
     }
     if (conf.certificate_file.empty() != conf.key_file.empty()) {
-        asked.refuse(Flag::kRdzvConf, "cert and key belong together; add " +
+        asked.refuse(Flag::kRdzvConf, "cert and key must be given together; add " +
                                           std::string(conf.key_file.empty() ? "key=FILE" : "cert=FILE"));
     }
     if (asked.text(Flag::kRdzvBackend) == "etcd-v2") {
         plan.notes.push_back(asked.origin(Flag::kRdzvBackend) +
-                             ": etcd-v2 is taken for etcd: its version 3 API is used");
+                             ": etcd-v2 is treated as etcd, and uses the version 3 API");
     }
     if (meeting.conf.is_host) {
         asked.note_no_effect(Flag::kRdzvConf, "is_host");

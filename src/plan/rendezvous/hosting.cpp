@@ -68,7 +68,7 @@ std::string line_for_others(const LaunchPlan& plan) {
         return "the endpoint must be the same on all nodes: " + flags_for(rendezvous, host);
     }
     const std::string& own = rendezvous.local_addr.empty() ? plan.node_name : rendezvous.local_addr;
-    return host + " is another machine on every node; the others need " + flags_for(rendezvous, own);
+    return host + " is not reachable from other nodes; start them with " + flags_for(rendezvous, own);
 }
 
 std::string line_for_this_node(const LaunchPlan& plan) {
@@ -78,9 +78,9 @@ std::string line_for_this_node(const LaunchPlan& plan) {
     const RendezvousPlan& rendezvous = plan.rendezvous;
     if (is_loopback_host(rendezvous.endpoint.host)) {
         return rendezvous.endpoint.host +
-               " is this machine; if another one hosts, name it: " + flags_for(rendezvous, "HOST");
+               " is this machine; if the coordinator runs on another one, use: " + flags_for(rendezvous, "HOST");
     }
-    return "does a node with that address run, and with the same " + flags_for(rendezvous, rendezvous.endpoint.host) +
+    return "is ddlaunch running at that address, with the same " + flags_for(rendezvous, rendezvous.endpoint.host) +
            "?";
 }
 

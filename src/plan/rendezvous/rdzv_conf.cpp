@@ -125,7 +125,7 @@ Result<void> apply(RdzvConf& conf, const std::string& key, std::string_view text
         return {};
     }
     if (key == "store_type" && text != "tcp") {
-        return fail("store_type=" + quoted(text) + " is not offered; try store_type=tcp");
+        return fail("store_type=" + quoted(text) + " is not supported; try store_type=tcp");
     }
     if (const Result<Duration> limit = parse_duration(text, kShortestLimit, kYear); limit && key == "timeout") {
         conf.timeout = *limit;

@@ -18,7 +18,7 @@ namespace {
 void fix_store_port(Asked& asked, LaunchPlan& plan, std::uint16_t port, const std::string& because) {
     const PortRange fixed{port, port};
     if (plan.store_ports.first != 0 && (plan.store_ports.first != port || plan.store_ports.last != port)) {
-        asked.refuse(Flag::kStorePort, "MASTER_PORT is already " + std::to_string(port) + " by " + because +
+        asked.refuse(Flag::kStorePort, "MASTER_PORT is already set to " + std::to_string(port) + " by " + because +
                                            "; leave one of the two out");
     }
     plan.store_ports = fixed;
@@ -71,7 +71,7 @@ Endpoint for_clients(Endpoint endpoint) {
 
 void check_port(Asked& asked, Flag flag, const Endpoint& endpoint) {
     if (endpoint.port == 0) {
-        asked.refuse(flag, "port 0 is a different port on every start; name one that all nodes can use");
+        asked.refuse(flag, "port 0 picks a random port, which other nodes cannot know; give a fixed port");
     }
 }
 
@@ -79,7 +79,7 @@ void check_port(Asked& asked, Flag flag, const Endpoint& endpoint) {
 void check_endpoint_list(Asked& asked, const LaunchPlan& plan) {
     for (const Endpoint& endpoint : plan.rendezvous.endpoints) {
         if (plan.rendezvous.max_nodes > 1 && is_loopback_host(endpoint.host)) {
-            asked.refuse(Flag::kRdzvEndpoint, quoted(endpoint.host) + " is a different machine for every node; in a " +
+            asked.refuse(Flag::kRdzvEndpoint, quoted(endpoint.host) + " would make each node connect to itself; in a " +
                                                   "list, name addresses that all nodes can reach");
         }
         check_port(asked, Flag::kRdzvEndpoint, endpoint);
@@ -143,8 +143,9 @@ void note_foreign_master(Asked& asked, const Meeting& meeting, const HostFacts& 
     if (meeting.node_rank == 0 && !rendezvous.is_host && is_numeric_address(address) && !is_loopback_host(address) &&
         !host.owns_address(address)) {
         const Flag flag = meeting.endpoint ? Flag::kRdzvEndpoint : Flag::kMasterAddr;
-        plan.notes.push_back(asked.origin(flag) + ": " + address + " is no address of this node, though it is node " +
-                             "rank 0; the others must reach it there");
+        plan.notes.push_back(asked.origin(flag) + ": " + address +
+                             " is not an address of this node, although it is node " +
+                             "rank 0; make sure that the other nodes can reach it at that address");
     }
 }
 
@@ -161,11 +162,11 @@ bool store_speaks_tls(const Asked& asked, const HostFacts& host) {
 // The agents of a static rendezvous meet at the master's port, so rank 0 serves its store at another, a free one.
 void keep_off_rendezvous_port(Asked& asked, LaunchPlan& plan) {
     const std::uint16_t port = plan.rendezvous.endpoint.port;
-    const std::string agents = std::to_string(port) + " is where the agents of a static rendezvous meet";
+    const std::string agents = std::to_string(port) + " is the port of the static rendezvous";
     if (plan.store_ports.first <= port && port <= plan.store_ports.last) {
         asked.refuse(Flag::kStorePort, agents + ", and rank 0 serves the workers' store itself; name another port");
     } else {
-        plan.notes.push_back("MASTER_PORT of the workers is another port: " + agents);
+        plan.notes.push_back("the workers get a different MASTER_PORT: " + agents);
     }
 }
 
@@ -177,8 +178,8 @@ void plan_static(Asked& asked, const Meeting& meeting, const HostFacts& host, La
     rendezvous.endpoints = {rendezvous.endpoint};
     if (meeting.endpoints.size() > 1) {
         asked.refuse(Flag::kRdzvEndpoint, quoted(asked.text(Flag::kRdzvEndpoint)) +
-                                              " is a list, but node rank 0 alone hosts a static rendezvous; try its "
-                                              "address, or --rdzv-backend c10d");
+                                              " is a list, but the static backend needs one endpoint; give the address "
+                                              "of node rank 0, or use --rdzv-backend c10d");
     }
     check_node_rank(asked, rendezvous);
     check_port(asked, meeting.endpoint ? Flag::kRdzvEndpoint : Flag::kMasterAddr, rendezvous.endpoint);
@@ -192,9 +193,10 @@ void plan_static(Asked& asked, const Meeting& meeting, const HostFacts& host, La
         rendezvous.is_host.reset();
     }
     if (plan.worker_store == WorkerStore::kWorker && asked.given(Flag::kWorkerStore)) {
-        asked.refuse(Flag::kWorkerStore, "worker leaves " + std::to_string(rendezvous.endpoint.port) +
-                                             " to rank 0, but the agents of a static rendezvous meet there; add "
-                                             "--rdzv-endpoint HOST:PORT with another port");
+        asked.refuse(
+            Flag::kWorkerStore,
+            "\"worker\" needs port " + std::to_string(rendezvous.endpoint.port) +
+                " for rank 0, but the static rendezvous uses it; add --rdzv-endpoint HOST:PORT with another port");
     }
     note_foreign_master(asked, meeting, host, plan);
     if (store_speaks_tls(asked, host)) {
@@ -213,7 +215,8 @@ bool is_static_beside_endpoint(const Asked& asked, const Meeting& meeting, const
 void plan_static_beside_endpoint(Asked& asked, Meeting meeting, LaunchPlan& plan) {
     const std::uint16_t port = meeting.master_port != 0 ? meeting.master_port : kStaticPort;
     if (meeting.endpoint->port == port && meeting.endpoint->host == meeting.master_addr) {
-        asked.refuse(Flag::kRdzvEndpoint, "is where rank 0 will listen, too; give the agents another port");
+        asked.refuse(Flag::kRdzvEndpoint,
+                     "is the same as MASTER_ADDR:MASTER_PORT, which rank 0 needs; choose another port");
     }
     plan.master_addr = meeting.master_addr;
     fix_store_port(asked, plan, port, "--master-port");
@@ -228,7 +231,7 @@ void plan_static_beside_endpoint(Asked& asked, Meeting meeting, LaunchPlan& plan
 void refuse_nowhere_to_meet(Asked& asked, const Meeting& meeting) {
     const std::string host = meeting.master_addr.empty() ? "HOST" : meeting.master_addr;
     const std::string example = meeting.backend == Backend::kEtcd ? "E1:2379,E2:2379" : host + ":29400";
-    asked.refuse(Flag::kNnodes, quoted(asked.text(Flag::kNnodes)) + " needs a place where the nodes meet; try " +
+    asked.refuse(Flag::kNnodes, quoted(asked.text(Flag::kNnodes)) + " needs a rendezvous endpoint; try " +
                                     "--rdzv-endpoint " + example + ", the same on all nodes");
 }
 
@@ -269,10 +272,10 @@ void read_worker_store(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     if (asked.on(Flag::kStoreTls)) {
         asked.refuse(Flag::kStoreTls, "gives the store a key, but so does " + tls + "; leave out one of the two");
     } else if (plan.worker_store == WorkerStore::kAgent) {
-        asked.refuse(Flag::kWorkerStore, "agent: ddlaunch's store is a plain one, but " + tls +
+        asked.refuse(Flag::kWorkerStore, "agent: ddlaunch would serve a plain store, but " + tls +
                                              " makes workers speak TLS to it; leave out one of the two");
     } else if (!unshared && !asked.given(Flag::kWorkerStore)) {
-        plan.notes.push_back(tls + ": the workers' store speaks TLS, so their rank 0 serves it, not ddlaunch");
+        plan.notes.push_back(tls + ": the workers' store speaks TLS, so rank 0 serves it instead of ddlaunch");
     }
 }
 
@@ -287,7 +290,8 @@ bool is_alone(const Meeting& meeting, const RendezvousPlan& rendezvous) {
 
 void plan_alone(Asked& asked, Meeting meeting, LaunchPlan& plan) {
     if (meeting.backend == Backend::kEtcd) {
-        asked.note_no_effect(Flag::kRdzvBackend, asked.text(Flag::kRdzvBackend) + " (one node, nobody to find)");
+        asked.note_no_effect(Flag::kRdzvBackend,
+                             asked.text(Flag::kRdzvBackend) + " (a single node needs no rendezvous)");
         meeting.endpoint.reset();
     }
     if (meeting.endpoint && !is_loopback_host(meeting.endpoint->host) && meeting.master_addr.empty()) {
@@ -305,7 +309,7 @@ void note_other_node(Asked& asked, const std::string& master, const HostFacts& h
     const bool named = asked.typed(Flag::kMasterAddr) && !is_numeric_address(master) && !is_loopback_host(master);
     if (named && first_label(master) != first_label(host.host_name)) {
         plan.notes.push_back(asked.origin(Flag::kMasterAddr) + ": " + master + " is not this node, " + host.host_name +
-                             ", and the job has one node; for one job of several, try --nnodes 2 on each");
+                             ", but the job has only one node; for a multi-node job, add --nnodes 2 (or more) on each");
     }
 }
 

@@ -14,8 +14,9 @@ constexpr char kDemandFile[] = "/etc/ddlaunch/require-token";
 
 Result<Token> checked_token(Token token) {
     if (token.text.size() < kShortest || token.text.size() > kLongest) {
-        return fail(token.source + ": " + std::to_string(token.text.size()) + " characters are no token, which has " +
-                    std::to_string(kShortest) + " to " + std::to_string(kLongest) + "; try: openssl rand -hex 32");
+        return fail(token.source + ": " + std::to_string(token.text.size()) +
+                    " characters is not a valid length; a token needs " + std::to_string(kShortest) + " to " +
+                    std::to_string(kLongest) + "; try: openssl rand -hex 32");
     }
     return token;
 }
@@ -67,7 +68,7 @@ std::string token_demand(const HostFacts& host) {
 }
 
 std::string note_of_readers(const Token& token) {
-    return token.source + ": others than its owner can read it; try: chmod 600";
+    return token.source + ": other users can read this file; try: chmod 600";
 }
 
 }  // namespace ddl::plan

@@ -84,7 +84,7 @@ std::optional<TaskGroup> group_on_hosts(const PlatformFacts& facts, const BatchJ
     if (tasks == 0 && facts.mpi && facts.mpi->rank > 0) {  // one of several, of which nobody says how many
         group.tasks = 0;
     } else if (tasks == 0) {
-        group.doubt = job.advice + ", or start one on each node with --nnodes " + std::to_string(nodes);
+        group.doubt = job.advice + ", or start ddlaunch on each node with --nnodes " + std::to_string(nodes);
     }
     return group;
 }

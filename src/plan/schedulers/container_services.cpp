@@ -41,7 +41,7 @@ std::optional<TaskGroup> group_around(const PlatformFacts& facts, const Numbered
     group.head = head->host;
     group.port = head->port;
     if (facts.host.stdin_is_terminal) {
-        group.doubt = "start one on each node with --nnodes " + std::to_string(node.nodes);
+        group.doubt = "start ddlaunch on each node with --nnodes " + std::to_string(node.nodes);
     }
     return group;
 }

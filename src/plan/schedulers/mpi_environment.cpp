@@ -68,7 +68,7 @@ Result<std::optional<MpiProcess>> read_family(const MpiFamily& family, const std
     if (!has_rank || (!has_size && family.size != nullptr)) {
         const std::string there = has_rank ? family.rank : family.size;
         const std::string missing = has_rank ? family.size : family.rank;
-        return fail(missing + ": is not set, though " + there + " is; hand on both, or none");
+        return fail(missing + ": is not set, though " + there + " is; pass on both variables, or neither");
     }
     return read_place(family, environment);
 }

@@ -27,7 +27,7 @@ Platform platform_of(const SlurmStep& step) {
     group.names_variable = "SLURM_STEP_NODELIST";
     group.port = step.port;
     group.switches = step.switches;
-    group.order_variable = step.switches.empty() ? "SLURM_NODEID" : "SLURM_NODEID, below SLURM_TOPOLOGY_ADDR";
+    group.order_variable = step.switches.empty() ? "SLURM_NODEID" : "SLURM_NODEID, grouped by SLURM_TOPOLOGY_ADDR";
     group.job_id = {step.name, "SLURM_JOB_ID and SLURM_STEP_ID"};
     group.workers = step.gpus > 0 ? Setting{std::to_string(step.gpus), step.gpus_variable}
                                   : Setting{"auto", "auto in a Slurm step"};

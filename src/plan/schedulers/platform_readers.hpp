@@ -35,7 +35,7 @@ struct PlatformFacts {
 };
 
 inline constexpr const char* kTypeNodesAndEndpoint =
-    "start one on each node with --nnodes and --rdzv-endpoint HOST:29400";
+    "start ddlaunch on each node with --nnodes and --rdzv-endpoint HOST:29400";
 
 // batch_systems.cpp: they list hosts, and something else starts the launchers.
 [[nodiscard]] std::optional<TaskGroup> read_flux(const PlatformFacts& facts);

@@ -49,27 +49,29 @@ std::string typed_again(const Requested& typed) {
 // ---- where the platform cannot form the job ---------------------------------------------------------------------
 
 Obstacle obstacle_of(const Allocation& allocation, const Requested& typed) {
-    return {allocation.name + " has " + counted(allocation.nodes, "node") + ", but this shell is on one of them alone",
-            allocation.starter + " " + typed_again(typed)};
+    return {
+        allocation.name + " has " + counted(allocation.nodes, "node") + ", but this command runs on only one of them",
+        allocation.starter + " " + typed_again(typed)};
 }
 
 std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job) {
     const std::string endpoint = "--rdzv-endpoint HOST:29400 with one of the hosts";
     if (group.tasks_per_node > 1) {
-        const std::string tasks = group.node_names.empty()
-                                      ? "started " + std::to_string(group.tasks_per_node) + " of these on this node"
-                                      : counted(group.tasks, "task") + " on " + counted(group.nodes, "node");
-        return Obstacle{group.name + " has " + tasks + ", but one launcher starts all workers of its node",
+        const std::string tasks =
+            group.node_names.empty()
+                ? "started " + std::to_string(group.tasks_per_node) + " copies of ddlaunch on this node"
+                : counted(group.tasks, "task") + " on " + counted(group.nodes, "node");
+        return Obstacle{group.name + " has " + tasks + ", but ddlaunch must run once per node",
                         group.one_per_node + ", and --nproc-per-node for the number of workers"};
     }
     if (group.tasks == 0 && !job.nodes_said) {
-        return Obstacle{group.name + " has started several of these (" + group.index_variable + " is " +
+        return Obstacle{group.name + " has started several copies of ddlaunch (" + group.index_variable + " is " +
                             std::to_string(group.index) + ") but does not say how many",
                         "--nnodes with their number" + (group.port == 0 ? ", and " + endpoint : "")};
     }
     if (group.port == 0 && !job.names_place()) {
         return Obstacle{group.name + " has started " + (group.tasks > 0 ? std::to_string(group.tasks) : "several") +
-                            " of these but names no place where they meet",
+                            " copies of ddlaunch but provides no rendezvous endpoint",
                         endpoint};
     }
     return std::nullopt;
@@ -78,14 +80,14 @@ std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job)
 // The other launchers run such a command on this node, so it runs here too.
 Result<void> go_alone_or_refuse(const Obstacle& obstacle, const TypedJob& job, Requested& requested) {
     if (job.may_be_alone()) {
-        requested.notes.push_back(obstacle.what + "; this launcher runs a job of its own, as with " +
-                                  requested.alone_flag +
-                                  (obstacle.remedy.empty() ? "" : "; for one job of all nodes try " + obstacle.remedy));
+        requested.notes.push_back(
+            obstacle.what + "; ddlaunch runs a separate job on this node, as with " + requested.alone_flag +
+            (obstacle.remedy.empty() ? "" : "; for one job across all nodes try " + obstacle.remedy));
         return {};
     }
     const bool own_line = requested.alone_flag == spelling(Flag::kStandalone);
     return fail(obstacle.what + (obstacle.remedy.empty() ? "" : "; try " + obstacle.remedy) + ", or " +
-                requested.alone_flag + (own_line ? " or --nnodes 1" : "") + " for a job of its own");
+                requested.alone_flag + (own_line ? " or --nnodes 1" : "") + " for a separate job on this node");
 }
 
 // Every node would wait for the others until the join timeout.
@@ -103,7 +105,7 @@ Result<void> check_can_meet(const TaskGroup& group, const TypedJob& job, const R
     const Result<Endpoint> endpoint = parse_endpoint(typed.text(Flag::kRdzvEndpoint), kRendezvousPort);
     if (job.place == Place::kLoopback && endpoint && endpoint->port != 0 && !on_one_machine && !host_is_known) {
         return fail(typed[Flag::kRdzvEndpoint].value_or(Setting{}).origin + ": " + quoted(endpoint->host) +
-                    " is a different machine for every node; name an address of one node");
+                    " would make each node connect to itself; give the address of one node");
     }
     return {};
 }
@@ -212,8 +214,8 @@ void note_doubt(const TaskGroup& group, const TypedJob& job, Requested& requeste
     if (!job.nodes_said && job.place != Place::kShared) {
         requested.notes.push_back(group.name + " has " +
                                   (group.nodes > 0 ? counted(group.nodes, "node") : "other nodes") +
-                                  ", but this launcher runs a job of its own, as with " + requested.alone_flag +
-                                  "; for one job of all nodes " + group.doubt);
+                                  ", but ddlaunch runs a separate job on this node, as with " + requested.alone_flag +
+                                  "; for one job across all nodes " + group.doubt);
     }
 }
 
@@ -234,9 +236,8 @@ Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& schedul
     const Fit fit = fit_of(group, job);
     if (fit == Fit::kAlone && !job.standalone && !job.nodes_said && group.nodes > 1) {
         scheduler.requested.notes.push_back(
-            "this command meets at a port of its own node, so this launcher runs a job of its own; for one job of "
-            "the " +
-            counted(group.nodes, "node") + " of " + group.name + " leave out that port and its address");
+            "the rendezvous address is local, so ddlaunch runs a separate job on this node; for one job across the " +
+            counted(group.nodes, "node") + " of " + group.name + ", remove that address and port");
     }
     Result<void> can_meet = fit == Fit::kAlone ? Result<void>() : check_can_meet(group, job, scheduler.requested);
     if (can_meet) {
@@ -253,7 +254,8 @@ Result<void> ask(const Allocation& allocation, const TypedJob& job, Scheduler& s
     if (!job.names_place()) {
         return go_alone_or_refuse(obstacle, job, scheduler.requested);
     }
-    scheduler.requested.notes.push_back(obstacle.what + "; if nothing else starts the others, try " + obstacle.remedy);
+    scheduler.requested.notes.push_back(obstacle.what + "; unless you start the other nodes yourself, try " +
+                                        obstacle.remedy);
     return {};
 }
 

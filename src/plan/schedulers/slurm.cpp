@@ -41,8 +41,8 @@ public:
 
     static unexpected<Error> missing(const std::string& name) {
         return fail(name +
-                    ": is not set, though SLURM_STEP_ID is; hand all SLURM_* variables on (into the container, "
-                    "through sudo), or unset them and say --nnodes and --rdzv-endpoint");
+                    ": is not set, though SLURM_STEP_ID is; pass on all SLURM_* variables (into the container, through "
+                    "sudo), or unset them and give --nnodes and --rdzv-endpoint");
     }
 
 private:
@@ -143,7 +143,7 @@ Result<void> read_own_node(const Variables& variables, SlurmStep& step) {
 Result<SlurmPlace> read_step(const Variables& variables, std::string_view job, std::int64_t number) {
     const auto job_number = parse_integer(job);
     if (!job_number || *job_number < 1) {
-        return fail("SLURM_JOB_ID: " + quoted(job) + " is not the number of a job, though SLURM_STEP_ID is set");
+        return fail("SLURM_JOB_ID: " + quoted(job) + " is not a job number, though SLURM_STEP_ID is set");
     }
     const Result<int> tasks = variables.number("SLURM_STEP_NUM_TASKS", 1, kMaxNodes * kMaxWorkersPerNode);
     if (!tasks) {

@@ -86,7 +86,7 @@ void say(std::string_view name, std::string_view value) {
 }
 
 void give_up(int /*signal*/) {
-    constexpr std::string_view kLine = "ddlaunch: env: no answer for 20 s to what comes after the last line\n";
+    constexpr std::string_view kLine = "ddlaunch: env: giving up, because the next query has not answered for 20 s\n";
     const ssize_t written = ::write(STDERR_FILENO, kLine.data(), kLine.size());
     ::_exit(written < 0 ? 2 : 1);
 }
@@ -144,7 +144,7 @@ void say_gpus(const plan::HostFacts& host) {
     const GpuInventory inventory = host.gpus();
     say("GPUs",
         inventory.gpus.empty()
-            ? (inventory.uncounted.empty() ? "none found" : inventory.uncounted + ", which cannot be counted here")
+            ? (inventory.uncounted.empty() ? "none found" : inventory.uncounted + ", which ddlaunch cannot count")
             : std::to_string(inventory.gpus.size()) + (driver.empty() ? "" : ", driver " + driver));
     for (const Gpu& gpu : inventory.gpus) {
         say("", (gpu.name.empty() ? "unknown model" : gpu.name) + " " + gpu.pci +
@@ -165,7 +165,7 @@ std::string python_of(const plan::HostFacts& host) {
     }
     const std::string version = host.version_of(program.argv.front());
     say("python", program.argv.front() + " (from " + program.python_source + "; " +
-                      (version.empty() ? "does not tell its version" : version) + ")");
+                      (version.empty() ? "version unknown" : version) + ")");
     return program.argv.front();
 }
 
@@ -173,8 +173,8 @@ void say_libraries(const std::string& python) {
     const std::vector<std::string> folders = os::package_folders(python);
     const std::vector<std::string> packages =
         os::python_packages(folders, {"torch", "numpy", "accelerate", "deepspeed", "megatron_core", "lightning"});
-    say("packages",
-        packages.empty() ? "none of torch, accelerate, deepspeed, ... beside that python" : join(packages, ", "));
+    say("packages", packages.empty() ? "none of torch, accelerate, deepspeed, ... is installed for that python"
+                                     : join(packages, ", "));
     std::vector<std::string> names = {"libnccl.so.2"};
     for (const std::string& folder : folders) {
         names.push_back(folder + "/nvidia/nccl/lib/libnccl.so.2");

@@ -52,7 +52,7 @@ Result<KeyWait> KeyWait::begin(const std::string& host, std::uint16_t port, cons
     wire::append_handshake(bytes);
     wire::append_request(bytes, std::move(wait));
     if (::send(fd.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL) != std::ssize(bytes)) {
-        return lost("did not take a request");
+        return lost("did not accept a request");
     }
     return KeyWait(std::move(fd));
 }

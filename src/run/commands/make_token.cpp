@@ -59,8 +59,8 @@ int perform(const plan::MakeToken& wish, const plan::HostFacts& host) {
                     : complain({"token: " + path + " exists, but holds no token; --force replaces it"});
     }
     return print("Wrote " + path + ".\n" +
-                 (wish.output.empty() ? "Your jobs of several nodes use it from now on. If nodes do not share this "
-                                        "folder, copy it to each.\n"
+                 (wish.output.empty() ? "Your multi-node jobs use it from now on. If the nodes do not share this "
+                                        "directory, copy the file to each.\n"
                                       : "Pass it to every node with --token-file.\n"));
 }
 

@@ -205,7 +205,7 @@ private:
         address_ = host_and_port(ray.address, ray.port);
         std::array<int, 2> pipe{};
         if (::pipe2(pipe.data(), O_CLOEXEC) != 0) {
-            return fail("no pipe for what Ray says");
+            return fail("cannot create a pipe for Ray's output");
         }
         output_ = os::Fd(pipe[0]);
         const os::Fd writer(pipe[1]);

@@ -45,13 +45,13 @@ std::string greeting(int rank, int world_size) {
 Result<void> exchange(ddlaunch::Store& store, const TestPlace& place) {
     const std::string me = std::to_string(place.rank);
     if (store.add("here/" + me, 1) != 1) {
-        return fail("there are two workers of this rank");
+        return fail("two workers have this rank");
     }
     store.set("from/" + me, greeting(place.rank, place.world_size));
     const int next = (place.rank + 1) % place.world_size;
     const std::string heard = store.get("from/" + std::to_string(next), kOthersPatience);
     if (heard != greeting(next, place.world_size)) {
-        return fail("rank " + std::to_string(next) + " says that it is " + heard);
+        return fail("rank " + std::to_string(next) + " identifies itself as " + heard);
     }
     store.barrier("all", place.world_size, kOthersPatience);
     return {};

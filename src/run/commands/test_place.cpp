@@ -31,7 +31,7 @@ Result<TestPlace> test_place(const std::vector<std::string>& environment) {
         const Result<int> value = plan::parse_count(found.value, 0, kMost);
         if (!value) {
             return fail(std::string(name) + (found.found ? ": " + value.error().message : " is not set") +
-                        "; this is a worker of ddlaunch test or ray, which starts it");
+                        "; this internal command is only for ddlaunch test and ddlaunch ray");
         }
         *number = *value;
     }
@@ -39,7 +39,7 @@ Result<TestPlace> test_place(const std::vector<std::string>& environment) {
     place.port = static_cast<std::uint16_t>(port);
     if (place.rank >= place.world_size || place.local_rank >= place.local_world_size || place.node >= place.nodes ||
         place.local_world_size > place.world_size || place.address.empty() || port == 0 || port > 65'535) {
-        return fail("ranks, sizes and address do not fit together: rank " + std::to_string(place.rank) + " of " +
+        return fail("the worker's environment is inconsistent: rank " + std::to_string(place.rank) + " of " +
                     std::to_string(place.world_size) + ", local rank " + std::to_string(place.local_rank) + " of " +
                     std::to_string(place.local_world_size) + ", node " + std::to_string(place.node) + " of " +
                     std::to_string(place.nodes) + ", store at " + place.address + ":" + std::to_string(port));

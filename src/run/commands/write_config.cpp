@@ -23,7 +23,7 @@ constexpr const char* kUsualName = "ddlaunch.conf";
 Result<void> check_free(const std::string& path, bool force) {
     struct stat info {};
     if (::stat(path.c_str(), &info) == 0 && !force) {
-        return fail(path + " is there already; --force replaces it, --output FILE writes another one");
+        return fail(path + " already exists; use --force to replace it, or --output FILE");
     }
     return {};
 }
@@ -44,8 +44,7 @@ Result<std::vector<plan::ConfigLine>> gather(const plan::WriteConfig& wish, cons
         return *wish.lines;
     }
     if (::isatty(STDIN_FILENO) != 1) {
-        return fail(
-            "config: asks questions, but there is no terminal to answer at; try --default, or --from accelerate");
+        return fail("config: needs a terminal to ask its questions; try --default, or --from accelerate");
     }
     const plan::Person person{[](const std::string& question) -> std::optional<std::string> {
                                   return print(question) == 0 ? read_line() : std::nullopt;
@@ -53,7 +52,7 @@ Result<std::vector<plan::ConfigLine>> gather(const plan::WriteConfig& wish, cons
                               [](const std::string& line) {
                                   static_cast<void>(print(line + "\n"));
                               }};
-    person.tell("Enter takes the answer in [].\n");
+    person.tell("Press Enter to accept the default in [].\n");
     return plan::ask_for_config(person, host.host_name);
 }
 

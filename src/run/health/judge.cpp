@@ -9,7 +9,8 @@ namespace {
 constexpr std::int64_t kLeastShm = std::int64_t{256} << 20;
 constexpr std::int64_t kClockToleranceMs = 1000;
 
-constexpr Advice kUnanswered = {Severity::kWarning, "a worker that asks the same will hang, and all others with it",
+constexpr Advice kUnanswered = {Severity::kWarning,
+                                "a worker that makes the same query will hang, and block all other workers",
                                 "look at dmesg, nvidia-smi and the file servers there, or leave the node out"};
 constexpr Advice kSmallShm = {
     Severity::kWarning, "NCCL and data loaders pass tensors through it, and die of a bus error when it is full",
@@ -18,10 +19,10 @@ constexpr Advice kReadOnlyShm = {
     Severity::kWarning, "NCCL and data loaders pass tensors through it, and fail without it",
     "mount -o remount,rw /dev/shm and chmod 1777 /dev/shm, or give the container one of its own"};
 constexpr Advice kGpuInUse = {Severity::kWarning, "a worker there may run out of GPU memory, or slow all others down",
-                              "end what nvidia-smi lists there, or choose other GPUs with --devices"};
-constexpr Advice kOtherVersion = {Severity::kWarning,
-                                  "ranks that run different code may fail to connect, hang, or compute other results",
-                                  "install the same version on all nodes"};
+                              "stop the processes that nvidia-smi lists there, or choose other GPUs with --devices"};
+constexpr Advice kOtherVersion = {
+    Severity::kWarning, "ranks that run different code may fail to connect, hang, or compute different results",
+    "install the same version on all nodes"};
 constexpr Advice kClockApart = {Severity::kWarning,
                                 "logs and checkpoints appear in the wrong order, and credentials may count as expired",
                                 "start time synchronisation there (chrony, systemd-timesyncd)"};
@@ -54,7 +55,7 @@ constexpr std::array<LimitRule, 4> kLimitRules = {{
      true,
      0,
      std::int64_t{1} << 40,
-     {Severity::kWarning, "CUDA and mapped files reserve far more addresses than memory",
+     {Severity::kWarning, "CUDA and mapped files reserve far more address space than they use",
       "set ulimit -v unlimited where ddlaunch is started"}},
     {&NodeFacts::locked_memory,
      "locked memory",

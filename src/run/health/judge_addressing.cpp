@@ -9,16 +9,16 @@ namespace ddl::run::health {
 namespace {
 
 constexpr Advice kOtherName = {Severity::kWarning,
-                               "whoever connects by that name fails, or reaches another machine or network",
+                               "connections to that name fail, or reach the wrong machine or network",
                                "correct /etc/hosts or the DNS entry; getent hosts NAME shows what a node sees"};
 constexpr Advice kOwnName = {Severity::kWarning,
-                             "PyTorch's Gloo backend listens at the host's name, where no other node can reach it",
+                             "PyTorch's Gloo backend listens on that address, which other nodes cannot reach",
                              "give the name the node's address in /etc/hosts, or set GLOO_SOCKET_IFNAME"};
 constexpr Advice kNoInterface = {Severity::kError, "the workers there cannot connect to those of other nodes",
                                  "name an interface that leads to the others; ip -brief address lists them"};
-constexpr Advice kOtherInterface = {Severity::kWarning,
-                                    "its traffic takes another network, which may be slower or lead nowhere",
-                                    "set NCCL_SOCKET_IFNAME and GLOO_SOCKET_IFNAME to the same network on all nodes"};
+constexpr Advice kOtherInterface = {
+    Severity::kWarning, "this node's traffic uses a different network, which may be slower or not reach the others",
+    "set NCCL_SOCKET_IFNAME and GLOO_SOCKET_IFNAME to the same network on all nodes"};
 constexpr Advice kOtherMtu = {Severity::kWarning,
                               "packets that are too large for one end are lost, or all are cut to the smaller size",
                               "set the same MTU on all nodes and switch ports: ip link set INTERFACE mtu BYTES"};
@@ -106,10 +106,11 @@ void judge_choice(const Nodes& nodes, InterfaceChoice NodeFacts::*library, std::
             findings.add(kNoInterface, i,
                          {variable, "=", choice.setting, " selects ",
                           choice.name.empty() ? "no interface that is up and has an address" : "the loopback interface",
-                          "; the other nodes are behind ", nodes[i].route});
+                          "; the other nodes are reached through ", nodes[i].route});
         } else if (!choice.name.empty()) {
             names[i] = choice.name;
-            networks[i] = choice.name == nodes[i].route ? "the master's network" : "another network than the master's";
+            networks[i] =
+                choice.name == nodes[i].route ? "the network of MASTER_ADDR" : "not the network of MASTER_ADDR";
         }
     }
     const std::size_t usual = most_usual(networks);

@@ -15,8 +15,9 @@ constexpr std::int64_t kFastEnoughUs = 4000;  // 2 Gbit/s: beyond it one stream 
 constexpr Advice kBlocked = {Severity::kError,
                              "NCCL and Gloo connect workers on ports that the kernel picks, so the job cannot start",
                              "allow all TCP ports between the nodes in the firewall, and check the routes"};
-constexpr Advice kStalled = {Severity::kError, "workers connect, and then hang in their first large message",
-                             "give the switch ports and tunnels on the way the nodes' MTU, or lower the nodes' MTU"};
+constexpr Advice kStalled = {
+    Severity::kError, "workers connect, and then hang in their first large message",
+    "raise the MTU of the switch ports and tunnels between the nodes, or lower the nodes' MTU"};
 constexpr Advice kSlow = {
     Severity::kWarning, "every collective runs at the speed of the slowest link",
     "check its cable, switch port and other traffic (ethtool, ip -s link), or leave the node out"};

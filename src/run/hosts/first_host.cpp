@@ -165,8 +165,9 @@ AddressAnswer ask_for_address(const plan::FirstHost& host, const std::vector<std
     const std::string said = last_words(answer->err);
     return {"",
             "host " + host.name +
-                (answer->unreached ? " was not reached: " : ": which is its address for the others? ") +
-                (said.empty() ? "it does not say" : said) + "; --rdzv-endpoint HOST:PORT names another place to meet",
+                (answer->unreached ? " was not reached: " : ": cannot find its address for the other hosts: ") +
+                (said.empty() ? "it gave no answer" : said) +
+                "; set the endpoint yourself with --rdzv-endpoint HOST:PORT",
             answer->unreached};
 }
 

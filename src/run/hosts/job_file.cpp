@@ -16,9 +16,9 @@ namespace ddl::run {
 namespace {
 
 unexpected<Error> failed(const std::string& what, const std::string& path, int error) {
-    return fail("cannot " + what + " " + path + ": " + std::strerror(error) +
-                "; with pdsh the hosts must share a folder: --shared-dir or DDL_SHARED_DIR names it, --launcher ssh "
-                "needs none");
+    return fail(
+        "cannot " + what + " " + path + ": " + std::strerror(error) +
+        "; pdsh needs a directory that all hosts share: set --shared-dir or DDL_SHARED_DIR, or use --launcher ssh");
 }
 
 }  // namespace
@@ -36,7 +36,7 @@ Result<std::string> take_job_file(const std::string& path) {
         return failed("read", path, errno);
     }
     if (info.st_uid != ::geteuid()) {
-        return fail(path + " belongs to another user; it is not obeyed");
+        return fail(path + " belongs to another user; refusing to run the job in it");
     }
     ::unlink(path.c_str());
     std::string bytes;

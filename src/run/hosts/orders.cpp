@@ -31,7 +31,7 @@ Result<void> read_exactly(char* bytes, std::size_t size) {
     while (size > 0) {
         const ssize_t count = ::read(STDIN_FILENO, bytes, size);
         if (count == 0) {
-            return fail("the starter ended before it had said what to do");
+            return fail("the ddlaunch that started this host exited before sending the job");
         }
         if (count < 0 && errno != EINTR) {
             return fail(std::string("cannot read standard input: ") + std::strerror(errno));
@@ -71,7 +71,7 @@ Result<wire::StarterJob> read_job_from(const std::string& path) {
         return unexpected(size.error());
     }
     if (end == std::string::npos || bytes->size() - end - 1 != *size) {
-        return fail(path + " is cut off");
+        return fail(path + " is truncated");
     }
     return wire::decode_starter_job(std::string_view(*bytes).substr(end + 1));
 }
@@ -133,7 +133,7 @@ Result<os::Fd> take_input() {
     os::Fd lifeline(::fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 3));
     const os::Fd nothing(::open("/dev/null", O_RDONLY | O_CLOEXEC));
     if (!lifeline || !nothing || ::dup2(nothing.get(), STDIN_FILENO) < 0) {
-        return fail(std::string("cannot set standard input aside: ") + std::strerror(errno));
+        return fail(std::string("cannot duplicate standard input: ") + std::strerror(errno));
     }
     return lifeline;
 }
@@ -177,7 +177,7 @@ Result<Orders> take_orders(std::vector<std::string> words) {
     }
     if (::chdir(job->directory.c_str()) != 0) {
         return fail("cannot enter " + job->directory + ": " + std::strerror(errno) +
-                    "; the folder of the command must be on every host");
+                    "; the working directory must exist on every host");
     }
     for (const std::string& variable : job->environment) {
         if (const Result<void> done = put(variable); !done) {

@@ -136,11 +136,12 @@ Attempt start_with_address(const plan::Requested& requested, const plan::HostFac
                            const Console& console, ConsoleOutputs outputs) {
     plan::RemoteFacts facts = remote_facts(host);
     facts.first_host = best_address(facts.addresses_of(before.first_name));
-    const std::string what = "host " + failed.lacking_host + " does not know the name " + before.first_name;
-    const auto plan = facts.first_host.empty() ? Result<plan::RemotePlan>(fail("no address of it is known here"))
+    const std::string what = "host " + failed.lacking_host + " cannot resolve the name " + before.first_name;
+    const auto plan = facts.first_host.empty() ? Result<plan::RemotePlan>(fail("this machine cannot resolve it either"))
                                                : plan::make_remote_plan(requested, host, facts);
     if (!plan) {
-        console.error(what + ": " + plan.error().message + "; --rdzv-endpoint HOST:PORT names another place to meet");
+        console.error(what + ": " + plan.error().message +
+                      "; set the endpoint yourself with --rdzv-endpoint HOST:PORT");
         return {plan::kUsageError, ""};
     }
     console.note(what + ": starting again with " + facts.first_host);

@@ -90,7 +90,7 @@ void Starter::start_all(const std::vector<std::string>& environment) {
 void Starter::name_beginners() {
     for (const auto& session : sessions_) {
         if (!session->greeted() && !session->over() && !session->complaint().empty()) {
-            console_.warn("host " + session->name() + " does not take part yet: " + session->complaint());
+            console_.warn("host " + session->name() + " has not joined yet: " + session->complaint());
         }
     }
 }
@@ -104,8 +104,7 @@ void Starter::signal_ready() {
         const bool is_for_workers = signal->number == SIGUSR1 || signal->number == SIGUSR2 || signal->number == SIGXCPU;
         if (is_for_workers && meaning == PlatformSignals::Meaning::kAsUsual) {
             host_console_.lines[1].end_line();
-            console_.warn(signal_name(signal->number) +
-                          " does not reach the workers from here: send it to the agents " +
+            console_.warn(signal_name(signal->number) + " is not forwarded to remote workers: send it to the agents " +
                           "on their hosts; the job goes on");
             continue;
         }
@@ -143,12 +142,13 @@ void Starter::complain(const HostSession& session) {
         host_console_.lines[1].end_line();
         console_.error("host " + session.name() + (unreached ? " was not reached: " : " cannot take part: ") +
                        (said.empty() ? "exit code " + std::to_string(end.code) : said) +
-                       (end.code == 127 ? "; --remote-path says where ddlaunch is there" : ""));
+                       (end.code == 127 ? "; use --remote-path to give ddlaunch's path on that host" : ""));
         failure_ = unreached ? core::kExitTooFewNodes : plan::kUsageError;
         end_all(wire::kStopByte);
     } else if (unreached && !session.farewell()) {
         host_console_.lines[1].end_line();
-        console_.warn("host " + session.name() + ": its session ended with " + std::to_string(end.code));
+        console_.warn("host " + session.name() + ": the remote session ended with exit code " +
+                      std::to_string(end.code));
     }
 }
 
@@ -205,7 +205,7 @@ void Starter::leave(const std::vector<HostSession*>& silent) {
                                                               : "within " + limit("lease_timeout", plan_.lease_timeout);
     console_.warn("the job is over, but " + join(names, ", ") +
                   (names.size() == 1 ? " does not answer" : " do not answer") +
-                  "; what is left there ends by itself: workers " + workers + ", the agent within " +
+                  "; processes left there will stop by themselves: workers " + workers + ", the agent within " +
                   limit("rejoin_timeout", plan_.rejoin_timeout) + " after that");
     loop_.stop();
 }

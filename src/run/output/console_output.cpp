@@ -193,8 +193,8 @@ void ConsoleOutput::taken(std::size_t count) {
 
 void ConsoleOutput::say_what_was_dropped() {
     const std::uint64_t count = std::exchange(dropped_, 0);
-    const std::string line =
-        "ddlaunch: " + std::to_string(count) + " lines of the launcher are left out here: nobody read this console\n";
+    const std::string line = "ddlaunch: " + std::to_string(count) +
+                             " lines from ddlaunch were dropped here, because the console was not being read\n";
     say(last_ == '\n' ? line : "\n" + line);
 }
 
@@ -203,7 +203,7 @@ void ConsoleOutput::say_what_was_left_out() {
     if (count > 0) {
         const std::string line =
             "ddlaunch: " + std::to_string(count) +
-            " lines of workers are left out here: nobody read this console; the log files have them\n";
+            " lines from workers were dropped here, because the console was not being read; the log files have them\n";
         append(last_ == '\n' ? line : "\n" + line);
     }
 }

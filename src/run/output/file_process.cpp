@@ -87,7 +87,7 @@ void FileProcess::start() {
     }
     progress_ = shared_counter();
     if (!progress_ || ::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends.data()) != 0) {
-        warn_(std::string("cannot talk to a process that writes files: ") + std::strerror(errno));
+        warn_(std::string("cannot connect to the process that writes files: ") + std::strerror(errno));
         return;
     }
     os::Fd ours(ends[0]);
@@ -196,7 +196,7 @@ std::shared_ptr<FileStream> FileProcess::add(Job job) {
 os::Fd FileProcess::hand_over(std::uint32_t number, const Job& job) {
     std::array<int, 2> ends{};
     if (::pipe2(ends.data(), O_CLOEXEC) != 0) {
-        warn_(job.subject + ": no pipe for it: " + std::strerror(errno) +
+        warn_(job.subject + ": cannot create a pipe: " + std::strerror(errno) +
               "; raise the limit on open files (ulimit -n)");
         return {};
     }
@@ -231,7 +231,7 @@ void FileProcess::look_for_standstill() {
         if (job.stream && job.stream->look_for_standstill(now)) {
             found = true;
             if (const auto line =
-                    troubles_.begins(number, job.subject, "nothing was taken for a second", std::nullopt, now)) {
+                    troubles_.begins(number, job.subject, "writing has been blocked for a second", std::nullopt, now)) {
                 warn_(*line);
             }
         }
@@ -419,7 +419,7 @@ void FileProcess::lost() {
     ++lost_;
     start();
     warn_(socket_ ? "the process that writes files (ddl-files) was killed; a new one was started"
-                  : "the process that writes files (ddl-files) was killed, and there will be no other: log files and "
+                  : "the process that writes files (ddl-files) was killed and will not be restarted: log files and "
                     "events end here");
     std::erase_if(jobs_, [](const auto& entry) { return !entry.second.stream; });
     way_ = {};

@@ -44,7 +44,7 @@ bool FileStream::look_for_standstill(Instant now) {
     if (patient_ || queue_.in_gap() || !standstill_.hangs(now)) {
         return false;
     }
-    queue_.begin_gap(os::wall_now(), "nothing was taken here for a while");
+    queue_.begin_gap(os::wall_now(), "writing was blocked for too long");
     return true;
 }
 

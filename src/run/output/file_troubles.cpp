@@ -28,7 +28,7 @@ std::optional<std::string> FileTroubles::begins(std::uint32_t file, const std::s
     told->second = now;
     state.told = true;
     return subject + ": " + why + (free_bytes ? " (" + readable_size(*free_bytes) + " free)" : "") +
-           "; the job goes on, and what is missing is marked there";
+           "; the job goes on, and gaps will be marked in the file";
 }
 
 std::optional<std::string> FileTroubles::ends(std::uint32_t file, std::uint64_t missing) {

@@ -42,7 +42,7 @@ Result<void> check_log_directory(const std::string& path) {
     if (!error && ::access(path.c_str(), W_OK | X_OK) != 0) {
         error.assign(errno, std::generic_category());
     }
-    return error ? fail("--log-dir: cannot write into " + path + ": " + error.message() + "; name another folder")
+    return error ? fail("--log-dir: cannot write into " + path + ": " + error.message() + "; name another directory")
                  : Result<void>();
 }
 

@@ -92,7 +92,7 @@ struct LogPump::Impl {
 
     void report_files(const std::string& why) {
         if (!std::exchange(files_reported, true)) {
-            warn(why + "; the job goes on without");
+            warn(why + "; the job goes on without these files");
         }
     }
 
@@ -223,7 +223,7 @@ struct LogPump::Impl {
         const bool is_terminal = static_cast<bool>(ends.ours);
         if (std::array<int, 2> pipe{}; !is_terminal) {
             if (::pipe2(pipe.data(), O_CLOEXEC) != 0) {
-                return fail(std::string("pipe for a worker's output: ") + std::strerror(errno) +
+                return fail(std::string("cannot create a pipe for a worker's output: ") + std::strerror(errno) +
                             "; raise the limit on open files (ulimit -n)");
             }
             ends = {os::Fd(pipe[0]), os::Fd(pipe[1])};
@@ -419,8 +419,9 @@ LeftInFiles LogPump::look(int local_rank, const std::string& error_file) {
         in_memory ? std::optional(read_worker_files(files)) : impl_->process.look(files);
     LeftInFiles left = answer.value_or(LeftInFiles{});
     if (!answer) {
-        left.disk = "the disk of its files does not answer (" + (error_file.empty() ? files.stderr_file : error_file) +
-                    "): what it ended of may be written there";
+        left.disk = "the disk with this worker's files is not responding (" +
+                    (error_file.empty() ? files.stderr_file : error_file) +
+                    "): the cause of its failure may be recorded there";
     }
     if (channel != nullptr) {
         left.stderr_tail = channel->stream.tail();

@@ -36,7 +36,7 @@ std::vector<std::string> CollectiveChannel::run(const CollectiveCall& call, cons
                                                 const Deadline& deadline) {
     if (!unfinished_.empty() && unfinished_ != request) {
         throw StoreError(StoreErrc::kInvalid,
-                         describe(call) + ": the call before it has failed, and only that call can be repeated");
+                         describe(call) + ": the previous collective failed; repeat that call before making another");
     }
     unfinished_ = request;
     reply_limit_ = std::max(deadline.left(), ddlaunch::Store::kResyncLimit);

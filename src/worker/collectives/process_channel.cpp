@@ -91,7 +91,7 @@ std::vector<std::string> run_collective(const CollectiveCall& call, std::string_
     const std::unique_lock<std::mutex> lock(process->in_call, std::try_to_lock);
     if (!lock) {
         throw StoreError(StoreErrc::kInvalid,
-                         worker::describe(call) + ": another thread is in a collective; make them one at a time");
+                         worker::describe(call) + ": another thread is in a collective; call them one at a time");
     }
     if (!process->channel) {
         process->open(call, deadline);

@@ -60,8 +60,8 @@ void refuse_sharing(const std::string& list, const ddlaunch::World& world, int v
 
 int choose_device(int wanted, int local_rank, int visible, const std::string& who) {
     if (wanted >= visible || visible < 1) {
-        throw Error(Errc::kInvalid, who + ": device " + std::to_string(std::max(wanted, 0)) + " is asked for, and " +
-                                        std::to_string(visible) + " are visible");
+        throw Error(Errc::kInvalid, who + ": device " + std::to_string(std::max(wanted, 0)) +
+                                        " was requested, but only " + std::to_string(visible) + " are visible");
     }
     return wanted >= 0 ? wanted : local_rank % visible;
 }

@@ -493,7 +493,7 @@ void SupervisedComm::require_open(const char* what) const {
         throw deferred_.value_or(aborted_error(what));
     }
     if (stage_ != Stage::kOpen) {
-        throw Error(Errc::kInvalid, label_ + ": " + what + ": it is closed");
+        throw Error(Errc::kInvalid, label_ + ": " + what + ": the communicator is closed");
     }
 }
 
@@ -502,7 +502,7 @@ Error SupervisedComm::aborted_error(const char* what) const {
 }
 
 Error SupervisedComm::overdue_error(const char* what) const {
-    return {Errc::kTimeout, label_ + ": " + what + ": NCCL has not taken it" + within(timeout_)};
+    return {Errc::kTimeout, label_ + ": " + what + ": the NCCL call is not done" + within(timeout_)};
 }
 
 void SupervisedComm::mark_aborted(const std::string& cause) {

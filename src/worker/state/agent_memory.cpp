@@ -75,7 +75,7 @@ os::Fd AgentMemory::exchange(int passed, const WaitLimit& limit) {
             return held;
         case wire::StateAnswer::kOtherRound:
             throw_checkpoint_error(concat({"generation ", std::to_string(request_.generation),
-                                           " is over: create Checkpoints anew in each round"}));
+                                           " is over: create a new Checkpoints object in each round"}));
         case wire::StateAnswer::kTooMany:
             throw_checkpoint_error(concat(
                 {"an agent keeps the states of at most ", std::to_string(wire::kMaxHeldStates), " directories"}));

@@ -38,7 +38,7 @@ LoadTask LoadAgreement::lead(const Offer& offer, const LoadRules& rules) {
         const std::string name = "rank " + std::to_string(rank);
         const auto posted = decode_offer(await(load_key(attempt_, "offer", rank), name + " to call load()"));
         if (!posted) {
-            throw_checkpoint_error("what " + name + " has put into the store is damaged");
+            throw_checkpoint_error("the data that " + name + " has put into the store is damaged");
         }
         offers.push_back(*posted);
     }

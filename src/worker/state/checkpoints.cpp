@@ -216,7 +216,7 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
             auto [task, image, damage] = worker::try_to_load(world, directory, memory, agreement, rules, wait);
             if (!damaged.empty() && task.newest == worker::Stamp()) {
                 worker::throw_checkpoint_error(last_damage +
-                                               ", and no other is left: empty the directory to start over");
+                                               ", and no other checkpoint is left: empty the directory to start over");
             }
             if (!damaged.empty() && world.rank == 0) {
                 worker::warn_of_checkpoint(
@@ -272,7 +272,7 @@ Checkpoint Checkpoints::read_shard(int index) const {
     if (!state_->opened || index < 0 || index >= state_->opened->state_->count()) {
         throw std::invalid_argument(
             ddl::concat({"checkpoint: there is no shard ", std::to_string(index),
-                         ": read those that load_shards() has counted, before the next save() or keep()"}));
+                         ": use an index below the count from load_shards(), before the next save() or keep()"}));
     }
     const worker::Image& list = state_->opened->state_->image;
     if (!list.is_shard_list()) {

@@ -157,7 +157,7 @@ void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
         owner != 0 && owner != training_ && !is_of_earlier_round) {
         throw_checkpoint_error(
             concat({"step ", std::to_string(stamp.step), " is not saved: ", path_,
-                    " holds the checkpoints of another training; move them, or use another directory"}));
+                    " holds the checkpoints of another training run; move them, or use another directory"}));
     }
     if (label != 0) {
         ::unlink(path_of(kLabelName).c_str());

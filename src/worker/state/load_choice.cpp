@@ -65,7 +65,7 @@ LoadChoice choose_at_first(std::span<const Holdings> holdings, std::uint64_t new
         } else if (holdings[rank].training != holdings[labelled].training) {
             return {.newest = {},
                     .error = concat({file_text(holdings, labelled), " and ", file_text(holdings, rank),
-                                     " belong to different trainings: move one away, or use another directory"})};
+                                     " belong to different training runs: move one away, or use another directory"})};
         }
     }
     const std::uint64_t training = labelled == holdings.size() ? new_training : holdings[labelled].training;
@@ -98,7 +98,7 @@ void name_other_files(LoadChoice& choice, std::span<const Holdings> holdings, co
     for (std::size_t rank = 0; rank < holdings.size(); ++rank) {
         const bool is_own = has_file_of(holdings[rank], job);
         if (has_file(holdings[rank]) && !is_own && !std::exchange(has_named_foreign, true)) {
-            add_warning(choice, concat({file_text(holdings, rank), " belongs to another training and is left alone"}));
+            add_warning(choice, concat({file_text(holdings, rank), " belongs to another training run and is ignored"}));
         }
         if (is_own && holdings[rank].on_disk.step > choice.newest.step && !std::exchange(has_named_further, true)) {
             add_warning(choice, concat({file_text(holdings, rank), " has a higher step, but was written before step ",
@@ -122,7 +122,7 @@ LoadChoice choose_state(std::span<const Holdings> holdings, const LoadRules& rul
     if (job.durability == Durability::kNoState || is_emptied) {
         choice = choose_at_first(holdings, job.training != 0 ? job.training : rules.new_training);
         if (job.training != 0 && job.generation != rules.generation && choice.mark.training != job.training) {
-            add_warning(choice, concat({"this job has saved nothing yet, and goes on from ",
+            add_warning(choice, concat({"this job has saved nothing yet, and resumes from ",
                                         file_text(holdings, choice.reader)}));
         }
         job = {.training = choice.mark.training, .run = UINT64_MAX};

@@ -165,7 +165,7 @@ Image fetch_image(const ddlaunch::World& world, const LoadTask& task, const Wait
         limit.wait(local.get(), POLLIN, source);
         os::Fd passed;
         if (char byte = 0; os::receive(local.get(), &byte, 1, passed) <= 0 || !passed) {
-            throw_peer_lost("no copy from " + source);
+            throw_peer_lost("cannot get a copy from " + source);
         }
         return Image(std::move(passed));
     }

@@ -62,9 +62,9 @@ TEST(NodeList, Refuses) {
         {"n[a-c]", "error: \"a-c\" in brackets is neither a number nor a range"},
         {"n[+1]", "error: \"+1\" in brackets is neither a number nor a range"},
         {"n[3-1]", "error: the range 3-1 is the wrong way round"},
-        {"n[1 2]", "error: a blank or control character is in it"},
-        {"n1 n2", "error: a blank or control character is in it"},
-        {"n1\n", "error: a blank or control character is in it"},
+        {"n[1 2]", "error: it contains a space or a control character"},
+        {"n1 n2", "error: it contains a space or a control character"},
+        {"n1\n", "error: it contains a space or a control character"},
         {"n[1234567890123456789]", "error: \"1234567890123456789\" in brackets is neither a number nor a range"},
     };
     for (const Case& one : cases) {

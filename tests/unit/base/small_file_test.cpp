@@ -63,7 +63,7 @@ TEST(SmallFile, SaysWhyNot) {
     EXPECT_EQ(read_small_file("/dev/zero").error().message, "/dev/zero is longer than 1 MiB");
     const Saved binary(std::string("ab\nc\0d", 6));
     EXPECT_EQ(read_small_file(binary.path()).error().message,
-              binary.path() + ":2: a zero byte; expected text in UTF-8");
+              binary.path() + ":2: found a zero byte; expected text in UTF-8");
 }
 
 TEST(SmallFile, APipeNeedsAWriter) {

@@ -81,8 +81,8 @@ TEST(Arguments, ShortenedNames) {
     EXPECT_EQ(value_of(launch_of({"--max", "2", "x"}), Flag::kMaxRestarts), "2");
     EXPECT_EQ(value_of(launch_of({"--re=3", "x"}), Flag::kRedirects), "3");
     EXPECT_EQ(error_of({"--log", "d", "x"}),
-              "--log: can mean --log-dir or --log-line-prefix-template or --logs-specs; write more of it");
-    EXPECT_EQ(error_of({"--master=1", "x"}), "--master: can mean --master-addr or --master-port; write more of it");
+              "--log: can mean --log-dir or --log-line-prefix-template or --logs-specs; use the full name");
+    EXPECT_EQ(error_of({"--master=1", "x"}), "--master: can mean --master-addr or --master-port; use the full name");
 }
 
 TEST(Arguments, UnknownNamesGetAHint) {
@@ -115,9 +115,9 @@ TEST(Arguments, OfARepeatedFlagTheLastCounts) {
 TEST(Arguments, AMissingValueIsSaid) {
     EXPECT_EQ(error_of({"--nnodes"}), "--nnodes: needs a value (N|MIN:MAX)");
     EXPECT_EQ(error_of({"--nnodes", "--standalone", "x"}),
-              "--nnodes: needs a value (N|MIN:MAX); for one with a dash in front write --nnodes=--standalone");
+              "--nnodes: needs a value (N|MIN:MAX); for a value that starts with a dash, write --nnodes=--standalone");
     EXPECT_EQ(error_of({"--role", "--", "x"}),
-              "--role: needs a value (NAME); for one with a dash in front write --role=--");
+              "--role: needs a value (NAME); for a value that starts with a dash, write --role=--");
     EXPECT_EQ(error_of({"-r"}), "--redirects: needs a value (SPEC)");
 }
 

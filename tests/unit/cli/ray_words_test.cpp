@@ -54,7 +54,7 @@ TEST(Ray, HasOneWorkerOnAHostWhateverItsSlots) {
 }
 
 TEST(Ray, RefusesWhatItChoosesItself) {
-    EXPECT_EQ(error_of({"ray", "--port=6379", "t.py"}), "ray: --port: is chosen here for every node; leave it out");
+    EXPECT_EQ(error_of({"ray", "--port=6379", "t.py"}), "ray: --port: ddlaunch sets this for every node; leave it out");
     EXPECT_THAT(error_of({"ray", "--head", "t.py"}), StartsWith("ray: --head: "));
     EXPECT_EQ(error_of({"ray"}), "ray: no command to run; try: ddlaunch ray train.py");
     EXPECT_EQ(error_of({"ray", "t.py", "--num-cpus"}), "no error");

@@ -61,7 +61,8 @@ TEST(Tools, AccelerateHasALaunchCommand) {
         const Result<Command> command = called_as(name, words);
         ASSERT_TRUE(command && std::holds_alternative<Launch>(*command)) << name;
     }
-    EXPECT_THAT(error_of({"accelerate", "estimate-memory"}), HasSubstr("\"estimate-memory\"; only accelerate launch"));
+    EXPECT_THAT(error_of({"accelerate", "estimate-memory"}),
+                HasSubstr("\"estimate-memory\"; ddlaunch supports only accelerate launch"));
     EXPECT_THAT(error_of({"accelerate"}), HasSubstr("no command"));
 }
 
@@ -81,7 +82,7 @@ TEST(Tools, OurFlagsStandBeforeOrBehindTheName) {
         EXPECT_THAT(launch.requested.program, ElementsAre("x.py", "a")) << line[0];
     }
     EXPECT_THAT(error_of({"--nproc-per-node=4", "deepspeed", "--num_gpus=2", "x.py"}),
-                HasSubstr("--num_gpus says that"));
+                HasSubstr("conflicts with --num_gpus"));
     EXPECT_THAT(launch_of({"--no-python", "torchrun", "x.py"}).requested.program, ElementsAre("torchrun", "x.py"));
 }
 

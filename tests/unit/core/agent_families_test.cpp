@@ -189,8 +189,8 @@ TEST(Families, AreNamedOnceAfterTwoSeconds) {
             EXPECT_EQ(agent.now(), Instant(seconds(2)));
         }
     }
-    EXPECT_THAT(said, ElementsAre("the workers have ended; waiting for what they left: process 9 (python3, state S); "
-                                  "SIGKILL in 28 s"));
+    EXPECT_THAT(said, ElementsAre("the workers have ended; waiting for their child processes: process 9 (python3, "
+                                  "state S); SIGKILL in 28 s"));
 }
 
 TEST(Families, AreNotNamedWhereTheyAreBeingKilled) {

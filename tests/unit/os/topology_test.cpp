@@ -65,7 +65,7 @@ TEST(TopologyModule, BadDescriptionsAreNoCrash) {
     ::setenv("HWLOC_XMLFILE", "/nowhere/machine.xml", 1);
     const auto topology = read_topology({});
     ::unsetenv("HWLOC_XMLFILE");
-    EXPECT_TRUE(topology || topology.error().message.find("hwloc cannot tell") == 0);
+    EXPECT_TRUE(topology || topology.error().message.find("hwloc cannot read") == 0);
 }
 
 TEST(TopologyModule, AMissingFileIsNamedWithWhatToDo) {
@@ -73,7 +73,7 @@ TEST(TopologyModule, AMissingFileIsNamedWithWhatToDo) {
     ASSERT_FALSE(topology);
     EXPECT_EQ(topology.error().message,
               "binding to cpus needs ddlaunch-topology.so, which is not in /nowhere; set DDLAUNCH_MODULE_DIR to its "
-              "folder, or build with libhwloc-dev and run with libhwloc15");
+              "directory, or build with libhwloc-dev and run with libhwloc15");
 }
 
 TEST(TopologyModule, AFileThatIsNoModuleIsNamed) {

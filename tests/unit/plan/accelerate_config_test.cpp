@@ -149,11 +149,12 @@ TEST(AccelerateConfig, LeavesFaultsInSectionsToTheLaunch) {
     for (const AccelerateConfig::Fault& fault : config.faults) {
         messages.push_back(fault.message);
     }
-    EXPECT_THAT(messages,
-                ElementsAre("c.yaml:3: fsdp_min_num_params: expected a whole number, not \"many\"",
-                            "c.yaml:5: override_linear_precision: expected three of true and false, not \"a list\"",
-                            "c.yaml:7: megatron_lm_gradient_clipping: expected a number, not \"auto\"",
-                            "c.yaml:8: deepspeed_config: expected a section of keys, not \"ds.json\""));
+    EXPECT_THAT(
+        messages,
+        ElementsAre("c.yaml:3: fsdp_min_num_params: expected a whole number, not \"many\"",
+                    "c.yaml:5: override_linear_precision: expected three values, each true or false, not \"a list\"",
+                    "c.yaml:7: megatron_lm_gradient_clipping: expected a number, not \"auto\"",
+                    "c.yaml:8: deepspeed_config: expected a section of keys, not \"ds.json\""));
 }
 
 // Each is what accelerate 1.16 takes it for, or what it must mean where that fails.
@@ -188,7 +189,7 @@ TEST(AccelerateConfig, SpellingsOfOneValue) {
         }
     }
     EXPECT_EQ(error_of("num_processes: 010\n"),
-              "c.yaml:2: num_processes: \"010\" is 8 in YAML, for its leading 0; write 8 or 10");
+              "c.yaml:2: num_processes: \"010\" is 8 in YAML, because of its leading 0; write 8 or 10");
     EXPECT_EQ(error_of("num_processes: 2.5\n"),
               "c.yaml:2: num_processes: expected a whole number, auto, gpu or cpu, not \"2.5\"");
 }
@@ -227,7 +228,7 @@ TEST(AccelerateConfig, SaysWhyYamlCannotBeRead) {
         return fail("reading YAML needs a module");
     };
     EXPECT_EQ(read_accelerate_config("a: 1", "c.yaml", missing).error().message, "c.yaml: reading YAML needs a module");
-    EXPECT_THAT(read_accelerate_config("a: 1", "c.yaml", {}).error().message, HasSubstr("expected JSON"));
+    EXPECT_THAT(read_accelerate_config("a: 1", "c.yaml", {}).error().message, HasSubstr("use JSON"));
     EXPECT_TRUE(read_accelerate_config("{\"distributed_type\": \"NO\"}", "c.json", missing));
 }
 

@@ -293,7 +293,7 @@ TEST(AccelerateLine, HonoursWhatTheToolOverlooksInItsFile) {
     ASSERT_TRUE(plan) << plan.error().message;
     EXPECT_EQ(plan->rendezvous.kind, Rendezvous::kDynamic);
     EXPECT_THAT(found_by_worker(*plan), Contains("ACCELERATE_CPU_AFFINITY=1"));
-    EXPECT_THAT(plan->notes, Contains(StartsWith("c10d:6: rdzv_backend: c10d is honoured here")));
+    EXPECT_THAT(plan->notes, Contains(StartsWith("c10d:6: rdzv_backend: c10d is used by ddlaunch")));
 }
 
 TEST(AccelerateLine, PassesOnWhatIsTorchruns) {
@@ -316,7 +316,8 @@ TEST(AccelerateLine, RefusesWithAReason) {
         {{"--use_parallelism_config", "x"}, "--use_parallelism_config: needs --use_fsdp"},
         {{"--num_processes=1", "--num_machines=2", "x"}, "--num_processes: 1 workers are too few for 2 machines"},
         {{"--num_processes=2", "--num_machines=2", "--machine_rank=0", "x"}, "--main_process_ip: 2 machines need"},
-        {{"--num_processes=2", "--num_machines=2", "--main_process_ip=h", "x"}, "--machine_rank: which of the 2"},
+        {{"--num_processes=2", "--num_machines=2", "--main_process_ip=h", "x"},
+         "--machine_rank: must say which of the 2"},
         {{"--use_deepspeed", "--num_processes=2", "--num_machines=2", "x"},
          "--deepspeed_hostfile: cannot read /job/hostfile: No such file or directory; expected the 2 machines"},
         {{"--config_file=nowhere", "x"}, "--config_file: cannot read nowhere: No such file"},

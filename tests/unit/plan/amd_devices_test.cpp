@@ -97,7 +97,8 @@ TEST(WorkersOnAmd, AutoMeansItsGpus) {
         EXPECT_EQ(outcome(wanted, amd_machine({"HIP_VISIBLE_DEVICES=0,2"})), "2");
         EXPECT_EQ(outcome(wanted, amd_machine({"ROCR_VISIBLE_DEVICES=1,2,3"})), "3");
         EXPECT_THAT(outcome(wanted, amd_machine({"ROCR_VISIBLE_DEVICES=2,3", "CUDA_VISIBLE_DEVICES=2,3"})),
-                    HasSubstr("ROCR_VISIBLE_DEVICES=2,3, CUDA_VISIBLE_DEVICES=2,3: the second counts from 0"));
+                    HasSubstr("ROCR_VISIBLE_DEVICES=2,3, CUDA_VISIBLE_DEVICES=2,3: the second variable indexes the "
+                              "GPUs that the first selects (from 0"));
     }
 }
 
@@ -118,8 +119,8 @@ TEST(WorkersOnOtherMakes, AreNeverOneForEachProcessor) {
         return inventory;
     };
     EXPECT_EQ(outcome(request({{Flag::kNprocPerNode, "auto"}}), host),
-              "--nproc-per-node: n0 has Intel GPUs, which cannot be counted here; try a number, or cpu for a worker on "
-              "each of 4 processors");
+              "--nproc-per-node: n0 has Intel GPUs, which ddlaunch cannot count; give a number, or use cpu to start a "
+              "worker on each of the 4 processors");
     EXPECT_EQ(outcome(request({{Flag::kNprocPerNode, "cpu"}}), host), "4");
     EXPECT_EQ(outcome(request({{Flag::kNprocPerNode, "3"}}), host), "3");
 }
@@ -132,11 +133,10 @@ std::string notes(const Requested& requested, const HostFacts& host) {
 TEST(MoreWorkersThanGpus, IsSaidBeforeTheyStart) {
     const Requested eight = request({{Flag::kNprocPerNode, "8"}, {Flag::kOmp, "1"}});
     const std::string ordinal = " (\"invalid device ordinal\")";
-    EXPECT_EQ(
-        notes(eight, amd_machine()),
-        "8 workers, but 4 GPUs are visible: a program that takes the GPU of its LOCAL_RANK fails from local rank 4 "
-        "on" +
-            ordinal);
+    EXPECT_EQ(notes(eight, amd_machine()),
+              "8 workers, but 4 GPUs are visible: a program that uses LOCAL_RANK as its GPU index fails from local "
+              "rank 4 on" +
+                  ordinal);
     EXPECT_THAT(notes(eight, machine({}, {"CUDA_VISIBLE_DEVICES=1"})),
                 HasSubstr("8 workers, but 1 GPU is visible (CUDA_VISIBLE_DEVICES=1)"));
     EXPECT_EQ(notes(eight, machine({}, {"CUDA_VISIBLE_DEVICES="})), "") << "hidden on purpose";
@@ -148,7 +148,7 @@ TEST(MoreWorkersThanGpus, IsSaidBeforeTheyStart) {
 TEST(MoreWorkersThanGpus, NoneIsLeftByTwoListsThatAreAlike) {
     const Requested two = request({{Flag::kNprocPerNode, "2"}, {Flag::kOmp, "1"}});
     EXPECT_THAT(notes(two, amd_machine({"ROCR_VISIBLE_DEVICES=2,3", "HIP_VISIBLE_DEVICES=2,3"})),
-                HasSubstr("names none of these; unset one of the two"));
+                HasSubstr("matches none of them; unset one of the two"));
     EXPECT_EQ(notes(two, amd_machine({"ROCR_VISIBLE_DEVICES=2,3", "HIP_VISIBLE_DEVICES=0,1"})), "");
 }
 

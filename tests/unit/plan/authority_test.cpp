@@ -88,8 +88,8 @@ TEST(TakeoverPlan, IsByMajorityWhereNodesAreManyAndTheEndpointMayMove) {
 
 TEST(TakeoverPlan, WhereThereIsNoneItIsSaid) {
     EXPECT_EQ(error_of(fixed({{Flag::kRdzvConf, "takeover=majority"}})),
-              "--rdzv-conf: takeover=majority, but node rank 0 alone hosts a static rendezvous; try --rdzv-backend "
-              "c10d with --rdzv-endpoint, or leave takeover out");
+              "--rdzv-conf: takeover=majority does not work with the static backend; try --rdzv-backend c10d with "
+              "--rdzv-endpoint, or remove takeover");
     EXPECT_THAT(plan_of(fixed({{Flag::kRdzvConf, "takeover=off"}})).notes, IsEmpty());
     EXPECT_THAT(plan_of(etcd({{Flag::kRdzvConf, "takeover=majority"}})).notes,
                 ElementsAre("no effect here: --rdzv-conf takeover"));
@@ -113,12 +113,12 @@ TEST(EndpointList, RefusesWhatCannotWork) {
     EXPECT_EQ(error_of(dynamic({{Flag::kRdzvEndpoint, "h0,h1,h0"}})),
               "--rdzv-endpoint: " + messages::of(parse_endpoints("h0,h1,h0", 29400)));
     EXPECT_EQ(error_of(dynamic({{Flag::kRdzvEndpoint, "h0,localhost"}, {Flag::kRdzvConf, "is_host=1"}})),
-              "--rdzv-endpoint: \"localhost\" is a different machine for every node; in a list, name addresses that "
+              "--rdzv-endpoint: \"localhost\" would make each node connect to itself; in a list, name addresses that "
               "all nodes can reach");
-    EXPECT_THAT(error_of(dynamic({{Flag::kRdzvEndpoint, "h0:1,h1:0"}})), HasSubstr("port 0 is a different port"));
+    EXPECT_THAT(error_of(dynamic({{Flag::kRdzvEndpoint, "h0:1,h1:0"}})), HasSubstr("port 0 picks a random port"));
     EXPECT_EQ(error_of(fixed({{Flag::kRdzvBackend, "static"}, {Flag::kRdzvEndpoint, "h0,h1"}})),
-              "--rdzv-endpoint: \"h0,h1\" is a list, but node rank 0 alone hosts a static rendezvous; try its "
-              "address, or --rdzv-backend c10d");
+              "--rdzv-endpoint: \"h0,h1\" is a list, but the static backend needs one endpoint; give the address of "
+              "node rank 0, or use --rdzv-backend c10d");
 }
 
 // ---- etcd ---------------------------------------------------------------------------------------------------------
@@ -139,15 +139,16 @@ TEST(Etcd, IsFoundAtItsMembers) {
 TEST(Etcd, MayBeAGatewayOnEveryNode) {
     EXPECT_EQ(plan_of(etcd({{Flag::kRdzvEndpoint, "localhost"}})).rendezvous.kind, Rendezvous::kEtcd);
     EXPECT_EQ(plan_of(etcd({{Flag::kRdzvEndpoint, "127.0.0.1:1,127.0.0.1:2"}})).rendezvous.endpoints.size(), 2U);
-    EXPECT_THAT(error_of(etcd({{Flag::kRdzvEndpoint, "e1:0"}})), HasSubstr("port 0 is a different port"));
+    EXPECT_THAT(error_of(etcd({{Flag::kRdzvEndpoint, "e1:0"}})), HasSubstr("port 0 picks a random port"));
 }
 
 TEST(Etcd, NeedsAnIdAndAPlace) {
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kRdzvBackend, "etcd"}, {Flag::kRdzvEndpoint, "e1"}})),
-              "--rdzv-id: is needed with --rdzv-backend etcd, which other jobs may use, too; add --rdzv-id NAME, the "
-              "same on all nodes of this job and of no other");
-    EXPECT_THAT(error_of(request({{Flag::kNnodes, "2"}, {Flag::kRdzvBackend, "etcd"}, {Flag::kRdzvId, "j"}})),
-                ::testing::MatchesRegex("--nnodes: \"2\" needs a place .* --rdzv-endpoint E1:2379,E2:2379, .*"));
+              "--rdzv-id: is required with --rdzv-backend etcd; add --rdzv-id NAME, unique to this job and the same on "
+              "all its nodes");
+    EXPECT_THAT(
+        error_of(request({{Flag::kNnodes, "2"}, {Flag::kRdzvBackend, "etcd"}, {Flag::kRdzvId, "j"}})),
+        ::testing::MatchesRegex("--nnodes: \"2\" needs a rendezvous endpoint.* --rdzv-endpoint E1:2379,E2:2379, .*"));
 }
 
 TEST(Etcd, OfOneNodeIsNotAsked) {
@@ -155,7 +156,7 @@ TEST(Etcd, OfOneNodeIsNotAsked) {
     EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kLocal);
     EXPECT_TRUE(plan.loopback_only);
     EXPECT_EQ(plan.master_addr, "") << "etcd's host is nobody's master";
-    EXPECT_THAT(plan.notes, ElementsAre("no effect here: --rdzv-backend etcd (one node, nobody to find)"));
+    EXPECT_THAT(plan.notes, ElementsAre("no effect here: --rdzv-backend etcd (a single node needs no rendezvous)"));
     EXPECT_EQ(plan_of(request({{Flag::kRdzvBackend, "etcd"}, {Flag::kStandalone, "1"}})).rendezvous.kind,
               Rendezvous::kLocal);
 }
@@ -163,7 +164,7 @@ TEST(Etcd, OfOneNodeIsNotAsked) {
 TEST(Etcd, TheOldNameIsTakenWithANote) {
     const LaunchPlan plan = plan_of(etcd({{Flag::kRdzvBackend, "etcd-v2"}}));
     EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kEtcd);
-    EXPECT_THAT(plan.notes, ElementsAre("--rdzv-backend: etcd-v2 is taken for etcd: its version 3 API is used"));
+    EXPECT_THAT(plan.notes, ElementsAre("--rdzv-backend: etcd-v2 is treated as etcd, and uses the version 3 API"));
 }
 
 TEST(Etcd, IsReachedAsTheConfSays) {
@@ -194,9 +195,9 @@ TEST(Etcd, APasswordIsBetterInTheEnvironment) {
 
 TEST(Etcd, RefusesHalfACertificate) {
     EXPECT_EQ(error_of(etcd({{Flag::kRdzvConf, "cert=/c"}})),
-              "--rdzv-conf: cert and key belong together; add key=FILE");
+              "--rdzv-conf: cert and key must be given together; add key=FILE");
     EXPECT_EQ(error_of(etcd({{Flag::kRdzvConf, "key=/k"}})),
-              "--rdzv-conf: cert and key belong together; add cert=FILE");
+              "--rdzv-conf: cert and key must be given together; add cert=FILE");
     EXPECT_EQ(error_of(etcd({{Flag::kRdzvConf, "protocol=http,cacert=/ca"}})),
               "--rdzv-conf: protocol=http uses no certificates; try protocol=https, or leave them out");
     EXPECT_EQ(error_of(etcd({{Flag::kRdzvConf, "protocol=ftp"}})),
@@ -221,8 +222,8 @@ TEST(Etcd, AnOperatorsVariablesAreEnough) {
     EXPECT_EQ(plan.rendezvous.etcd.password, "pw");
     EXPECT_THAT(plan.notes, IsEmpty()) << "nobody typed anything that could be left out";
     EXPECT_EQ(error_of(by_variables({{Flag::kNnodes, "2"}, {Flag::kRdzvBackend, "etcd"}, {Flag::kRdzvEndpoint, "e1"}})),
-              "--rdzv-id: is needed with --rdzv-backend etcd, which other jobs may use, too; add --rdzv-id NAME, the "
-              "same on all nodes of this job and of no other");
+              "--rdzv-id: is required with --rdzv-backend etcd; add --rdzv-id NAME, unique to this job and the same on "
+              "all its nodes");
 }
 
 TEST(Etcd, LeavesAFixedMasterToRankNought) {

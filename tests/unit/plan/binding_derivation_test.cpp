@@ -102,7 +102,7 @@ TEST(DevicesFlag, SaysWhatIsWrong) {
     EXPECT_THAT(error_of(by_variables({{Flag::kDevices, "x"}}), server()),
                 ::testing::MatchesRegex("DDL_DEVICES: \"x\" .* nor a UUID; .*"));
     EXPECT_EQ(error_of(request({{Flag::kDevices, "0"}}), server({"HIP_VISIBLE_DEVICES=0"})),
-              "--devices: HIP_VISIBLE_DEVICES is set; choose AMD's devices by that variable alone");
+              "--devices: HIP_VISIBLE_DEVICES is set; select AMD GPUs with that variable instead");
 }
 
 TEST(Instances, AreOneForAProcessAndOneForEachWorker) {
@@ -112,7 +112,7 @@ TEST(Instances, AreOneForAProcessAndOneForEachWorker) {
     };
     const LaunchPlan shared = plan_of(request({{Flag::kNprocPerNode, "gpu"}}), host);
     EXPECT_EQ(shared.workers, 1);
-    EXPECT_THAT(shared.notes, Contains(HasSubstr("2 MIG instances are visible, but a process sees one only")));
+    EXPECT_THAT(shared.notes, Contains(HasSubstr("2 MIG instances are visible, but drivers before R570")));
     const LaunchPlan own = plan_of(request({{Flag::kNprocPerNode, "gpu"}, {Flag::kVirtualLocalRank, "1"}}), host);
     EXPECT_EQ(own.workers, 2);
     EXPECT_EQ(worker_value(own, 1, "CUDA_VISIBLE_DEVICES"), "MIG-b");
@@ -125,7 +125,7 @@ TEST(Models, ThatDifferAreWorthAWord) {
     };
     const Requested both = request({{Flag::kDevices, "0,1"}});
     EXPECT_THAT(plan_of(both, host).notes, Contains(HasSubstr("set CUDA_DEVICE_ORDER=PCI_BUS_ID")));
-    EXPECT_THAT(plan_of(request({{Flag::kDevices, "1"}}), host).notes, Contains(HasSubstr("several models")));
+    EXPECT_THAT(plan_of(request({{Flag::kDevices, "1"}}), host).notes, Contains(HasSubstr("different GPU models")));
     EXPECT_THAT(plan_of(request({{Flag::kDevices, "GPU-1"}}), host).notes, IsEmpty());
     host.environment.emplace_back("CUDA_DEVICE_ORDER=PCI_BUS_ID");
     host.environment.emplace_back("OMP_NUM_THREADS=1");

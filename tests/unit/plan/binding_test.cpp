@@ -114,8 +114,8 @@ INSTANTIATE_TEST_SUITE_P(
              BindMode::kNuma,
              1,
              {7},
-             {"visible GPU 0 is at NUMA node 7, none of whose cpus this process may use; give it cpus there, or leave "
-              "the flag out"}}));
+             {"visible GPU 0 is at NUMA node 7, where this process may not use any CPU; allocate CPUs there, or remove "
+              "the flag"}}));
 
 TEST(Shares, AreForAllGpusWhereTorchrunDoesSo) {
     BindRequest wanted = request(BindMode::kCores, 2, {0, 0, 0, 0});

@@ -64,7 +64,7 @@ TEST(ConfigFile, NamesFileLineAndWhatToTry) {
     const std::vector<std::pair<std::string, std::string>> rows = {
         {"\nnnode: 2", "f:2: nnode: no such flag; did you mean nnodes?"},
         {"--nnodes: 2", "f:1: --nnodes: no such flag; did you mean nnodes?"},
-        {"zebra: 2", "f:1: zebra: no such flag; expected one of ddlaunch --help, without --"},
+        {"zebra: 2", "f:1: zebra: no such flag; use a flag's name from ddlaunch --help, without the leading --"},
         {"nnodes = 2", "f:1: \"nnodes = 2\" is not a setting; expected FLAG: VALUE, a comment or a blank line"},
         {"nnodes", "f:1: \"nnodes\" is not a setting"},
         {": 2", "f:1: \": 2\" is not a setting"},
@@ -73,8 +73,8 @@ TEST(ConfigFile, NamesFileLineAndWhatToTry) {
         {"quiet:", "f:1: quiet: needs yes or no"},
         {"quiet: maybe", "f:1: quiet: " + messages::of(parse_boolean("maybe"))},
         {"log-dir: \"a", "f:1: log-dir: \"\"a\" has no closing quote"},
-        {"log-dir: 'a' b", "f:1: log-dir: \"b\" stands behind the closing quote"},
-        {"nnodes: 2\nquiet: yes\nnnodes: 3", "f:3: nnodes: line 1 says it already"},
+        {"log-dir: 'a' b", "f:1: log-dir: \"b\" is not allowed after the closing quote"},
+        {"nnodes: 2\nquiet: yes\nnnodes: 3", "f:3: nnodes: line 1 already sets this flag"},
         {"config: x", "f:1: config: belongs on the command line, not in a file"},
         {"dry-run: yes", "f:1: dry-run: belongs on the command line"},
         {"env: 1A=2", "f:1: env: \"1A=2\" is not NAME=VALUE"},
@@ -100,7 +100,7 @@ TEST(ConfigFile, TypedBeforeEnvironmentBeforeFile) {
     EXPECT_EQ(*requested[Flag::kLogDir], (Setting{"x", "f:3: log-dir", false, true}));
     EXPECT_EQ(requested.inherited, (std::vector<Variable>{
                                        {"A", "typed", "--env"},
-                                       {"B", "shell", "environment, which goes before f:5: env"},
+                                       {"B", "shell", "environment, which overrides f:5: env"},
                                        {"C", "file", "f:6: env"},
                                    }));
 }
@@ -173,7 +173,9 @@ TEST(ConfigFile, WrittenLinesReadBack) {
         line.line = 0;
     }
     EXPECT_EQ(*read, lines);
-    EXPECT_THAT(*text, HasSubstr("\n# a variable for the workers; may be repeated\nenv: A=\"\"\nenv: B=\" c\"\n"));
+    EXPECT_THAT(
+        *text,
+        HasSubstr("\n# Set an environment variable for the workers; may be repeated\nenv: A=\"\"\nenv: B=\" c\"\n"));
 }
 
 TEST(ConfigFile, RefusesToWriteWhatNoLineHolds) {

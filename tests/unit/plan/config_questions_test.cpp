@@ -48,7 +48,7 @@ Talk talk(std::deque<std::string> answers, bool leaves = false) {
 TEST(ConfigQuestions, EnterGivesAJobOnOneMachine) {
     const Talk one = talk({});
     EXPECT_EQ(one.settings, "nproc-per-node=auto max-restarts=0 bind=none");
-    EXPECT_THAT(one.heard, Not(HasSubstr("where they meet")));
+    EXPECT_THAT(one.heard, Not(HasSubstr("the others connect to")));
     const std::vector<ConfigLine> lines = default_config();
     ASSERT_EQ(lines.size(), 3U);
     EXPECT_EQ(lines.front(), (ConfigLine{Flag::kNprocPerNode, "auto", 0}));
@@ -59,7 +59,7 @@ TEST(ConfigQuestions, SeveralMachinesByHand) {
     EXPECT_EQ(
         fixed.settings,
         "nnodes=2 rdzv-endpoint=n0 nproc-per-node=8 max-restarts=3/1h bind=numa log-dir=logs tee=3 env=A=1 env=B=2");
-    EXPECT_THAT(fixed.heard, Not(HasSubstr("take it in")));
+    EXPECT_THAT(fixed.heard, Not(HasSubstr("arrives late")));
     const Talk elastic = talk({"hand", "2:4", "h7:1234", "at-checkpoint", "2"});
     EXPECT_EQ(elastic.settings,
               "nnodes=2:4 rdzv-endpoint=h7:1234 scale-up=at-checkpoint nproc-per-node=2 max-restarts=0 bind=none");
@@ -78,7 +78,7 @@ TEST(ConfigQuestions, BadAnswersAreAskedForAgainWithTheReason) {
     EXPECT_EQ(one.settings, "nnodes=2 rdzv-endpoint=h1 nproc-per-node=2 max-restarts=1 bind=none");
     for (const std::string& reason : std::vector<std::string>{
              "\"two\" is not one of one, hand, ssh, slurm", messages::kBoundsReversed,
-             "\"localhost\" is a different machine for each", messages::of(parse_count("none", 0, 1)) + "; or auto",
+             "\"localhost\" would make each machine connect", messages::of(parse_count("none", 0, 1)) + "; or auto",
              "\"gpu\" is not one of none, numa, cores", "\"A\" is not NAME=VALUE"}) {
         EXPECT_THAT(one.heard, HasSubstr(reason));
     }

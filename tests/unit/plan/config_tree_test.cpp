@@ -96,10 +96,10 @@ TEST(ConfigTree, YamlAndJsonGiveTheSameTree) {
 
 TEST(ConfigTree, ErrorsNameTheLine) {
     EXPECT_THAT(error_of(yaml_tree, "a: 1\nb: [1\n"), StartsWith("f:3: not YAML: "));
-    EXPECT_THAT(error_of(yaml_tree, "a: 1\n\na: 2\n"), StartsWith("f:3: \"a\" is there already, in line 1"));
+    EXPECT_THAT(error_of(yaml_tree, "a: 1\n\na: 2\n"), StartsWith("f:3: \"a\" is already set in line 1"));
     EXPECT_THAT(error_of(yaml_tree, "? [1]\n: 2\n"), HasSubstr("expected a name in front of the colon"));
     EXPECT_THAT(error_of(read_json, "{\"a\": 1,\n\"b\" 2}"), StartsWith("f:2: not JSON: "));
-    EXPECT_THAT(error_of(read_json, "{\"a\": 1,\n\"a\": 2}"), StartsWith("f:2: \"a\" is there already"));
+    EXPECT_THAT(error_of(read_json, "{\"a\": 1,\n\"a\": 2}"), StartsWith("f:2: \"a\" is already set"));
     EXPECT_THAT(error_of(read_json, ""), StartsWith("f:1: not JSON: "));
 }
 
@@ -129,17 +129,17 @@ TEST(ConfigTree, LineEndsMakeNoDifference) {
     EXPECT_EQ(texts_of(yaml_tree("a: 1\n \t\n\t\nb: x\n\t", "f")), "a=1 b=x ");
     EXPECT_EQ(texts_of(yaml_tree("# caf\xE9\na: 1\n", "f")), "a=1 ");
     EXPECT_EQ(texts_of(yaml_tree("a: caf\xE9\n", "f")),
-              "f:1: \"caf\xE9\" has a character that is no UTF-8; save the file as UTF-8");
+              "f:1: \"caf\xE9\" contains invalid UTF-8; save the file as UTF-8");
     EXPECT_EQ(texts_of(yaml_tree("a: caf\u00E9 \U0001F600\n", "f")), "a=caf\u00E9 \U0001F600 ");
 }
 
 TEST(ConfigTree, CharactersThatLookLikeOthersAreNamed) {
     const std::vector<std::pair<std::string, std::string>> rows = {
         {"a: 1\nb:\n\tc: 2\n", "line 3 has a tab in column 1"},
-        {"```yaml\na: 1\n```\n", "line 1 has a fence of Markdown in column 1"},
+        {"```yaml\na: 1\n```\n", "line 1 has a Markdown code fence in column 1"},
         {"b:\n  c: 1\n\td: 2\n", "line 3 has a tab in column 1"},
         {"a:\u00A01\nb: 2\n", "line 1 has a no-break space (U+00A0) in column 3"},
-        {"# \u00A0\n\u00E9: 1\na:\u20031\nb: 2\n", "line 3 has a space of typesetters (U+2003) in column 3"},
+        {"# \u00A0\n\u00E9: 1\na:\u20031\nb: 2\n", "line 3 has a typographic space (U+2003) in column 3"},
         {"a\uFF1A 1\nb: 2\n", "line 1 has a full-width character (U+FF1A) in column 2"}};
     for (const auto& [text, what] : rows) {
         EXPECT_THAT(error_of(yaml_tree, text), HasSubstr("not YAML"));
@@ -163,7 +163,8 @@ TEST(ConfigTree, SectionsTakeInOthers) {
 
 TEST(ConfigTree, OneFileIsOneDocument) {
     EXPECT_EQ(texts_of(yaml_tree("---\na: 1\n...\n", "f")), "a=1 ");
-    EXPECT_EQ(texts_of(yaml_tree("a: 1\n---\nb: 2\n", "f")), "f:2: not YAML: a second document begins; expected one");
+    EXPECT_EQ(texts_of(yaml_tree("a: 1\n---\nb: 2\n", "f")),
+              "f:2: not YAML: a second YAML document begins here; only one is allowed");
 }
 
 TEST(ConfigTree, SizeDepthAndAliasesHaveLimits) {
@@ -181,7 +182,7 @@ TEST(ConfigTree, SizeDepthAndAliasesHaveLimits) {
     EXPECT_THAT(error_of(yaml_tree, aliases), HasSubstr("more than"));
     for (const Reader read : {yaml_tree, read_json}) {
         EXPECT_THAT(error_of(read, closed), HasSubstr("levels"));
-        EXPECT_THAT(error_of(read, std::string(kMaxConfigBytes + 1, ' ')), HasSubstr("more than 1 MiB"));
+        EXPECT_THAT(error_of(read, std::string(kMaxConfigBytes + 1, ' ')), HasSubstr("larger than 1 MiB"));
     }
     std::string many = "[1";
     for (std::size_t i = 0; i < kMaxConfigNodes; ++i) {

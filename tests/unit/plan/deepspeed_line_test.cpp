@@ -243,7 +243,7 @@ TEST(DeepspeedLine, PortsAddressesAndLogs) {
     EXPECT_EQ(plan_through({"--num_gpus=1", "train.py"}).store_ports.first, 0);
     const LaunchPlan alone = plan_through({"--num_gpus=1", "--master_addr=10.0.0.5", "train.py"});
     EXPECT_EQ(alone.master_addr, "");
-    EXPECT_THAT(alone.notes, Contains(StartsWith("no effect here: --master_addr (no hostfile")));
+    EXPECT_THAT(alone.notes, Contains(StartsWith("no effect here: --master_addr (without a hostfile")));
 }
 
 TEST(DeepspeedLine, ErrorsAloneAreQuiet) {
@@ -257,12 +257,12 @@ TEST(DeepspeedLine, ErrorsAloneAreQuiet) {
 TEST(DeepspeedLine, WhatIsVisibleHolds) {
     const Words some = {"CUDA_VISIBLE_DEVICES=4,5"};
     EXPECT_THAT(plan_through({"--include=localhost:1", "train.py"}, some).notes,
-                Contains("slots of localhost: 1 of CUDA_VISIBLE_DEVICES=4,5, which are 5"));
-    EXPECT_THAT(plan_through({"train.py"}, some).notes, ::testing::Not(Contains(HasSubstr("which are"))));
+                Contains("slots of localhost: 1, counted within CUDA_VISIBLE_DEVICES=4,5, means GPU 5"));
+    EXPECT_THAT(plan_through({"train.py"}, some).notes, ::testing::Not(Contains(HasSubstr("means GPU"))));
     const Result<Requested> more = through_deepspeed({"--num_gpus=3", "train.py"}, facts(some));
     EXPECT_EQ(more ? "no error" : more.error().message,
               "--num_gpus: \"2\" is not among the 2 visible devices, counted from 0; unset CUDA_VISIBLE_DEVICES=4,5 if "
-              "the others are yours, too");
+              "you may use the other GPUs too");
     const Result<Requested> listed = through_deepspeed({"-H", "one", "train.py"}, facts(some));
     EXPECT_THAT(listed ? "no error" : listed.error().message, StartsWith("slots of w0: \"2\" is not among"));
     const Result<Requested> none = through_deepspeed({"train.py"}, facts({"CUDA_VISIBLE_DEVICES=-1"}));
@@ -293,7 +293,7 @@ TEST(DeepspeedLine, Refuses) {
         {{"-H", "none", "--num_gpus=1", "x"},
          "--hostfile: cannot read none: No such file or directory; expected a file with lines HOST slots=N, or "
          "/dev/null for this machine alone"},
-        {{"-H", "two", "-i", "w9", "x"}, "--include: \"w9\" is no host"},
+        {{"-H", "two", "-i", "w9", "x"}, "--include: \"w9\" is not in"},
         {{"-H", "two", "-e", "w1:7", "x"}, "--exclude: w1 has no slot 7"},
         {{"-H", "two", "-e", "w0@w1", "x"}, "no slot is left"},
         {{"-i", "w0", "-e", "w1", "x"}, "--include: contradicts --exclude"},
@@ -304,13 +304,13 @@ TEST(DeepspeedLine, Refuses) {
         {{"--num_gpus=-2", "x"}, "--num_gpus: "},
         {{"--log_level=loud", "x"}, "--log_level: \"loud\" is not one of "},
         {{"-H", "mine", "--no_ssh", "--node_rank=1", "x"},
-         "--no_ssh: the first host is localhost, which means this one"},
+         "--no_ssh: the first host is localhost, a loopback name on this machine"},
         {{"--num_gpus=two", "x"}, "--num_gpus: \"two\""},
         {{"--master_port=70000", "x"}, "--master_port: "},
         {{"--module", "--no_python", "x"}, "--module: contradicts --no_python"},
         {{"--num_gpus=1"}, "no script to run"},
         {{"--num_gpus=1", "--enable_each_rank_log=one", "x"}, "--enable_each_rank_log: one is a file"},
-        {{"--autotuning", "tune", "x"}, "--autotuning: tuning is no launcher's work"},
+        {{"--autotuning", "tune", "x"}, "--autotuning: autotuning is not supported"},
         {{"--elastic_training", "x"}, "try ddlaunch --nnodes MIN:MAX"},
         {{"--num_gpu_s=1", "x"}, "did you mean --num_gpus?"},
     };

@@ -101,7 +101,7 @@ TEST(DeepspeedRemote, AcceleratesMachinesFindItsVariablesAndThoseOfTheShell) {
     for (const char* own : {"HOME=", "SLURM_", "SSH_", "BASH_", "CUDA_VISIBLE_DEVICES=9", "FOO="}) {
         EXPECT_THAT(host.environment, Not(Contains(StartsWith(own))));
     }
-    EXPECT_THAT(plan->notes, Contains(StartsWith(".deepspeed_env is not read")));
+    EXPECT_THAT(plan->notes, Contains(StartsWith(".deepspeed_env is ignored")));
 }
 
 TEST(DeepspeedRemote, AcceleratesLaunchersAndFilters) {

@@ -123,7 +123,7 @@ TEST(ChosenDevices, SayWhatIsWrong) {
     EXPECT_THAT(chosen("MIG-2222", "MIG-1111", kSplit), HasSubstr("is not among the 1 visible"));
     EXPECT_THAT(chosen("MIG-3333", "0", kSplit), HasSubstr("is not among the 1 visible"));
     EXPECT_THAT(chosen("GPU-aaaa1111", std::nullopt, kSplit), HasSubstr("is in MIG mode; name its instances"));
-    EXPECT_THAT(chosen("GPU-aaaa", std::nullopt, kFour), HasSubstr("fits 2 devices"));
+    EXPECT_THAT(chosen("GPU-aaaa", std::nullopt, kFour), HasSubstr("matches 2 devices"));
     EXPECT_EQ(chosen("4", std::nullopt, kFour), "\"4\" is not among the 4 visible devices, counted from 0");
     EXPECT_EQ(chosen("2", "3,2", kFour), "\"2\" is not among the 2 visible devices, counted from 0");
     EXPECT_EQ(chosen("0", std::nullopt, kUnknown), "\"0\" is not among the 0 visible devices");
@@ -132,7 +132,7 @@ TEST(ChosenDevices, SayWhatIsWrong) {
     EXPECT_THAT(chosen("GPU-cccc4444", "0,1", kFour), HasSubstr("is not among the 2 visible devices, as CUDA"));
     for (const char* text : {"", "a", "-1", "1,", "0-3", "99999999999"}) {
         EXPECT_THAT(chosen(text, std::nullopt, kFour),
-                    HasSubstr("is neither the place of a visible device nor a UUID; try 0,2 or GPU-..."))
+                    HasSubstr("is neither the index of a visible device nor a UUID; try 0,2 or GPU-..."))
             << text;
     }
 }
@@ -155,7 +155,8 @@ TEST(Devices, OfSlots) {
         EXPECT_EQ(devices ? *devices : devices.error().message, row.devices) << row.variable.value_or("not set");
     }
     const Result<std::string> more = devices_of_slots("1,2", "4,5");
-    EXPECT_THAT(more ? "no error" : more.error().message, HasSubstr("unset CUDA_VISIBLE_DEVICES=4,5 if the others"));
+    EXPECT_THAT(more ? "no error" : more.error().message,
+                HasSubstr("unset CUDA_VISIBLE_DEVICES=4,5 if you may use"));
 }
 
 }  // namespace

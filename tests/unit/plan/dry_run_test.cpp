@@ -19,43 +19,24 @@ std::string text_of(const Requested& requested, const std::vector<std::string>& 
 }
 
 TEST(DryRun, OneNodeIsKnownCompletely) {
-    EXPECT_EQ(text_of(request({{Flag::kStandalone, "1"}, {Flag::kMasterPort, "6000"}, {Flag::kRdzvId, "j"}},
-                              {"train.py", "a b", "${local_rank}"}),
-                      {"HOME=/root"}),
-              "plan for n0\n"
-              "  job               j\n"
-              "  nodes             1\n"
-              "  rendezvous        none: this node alone\n"
-              "  workers' store    served by ddlaunch on port 6000, loopback only\n"
-              "  workers           1 on this node, role default\n"
-              "  program           /usr/bin/python3 -u train.py 'a b' '${local_rank}'\n"
-              "  python            /usr/bin/python3 (from PATH; Python 3.11.2)\n"
-              "  restarts          at most 0, for the whole job\n"
-              "  grace             2 s before a restart, 30 s at a shutdown\n"
-              "  passed on         SIGUSR1, SIGUSR2, SIGXCPU, real-time signals\n"
-              "  to files          none\n"
-              "  to both           none\n"
-              "  log directory     none given\n"
-              "worker 0: /usr/bin/python3 -u train.py 'a b' 0\n"
-              "  LOCAL_RANK=0  (place on this node)\n"
-              "  RANK=0  (rendezvous)\n"
-              "  GROUP_RANK=0  (rendezvous)\n"
-              "  ROLE_RANK=0  (rendezvous)\n"
-              "  ROLE_NAME=default  (--role)\n"
-              "  LOCAL_WORLD_SIZE=1  (--nproc-per-node)\n"
-              "  WORLD_SIZE=1  (rendezvous)\n"
-              "  GROUP_WORLD_SIZE=1  (rendezvous)\n"
-              "  ROLE_WORLD_SIZE=1  (rendezvous)\n"
-              "  MASTER_ADDR=127.0.0.1  (rendezvous)\n"
-              "  MASTER_PORT=6000  (rendezvous)\n"
-              "  DDLAUNCH_GENERATION=1  (rendezvous)\n"
-              "  TORCHELASTIC_RESTART_COUNT=0  (job)\n"
-              "  TORCHELASTIC_MAX_RESTARTS=0  (--max-restarts)\n"
-              "  TORCHELASTIC_RUN_ID=j  (--rdzv-id)\n"
-              "  TORCHELASTIC_USE_AGENT_STORE=True  (--worker-store)\n"
-              "  TORCHELASTIC_ERROR_FILE=<chosen at the start>  (--log-dir)\n"
-              "  TORCH_NCCL_ASYNC_ERROR_HANDLING=1  (default)\n"
-              "  TORCHELASTIC_SIGNALS_TO_HANDLE=SIGTERM,SIGINT,SIGHUP,SIGQUIT  (default)\n");
+    EXPECT_EQ(
+        text_of(request({{Flag::kStandalone, "1"}, {Flag::kMasterPort, "6000"}, {Flag::kRdzvId, "j"}},
+                        {"train.py", "a b", "${local_rank}"}),
+                {"HOME=/root"}),
+        "plan for n0\n  job               j\n  nodes             1\n  rendezvous        none: single node\n  workers' "
+        "store    served by ddlaunch on port 6000, loopback only\n  workers           1 on this node, role default\n  "
+        "program           /usr/bin/python3 -u train.py 'a b' '${local_rank}'\n  python            /usr/bin/python3 "
+        "(from PATH; Python 3.11.2)\n  restarts          at most 0, for the whole job\n  grace             2 s before "
+        "a restart, 30 s at a shutdown\n  forwarded         SIGUSR1, SIGUSR2, SIGXCPU, real-time signals\n  to files   "
+        "       none\n  teed to files     none\n  log directory     none given\nworker 0: /usr/bin/python3 -u train.py "
+        "'a b' 0\n  LOCAL_RANK=0  (index on this node)\n  RANK=0  (rendezvous)\n  GROUP_RANK=0  (rendezvous)\n  "
+        "ROLE_RANK=0  (rendezvous)\n  ROLE_NAME=default  (--role)\n  LOCAL_WORLD_SIZE=1  (--nproc-per-node)\n  "
+        "WORLD_SIZE=1  (rendezvous)\n  GROUP_WORLD_SIZE=1  (rendezvous)\n  ROLE_WORLD_SIZE=1  (rendezvous)\n  "
+        "MASTER_ADDR=127.0.0.1  (rendezvous)\n  MASTER_PORT=6000  (rendezvous)\n  DDLAUNCH_GENERATION=1  "
+        "(rendezvous)\n  TORCHELASTIC_RESTART_COUNT=0  (job)\n  TORCHELASTIC_MAX_RESTARTS=0  (--max-restarts)\n  "
+        "TORCHELASTIC_RUN_ID=j  (--rdzv-id)\n  TORCHELASTIC_USE_AGENT_STORE=True  (--worker-store)\n  "
+        "TORCHELASTIC_ERROR_FILE=<chosen at the start>  (--log-dir)\n  TORCH_NCCL_ASYNC_ERROR_HANDLING=1  (default)\n  "
+        "TORCHELASTIC_SIGNALS_TO_HANDLE=SIGTERM,SIGINT,SIGHUP,SIGQUIT  (default)\n");
 }
 
 TEST(DryRun, SeveralNodesLeaveRanksOpen) {
@@ -73,15 +54,15 @@ TEST(DryRun, SeveralNodesLeaveRanksOpen) {
     EXPECT_THAT(text, HasSubstr("  scale-up          now\n"));
     EXPECT_THAT(text, HasSubstr("  restarts          at most 3, for the whole job\n"));
     EXPECT_THAT(text, HasSubstr("  crash loop        the same failure twice within 5 s of the start\n"));
-    EXPECT_THAT(text, HasSubstr("  job               f00d (made up)\n"));
+    EXPECT_THAT(text, HasSubstr("  job               f00d (generated)\n"));
     EXPECT_THAT(text, HasSubstr("served by ddlaunch on a port of 30000-30009\n"));
     EXPECT_THAT(text, HasSubstr("  RANK=<decided by the rendezvous>  (rendezvous)\n"));
     EXPECT_THAT(text, HasSubstr("  WORLD_SIZE=<decided by the rendezvous>  (rendezvous)\n"));
-    EXPECT_THAT(text, HasSubstr("  TORCHELASTIC_RUN_ID=<decided by the rendezvous>  (made up)\n"));
+    EXPECT_THAT(text, HasSubstr("  TORCHELASTIC_RUN_ID=<decided by the rendezvous>  (generated)\n"));
     EXPECT_THAT(text, HasSubstr("  MASTER_PORT=<chosen at the start>  (rendezvous)\n"));
-    EXPECT_THAT(text, HasSubstr("  LOCAL_RANK=1  (place on this node)\n"));
+    EXPECT_THAT(text, HasSubstr("  LOCAL_RANK=1  (index on this node)\n"));
     EXPECT_THAT(text, HasSubstr("  OMP_NUM_THREADS=1  (default with several workers)\n"));
-    EXPECT_THAT(text, HasSubstr("  to both           1:out+err\n"));
+    EXPECT_THAT(text, HasSubstr("  teed to files     1:out+err\n"));
     EXPECT_THAT(text, HasSubstr("  log directory     /logs\n"));
     EXPECT_THAT(text, HasSubstr("  note              OMP_NUM_THREADS is not set"));
 }
@@ -107,11 +88,11 @@ TEST(DryRun, WhatIsDoneAboutFailuresIsSaid) {
                                               {Flag::kCrashLoopWindow, "0"},
                                               {Flag::kForwardSignals, "USR1,WINCH"}}));
     EXPECT_THAT(text,
-                HasSubstr("  restarts          at most 3 within 3600 s, for the whole job; lost nodes are free\n"));
-    EXPECT_THAT(text, HasSubstr("  never after       exit code 3, 10-12, 143\n"));
-    EXPECT_THAT(text, HasSubstr("  back-off          1.5 s before the second restart in a row, doubled from there\n"));
-    EXPECT_THAT(text, HasSubstr("  crash loop        not looked for\n"));
-    EXPECT_THAT(text, HasSubstr("  passed on         SIGUSR1, SIGWINCH, SIGUSR2, SIGXCPU, real-time signals\n"));
+                HasSubstr("  restarts          at most 3 within 3600 s, for the whole job; lost nodes do not count\n"));
+    EXPECT_THAT(text, HasSubstr("  no restart on     exit code 3, 10-12, 143\n"));
+    EXPECT_THAT(text, HasSubstr("  back-off          1.5 s before the second restart in a row, then doubling\n"));
+    EXPECT_THAT(text, HasSubstr("  crash loop        not checked\n"));
+    EXPECT_THAT(text, HasSubstr("  forwarded         SIGUSR1, SIGWINCH, SIGUSR2, SIGXCPU, real-time signals\n"));
     EXPECT_THAT(text, HasSubstr("TORCHELASTIC_MAX_RESTARTS=3  (--max-restarts)\n"));
 }
 
@@ -177,7 +158,7 @@ TEST(DryRun, APythonThatDoesNotAnswerIsNoError) {
     const HostFacts host = machine({{"/no such/python", elf_file()}}, {"PYTHON_EXEC=/no such/python"});
     const Result<LaunchPlan> plan = make_plan(request({}), host);
     ASSERT_TRUE(plan.has_value());
-    EXPECT_THAT(describe(*plan, host), HasSubstr("'/no such/python' (from PYTHON_EXEC; does not tell its version)\n"));
+    EXPECT_THAT(describe(*plan, host), HasSubstr("'/no such/python' (from PYTHON_EXEC; version unknown)\n"));
 }
 
 TEST(DryRun, AProgramOfItsOwnIsNotAskedForAVersion) {

@@ -75,7 +75,7 @@ TEST(EnvFile, NamesTheLineThatIsNone) {
     EXPECT_THAT(shown("\uFF21=1"), HasSubstr("; character 1 is U+FF21"));
     EXPECT_EQ(shown("BIG=" + std::string(131'067, 'x')).size(), 131'072U);
     EXPECT_EQ(shown("\nBIG=" + std::string(131'068, 'x')),
-              "f:2: BIG has 131068 bytes; no program can be started with more than 131067 in a variable of that name");
+              "f:2: BIG has 131068 bytes, but Linux allows at most 131067 in a variable of that name");
     EXPECT_THAT(shown(std::string_view("A=1\0002", 5)), HasSubstr("f:1: the value of A has a zero byte"));
 }
 

@@ -101,7 +101,8 @@ TEST(ForeignLine, OurFlagsGoBeforeWhatTheLineDoesUnasked) {
     line.set(Flag::kNprocPerNode, {"2", "--num_gpus", true});
     const Result<void> added = add_own_flags(line, own);
     ASSERT_FALSE(added);
-    EXPECT_EQ(added.error().message, "--nproc-per-node: on this line --num_gpus says that; try it instead");
+    EXPECT_EQ(added.error().message,
+              "--nproc-per-node: conflicts with --num_gpus, which sets the same thing; use only that flag");
 }
 
 TEST(ForeignLine, NamesWhatHasNoEffect) {

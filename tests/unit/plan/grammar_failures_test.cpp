@@ -53,8 +53,8 @@ TEST(BudgetGrammar, SaysWhatIsWrong) {
     EXPECT_EQ(reason(parse_restart_budget("/1h")), messages::of(parse_count("", 0, 1)) + "; try 3/1h");
     EXPECT_EQ(reason(parse_restart_budget("0/1h")), "\"0\" is not between 1 and 100; try 3/1h");
     EXPECT_EQ(reason(parse_restart_budget("101/1h")), "\"101\" is not between 1 and 100; try 3/1h");
-    EXPECT_THAT(reason(parse_restart_budget("3/")), HasSubstr("\"\" is not a span of time"));
-    EXPECT_THAT(reason(parse_restart_budget("3/1h/2")), HasSubstr("\"1h/2\" is not a span of time"));
+    EXPECT_THAT(reason(parse_restart_budget("3/")), HasSubstr("\"\" is not a duration"));
+    EXPECT_THAT(reason(parse_restart_budget("3/1h/2")), HasSubstr("\"1h/2\" is not a duration"));
     EXPECT_EQ(reason(parse_restart_budget("3/0")), "\"0\" is not between 1 and 31536000 seconds");
 }
 
@@ -85,7 +85,7 @@ TEST(ForwardGrammar, IsOfSignalsThatStopNothing) {
                   "SIG" + std::string(text) + " stops the job and reaches the workers anyway; leave it out");
     }
     EXPECT_EQ(reason(parse_forwarded_signals("USR1,HUP", {SIGTERM, SIGHUP, SIGINT})),
-              "SIGHUP is one of --signals-to-handle, which stop the job; leave it out of one of the two: "
+              "SIGHUP is also in --signals-to-handle, so it stops the job; to forward it instead, use "
               "--signals-to-handle SIGTERM,SIGINT");
 }
 

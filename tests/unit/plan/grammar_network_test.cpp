@@ -64,7 +64,7 @@ TEST(EndpointGrammar, BareIpv6IsTakenWhereItCanBeReadInOneWayOnly) {
 
 TEST(EndpointGrammar, BareIpv6ThatCanBeReadInTwoWaysIsRefused) {
     EXPECT_EQ(reason(parse_endpoint("fd00::1:5000", 29400)),
-              "\"fd00::1:5000\" can be read with and without a port; try [fd00::1]:5000 or [fd00::1:5000]");
+              "\"fd00::1:5000\" is ambiguous, as its last part may be a port; try [fd00::1]:5000 or [fd00::1:5000]");
 }
 
 // Everything that people have typed or pasted instead of HOST:PORT, with the text to type in its place.
@@ -82,7 +82,7 @@ TEST(EndpointGrammar, SaysWhatToType) {
         {"010.0.0.1:5", "\"010.0.0.1\"" + neither + "; try h0:5"},
         {"10.0.0.256", "\"10.0.0.256\"" + neither + "; try h0:29400"},
         {"h 0:1", "\"h 0\"" + neither + "; try h0:1"},
-        {"h0:", "\"h0:\" has no port behind the colon; try h0:29400"},
+        {"h0:", "\"h0:\" has no port after the colon; try h0:29400"},
         {"http://h0:29500", "\"http://h0:29500\" is not HOST:PORT; try h0:29500"},
         {"tcp://10.0.0.1", "\"tcp://10.0.0.1\" is not HOST:PORT; try 10.0.0.1:29400"},
         {"h0:29500/", "\"h0:29500/\" is not HOST:PORT; try h0:29500"},
@@ -96,15 +96,14 @@ TEST(EndpointGrammar, SaysWhatToType) {
         {"h0:-1", "\"-1\" is not a port (0 to 65535)"},
         {"h0:+1", "\"+1\" is not a port (0 to 65535)"},
         {"h0,h1:1", "\"h0,h1:1\" is a list, but one endpoint is needed; try the first of them"},
-        {"n[1-4]:29500", "\"n[1-4]:29500\" is a list of nodes, but they meet at one of them; try n1:29500"},
-        {"n[01,3],login", "\"n[01,3],login\" is a list of nodes, but they meet at one of them; try n01"},
+        {"n[1-4]:29500", "\"n[1-4]:29500\" is a list of nodes, but the endpoint must be one node; try n1:29500"},
+        {"n[01,3],login", "\"n[01,3],login\" is a list of nodes, but the endpoint must be one node; try n01"},
     };
     for (const auto& [text, expected] : table) {
         EXPECT_EQ(reason(parse_endpoint(text, 29400)), expected);
     }
     for (const char* text : {"$HOST:29500", "${HOST}:29500", "$(hostname):29500", "`hostname`", "{{ host }}:29500"}) {
-        EXPECT_THAT(reason(parse_endpoint(text, 29400)), HasSubstr("has a variable that nothing has filled in"))
-            << text;
+        EXPECT_THAT(reason(parse_endpoint(text, 29400)), HasSubstr("contains an unexpanded variable")) << text;
     }
 }
 
@@ -138,14 +137,14 @@ TEST(EndpointListGrammar, SaysWhatIsWrong) {
     EXPECT_EQ(reason(parse_endpoints("h0,", 1)), "\"\"" + no_host);
     EXPECT_EQ(reason(parse_endpoints("h0,,h1", 1)), "\"\"" + no_host);
     EXPECT_EQ(reason(parse_endpoints("n[1,3]:29500", 1)),
-              "\"n[1,3]:29500\" is a list of nodes, but they meet at one of them; try n1:29500");
+              "\"n[1,3]:29500\" is a list of nodes, but the endpoint must be one node; try n1:29500");
     EXPECT_EQ(reason(parse_endpoints("h0:29400,30000", 1)), "\"30000\" has no host; try h0:30000");
     EXPECT_EQ(reason(parse_endpoints("http://e1:2379,http://e2:2379", 1)),
               "\"http://e1:2379\" is not HOST:PORT; try e1:2379");
     EXPECT_EQ(reason(parse_endpoints("h0:x,h1", 1)), "\"x\" is not a port (0 to 65535)");
     EXPECT_EQ(reason(parse_endpoints("h0,h1,h0", 1)), "\"h0,h1,h0\" names h0:1 twice; leave one of them out");
     EXPECT_EQ(reason(parse_endpoints("h0,h0:1", 9)), "\"h0,h0:1\" names h0:1 twice; leave one of them out");
-    EXPECT_EQ(reason(parse_endpoints("a,b,c,d,e,f,g,h", 1)), "\"a,b,c,d,e,f,g,h\" are 8 endpoints; try at most 7");
+    EXPECT_EQ(reason(parse_endpoints("a,b,c,d,e,f,g,h", 1)), "\"a,b,c,d,e,f,g,h\" lists 8 endpoints; try at most 7");
 }
 
 TEST(HostGrammar, HasNoPort) {
@@ -162,8 +161,9 @@ TEST(HostGrammar, HasNoPort) {
     for (const char* text : {"30000", "127.1", "0x7f.1", "010.0.0.1", ":29500"}) {
         EXPECT_EQ(reason(parse_host(text)), "\"" + std::string(text) + "\"" + shape);
     }
-    EXPECT_THAT(reason(parse_host("n[1-4]")), HasSubstr("is a list of nodes, but they meet at one of them; try n1"));
-    EXPECT_THAT(reason(parse_host("$MASTER")), HasSubstr("has a variable that nothing has filled in"));
+    EXPECT_THAT(reason(parse_host("n[1-4]")),
+                HasSubstr("is a list of nodes, but the endpoint must be one node; try n1"));
+    EXPECT_THAT(reason(parse_host("$MASTER")), HasSubstr("contains an unexpanded variable"));
     EXPECT_EQ(reason(parse_host("[h0]")), "\"[h0]\"" + shape);
     EXPECT_EQ(reason(parse_host("")), "\"\"" + shape);
     EXPECT_EQ(reason(parse_host("a b")), "\"a b\"" + shape);

@@ -143,13 +143,13 @@ TEST(SignalsGrammar, NamesWithAndWithoutSigAndNumbers) {
 }
 
 TEST(SignalsGrammar, SaysWhatIsWrong) {
-    EXPECT_EQ(reason(parse_signals("SIGTRM")), "\"SIGTRM\" is not a signal to handle; try SIGTERM");
+    EXPECT_EQ(reason(parse_signals("SIGTRM")), "\"SIGTRM\" is not a signal that ddlaunch can handle; try SIGTERM");
     EXPECT_EQ(reason(parse_signals("SIGKILL")), "\"SIGKILL\" can't be handled; leave it out");
     EXPECT_EQ(reason(parse_signals("STOP")), "\"STOP\" can't be handled; leave it out");
     EXPECT_EQ(reason(parse_signals("SIGCHLD")), "\"SIGCHLD\" can't be handled; leave it out");
-    EXPECT_THAT(reason(parse_signals("9")), HasSubstr("\"9\" is not a signal to handle"));
-    EXPECT_THAT(reason(parse_signals("")), HasSubstr("\"\" is not a signal to handle"));
-    EXPECT_THAT(reason(parse_signals("SIGTERM,")), HasSubstr("\"\" is not a signal to handle"));
+    EXPECT_THAT(reason(parse_signals("9")), HasSubstr("\"9\" is not a signal that ddlaunch can handle"));
+    EXPECT_THAT(reason(parse_signals("")), HasSubstr("\"\" is not a signal that ddlaunch can handle"));
+    EXPECT_THAT(reason(parse_signals("SIGTERM,")), HasSubstr("\"\" is not a signal that ddlaunch can handle"));
 }
 
 TEST(KeyValuesGrammar, TrimsAndKeepsTheLastOfARepeatedKey) {

@@ -123,16 +123,16 @@ TEST(Horovod, FillsTheFirstHostsFirst) {
 
 TEST(Horovod, RefusesWithWhatToDoInstead) {
     const std::vector<std::pair<Words, std::string>> table = {
-        {{"python", "x"}, "how many workers? try: horovodrun -np 4 python train.py"},
+        {{"python", "x"}, "the number of workers is missing; try: horovodrun -np 4 python train.py"},
         {{"-np", "0", "x"}, "-np: "},
         {{"-np", "2"}, "no program to run"},
-        {{"-np", "9", "-H", "h0:2,h1:2", "x"}, "-np: 9 workers, but the hosts take 4"},
+        {{"-np", "9", "-H", "h0:2,h1:2", "x"}, "-np: 9 workers, but the hosts have slots for only 4"},
         {{"-np", "2", "-H", "h0", "x"}, "--hosts: \"h0\" is not a host; expected HOST:N"},
         {{"-np", "2", "-H", "-o:2", "x"}, "-H: needs a value"},
         {{"-np", "2", "-H", "h0:2", "--hostfile", "hosts", "x"}, "--hosts: contradicts --hostfile"},
-        {{"-np", "2", "--mpi", "x"}, "--mpi: workers meet through Gloo here"},
+        {{"-np", "2", "--mpi", "x"}, "--mpi: ddlaunch runs Horovod with Gloo only"},
         {{"-np", "2", "--min-np", "1", "x"}, "--min-np: try ddlaunch --env HOROVOD_CONTROLLER=gloo --nnodes"},
-        {{"-cb"}, "-cb: is about Horovod itself"},
+        {{"-cb"}, "-cb: reports on Horovod itself"},
         {{"-np", "2", "--autotune", "--no-autotune", "x"}, "--autotune: contradicts --no_autotune"},
         {{"-np", "2", "--cycle-time-ms", "fast", "x"}, "--cycle_time_ms: \"fast\" is not a number"},
         {{"-np", "2", "--log-level", "LOUD", "x"}, "--log_level: \"LOUD\" is not one of TRACE"}};

@@ -43,7 +43,7 @@ TEST(Hostfile, TakesAndRefusesWhatDeepspeedDoes) {
         {"h slots=2.5", "h:0,1"},
         {"h slots=0", "h:"},
         {"h slots=002", "h:0,1"},
-        {"a slots=1\n\nh", "f:3: \"h\" comes without its number of workers; expected h slots=N"},
+        {"a slots=1\n\nh", "f:3: \"h\" has no slot count; expected h slots=N"},
         {"h slots=", "f:1: \"h slots=\" is not a host"},
         {"h slots=-1", "f:1: \"h slots=-1\" is not a host"},
         {"this is bad slots=1", "f:1: \"this is bad slots=1\" is not a host"},
@@ -76,11 +76,11 @@ TEST(Hostfile, AsPeopleSaveIt) {
         {"h slots=2.0", "h:0,1"},
         {"h slots=2 max_slots=4", "h:0,1"},
         {"h max-slots=4 slots=2", "h:0,1"},
-        {"h max_slots=4", "f:1: \"h max_slots=4\" says how many workers there may be, not how many there are"},
-        {"h:4", "f:1: \"h:4\" is a line for MPICH; expected h slots=4"},
-        {"me@h:4 # all", "f:1: \"me@h:4 # all\" is a line for MPICH; expected me@h slots=4"},
+        {"h max_slots=4", "f:1: \"h max_slots=4\" gives only a maximum number of workers"},
+        {"h:4", "f:1: \"h:4\" is in MPICH's format; expected h slots=4"},
+        {"me@h:4 # all", "f:1: \"me@h:4 # all\" is in MPICH's format; expected me@h slots=4"},
         {"fd00::1", "expected fd00::1 slots=N"},
-        {"h[0-3]", "f:1: \"h[0-3]\" is a list; expected each host in a line of its own"},
+        {"h[0-3]", "f:1: \"h[0-3]\" is a list; put each host on its own line"},
         {"h0,h1", "scontrol show hostnames"},
         {"h*4", "is a list"},
         {"h slots=two", "f:1: \"h slots=two\" is not a host; expected HOST slots=N"},
@@ -88,8 +88,7 @@ TEST(Hostfile, AsPeopleSaveIt) {
         {"h slots=\uFF12", "; character 9 is U+FF12"},
         {"h,slots=2", "is a list"},
         {"h\u20130 slots=2",
-         "is no host's name; expected HOST or USER@HOST, by name or address, without a port; "
-         "character 2 is U+2013"},
+         "is not a valid host; expected HOST or USER@HOST, by name or address, without a port; character 2 is U+2013"},
         {"h\xFC slots=2", "; character 2 is the byte FC"},
         {"```\nh slots=2\n```", "f:1: \"```\" is not a host"},
     };
@@ -111,7 +110,7 @@ TEST(Hostfile, NamesAreWhatSshCanBeToldToReach) {
           "h[0-3]", "a\x01b", "h\xC3\xB6", ".", "h;id", "$(id)", "fe80::1%e;id", "ssh://h0"}) {
         const Result<Hostfile> file = parse_hostfile("# hosts\n" + std::string(host) + " slots=1", "f");
         EXPECT_THAT(file ? "no error" : file.error().message,
-                    HasSubstr("is no host's name; expected HOST or USER@HOST"))
+                    HasSubstr("is not a valid host; expected HOST or USER@HOST"))
             << host;
         EXPECT_THAT(file ? "no error" : file.error().message, StartsWith("f:2: ")) << host;
     }
@@ -140,15 +139,15 @@ TEST(HostFilter, Include) {
         {"worker-1:1,1@worker-1:0", "worker-1:0,1"},
         {"worker-1:0@worker-1", "worker-1:0,1,2,3"},
         {"worker-1:9", "worker-1 has no slot 9; it has 4 of them"},
-        {"zzz", "\"zzz\" is no host of the hostfile; expected"},
+        {"zzz", "\"zzz\" is not in the hostfile; expected"},
         {"worker-2", "did you mean worker-0?"},
         {"worker-0:0-2", "\"0-2\" is not a slot of worker-0"},
         {"worker-0: 1", "\" 1\" is not a slot of worker-0"},
         {"worker-0:", "\"\" is not a slot of worker-0"},
         {"worker-0:1,", "\"\" is not a slot of worker-0"},
         {"worker-0:99999999999999999999", "is not a slot of worker-0"},
-        {"worker-0@", "\"\" is no host"},
-        {"", "\"\" is no host"},
+        {"worker-0@", "\"\" is not in"},
+        {"", "\"\" is not in"},
     };
     for (const HostfileRow& row : rows) {
         EXPECT_THAT(outcome(include_hosts(pool(), row.text)), HasSubstr(row.outcome)) << row.text;
@@ -161,8 +160,8 @@ TEST(HostFilter, AHostWithAUserIsNamedWithoutIt) {
     const std::vector<HostfileRow> rows = {
         {"h1:1@h2", "root@h1:1 me@h2:0"},
         {"h3", "h3:0"},
-        {"root@h1", "\"root\" is a user of the hostfile; @ stands between hosts here, so try h1 alone"},
-        {"h4", "\"h4\" is a@h4 and b@h4 in the hostfile"},
+        {"root@h1", "\"root\" is a user name in the hostfile, but in a filter @ separates hosts; try h1 alone"},
+        {"h4", "\"h4\" matches both a@h4 and b@h4 in the hostfile"},
         {"h11", "did you mean h1?"},
     };
     for (const HostfileRow& row : rows) {
@@ -179,7 +178,7 @@ TEST(HostFilter, Exclude) {
         {"worker-1:0,1,2,3", "worker-0:0,1,2,3"},
         {"worker-0@worker-1", ""},
         {"worker-1:9", "worker-1 has no slot 9"},
-        {"zzz", "\"zzz\" is no host"},
+        {"zzz", "\"zzz\" is not in"},
     };
     for (const HostfileRow& row : rows) {
         const std::string seen = outcome(exclude_hosts(pool(), row.text));

@@ -164,9 +164,10 @@ TEST(Hosting, SaysWhatToTypeOnTheOthers) {
     EXPECT_EQ(line({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}}),
               "the endpoint must be the same on all nodes: --rdzv-endpoint h0:29400");
     EXPECT_EQ(line({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "localhost:6000"}}),
-              "localhost is another machine on every node; the others need --rdzv-endpoint n0:6000");
-    EXPECT_EQ(line({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "localhost"}, {Flag::kLocalAddr, "10.0.0.5"}}),
-              "localhost is another machine on every node; the others need --master-addr 10.0.0.5 --master-port 29500");
+              "localhost is not reachable from other nodes; start them with --rdzv-endpoint n0:6000");
+    EXPECT_EQ(
+        line({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "localhost"}, {Flag::kLocalAddr, "10.0.0.5"}}),
+        "localhost is not reachable from other nodes; start them with --master-addr 10.0.0.5 --master-port 29500");
     EXPECT_EQ(line({{Flag::kRdzvEndpoint, "h0"}}), "") << "there are no others";
 }
 

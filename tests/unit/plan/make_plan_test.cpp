@@ -99,8 +99,10 @@ TEST(Threads, OneEachWithSeveralWorkersAsInTorchrun) {
     EXPECT_THAT(one.notes, IsEmpty());
     const LaunchPlan two = plan_of(request({{Flag::kNprocPerNode, "2"}}));
     EXPECT_EQ(fixed_value(two, "OMP_NUM_THREADS"), "1 by default with several workers");
-    EXPECT_THAT(two.notes,
-                ElementsAre("OMP_NUM_THREADS is not set: every worker gets 1; --omp auto shares the cores out"));
+    EXPECT_THAT(
+        two.notes,
+        ElementsAre(
+            "OMP_NUM_THREADS is not set, so each worker gets 1 thread; --omp auto divides the cores among them"));
 }
 
 TEST(Threads, AnInheritedNumberIsLeftAlone) {
@@ -355,7 +357,7 @@ TEST(NoEffect, IsSaidOfATimerThatWorkersRelyOn) {
 
 TEST(NoEffect, IsAnErrorWithStrict) {
     EXPECT_EQ(error_of(request({{Flag::kMonitorInterval, "1"}, {Flag::kStrict, "1"}})),
-              "--strict: no effect here: --monitor-interval; leave out what has none");
+              "--strict: no effect here: --monitor-interval; remove these, or --strict");
     EXPECT_EQ(error_of(request({{Flag::kMaxRestarts, "1"}, {Flag::kStrict, "1"}})), "no error");
 }
 

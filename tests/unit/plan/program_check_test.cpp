@@ -62,15 +62,15 @@ TEST(ProgramCheck, WhatIsRightIsNotAskedAbout) {
 TEST(ProgramCheck, NamesTheFlaw) {
     const std::pair<std::string, const char*> table[] = {
         {"#!/no/sh\n", "names \"/no/sh\", which does not exist here"},
-        {"#!/etc/passwd\n", "which may not be executed"},
+        {"#!/etc/passwd\n", "which is not executable"},
         {"#!\n", "no interpreter"},
         {"#!/bin/sh\r\n", "carriage return"},
-        {elf(1, kOwn), "what a compiler makes one from"},
+        {elf(1, kOwn), "an object file"},
         {elf(4, kOwn), "core dump"},
-        {elf(2, kOther), "another kind of machine"},
-        {elf(2, kOwn).substr(0, 10), "cut off"},
-        {"hello", "neither a program nor a script"},
-        {"", "neither a program nor a script"},
+        {elf(2, kOther), "another CPU architecture"},
+        {elf(2, kOwn).substr(0, 10), "truncated"},
+        {"hello", "neither a binary nor a script"},
+        {"", "neither a binary nor a script"},
     };
     for (const auto& [bytes, said] : table) {
         Kernel kernel;
@@ -89,7 +89,7 @@ TEST(ProgramCheck, EnvLooksInTheWorkersPath) {
     EXPECT_EQ(flaw("#!/usr/bin/env bash\n", kernel, ""), "") << "without a PATH there is a usual one";
     EXPECT_THAT(flaw("#!/usr/bin/env bash\n", kernel, "/opt"), HasSubstr("asks for \"bash\", which is not in PATH"));
     EXPECT_THAT(flaw("#!/usr/bin/env bash -e\n", kernel),
-                HasSubstr("\"bash -e\", which is not in PATH; for a program"));
+                HasSubstr("\"bash -e\", which is not in PATH; to pass arguments"));
     EXPECT_THAT(flaw("#!/usr/bin/env bash\r\n", kernel), HasSubstr("carriage return"));
 }
 

@@ -100,13 +100,13 @@ TEST(ProgramChoice, SaysWhatIsWrong) {
          {"missing.py"},
          "\"missing.py\": no such file; for a Python module try -m, and put ddlaunch's own options before the script"},
         {{}, {"true"}, "\"true\": no such file; for the program in PATH try --no-python true"},
-        {{}, {"./digits"}, "\"./digits\": is a program that may not be executed; try chmod +x"},
+        {{}, {"./digits"}, "\"./digits\": is a program, but is not executable; try chmod +x"},
         {{{Flag::kNoPython, "1"}}, {"./none"}, "\"./none\": no such file"},
         {{{Flag::kNoPython, "1"}}, {"./dir"}, "\"./dir\": is a directory"},
-        {{{Flag::kNoPython, "1"}}, {"./tool"}, "\"./tool\": may not be executed; try chmod +x"},
+        {{{Flag::kNoPython, "1"}}, {"./tool"}, "\"./tool\": is not executable; try chmod +x"},
         {{{Flag::kNoPython, "1"}},
          {"digits"},
-         "\"digits\": no such program in PATH; for one in this folder try ./digits"},
+         "\"digits\": no such program in PATH; for one in this directory try ./digits"},
         {{{Flag::kNoPython, "1"}, {Flag::kModule, "1"}},
          {"m"},
          "--module: contradicts --no-python" + messages::kLeaveOneOut},
@@ -132,11 +132,11 @@ TEST(ProgramChoice, WhatCannotBeStartedIsNotTried) {
         return true;
     };
     EXPECT_THAT(error_of(request({}, {"./old.sh"}), host), HasSubstr("\"./old.sh\": its first line names \"/no/sh\""));
-    EXPECT_THAT(error_of(request({{Flag::kNoPython, "1"}}, {"./text"}), host), HasSubstr("neither a program nor"));
+    EXPECT_THAT(error_of(request({{Flag::kNoPython, "1"}}, {"./text"}), host), HasSubstr("neither a binary nor"));
     EXPECT_THAT(error_of(request({{Flag::kNoPython, "1"}}, {"odd"}), host), HasSubstr("\"odd\": its first line"));
     for (const Given& how : {Given{Flag::kQuiet, "1"}, Given{Flag::kRunPath, "1"}}) {
         EXPECT_THAT(error_of(request({how}, {"folder"}), host),
-                    HasSubstr("\"folder\": is a folder without __main__.py"));
+                    HasSubstr("\"folder\": is a directory without __main__.py"));
     }
 }
 
@@ -188,11 +188,11 @@ TEST(ProgramChoice, SaysWhatToTypeInstead) {
         {{"nohup", "python3", "x.py"}, "try nohup ddlaunch python3 ..."},
         {{"nohup", "x.py"}, "try --no-python nohup"},
         {{"uv", "run", "python3", "x.py"}, "try uv run ddlaunch python3 ..."},
-        {{"torchrun --nnodes=1 x.py"}, "it is one word in quotes; leave them out"},
-        {{"python3 x.py"}, "leave them out"},
-        {{"train.py --lr 1"}, "leave them out"},
+        {{"torchrun --nnodes=1 x.py"}, "the quotes make it a single file name; remove them"},
+        {{"python3 x.py"}, "remove them"},
+        {{"train.py --lr 1"}, "remove them"},
         {{"my train.py"}, "for a Python module try -m"},
-        {{"train.py\r"}, "has a carriage return in it"},
+        {{"train.py\r"}, "has a carriage return"},
         {{"\u201Ctrain.py\u201D"}, "try train.py"},
     };
     for (const auto& [words, advice] : table) {
@@ -277,7 +277,7 @@ TEST(PythonChoice, APythonBesideUsInPathWaitsForItsTurn) {
         EXPECT_EQ(plan->program.argv.front(), row.python) << row.path;
         EXPECT_EQ(plan->program.python_source, row.source) << row.path;
         const auto note = std::string("VIRTUAL_ENV has no effect: ") + row.python +
-                          " comes first in PATH; for the other one try --python /venv/bin/python";
+                          " comes first in PATH; to use the virtual environment, try --python /venv/bin/python";
         EXPECT_EQ(std::count(plan->notes.begin(), plan->notes.end(), note), row.noted ? 1 : 0) << row.path;
     }
 }

@@ -189,7 +189,7 @@ TEST(RemotePlan, WhatAllAreToldIsThereOnce) {
 TEST(RemotePlan, SrunKnowsNoSshPort) {
     const Result<RemotePlan> plan = make_remote_plan(with({{Flag::kLauncher, "srun"}, {Flag::kSshPort, "22"}}),
                                                      machine({}, {"SLURM_JOB_ID=1"}), facts());
-    EXPECT_THAT(plan ? "no error" : plan.error().message, HasSubstr("--ssh-port: is for ssh and pdsh"));
+    EXPECT_THAT(plan ? "no error" : plan.error().message, HasSubstr("--ssh-port: applies only to ssh and pdsh"));
 }
 
 TEST(RemotePlan, PdshAgentsAreToldByAFile) {
@@ -225,7 +225,7 @@ TEST(RemotePlan, HostsOfTheSlurmJob) {
     ASSERT_EQ(hosts.size(), 2U);
     EXPECT_EQ(hosts[1].name, "n2");
     EXPECT_THAT(hosts[1].arguments, Contains("--nproc-per-node=auto"));
-    EXPECT_THAT(describe(*plan), HasSubstr("host n2: as many workers as it has"));
+    EXPECT_THAT(describe(*plan), HasSubstr("host n2: one worker per GPU"));
     const Requested counted = request({{Flag::kLauncher, "srun"}, {Flag::kNprocPerNode, "3"}});
     EXPECT_THAT(hosts_of(make_remote_plan(counted, host, facts()))[2].arguments, Contains("--nproc-per-node=3"));
 }
@@ -233,10 +233,10 @@ TEST(RemotePlan, HostsOfTheSlurmJob) {
 TEST(RemotePlan, WhatSrunCannotDo) {
     const Requested requested = request({{Flag::kLauncher, "srun"}});
     const std::vector<std::pair<std::vector<std::string>, const char*>> cases = {
-        {{}, "this shell has no Slurm job, and no --hostfile"},
+        {{}, "needs a Slurm allocation or --hostfile"},
         {{"SLURM_JOB_NODELIST=n1", "SLURM_HET_SIZE=2"}, "try srun --het-group=0-1"},
         {{"SLURM_JOB_NODELIST=n[1"}, "SLURM_JOB_NODELIST: "},
-        {{"SLURM_JOB_NODELIST=n1,-x"}, "SLURM_JOB_NODELIST: \"-x\" is no host's name"}};
+        {{"SLURM_JOB_NODELIST=n1,-x"}, "SLURM_JOB_NODELIST: \"-x\" is not a valid"}};
     for (const auto& [variables, said] : cases) {
         const Result<RemotePlan> plan = make_remote_plan(requested, machine({}, variables), facts());
         EXPECT_THAT(plan ? "no error" : plan.error().message, HasSubstr(said));
@@ -273,7 +273,7 @@ TEST(RemotePlan, OneHostsTokenIsJudged) {
     const auto one = facts("w0 slots=2\n");
     const Result<RemotePlan> empty = make_remote_plan(with({}), machine({}, {"DDLAUNCH_TOKEN="}), one);
     ASSERT_FALSE(empty);
-    EXPECT_THAT(empty.error().message, HasSubstr("0 characters are no token"));
+    EXPECT_THAT(empty.error().message, HasSubstr("0 characters is not a"));
 }
 
 TEST(RemotePlan, TypedVariablesThatTheAgentsSetAreRefused) {
@@ -400,24 +400,24 @@ TEST(RemotePlan, WhatIsWrongIsNamed) {
     const std::vector<Bad> cases = {
         {{{Flag::kHostfile, "none"}}, "--hostfile: cannot read none: No such file"},
         {{}, "hosts:2", "w0 slots=2\nw1\n"},
-        {{}, "is no host's name", "-oProxyCommand=x slots=1\n"},
+        {{}, "is not a valid", "-oProxyCommand=x slots=1\n"},
         {{}, "no host with a slot", "w0 slots=0\n"},
         {{{Flag::kLauncher, "pdsh"}},
-         "pdsh takes no me@fd00::2; expected a name there",
+         "pdsh cannot address me@fd00::2; use a host name",
          "fd00::1 slots=1\nme@fd00::2 slots=1\n"},
         {{{Flag::kInclude, "w7"}}, "--include: "},
         {{{Flag::kExclude, "w0:9"}}, "--exclude: "},
         {{{Flag::kInclude, "w0"}, {Flag::kExclude, "w0"}}, "contradicts --exclude"},
-        {{{Flag::kInclude, "w0"}, {Flag::kNumGpus, "1"}}, "contradict --include"},
-        {{{Flag::kNumNodes, "3"}}, "--num-nodes: 3 of 2 hosts"},
+        {{{Flag::kInclude, "w0"}, {Flag::kNumGpus, "1"}}, "cannot be combined with --include"},
+        {{{Flag::kNumNodes, "3"}}, "--num-nodes: 3 requested, but there are only 2 hosts"},
         {{{Flag::kNumNodes, "x"}}, "--num-nodes: "},
         {{{Flag::kNumGpus, "0"}}, "--num-gpus: "},
         {{{Flag::kLauncher, "rsh"}}, "is not one of ssh, pdsh, srun, mpirun"},
         {{{Flag::kLauncher, "mpirun"}}, "there is no mpirun in PATH"},
-        {{{Flag::kLauncher, "srun"}}, "outside a Slurm job every host would wait"},
+        {{{Flag::kLauncher, "srun"}}, "needs a Slurm allocation, or each host would be queued separately"},
         {{{Flag::kLauncherArgs, "-F 'x"}}, "--launcher-args: a quote"},
         {{{Flag::kSshPort, "70000"}}, "--ssh-port: "},
-        {{{Flag::kExport, "NOPE"}}, "--export: \"NOPE\" is not set here"},
+        {{{Flag::kExport, "NOPE"}}, "--export: \"NOPE\" is not set in this shell"},
         {{{Flag::kEnvFile, "none"}}, "--env-file: cannot read none: No such file"},
         {{{Flag::kNprocPerNode, "2"}}, "--nproc-per-node: contradicts --hostfile"},
         {{{Flag::kNodeRank, "0"}}, "--node-rank: contradicts --hostfile"},
@@ -426,9 +426,8 @@ TEST(RemotePlan, WhatIsWrongIsNamed) {
         {{{Flag::kNnodes, "none"}}, "--nnodes: "},
         {{{Flag::kNnodes, "3"}}, "--nnodes: 3 nodes are needed, but --hostfile has 2 for this job"},
         {{{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h:1"}}, "--nnodes: 2 nodes are needed", "w0 slots=1\n"},
-        {{{Flag::kNnodes, "1"}, {Flag::kMasterAddr, "w0"}},
-         "with --master-addr none can be a spare; try --num-nodes 1"},
-        {{{Flag::kStdin, "0"}}, "--stdin: the input of this command does not reach workers on other hosts"},
+        {{{Flag::kNnodes, "1"}, {Flag::kMasterAddr, "w0"}}, "--master-addr does not allow spares; try --num-nodes 1"},
+        {{{Flag::kStdin, "0"}}, "--stdin: standard input cannot be sent to workers on other hosts"},
     };
     for (const Bad& bad : cases) {
         const Result<RemotePlan> plan = make_remote_plan(with(bad.given), machine(), facts(bad.hosts));

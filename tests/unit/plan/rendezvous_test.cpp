@@ -69,10 +69,9 @@ TEST(LocalRendezvous, WhatIsRightIsNotCalledUseless) {
 }
 
 TEST(LocalRendezvous, AnAddressOfTheMachineIsReachableFromOutside) {
-    EXPECT_EQ(
-        plan_of(request({{Flag::kMasterAddr, "h0"}})).notes.at(0),
-        "--master-addr: h0 is not this node, n0, and the job has one node; for one job of several, try --nnodes 2 "
-        "on each");
+    EXPECT_EQ(plan_of(request({{Flag::kMasterAddr, "h0"}})).notes.at(0),
+              "--master-addr: h0 is not this node, n0, but the job has only one node; for a multi-node job, add "
+              "--nnodes 2 (or more) on each");
     const LaunchPlan by_master = plan_of(request({{Flag::kMasterAddr, "10.0.0.5"}}));
     EXPECT_EQ(by_master.rendezvous.kind, Rendezvous::kLocal);
     EXPECT_EQ(by_master.master_addr, "10.0.0.5");
@@ -231,8 +230,8 @@ TEST(StaticRendezvous, WhoSaysThatItHostsIsBelieved) {
         plan_of(request({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "10.77.0.1"}, {Flag::kNodeRank, "0"}}));
     ASSERT_EQ(ranked.notes.size(), 1U);
     EXPECT_EQ(ranked.notes[0],
-              "--master-addr: 10.77.0.1 is no address of this node, though it is node rank 0; the others must reach it "
-              "there");
+              "--master-addr: 10.77.0.1 is not an address of this node, although it is node rank 0; make sure that the "
+              "other nodes can reach it at that address");
     const LaunchPlan mapped =
         plan_of(request({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "10.77.0.1"}, {Flag::kRdzvConf, "is_host=1"}}));
     EXPECT_TRUE(mapped.notes.empty());
@@ -279,7 +278,7 @@ TEST(StaticRendezvous, RefusesWhatCannotWork) {
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kNodeRank, "2"}, {Flag::kMasterAddr, "h0"}})),
               "--node-rank: 2 is not below the number of nodes, 2");
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "h0"}, {Flag::kStorePort, "30000"}})),
-              "--store-port: MASTER_PORT is already 29500 by the static rendezvous" + messages::kLeaveOneOut);
+              "--store-port: MASTER_PORT is already set to 29500 by the static rendezvous" + messages::kLeaveOneOut);
 }
 
 TEST(StaticRendezvous, IsHostedByNodeRankNoughtWhateverIsHostSays) {
@@ -298,7 +297,7 @@ TEST(StaticRendezvous, IsHostedByNodeRankNoughtWhateverIsHostSays) {
 
 TEST(StaticRendezvous, AWorkerThatHostsNeedsASecondMeetingPoint) {
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "h0"}, {Flag::kWorkerStore, "worker"}})),
-              "--worker-store: worker leaves 29500 to rank 0, but the agents of a static rendezvous meet there; add "
+              "--worker-store: \"worker\" needs port 29500 for rank 0, but the static rendezvous uses it; add "
               "--rdzv-endpoint HOST:PORT with another port");
     const Requested both = request({{Flag::kNnodes, "2"},
                                     {Flag::kNodeRank, "1"},
@@ -320,16 +319,14 @@ TEST(StaticRendezvous, AWorkerThatHostsNeedsASecondMeetingPoint) {
                                 {Flag::kMasterPort, "6000"},
                                 {Flag::kRdzvEndpoint, "h0:6000"},
                                 {Flag::kWorkerStore, "worker"}})),
-              "--rdzv-endpoint: is where rank 0 will listen, too; give the agents another port");
+              "--rdzv-endpoint: is the same as MASTER_ADDR:MASTER_PORT, which rank 0 needs; choose another port");
 }
 
 TEST(Meeting, SeveralNodesNeedAPlace) {
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}})),
-              "--nnodes: \"2\" needs a place where the nodes meet; try --rdzv-endpoint HOST:29400, the same on all "
-              "nodes");
+              "--nnodes: \"2\" needs a rendezvous endpoint; try --rdzv-endpoint HOST:29400, the same on all nodes");
     EXPECT_EQ(error_of(by_variables({{Flag::kNnodes, "2:4"}})),
-              "PET_NNODES: \"2:4\" needs a place where the nodes meet; try --rdzv-endpoint HOST:29400, the same on "
-              "all nodes");
+              "PET_NNODES: \"2:4\" needs a rendezvous endpoint; try --rdzv-endpoint HOST:29400, the same on all nodes");
     EXPECT_THAT(error_of(request({{Flag::kNnodes, "2"}, {Flag::kRdzvBackend, "c10d"}, {Flag::kMasterAddr, "h0"}})),
                 HasSubstr("try --rdzv-endpoint h0:29400"));
 }
@@ -360,7 +357,7 @@ TEST(Meeting, LocalhostIsFineWhenItIsSaidWhoHosts) {
 
 TEST(Meeting, PortNoughtCannotBeFoundByOthers) {
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0:0"}})),
-              "--rdzv-endpoint: port 0 is a different port on every start; name one that all nodes can use");
+              "--rdzv-endpoint: port 0 picks a random port, which other nodes cannot know; give a fixed port");
 }
 
 TEST(Meeting, BackendsOfOtherKinds) {
@@ -404,7 +401,7 @@ TEST(Meeting, BadValuesNameTheirFlag) {
         {Flag::kRdzvConf, "lease_timeout=0.9", "--rdzv-conf: lease_timeout=\"0.9\" is not between 1 and 600 seconds"},
         {Flag::kRdzvConf, "last_call_timeout=x",
          "--rdzv-conf: last_call_timeout=" + messages::of(parse_duration("x", 0, 1))},
-        {Flag::kRdzvConf, "store_type=file", "--rdzv-conf: store_type=\"file\" is not offered; try store_type=tcp"},
+        {Flag::kRdzvConf, "store_type=file", "--rdzv-conf: store_type=\"file\" is not supported; try store_type=tcp"},
         {Flag::kRdzvConf, "join_timeout", "--rdzv-conf: \"join_timeout\" is not KEY=VALUE"},
     };
     for (const Bad& bad : table) {
@@ -438,10 +435,10 @@ TEST(WorkerStoreChoice, TlsLeavesTheStoreToTheWorkers) {
         const LaunchPlan plan = plan_of(request({}), host);
         EXPECT_EQ(plan.worker_store, WorkerStore::kWorker) << variable;
         ASSERT_EQ(plan.notes.size(), 1U) << variable;
-        EXPECT_THAT(plan.notes[0], HasSubstr("speaks TLS, so their rank 0 serves it"));
+        EXPECT_THAT(plan.notes[0], HasSubstr("speaks TLS, so rank 0 serves it"));
         EXPECT_TRUE(plan_of(request({{Flag::kWorkerStore, "worker"}}), host).notes.empty()) << "it was said";
         EXPECT_THAT(error_of(request({{Flag::kWorkerStore, "agent"}}), host),
-                    HasSubstr("--worker-store: agent: ddlaunch's store is a plain one"));
+                    HasSubstr("--worker-store: agent: ddlaunch would serve a plain store"));
     }
     for (const char* variable : {"TORCH_TCPSTORE_TLS_CERT=", "TORCH_TCPSTORE_TLS_REQUIRE=0"}) {
         EXPECT_EQ(plan_of(request({}), machine({}, {variable})).worker_store, WorkerStore::kAgent) << variable;
@@ -457,14 +454,14 @@ TEST(WorkerStoreChoice, TlsKeepsOffThePortOfAStaticRendezvous) {
     EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kStatic);
     EXPECT_EQ(plan.worker_store, WorkerStore::kWorker);
     EXPECT_EQ(plan.store_ports.first, 0);
-    EXPECT_THAT(plan.notes, ::testing::Contains(HasSubstr("29500 is where the agents of a static rendezvous meet")));
+    EXPECT_THAT(plan.notes, ::testing::Contains(HasSubstr("29500 is the port of the static rendezvous")));
     EXPECT_THAT(error_of(request({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "h0"}, {Flag::kStorePort, "29500"}}), host),
                 HasSubstr("name another port"));
 }
 
 TEST(LocalRendezvous, TwoWishesForOnePortContradict) {
     EXPECT_EQ(error_of(request({{Flag::kMasterPort, "6000"}, {Flag::kStorePort, "7000"}})),
-              "--store-port: MASTER_PORT is already 6000 by --master-port" + messages::kLeaveOneOut);
+              "--store-port: MASTER_PORT is already set to 6000 by --master-port" + messages::kLeaveOneOut);
     EXPECT_EQ(error_of(request({{Flag::kMasterPort, "6000"}, {Flag::kStorePort, "6000"}})), "no error");
     EXPECT_EQ(plan_of(request({{Flag::kMasterPort, "0"}})).store_ports.first, 0) << "0 leaves the choice to us";
 }

@@ -245,7 +245,7 @@ TEST(SlurmPlan, ShellsThatWantOneNodeOrSayWhereToMeetAreLeftAlone) {
     EXPECT_EQ(by_hand.rendezvous.kind, Rendezvous::kDynamic);
     EXPECT_EQ(by_hand.rendezvous.own_endpoint, std::nullopt);
     EXPECT_THAT(by_hand.notes,
-                ::testing::Contains(::testing::HasSubstr("if nothing else starts the others, try srun ")));
+                ::testing::Contains(::testing::HasSubstr("unless you start the other nodes yourself, try srun ")));
     EXPECT_EQ(by_hand.node_name, "n0") << "nothing is Slurm's outside a step";
     const Environment one = changed(salloc_shell(), {{"SLURM_JOB_NUM_NODES", "1"}, {"SLURM_NNODES", "1"}});
     const LaunchPlan lone = plan_of(one);
@@ -304,7 +304,7 @@ TEST(MpiPlan, Refusals) {
     const Environment half = changed(kOpenMpi, {{"OMPI_COMM_WORLD_SIZE", nullptr}});
     EXPECT_NE(refusal(half).find("OMPI_COMM_WORLD_SIZE: is not set"), std::string::npos);
     EXPECT_NE(refusal(kOpenMpi, request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "localhost:1"}}))
-                  .find("is a different machine"),
+                  .find("would make each node"),
               std::string::npos);
 }
 
@@ -337,7 +337,8 @@ TEST(SchedulerOfMpi, SizeThatNobodySays) {
     const LaunchPlan plan = plan_of(second, request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}}));
     EXPECT_EQ(plan.rendezvous.scheduler_order, 1);
     EXPECT_EQ(plan.rendezvous.max_nodes, 2);
-    EXPECT_NE(refusal(second, request({{Flag::kNnodes, "2"}})).find("started several of these but names no place"),
+    EXPECT_NE(refusal(second, request({{Flag::kNnodes, "2"}}))
+                  .find("started several copies of ddlaunch but provides no rendezvous endpoint"),
               std::string::npos);
 }
 

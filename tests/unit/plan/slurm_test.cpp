@@ -159,7 +159,7 @@ TEST(Slurm, HalfAStepIsRefusedNamingWhatIsMissing) {
         {"SLURM_STEP_NUM_NODES", "0", "SLURM_STEP_NUM_NODES: "},
         {"SLURM_STEP_NUM_TASKS", "-1", "SLURM_STEP_NUM_TASKS: "},
         {"SLURM_STEP_NODELIST", "n[1-", "SLURM_STEP_NODELIST: "},
-        {"SLURM_JOB_ID", "x", "SLURM_JOB_ID: \"x\" is not the number of a job"},
+        {"SLURM_JOB_ID", "x", "SLURM_JOB_ID: \"x\" is not a job number"},
     };
     for (const Spoiled& one : cases) {
         const std::string message = refusal(changed(srun_task(0), {{one.name, one.value}}));

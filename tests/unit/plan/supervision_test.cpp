@@ -115,7 +115,7 @@ TEST(FailurePlan, SaysWhatIsWrong) {
     EXPECT_EQ(error_of(request({{Flag::kCrashLoopWindow, "86401"}})),
               "--crash-loop-window: \"86401\" is not between 0 and 86400 seconds");
     EXPECT_THAT(error_of(request({{Flag::kForwardSignals, "HUP"}})),
-                HasSubstr("--forward-signals: SIGHUP is one of --signals-to-handle"));
+                HasSubstr("--forward-signals: SIGHUP is also in --signals-to-handle"));
     EXPECT_THAT(error_of(request({{Flag::kForwardSignals, "KILL"}})), HasSubstr("can't be handled"));
 }
 

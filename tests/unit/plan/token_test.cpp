@@ -70,7 +70,7 @@ TEST(Token, ComesFromTheStandardFileIfNoneIsNamed) {
 
 TEST(Token, MayBeDemandedByTheSite) {
     const HostFacts by_file = with_standard_file("/etc/ddlaunch/require-token", {"DDLAUNCH_REQUIRE_TOKEN=0"});
-    EXPECT_THAT(error_of(two_nodes(), by_file), HasSubstr("/etc/ddlaunch/require-token: this site demands a token"));
+    EXPECT_THAT(error_of(two_nodes(), by_file), HasSubstr("/etc/ddlaunch/require-token: this site requires a token"));
     EXPECT_TRUE(make_plan(two_nodes("/secret"), by_file));
     EXPECT_TRUE(make_plan(request({{Flag::kStandalone, "1"}}), by_file)) << "it has no port for other nodes";
     EXPECT_FALSE(make_plan(two_nodes(), machine({}, {"DDLAUNCH_REQUIRE_TOKEN=yes please"})));
@@ -84,7 +84,7 @@ TEST(Token, GivesTheStoreItsKeyAndEncryptsCheckpoints) {
     EXPECT_TRUE(make_plan(requested, machine({}, {variable}))->encrypts_checkpoints);
     EXPECT_FALSE(make_plan(requested, machine({}, {variable, "DDLAUNCH_CHECKPOINT_KEY="}))->encrypts_checkpoints);
     requested.set(Flag::kStoreTls, {"1", "--store-tls", true});
-    EXPECT_THAT(error_of(requested, machine()), HasSubstr("--store-tls: its key comes from a token"));
+    EXPECT_THAT(error_of(requested, machine()), HasSubstr("--store-tls: needs a token to derive its key from"));
     EXPECT_THAT(error_of(requested, machine({}, {variable, "TORCH_TCPSTORE_TLS_PSK=k"})), HasSubstr("but so does"));
     EXPECT_EQ(make_plan(requested, machine({}, {variable, "TORCH_TCPSTORE_TLS_REQUIRE=1"}))->worker_store,
               WorkerStore::kAgent);
@@ -94,13 +94,14 @@ TEST(AllowedUsers, AreNamesOrUids) {
     EXPECT_THAT(make_plan(request({{Flag::kAllowUsers, "bob, 7,any"}}), machine())->allowed_users,
                 ::testing::ElementsAre(User{"bob"}, User{"", 7}, User{std::string(kAnyUser)}));
     for (const char* text : {"bob,", "bob carl", "-1", "*"}) {
-        EXPECT_THAT(error_of(request({{Flag::kAllowUsers, text}}), machine()), HasSubstr("is no user")) << text;
+        EXPECT_THAT(error_of(request({{Flag::kAllowUsers, text}}), machine()), HasSubstr("is not a known user"))
+            << text;
     }
 }
 
 TEST(Token, OneThatIsNoneIsRefused) {
     EXPECT_EQ(error_of(two_nodes(), machine({}, {"DDLAUNCH_TOKEN="})),
-              "DDLAUNCH_TOKEN: 0 characters are no token, which has 16 to 4096; try: openssl rand -hex 32")
+              "DDLAUNCH_TOKEN: 0 characters is not a valid length; a token needs 16 to 4096; try: openssl rand -hex 32")
         << "a script whose secret did not come must not run without one";
     EXPECT_THAT(error_of(two_nodes(), machine({}, {"DDLAUNCH_TOKEN=sh0rt"})),
                 AllOf(HasSubstr("5 characters"), Not(HasSubstr("sh0rt"))));
@@ -112,7 +113,7 @@ TEST(Token, OneThatIsNoneIsRefused) {
 TEST(Token, AFileThatOthersReadIsWorthANote) {
     const Result<LaunchPlan> plan = make_plan(two_nodes("/secret"), with_file(kSecret, true));
     ASSERT_TRUE(plan) << plan.error().message;
-    EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("--token-file /secret: others than its owner can read it")));
+    EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("--token-file /secret: other users can read this file")));
 }
 
 // A script is tried on one node first: what is wrong there would be wrong on two.
@@ -125,7 +126,8 @@ TEST(Token, OneNodeNeedsNoneButJudgesIt) {
     EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("chmod 600")));
     EXPECT_EQ(error_of(request({{Flag::kTokenFile, "/gone"}}), with_file("")),
               "--token-file /gone: cannot be read: why");
-    EXPECT_THAT(error_of(request({}), machine({}, {"DDLAUNCH_TOKEN="})), HasSubstr("0 characters are no token"));
+    EXPECT_THAT(error_of(request({}), machine({}, {"DDLAUNCH_TOKEN="})),
+                HasSubstr("0 characters is not a valid length"));
 }
 
 TEST(Token, MungeDoesInAStepOfSlurmsThatHasNone) {

@@ -139,7 +139,7 @@ TEST(TypedJob, WithItsWorkersRunsAloneWhereThePlatformCannotFormAJob) {
         SCOPED_TRACE(join(platform, " "));
         const LaunchPlan plan = plan_of("nproc-per-node=1", platform);
         EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kLocal);
-        EXPECT_THAT(plan.notes, ElementsAre(HasSubstr("a job of its own")));
+        EXPECT_THAT(plan.notes, ElementsAre(HasSubstr("a separate job")));
         EXPECT_THAT(refusal("", platform), HasSubstr("--standalone or --nnodes 1"));
         EXPECT_NE(refusal("nproc-per-node=1 nnodes=2", platform), "no error");
     }

@@ -77,9 +77,9 @@ TEST_F(ConsoleOutputTest, OwnLinesAreBoundedAndTheirLossIsSaid) {
     EXPECT_LE(output_.waiting_bytes(), ConsoleOutput::kOwnBytes + line.size());
     const std::string seen = read_all();
     const std::size_t kept = static_cast<std::size_t>(std::count(seen.begin(), seen.end(), '\n')) - 1;
-    EXPECT_EQ(seen.substr(kept * line.size()), "ddlaunch: " + std::to_string(100 - kept) +
-                                                   " lines of the launcher are left out here: nobody read this "
-                                                   "console\n");
+    EXPECT_EQ(seen.substr(kept * line.size()),
+              "ddlaunch: " + std::to_string(100 - kept) +
+                  " lines from ddlaunch were dropped here, because the console was not being read\n");
     EXPECT_GE(kept, ConsoleOutput::kOwnBytes / line.size());
     output_.say("again\n");
     EXPECT_EQ(read_all(), "again\n");

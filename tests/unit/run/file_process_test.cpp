@@ -70,7 +70,7 @@ TEST_F(FileProcessTest, OneFileThatHangsStopsNeitherTheOthersNorTheirWriter) {
     other->write("goes on\n");
     EXPECT_TRUE(comes_to_hold(directory_ / "other", "goes on\n"));
     EXPECT_TRUE(run_until(loop_, [&] { return !stuck->full(); })) << "after a second it is not waited for any more";
-    EXPECT_THAT(warnings_, Contains(HasSubstr("logs: nothing was taken for a second")));
+    EXPECT_THAT(warnings_, Contains(HasSubstr("logs: writing has been blocked for a second")));
     for (int i = 0; i < 10'000; ++i) {
         stuck->write(line + "\n");
     }

@@ -13,8 +13,8 @@ constexpr char kLogs[] = "log files below /logs";
 TEST(FileTroubles, SixteenFilesOnOneDiskAreOneLineAndOneMore) {
     FileTroubles troubles;
     EXPECT_EQ(troubles.begins(1, kLogs, "No space left on device", 0, kStart),
-              "log files below /logs: No space left on device (0 bytes free); the job goes on, and what is missing is "
-              "marked there");
+              "log files below /logs: No space left on device (0 bytes free); the job goes on, and gaps will be marked "
+              "in the file");
     for (std::uint32_t file = 2; file <= 16; ++file) {
         EXPECT_FALSE(troubles.begins(file, kLogs, "No space left on device", 0, kStart + 1s));
     }
@@ -30,7 +30,7 @@ TEST(FileTroubles, EachKindAndEachSubjectIsTold) {
     EXPECT_TRUE(troubles.begins(1, kLogs, "No space left on device", 0, kStart));
     EXPECT_TRUE(troubles.begins(1, kLogs, "Input/output error", std::nullopt, kStart));
     EXPECT_EQ(troubles.begins(2, "--events /e", "Input/output error", std::nullopt, kStart),
-              "--events /e: Input/output error; the job goes on, and what is missing is marked there");
+              "--events /e: Input/output error; the job goes on, and gaps will be marked in the file");
     EXPECT_EQ(troubles.ends(1, 0), "log files below /logs: resumed; nothing is missing");
 }
 

@@ -26,10 +26,12 @@ TEST(FirstHost, ItsAnswerIsFoundAmongWhatItsShellSays) {
     EXPECT_EQ(answer_of("echo welcome; echo ddlaunch-address 10.0.0.1; echo bye").address, "10.0.0.1");
     const AddressAnswer loopback = answer_of("echo ddlaunch-address 127.0.0.1");
     EXPECT_EQ(loopback.address, "");
-    EXPECT_THAT(loopback.error, HasSubstr("host w0: which is its address for the others? it does not say"));
+    EXPECT_THAT(loopback.error, HasSubstr("host w0: cannot find its address for the other hosts: it gave no answer"));
     const AddressAnswer silent = answer_of("echo 'no route' >&2; exit 255");
     EXPECT_TRUE(silent.unreached);
-    EXPECT_THAT(silent.error, HasSubstr("host w0 was not reached: no route; --rdzv-endpoint HOST:PORT"));
+    EXPECT_THAT(
+        silent.error,
+        HasSubstr("host w0 was not reached: no route; set the endpoint yourself with --rdzv-endpoint HOST:PORT"));
     EXPECT_FALSE(answer_of("exit 2").unreached);
 }
 

@@ -84,7 +84,7 @@ TEST_F(OwnAddress, IsNotLookedForWhereNobodyGaveOne) {
 
 TEST_F(OwnAddress, AnothersAddressIsWorthANote) {
     EXPECT_EQ(check(alone_at("192.0.2.77")), "good") << "it may be translated";
-    EXPECT_THAT(console_.take(), HasSubstr("--local-addr: 192.0.2.77 is no address of this machine"));
+    EXPECT_THAT(console_.take(), HasSubstr("--local-addr: 192.0.2.77 is not an address of this machine"));
 }
 
 TEST_F(OwnAddress, ANameThatMeansNothingIsRefused) {

@@ -35,7 +35,7 @@ TEST(TestPlace, IsReadAndTold) {
 }
 
 TEST(TestPlace, RefusesWhatDoesNotFit) {
-    EXPECT_THAT(error_with(1, "X=1"), HasSubstr("RANK is not set; this is a worker of ddlaunch test"));
+    EXPECT_THAT(error_with(1, "X=1"), HasSubstr("RANK is not set; this internal command is only for ddlaunch test"));
     EXPECT_THAT(error_with(1, "RANK=x"), HasSubstr("RANK: " + messages::of(plan::parse_count("x", 0, 1))));
     for (const auto& [index, other] : std::vector<std::pair<std::size_t, std::string>>{{1, "RANK=4"},
                                                                                        {2, "LOCAL_WORLD_SIZE=5"},
@@ -44,7 +44,7 @@ TEST(TestPlace, RefusesWhatDoesNotFit) {
                                                                                        {6, "MASTER_PORT=0"},
                                                                                        {6, "MASTER_PORT=65536"},
                                                                                        {7, "MASTER_ADDR="}}) {
-        EXPECT_THAT(error_with(index, other), HasSubstr("do not fit together")) << other;
+        EXPECT_THAT(error_with(index, other), HasSubstr("the worker's environment is inconsistent")) << other;
     }
 }
 

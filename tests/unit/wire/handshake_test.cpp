@@ -117,9 +117,9 @@ TEST(Handshake, AnotherKindOfProofIsRefusedAtBothEnds) {
 
 TEST(Handshake, WhoUsesMungeHearsOfMunge) {
     Handshake dials = dialler(knows("t", "", kByMunge));
-    EXPECT_THAT(dials.explain(HandshakeEnd::kNoSecret), StartsWith("does not prove itself by MUNGE"));
-    EXPECT_THAT(dials.explain(HandshakeEnd::kWrongSecret), StartsWith("is not this user's, says MUNGE"));
-    EXPECT_THAT(std::string(proves_too_much(kByMunge)), StartsWith("proves itself by MUNGE"));
+    EXPECT_THAT(dials.explain(HandshakeEnd::kNoSecret), StartsWith("does not authenticate with MUNGE"));
+    EXPECT_THAT(dials.explain(HandshakeEnd::kWrongSecret), StartsWith("failed MUNGE authentication as this user"));
+    EXPECT_THAT(std::string(proves_too_much(kByMunge)), StartsWith("authenticates with MUNGE"));
     EXPECT_THAT(std::string(proves_too_much(kByToken)), StartsWith("has a token"));
 }
 

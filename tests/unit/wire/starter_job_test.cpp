@@ -37,10 +37,10 @@ struct BadHeader {
 };
 
 TEST(StarterJob, HeadersOfOthersAreRefused) {
-    for (const BadHeader& bad : {BadHeader{"", "no starter's"},
-                                 {"hello there you", "no starter's"},
-                                 {"ddlaunch-job 1", "no starter's"},
-                                 {"ddlaunch-job 2 10", "speaks version 2"},
+    for (const BadHeader& bad : {BadHeader{"", "no job description"},
+                                 {"hello there you", "no job description"},
+                                 {"ddlaunch-job 1", "no job description"},
+                                 {"ddlaunch-job 2 10", "uses protocol version 2"},
                                  {"ddlaunch-job 1 ten", "has no size"},
                                  {"ddlaunch-job 1 -1", "has no size"},
                                  {"ddlaunch-job 1 99999999999", "has no size"}}) {

@@ -100,8 +100,8 @@ TEST(WorkerMessage, AnyDamageIsAnErrorOrAnotherMessage) {
 
 TEST(WorkerMessage, LimitsHold) {
     std::vector<WorkerMessage> got;
-    EXPECT_EQ(read(std::string("\0\0\0\0", 4), got, 4), "a message of 0 bytes");
-    EXPECT_EQ(read(std::string("\x01\0\x10\0", 4), got, 4), "a message of 1048577 bytes");
+    EXPECT_EQ(read(std::string("\0\0\0\0", 4), got, 4), "a message has the invalid length of 0 bytes");
+    EXPECT_EQ(read(std::string("\x01\0\x10\0", 4), got, 4), "a message has the invalid length of 1048577 bytes");
     EXPECT_EQ(read(std::string("\x01\0\0\0\x63", 5), got, 5), "a message of unknown type 99");
     read(encode(RoundBroken{1, std::string(10'000, 'x')}), got, 100'000);
     EXPECT_EQ(std::get<RoundBroken>(got.at(0)).why.size(), kMaxWorkerText);

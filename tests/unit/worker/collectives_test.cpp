@@ -163,7 +163,7 @@ TEST_F(Channels, ATimeoutNamesTheMissingAndTheCallCanBeRepeated) {
     for (int step = 0; step < 2; ++step) {
         EXPECT_THAT(processes[2].gather("2", 0ms), testing::EndsWith("timed out waiting for ranks 0, 1, 3"));
         EXPECT_THAT(processes[0].gather("0", 0ms), testing::EndsWith("timed out waiting for ranks 1, 3"));
-        EXPECT_THAT(processes[0].gather("other", 0ms), HasSubstr("only that call can be repeated"));
+        EXPECT_THAT(processes[0].gather("other", 0ms), HasSubstr("repeat that call before making another"));
         EXPECT_THAT(on_all(processes, gather_ranks), Each("0123"));
     }
     Process alone{{connect(), 1, 1000}, 1, 1000};

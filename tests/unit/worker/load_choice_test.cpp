@@ -42,7 +42,7 @@ TEST(LoadChoice, ASecondLoadAfterStartingOverKeepsRunAndTraining) {
 
 TEST(LoadChoice, AJobWithoutAStateSaysThatItTakesUpALateNodesTraining) {
     const LoadChoice choice = choose({{{}, {}, 0, {0, 2, 1, 7, 1}}, {{}, {5, 1, 2}, 8}});
-    EXPECT_THAT(choice.warning, HasSubstr("goes on from run5-gen1-step2.ckpt at rank 1"));
+    EXPECT_THAT(choice.warning, HasSubstr("resumes from run5-gen1-step2.ckpt at rank 1"));
 }
 
 TEST(LoadChoice, AProgramMayEmptyItsDirectoryWithinARound) {

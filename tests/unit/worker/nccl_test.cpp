@@ -73,7 +73,7 @@ TEST(Devices, LocalRankUnlessToldOtherwise) {
     EXPECT_EQ(choose_device(-1, 5, 4, "x"), 1);
     EXPECT_EQ(choose_device(1, 2, 2, "x"), 1);
     expect_error(Errc::kInvalid, "0 are visible", [] { static_cast<void>(choose_device(-1, 0, 0, "who")); });
-    expect_error(Errc::kInvalid, "who: device 2 is asked for, and 2 are visible",
+    expect_error(Errc::kInvalid, "who: device 2 was requested, but only 2 are visible",
                  [] { static_cast<void>(choose_device(2, 0, 2, "who")); });
 }
 
@@ -124,7 +124,7 @@ TEST_F(Supervised, ClosedOneTakesNoWork) {
     EXPECT_EQ(script_.destroyed, 1);
     EXPECT_EQ(comm.get(), nullptr);
     EXPECT_FALSE(comm.aborted());
-    expect_error(Errc::kInvalid, "it is closed", [&] { comm.check(); });
+    expect_error(Errc::kInvalid, "the communicator is closed", [&] { comm.check(); });
 }
 
 TEST_F(Supervised, AsynchronousErrorAbortsAllAndIsNamed) {

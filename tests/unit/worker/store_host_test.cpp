@@ -106,7 +106,7 @@ TEST(StoreHost, ATakenDerivedPortIsRefused) {
     ddl::test::LoopbackStore server;
     const std::string error = error_of(derived(0, server.port(), "7.0"));
     EXPECT_THAT(error, HasSubstr("store 127.0.0.1:" + std::to_string(server.port()) + ": cannot be served by rank 0"));
-    EXPECT_THAT(error, HasSubstr("set MASTER_ADDR and MASTER_PORT to others"));
+    EXPECT_THAT(error, HasSubstr("set MASTER_ADDR and MASTER_PORT to use another"));
 }
 
 TEST(StoreHost, AnotherMachinesAddress) {
@@ -122,7 +122,7 @@ TEST(StoreHost, AnotherJobsStoreIsNotWrittenTo) {
     const std::uint16_t port = free_port();
     Store first = derived(0, port, "1.0").connect_store(kPatient);
     EXPECT_EQ(error_of(derived(1, port, "1.0")), "no error");
-    EXPECT_THAT(error_of(derived(1, port, "2501.0")), HasSubstr("is of job 1.0, not of 2501.0"));
+    EXPECT_THAT(error_of(derived(1, port, "2501.0")), HasSubstr("belongs to job 1.0, not to 2501.0"));
     EXPECT_EQ(first.num_keys(), 1);
 }
 

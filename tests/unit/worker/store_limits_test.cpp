@@ -64,7 +64,7 @@ TEST(Resync, AConfirmedCancellationIsATimeoutAndTheConnectionGoesOn) {
         Store store("127.0.0.1", server.port(), kPatient);
         const StoreError error = error_of([&] { store.wait({"k"}, 10ms); });
         EXPECT_EQ(error.code(), StoreErrc::kTimeout);
-        EXPECT_THAT(error.what(), HasSubstr("wait(k): nobody set all of these in time: /k"));
+        EXPECT_THAT(error.what(), HasSubstr("wait(k): not all of these keys were set in time: /k"));
         EXPECT_EQ(store.num_keys(), 7);
     }
     server.finish();
@@ -86,7 +86,7 @@ TEST(Resync, AnAnswerThatMeansNothingClosesTheConnection) {
         Store store("127.0.0.1", server.port(), kPatient);
         const StoreError error = error_of([&] { store.wait({"k"}, 10ms); });
         EXPECT_EQ(error.code(), StoreErrc::kProtocol);
-        EXPECT_THAT(error.what(), HasSubstr("a wait was cancelled, but not confirmed"));
+        EXPECT_THAT(error.what(), HasSubstr("the server did not confirm that a wait was cancelled"));
         EXPECT_EQ(error_of([&] { static_cast<void>(store.num_keys()); }).code(), StoreErrc::kConnection);
     }
 }
@@ -126,11 +126,11 @@ protected:
 TEST_F(StoreWords, AMissedDeadlineNamesCallServerAndKeys) {
     Store store = connect();
     EXPECT_EQ(error_of([&] { static_cast<void>(store.get("a", 1ms)); }).what(),
-              name() + ": get(a): nobody set all of these in time: /a");
+              name() + ": get(a): not all of these keys were set in time: /a");
     EXPECT_EQ(error_of([&] {
                   static_cast<void>(store.multi_get({"a", "b"}, 1ms));
               }).what(),
-              name() + ": multi_get(a, …): nobody set all of these in time: /a, /b");
+              name() + ": multi_get(a, …): not all of these keys were set in time: /a, /b");
     EXPECT_THAT(error_of([&] { store.prefixed("p").wait({"a"}, 1ms); }).what(), HasSubstr("in time: /p/a"));
     std::vector<std::string> many(100, "key");
     const std::string text = error_of([&] { store.wait(many, 1ms); }).what();

@@ -314,7 +314,7 @@ TEST(StoreConnect, SomethingElseListensThere) {
         {"SSH-2.0-OpenSSH_9.2p1\r\n", "it says \"SSH-2.0-OpenSSH_9.2p1\""},
         {std::string("\x15\x03\x03\0\2\2\x46", 7), ddl::messages::kStoreSpeaksTls},
         {std::string("\x52\x53\x4C\x7F", 4), ddl::messages::kStoreSpeaksTls},
-        {"\7", "begins with the bytes 07"}};
+        {"\7", "answers with the bytes 07"}};
     for (const auto& [answer, words] : table) {
         test::ScriptedServer server([](int fd) { test::read_exactly(fd, 1000); }, answer);
         const StoreError error = error_of([&] { Store("127.0.0.1", server.port(), {60s, 60s, false}); });
@@ -327,14 +327,14 @@ TEST(StoreConnect, ASilentServerIsNoStore) {
     test::ScriptedServer server([](int fd) { test::read_exactly(fd, 1000); }, "");
     const StoreError error = error_of([&] { Store("127.0.0.1", server.port(), {20ms, 1s, false}); });
     EXPECT_EQ(error.code(), StoreErrc::kTimeout);
-    EXPECT_THAT(error.what(), HasSubstr("is it a store that listens there?"));
+    EXPECT_THAT(error.what(), HasSubstr("check that the server at this address is a store"));
 }
 
 TEST(StoreConnect, WhoHangsUpAtOnceServesOthers) {
     test::ScriptedServer server([](int) {}, "");
     const StoreError error = error_of([&] { Store("127.0.0.1", server.port(), kPatient); });
     EXPECT_EQ(error.code(), StoreErrc::kConnection);
-    EXPECT_THAT(error.what(), HasSubstr("none that serves this machine"));
+    EXPECT_THAT(error.what(), HasSubstr("it refuses this machine"));
 }
 
 TEST(StoreConnect, ASilentServerMissesTheDeadline) {
