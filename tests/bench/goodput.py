@@ -97,7 +97,8 @@ def rows_of(steps):
 def sharing_note(idle):
     (begin, first), *_, (end, last) = [sample for sample in idle if 0 <= sample[0] <= SCHEDULE[-1].at]
     return f"""The four jobs run side by side in network namespaces, with schedules shifted so that their recoveries
-    take turns. A step sleeps to last {jobs.STEP_SECONDS} s, as if it waited for a GPU. The cores were
+    take turns. Long ones still overlap, and slow each other.
+    A step sleeps to last {jobs.STEP_SECONDS} s, as if it waited for a GPU. The cores were
     {(last - first) / (end - begin):.0%} idle until the sick node. A job's hosts share them, so the peers' imports at
     each restart take longer than on hosts of their own."""
 
