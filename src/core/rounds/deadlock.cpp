@@ -137,7 +137,10 @@ bool some_wait(const Places& places) {
 }  // namespace
 
 std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
-    const auto first = std::find_if_not(deaths.begin(), deaths.end(), left_early);
+    // A rank that times out closes its connections first, so a peer may report their loss sooner.
+    const auto first = std::find_if(deaths.begin(), deaths.end(), [](const wire::Death& death) {
+        return !left_early(death) && !has_lost_a_peer(death);
+    });
     if (first == deaths.end() ||
         (!fell_silent(*first) && !is_overdue(*first) && last_words(*first).kind != Words::kTimedOut)) {
         return std::nullopt;

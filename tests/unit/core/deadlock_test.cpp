@@ -66,6 +66,7 @@ TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
         {"among many who wait", {saying(0, kTimedOut)}, {{{1, 3}, kReduces}, {{2}, kLoads}}, 2},
         {"by numbers alone", {saying(0, kTimedOut)}, {{{1, 3}, kPolls}, {{2}, kLoads}}, 2},
         {"the only one left", {saying(0, kTimedOut), saying(1, kClosed)}, {{{2}, kLoads}}, 2},
+        {"a peer of who timed out spoke first", {saying(0, kClosed), saying(1, kTimedOut)}, {{{2}, kLoads}}, 2},
         {"one of two", {saying(0, kTimedOut)}, {{{1}, kLoads}}, 1},
         {"those that gave up meanwhile do not count",
          {saying(0, kTimedOut), saying(3, kClosed)},
