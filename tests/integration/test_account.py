@@ -3,7 +3,6 @@ import json
 import signal
 
 import pytest
-
 from harness.elastic import LEASE
 from harness.fixtures import PYTHON, python_package
 from harness.launching import agent

@@ -3,7 +3,6 @@ import json
 import signal
 
 import pytest
-
 from harness.launching import UNTIL_GO, agent
 from harness.procfs import assert_nothing_left
 from harness.waiting import wait_until

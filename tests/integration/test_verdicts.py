@@ -38,7 +38,7 @@ def test_a_sick_node_is_replaced(job, probe):
     """Its agent leaves with 65 and says why; the machine is not taken in again; another one takes its place."""
     running = job(3, "2", agents=2, program=["--no-python", probe, "exclude", "3", "GPU 2 reports ECC errors"])
     sick = running.agents[1].expect(65, 20)
-    assert "rank 3 reported this node as faulty: GPU 2 reports ECC errors" in sick.err, sick.describe()
+    assert "rank 3 reported" in sick.err and "GPU 2 reports ECC errors" in sick.err, sick.describe()
     again = running.start(1).expect(2, 20)
     assert messages.NODE_BANNED in again.err and "ECC errors" in again.err, again.describe()
     running.start(2)

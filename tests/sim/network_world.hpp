@@ -7,7 +7,7 @@
 // loses what is under way, and ends the session, as a proxy's close does; a session that is resumed is one that was
 // blocked for a while. A process that is paused keeps its connections and its workers, and finds its events later.
 //
-// After every event the world checks what must hold (violation()); DESIGN.md lists it.
+// After every event the world checks what must hold (violation()); docs/internals/design.md lists it.
 #pragma once
 
 #include <array>

@@ -394,7 +394,7 @@ void Coordinator::on_unfit(PeerId id, const std::string& why) {
     job_.note(wire::EventKind::kNodeExcluded, job_.roster.at(id), "is excluded: " + why);
     if (job_.roster.at(id).member) {
         settlement_.note(loss, job_.now);
-    } else {
+    } else if (id != PeerId::kLocal) {
         admission_.report_unable(job_, loss.node, why);
         absences_.note_unable(job_, loss.node, why, kExitTooFewNodes);
     }

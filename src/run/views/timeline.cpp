@@ -254,12 +254,32 @@ private:
         jobs_.back().note_end(event, at, round);
     }
 
+    // A spare's events have no generation, or that of its own last round. One that repeats what another node has just
+    // told is of that round.
+    std::size_t round_of_incident(const EventLine& event, std::int64_t at) {
+        constexpr std::int64_t kSameMoment = 5'000'000;
+        const auto known = rounds_.find(event.generation);
+        std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
+        const bool is_announced = event.cause || event.event == EventKind::kNodeExcluded;
+        if (!is_announced || rounds_.empty()) {
+            return round;
+        }
+        if (known == rounds_.end() || noted("restart told", round, event.node) != nullptr) {
+            const auto told = announced_.find(event.text);
+            const bool repeats = told != announced_.end() && at - told->second.second < kSameMoment;
+            round = repeats ? told->second.first : made_.rounds.size() - 1;
+        } else if (event.event == EventKind::kRestart) {
+            note("restart told", round, event.node, at);
+        }
+        announced_[event.text] = {round, at};
+        return round;
+    }
+
     void add_incident(const EventLine& event, std::int64_t at) {
         if (event.event == EventKind::kNodeJoined && event.generation == 0) {
             return;
         }
-        const auto known = rounds_.find(event.generation);
-        const std::size_t round = known == rounds_.end() ? made_.rounds.size() : known->second;
+        const std::size_t round = round_of_incident(event, at);
         const bool blames = event.event == EventKind::kRestart || event.event == EventKind::kHang;
         if (blames) {
             note("blamed", round, event.rank.value_or(-1), at);
@@ -314,7 +334,8 @@ private:
     }
 
     Timeline made_;
-    std::vector<JobEnds> jobs_ = std::vector<JobEnds>(1);  // the last is the present one
+    std::map<std::string, std::pair<std::size_t, std::int64_t>> announced_;  // by text: its round, and when
+    std::vector<JobEnds> jobs_ = std::vector<JobEnds>(1);                    // the last is the present one
     std::map<std::string, Timeline::Node> nodes_;
     std::map<std::uint64_t, std::size_t> rounds_;  // of the present job, by generation
     std::map<std::string, std::int64_t> notes_;    // when something was first told

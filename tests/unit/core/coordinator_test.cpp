@@ -53,7 +53,7 @@ struct Mismatch {
 TEST(Coordinator, RefusesEachMismatchWithBothNodesAndTheFlagToGive) {
     const Mismatch kCases[] = {
         {[](wire::Hello& h) { h.protocol = 1; },
-         "the agent protocol is 1 on n1 but 4 on n0; run the same ddlaunch release on both"},
+         "the agent protocol is 1 on n1 but 5 on n0; run the same ddlaunch release on both"},
         {[](wire::Hello& h) { h.terms.job_id = "x", h.terms.job_id_typed = true; },
          "--rdzv-id is x on n1 but job on n0; try --rdzv-id job on n1"},
         {[](wire::Hello& h) { h.terms.min_nodes = 1; }, "--nnodes is 1:3 on n1 but 2:3 on n0; try --nnodes 2:3 on n1"},

@@ -41,12 +41,12 @@ TEST(Verdict, TheAgentOfAnUnfitNodeSaysWhyItLeaves) {
     AgentHarness agent;
     agent.run();
     agent.step(WorkerJudged{1, {wire::VerdictKind::kExcludeNode, "ECC errors"}});
-    EXPECT_EQ(agent.last_message<wire::Leaving>().unfit, "its rank 3 reported it as faulty: ECC errors");
+    EXPECT_EQ(agent.last_message<wire::Leaving>().unfit, "rank 3 reported this node as faulty: ECC errors");
     EXPECT_EQ(agent.text(WorkerJudged{1, {wire::VerdictKind::kDoNotRetry, "late"}}), "-");
     agent.step(AgentHarness::ended(0, 0, true));
     agent.step(AgentHarness::ended(1, 3, true));
     EXPECT_EQ(agent.text(Swept{0, true, ""}), "left, report, finish 65");
-    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("node n1 takes no further part: its rank 3"));
+    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("node n1 takes no further part: rank 3"));
 }
 
 // ---- nodes that come after the end ------------------------------------------------------------------------------

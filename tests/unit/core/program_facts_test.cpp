@@ -52,19 +52,17 @@ TEST(ProgramFacts, ComparesCopiesOfOneFile) {
     const std::vector<Case> cases = {
         {{copy("n0", 48, "a"), copy("n1", 48, "a")}, nullptr},
         {{copy("n0", 48, "a"), copy("n1", 49, "b"), copy("n2", 48, "a")},
-         "train.py is not the same on all nodes: n1 has 49 bytes, modified 2026-12-23 12:00 UTC, n[0,2] have 48 bytes "
-         "of "
-         "2026-12-23 12:00 UTC"},
+         "train.py is not the same on all nodes: n1 has 49 bytes, modified 2026-12-23 12:00 UTC, n[0,2] have 48 bytes, "
+         "modified 2026-12-23 12:00 UTC"},
         {{copy("n0", 48, "a"), copy("n1", 48, "b")},  // an edit that keeps the size
-         "train.py is not the same on all nodes: n0 has 48 bytes, modified 2026-12-23 12:00 UTC, n1 has 48 bytes of "
-         "2026-12-23 12:00 UTC"},
+         "train.py is not the same on all nodes: n0 has 48 bytes, modified 2026-12-23 12:00 UTC, n1 has 48 bytes, "
+         "modified 2026-12-23 12:00 UTC"},
         {{copy("n0", 48, "a", "actor.py"), copy("n1", 49, "b", "learner.py")}, nullptr},  // each its own, as asked
         {{copy("n0", 48, "a"), copy("n1", 0, "")}, nullptr},                              // a module there, perhaps
         {{copy("n0", 5'000'000, ""), copy("n1", 5'000'000, "")}, nullptr},                // too large to be read
         {{copy("n0", 5'000'000, ""), copy("n1", 4'000'000, "")},
          "train.py is not the same on all nodes: n1 has 4000000 bytes, modified 2026-12-23 12:00 UTC, n0 has 5000000 "
-         "bytes of "
-         "2026-12-23 12:00 UTC"},
+         "bytes, modified 2026-12-23 12:00 UTC"},
     };
     for (const Case& one : cases) {
         const std::optional<std::string> text = differing_copies(one.nodes);

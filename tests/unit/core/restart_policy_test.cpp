@@ -124,7 +124,7 @@ TEST(RestartPolicy, EndsACrashLoopAtTheSecondTime) {
             EXPECT_EQ(over->origin, ExitOrigin::kLauncher);
             EXPECT_EQ(over->why, std::string(row.text) +
                                      "; a crash loop: the same failure twice, within 5 s of the start; to restart "
-                                     "all the same: --crash-loop-window 0");
+                                     "anyway: --crash-loop-window 0");
             EXPECT_EQ(over->restart_count, 1);
         }
     }

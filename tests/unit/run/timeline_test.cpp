@@ -34,7 +34,7 @@ public:
         EventLine& line = add("worker_reaped", node, 1);
         line.signalled = signalled;
         line.status = status;
-        line.stopped = stopped;
+        line.stopped = stopped < 0 ? std::nullopt : std::optional(stopped);
     }
     void over(const char* node, int generation, int exit_code, const char* why) {
         EventLine& line = add("job_over", node, generation);
@@ -72,6 +72,24 @@ TEST(Timeline, BelievesTheEventWhoHasEndedAWorker) {
     EXPECT_EQ(end_of(0, 0, 0), End::kFinished);
     EXPECT_EQ(end_of(1, SIGTERM, 0), End::kFailed);
     EXPECT_EQ(end_of(1, SIGTERM, 0, 66), End::kStopped) << "its agent got the signal, too";
+}
+
+TEST(Timeline, ASparesCopyOfARestartIsOfTheRoundThatFailed) {
+    Course course;
+    const auto restart = [&course](const char* node, int generation) {
+        EventLine& line = course.add("restart", node, generation);
+        line.cause = wire::DeathKind::kExited;
+        line.rank = 0;
+        line.text = "b failed";
+    };
+    course.round(1, {"b"});
+    restart("a", 0);
+    restart("b", 1);
+    course.round(2, {"a"});
+    restart("c", 0);
+    course.reaped("a", 0, 0, 0);
+    EXPECT_EQ(course.first_worker(), End::kFinished);
+    EXPECT_THAT(course.incidents(), ElementsAre("bad restart: b failed"));
 }
 
 TEST(Timeline, GuessesWhereTheEventDoesNotSay) {

@@ -278,11 +278,17 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "allowed_users",
                                        "nodes_are_replaced",
                                        "endpoint_name",
-                                       "handed_over"};
+                                       "handed_over",
+                                       "has_check",
+                                       "record",
+                                       "is_recipient",
+                                       "hang_limit_ns"};
         return std::any_of(kLater.begin(), kLater.end(),
                            [&text](const char* name) { return text.ends_with(std::string("\"") + name); }) ||
                (std::holds_alternative<Hello>(sample) && text.ends_with("\"accepted")) ||
                (std::holds_alternative<Welcome>(sample) && text.ends_with("\"opened")) ||
+               (std::holds_alternative<Notice>(sample) && text.ends_with("},\"excluded")) ||
+               (std::holds_alternative<JobOver>(sample) && text.ends_with("\"account")) ||
                (std::holds_alternative<Stop>(sample) && text.ends_with("\"last"));
     };
     for (const Message& sample : sample_messages()) {
