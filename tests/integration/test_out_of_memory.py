@@ -27,7 +27,7 @@ def test_a_worker_that_gives_up_because_its_helper_was_killed_says_so(small, ddl
 os.wait()
 raise SystemExit(3)"""
     process = small(agent(ddlaunch, python(text), "--max-restarts=1", workers_here=1)).expect(3, 30)
-    assert "exited with code 3 after memory had run out there" in process.err, process.describe()
+    assert "exited with code 3 (perhaps related: memory had run out" in process.err, process.describe()
     assert messages.OOM_KILL_NEARBY in process.err, process.describe()
 
 

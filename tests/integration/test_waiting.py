@@ -97,7 +97,7 @@ def test_scripts_that_differ(cluster, ddlaunch):
     agents = [host.run([ddlaunch, *by_hand("--rdzv-id=copies", path, nodes=3)]) for host, path in zip(hosts, paths)]
     for agent in agents:
         agent.expect(0)
-        assert len(re.findall(f"train.sh {messages.COPIES_DIFFER}.*: h1 has 19 bytes of ", agent.err)) == 1
+        assert len(re.findall(f"train.sh {messages.COPIES_DIFFER}.*: h1 has 19 bytes, ", agent.err)) == 1
 
 
 def test_equal_scripts_at_different_paths(cluster, ddlaunch):

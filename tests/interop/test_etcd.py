@@ -230,7 +230,7 @@ def test_silent_etcd_is_waited_for(own_etcd, start):
     leader, others = three(start, etcd, TTL)
     etcd.signal(signal.SIGSTOP)
     leader.wait_for(f"lost .*{messages.LEASE_NOT_RENEWED}", 2 * TTL + 1)
-    leader.wait_for("say etcd at .* trying again")
+    leader.wait_for("say etcd at .* retrying")
     assert not any(probe.lines("elected") for probe in others)
     etcd.signal(signal.SIGCONT)
     wait_until(lambda: sum(len(probe.lines("elected")) for probe in [leader, *others]) == 2, "a leader again", 10)
@@ -283,4 +283,4 @@ def test_tls(own_etcd, start, tmp_path):
     leader = start(etcd, "n0", *options)
     leader.wait_for("elected")
     start(etcd, "n1", *options, first=1).wait_for("follow .* node=n0")
-    start(etcd, "n2", options[0]).wait_for("say .* trying again")  # without a certificate of its own
+    start(etcd, "n2", options[0]).wait_for("say .* retrying")  # without a certificate of its own

@@ -77,7 +77,7 @@ TEST(SickNodes, ASpareTakesThePlaceAtTheLimit) {
 }
 
 TEST(SickNodes, TheCoordinatorsNodeIsReplacedUnlessRank0IsFixedThere) {
-    for (const std::string backend : {"c10d", "static"}) {
+    for (const std::string_view backend : {"c10d", "static"}) {
         CoordinatorSettings settings = strict_settings();
         settings.terms.backend = backend;
         SickJob job(settings);
