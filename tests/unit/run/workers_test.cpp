@@ -473,7 +473,7 @@ TEST_F(WorkersTest, ALookTellsWhatALivingOneDoes) {
 
 TEST_F(WorkersTest, TheEventLogHasEveryStartAndEnd) {
     script("exit $LOCAL_RANK", 2);
-    event_log_.begin_round(6);
+    event_log_.begin_round(6, 6);
     start(6);
     ends(2);
     const std::string log = testing::content_of(scratch_ / "events");
