@@ -59,7 +59,9 @@ def test_each_round_has_the_launchers_own_lines_beside_the_workers(run, tmp_path
     os.kill(wait_for_workers(mark, 2)[1], signal.SIGKILL)
     for node in nodes:
         assert node.wait(30) == 0, node.describe()
-        assert all(re.match(TIME + "warning: ", line) for line in node.err.splitlines()), node.describe()
+        logged, account = node.err.split("ddlaunch: the job ran")  # which no log level hides
+        assert all(re.match(TIME + "warning: ", line) for line in logged.splitlines()), node.describe()
+        assert len(account.splitlines()) == 3, node.describe()
     logs = sorted((tmp_path / "logs").glob("log/generation_*/*/launcher.log"))
     assert len(logs) == 4, logs
     for log in logs:
