@@ -153,7 +153,7 @@ TEST(FailureReport, OfWhoWasEndedLeavesTheExitCodeToTheNextCause) {
     EXPECT_THAT(report, Not(HasSubstr("hint:")));
     EXPECT_THAT(report, HasSubstr("exit code 1: from rank 0 on n1"));
     end.deaths = {survivor};
-    EXPECT_THAT(failure_report(end, 1), HasSubstr("hint: these are the words of a rank that had lost another one"));
+    EXPECT_THAT(failure_report(end, 1), HasSubstr("hint: this rank lost its connection to another"));
 }
 
 TEST(FailureReport, HintsSayWhatANumberDoesNot) {
@@ -198,7 +198,7 @@ TEST(FailureReport, ANodeThatItsWorkerTookOutWasNotLost) {
     const std::string report = report_of(out);
     EXPECT_THAT(report,
                 HasSubstr("first failure: node n1 takes no further part: its rank 3 reported it as faulty: ECC"));
-    EXPECT_THAT(report, HasSubstr("hint: its worker took it out of the job by exclude_this_node()"));
+    EXPECT_THAT(report, HasSubstr("hint: --node-check or exclude_this_node() found this node faulty"));
     EXPECT_THAT(report, Not(HasSubstr("power")));
 }
 
