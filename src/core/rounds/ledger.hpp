@@ -19,7 +19,7 @@ public:
     explicit Ledger(Instant now) : booked_until_(now) {
     }
 
-    void follow_round(const wire::JobRecord& record, Instant now);  // of a round that runs
+    void follow_round(const wire::JobRecord& record, Instant now);    // of a round that runs
     bool adopt_if_later(const wire::JobRecord& record, Instant now);  // between rounds
 
     void open_round(Instant now);

@@ -283,7 +283,7 @@ void Workers::start_with_mpi(const Result<void>& served) {
             sink_(core::StartFailed{starts.front().local_rank, plan_.mpi.reason + ": " + served.error().message, EIO});
             return;
         }
-        warn_("each worker will be an MPI world of its own: " + served.error().message);
+        warn_("each worker will be a separate MPI world: " + served.error().message);
     }
     for (const int kept : mpi_ ? living_ranks() : std::vector<int>()) {
         mpi_->on_exited(kept);

@@ -155,8 +155,7 @@ TEST(Devices, OfSlots) {
         EXPECT_EQ(devices ? *devices : devices.error().message, row.devices) << row.variable.value_or("not set");
     }
     const Result<std::string> more = devices_of_slots("1,2", "4,5");
-    EXPECT_THAT(more ? "no error" : more.error().message,
-                HasSubstr("unset CUDA_VISIBLE_DEVICES=4,5 if you may use"));
+    EXPECT_THAT(more ? "no error" : more.error().message, HasSubstr("unset CUDA_VISIBLE_DEVICES=4,5 if you may use"));
 }
 
 }  // namespace
