@@ -99,7 +99,7 @@ void file_members(Archive& archive, JobEvent& v) {
     archive("store", v.store);
     archive("logs", v.logs);
     archive("why", v.why);
-    archive("round", v.round);
+    archive("round_number", v.round);  // scripts count rounds with grep '"round"'
     archive("account", v.account);
 }
 

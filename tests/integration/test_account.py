@@ -53,7 +53,7 @@ def with_spares(job, hosts, nodes, *flags, program):
 
 def hosts_of_round(running, number, nodes):
     def started():
-        hosts = {event["node"] for event in running.events("worker_exec") if event["round"] == number}
+        hosts = {event["node"] for event in running.events("worker_exec") if event["round_number"] == number}
         return len(hosts) == nodes and hosts
 
     return wait_until(started, running.said, 30)

@@ -40,7 +40,7 @@ TEST(EventLog, WritesOneJsonLinePerEvent) {
     EXPECT_EQ(second["event"], "job_over");
     EXPECT_EQ(second["level"], "warning");
     EXPECT_EQ(second["generation"], 4);
-    EXPECT_EQ(second["round"], 3);
+    EXPECT_EQ(second["round_number"], 3);
     EXPECT_GE(first["t_ns"].get<std::int64_t>(), before.time_since_epoch().count());
     EXPECT_GE(second["t_ns"], first["t_ns"]);
 }
