@@ -290,8 +290,15 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
         const auto lowest = std::min_element(ready.kept.begin(), ready.kept.end());
         state.kept = lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, workers - 1));
     });
-    if (auto* round = in<Running>()) {
+    if (is<Running>() || !job_.has_opened()) {
         mark_excluded(job_, ledger_.record(job_.now).account);
+    }
+    if (auto* gathering = in<Gathering>(); gathering != nullptr && peer.excluded && !job_.has_opened()) {
+        // After a takeover a healthy spare may still be on its way.
+        const int excluded = job_.roster.counts().ready - job_.roster.counts().ready_and_healthy;
+        gathering->hold(job_.now + job_.settings.terms.lease, job_.settings.terms.min_nodes + excluded);
+    }
+    if (auto* round = in<Running>()) {
         round->growth.on_newcomer(job_, round->checkpoint);
         tell_spare(id);
     }
