@@ -7,6 +7,7 @@
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/rounds/stacks.hpp"
 
 namespace ddl::core {
 namespace {
@@ -48,6 +49,11 @@ bool may_loop(const wire::Death& death) {
     }
     const LoopRule rule = class_of(death).loop;
     return rule == LoopRule::kAlways || (rule == LoopRule::kUnlessSentByOthers && !was_killed_from_outside(death));
+}
+
+// The report and the lines before a restart have the whole stack.
+std::string innermost_frame(const wire::Death& stuck) {
+    return stuck.message.empty() ? "" : ": " + stuck.message.substr(0, stuck.message.find(kCalledBy));
 }
 
 std::string budget_text(int used, int max) {
@@ -107,7 +113,7 @@ std::string describe(const wire::Death& death) {
             return process + " was killed because memory ran out" + message;
         case wire::DeathKind::kHung:
             if (death.told_to_end) {
-                return who + " was stuck while the other ranks waited for it" + message;
+                return who + " was stuck while the other ranks waited for it" + innermost_frame(death);
             }
             return (death.rank < 0 ? "the job" : process) + " hung" + message;
         case wire::DeathKind::kNodeLost:
@@ -188,7 +194,7 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
     } else if ((of_worker || !rules_.free_node_loss) && used(now) >= rules_.max_restarts) {
         const std::string within = rules_.window ? " within " + duration_text(*rules_.window) : "";
         over = over_by_death(first, code, budget_text(used(now), rules_.max_restarts) + within);
-    } else if (is_crash_loop(first, round_age)) {
+    } else if (is_crash_loop(deaths, round_age)) {
         over = over_by_launcher(kExitDontRetry, describe(first) + "; a crash loop: the same failure twice, within " +
                                                     duration_text(rules_.crash_loop_window) +
                                                     " of the start; to restart anyway: --crash-loop-window 0");
@@ -210,8 +216,11 @@ bool RestartPolicy::may_begin_loop(const wire::Death& first, Duration round_age)
 
 // A failure that all ranks share may begin with another rank each time, so all deaths of the round before are looked
 // at.
-bool RestartPolicy::is_crash_loop(const wire::Death& first, Duration round_age) const {
-    return may_begin_loop(first, round_age) &&
+bool RestartPolicy::is_crash_loop(const std::vector<wire::Death>& deaths, Duration round_age) const {
+    const wire::Death& first = deaths.front();
+    const int on_this_node = node_replaceable_ ? next_streak(streak_, deaths, round_age, work_).on_this_node : 0;
+    const bool awaits_exclusion = on_this_node > 1 && on_this_node <= rules_.node_failure_limit;
+    return !awaits_exclusion && may_begin_loop(first, round_age) &&
            std::any_of(last_deaths_.begin(), last_deaths_.end(),
                        [&first](const wire::Death& before) { return is_same_failure(first, before); });
 }

@@ -98,6 +98,10 @@ public:
         streak_ = streak;
     }
 
+    // While a node can be replaced, its crash loop goes on until it is excluded.
+    void set_node_replaceable(bool replaceable) {
+        node_replaceable_ = replaceable;
+    }
     [[nodiscard]] RoundWork& work() {  // of the round that is judged next
         return work_;
     }
@@ -108,7 +112,7 @@ public:
 private:
     [[nodiscard]] int used(Instant now) const;
     [[nodiscard]] bool may_begin_loop(const wire::Death& first, Duration round_age) const;
-    [[nodiscard]] bool is_crash_loop(const wire::Death& first, Duration round_age) const;
+    [[nodiscard]] bool is_crash_loop(const std::vector<wire::Death>& deaths, Duration round_age) const;
     [[nodiscard]] std::optional<wire::JobOver> end_of_job(const std::vector<wire::Death>& deaths, Duration round_age,
                                                           Instant now) const;
     [[nodiscard]] Duration next_delay(Duration round_age);
@@ -117,6 +121,7 @@ private:
     RestartRules rules_;
     RoundWork work_;
     wire::FailureStreak streak_;
+    bool node_replaceable_ = false;
     int restart_count_ = 0;
     int in_a_row_ = 0;                      // failures of workers, none of them after a steady round
     std::vector<Instant> counted_;          // with a window: the latest first

@@ -42,6 +42,11 @@ void announce_exclusion(Job& job, const wire::NodeFailures& node, const std::vec
 
 }  // namespace
 
+bool can_do_without_a_node(const Job& job, int size) {
+    const int needed = job.settings.restart_rules.shrink_on_sick_node ? job.settings.terms.min_nodes : size;
+    return job.roster.counts().present > needed;
+}
+
 std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size) {
     const RestartRules& rules = job.settings.restart_rules;
     const int fewest = job.settings.terms.min_nodes;

@@ -12,6 +12,9 @@
 
 namespace ddl::core {
 
+// There is a spare, or the job may shrink. `size`: nodes of the current round.
+[[nodiscard]] bool can_do_without_a_node(const Job& job, int size);
+
 // The ready nodes that the next round does without. `former_size`: nodes of the last round.
 [[nodiscard]] std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size);
 
