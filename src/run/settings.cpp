@@ -80,6 +80,16 @@ std::vector<wire::Contact> endpoint_contacts(const plan::RendezvousPlan& rendezv
     return contacts;
 }
 
+// A terminal's signals and SIGTERM may be meant for one node.
+std::vector<int> job_signals(const plan::LaunchPlan& plan) {
+    std::vector<int> signals = plan.supervision.signals;
+    std::erase_if(signals, [&plan](int signal) {
+        return signal == SIGTERM || signal == SIGHUP || signal == SIGQUIT ||
+               (signal == SIGINT && plan.platform.stop != plan::PlatformStop::kInterruptThenTerm);
+    });
+    return signals;
+}
+
 }  // namespace
 
 core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::string& nonce) {
@@ -104,6 +114,7 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.hosts = plan.rendezvous.kind == plan::Rendezvous::kLocal;
     settings.one_console = plan.rendezvous.one_console;
     settings.forward_signals = plan.supervision.forward_signals;
+    settings.job_signals = job_signals(plan);
     settings.keep_children = plan.supervision.keep_children;
     settings.join_timeout = plan.rendezvous.join_timeout;
     settings.rejoin_timeout = plan.rendezvous.rejoin_timeout;

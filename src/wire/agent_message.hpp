@@ -36,7 +36,7 @@ inline constexpr std::size_t kMaxComparedWords = 256;
 inline constexpr std::size_t kMaxProcessesNamed = 8;
 inline constexpr std::size_t kMaxJobUsers = 64;
 
-// What must be the same on all nodes of a job (DESIGN: hello). `*_typed` tells a typed value from a default.
+// What must be the same on all nodes of a job. `*_typed` tells a typed value from a default.
 struct JobTerms {
     std::string job_id;
     bool job_id_typed = false;
@@ -452,11 +452,12 @@ struct Stop {
     std::string why;
     bool trace = false;  // the round hangs: first find out what the workers do
     bool last = false;   // no other round follows
+    int signal = 0;      // that has stopped a node, if that is the reason
 
     friend bool operator==(const Stop&, const Stop&) = default;
 };
 
-// Who decided the job's exit code (DESIGN, exit codes).
+// Who decided the job's exit code.
 enum class ExitOrigin : std::uint8_t { kSuccess, kWorker, kLauncher };
 
 // The job has ended, for this reason, with this exit code on every node. Workers still running are ended first, with
@@ -470,6 +471,7 @@ struct JobOver {
     std::vector<Trace> traces{};  // if the last round hung
     bool without_quorum = false;  // who says so had lost the others: the job may go on, or have ended in another way
     std::optional<JobAccount> account{};
+    int signal = 0;  // as in Stop
 
     friend bool operator==(const JobOver&, const JobOver&) = default;
 };

@@ -448,6 +448,7 @@ void fields(Archive& archive, Stop& v) {
     archive("why", v.why);
     archive("trace", v.trace);
     archive.since("last", v.last);
+    archive.since("signal", v.signal);
 }
 
 template <class Archive>
@@ -460,6 +461,7 @@ void fields(Archive& archive, JobOver& v) {
     archive("traces", v.traces);
     archive("doubtful", v.without_quorum);
     archive.since("account", v.account);
+    archive.since("signal", v.signal);
 }
 
 }  // namespace ddl::wire

@@ -107,6 +107,19 @@ def test_a_spare_replaces_a_sick_node(job, tmp_path, sick):
     assert {event["host"] for event in running.events("node_excluded")} == {sick}
 
 
+@pytest.mark.parametrize(("condition", "code"), [("$(hostname) = h1", 0), ("$RANK = 1", 67)])
+def test_a_crash_loop_ends_the_job_only_after_a_spare_was_tried(job, tmp_path, condition, code):
+    script = f"""until [ -e go ]; do
+        if [ -e sick ] && [ {condition} ]; then echo RuntimeError: no device >&2; exit 1; fi; sleep 0.05; done"""
+    running = with_spares(job, 3, 2, "--crash-loop-window=600", program=shell(script))
+    (tmp_path / "sick").touch()
+    assert hosts_of_round(running, 4, 2) == {"h0", "h2"}
+    if code == 0:
+        (tmp_path / "go").touch()
+    running.agents[0].expect(code)
+    assert running.events("job_over")[0]["restart_count"] == 3
+
+
 def test_a_failure_that_follows_its_rank_is_the_programs(job, tmp_path):
     running = with_spares(job, 4, 2, "--max-restarts=7", program=dies_if("[ $RANK = 1 ]"))
     (tmp_path / "sick").touch()

@@ -79,6 +79,26 @@ def test_grid_engines_warning_stops_the_job_by_the_signal_that_workers_catch(run
     assert "ending 1 worker" in agent.err
 
 
+@pytest.mark.parametrize("nodes", ["2", "1:2"])
+@pytest.mark.parametrize(("env", "sent", "heard"), [({"SGE_JOB_SPOOL_DIR": "/spool"}, "SIGUSR2", "SIGUSR2"),
+                                                    ({"LSB_JOBID": "7"}, "SIGINT", "SIGINT"),
+                                                    ({"PET_SIGNALS_TO_HANDLE": "SIGUSR1"}, "SIGUSR1", "SIGUSR1"),
+                                                    ({}, "SIGINT", "SIGTERM")])
+def test_a_schedulers_signal_reaches_one_node_first(cluster, ddlaunch, tmp_path, nodes, env, sent, heard):
+    (tmp_path / "saves.py").write_text(SAVES)
+    late, first = [host.run(["env", "--default-signal=INT", ddlaunch, f"--nnodes={nodes}", "--rdzv-endpoint=h0",
+                             "--rdzv-conf=last_call_timeout=600", "--preload=off", "--python", PYTHON, "saves.py",
+                             sent, heard], env=env) for host in cluster(2)]
+    for agent in late, first:
+        agent.wait_for_text("up", 30, "out")
+    first.signal(signal.Signals[sent])
+    late.wait_for_text(f"heard {heard}", 10, "out")
+    (tmp_path / "disk is done").touch()
+    for agent in late, first:
+        agent.wait()
+        assert "saved" in agent.out, agent.describe()
+
+
 @pytest.mark.parametrize("name", ["DDL_METRICS_PORT", "DDL_STORE_PORT", "PET_MASTER_PORT"])
 def test_a_service_link_is_no_setting(run, ddlaunch, name):
     assert run([ddlaunch, *SHOW], env={name: "tcp://10.79.0.209:9090"}).expect(0).out == "rank 0 of 1\n"

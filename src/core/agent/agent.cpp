@@ -24,6 +24,11 @@ Duration last_grace(const AgentSettings& settings) {
     return restart == Duration::zero() ? restart : std::max(restart, settings.shutdown_timeout);
 }
 
+// Another node has got `signal`. If this node is about to get it too, it is the one on which the workers save.
+int signal_for_workers(const AgentSettings& settings, int signal) {
+    return std::ranges::count(settings.job_signals, signal) > 0 ? signal : SIGTERM;
+}
+
 }  // namespace
 
 Agent::Agent(AgentSettings settings, Instant now)
@@ -473,7 +478,8 @@ void Agent::end_round(const wire::Stop& stop) {
     } else if (stop.reason == wire::StopReason::kFailure) {
         end_workers({Next::kReadyAgain, context_.settings.restart_grace, GraceFlag::kRestartGrace, stop.why});
     } else {
-        end_workers({Next::kReadyAgain, context_.settings.shutdown_timeout, GraceFlag::kShutdownTimeout, stop.why});
+        end_workers({Next::kReadyAgain, context_.settings.shutdown_timeout, GraceFlag::kShutdownTimeout, stop.why,
+                     signal_for_workers(context_.settings, stop.signal)});
     }
 }
 
@@ -703,7 +709,9 @@ void Agent::finish_with(wire::JobOver over) {
     if (ending_) {
         ending_->finish_instead(view());
     } else {
-        end_workers({Next::kFinish, context_.settings.shutdown_timeout});
+        end_workers({.next = Next::kFinish,
+                     .grace = context_.settings.shutdown_timeout,
+                     .signal = signal_for_workers(context_.settings, outcome_->over.signal)});
     }
 }
 

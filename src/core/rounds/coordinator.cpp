@@ -384,12 +384,14 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.settings.terms.min_nodes;
     const bool is_evicted = job_.settings.terms.nodes_are_replaced && leaving.signal == SIGTERM;
     if (!is_evicted && (!enough || (id == PeerId::kLocal && !(begun && mandate_->successor(job_))))) {
-        end_job(launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why));
+        wire::JobOver over = launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why);
+        over.signal = leaving.signal;
+        end_job(std::move(over));
         return;
     }
     job_.say(Severity::kWarning, why);
     absences_.note_left(peer.node().name, how);
-    let_go(id, StopReason::kMembership, why);
+    let_go(id, StopReason::kMembership, why, leaving.signal);
 }
 
 // It is lost, though it says goodbye.
@@ -416,11 +418,11 @@ void Coordinator::on_unfit(PeerId id, const std::string& why) {
     end_if_too_few_can_come();
 }
 
-void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why) {
+void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why, int signal) {
     retiring_ = retiring_ || id == PeerId::kLocal;
     withdraw_proposal();
     if (is<Running>() && (job_.roster.at(id).member || retiring_)) {
-        stop_round(reason, why);
+        stop_round(reason, why, false, signal);
     }
     advance();
 }
@@ -721,11 +723,12 @@ void Coordinator::tell_spare(PeerId id) {
     }
 }
 
-void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace) {
+void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace, int signal) {
     if (is<Running>()) {
         phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
         notice_at_ = job_.now + kNoticeInterval;
-        settlement_.stop(job_, policy_, reason, why, trace);
+        policy_.set_node_replaceable(can_do_without_a_node(job_, static_cast<int>(history_.places().size())));
+        settlement_.stop(job_, policy_, reason, why, trace, signal);
         ledger_.stop_round(job_.now);
         if (!settlement_.ends_the_job()) {
             repeat_checks_of_spares(job_);

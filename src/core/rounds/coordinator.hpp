@@ -111,7 +111,7 @@ private:
     void welcome(PeerId id, const wire::Hello& hello);
     void refuse(PeerId id, const std::string& name, const std::string& reason, bool awaited = false);
     void drop(PeerId id, const std::string& why);
-    void let_go(PeerId id, wire::StopReason reason, const std::string& why);
+    void let_go(PeerId id, wire::StopReason reason, const std::string& why, int signal = 0);
     void note_loss(const Peer& peer, const std::string& why);
     void check_leases();
     [[nodiscard]] bool waits_out_interruption_of(PeerId id) const;
@@ -124,7 +124,7 @@ private:
     [[nodiscard]] bool awaits_beats() const;
     void open_round();
     void tell_spare(PeerId id);
-    void stop_round(wire::StopReason reason, const std::string& why, bool trace = false);
+    void stop_round(wire::StopReason reason, const std::string& why, bool trace = false, int signal = 0);
     void stop_for_failure(bool trace);
     void stop_without_mandate();
     void settle();

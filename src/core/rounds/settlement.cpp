@@ -88,7 +88,7 @@ bool Settlement::awaits_cause(const wire::Death& death, const std::vector<Former
 }
 
 void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
-                      bool trace) {
+                      bool trace, int signal) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
     reason_ = std::exchange(cause_until_, std::nullopt) ? wire::StopReason::kFailure : reason;
     stopped_at_ = job.now;
@@ -99,7 +99,7 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
     if (may_be_last && !last_ && policy.cause_matters()) {
         first_cause_known_at_ = job.now + kEarlierDeathsAreTold;
     }
-    send_stop(job, {job.generation, reason_, why, trace, last_});
+    send_stop(job, {job.generation, reason_, why, trace, last_, signal});
 }
 
 std::vector<wire::Death> Settlement::deaths(Instant now) const {

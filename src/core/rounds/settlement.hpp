@@ -27,7 +27,8 @@ public:
     [[nodiscard]] bool awaits_cause(const wire::Death& death, const std::vector<FormerPlace>& places, Instant now);
 
     // Tells the members to end their workers. `trace`: the round hangs; they find out first what the workers do.
-    void stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why, bool trace);
+    void stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why, bool trace,
+              int signal = 0);
     [[nodiscard]] bool ends_the_job() const {
         return last_;
     }

@@ -121,7 +121,7 @@ inline std::vector<Message> sample_messages() {
                            Duration(9)};
     all.emplace_back(Notice{"2 of 4 nodes here", true, true, std::nullopt, record, "n1", true});
     all.emplace_back(sample_assignment());
-    all.emplace_back(Stop{{1, 5}, StopReason::kMembership, "the job grows", true, true});
+    all.emplace_back(Stop{{1, 5}, StopReason::kMembership, "the job grows", true, true, 12});
     all.emplace_back(JobOver{137, ExitOrigin::kWorker, "rank 3 was killed", {sample_death()}, 3, {{{}, "NCCL"}}, true});
     all.emplace_back(Lease{4, std::chrono::milliseconds(3900), true});
     all.emplace_back(Propose{sample_config(), {sample_config()}, true, 3, {std::chrono::seconds(8)}});

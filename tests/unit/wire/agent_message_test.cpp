@@ -289,6 +289,7 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                (std::holds_alternative<Welcome>(sample) && text.ends_with("\"opened")) ||
                (std::holds_alternative<Notice>(sample) && text.ends_with("},\"excluded")) ||
                (std::holds_alternative<JobOver>(sample) && text.ends_with("\"account")) ||
+               (!std::holds_alternative<Leaving>(sample) && text.ends_with("\"signal")) ||
                (std::holds_alternative<Stop>(sample) && text.ends_with("\"last"));
     };
     for (const Message& sample : sample_messages()) {
