@@ -134,6 +134,12 @@ bool some_wait(const Places& places) {
     return places.waiting > 0 || (places.elsewhere.size() == 2 && is_python_stack(places.elsewhere.back().what));
 }
 
+// Such a wait can also overrun its section. That one rank is stuck is likelier than that all but one are.
+bool all_others_are_in_one_place(const Places& places) {
+    const wire::Trace& odd = places.elsewhere.front();
+    return places.waiting == 0 && some_wait(places) && odd.ranks.size() == 1 && is_python_stack(odd.what);
+}
+
 }  // namespace
 
 std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
@@ -164,7 +170,7 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
                 return is_overdue(death) && std::binary_search(other.ranks.begin(), other.ranks.end(), death.rank);
             });
         });
-    if (others_may_be_stuck) {
+    if (others_may_be_stuck && !all_others_are_in_one_place(places)) {
         return std::nullopt;
     }
     wire::Death stuck;

@@ -123,6 +123,8 @@ TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
 TEST(Deadlock, AWaitWithoutAFrameIsWhereAllOthersStand) {
     const std::vector<wire::Trace> traces = {{{0, 1, 3}, "(Python stack): main (train.py:12)"}, {{2}, kLoads}};
     EXPECT_EQ(stuck_rank({silence()}, traces).value().rank, 2);
+    EXPECT_EQ(stuck_rank({late(0), late(3)}, traces).value().rank, 2);
+    EXPECT_EQ(stuck_rank({late(0)}, {traces[0], traces[1], {{4}, kReduces}}), std::nullopt);
 }
 
 TEST(Deadlock, AWaitingRankIsAVictimWhoeversTimerRanOut) {
