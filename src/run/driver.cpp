@@ -109,6 +109,7 @@ int Driver::run() {
     workers_.preload(
         parts_.estate.directory, [this](LogLevel level, const std::string& text) { console_.say(level, text); },
         [this] {
+            silence_.begin_round(os::now());  // until now there was no worker that could print
             if (live_line_) {
                 live_line_->workers_start();
             }
@@ -219,8 +220,8 @@ StoreAccess Driver::store_access() {
             [this](const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
                 live_.check_client(client, server, std::move(done));
             },
-            [this] {
-                round_progress_.on_store_connection();
+            [this](const std::string& address) {
+                round_progress_.on_store_connection(address);
             }};
 }
 
@@ -302,7 +303,7 @@ void Driver::alarm() {
         progress_.tick();
     }
     if (due(silence_.next_deadline())) {
-        if (const auto silent = silence_.look(pump_.last_output(), now)) {
+        if (const auto silent = silence_.look(workers_.awaits_preloader() ? now : pump_.last_output(), now)) {
             put(core::AgentEvent(core::WorkersSilent{*silent}));
         }
     }

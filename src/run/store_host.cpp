@@ -58,7 +58,7 @@ net::StoreOptions StoreHost::options(std::uint16_t port) {
 
 void StoreHost::check_client(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
     if (access_.on_connection) {
-        access_.on_connection();
+        access_.on_connection(client.address);
     }
     const auto is_own = [this](const std::string& address) {
         if (!own_addresses_) {
@@ -152,8 +152,8 @@ net::AllowList StoreHost::allowed(const std::vector<std::string>& clients) const
     const bool open = plan_.store_allow.empty() && plan_.rendezvous.token.empty();
     if (translated && open && os::own_network_namespace_in_container()) {
         warn_(
-            "the workers' store serves whoever reaches its port: nodes of this job are seen under other addresses "
-            "than their own; give a token, or --store-allow with the networks that workers come from");
+            "the workers' store is open to any host, because some nodes of this job are behind NAT; "
+            "to restrict it, use a token or --store-allow with the workers' networks");
         list.any = true;
     }
     return list;
@@ -242,8 +242,8 @@ void StoreHost::adopt(int fd, const std::string& first_bytes) {
     const bool first = !rendezvous_;
     if (first && !on_rendezvous_port()) {
         warn_(
-            "a store client (PyTorch?) came to the rendezvous port: it gets a store of its own; workers find theirs at "
-            "MASTER_ADDR:MASTER_PORT, and other nodes must be started by ddlaunch");
+            "a TCPStore client (torchrun?) connected to the rendezvous port, and got a store separate from the job's; "
+            "start all nodes with ddlaunch, and connect workers to MASTER_ADDR:MASTER_PORT");
     }
     const Result<net::StorePort*> server = rendezvous_store();
     if (!server) {

@@ -29,7 +29,7 @@ struct StoreAccess {
     // Whether a client is the job's: one on this machine, and one on another node. Unset: the address is enough.
     std::function<std::string(const net::SocketEnd& client, const net::SocketEnd& server)> objection_here{};
     std::function<void(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict)> ask_node{};
-    std::function<void()> on_connection{};  // of each client that is checked
+    std::function<void(const std::string& address)> on_connection{};  // of each client that is checked
 };
 
 class StoreHost {

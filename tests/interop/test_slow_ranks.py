@@ -55,16 +55,14 @@ def test_sampling_names_the_rank(kind, ranks, torch_python, run, ddlaunch, tmp_p
 
 
 @pytest.mark.parametrize(("kind", "ranks", "timer"), cases(
-    [(kind, 4, timer) for kind in ("ddp", "fsdp", "pipeline", "barrier") for timer in ("silence", "sections")]
+    [(kind, 4, timer) for kind in ("ddp", "fsdp", "pipeline", "barrier", "work") for timer in ("silence", "sections")]
     + [(kind, 2, timer) for kind in ("ddp", "fsdp") for timer in ("silence", "sections", "gloo")]
-    + [("work", 4, "silence")]  # with sections, ranks that are overdue in a wait without a frame are blamed
     + [("pipeline", 2, "silence"), ("ddp", 8, "silence"), ("fsdp", 8, "silence"), ("fsdp", 4, "gloo")],
     [("fsdp", 2, "sections")]))
 def test_the_waiting_ranks_are_not_blamed(kind, ranks, timer, torch_python, run, ddlaunch, tmp_path, mark):
     stuck = random.Random(f"{kind}{ranks}{timer}").choices(range(ranks), k=RUNS)
     limit = 2 * TIME_SCALE
-    # A round that waits for the preloader has no worker to speak for.
-    flags = [f"--hang-timeout={limit:g}", "--preload=off"] if timer == "silence" else []
+    flags = [f"--hang-timeout={limit:g}"] if timer == "silence" else []
     job = run([ddlaunch, f"--nproc-per-node={ranks}", f"--python={torch_python}", f"--max-restarts={RUNS - 1}",
                "--result-file=result", *flags, SCRIPT, kind, timer],
               env={"GLOO_SOCKET_IFNAME": "lo", "PYTHONPATH": python_package(), "LIMIT": str(limit),

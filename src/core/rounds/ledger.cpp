@@ -38,8 +38,9 @@ void Ledger::note_progress(const wire::RoundProgress& progress, Instant now) {
         return;
     }
     book(now);
-    if (progress.start_time && !std::exchange(round_.has_started, true)) {
-        move_from_round(&JobAccount::starting, *progress.start_time);
+    if (progress.start_time && *progress.start_time > round_.start_time) {  // again after a late node
+        move_from_round(&JobAccount::starting, *progress.start_time - round_.start_time);
+        round_.start_time = *progress.start_time;
     }
     if (progress.first_step >= 0 && !round_.first_step) {
         round_.first_step = progress.first_step;

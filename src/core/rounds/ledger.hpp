@@ -41,7 +41,7 @@ private:
 
     struct Round {
         Duration training{};
-        bool has_started = false;
+        Duration start_time{};
         std::optional<Instant> stalled_at{};
         std::optional<std::int64_t> first_step{};
         std::optional<std::int64_t> last_step{};

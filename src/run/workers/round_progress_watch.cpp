@@ -18,7 +18,7 @@ RoundProgressWatch::RoundProgressWatch(net::Loop& loop, const WorkerChannel& cha
 
 void RoundProgressWatch::begin_round(const wire::Assignment& round) {
     began_ = os::now();
-    start_ = core::StartTime(round.world_size);
+    start_ = core::StartTime(round.world_size, round.group_world_size);
     reported_ = {round.generation};
     start_timer_.cancel();
     step_timer_.cancel();
@@ -28,11 +28,11 @@ void RoundProgressWatch::begin_round(const wire::Assignment& round) {
 }
 
 // A program that first connects after its first step was not starting.
-void RoundProgressWatch::on_store_connection() {
-    if (reported_.start_time || channel_.steps().first) {
+void RoundProgressWatch::on_store_connection(const std::string& address) {
+    if (channel_.steps().first) {
         return;
     }
-    if (const std::optional<Duration> wait = start_.on_connection(os::now() - began_)) {
+    if (const std::optional<Duration> wait = start_.on_connection(address, os::now() - began_)) {
         start_timer_.start(*wait, [this] { report(start_.value(), false); });
     }
 }

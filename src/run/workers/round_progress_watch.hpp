@@ -18,7 +18,7 @@ public:
     RoundProgressWatch(net::Loop& loop, const WorkerChannel& channel, Sink sink);
 
     void begin_round(const wire::Assignment& round);
-    void on_store_connection();
+    void on_store_connection(const std::string& address);
     void pass_on(core::AgentEvent event);  // of a worker; the news of its steps goes before that of its end
 
 private:

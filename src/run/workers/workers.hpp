@@ -86,6 +86,9 @@ public:
     // Tells a new guard of the living workers' sessions.
     void tell_guard();
     [[nodiscard]] std::vector<int> living_ranks() const;
+    [[nodiscard]] bool awaits_preloader() const {
+        return !awaited_.empty() && !mpi_;
+    }
     [[nodiscard]] std::vector<int> ranks_that_catch(int signal) const;
 
 private:

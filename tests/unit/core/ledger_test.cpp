@@ -122,12 +122,22 @@ TEST(Ledger, ACollectivesTimeoutWasSpentWaiting) {
 
 TEST(StartTime, EndsWithTheLastConnectionOnceThereIsOneForEachRank) {
     StartTime start(2);
-    EXPECT_EQ(start.on_connection(8s), std::nullopt);
+    EXPECT_EQ(start.on_connection("h0", 8s), std::nullopt);
     EXPECT_EQ(start.value(), std::nullopt);
-    EXPECT_EQ(start.on_connection(8s), 4s);
-    EXPECT_EQ(start.on_connection(10s), 5s);
-    EXPECT_EQ(start.on_connection(1h), std::nullopt);
+    EXPECT_EQ(start.on_connection("h0", 8s), 4s);
+    EXPECT_EQ(start.on_connection("h0", 10s), 5s);
+    EXPECT_EQ(start.on_connection("h0", 1h), std::nullopt);
     EXPECT_EQ(start.value(), 10s);
+}
+
+TEST(StartTime, IsExtendedByALateNodeOnly) {
+    StartTime start(2, 2);
+    EXPECT_EQ(start.on_connection("h0", 2s), std::nullopt);
+    EXPECT_EQ(start.on_connection("h0", 2s), 1s);
+    EXPECT_EQ(start.on_connection("h0", 20s), std::nullopt);
+    EXPECT_EQ(start.on_connection("h1", 30s), 15s);
+    EXPECT_EQ(start.on_connection("login", 90s), std::nullopt);
+    EXPECT_EQ(start.value(), 30s);
 }
 
 }  // namespace
