@@ -406,6 +406,22 @@ def test_a_signal_does_not_wait_for_the_imports(project, stop_signal):
     assert project.forks(0) == []
 
 
+def test_garbage_and_open_files_are_finalized_at_the_exit(project):
+    project.write("train.py", "import os, torch\nlog = open('ran', 'a')\nlog.write('f')\n"
+                              "class Cycle:\n  def __del__(self):\n    import colorsys\n    log.write('c')\n"
+                              "    log.flush()\ncycle = Cycle()\ncycle.self = cycle\ndel cycle\n"
+                              "torch.log = open('ran', 'a')\ntorch.log.write('t')\n")
+    project.launch("--preload=torch").expect(0)
+    assert (project.forks(), sorted(ran(project, 6))) == ([1, 1], sorted("fct" * 2))
+
+
+def test_waiting_for_the_imports_is_no_hang(project):
+    project.install("torch/__init__", "import time\ntime.sleep(2)\n")
+    project.write("train.py", WAITS)
+    project.launch("--preload=torch", "--hang-timeout=0.5").expect(134)
+    assert project.forks() == [1, 1]
+
+
 def test_a_killed_preloader_is_replaced(project, mark):
     project.install("torch/__init__", COUNTS)
     project.write("train.py", "import torch\n" + WAITS)

@@ -91,6 +91,15 @@ def keep_temporary_directories(weakref: Any) -> list[str]:
     return [name for name in kept if os.path.isdir(name)]
 
 
+def unfreeze_for_exit() -> None:
+    """The last collections have to see all objects, to close the program's files. The one before the modules are
+    removed need not, so it is done here; Python skips its own if the collector is off. That shortens each restart."""
+    if gc.isenabled():
+        gc.collect()
+    gc.disable()
+    gc.unfreeze()
+
+
 def program_folder(settings: Settings) -> str:
     """What Python puts first in sys.path."""
     return os.getcwd() if settings.is_module else os.path.dirname(os.path.realpath(settings.target))
@@ -248,7 +257,7 @@ class Server:
         """Returns in each worker, with its socket. This process exits, so that the agent, a subreaper, adopts them."""
         self.library.uninstall()
         self.replay = None if self.settings.listed else Replay(self.library, self.library.undo())
-        self.library.tools["atexit"].register(gc.unfreeze)  # the last collection has to close the program's files
+        self.library.tools["atexit"].register(unfreeze_for_exit)
         for _ in range(FORKS_AT_ONCE):
             if not self.control.comes_next(FORK, wait=False):
                 break
