@@ -342,7 +342,9 @@ bool is_no_program(const std::string& word, const std::vector<std::string>& envi
         }
     }
     std::error_code none;
-    return !std::filesystem::is_regular_file(word, none) && !std::filesystem::exists(word + "/__main__.py", none);
+    // `ddlaunch status >status` makes an empty file.
+    const bool is_script = std::filesystem::is_regular_file(word, none) && !std::filesystem::is_empty(word, none);
+    return !is_script && !std::filesystem::exists(word + "/__main__.py", none);
 }
 
 bool asks_a_job(std::string_view word) {

@@ -124,6 +124,15 @@ def test_a_program_called_status_is_launched(hosts, ask, tmp_path):
     assert ask(hosts(1)[0], "status", "--json").out == "rank 0 --json\n"
 
 
+def test_output_redirected_to_a_file_called_status_is_no_program(run, ddlaunch, tmp_path):
+    run(["sh", "-c", '"$0" status --help >status', ddlaunch]).expect(0)
+    assert "--sample" in (tmp_path / "status").read_text()
+
+
+def test_a_subcommand_behind_a_flag_gets_the_remedy(run, ddlaunch):
+    assert "ddlaunch status ..." in run([ddlaunch, "--standalone", "status"]).expect(2).err
+
+
 @pytest.mark.parametrize("flag", ["-r3", "-t3"])
 def test_the_silent_rank_stands_out(hosts, start, status, flag):
     talk = ["--no-python", "sh", "-c", "while sleep 0.1; do [ $RANK = 1 ] || echo; done"]

@@ -142,7 +142,11 @@ std::string Absences::why_missing(const std::vector<std::string>& names) const {
 std::string count_text(const Job& job) {
     const int min = job.settings.terms.min_nodes;
     const int max = job.settings.terms.max_nodes;
-    return std::to_string(job.roster.counts().present) + " of " + std::to_string(max) + " nodes here" +
+    const int present = job.roster.counts().present;
+    if (present > max) {
+        return std::to_string(present) + " nodes here (" + std::to_string(present - max) + " spare)";
+    }
+    return std::to_string(present) + " of " + std::to_string(max) + " nodes here" +
            (min == max ? "" : " (minimum " + std::to_string(min) + ")");
 }
 

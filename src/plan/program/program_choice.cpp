@@ -89,9 +89,7 @@ std::string behind_starter(const std::vector<std::string>& program) {
 std::optional<std::string> nearest_command(const std::string& name) {
     std::vector<std::string> names;
     for (const SubcommandInfo& command : kSubcommands) {
-        if (command.name != name) {  // behind flags it is no subcommand
-            names.emplace_back(command.name);
-        }
+        names.emplace_back(command.name);
     }
     const std::optional<std::string> launcher = nearest_launcher(name);
     return launcher || name.find('.') != std::string::npos ? launcher : nearest_name(name, names);
@@ -127,6 +125,9 @@ std::string advice_for_missing(const Asked& asked, const HostFacts& host, const 
     }
     if (bare && !find_in_path(host, lookup(host.environment, "PATH").value, name).empty()) {
         return missing + "for the program in PATH try --no-python " + name;
+    }
+    if (std::ranges::count(kSubcommands, name, &SubcommandInfo::name) > 0) {
+        return missing + "a subcommand goes before the options: ddlaunch " + name + " ...";
     }
     const std::optional<std::string> command = bare ? nearest_command(name) : std::nullopt;
     return missing + (command ? "did you mean " + *command + "?"
