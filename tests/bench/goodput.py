@@ -1,7 +1,6 @@
 """How much of a DDP job's time goes into training while it meets faults, under ddlaunch and under its peers."""
 import contextlib
 import json
-import os
 import sched
 import shutil
 import sys
@@ -17,7 +16,6 @@ FAULTS, SECONDS, SICK_SECONDS = (6, 230, 20) if QUICK else (15, 900, 120)
 START_SECONDS, SETTLE_SECONDS = 300, 20
 OURS, UNDISTURBED = "ddlaunch", "undisturbed"
 CONTENDERS = {OURS: jobs.Ddlaunch, "torchrun": jobs.Torchrun, "ft_launcher": jobs.FtLauncher}
-SHIFTS = {UNDISTURBED: 0, OURS: 0, "torchrun": 6, "ft_launcher": 25}  # a peer's restart fills two cores for 15 s
 SCHEDULE = schedule(SEED, FAULTS, SECONDS, SICK_SECONDS)
 
 METHOD = f"""Goodput is a job's useful steps over those of an undisturbed run. An unmodified DDP script trains with Gloo
@@ -29,12 +27,10 @@ s, and no launcher has a health check for that.""",
          f"""ddlaunch has its default timeouts. The peers have shortened ones, and a fifth host that never fails: etcd
 for torchrun, `nvrx-control` for NVIDIA's ft_launcher. Their "coordinator" is the node of rank 0. For all, a supervisor
 restarts dead launchers, and a job that makes no step for {jobs.STUCK_SECONDS} s. `tests/bench/goodput_jobs.py` has the
-flags."""]
-
-
-def idle_seconds():
-    """Since the boot, per core."""
-    return float(Path("/proc/uptime").read_text(encoding="ascii").split()[1]) / os.cpu_count()
+flags.""",
+         f"""The launchers run one after the other, and the undisturbed job beside ddlaunch's. A step sleeps to last
+{jobs.STEP_SECONDS} s, as if it waited for a GPU. A job's hosts are network namespaces that share the cores, so imports
+and exits take longer than on hosts of their own. That costs the peers more, since they import at each restart."""]
 
 
 def run_until(timers, end):
@@ -60,23 +56,18 @@ def start(kind, timers, stack, logs):
     return job
 
 
-def measure(logs):
-    """The steps of each job and the idle time of the cores, by the time since that job's schedule began."""
-    timers, idle = sched.scheduler(), []
+def measure(kinds, logs):
+    """Runs these jobs side by side. Returns the steps of each, by the time since the schedule began."""
+    timers = sched.scheduler()
     with contextlib.ExitStack() as stack:
-        running = {name: start(kind, timers, stack, logs / name)
-                   for name, kind in {UNDISTURBED: jobs.Ddlaunch, **CONTENDERS}.items()}
+        running = {name: start(kind, timers, stack, logs / name) for name, kind in kinds.items()}
         zero = time.monotonic() + SETTLE_SECONDS
-        begins = {name: zero + shift for name, shift in SHIFTS.items()}
-        for name in CONTENDERS:
+        for name in running.keys() - {UNDISTURBED}:
             for fault in SCHEDULE:
-                timers.enterabs(begins[name] + fault.at, 0, running[name].suffer, [fault])
-        while time.monotonic() < max(begins.values()) + SECONDS:
-            run_until(timers, time.monotonic() + 1)
-            idle.append((time.monotonic() - zero, idle_seconds()))
-        steps = {name: [(at - begins[name], step) for at, step, rank, *_ in job.log() if rank == 0]
-                 for name, job in running.items()}
-        return {"idle": idle, "steps": steps}
+                timers.enterabs(zero + fault.at, 0, running[name].suffer, [fault])
+        run_until(timers, zero + SECONDS)
+        return {name: [(at - zero, step) for at, step, rank, *_ in job.log() if rank == 0]
+                for name, job in running.items()}
 
 
 def rows_of(steps):
@@ -94,28 +85,21 @@ def rows_of(steps):
         yield median(f"{what}: {OURS}", [ours / min(peers)], "", at_most=goal)
 
 
-def sharing_note(idle):
-    (begin, first), *_, (end, last) = [sample for sample in idle if 0 <= sample[0] <= SCHEDULE[-1].at]
-    return f"""The four jobs run side by side in network namespaces, with schedules shifted so that their recoveries
-    take turns. Long ones still overlap, and slow each other.
-    A step sleeps to last {jobs.STEP_SECONDS} s, as if it waited for a GPU. The cores were
-    {(last - first) / (end - begin):.0%} idle until the sick node. A job's hosts share them, so the peers' imports at
-    each restart take longer than on hosts of their own."""
-
-
-def report(raw):
-    rows = list(rows_of(raw["steps"]))
+def report(steps):
+    rows = list(rows_of(steps))
     bars = {name: [row.value for row in rows if row.what == f"Goodput: {name}"] for name in CONTENDERS}
-    finish("Goodput", METHOD, rows, [chart("Goodput under faults", "", bars)], [*NOTES, sharing_note(raw["idle"])])
+    finish("Goodput", METHOD, rows, [chart("Goodput under faults", "", bars)], NOTES)
 
 
 def main():
     logs = Path(launcher()).parent / "test-results/goodput"
     shutil.rmtree(logs, ignore_errors=True)
-    raw = measure(logs)
-    (logs / "raw.json").write_text(json.dumps(raw), encoding="ascii")
+    steps = {}
+    for name, kind in CONTENDERS.items():
+        steps |= measure({name: kind} | ({UNDISTURBED: kind} if name == OURS else {}), logs)
+        (logs / "steps.json").write_text(json.dumps(steps), encoding="ascii")
     print(f"logs and steps are in {logs}")
-    report(raw)
+    report(steps)
 
 
 if __name__ == "__main__":
