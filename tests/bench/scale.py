@@ -14,13 +14,14 @@ from harness.procfs import status_value
 
 SIZES = (300,) if QUICK else (1000, 10_000)
 RUNS = 1 if QUICK else 2
-IDLE_SECONDS = 2
+IDLE_SECONDS = 4  # each of 10,000 nodes beats once
 FAULTS = {"fail": "a worker fails", "lose": "a node's agent dies", "cascade": "a worker fails on every node"}
 GOALS = {"all join": 10, "a worker fails, until all have heard": 0.5, "a node's agent dies, until all have heard": 0.5}
 
 METHOD = """One process plays all nodes but the coordinator's, on the same machine. Each has the agent's real logic, a
 loopback address, a connection with a token, and eight imagined workers that end at once. All dial at the same moment.
-Timeouts are the defaults. CPU and memory are the coordinator's, without the kernel's socket buffers."""
+Timeouts are the defaults, so 10,000 nodes have a lease of 20 s. CPU and memory are the coordinator's, without the
+kernel's socket buffers."""
 
 
 def cpu_seconds(pid):
@@ -56,9 +57,7 @@ def projection(samples):
     """The figures of the largest job, in proportion."""
     at = {what: statistics.median(values) * 100_000 / nodes
           for (nodes, what, _), values in samples.items() if nodes == SIZES[-1]}
-    busy = at["CPU while the workers run"]
-    return (f"In proportion, heartbeats alone fill the coordinator's core at {number(100_000 * 100 / busy)} nodes. "
-            f"With 100,000 nodes and a lease ten times as long, joining would take {number(at['all join'])} s, "
+    return (f"In proportion, with 100,000 nodes joining would take {number(at['all join'])} s, "
             f"a fault would reach all in {number(at['a worker fails, until all have heard'])} s, "
             f"the next round would begin after {number(at['a worker fails on every node, until the next round'])} s, "
             f"and the coordinator would need {number(at['most memory'])} MiB.")

@@ -1,5 +1,7 @@
 #include "plan/rendezvous/authority_derivation.hpp"
 
+#include <algorithm>
+
 #include "plan/quoted.hpp"
 
 namespace ddl::plan {
@@ -11,8 +13,15 @@ using std::chrono_literals::operator""s;
 constexpr double kLongestDeadline = 365.0 * 86'400;
 constexpr Duration kShortestEtcdLease = 2s;  // etcd grants none that is shorter
 
+// Each node beats five times in a lease. Answering 10,000 beats a second would take most of the coordinator's core.
+Duration default_lease(int nodes) {
+    constexpr int kNodesPerSecond = 500;
+    return std::clamp(std::chrono::seconds(nodes / kNodesPerSecond), 5s, 600s);
+}
+
 void plan_lease(Asked& asked, const Meeting& meeting, RendezvousPlan& rendezvous) {
-    rendezvous.lease_timeout = rendezvous.kind == Rendezvous::kLocal ? Duration::zero() : Duration(5s);
+    rendezvous.lease_timeout =
+        rendezvous.kind == Rendezvous::kLocal ? Duration::zero() : default_lease(rendezvous.min_nodes);
     if (!meeting.conf.lease_timeout) {
         return;
     }

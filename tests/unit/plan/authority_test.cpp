@@ -52,6 +52,14 @@ TEST(Lease, IsFiveSecondsWhereSeveralNodesCanMeet) {
     EXPECT_EQ(plan_of(etcd()).rendezvous.lease_timeout, Duration(5s));
 }
 
+TEST(Lease, GrowsWithTheNodesThatALargeJobNeeds) {
+    EXPECT_EQ(plan_of(dynamic({{Flag::kNnodes, "2999"}})).rendezvous.lease_timeout, Duration(5s));
+    EXPECT_EQ(plan_of(dynamic({{Flag::kNnodes, "2:10000"}})).rendezvous.lease_timeout, Duration(5s));
+    const RendezvousPlan large = plan_of(dynamic({{Flag::kNnodes, "10000"}})).rendezvous;
+    EXPECT_EQ(large.lease_timeout, Duration(20s));
+    EXPECT_EQ(large.interruption_timeout, Duration(30s));
+}
+
 TEST(Lease, IsTakenFromTheConf) {
     EXPECT_EQ(plan_of(dynamic({{Flag::kRdzvConf, "lease_timeout=1"}})).rendezvous.lease_timeout, Duration(1s));
     EXPECT_EQ(plan_of(fixed({{Flag::kRdzvConf, "lease_timeout=600"}})).rendezvous.lease_timeout, Duration(600s));
