@@ -111,7 +111,7 @@ void declare(CLI::App& app, plan::WriteTimeline& request) {
 
 void declare(CLI::App& app, plan::MakeToken& request) {
     app.add_option("--output", request.output,
-                   "File to write, for --token-file [~/.config/ddlaunch/token, which all jobs use]")
+                   "Where to save the token [~/.config/ddlaunch/token, where your jobs look for it]")
         ->type_name("FILE");
     app.add_flag("--force", request.force, "Replace an existing token; running jobs keep the old one");
 }
@@ -120,7 +120,7 @@ void declare(CLI::App& /*app*/, plan::DescribeMachine& /*request*/) {
 }
 
 void declare(CLI::App& app, plan::ReplaceTorchrun& request) {
-    app.add_option("--python", request.python, "Python of the environment to change [the one that would run workers]")
+    app.add_option("--python", request.python, "Replace the torchrun of this Python interpreter [the workers' Python]")
         ->type_name("FILE");
     app.add_flag("--undo", request.undo, "Restore PyTorch's own torchrun");
 }
@@ -151,7 +151,8 @@ void declare(CLI::App& app, AskJobArgs& args) {
     app.add_option("--rdzv-id,--rdzv_id", request.job_id, "Select the job with this id")
         ->type_name("ID")
         ->check(not_empty);
-    app.add_option("--token-file", request.token_file, "File with the job's token [found as for a launch]")
+    app.add_option("--token-file", request.token_file,
+                   "File with the job's shared secret [DDLAUNCH_TOKEN, or ~/.config/ddlaunch/token]")
         ->type_name("FILE");
     if (request.verb == "status") {
         app.add_flag("--watch", request.watch, "Refresh every 2 s until the job ends");

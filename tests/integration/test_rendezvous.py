@@ -74,7 +74,7 @@ def test_different_programs_are_refused(cluster, ddlaunch):
     stays_true(lambda: first.running, "the first node waits", 0.3)
     other = hosts[1].run(node(ddlaunch, "--nnodes=2", program=["--no-python", "/bin/echo", "other"]))
     other.expect(2, 15)
-    assert messages.ANOTHER_JOB in other.err and ": h1 runs echo, and h0 sh" in other.err, other.describe()
+    assert messages.ANOTHER_JOB in other.err and ": h1 runs echo, but h0 runs sh" in other.err, other.describe()
 
 
 def test_name_that_appears_later(cluster, ddlaunch):

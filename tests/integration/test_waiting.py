@@ -44,7 +44,7 @@ def test_another_job_on_the_port(cluster, ddlaunch):
     first.wait_for_text("missing 1")
     second = hosts[1].run([ddlaunch, *by_hand(script(hosts[1], "finetune.sh", "#!/bin/sh\nsleep 600\n"))])
     second.expect(2)
-    assert messages.ANOTHER_JOB in second.err and ": h1 runs finetune.sh, and h0 pretrain.sh" in second.err
+    assert messages.ANOTHER_JOB in second.err and ": h1 runs finetune.sh, but h0 runs pretrain.sh" in second.err
     assert f"try --rdzv-endpoint h0:{PORT + 1} " in second.err
     assert first.running
 

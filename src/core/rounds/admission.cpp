@@ -55,7 +55,7 @@ std::string of_another_job(const Job& job, const wire::Hello& hello, const wire:
             : "--rdzv-endpoint " + host_and_port(job.settings.endpoint_host, static_cast<std::uint16_t>(port + 1));
     return "another job runs at this port: " +
            how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) + "; try " +
-           free + " on all nodes of the new job, or, if both are parts of one, the same --rdzv-id";
+           free + " on all nodes of the new job. If both programs belong to one job, give them the same --rdzv-id";
 }
 
 }  // namespace

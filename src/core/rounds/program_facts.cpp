@@ -57,7 +57,7 @@ std::string how_commands_differ(const NodeProgram& theirs, const NodeProgram& ou
     }
     const std::string name = printable(ours.program.name);
     if (are_other_programs(theirs.program, ours.program)) {
-        return theirs.node + " runs " + printable(theirs.program.name) + ", and " + ours.node + " " + name;
+        return theirs.node + " runs " + printable(theirs.program.name) + ", but " + ours.node + " runs " + name;
     }
     const std::vector<std::uint32_t>& words = theirs.program.words;
     const std::vector<std::uint32_t>& own = ours.program.words;

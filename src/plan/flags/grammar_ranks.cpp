@@ -19,7 +19,7 @@ Result<RankRange> parse_ranks(std::string_view text) {
     const Result<int> first = parse_count(trim(bounds.front()), 0, kMaxWorkersPerNode - 1);
     const Result<int> last = parse_count(trim(bounds.back()), 0, kMaxWorkersPerNode - 1);
     if (bounds.size() > 2 || !first || !last || *first > *last) {
-        return fail(quoted(text) + " is neither a local rank nor a range of them; try 3 or 0-3");
+        return fail(quoted(text) + " is neither a local rank nor a range of them");
     }
     return RankRange{*first, *last};
 }
@@ -48,7 +48,7 @@ Result<std::vector<Streams>> parse_streams(std::string_view text, int workers) {
         const std::size_t colon = part.find(':');
         const Result<RankRange> ranks = parse_ranks(part.substr(0, colon));
         if (!ranks) {
-            return unexpected(ranks.error());
+            return fail(ranks.error().message + "; try RANKS:STREAMS, as in 0:3,1-7:1");
         }
         const Result<Streams> streams = parse_digit(colon == std::string_view::npos ? "" : part.substr(colon + 1));
         if (!streams) {
@@ -67,7 +67,7 @@ Result<std::vector<bool>> parse_rank_filter(std::string_view text, int workers) 
     for (const std::string_view part : split(text, ',')) {
         const Result<RankRange> ranks = parse_ranks(part);
         if (!ranks) {
-            return unexpected(ranks.error());
+            return fail(ranks.error().message + "; try 3 or 0-3");
         }
         for (int rank = ranks->first; rank <= std::min(ranks->last, workers - 1); ++rank) {
             shown[static_cast<std::size_t>(rank)] = true;

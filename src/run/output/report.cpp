@@ -326,7 +326,9 @@ nlohmann::ordered_json json_of(const wire::JobEvent& happening) {
 }  // namespace
 
 std::string verdict(const wire::JobOver& over, int reported) {
-    const std::string as = reported == over.exit_code ? "" : ", reported as " + std::to_string(reported);
+    const std::string as = reported == over.exit_code
+                               ? ""
+                               : ", which ddlaunch returns as " + std::to_string(reported) + " (see --exit-code)";
     const std::string line = "ddlaunch: exit code " + std::to_string(over.exit_code) + as + ": ";
     if (over.origin == wire::ExitOrigin::kSuccess) {
         return line + "every rank exited with code 0\n";

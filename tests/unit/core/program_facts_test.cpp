@@ -26,7 +26,7 @@ TEST(ProgramFacts, SaysHowTwoCommandsDiffer) {
         const char* text;
     };
     const Case kCases[] = {
-        {program("finetune.py"), program("pretrain.py"), "n1 runs finetune.py, and n0 pretrain.py"},
+        {program("finetune.py"), program("pretrain.py"), "n1 runs finetune.py, but n0 runs pretrain.py"},
         {program("t.py", {1, 2, 3}), program("t.py", {1, 2, 4}),
          "the arguments of t.py on n1 differ from those on n0, from the 3rd on"},
         {program("t.py", {1}), program("t.py", {1, 2}),
@@ -37,7 +37,7 @@ TEST(ProgramFacts, SaysHowTwoCommandsDiffer) {
         {program("t.py", {1}), program("t.py", {1}),
          "the path of t.py, or Python's own options, on n1 differ from those on n0"},
         {program(""), program("t.py"), "the program or its arguments on n1 differ from those on n0"},
-        {program("\x1b[2Jx"), program("y"), "n1 runs \\x1b[2Jx, and n0 y"},
+        {program("\x1b[2Jx"), program("y"), "n1 runs \\x1b[2Jx, but n0 runs y"},
     };
     for (const Case& one : kCases) {
         EXPECT_EQ(how_commands_differ({"n1", one.theirs}, {"n0", one.ours}), one.text);

@@ -22,12 +22,14 @@ TEST(CoordinatorWaiting, TellsAnotherJobFromAnotherCommandLine) {
         {"the same", [](wire::Hello&) {}, nullptr},
         {"another program",
          [](wire::Hello& h) { h.node.program.name = "finetune.py", h.terms.command_digest = "other"; },
-         "another job runs at this port: n1 runs finetune.py, and n0 train.py; try --rdzv-endpoint h0:29401 on all "
-         "nodes of the new job, or, if both are parts of one, the same --rdzv-id"},
+         "another job runs at this port: n1 runs finetune.py, but n0 runs train.py; try --rdzv-endpoint h0:29401 on "
+         "all "
+         "nodes of the new job. If both programs belong to one job, give them the same --rdzv-id"},
         {"another program that asks for other values, too",
          [](wire::Hello& h) { h.node.program.name = "finetune.py", h.terms.max_nodes = 9; },
-         "another job runs at this port: n1 runs finetune.py, and n0 train.py; try --rdzv-endpoint h0:29401 on all "
-         "nodes of the new job, or, if both are parts of one, the same --rdzv-id"},
+         "another job runs at this port: n1 runs finetune.py, but n0 runs train.py; try --rdzv-endpoint h0:29401 on "
+         "all "
+         "nodes of the new job. If both programs belong to one job, give them the same --rdzv-id"},
         {"other arguments",
          [](wire::Hello& h) {
              h.node.program.words = {1, 3}, h.terms.command_digest = "other";

@@ -110,7 +110,7 @@ TEST(FailureReport, LauncherDecisionsSaySo) {
 
 TEST(FailureReport, NamesTheExitStatusWhereItIsAnother) {
     EXPECT_EQ(failure_report(over(7, wire::ExitOrigin::kWorker, {}, "w"), 67),
-              "ddlaunch: exit code 7, reported as 67: from a worker: w\n");
+              "ddlaunch: exit code 7, which ddlaunch returns as 67 (see --exit-code): from a worker: w\n");
 }
 
 TEST(FailureReport, EveryLineIsMarkedAsOurs) {
