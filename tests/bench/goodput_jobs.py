@@ -8,6 +8,9 @@ from pathlib import Path
 from goodput_faults import NODES, Kind
 from measuring import ROOT, launcher, procfs
 
+# isort: split
+from harness.namespaces import run_checked
+
 STEP_SECONDS, CHECKPOINT_SECONDS, TIMEOUT_SECONDS = 0.25, 3, 10
 DOWN_SECONDS, CUT_SECONDS, STUCK_SECONDS = 35, 3, 60
 HOSTS = NODES + 2  # with a spare, and a host for the rendezvous service of a launcher that needs one
@@ -102,6 +105,11 @@ class Job:
 
 
 class Ddlaunch(Job):
+    def __init__(self, cluster, timers):
+        for host in cluster:  # or `status` would also find the undisturbed job, and might name its coordinator
+            run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+        super().__init__(cluster, timers)
+
     def command(self):
         return [launcher(), f"--nnodes={NODES}", "--rdzv-endpoint=h0,h1,h2,h3",
                 f"--python={os.environ['TORCH_PYTHON']}", *COMMON]
