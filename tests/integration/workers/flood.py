@@ -39,5 +39,5 @@ for number, (one, port, first) in enumerate(planned):
             with contextlib.suppress(OSError):
                 chosen.send(b"x")
         time.sleep(max(0.0, began + seconds * (number + 1) / count - time.monotonic()))
-print("open", opened, began, flush=True)
+print(f"open {opened} {began}", flush=True)  # in one write, also when Python is unbuffered
 time.sleep(600)
