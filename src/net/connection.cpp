@@ -90,7 +90,7 @@ void Connection::on_readable() {
         }
         if (got <= 0) {
             failed_ = failed_ || (got < 0 && is_network_failure(errno));
-            finish(!why_.empty() ? why_ : got == 0 ? "closed by the peer" : error_text(errno));
+            finish(!why_.empty() ? why_ : got == 0 ? "connection closed by the peer" : error_text(errno));
             return;
         }
         on_bytes({bytes.data(), static_cast<std::size_t>(got)});

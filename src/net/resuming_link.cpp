@@ -144,7 +144,7 @@ void ResumingLink::on_server_closed() {
     session_->server_closed = true;
     session_->sentinel.reset();
     if (session_->interrupted) {
-        end_session("closed by the peer");
+        end_session("connection closed by the peer");
     }
 }
 

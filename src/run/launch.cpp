@@ -162,9 +162,9 @@ Result<std::shared_ptr<const wire::Credentials>> load_modules(plan::LaunchPlan& 
 std::shared_ptr<const wire::Credentials> by_munge(const plan::RendezvousPlan& rendezvous, const Console& console) {
     const auto credentials = net::munge_credentials(rendezvous.job_id_typed ? rendezvous.job_id : "");
     if (rendezvous.scheduler_order == 0) {
-        console.note(credentials ? "agents prove to each other by MUNGE that they are this user's"
-                                 : "security: whoever reaches the rendezvous port can join this job, without a "
-                                   "DDLAUNCH_TOKEN and without MUNGE (" +
+        console.note(credentials ? "nodes authenticate each other with MUNGE"
+                                 : "security: anyone who can reach the rendezvous port can join this job, since there "
+                                   "is no DDLAUNCH_TOKEN and no MUNGE (" +
                                        credentials.error().message + ")");
     }
     return credentials.value_or(nullptr);

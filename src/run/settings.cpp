@@ -49,7 +49,7 @@ wire::JobTerms job_terms(const plan::LaunchPlan& plan) {
 std::string endpoint_text(const plan::LaunchPlan& plan) {
     const plan::Endpoint& endpoint = plan.rendezvous.endpoint;
     if (plan.rendezvous.kind == plan::Rendezvous::kEtcd) {
-        return "the node that etcd names";
+        return "the address stored in etcd";
     }
     return endpoint.host.empty() ? "this node" : host_and_port(endpoint.host, endpoint.port);
 }

@@ -39,7 +39,7 @@ time.sleep(600)
 """
 
 OF_DDLAUNCH = {"job id": b"project-apollo", "program": b"private_model.py", "host name": b"secret-host",
-               "role": b"hidden-role", "error text": b"the loss is not a number", "steering": b"has asked",
+               "role": b"hidden-role", "error text": b"the loss is not a number", "steering": b"requested by",
                "checkpoint": b"weights of the model"}
 OF_WORKERS = {"store value": b"a value in the store"}
 

@@ -96,10 +96,11 @@ def test_standalone_jobs_are_found_told_apart_watched_and_stopped(hosts, ddlaunc
     assert job["job_id"] in ask(h0, "stop", code=1).err
     watch = h0.run([ddlaunch, "status", "--watch", "--json", job["job_id"]])
     wait_until(lambda: watch.out.count("\n") >= 2, "it is shown again", 30)
-    ask(h0, "stop", job["job_id"])
-    assert first.expect(66).err.endswith("decided by ddlaunch: the job stops, as root on h0 has asked\n")
+    assert job["job_id"] in ask(h0, "stop", job["job_id"]).out
+    assert first.expect(66).err.endswith(f"stopping job {job['job_id']}, as requested by root on h0\n")
     watch.expect(0)
     assert second.running
+    assert f"no job with the id {job['job_id']} runs here" in ask(h0, "status", job["job_id"], code=1).err
 
 
 @pytest.mark.parametrize("where", ["here", "elsewhere"])

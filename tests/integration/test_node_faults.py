@@ -55,7 +55,7 @@ def test_paused_agent_learns_that_it_was_evicted(job):
     second, _ = running.wait_for_round(2, first)
     running.agents[2].signal(signal.SIGCONT)
     running.wait_for_round(3, second)
-    assert "no lease is left" in running.agents[2].err, running.said()
+    assert "lease has expired" in running.agents[2].err, running.said()
 
 
 def test_coordinator_is_paused(job):

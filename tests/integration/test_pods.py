@@ -152,6 +152,7 @@ def test_a_node_hosts_once_the_name_leads_to_it(cluster, ddlaunch, in_pod):
     agents = [host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=head:29400", "--no-python", "/bin/true"],
                        env=POD if in_pod else {}) for host in hosts[:2]]
     agents[0].wait_for_text("10.77.0.3")
+    assert ("headless Service" in agents[0].err) == in_pod, agents[0].describe()
     for host in hosts:
         host.set_hosts("10.77.0.1 head\n")
     for agent in agents:

@@ -39,7 +39,7 @@ def test_an_end_is_told_to_all(job):
     begin = time.monotonic()
     for index in (1, 2, 3):
         running.agents[index].expect(65, 10)
-        assert "node h0 was lost: it had the coordinator" in running.agents[index].err, running.agents[index].describe()
+        assert "node h0 was lost: it was the coordinator" in running.agents[index].err, running.agents[index].describe()
     assert time.monotonic() - begin < 2 * TIME_SCALE, running.said()
 
 

@@ -59,7 +59,7 @@ def test_launcher_that_ends_at_once_says_why(cluster, ddlaunch):
         hosts[1].run([ddlaunch, *by_hand(*wrong)]).expect(2)
         assert time.monotonic() - begin < 5 * TIME_SCALE
     for why in ('"/x/train.py": no such file', '"/x/train": no such file', '--nproc-per-node: "many" is not a number'):
-        first.wait_for_text(f"node h1 cannot take part: its launcher ended with 2: {why}")
+        first.wait_for_text(f"node h1 cannot take part: it exited with code 2: {why}")
     hosts[1].run([ddlaunch, *by_hand("--no-python", "true")]).expect(0)
     first.expect(0)
 
@@ -76,7 +76,7 @@ def test_nobody_waits_for_a_node_that_srun_starts_only_once(cluster, ddlaunch, w
             wait_until(lambda: listens(hosts[0]), "h0 listens")
     for agent in agents:
         agent.expect(2, 15)
-    assert "missing: h1 (its launcher ended with 2: " in agents[0].err
+    assert "missing: h1 (it exited with code 2: " in agents[0].err
 
 
 def test_one_report_under_srun(cluster, ddlaunch):

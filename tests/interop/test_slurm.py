@@ -120,7 +120,7 @@ def munge(slurm, ddlaunch):
 
 def test_munge_where_there_is_no_token(slurm, munge):
     step = slurm([*THREE, munge, *SHOW]).expect(0)
-    assert step.err.count("by MUNGE that they are this user's") == 1, step.describe()
+    assert step.err.count("each other with MUNGE") == 1, step.describe()
     assert len(step.out.splitlines()) == 6
 
 

@@ -318,7 +318,7 @@ void Agent::check_interruption() {
 
 void Agent::fence_workers() {
     context_.say(Severity::kWarning,
-                 "no lease is left: this node may have been cut off and replaced, so its workers are killed");
+                 "this node's lease has expired: killing its workers, since the job may have replaced this node");
     if (state_ == State::kInRound && local_) {
         end_workers({Next::kReadyAgain, Duration::zero()});
     } else if (state_ == State::kInRound) {

@@ -80,7 +80,7 @@ wire::Death Succession::loss(const Job& job, const wire::RoundConfig& told) cons
     if (!rounds().empty()) {
         node = rounds().front().voters.empty() ? "(unknown)" : rounds().front().voters.front().name;
     }
-    return loss_of_node(node, "it had the coordinator");
+    return loss_of_node(node, "it was the coordinator");
 }
 
 void Succession::note_return(const wire::Hello& hello) {

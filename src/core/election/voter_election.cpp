@@ -212,7 +212,7 @@ void VoterElection::on_leader_lost(bool ended) {
     const wire::RoundConfig& round = ballot_.rounds().front();
     if (round.voters.size() == 2 && campaign_.may_stand(ballot_)) {
         emit(Say{Severity::kWarning,
-                 "no takeover is possible: 1 of 2 nodes is no majority to elect a coordinator; waiting for " +
+                 "no takeover is possible: one of two nodes cannot elect a new coordinator; waiting for " +
                      round.voters.front().name + " to come back"});
     }
 }

@@ -8,7 +8,7 @@ namespace {
 
 std::string asked_by(const wire::LiveWord& request) {
     constexpr std::size_t kMost = 160;
-    return ", as " + printable(request.by.substr(0, kMost)) + " has asked";
+    return ", as requested by " + printable(request.by.substr(0, kMost));
 }
 
 Steering::Decision order_for_all(const wire::LiveWord& order, const Overview& view) {
@@ -39,7 +39,7 @@ Result<Steering::Decision> decide_size(const wire::LiveWord& request, const Over
 Result<Steering::Decision> Steering::decide(const wire::LiveWord& request, const Overview& view) {
     using Kind = wire::LiveWord::Kind;
     if (request.kind == Kind::kStop) {
-        stop_ = "the job stops" + asked_by(request);
+        stop_ = "stopping job " + printable(view.status.job_id) + asked_by(request);
         return order_for_all({Kind::kLeave, 0, stop_, 1}, view);
     }
     bool ends = !stop_.empty() || view.status.state == wire::JobState::kOver;

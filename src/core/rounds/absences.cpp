@@ -107,7 +107,7 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     return count + missing_ranks_text(job);
 }
 
-// Nodes that miss for the same reason are named together: "h2 (its launcher ended with 2: no such file), h[3-5]".
+// Nodes that miss for the same reason are named together: "h2 (it exited with code 2: no such file), h[3-5]".
 std::string Absences::why_missing(const std::vector<std::string>& names) const {
     constexpr std::size_t kReasonsShown = 3;
     std::vector<std::pair<std::string, std::vector<std::string>>> reasons;

@@ -25,7 +25,7 @@ public:
         return give_up_at_;
     }
 
-    // "2 of 3 nodes here: h0, h1 (10.0.0.2); missing: h2 (its launcher ended with 2: no such file)"
+    // "2 of 3 nodes here: h0, h1 (10.0.0.2); missing: h2 (it exited with code 2: no such file)"
     [[nodiscard]] std::string roster_text(const Job& job, const std::vector<FormerPlace>& last_round,
                                           bool mark_unready) const;
 

@@ -169,9 +169,9 @@ void Admission::remark_on_newcomer(Job& job, PeerId id, bool first_round) {
         const PeerId other = std::exchange(wishes_.try_emplace(*wish, id).first->second, id);
         if (other != id && job.roster.contains(other) && job.roster.at(other).is_present()) {
             shared_rank_said_ = true;
-            job.say(Severity::kInfo, "node rank " + std::to_string(*wish) + " is asked for by " +
+            job.say(Severity::kInfo, "node rank " + std::to_string(*wish) + " was given to both " +
                                          job.roster.at(other).node().name + " and " + hello.node.name +
-                                         ": one of them gets another");
+                                         "; one of them gets a different rank");
         }
     }
     // What differs may be meant (a node's own folder, say), or be an old copy of the script.

@@ -428,7 +428,7 @@ void Coordinator::let_go(PeerId id, StopReason reason, const std::string& why, i
 }
 
 void Coordinator::on_unable(PeerId id, const wire::Unable& unable) {
-    const std::string how = "its launcher ended with " + std::to_string(unable.exit_code) + ": " + unable.why;
+    const std::string how = "it exited with code " + std::to_string(unable.exit_code) + ": " + unable.why;
     if (job_.roster.at(id).hello) {
         job_.roster.update(id, [&how](PeerState& peer) { peer.why_unable = how; });  // its session is about to end
         return;
@@ -821,10 +821,11 @@ void Coordinator::hand_over() {
         return;
     }
     wire::Retire word = handover ? handover->word : wire::Retire{};
-    word.why = node + (handover ? " leaves and hands over" : " leaves; its replacement will coordinate");
+    word.why = node + (handover ? " leaves, and another node takes over" : " leaves; its replacement will coordinate");
     word.agents = job_.roster.counts().present;
     if (handover) {
-        job_.say(Severity::kWarning, "handing over to node " + job_.roster.at(handover->to).node().name);
+        job_.say(Severity::kWarning,
+                 "handing the coordinator role to node " + job_.roster.at(handover->to).node().name);
     }
     for (const PeerId id : job_.roster.remote()) {
         job_.send(id, word);

@@ -54,7 +54,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
     if (job.roster.at(id).excluded) {
         tell("this node is excluded: it is used again only if the job has too few nodes");
     } else if (vacancy_ == Vacancy::kFree) {
-        tell("the job is running: this node takes part from its next round on, " +
+        tell("the job is running: this node joins at the next restart, " +
              (settings.scale_up != plan::ScaleUp::kAtCheckpoint
                   ? "in a moment"
                   : "after the workers' next checkpoint, or in " + decimal(seconds(settings.scale_up_deadline)) +
@@ -69,7 +69,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
         job.say(Severity::kWarning,
                 "node " + job.roster.at(id).node().name + " waits as a spare, as --nnodes is 1" + advice);
     } else {
-        tell("all " + std::to_string(job.most_nodes()) + " nodes are taken: this node waits as a spare");
+        tell("the job is at its maximum size (" + std::to_string(job.most_nodes()) + "): this node waits as a spare");
     }
 }
 

@@ -80,6 +80,9 @@ std::string line_for_this_node(const LaunchPlan& plan) {
         return rendezvous.endpoint.host +
                " is this machine; if the coordinator runs on another one, use: " + flags_for(rendezvous, "HOST");
     }
+    if (!rendezvous.endpoint_name.empty()) {
+        return "this is normal until that pod has run for 30 s; after that, check the pod and its headless Service";
+    }
     return "is ddlaunch running at that address, with the same " + flags_for(rendezvous, rendezvous.endpoint.host) +
            "?";
 }

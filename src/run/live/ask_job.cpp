@@ -142,7 +142,7 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     int exit_code = 0;
     for (const JobAddress& job : *jobs) {
         if (const JobAnswer answer = ask_and_measure(job, request, wish); !answer) {
-            exit_code = not_done(wish, answer.error().message);
+            exit_code = not_done(wish, (jobs->size() > 1 ? job.name + ": " : "") + answer.error().message);
         } else if (request.steers()) {
             exit_code |= print(printable(answer->text) + "\n");
         } else {

@@ -99,7 +99,7 @@ JobAnswer ask_here(const JobAddress& job, wire::LiveWord request) {
     return answer;
 }
 
-JobAnswer ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
+JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, wire::LiveWord request) {
     Result<std::shared_ptr<const wire::Credentials>> credentials = nullptr;
     if (const std::string token = std::exchange(request.token, ""); !token.empty()) {
         credentials = net::token_credentials(token, request.job_id);
@@ -107,7 +107,9 @@ JobAnswer ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
     if (!credentials) {
         return no_answer(credentials.error().message, false);
     }
-    const std::string nobody = "no job answers at " + host_and_port(endpoint.host, endpoint.port);
+    const bool may_be_id = job.name.find_first_of(":.,") == std::string::npos;
+    const std::string nobody = (may_be_id ? "no job with the id " + job.name + " runs here, and " : "") +
+                               "no job answers at " + host_and_port(endpoint.host, endpoint.port);
     JobAnswer answer = no_answer(nobody, true);
     net::Loop loop;
     wire::LiveReader reader;
@@ -138,8 +140,7 @@ JobAnswer ask_at(const plan::Endpoint& endpoint, wire::LiveWord request) {
         give_up(nobody + " (" + why + "); try it on one of the job's nodes", !nobody_listens);
     };
     callbacks.refused = [&](const std::string& why, bool other_job) {
-        answer = unexpected<NoAnswer>(
-            NoAnswer{why + "; give the token and the --rdzv-id that the job was started with", false, !other_job});
+        answer = unexpected<NoAnswer>(NoAnswer{why, false, !other_job});
         end();
     };
     net::Timer limit(loop);
@@ -208,11 +209,11 @@ JobAnswer ask_job(const JobAddress& address, wire::LiveWord request) {
     }
     for (auto endpoint = address.endpoints.begin(); !answer && endpoint != address.endpoints.end(); ++endpoint) {
         const bool one_is_silent = answer.error().may_be_there;
-        answer = ask_at(*endpoint, request);
+        answer = ask_at(address, *endpoint, request);
         if (!answer && answer.error().lacks_token && address.may_lack_token) {
             wire::LiveWord without_token = request;
             without_token.token.clear();
-            answer = ask_at(*endpoint, std::move(without_token));
+            answer = ask_at(address, *endpoint, std::move(without_token));
         }
         if (!answer && one_is_silent) {
             answer = no_answer(answer.error().message, true);

@@ -140,7 +140,8 @@ TEST(Coordinator, TakesANodeRankForAWish) {
         hello.node.requested_rank = 0;
         coordinator.say(peer, hello);
     }
-    EXPECT_THAT(coordinator.said(), HasSubstr("node rank 0 is asked for by n1 and n2: one of them gets another"));
+    EXPECT_THAT(coordinator.said(),
+                HasSubstr("node rank 0 was given to both n1 and n2; one of them gets a different rank"));
     coordinator.say(1, C::ready(1));
     coordinator.say(2, C::ready(2));
     std::set<int> places;
@@ -534,7 +535,7 @@ TEST(Coordinator, TellsEachSurvivorOnceOfTheRestartForTheLostCoordinator) {
     coordinator.join(0);
     EXPECT_EQ(greet(1, survivor(coordinator, 1, 6, 1, 0)), 1);
     const auto notice = coordinator.sent<wire::Notice>(1);
-    EXPECT_THAT(notice.text, HasSubstr("it had the coordinator"));
+    EXPECT_THAT(notice.text, HasSubstr("it was the coordinator"));
     EXPECT_EQ(greet(2, survivor(coordinator, 2, 6, 2, 0)), 1);
     EXPECT_EQ(coordinator.sent<wire::Notice>(2), notice);
     EXPECT_EQ(greet(3, coordinator.hello(3)), 0);               // it was not in the job then
@@ -574,7 +575,7 @@ TEST(Coordinator, EndsAJobWhoseBudgetTheLostCoordinatorHasUsedUp) {
     coordinator.arrive(1);
     EXPECT_EQ(coordinator.say(1, survivor(coordinator, 1, 6, 1, 1)), "0:job_over 65, 1:job_over 65");
     EXPECT_EQ(coordinator.sent<wire::JobOver>(1).why,
-              "node n0 was lost (it had the coordinator); all 1 restarts are used up (1 of 1)");
+              "node n0 was lost (it was the coordinator); all 1 restarts are used up (1 of 1)");
 }
 
 TEST(Coordinator, KeepsAMemberWhoseEarlierConnectionGreetsLate) {

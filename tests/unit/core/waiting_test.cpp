@@ -108,7 +108,7 @@ TEST(CoordinatorWaiting, NamesWhyANodeWasLostIfItCouldSay) {
     coordinator.say(1, wire::Unable{"", "n1", 68, "worker store: no port is left"});
     coordinator.gone(1);
     EXPECT_THAT(coordinator.sent<wire::Stop>(0).why,
-                HasSubstr("node n1 was lost (its launcher ended with 68: worker store: no port is left)"));
+                HasSubstr("node n1 was lost (it exited with code 68: worker store: no port is left)"));
 }
 
 }  // namespace

@@ -126,7 +126,7 @@ TEST(Connection, TellsOfTheEndAfterTheLastBytes) {
     pair.peer.reset();
     EXPECT_TRUE(run_until(loop, [&] { return pair.closed > 0; }));
     EXPECT_EQ(pair.received, "last words");
-    EXPECT_EQ(pair.why, "closed by the peer");
+    EXPECT_EQ(pair.why, "connection closed by the peer");
 }
 
 TEST(Connection, AFailedSendIsReportedByTheReadSide) {
@@ -258,7 +258,7 @@ TEST(Connection, MayBeLetGoOfInClosed) {
                                 }});
     pair.peer.reset();
     EXPECT_TRUE(run_until(loop, [&] { return !why.empty(); }));
-    EXPECT_EQ(why, "closed by the peer");
+    EXPECT_EQ(why, "connection closed by the peer");
 }
 
 TEST(Connection, CallbacksMayBeReplacedInReceived) {

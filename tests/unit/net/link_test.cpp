@@ -191,7 +191,7 @@ TEST_F(Link, ComesBackAfterADropAndHasGotEverything) {
     hub->drop(peer);
     ASSERT_TRUE(until([&] { return arrivals == 2; }));
     EXPECT_EQ(received, std::vector<wire::Message>{notice("last")});
-    EXPECT_EQ(downs, std::vector<std::string>{"closed by the peer"});
+    EXPECT_EQ(downs, std::vector<std::string>{"connection closed by the peer"});
     EXPECT_EQ(gone, 0);
 }
 
