@@ -48,7 +48,7 @@ def start_saver(run, ddlaunch, tmp_path, env, *caught):
     (tmp_path / "saves.py").write_text(SAVES)
     agent = run(["env", "--default-signal=INT", ddlaunch, "--max-restarts=3", "--preload=off", "--python", PYTHON,
                  "saves.py", *caught], env=env)
-    agent.wait_for_text("up", 30, "out")
+    agent.wait_for_text("up\n", 30, "out")
     return agent
 
 
@@ -56,7 +56,7 @@ def start_saver(run, ddlaunch, tmp_path, env, *caught):
 def test_the_sigterm_after_lsfs_sigint_kills_nobody(run, ddlaunch, tmp_path, caught):
     agent = start_saver(run, ddlaunch, tmp_path, {"LSB_JOBID": "7"}, *caught)
     agent.signal(signal.SIGINT)
-    agent.wait_for_text("heard SIGINT", 10, "out")
+    agent.wait_for_text("heard SIGINT\n", 10, "out")
     with pytest.raises(subprocess.TimeoutExpired):  # what comes within a second belongs to the first request anyway
         agent.popen.wait(1.2)
     agent.signal(signal.SIGTERM)
@@ -72,7 +72,7 @@ def test_the_sigterm_after_lsfs_sigint_kills_nobody(run, ddlaunch, tmp_path, cau
 def test_grid_engines_warning_stops_the_job_by_the_signal_that_workers_catch(run, ddlaunch, tmp_path, caught):
     agent = start_saver(run, ddlaunch, tmp_path, {"SGE_JOB_SPOOL_DIR": "/spool"}, caught)
     agent.signal(signal.SIGUSR2)
-    agent.wait_for_text(f"heard {caught}", 10, "out")
+    agent.wait_for_text(f"heard {caught}\n", 10, "out")
     (tmp_path / "disk is done").touch()
     agent.wait()
     assert agent.out.split("\n") == ["up", f"heard {caught}", "saved", ""], agent.describe()
@@ -90,9 +90,9 @@ def test_a_schedulers_signal_reaches_one_node_first(cluster, ddlaunch, tmp_path,
                              "--rdzv-conf=last_call_timeout=600", "--preload=off", "--python", PYTHON, "saves.py",
                              sent, heard], env=env) for host in cluster(2)]
     for agent in late, first:
-        agent.wait_for_text("up", 30, "out")
+        agent.wait_for_text("up\n", 30, "out")
     first.signal(signal.Signals[sent])
-    late.wait_for_text(f"heard {heard}", 10, "out")
+    late.wait_for_text(f"heard {heard}\n", 10, "out")
     (tmp_path / "disk is done").touch()
     for agent in late, first:
         agent.wait()

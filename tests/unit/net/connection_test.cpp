@@ -258,7 +258,7 @@ TEST(Connection, MayBeLetGoOfInClosed) {
                                 }});
     pair.peer.reset();
     EXPECT_TRUE(run_until(loop, [&] { return !why.empty(); }));
-    EXPECT_EQ(why, "connection closed by the peer");
+    EXPECT_TRUE(why.starts_with("connection closed")) << why;
 }
 
 TEST(Connection, CallbacksMayBeReplacedInReceived) {

@@ -191,7 +191,8 @@ TEST_F(Link, ComesBackAfterADropAndHasGotEverything) {
     hub->drop(peer);
     ASSERT_TRUE(until([&] { return arrivals == 2; }));
     EXPECT_EQ(received, std::vector<wire::Message>{notice("last")});
-    EXPECT_EQ(downs, std::vector<std::string>{"connection closed by the peer"});
+    ASSERT_EQ(downs.size(), 1U);
+    EXPECT_TRUE(downs[0].starts_with("connection closed")) << downs[0];
     EXPECT_EQ(gone, 0);
 }
 

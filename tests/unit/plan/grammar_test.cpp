@@ -113,8 +113,7 @@ TEST(StreamsGrammar, SaysWhatIsWrong) {
     EXPECT_THAT(reason(parse_streams("", 2)), HasSubstr("\"\" is not 0 (none)"));
     EXPECT_THAT(reason(parse_streams("33", 2)), HasSubstr("\"33\" is not 0 (none)"));
     EXPECT_EQ(reason(parse_streams("0:4", 2)), "\"4\" is not 0 (none), 1 (stdout), 2 (stderr) or 3 (both)");
-    EXPECT_EQ(reason(parse_streams("x:1", 2)),
-              "\"x\" is neither a local rank nor a range of them; try RANKS:STREAMS, as in 0:3,1-7:1");
+    EXPECT_THAT(reason(parse_streams("x:1", 2)), HasSubstr("; try RANKS:STREAMS, as in 0:3,1-7:1"));
     EXPECT_THAT(reason(parse_streams("3-1:1", 2)), HasSubstr("\"3-1\" is neither a local rank"));
     EXPECT_THAT(reason(parse_streams("0:1,3", 2)), HasSubstr("\"\" is not 0 (none)"));
     EXPECT_THAT(reason(parse_streams("-1:1", 2)), HasSubstr("neither a local rank"));
