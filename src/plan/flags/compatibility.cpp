@@ -60,7 +60,7 @@ constexpr std::array<VariableNote, 6> kGivenAsOthers = {{
 
 constexpr std::array<VariableNote, 20> kRead = {{
     {"PET_*", "defaults of torchrun's flags; switches take 1/0, true/false, yes/no, on/off"},
-    {"DDL_*", "defaults of ddlaunch's own flags"},
+    {"DDL_*", "defaults of the flags that torchrun lacks, such as DDL_HANG_TIMEOUT"},
     {"DDLAUNCH_TOKEN", "the secret that all nodes of a job must know, unless --token-file names one"},
     {"DDLAUNCH_REQUIRE_TOKEN", "if 1, a multi-node job refuses to start without a token"},
     {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; workers do not inherit it"},
@@ -68,7 +68,8 @@ constexpr std::array<VariableNote, 20> kRead = {{
     {"PATH", "searched for Python"},
     {"VIRTUAL_ENV", "does not select the Python; a note appears if another Python comes first in PATH"},
     {"OMP_NUM_THREADS", "passed to the workers unchanged, unless --omp is given"},
-    {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES, ROCR_VISIBLE_DEVICES", "which GPUs `auto` and `gpu` count"},
+    {"CUDA_VISIBLE_DEVICES, HIP_VISIBLE_DEVICES, ROCR_VISIBLE_DEVICES",
+     "limit the GPUs that --nproc-per-node=gpu or auto finds"},
     {"TORCH_DISABLE_SHARE_RDZV_TCP_STORE", "1 means --worker-store=worker"},
     {"TORCH_TCPSTORE_TLS_CERT, _KEY, _CA, _PSK, _PSK_FILE, _REQUIRE",
      "PyTorch 2.16: any of them means --worker-store=worker, since the workers' store speaks TLS then"},

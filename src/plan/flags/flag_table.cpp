@@ -62,7 +62,7 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
     {Flag::kVirtualLocalRank, "virtual-local-rank", '\0', "", kWorkers, kUsed, kTorchrun,
      "Show each worker only its own GPU, and set LOCAL_RANK=0"},
     {Flag::kDevices, "devices", '\0', "N,...|UUID,...", kWorkers, kUsed, kOurs,
-     "Use only these of the visible GPUs (first is 0), with one worker each [all]"},
+     "Start one worker on each of these GPUs; 0 is the first visible one"},
     {Flag::kBind, "bind", '\0', "none|numa|socket|cores|core-complex|list:CPUS", kWorkers, kUsed, kOurs,
      "Bind each worker to CPUs near its GPU [none]"},
     {Flag::kNumaBinding, "numa-binding", '\0', "node|socket|exclusive|core-complex", kWorkers, kUsed, kTorchrunTyped,
