@@ -8,9 +8,6 @@ from pathlib import Path
 from goodput_faults import NODES, Kind
 from measuring import ROOT, launcher, procfs
 
-# isort: split
-from harness.namespaces import run_checked
-
 STEP_SECONDS, CHECKPOINT_SECONDS, TIMEOUT_SECONDS = 0.25, 3, 10
 DOWN_SECONDS, CUT_SECONDS, STUCK_SECONDS = 35, 3, 60
 HOSTS = NODES + 2  # with a spare, and a host for the rendezvous service of a launcher that needs one
@@ -107,7 +104,7 @@ class Job:
 class Ddlaunch(Job):
     def __init__(self, cluster, timers):
         for host in cluster:  # or `status` would also find the undisturbed job, and might name its coordinator
-            run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+            host.mount_own_shm()
         super().__init__(cluster, timers)
 
     def command(self):

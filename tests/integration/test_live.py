@@ -8,7 +8,6 @@ from harness import procfs
 from harness.elastic import SLEEP, Job
 from harness.etcd import Etcd
 from harness.fixtures import PYTHON, need, program
-from harness.namespaces import run_checked
 from harness.waiting import TIME_SCALE, wait_until
 
 TOKEN = "a token, with 100% of \"odd\" bytes"
@@ -21,7 +20,7 @@ def hosts(cluster):
     def make(count):
         made = cluster(count)
         for host in made:
-            run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+            host.mount_own_shm()
         return made
 
     return make

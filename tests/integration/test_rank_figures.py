@@ -8,7 +8,6 @@ import urllib.request
 import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.launching import launch_on
-from harness.namespaces import run_checked
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.tier("full")
@@ -119,7 +118,7 @@ def test_stacks_are_sampled_only_for_who_looks(start, status):
 def test_any_node_samples_all(cluster, ddlaunch):
     hosts = cluster(2)
     for host in hosts:  # so that each finds only its own agent
-        run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+        host.mount_own_shm()
     agents = launch_on(hosts, ddlaunch, ["--no-python", PYTHON, "-c", STUCK], workers_per_host=[2, 2])
     wait_until(lambda: sum(one.out.count("up") for one in agents) == 4, "all run", 30)
     for asker in [host.run([ddlaunch, "status", "--json", "--sample=3"]) for host in hosts]:

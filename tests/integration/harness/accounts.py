@@ -3,7 +3,6 @@ import shutil
 from pathlib import Path
 
 from .fixtures import python_package
-from .namespaces import run_checked
 
 UIDS = {"root": 0, "ann": 200_001, "bob": 200_002, "carl": 200_003}
 
@@ -17,7 +16,7 @@ class SharedHosts:
         self.folder.chmod(0o1777)
         self.ddlaunch = shutil.copy(ddlaunch, folder)
         for host in hosts:
-            run_checked(*host.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+            host.mount_own_shm()
 
     def add_python_package(self):
         shutil.copytree(Path(python_package()) / "ddlaunch", self.folder / "ddlaunch_python/ddlaunch")

@@ -87,6 +87,10 @@ class Host:
         self.set_hosts(self.cluster.hosts_text(self.index))
         run_checked(*inside("mount", "--bind", self._hosts_file, "/etc/hosts", mount=True))
 
+    def mount_own_shm(self):
+        """Then `ddlaunch status` finds only this host's agents."""
+        run_checked(*self.holder.inside("mount", "-t", "tmpfs", "none", "/dev/shm", mount=True))
+
     def set_hosts(self, text):
         """Replaces the host's /etc/hosts at once (in place: the file is mounted)."""
         with open(self._hosts_file, "w", encoding="ascii") as file:
