@@ -93,10 +93,12 @@ def test_a_driver_that_hangs_holds_up_neither_status_nor_the_end(start, status, 
 
 
 def test_sections_name_the_slow_one_of_two(start, status):
-    start(SECTIONS, PYTHONPATH=python_package())
+    agent = start(SECTIONS, PYTHONPATH=python_package())
     job = wait_until(lambda: (now := status())["diagnosis"]["pace"] and now, status, 30, 0.3)
     assert (job["diagnosis"]["ranks"], job["diagnosis"]["section"]) == ([1], "load")
-    assert all(0 < rank["steps_per_second"] < 10.5 for rank in job["nodes"][0]["ranks"])
+    # A rank that starts late does not wait in its first step, so its first ten steps are really faster.
+    wait_until(lambda: agent.out.count("up") >= 2 * 25, agent.describe, 30)
+    assert all(0 < rank["steps_per_second"] < 10.5 for rank in status()["nodes"][0]["ranks"])
 
 
 @pytest.mark.release_only
