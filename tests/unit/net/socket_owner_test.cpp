@@ -4,6 +4,8 @@
 #include <gtest/gtest.h>
 #include <unistd.h>
 
+#include <cerrno>
+
 #include "net/address.hpp"
 
 namespace ddl::net {
@@ -14,7 +16,7 @@ using State = SocketOwner::State;
 class ClientOfAListener : public testing::Test {
 protected:
     void SetUp() override {
-        ASSERT_EQ(::listen(listener_.get(), 4), 0);
+        ASSERT_EQ(::listen(listener_.get(), SOMAXCONN), 0);  // nothing is accepted
     }
     // False if this machine cannot make such a client.
     bool connect(const std::string& address, bool binds_to_interface = false) {
@@ -22,6 +24,7 @@ protected:
         client_ = os::Fd(::socket(to.ss_family, SOCK_STREAM, 0));
         if ((binds_to_interface && ::setsockopt(client_.get(), SOL_SOCKET, SO_BINDTODEVICE, "lo", 2) != 0) ||
             ::connect(client_.get(), reinterpret_cast<const sockaddr*>(&to), size_of(to)) != 0) {
+            EXPECT_NE(errno, ETIMEDOUT);
             return false;
         }
         client_end_ = own_end(client_.get());
