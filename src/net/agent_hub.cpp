@@ -13,6 +13,7 @@
 #include "net/silence.hpp"
 #include "net/timer.hpp"
 #include "net/token_credentials.hpp"
+#include "os/clock.hpp"
 #include "wire/first_bytes.hpp"
 
 namespace ddl::net {
@@ -30,7 +31,7 @@ constexpr std::size_t kBytesPerConnection = 16U << 10U;  // of a handshake and a
 // What an agent hears that proves nothing.
 std::string missing_proof(char kind) {
     return kind == wire::kByMunge
-               ? "the job's agents prove themselves by MUNGE, but this node's does not; give all nodes the same "
+               ? "the job's nodes authenticate with MUNGE, but this node does not; give all nodes the same "
                  "DDLAUNCH_TOKEN"
                : "the job has a token, but this node has none; give all nodes the same --token-file or DDLAUNCH_TOKEN";
 }
@@ -93,6 +94,13 @@ AgentHub::Impl::~Impl() {
 }
 
 void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
+    if (strangers->count_from(address) >= kRanksPerAddress) {
+        listener->expect_flood();
+        if (callbacks->is_outside_job && callbacks->is_outside_job(address) && !strangers->take_flood_turn(os::now())) {
+            reset_on_close(fd.get());
+            return;
+        }
+    }
     const std::uint64_t id = ++last_newcomer;
     auto connection = Connection::open(loop, std::move(fd), kMaxUnsentBytes);
     newcomers.emplace(id, Newcomer{connection, address, {}, nullptr, nullptr, PeerId{++last_peer}});
@@ -102,9 +110,6 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
                                forget(id);
                            }});
     connection->count_among(strangers, address);
-    if (strangers->count_from(address) > kRanksPerAddress) {
-        listener->expect_flood();
-    }
     silent.add(address, id);
     drop_silent(address);
 }

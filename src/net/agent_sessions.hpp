@@ -33,6 +33,8 @@ struct HubCallbacks {
     std::function<void(int fd, std::string first_bytes)> store_client;
     std::function<void(std::string)> warn{};  // optional: out of descriptors, agents that were refused
     std::function<void()> became_idle{};      // optional: the last of the sessions that were dropped has been closed
+    // Optional: whether an address certainly belongs to no node of the job. Only such a one is throttled in a flood.
+    std::function<bool(const std::string& address)> is_outside_job{};
 };
 
 class AgentHub {

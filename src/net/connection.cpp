@@ -9,6 +9,8 @@
 
 #include <asio/post.hpp>
 
+#include "net/socket.hpp"
+
 namespace ddl::net {
 namespace {
 
@@ -179,7 +181,7 @@ void Connection::queue(std::string bytes) {
         return;
     }
     if (unsent() > queue_limit_) {
-        give_up("gave up: " + std::to_string(unsent()) + " bytes were not taken by the peer");
+        give_up("gave up: " + std::to_string(unsent()) + " bytes were not read by the peer");
         return;
     }
     queue_.push(std::move(bytes));
@@ -234,9 +236,8 @@ void Connection::close() {
 }
 
 void Connection::abort() {
-    constexpr linger kReset{1, 0};
     if (stream_.is_open()) {
-        ::setsockopt(fd(), SOL_SOCKET, SO_LINGER, &kReset, sizeof kReset);
+        reset_on_close(fd());
     }
     close();
 }

@@ -68,7 +68,7 @@ void HubSessions::read(PeerId peer, std::string_view bytes) {
     while (session->live) {
         auto message = session->reader.next();
         if (!message.has_value()) {
-            lose(peer, "sent what is no message: " + message.error().message);
+            lose(peer, "sent an invalid message: " + message.error().message);
             return;
         }
         if (!message->has_value()) {

@@ -12,7 +12,7 @@ namespace ddl::net {
 namespace {
 
 constexpr int kAcceptsPerTurn = 64;
-constexpr auto kBatchTime = std::chrono::milliseconds(10);
+constexpr auto kBatchTime = std::chrono::milliseconds(100);
 
 std::string failure_text(Reach reach, std::uint16_t port, bool port_is_agreed, int error) {
     const std::string where = reach == Reach::kLoopback ? "127.0.0.1" : "all addresses";

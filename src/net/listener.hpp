@@ -37,7 +37,7 @@ public:
     [[nodiscard]] Result<void> open(ListenerCallbacks callbacks);
     void accept_waiting();  // now, without waiting for the loop's next turn; at most so many
     void close();           // waiting connections are reset; the port stays taken
-    // For `accepted`: once no connection waits, those of the next 10 ms are taken together. Waking for each would
+    // For `accepted`: once no connection waits, those of the next 0.1 s are taken together. Waking for each would
     // interrupt a worker as often.
     void expect_flood() {
         expects_flood_ = true;

@@ -110,6 +110,11 @@ os::Fd accept_next(int listener, SocketEnd& peer) {
     return fd;
 }
 
+void reset_on_close(int fd) {
+    constexpr linger kReset{1, 0};
+    ::setsockopt(fd, SOL_SOCKET, SO_LINGER, &kReset, sizeof kReset);
+}
+
 void tune_socket(int fd, std::chrono::seconds silence_limit) {
     const auto set = [fd](int level, int name, int value) {
         ::setsockopt(fd, level, name, &value, sizeof value);

@@ -51,6 +51,9 @@ inline constexpr auto kUsualSilenceLimit = std::chrono::seconds(60);
 // Workers cannot connect again, so theirs outlast the longest interruption that is waited for by default.
 inline constexpr auto kWorkersSilenceLimit = std::chrono::seconds(900);
 
+// Makes close() reset the connection: one packet, and the kernel keeps nothing for a peer that never closes its end.
+void reset_on_close(int fd);
+
 // Sets what all connections of an agent have: no delay, keep-alive probes, and that limit.
 void tune_socket(int fd, std::chrono::seconds silence_limit = kUsualSilenceLimit);
 

@@ -58,6 +58,14 @@ void Strangers::remove(Id id) {
     }
 }
 
+bool Strangers::take_flood_turn(Instant now) {
+    if (now < next_flood_turn_) {
+        return false;
+    }
+    next_flood_turn_ = now + std::chrono::milliseconds(100);
+    return true;
+}
+
 std::size_t Strangers::count_from(const std::string& address) const {
     const auto found = by_address_.find(address);
     return found == by_address_.end() ? 0 : found->second.size();

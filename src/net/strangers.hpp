@@ -13,6 +13,8 @@
 #include <string>
 #include <tuple>
 
+#include "base/time.hpp"
+
 namespace ddl::net {
 
 class Strangers {
@@ -25,6 +27,10 @@ public:
     [[nodiscard]] Id add(const std::string& address, std::function<void()> on_evicted);
     void charge(Id id, std::size_t bytes);  // received or sent
     void remove(Id id);                     // unknown ids are fine
+
+    // Whether one more connection of a flood may be served: ten a second. Serving costs three times as much as a reset,
+    // and with none at all, idle connections would lock out everybody else on their host.
+    [[nodiscard]] bool take_flood_turn(Instant now);
 
     [[nodiscard]] std::size_t count() const {
         return entries_.size();
@@ -49,6 +55,7 @@ private:
     std::set<Rank> ranks_;
     std::size_t bytes_ = 0;
     Id last_id_ = 0;
+    Instant next_flood_turn_{};
 };
 
 }  // namespace ddl::net

@@ -55,6 +55,7 @@ Driver::Driver(const plan::LaunchPlan& plan, DriverParts parts, Console& console
       rendezvous_(loop_, plan, parts_.estate.nonce, parts_.credentials,
                   {.happened = [this](core::NodeEvent event) { live_.filter(std::move(event)); },
                    .store_client = [this](int fd, std::string bytes) { store_.adopt(fd, std::move(bytes)); },
+                   .is_outside_job = [this](const std::string& address) { return store_.is_outside_job(address); },
                    .warn = [this](const std::string& text) { console_.warn(text); },
                    .say = [this](const core::Say& said) { perform(said); },
                    .became_idle = [this] { leave_when_told(); },
@@ -96,7 +97,7 @@ int Driver::run() {
         files_.start();
     }
     if (const Result<void> open = channel_.open(parts_.estate.socket); !open) {
-        console_.warn("workers cannot call this agent: " + open.error().message +
+        console_.warn("workers cannot connect to ddlaunch on this node: " + open.error().message +
                       "; section limits, in-process restart and a local `ddlaunch status` will not work");
     }
     watch_guard();
@@ -373,7 +374,7 @@ void Driver::lifeline_ready() {
     }
     if (count <= 0) {
         lifeline_watch_.reset();
-        console_.warn("the ddlaunch that started this one is gone: ending");
+        console_.warn("stopping, because the ddlaunch command that started this node has exited");
     }
     if (byte == wire::kOverByte) {
         over_elsewhere_ = true;
@@ -434,14 +435,14 @@ void Driver::guard_ended() {
     }
     pump_.end_line();
     if (!next) {
-        console_.warn("the guard process was killed, and there will be no other (" + next.error().message +
-                      "): if this agent is killed too, descendants of its workers may stay");
+        console_.warn("the cleanup process (ddl-guard) was killed and will not be restarted (" + next.error().message +
+                      "): if this agent is killed too, its workers' child processes may keep running");
         return;
     }
     parts_.guard = std::move(*next);
     workers_.tell_guard();
     watch_guard();
-    console_.warn("the guard process (ddl-guard) was killed; a new one was started");
+    console_.warn("the cleanup process (ddl-guard) was killed; a new one was started");
 }
 
 // ---- effects of the agent ---------------------------------------------------------------------------------------

@@ -77,6 +77,7 @@ Result<std::unique_ptr<net::AgentHub>> Rendezvous::listen(std::uint16_t port) {
         callbacks_.happened(core::PortGone{peer, std::move(why)});
     };
     callbacks.store_client = callbacks_.store_client;
+    callbacks.is_outside_job = callbacks_.is_outside_job;
     callbacks.warn = callbacks_.warn;
     callbacks.became_idle = callbacks_.became_idle;
     auto hub = net::AgentHub::listen(loop_, port, std::move(callbacks), credentials_);

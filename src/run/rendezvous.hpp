@@ -27,6 +27,7 @@ namespace ddl::run {
 struct RendezvousCallbacks {
     std::function<void(core::NodeEvent)> happened;
     std::function<void(int fd, std::string first_bytes)> store_client;  // came to the rendezvous port
+    std::function<bool(const std::string& address)> is_outside_job;
     std::function<void(std::string)> warn;
     std::function<void(const core::Say&)> say;
     std::function<void()> became_idle;

@@ -171,6 +171,7 @@ net::AllowList StoreHost::allowed_at_rendezvous_port() const {
 
 void StoreHost::begin_round(const std::vector<std::string>& clients) {
     own_addresses_.reset();
+    job_addresses_.reset();
     round_clients_ = clients;
     if (rendezvous_ && !on_rendezvous_port()) {
         static_cast<void>(rendezvous_->allow(allowed_at_rendezvous_port()));
@@ -227,6 +228,21 @@ Result<net::StorePort*> StoreHost::rendezvous_store() {
 std::vector<std::string> StoreHost::visitors() const {
     const net::StorePort* server = on_rendezvous_port() ? rendezvous_.get() : server_.get();
     return server == nullptr ? std::vector<std::string>() : server->visitors();
+}
+
+bool StoreHost::is_outside_job(const std::string& address) {
+    if (!job_addresses_) {
+        const bool is_known = !round_clients_.empty() &&
+                              std::ranges::count(round_clients_, wire::kSeenTranslated) == 0 &&
+                              std::ranges::count(plan_.store_allow, "any") == 0;
+        const std::vector<std::string> everybody = {"0.0.0.0/0", "::/0"};
+        auto parsed = net::AddressSet::parse(is_known ? allowed(round_clients_).networks : everybody);
+        if (!parsed) {
+            return false;
+        }
+        job_addresses_ = std::move(*parsed);
+    }
+    return !job_addresses_->contains(address);
 }
 
 void StoreHost::adopt(int fd, const std::string& first_bytes) {

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "base/result.hpp"
+#include "net/address.hpp"
 #include "net/loop.hpp"
 #include "net/store_port.hpp"
 #include "os/ports.hpp"
@@ -50,6 +51,9 @@ public:
     // The addresses that have used this round's store, as far as this agent serves it.
     [[nodiscard]] std::vector<std::string> visitors() const;
 
+    // False also where that is not known: without a list of the round's nodes, or with some of them behind NAT.
+    [[nodiscard]] bool is_outside_job(const std::string& address);
+
     // A store client that came to the rendezvous port: of the static backend's workers, or of whoever uses it bare.
     void adopt(int fd, const std::string& first_bytes);
 
@@ -71,6 +75,7 @@ private:
     StoreAccess access_;
     std::optional<std::vector<std::string>> own_addresses_;  // from this round's first client on
     std::vector<std::string> round_clients_;                 // known to the coordinator and to group rank 0
+    std::optional<net::AddressSet> job_addresses_;           // from this round's first is_outside_job() on
     bool holds_endpoint_port_ = true;
     std::unique_ptr<net::StorePort> server_;        // of the next or current round
     int last_of_range_ = 0;                         // port of the last round, with --store-port A-B

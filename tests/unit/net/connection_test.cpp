@@ -114,7 +114,7 @@ TEST(Connection, IsGivenUpBeyondItsLimitAndSaysSoOnceLater) {
     EXPECT_TRUE(run_until(loop, [&] { return pair.closed > 0; }));
     run_for(loop, 3ms);
     EXPECT_EQ(pair.closed, 1);
-    EXPECT_NE(pair.why.find("not taken by the peer"), std::string::npos) << pair.why;
+    EXPECT_NE(pair.why.find("not read by the peer"), std::string::npos) << pair.why;
     EXPECT_FALSE(pair.connection->is_open());
 }
 

@@ -198,7 +198,7 @@ TEST(Listener, InAFloodTheNextConnectionWaitsForItsBatch) {
     listener->accept_waiting();
     const RawClient client(listener->port());
     EXPECT_TRUE(run_until(loop, [&] { return !accepted.fds.empty(); }));
-    EXPECT_GE(std::chrono::steady_clock::now() - began, 10ms);
+    EXPECT_GE(std::chrono::steady_clock::now() - began, 100ms);
 }
 
 TEST(Listener, APortInUseNamesAddressPortAndOwner) {

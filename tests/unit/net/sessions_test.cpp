@@ -1,6 +1,7 @@
 // AgentHub with raw clients, and resolve(): sniffing, framing, endings.
 #include <sys/socket.h>
 
+#include <algorithm>
 #include <map>
 
 #include "net/agent_sessions.hpp"
@@ -43,9 +44,10 @@ protected:
                      store_bytes.push_back(std::move(bytes));
                  },
              .warn = [this](std::string line) { warnings.push_back(std::move(line)); },
-             .became_idle =
-                 [this] {
-                     ++idle_calls;
+             .became_idle = [this] { ++idle_calls; },
+             .is_outside_job =
+                 [this](const std::string&) {
+                     return is_outside_job;
                  }},
             nullptr, first_message_limit);
         ASSERT_TRUE(listening.has_value()) << listening.error().message;
@@ -80,6 +82,7 @@ protected:
     std::map<PeerId, Peer> peers;
     std::vector<std::string> warnings;
     int idle_calls = 0;
+    bool is_outside_job = false;
     std::vector<os::Fd> store_fds;
     std::vector<std::string> store_bytes;
     std::function<void(PeerId)> on_arrived;
@@ -100,6 +103,18 @@ TEST_F(Hub, PeersCountFromOneAndAreNeverReused) {
     const auto one_more = agent(third);
     EXPECT_EQ(second, PeerId{2});
     EXPECT_EQ(third, PeerId{3});
+}
+
+TEST_F(Hub, AFloodFromOutsideIsResetButDoesNotLockItsHostOut) {
+    is_outside_job = true;
+    std::vector<std::unique_ptr<RawClient>> flood(200);
+    std::ranges::generate(flood, [this] { return connect(); });
+    EXPECT_TRUE(run_until(loop, [&] { return flood.at(198)->ended() || flood.at(199)->ended(); }));
+    EXPECT_FALSE(flood.at(63)->ended());
+    run_for(loop, 250ms);
+    PeerId id{};
+    const auto client = agent(id);
+    EXPECT_FALSE(client->ended());
 }
 
 TEST_F(Hub, PeersAreNumberedAsTheyConnectWhoeverSpeaksFirst) {
@@ -238,7 +253,7 @@ TEST_F(Hub, ABadMessageEndsThatSessionOnly) {
         EXPECT_TRUE(run_until(loop, [&] { return bad_client->ended(); }));
         EXPECT_EQ(peers.at(bad).received.size(), 1U);
         ASSERT_EQ(peers.at(bad).gone.size(), 1U);
-        EXPECT_NE(peers.at(bad).gone.at(0).find("no message"), std::string::npos) << peers.at(bad).gone.at(0);
+        EXPECT_NE(peers.at(bad).gone.at(0).find("invalid message"), std::string::npos) << peers.at(bad).gone.at(0);
     }
     good_client->send(wire::encode(notice("still here")));
     EXPECT_TRUE(run_until(loop, [&] { return peers.at(good).received.size() == 1; }));
@@ -324,7 +339,7 @@ TEST_F(Hub, APeerThatTakesNothingIsGivenUp) {
         hub->send(id, message);
     }
     EXPECT_TRUE(run_until(loop, [&] { return !peers.at(id).gone.empty(); }));
-    EXPECT_NE(peers.at(id).gone.at(0).find("not taken"), std::string::npos);
+    EXPECT_NE(peers.at(id).gone.at(0).find("not read"), std::string::npos);
     EXPECT_TRUE(hub->idle());
 }
 

@@ -61,6 +61,14 @@ TEST_F(StrangersAtAPort, WhoHasLeftCountsNoMore) {
     EXPECT_THAT(evicted_, IsEmpty());
 }
 
+TEST_F(StrangersAtAPort, AFloodIsServedTenTimesASecond) {
+    int served = 0;
+    for (int millisecond = 0; millisecond < 3000; ++millisecond) {
+        served += strangers_.take_flood_turn(Instant{} + std::chrono::milliseconds(millisecond)) ? 1 : 0;
+    }
+    EXPECT_EQ(served, 30);
+}
+
 TEST(StrangersCount, IsPerAddress) {
     Strangers strangers;
     const Strangers::Id first = strangers.add("a", [] {});

@@ -8,6 +8,7 @@
 #include <set>
 
 #include "unit/net/support.hpp"
+#include "wire/agent_message.hpp"
 #include "wire/tcpstore.hpp"
 
 namespace ddl::run {
@@ -84,6 +85,21 @@ protected:
     plan::LaunchPlan plan_;
     std::vector<std::string> warnings_;
 };
+
+TEST_F(StoreHosts, AnAddressIsOutsideTheJobOnlyIfAllNodesAreKnown) {
+    plan_.loopback_only = false;
+    plan_.store_allow = {"198.51.100.0/24"};
+    StoreHost host = make();
+    EXPECT_FALSE(host.is_outside_job("203.0.113.2"));
+    host.withdraw({"203.0.113.1"});
+    EXPECT_TRUE(host.is_outside_job("203.0.113.2"));
+    for (const char* address : {"203.0.113.1", "198.51.100.9", "127.0.0.1"}) {
+        EXPECT_FALSE(host.is_outside_job(address)) << address;
+    }
+    host.withdraw({"203.0.113.1", std::string(wire::kSeenTranslated)});
+    EXPECT_FALSE(host.is_outside_job("203.0.113.2"));
+    EXPECT_FALSE(host.is_outside_job("2001:db8::2"));
+}
 
 TEST_F(StoreHosts, AFreshPortAnswersFromServeToClose) {
     StoreHost host = make();
