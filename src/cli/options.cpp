@@ -145,7 +145,7 @@ void declare(CLI::App& app, AskJobArgs& args) {
         app.add_option("N", request.nodes, "Number of nodes, within the job's --nnodes MIN:MAX")->required();
     }
     app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", request.job,
-                   "The job's --rdzv-endpoint, or a local job's --rdzv-id [the job on this machine]")
+                   "The job's HOST:PORT, or its id if it runs here [your job on this machine]")
         ->type_name("ENDPOINT")
         ->check(not_empty);
     app.add_option("--rdzv-id,--rdzv_id", request.job_id, "Select the job with this id")
@@ -188,7 +188,7 @@ std::vector<OptionInfo> options_in(const CLI::App& app) {
         std::string meaning = option->get_description();
         if (option->get_positional()) {
             options.push_back({'\0', "", option->get_name(true), meaning, ""});
-            meaning = "Same as " + option->get_name(true);
+            meaning = "Another way to give the " + option->get_name(true) + " argument";
         }
         if (option->nonpositional() && option != app.get_help_ptr()) {
             const char letter = option->get_snames().empty() ? '\0' : option->get_snames().front().front();

@@ -200,7 +200,7 @@ void Node::on_coordinator_said(const wire::Message& message) {
                !refused->job_id.empty() && refused->job_id != terms.job_id) {
         on_link_down("job " + refused->job_id + " has that port", false);
     } else if (refused != nullptr && link_.up && may_be_misled(*refused)) {
-        on_link_down("its name still leads to a pod of another job", false);
+        on_link_down("its name still resolves to a pod of another job", false);
     } else if (is_any_of<wire::Redirect>(message)) {
         to_election(CallSaid{"", message});
     } else if (is_any_of<wire::VoteRequest>(message)) {

@@ -213,7 +213,7 @@ void AgentLink::Impl::read(std::string_view bytes) {
         auto message = reader.next();
         if (!message.has_value()) {
             connection->close();
-            lost(target_text() + " sent what is no message: " + message.error().message);
+            lost(target_text() + " sent an invalid message: " + message.error().message);
             return;
         }
         if (!message->has_value()) {

@@ -3,9 +3,9 @@
 namespace ddl::net {
 
 std::optional<std::string> Refusals::count(const std::string& address, std::uint16_t port) {
-    return count(
-        address, "worker store, port " + std::to_string(port) + ": ",
-        "which is no address of this round's nodes; if a worker connects from there, add --store-allow=" + address);
+    return count(address, "worker store, port " + std::to_string(port) + ": ",
+                 "which is not the address of a node in this job; if a worker connects from there, add --store-allow=" +
+                     address);
 }
 
 std::optional<std::string> Refusals::count_client(const std::string& address, std::uint16_t port,
@@ -26,7 +26,7 @@ std::optional<std::string> Refusals::count(const std::string& address, const std
         }
         full_ = true;
         return where + "refused connections from more than " + std::to_string(kMaxRefusedAddresses) +
-               " addresses; further ones are not named";
+               " addresses; further addresses are not logged";
     }
     Count& count = counts_[address];
     if (++count.refused < count.next_line_at) {

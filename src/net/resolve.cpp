@@ -84,7 +84,7 @@ Result<void> start_thread(const std::shared_ptr<Lookup>& lookup) {
             (void)!::write(lookup->finished.get(), &one, sizeof one);
         }).detach();
     } catch (const std::system_error& error) {
-        result = fail("cannot resolve " + lookup->host + ": no thread for it: " + error.what());
+        result = fail("cannot resolve " + lookup->host + ": cannot start a thread: " + error.what());
     }
     ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
     return result;

@@ -231,8 +231,9 @@ core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_vie
         if (wire::classify_first_bytes(bytes) == wire::FirstBytes::kTls) {
             client.cipher = open_tls(wire::Cipher::End::kServer, options_.tls_key, kStoreIdentity);
         } else if (options_.requires_tls) {
-            return send_away(id, wire::kOnlyTlsHere,
-                             "it does not speak TLS, which needs PyTorch 2.16, or ddlaunch's library of 0.2");
+            return send_away(
+                id, wire::kOnlyTlsHere,
+                "it does not speak TLS, which needs PyTorch 2.16, or ddlaunch's worker library 0.2 or newer");
         }
     }
     if (sessions_.table().bytes() > client.limits.store_bytes) {
@@ -249,7 +250,7 @@ core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_vie
         return sessions_.received(id, text);
     }
     client.cipher.reset();
-    return send_away(id, {}, sessions_.in_handshake(id) ? "its TLS has another key, or none" : nullptr);
+    return send_away(id, {}, sessions_.in_handshake(id) ? "its TLS key is wrong or missing" : nullptr);
 }
 
 // `why`: null if it is not worth a line.

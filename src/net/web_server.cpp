@@ -98,7 +98,7 @@ void WebServer::read(Client& client) {
         found = http_refusal("400 Bad Request", "only GET and HEAD are answered\n");
     } else if (const std::string& host = request->host;
                loopback_ && !host.empty() && host != "localhost" && !socket_address(host, 0)) {
-        found = http_refusal("403 Forbidden", "this port is on loopback: ask for localhost or 127.0.0.1\n");
+        found = http_refusal("403 Forbidden", "this port answers only requests for localhost or 127.0.0.1\n");
     } else {
         found = handler_(request->path);
     }

@@ -118,7 +118,7 @@ void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
     plan.logs.directory = temporary.empty() ? "/tmp" : temporary;
     if (host.probe(plan.logs.directory).read_only) {
         if (to_files == plan.logs.tees) {  // the 64 MB of a container's /dev/shm are needed by the workers
-            plan.notes.push_back("logs: only on the console, since " + std::exchange(plan.logs.directory, "") +
+            plan.notes.push_back("no log files are written, because " + std::exchange(plan.logs.directory, "") +
                                  " is read-only; try --log-dir");
             return;
         }
@@ -127,8 +127,9 @@ void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
     plan.logs.directory += "/ddlaunch-logs-" + std::to_string(host.user_id);
     const RendezvousPlan& rendezvous = plan.rendezvous;
     const bool id_is_known = rendezvous.job_id_typed || rendezvous.kind == Rendezvous::kLocal;
-    plan.notes.push_back("logs: " + plan.logs.directory + "/" +
-                         (id_is_known ? path_component(rendezvous.job_id) : "<id of the job>"));
+    plan.notes.push_back(
+        "logs: " + plan.logs.directory + "/" +
+        (id_is_known ? path_component(rendezvous.job_id) : "JOB_ID (the id is chosen when the nodes meet)"));
 }
 
 void plan_logs(Asked& asked, const HostFacts& host, LaunchPlan& plan) {

@@ -77,7 +77,7 @@ std::string describe_stranger(std::string_view bytes) {
     const auto end = std::find_if_not(bytes.begin(), bytes.end(), printable);
     const auto length = static_cast<std::size_t>(end - bytes.begin());
     if (bytes.empty()) {
-        return strange + "hangs up without answering";
+        return strange + "closes the connection without answering";
     }
     if (length >= kMostHex) {
         return strange + "says \"" + std::string(bytes.substr(0, std::min(length, kMostCharacters))) + '"';

@@ -61,7 +61,7 @@ Result<bool> ReplyParser::read_count() {
     }
     number_ = static_cast<std::int64_t>(*number);
     if (*number_ < 0 || (shape_ == Shape::kKeys && *number > kMaxReplyBytes / sizeof(std::string))) {
-        return fail("the reply's count " + std::to_string(*number_) + " makes no sense: is this a TCPStore server?");
+        return fail("the reply's count " + std::to_string(*number_) + " is invalid: is this a TCPStore server?");
     }
     if (shape_ == Shape::kKeys) {
         blobs_wanted_ = static_cast<std::size_t>(*number_);

@@ -119,7 +119,7 @@ def test_users_of_the_first_round_stay_admitted_after_a_takeover_and_nobody_else
     agents[1].wait_for_text("bob on h")
     assert site.is_served(1, "bob", STORE_PORT) and not site.is_served(1, "carl", STORE_PORT)
     agents[0].signal(signal.SIGKILL)
-    wait_until(lambda: any("coordinates from now on" in one.err for one in agents), agents[1].describe, 30)
+    wait_until(lambda: any("is the new coordinator" in one.err for one in agents), agents[1].describe, 30)
     site.node(0, "carl", nodes="3").expect(2)
     site.node(0, "ann", nodes="3").wait_for_text("of 3\n", 30)
 

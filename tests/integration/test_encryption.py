@@ -108,7 +108,7 @@ def test_one_node_needs_no_token_for_an_encrypted_store(two_workers):
 
 
 def test_a_client_without_the_stores_key_is_refused_and_named(two_workers):
-    for change, said in (("del os.environ[KEY]", "does not speak TLS"), ("os.environ[KEY] = 'x' * 32", "another key")):
+    for change, said in (("del os.environ[KEY]", "does not speak TLS"), ("os.environ[KEY] = 'x' * 32", "key is wrong")):
         program = f"import os; KEY = 'TORCH_TCPSTORE_TLS_PSK'; {change}\n{USES_THE_STORE}"
         assert said in two_workers("--store-tls", program=program).expect(1).err
 

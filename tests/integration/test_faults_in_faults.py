@@ -112,7 +112,7 @@ def test_nobody_comes_back(job):
     kill(running, 0)
     left = running.agents[1]
     assert left.wait(20) == 65, left.describe()
-    for words in ("no takeover is possible", "no coordinator at h0:29400 within 2 s"):
+    for words in ("cannot elect a new", "no coordinator at h0:29400 within 2 s"):
         assert words in left.err, left.describe()
 
 

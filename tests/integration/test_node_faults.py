@@ -118,7 +118,7 @@ def test_two_nodes_have_no_majority(job):
     running = job(2, "1:2")
     first, _ = running.wait_for_round(2)
     running.agents[0].signal(signal.SIGKILL)
-    wait_until(lambda: "no takeover is possible" in running.agents[1].err, running.said(), 10)
+    wait_until(lambda: "cannot elect a new" in running.agents[1].err, running.said(), 10)
     running.start(0)
     running.wait_for_round(2, first)
 

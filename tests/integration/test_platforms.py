@@ -76,7 +76,7 @@ def test_grid_engines_warning_stops_the_job_by_the_signal_that_workers_catch(run
     (tmp_path / "disk is done").touch()
     agent.wait()
     assert agent.out.split("\n") == ["up", f"heard {caught}", "saved", ""], agent.describe()
-    assert "ending 1 worker" in agent.err
+    assert "stopping 1 worker" in agent.err
 
 
 @pytest.mark.parametrize("nodes", ["2", "1:2"])

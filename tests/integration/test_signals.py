@@ -78,7 +78,7 @@ def test_stopped_job_has_a_status_that_is_not_success(run, ddlaunch, stop_signal
 def test_second_signal_ends_deaf_workers_at_once(run, ddlaunch, mark, stop_signal):
     process = started(run(agent(ddlaunch, shell(DEAF))))
     process.signal(stop_signal)
-    process.wait_for_text("second signal")
+    process.wait_for_text("another signal")
     time.sleep(ONE_REQUEST)
     assert process.running, "the grace of 30 s is not over"
     before = time.monotonic()
@@ -184,10 +184,10 @@ def test_a_hangup_is_never_the_second_signal(run, ddlaunch, mark, tmp_path):
         'trap "echo again" TERM; echo ready; while :; do sleep 0.05; done'
     process = started(run(agent(ddlaunch, shell(script))))
     process.signal(signal.SIGHUP)
-    process.wait_for_text("SIGHUP: ending 2 workers")
+    process.wait_for_text("SIGHUP; stopping 2 workers")
     process.signal(signal.SIGHUP)
     process.signal(signal.SIGTERM)
-    process.wait_for_text("SIGTERM: leaving already")
+    process.wait_for_text("already leaving")
     (tmp_path / "go").touch()
     process.expect(66, 10)
     assert process.out.count("saved") == 2 and "again" not in process.out, process.describe()

@@ -8,7 +8,7 @@ from harness.elastic import now
 from harness.waiting import TIME_SCALE, wait_until
 
 KILL = signal.SIGKILL
-TAKEN_OVER = "this node coordinates from now on"
+TAKEN_OVER = "is the new coordinator"
 
 
 def successor_of(running, among):

@@ -49,7 +49,7 @@ def test_a_hang_is_seen_in_the_round_after_the_socket_was_removed(launch):
     process = launch("if first_round: os.unlink(agent_socket); sys.exit(3)\n"
                      "socket.socket(socket.AF_UNIX).connect(agent_socket)  # as released libraries do\n" + HANGS,
                      *RESTARTS).expect(HUNG)
-    assert process.err.count(".sock was removed under the running job, and made again") == 1
+    assert process.err.count(".sock was deleted while the job was running, and has been recreated") == 1
 
 
 def test_the_socket_comes_back_in_the_running_round_each_time(launch, ddlaunch):

@@ -68,7 +68,7 @@ def test_an_interrupt_comes_once(on_terminal, ddlaunch, mark, tmp_path, told, ty
         os.kill(pid, signal.SIGINT)
     os.kill(pid, signal.SIGCONT)
     said = b""
-    while b"second signal" not in said:
+    while b"another signal" not in said:
         said += os.read(terminal, 4096)
     wait_until(lambda: len(told()) > 1 and has_handled_all(pid), "the signal has reached both")
     (tmp_path / "go").touch()

@@ -154,7 +154,7 @@ def test_signals_end_all(hosts, mark, signals):
         wait_until(lambda: starter.out.count("set") == 4, "all traps are set")
     starter.signal(signals[0])
     if stubborn:
-        wait_until(lambda: "grace" in starter.err and starter.err.count("second signal") == 2,
+        wait_until(lambda: "grace" in starter.err and starter.err.count("another signal") == 2,
                    lambda: f"agents were told\n{starter.describe()}")
         time.sleep(ONE_REQUEST)  # from when they have read the first; sooner it is the same request
         starter.signal(signals[1])
@@ -180,7 +180,7 @@ def test_a_terminal_that_is_closed_leaves_time_for_a_checkpoint(hosts, mark, tmp
     starter = two.start("--no-python", "/bin/sh", "-c", f"trap '{save}' TERM; echo set; while :; do sleep 0.1; done")
     wait_until(lambda: starter.out.count("set") == 4, "all traps are set", 30)
     starter.signal(signal.SIGHUP)
-    wait_until(lambda: starter.err.count("second signal") == 2, f"agents were told\n{starter.err}")
+    wait_until(lambda: starter.err.count("another signal") == 2, f"agents were told\n{starter.err}")
     starter.signal(signal.SIGHUP)
     starter.signal(signal.SIGTERM)
     (tmp_path / "go").touch()

@@ -45,7 +45,7 @@ def script(folder, name, *lines):
 
 def test_no_flags(slurm, ddlaunch):
     step = slurm([*THREE, ddlaunch, *SHOW]).expect(0)
-    number = re.search(r"from Slurm step (\d+)\.0: 3 nodes, endpoint n1:(\d+)", step.err)
+    number = re.search(r"settings from Slurm step (\d+)\.0: 3 nodes, endpoint n1:(\d+)", step.err)
     assert number and step.err.count("from Slurm step") == 1, step.describe()
     assert int(number[2]) == 20000 + 4 * (int(number[1]) * 31 % 2500)
     expected = [f"n{node + 1} rank {2 * node + worker}/6 node {node} at n1 id {number[1]}.0"

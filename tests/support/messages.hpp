@@ -16,12 +16,12 @@ std::string of(const Failed& result) {
 inline const std::string kEndpointIsLoopback = "node connect to itself";
 inline const std::string kServerClosed = "server closed the connection";
 inline const std::string kStoreSpeaksTls = "store there speaks TLS";
-inline const std::string kUnkillable = "although it was killed";
+inline const std::string kUnkillable = "still running after SIGKILL";
 inline const std::string kVariableIsReserved = "is set by ddlaunch";
 
 // Wording that several messages share, pinned here for all of them.
-inline const std::string kBoundsReversed = " has its bounds the wrong way round; try ";
-inline const std::string kLeaveOneOut = "; leave one of the two out";
+inline const std::string kBoundsReversed = " has its minimum above its maximum; try ";
+inline const std::string kLeaveOneOut = "; remove one of them";
 inline const std::string kNoSuchFlag = ": no such flag; see --help";
 inline const std::string kNoTpus = "TPUs are started by torch_xla";
 

@@ -545,7 +545,7 @@ void Agent::on_swept(const Swept& event) {
     if (!event.out_of_reach.empty()) {
         context_.say(Severity::kWarning,
                      "a worker left " + event.out_of_reach +
-                         ", which belongs to another user: it cannot be ended from here and goes on");
+                         ", which belongs to another user; ddlaunch cannot stop it, so it keeps running");
     }
     if (ending_) {
         ending_->on_swept(event, context_.now);
@@ -606,13 +606,15 @@ void Agent::on_signal(const SignalCame& event) {
         }
     } else if (meaning == StopSignals::Meaning::kStop && job_ends && session_ == Session::kGreeted) {
         context_.send(wire::Leaving{event.signal, ""});  // answered by the end of the job
-        context_.say(Severity::kWarning,
-                     signal_name(event.signal) + ": the job is ending already; a second signal kills at once");
+        context_.say(
+            Severity::kWarning,
+            signal_name(event.signal) + ": the job is already ending; send another signal to kill the workers now");
     } else if (meaning == StopSignals::Meaning::kStop && !checkpoint_.ask(context_, round_, event)) {
         leave_by_signal(event.signal, context_.settings.shutdown_timeout);
     } else if (meaning == StopSignals::Meaning::kRequest) {
-        context_.say(Severity::kWarning,
-                     signal_name(event.signal) + ": leaving already; the next signal kills at once");
+        context_.say(
+            Severity::kWarning,
+            signal_name(event.signal) + ": this node is already leaving; send another signal to kill the workers now");
     }
 }
 
@@ -656,7 +658,7 @@ void Agent::leave_as_faulty(const std::string& fault) {
     }
     fault_ = fault;
     static_cast<void>(stop_signals_.next(SIGTERM, context_.now));  // the next one is the second
-    const std::string why = "node " + context_.settings.node.name + " takes no further part: " + fault;
+    const std::string why = "node " + context_.settings.node.name + " was removed as faulty: " + fault;
     leave({SIGTERM, fault}, own_verdict(kExitTooFewNodes, why), why, context_.settings.restart_grace);
 }
 
@@ -680,7 +682,8 @@ bool Agent::resume_leaving() {
 void Agent::leave_by_signal(int signal, Duration grace) {
     const int exit_code = round_.generation().counter > 0 ? kExitStopped : kExitSignalBase + signal;
     const std::string name = signal_name(signal);
-    leave({signal, ""}, own_verdict(exit_code, "stopped by " + name), by_command_ ? "as requested" : name, grace);
+    leave({signal, ""}, own_verdict(exit_code, "stopped by " + name),
+          by_command_ ? "received a stop or drain request" : "received " + name, grace);
 }
 
 // For this node alone, as far as it can know.
@@ -693,15 +696,16 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
     }
     if (ending_) {
         ending_->finish_instead(view());
-        context_.say(Severity::kWarning,
-                     cause + ": leaving once the workers have ended; a second signal kills at once");
+        context_.say(
+            Severity::kWarning,
+            cause + "; this node leaves once its workers have ended; send another signal to kill the workers now");
         return;
     }
     const std::size_t running = round_.workers().running().size();
-    const std::string ending = ": ending " + std::to_string(running) + (running == 1 ? " worker, " : " workers, ") +
-                               std::to_string(static_cast<int>(seconds(grace))) +
-                               " s grace; a second signal kills at once";
-    context_.say(Severity::kWarning, cause + (running == 0 ? ": leaving" : ending));
+    const std::string ending =
+        "; stopping " + std::to_string(running) + (running == 1 ? " worker, with " : " workers, with ") +
+        std::to_string(static_cast<int>(seconds(grace))) + " s to exit; send another signal to kill the workers now";
+    context_.say(Severity::kWarning, cause + (running == 0 ? "; this node leaves the job" : ending));
     end_workers({.next = Next::kFinish, .grace = grace, .signal = word.signal, .announced = true});
 }
 
@@ -719,7 +723,7 @@ void Agent::finish_with(wire::JobOver over) {
 // A process that outlives SIGKILL sits in the kernel: nothing can be done about it from here.
 void Agent::give_up_on(const std::optional<std::string>& unkillable) {
     if (unkillable) {
-        const std::string why = *unkillable + " does not end although it was killed (uninterruptible sleep?)";
+        const std::string why = *unkillable + " is still running after SIGKILL (uninterruptible sleep?)";
         outcome_ = Outcome{own_verdict(kExitInternal, why), context_.now};
         ending_.reset();
         finish();

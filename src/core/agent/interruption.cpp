@@ -90,7 +90,7 @@ void Interruption::announce(AgentContext& context, const std::string& text) {
 
 void Interruption::announce_end(AgentContext& context, const std::string& consequence) {
     if (std::exchange(announced_, false)) {
-        context.say(Severity::kInfo, "the interruption is over" + consequence);
+        context.say(Severity::kInfo, "the connection to the coordinator is restored" + consequence);
     }
 }
 

@@ -26,7 +26,7 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     context.send(wire::CheckpointWish{round.generation(), left});
     context.say(Severity::kWarning, "SIGTERM: this node leaves when all workers have saved a checkpoint, or in " +
                                         std::to_string(static_cast<int>(seconds(left))) +
-                                        " s; a second signal kills at once");
+                                        " s; send another signal to kill the workers now");
     return true;
 }
 

@@ -413,7 +413,7 @@ Result<void> EtcdElection::transacted(EtcdCall::Kind kind, const std::string& bo
     if (reply->succeeded) {
         answer(round_.on_written());
     } else {
-        lease_over("another node leads by now");
+        lease_over("another node is now the coordinator");
     }
     return {};
 }

@@ -33,7 +33,7 @@ std::vector<ElectionEffect> ServiceElection::step(const ElectionEvent& event, In
     }
     if (std::holds_alternative<TermLost>(event)) {
         lapsed_.reset();
-        return {step_down_aloud("another node coordinates now"), StandDown{false}};
+        return {step_down_aloud("another node is now the coordinator"), StandDown{false}};
     }
     if (std::holds_alternative<HandedOver>(event)) {
         return {StandDown{true}};

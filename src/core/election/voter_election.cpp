@@ -13,7 +13,7 @@ constexpr auto kAnnounceEvery = std::chrono::seconds(1);
 constexpr auto kEndIsNoticed = std::chrono::seconds(1);  // by everybody else
 constexpr auto kWelcomeLimit = std::chrono::seconds(2);
 constexpr auto kHostLeadsAgain = std::chrono::seconds(3);
-constexpr const char* kReplaced = "another node coordinates now";
+constexpr const char* kReplaced = "another node is now the coordinator";
 
 bool is_same_place(const wire::Contact& one, const wire::Contact& other) {
     return one.address == other.address && one.port == other.port;
@@ -212,7 +212,7 @@ void VoterElection::on_leader_lost(bool ended) {
     const wire::RoundConfig& round = ballot_.rounds().front();
     if (round.voters.size() == 2 && campaign_.may_stand(ballot_)) {
         emit(Say{Severity::kWarning,
-                 "no takeover is possible: one of two nodes cannot elect a new coordinator; waiting for " +
+                 "cannot elect a new coordinator: that needs a job of at least three nodes; waiting for " +
                      round.voters.front().name + " to come back"});
     }
 }
@@ -310,7 +310,7 @@ void VoterElection::stand() {
     const std::size_t size = round.voters.size();
     if (campaign_.current() && size > 2 && take_if_due(searching().stuck_at, now_)) {
         emit(Say{Severity::kWarning,
-                 "no takeover is possible: " + std::to_string(count_votes(round, campaign_.current()->votes)) +
+                 "cannot elect a new coordinator: " + std::to_string(count_votes(round, campaign_.current()->votes)) +
                      " of the " + std::to_string(size) + " voting nodes are left, " + std::to_string(size / 2 + 1) +
                      " are needed; waiting for " + round.voters.front().name + " to come back"});
     }
@@ -327,7 +327,8 @@ void VoterElection::proceed(Campaign::Progress progress) {
         }
     } else if (progress == Campaign::Progress::kElected) {
         const Campaign::Try won = *campaign_.current();
-        emit(Say{Severity::kWarning, "this node coordinates from now on (term " + std::to_string(won.term) + ")"});
+        emit(Say{Severity::kWarning,
+                 "this node is the new coordinator (election term " + std::to_string(won.term) + ")"});
         lead({won.term, won.predecessor, own_contact().address}, {own_contact(), won.term, false, ballot_.latest()});
         report_ended_voters();
         announce_leader();

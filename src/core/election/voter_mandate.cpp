@@ -204,7 +204,7 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
         quorum_.add_proxy(peer.node().incarnation);
     } else if (vote != nullptr && interim_ && vote->term == interim_->asked_in) {
         if (!vote->granted) {
-            return "it has voted for another";  // its next hello says in which term
+            return "it has voted for another coordinator";  // its next hello says in which term
         }
         votes_.insert(peer.node().incarnation);
     } else if (accepted != nullptr && accepted->promised > term_) {

@@ -24,7 +24,9 @@ Letters Inquiries::begin(Party asker, const wire::LiveWord& request, Overview vi
     open.until = now + std::chrono::seconds((stacks && !sampled ? 10 : 2) + (pass_on ? 1 : 0));
     Letters letters;
     if (request.steers()) {
-        open.answer = {asker, {Kind::kRefusal, request.id, "the coordinator has not answered, but may still do it"}};
+        open.answer = {
+            asker,
+            {Kind::kRefusal, request.id, "the coordinator has not answered, but may still carry out the request"}};
     } else {
         open.answer = {asker, {.kind = Kind::kAnswer, .id = request.id, .status = std::move(view.status)}};
         wire::LiveWord report{Kind::kReport, last_id_};

@@ -85,10 +85,10 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     if (missing <= 0) {
         return "";
     }
-    const std::string count = "; missing " + std::to_string(missing);
+    const std::string count = "; missing " + std::to_string(missing) + (missing == 1 ? " node" : " nodes");
     std::vector<std::string> names = not_present(job, job.settings.node_names);
     if (const auto absent = static_cast<int>(names.size()); absent > 0) {
-        return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " of " : ": ") +
+        return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " out of " : ": ") +
                why_missing(names);
     }
     for (const FormerPlace& place : last_round) {

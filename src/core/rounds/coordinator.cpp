@@ -817,7 +817,8 @@ void Coordinator::hand_over() {
     const std::string node = "node " + job_.settings.local_name;
     const std::optional<Handover> handover = mandate_->successor(job_);
     if (!handover && !job_.settings.terms.nodes_are_replaced) {
-        end_job(launcher_verdict(kExitStopped, node + " was told to stop, and nobody is left to hand over to"));
+        end_job(
+            launcher_verdict(kExitStopped, node + " was told to stop, and no other node can become the coordinator"));
         return;
     }
     wire::Retire word = handover ? handover->word : wire::Retire{};

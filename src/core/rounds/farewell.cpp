@@ -46,7 +46,7 @@ void Farewell::proceed(Job& job, bool some_are_on_their_way) {
         for (const PeerId id : job.roster.remote()) {
             const Peer peer = job.roster.remove(id);
             job.say(Severity::kWarning, "node " + (peer.hello ? peer.node().name : peer.address) +
-                                            " did not leave in time: it is not waited for");
+                                            " did not exit in time; ending the job without waiting for it");
             job.emit(DropPeer{id});
         }
     }

@@ -52,7 +52,9 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
         job.send(id, wire::Notice{text});
     };
     if (job.roster.at(id).excluded) {
-        tell("this node is excluded: it is used again only if the job has too few nodes");
+        tell(
+            "this node was excluded after repeated failures; it waits, and rejoins only if the job runs short of "
+            "nodes");
     } else if (vacancy_ == Vacancy::kFree) {
         tell("the job is running: this node joins at the next restart, " +
              (settings.scale_up != plan::ScaleUp::kAtCheckpoint

@@ -53,7 +53,8 @@ void JobUsers::on_round_opened(Job& job) {
     }
     if (is_first && added.size() > 1) {
         added.resize(std::min(added.size(), kNamesShown));
-        job.notify_all("this job has nodes of several users, and each of them may steer it: " + join(added, ", "));
+        job.notify_all("this job has nodes of several users, and each of them may stop or resize it: " +
+                       join(added, ", "));
     }
 }
 

@@ -60,8 +60,7 @@ std::string budget_text(int used, int max) {
     if (max == 0) {
         return "no restarts are allowed (--max-restarts 0)";
     }
-    return "all " + std::to_string(max) + " restarts are used up (" + std::to_string(used) + " of " +
-           std::to_string(max) + ")";
+    return "--max-restarts is used up (" + std::to_string(used) + " of " + std::to_string(max) + ")";
 }
 
 // "1 h", "90 s", "0.5 s".
@@ -101,11 +100,12 @@ std::string describe(const wire::Death& death) {
     switch (death.kind) {
         case wire::DeathKind::kExited:
             return process +
-                   (death.told_to_end ? " failed, was told to end, and exited with code " : " exited with code ") +
-                   std::to_string(death.status) + (left_early(death) ? " while others needed it" : "") +
+                   (death.told_to_end ? " reported an error, was asked to stop, and exited with code "
+                                      : " exited with code ") +
+                   std::to_string(death.status) + (left_early(death) ? " while other ranks still needed it" : "") +
                    (death.memory_ran_out ? " (perhaps related: memory had run out on that node)" : "");
         case wire::DeathKind::kSignalled:
-            return process + (death.told_to_end ? std::string(" failed, and was ended by the launcher")
+            return process + (death.told_to_end ? std::string(" reported an error, and was then stopped by ddlaunch")
                                                 : " was killed by " + signal_name(death.status));
         case wire::DeathKind::kStartFailed:
             return who + " could not be started: " + death.message;
@@ -119,7 +119,7 @@ std::string describe(const wire::Death& death) {
         case wire::DeathKind::kNodeLost:
             break;
     }
-    return "node " + death.node + (death.status == 0 ? " was lost" : " takes no further part") + message;
+    return "node " + death.node + (death.status == 0 ? " was lost" : " was removed as faulty") + message;
 }
 
 std::string describe_with_error(const wire::Death& death) {

@@ -26,7 +26,7 @@ std::optional<wire::Death> RoundSilence::on_silent(const Job& job, PeerId id, Du
     wire::Death hang;  // of no rank: it is not known who is to blame
     hang.kind = wire::DeathKind::kHung;
     hang.status = SIGABRT;
-    hang.message = "no rank wrote anything within --hang-timeout, " + decimal(seconds(limit)) + " s";
+    hang.message = "no worker printed anything for the --hang-timeout of " + decimal(seconds(limit)) + " s";
     return hang;
 }
 

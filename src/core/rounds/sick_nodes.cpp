@@ -86,7 +86,7 @@ void update_exclusions(Job& job, Ledger& ledger, const std::set<PeerId>& left_ou
             announce_exclusion(job, node, agents);
         } else if (node.excluded && std::ranges::count(members, agents.front(), &Candidate::peer) > 0) {
             ledger.set_excluded(node.name, false);
-            job.notify_all("the excluded node " + node.name + " is used again: the job has too few nodes without it",
+            job.notify_all("the excluded node " + node.name + " rejoins, because the job has too few nodes without it",
                            true);
         }
     }

@@ -13,8 +13,8 @@ bool ConfigBuilder::key(std::string_view name, int line) {
     const auto known =
         std::find_if(entries.begin(), entries.end(), [name](const ConfigNode& entry) { return entry.key == name; });
     if (known != entries.end()) {
-        return stop(line, quoted(name) + " is already set in line " + std::to_string(known->line) +
-                              "; leave one of the two out");
+        return stop(line,
+                    quoted(name) + " is already set in line " + std::to_string(known->line) + "; remove one of them");
     }
     has_key_ = true;
     key_ = name;

@@ -108,7 +108,7 @@ Result<NodeRange> parse_node_range(std::string_view text) {
         return fail(quoted(text) + " is not between 1 and " + std::to_string(kMaxNodes) + " nodes");
     }
     if (*min > *max) {
-        return fail(quoted(text) + " has its bounds the wrong way round; try " + std::to_string(*max) + ":" +
+        return fail(quoted(text) + " has its minimum above its maximum; try " + std::to_string(*max) + ":" +
                     std::to_string(*min));
     }
     return NodeRange{static_cast<int>(*min), static_cast<int>(*max)};

@@ -1,7 +1,7 @@
 // The grammar of the values: one text in, one value or the reason why not out.
 //
 // Pure and free of context: no flag names, no host facts. make_plan() puts the flag or variable in front of the reason
-// ('--nnodes: "3:2" has its bounds the wrong way round; try 2:3').
+// ('--nnodes: "3:2" has its minimum above its maximum; try 2:3').
 #pragma once
 
 #include <cstdint>

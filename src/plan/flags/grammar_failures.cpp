@@ -25,7 +25,7 @@ Result<void> add_codes(std::string_view text, std::set<int>& codes) {
         return fail(quoted(text) + " is neither an exit code (1 to 255) nor a range of them; try 3 or 3,10-20");
     }
     if (*first > *last) {
-        return fail(quoted(text) + " has its bounds the wrong way round; try " + std::to_string(*last) + "-" +
+        return fail(quoted(text) + " has its minimum above its maximum; try " + std::to_string(*last) + "-" +
                     std::to_string(*first));
     }
     for (int code = *first; code <= *last; ++code) {

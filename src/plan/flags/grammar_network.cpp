@@ -224,7 +224,7 @@ Result<PortRange> parse_port_range(std::string_view text) {
         return fail(quoted(text) + " is neither a port nor a range of ports; try 29500 or 29500-29599");
     }
     if (*first > *last) {
-        return fail(quoted(text) + " has its bounds the wrong way round; try " + std::to_string(*last) + "-" +
+        return fail(quoted(text) + " has its minimum above its maximum; try " + std::to_string(*last) + "-" +
                     std::to_string(*first));
     }
     return PortRange{static_cast<std::uint16_t>(*first), static_cast<std::uint16_t>(*last)};

@@ -22,7 +22,7 @@ Result<std::vector<HostSlots>> filtered(const Requested& requested, const std::v
     const std::string include = requested.text(Flag::kInclude);
     const std::string exclude = requested.text(Flag::kExclude);
     if (!include.empty() && !exclude.empty()) {
-        return fail("--include: contradicts --exclude; leave one of the two out");
+        return fail("--include: contradicts --exclude; remove one of them");
     }
     if (include.empty() && exclude.empty()) {
         return pool;

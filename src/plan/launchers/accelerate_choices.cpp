@@ -163,7 +163,7 @@ private:
             }
         }
         if (typed.size() > 1) {
-            return fail(typed[0] + ": contradicts " + typed[1] + "; leave one of the two out");
+            return fail(typed[0] + ": contradicts " + typed[1] + "; remove one of them");
         }
         if (words_.has("use_parallelism_config") && !words_.has("use_fsdp")) {
             return fail("--use_parallelism_config: needs --use_fsdp --fsdp_version 2");

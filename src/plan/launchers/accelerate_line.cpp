@@ -297,7 +297,7 @@ private:
 
     Result<void> choose_program() {
         if (words_.has("module") && words_.has("no_python")) {
-            return fail("--module: contradicts --no_python; leave one of the two out");
+            return fail("--module: contradicts --no_python; remove one of them");
         }
         if (words_.program.empty()) {
             return fail("no script to run; try: accelerate launch --num_processes 2 train.py");

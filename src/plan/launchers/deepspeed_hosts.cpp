@@ -54,11 +54,11 @@ public:
 private:
     [[nodiscard]] Result<void> check_filters() const {
         if (!words_.text("include").empty() && !words_.text("exclude").empty()) {
-            return fail("--include: contradicts --exclude; leave one of the two out");
+            return fail("--include: contradicts --exclude; remove one of them");
         }
         if (filtered() && (numbers_.nodes || numbers_.gpus)) {
             return fail(std::string(numbers_.nodes ? "--num_nodes" : "--num_gpus") + ": contradicts " +
-                        (words_.text("include").empty() ? "--exclude" : "--include") + "; leave one of the two out");
+                        (words_.text("include").empty() ? "--exclude" : "--include") + "; remove one of them");
         }
         return {};
     }

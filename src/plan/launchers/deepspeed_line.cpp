@@ -329,7 +329,7 @@ private:
 
     Result<void> choose_program() {
         if (words_.has("module") && words_.has("no_python")) {
-            return fail("--module: contradicts --no_python; leave one of the two out");
+            return fail("--module: contradicts --no_python; remove one of them");
         }
         if (words_.program.empty()) {
             return fail("no script to run; try: deepspeed --num_gpus 2 train.py");

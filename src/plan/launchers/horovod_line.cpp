@@ -154,7 +154,7 @@ private:
 
     Result<void> choose_hosts() {
         if (words_.has("hosts") && words_.has("hostfile")) {
-            return fail("--hosts: contradicts --hostfile; leave one of the two out");
+            return fail("--hosts: contradicts --hostfile; remove one of them");
         }
         if (words_.has("hosts")) {
             Result<std::vector<HostSlots>> hosts = parse_hosts(words_.text("hosts"));

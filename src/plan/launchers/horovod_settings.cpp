@@ -126,7 +126,7 @@ Found typed(const HorovodSetting& setting, const ForeignWords& words) {
     }
     const std::string origin = "--" + std::string(on ? setting.flag : setting.off_flag);
     if (on && off) {
-        return fail(origin + ": contradicts --" + std::string(setting.off_flag) + "; leave one of the two out");
+        return fail(origin + ": contradicts --" + std::string(setting.off_flag) + "; remove one of them");
     }
     if (!setting.off_flag.empty()) {
         return Variable{std::string(setting.variable), switched(setting, on), origin};

@@ -259,7 +259,7 @@ Program choose_program(Asked& asked, const HostFacts& host) {
     }
     if (asked.on(Flag::kModule) && (asked.on(Flag::kNoPython) || asked.on(Flag::kRunPath))) {
         const Flag other = asked.on(Flag::kNoPython) ? Flag::kNoPython : Flag::kRunPath;
-        asked.refuse(Flag::kModule, "contradicts " + asked.origin(other) + "; leave one of the two out");
+        asked.refuse(Flag::kModule, "contradicts " + asked.origin(other) + "; remove one of them");
         return {};
     }
     if (asked.on(Flag::kRunPath)) {

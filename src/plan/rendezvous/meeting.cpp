@@ -99,7 +99,7 @@ void read_limits(Asked& asked, const Meeting& meeting, RendezvousPlan& rendezvou
     });
     if (meeting.conf.join_timeout && shortcut != rendezvous.join_timeout) {
         asked.refuse(Flag::kJoinTimeout,
-                     "contradicts join_timeout in " + asked.origin(Flag::kRdzvConf) + "; leave one of the two out");
+                     "contradicts join_timeout in " + asked.origin(Flag::kRdzvConf) + "; remove one of them");
     }
     rendezvous.join_timeout = sets_join_timeout(asked, meeting) ? meeting.conf.timeout.value_or(shortcut) : shortcut;
 }

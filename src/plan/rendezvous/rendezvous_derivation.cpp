@@ -19,7 +19,7 @@ void fix_store_port(Asked& asked, LaunchPlan& plan, std::uint16_t port, const st
     const PortRange fixed{port, port};
     if (plan.store_ports.first != 0 && (plan.store_ports.first != port || plan.store_ports.last != port)) {
         asked.refuse(Flag::kStorePort, "MASTER_PORT is already set to " + std::to_string(port) + " by " + because +
-                                           "; leave one of the two out");
+                                           "; remove one of them");
     }
     plan.store_ports = fixed;
 }
@@ -270,10 +270,10 @@ void read_worker_store(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
         return;
     }
     if (asked.on(Flag::kStoreTls)) {
-        asked.refuse(Flag::kStoreTls, "gives the store a key, but so does " + tls + "; leave out one of the two");
+        asked.refuse(Flag::kStoreTls, "gives the store a key, but so does " + tls + "; remove one of them");
     } else if (plan.worker_store == WorkerStore::kAgent) {
         asked.refuse(Flag::kWorkerStore, "agent: ddlaunch would serve a plain store, but " + tls +
-                                             " makes workers speak TLS to it; leave out one of the two");
+                                             " makes workers speak TLS to it; remove one of them");
     } else if (!unshared && !asked.given(Flag::kWorkerStore)) {
         plan.notes.push_back(tls + ": the workers' store speaks TLS, so rank 0 serves it instead of ddlaunch");
     }

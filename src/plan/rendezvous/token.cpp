@@ -24,7 +24,7 @@ Result<Token> checked_token(Token token) {
 Result<Token> read_token(const std::string& path, const std::string& source, bool is_standard, const HostFacts& host) {
     const Result<SecretFile> secret = host.read_secret(path);
     if (!secret) {
-        return fail(source + ": " + secret.error().message);
+        return fail((is_standard ? "token file: " : "--token-file: ") + secret.error().message);
     }
     return checked_token({std::string(trim(secret->text)), source, secret->others_read, is_standard});
 }

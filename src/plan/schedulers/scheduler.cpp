@@ -188,7 +188,7 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
     offer(scheduler, Flag::kRdzvId, group.job_id);
     scheduler.munge = group.has_munge;
     if (group.index == 0 && !supplied.empty()) {
-        scheduler.start_line = "from " + group.name + ": " + join(supplied, ", ");
+        scheduler.start_line = "settings from " + group.name + ": " + join(supplied, ", ");
     }
 }
 

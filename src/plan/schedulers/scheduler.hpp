@@ -29,7 +29,7 @@ namespace ddl::plan {
 
 struct Scheduler {
     Requested requested;                // with the scheduler's values
-    std::string start_line{};           // "from Slurm step 123.0: 4 nodes, endpoint n1:20412"; on the first node only
+    std::string start_line{};           // "settings from Slurm step 123.0: 4 nodes"; on the first node only
     std::string node_name{};            // empty: the host's
     std::optional<int> order{};         // place of this node in the scheduler's list
     std::string order_variable{};       // who says so

@@ -143,7 +143,7 @@ private:
             std::optional<NodeFacts> facts = decode(store_.get(key("facts", node)));
             if (!facts) {
                 return fail(concat({"node ", std::to_string(node),
-                                    " is not understood; install one version of ddlaunch on all nodes"}));
+                                    " sent an unreadable report; install the same version of ddlaunch on all nodes"}));
             }
             nodes.push_back(std::move(*facts));
         }

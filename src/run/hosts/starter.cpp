@@ -244,7 +244,7 @@ void Starter::give_up() {
             session->kill(SIGKILL);
         }
     }
-    console_.warn("not waiting any longer for " + join(names, ", ") + "; agents there end by themselves");
+    console_.warn("not waiting any longer for " + join(names, ", ") + "; ddlaunch there will exit by itself");
 }
 
 void Starter::finish_when_all_ended() {

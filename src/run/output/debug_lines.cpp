@@ -48,7 +48,7 @@ std::string DebugLines::name_of(PeerId peer) const {
 // ---- meeting ----------------------------------------------------------------------------------------------------
 
 std::string DebugLines::on(const core::OwnsEndpoint& /*event*/) {
-    return "the endpoint is this node's: it coordinates";
+    return "this node has the endpoint's address, so it is the coordinator";
 }
 
 std::string DebugLines::on(const core::PortOpened& event) {
@@ -81,7 +81,7 @@ std::string DebugLines::on(const core::LinkUp& event) {
 }
 
 std::string DebugLines::on(const core::LinkDown& event) {
-    return "no connection to the coordinator any more: " + event.why;
+    return "lost the connection to the coordinator: " + event.why;
 }
 
 std::string DebugLines::on(const core::Dial& effect) {
@@ -112,7 +112,7 @@ std::string DebugLines::on(const core::AgentEvent& event) {
 }
 
 std::string DebugLines::on(const core::StorePrepared& event) {
-    return "port " + std::to_string(event.port) + " is taken for the next worker store";
+    return "port " + std::to_string(event.port) + " is reserved for the next round's worker store";
 }
 
 std::string DebugLines::on(const core::StartWorkers& effect) {

@@ -43,15 +43,16 @@ std::string who(const Death& death) {
 std::string what_happened(const Death& death) {
     switch (death.kind) {
         case DeathKind::kExited:
-            return (death.told_to_end ? "failed, was told to end, and exited with code " : "exited with code ") +
-                   std::to_string(death.status) + (core::left_early(death) ? " while others needed it" : "");
+            return (death.told_to_end ? "reported an error, was asked to stop, and exited with code "
+                                      : "exited with code ") +
+                   std::to_string(death.status) + (core::left_early(death) ? " while other ranks still needed it" : "");
         case DeathKind::kSignalled:
-            return death.told_to_end ? "failed, and was ended by ddlaunch before it had exited"
+            return death.told_to_end ? "reported an error, and was then stopped by ddlaunch"
                                      : "was killed by " + signal_name(death.status);
         case DeathKind::kStartFailed:
             return "could not be started";
         case DeathKind::kNodeLost:
-            return death.status == 0 ? "was lost" : "takes no further part";
+            return death.status == 0 ? "was lost" : "was removed as faulty";
         case DeathKind::kOutOfMemory:
             return "was killed by the kernel because the memory ran out";
         case DeathKind::kHung:
@@ -71,8 +72,8 @@ bool mentions(const Death& death, std::string_view text) {
 std::string hint_for_signal(int number, bool said_why) {
     switch (number) {
         case SIGKILL:
-            return "nobody inside the job sends SIGKILL: most often the kernel or a memory limit did (dmesg | grep -i "
-                   "oom, memory.events of the cgroup), else a person or a scheduler";
+            return "ddlaunch did not send this SIGKILL; the usual cause is running out of memory (dmesg | grep -i "
+                   "oom, memory.events of the cgroup); otherwise a user or the scheduler sent it";
         case SIGABRT:
             return "the program aborted (failed assertion, uncaught C++ exception, a watchdog of its "
                    "communication library)" +
@@ -92,7 +93,7 @@ std::string hint_for_signal(int number, bool said_why) {
         case SIGTERM:
         case SIGINT:
         case SIGHUP:
-            return "the launcher did not send it: the program itself did, or somebody outside this job";
+            return "ddlaunch did not send this signal; it came from the program itself or from outside the job";
         default:
             return "";
     }
@@ -159,7 +160,7 @@ std::string hint_for_taken_port(const Death& death, std::string_view served_stor
 std::string hint_for(const Death& death, std::string_view served_store) {
     if (death.kind == DeathKind::kNodeLost) {
         return death.status == 0
-                   ? "look at the launcher's own lines on that node, and at its power, network and memory"
+                   ? "check ddlaunch's output on that node, and the node's power, network and memory"
                    : "--node-check or exclude_this_node() found this node faulty; repair it before the next job";
     }
     if (death.kind == DeathKind::kStartFailed) {
@@ -178,7 +179,7 @@ std::string hint_for(const Death& death, std::string_view served_store) {
     }
     if (mentions(death, "BdbQuit") || mentions(death, "EOFError: EOF when reading a line")) {
         return "its standard input was empty; ranks share a pipe, and only rank 0 reads a terminal: --stdin " +
-               std::to_string(death.rank) + " gives yours to this rank alone";
+               std::to_string(death.rank) + " sends the input to this rank only";
     }
     if (death.told_to_end) {
         return "";
@@ -337,10 +338,11 @@ std::string verdict(const wire::JobOver& over, int reported) {
         const auto with_status = std::find_if(over.deaths.begin(), over.deaths.end(), core::has_own_status);
         const Death& first = with_status == over.deaths.end() ? over.deaths[0] : *with_status;
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
-        return line + "from " + (rank ? rank_on_node(first) : who(first)) + "\n";
+        return line + "taken from " + (rank ? rank_on_node(first) : who(first)) + "\n";
     }
-    return line + (over.origin == wire::ExitOrigin::kWorker ? "from a worker" : "decided by ddlaunch") +
-           (over.why.empty() ? "" : ": " + printable(over.why)) + "\n";
+    return line +
+           (over.origin == wire::ExitOrigin::kWorker ? "taken from a worker" : "set by ddlaunch, not by a worker") +
+           (over.why.empty() ? "" : "; " + printable(over.why)) + "\n";
 }
 
 std::string account_report(const wire::JobOver& over) {

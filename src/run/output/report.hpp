@@ -14,7 +14,7 @@
 namespace ddl::run {
 
 // Several lines for the console; the last one always says exit code and who decided it:
-//   "ddlaunch: exit code 7: from rank 3 on n1"  /  "ddlaunch: exit code 64: decided by ddlaunch: …".
+//   "ddlaunch: exit code 7: taken from rank 3 on n1"  /  "ddlaunch: exit code 64: set by ddlaunch, …".
 // `reported`: the exit status of this process, which --exit-code=class makes another number. `now`: when `over` was
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
 [[nodiscard]] std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),

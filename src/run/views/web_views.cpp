@@ -29,7 +29,7 @@ WebViews::WebViews(net::Loop& loop, const plan::ViewPlan& plan, Source source, c
         if (const Result<std::uint16_t> port = server.listen(address, at.port)) {
             console.note(filled(note, {host_and_port(address, *port)}));
         } else {
-            console.warn(filled("{}: {}; the job goes on without", {flag, port.error().message}));
+            console.warn(filled("{}: {}; the job continues without serving this port", {flag, port.error().message}));
         }
     };
     if (plan.page) {

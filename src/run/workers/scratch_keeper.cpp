@@ -88,9 +88,9 @@ void ScratchKeeper::watch(const std::string& path) {
 
 void ScratchKeeper::report(const std::string& path, const Result<bool>& restored) {
     if (!restored && !std::exchange(told_of_failure_, true)) {
-        warn_("a temporary file of this job was removed and cannot be made again: " + restored.error().message);
+        warn_("a temporary file of this job was deleted and cannot be recreated: " + restored.error().message);
     } else if (restored && *restored && !std::exchange(told_of_removal_, true)) {
-        warn_(path + " was removed under the running job, and made again" +
+        warn_(path + " was deleted while the job was running, and has been recreated" +
               (path.starts_with("/dev/shm/") ? "; systemd-logind does this at logout unless RemoveIPC=no" : ""));
     }
 }

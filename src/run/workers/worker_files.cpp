@@ -34,7 +34,7 @@ std::string full_disk(const std::string& directory) {
         std::uint64_t{disk.f_bavail} * disk.f_frsize >= kNextToNothing) {
         return "";
     }
-    return "the disk with its log files is full (" + directory + "), so its last words may be missing";
+    return "the disk with its log files is full (" + directory + "), so its last output may be missing";
 }
 
 // What one message has room for, without half a character at its end.

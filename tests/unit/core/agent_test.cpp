@@ -220,7 +220,7 @@ TEST(Agent, GivesUpTenSecondsAfterTheKill) {
     EXPECT_EQ(agent.time(), "look at 0");
     EXPECT_EQ(agent.text(WorkerSeen{0, "sh, state D in nfs_wait"}), "report, finish 68");
     EXPECT_THAT(agent.last<Report>().over.why,
-                HasSubstr("rank 2 (pid 100, sh, state D in nfs_wait) does not end although it was killed"));
+                HasSubstr("rank 2 (pid 100, sh, state D in nfs_wait) is still running after SIGKILL"));
     EXPECT_EQ(agent.last<Report>().over.origin, wire::ExitOrigin::kLauncher);
 }
 
@@ -262,7 +262,7 @@ TEST(Agent, PassesTheSignalOn) {
     AgentHarness agent;
     agent.run();
     EXPECT_EQ(agent.text(SignalCame{SIGINT}), "leaving 2, say, INT to 0+1");
-    EXPECT_THAT(agent.last<Say>().text, HasSubstr("SIGINT: ending 2 workers, 30 s grace"));
+    EXPECT_THAT(agent.last<Say>().text, HasSubstr("SIGINT; stopping 2 workers, with 30 s to exit"));
 }
 
 TEST(Agent, ThirdSignalChangesNothing) {
@@ -278,7 +278,7 @@ TEST(Agent, HangupIsNeverTheSecondSignal) {
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "leaving 1, say, HUP to 0+1");
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "-");
     EXPECT_EQ(closed.text(SignalCame{SIGTERM}), "say") << "the first of those that count";
-    EXPECT_THAT(closed.last<Say>().text, HasSubstr("SIGTERM: leaving already"));
+    EXPECT_THAT(closed.last<Say>().text, HasSubstr("already leaving"));
     closed.advance(StopSignals::kOneRequest);
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "-");
     EXPECT_EQ(closed.text(SignalCame{SIGINT}), "KILL to 0+1");
@@ -369,7 +369,7 @@ TEST(Agent, NamesAFamilyMemberThatDoesNotEnd) {
     agent.step(Swept{1, false, "helper (pid 9) in nfs_wait"});
     agent.advance(milliseconds(10500));
     EXPECT_THAT(agent.text(AgentTime{}), HasSubstr("report, finish 68"));
-    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("helper (pid 9) in nfs_wait does not end"));
+    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("helper (pid 9) in nfs_wait is still running"));
 }
 
 TEST(Agent, LooksOnceMoreWhenItWasStoppedItself) {

@@ -40,7 +40,7 @@ TEST_F(SilentRound, IsOverWhenAllNodesWereSilentAtTheSameTime) {
     EXPECT_EQ(silent(1, 930), "0:stop failure, 1:stop failure");
     const auto stop = coordinator_.sent<wire::Stop>(1);
     EXPECT_TRUE(stop.trace);
-    EXPECT_EQ(stop.why, "the job hung (no rank wrote anything within --hang-timeout, 100 s)");
+    EXPECT_EQ(stop.why, "the job hung (no worker printed anything for the --hang-timeout of 100 s)");
 }
 
 TEST_F(SilentRound, IsNotOneInWhichTheyWriteInTurns) {

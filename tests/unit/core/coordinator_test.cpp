@@ -172,7 +172,7 @@ TEST(Coordinator, SaysWhatToTypeElsewhereWhileNobodyHasCome) {
     C coordinator(settings);
     coordinator.gather();
     coordinator.time();
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("1 of 3 nodes here: n0; missing 2"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("1 of 3 nodes here: n0; missing 2 nodes"));
     EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("; type this"));
     coordinator.join(1);
     coordinator.time();
@@ -575,7 +575,7 @@ TEST(Coordinator, EndsAJobWhoseBudgetTheLostCoordinatorHasUsedUp) {
     coordinator.arrive(1);
     EXPECT_EQ(coordinator.say(1, survivor(coordinator, 1, 6, 1, 1)), "0:job_over 65, 1:job_over 65");
     EXPECT_EQ(coordinator.sent<wire::JobOver>(1).why,
-              "node n0 was lost (it was the coordinator); all 1 restarts are used up (1 of 1)");
+              "node n0 was lost (it was the coordinator); --max-restarts is used up (1 of 1)");
 }
 
 TEST(Coordinator, KeepsAMemberWhoseEarlierConnectionGreetsLate) {
@@ -641,7 +641,7 @@ TEST(Coordinator, ShowsManyNodesAsARange) {
     }
     coordinator.time();
     const std::string text = coordinator.sent<wire::Notice>(0).text;
-    EXPECT_THAT(text, HasSubstr("20 of 40 nodes here: n[0-19]; missing 20; 590 s left"));
+    EXPECT_THAT(text, HasSubstr("20 of 40 nodes here: n[0-19]; missing 20 nodes; 590 s left"));
 }
 
 TEST(Coordinator, TellsHowLongItStillWaits) {
@@ -650,7 +650,7 @@ TEST(Coordinator, TellsHowLongItStillWaits) {
     coordinator.advance(milliseconds(10'001));
     coordinator.text(TimePassed{});
     EXPECT_EQ(coordinator.sent<wire::Notice>(0).text,
-              "waiting for nodes at h0:29400: 1 of 3 nodes here (minimum 2): n0; missing 1; 590 s left");
+              "waiting for nodes at h0:29400: 1 of 3 nodes here (minimum 2): n0; missing 1 node; 590 s left");
 }
 
 }  // namespace

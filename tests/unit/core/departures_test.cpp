@@ -20,7 +20,7 @@ TEST(Verdict, AnUnfitNodeIsLostForTheJobAndRefusedAfterwards) {
     EXPECT_EQ(coordinator.say(0, coordinator.ready(0, 1)), "-") << "n1 still ends its workers";
     coordinator.gone(1);
     EXPECT_THAT(coordinator.sent<wire::Notice>(0).text,
-                HasSubstr("node n1 takes no further part (ECC errors); restart 1 of 3"));
+                HasSubstr("node n1 was removed as faulty (ECC errors); restart 1 of 3"));
     coordinator.arrive(5);
     EXPECT_EQ(coordinator.say(5, coordinator.hello(1)), "say, 5:refused, drop 5");
     coordinator.greet(2);
@@ -46,7 +46,7 @@ TEST(Verdict, TheAgentOfAnUnfitNodeSaysWhyItLeaves) {
     agent.step(AgentHarness::ended(0, 0, true));
     agent.step(AgentHarness::ended(1, 3, true));
     EXPECT_EQ(agent.text(Swept{0, true, ""}), "left, report, finish 65");
-    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("node n1 takes no further part: rank 3"));
+    EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("node n1 was removed as faulty: rank 3"));
 }
 
 // ---- nodes that come after the end ------------------------------------------------------------------------------

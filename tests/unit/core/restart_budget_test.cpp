@@ -34,7 +34,7 @@ TEST(Window, ForgetsOldRestarts) {
     ASSERT_TRUE(over);
     EXPECT_EQ(over->exit_code, 1);
     EXPECT_EQ(over->restart_count, 3);
-    EXPECT_EQ(over->why, "rank 3 on n1 (pid 411) exited with code 1; all 2 restarts are used up (2 of 2) within 1 h");
+    EXPECT_EQ(over->why, "rank 3 on n1 (pid 411) exited with code 1; --max-restarts is used up (2 of 2) within 1 h");
 }
 
 TEST(Window, CountsARestartExactlyAsOldAsItself) {

@@ -107,7 +107,7 @@ TEST(RestartPolicy, WithTheBudgetUsedUpSaysSo) {
         ASSERT_TRUE(over) << row.text;
         EXPECT_EQ(over->exit_code, row.exit_code) << row.text;
         EXPECT_EQ(over->origin, row.origin) << row.text;
-        EXPECT_EQ(over->why, std::string(row.text) + "; all 2 restarts are used up (2 of 2)");
+        EXPECT_EQ(over->why, std::string(row.text) + "; --max-restarts is used up (2 of 2)");
         EXPECT_EQ(over->restart_count, 2);
         EXPECT_EQ(job.policy.restart_count(), 2) << "a failure that ends the job is no restart";
     }

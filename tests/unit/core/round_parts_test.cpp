@@ -55,7 +55,7 @@ TEST(Admission, RefusesABannedNodeAndFallsSilentAfterEight) {
     EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()), "");
     admission.ban("n1", "ECC errors");
     EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()),
-              "n1 takes no further part in this job: ECC errors");
+              "n1 was removed from this job as faulty: ECC errors");
     for (int i = 1; i <= 9; ++i) {
         admission.refuse(job, kN1, "n1", "why", false);
         EXPECT_EQ(take_effects(job), i <= 8 ? "say, 1:refused" : "1:refused");
@@ -71,7 +71,7 @@ TEST(Absences, WaitsForThoseOnTheirWayBeforeItGivesUp) {
     EXPECT_FALSE(absences.give_up(job));
     job.now = absences.next_deadline().value();
     EXPECT_EQ(absences.give_up(job).value().why,
-              "too few nodes can take part: 1 of 4 nodes here (minimum 3); missing 2: n2 (no such file), n1");
+              "too few nodes can take part: 1 of 4 nodes here (minimum 3); missing 2 nodes: n2 (no such file), n1");
     absences.note_present("n2");
     EXPECT_FALSE(absences.give_up(job));
     EXPECT_FALSE(absences.next_deadline());

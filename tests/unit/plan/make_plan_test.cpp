@@ -219,7 +219,7 @@ TEST(LogsPlan, TheJobsDirectoryIsNamedAsItWillBe) {
     const LaunchPlan odd = plan_of(request({{Flag::kTee, "1"}, {Flag::kRdzvId, "a/b"}}));
     EXPECT_THAT(odd.notes, ElementsAre("logs: /tmp/ddlaunch-logs-1000/" + path_component("a/b")));
     const LaunchPlan met = plan_of(request({{Flag::kTee, "1"}, {Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}}));
-    EXPECT_THAT(met.notes, ElementsAre("logs: /tmp/ddlaunch-logs-1000/<id of the job>"))
+    EXPECT_THAT(met.notes, ElementsAre("logs: /tmp/ddlaunch-logs-1000/JOB_ID (the id is chosen when the nodes meet)"))
         << "only the rendezvous knows it";
 }
 

@@ -88,12 +88,13 @@ TEST(SlurmPlan, StartLineOnTheFirstNodeOnly) {
     const auto line_of = [](const Environment& environment, const Requested& requested) {
         return ask_scheduler(requested, machine({}, environment))->start_line;
     };
-    EXPECT_EQ(line_of(srun_task(0), request({})), "from Slurm step 123.0: 3 nodes, endpoint n1:25252");
+    EXPECT_EQ(line_of(srun_task(0), request({})), "settings from Slurm step 123.0: 3 nodes, endpoint n1:25252");
     EXPECT_EQ(line_of(srun_task(1), request({})), "");
-    EXPECT_EQ(line_of(srun_task(0), request({{Flag::kNnodes, "2:3"}})), "from Slurm step 123.0: endpoint n1:25252");
-    EXPECT_EQ(line_of(srun_task(0), request({{Flag::kRdzvEndpoint, "h0"}})), "from Slurm step 123.0: 3 nodes");
+    EXPECT_EQ(line_of(srun_task(0), request({{Flag::kNnodes, "2:3"}})),
+              "settings from Slurm step 123.0: endpoint n1:25252");
+    EXPECT_EQ(line_of(srun_task(0), request({{Flag::kRdzvEndpoint, "h0"}})), "settings from Slurm step 123.0: 3 nodes");
     EXPECT_EQ(line_of(srun_task(0), request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}})), "");
-    EXPECT_EQ(plan_of(srun_task(0)).notes.front(), "from Slurm step 123.0: 3 nodes, endpoint n1:25252");
+    EXPECT_EQ(plan_of(srun_task(0)).notes.front(), "settings from Slurm step 123.0: 3 nodes, endpoint n1:25252");
 }
 
 TEST(SlurmPlan, TimeLeftWhereSlurmSaysWhenTheJobEnds) {
@@ -102,7 +103,7 @@ TEST(SlurmPlan, TimeLeftWhereSlurmSaysWhenTheJobEnds) {
         host.now = now;
         return make_plan(request({}), host)->notes.front();
     };
-    const std::string start = "from Slurm step 123.0: 3 nodes, endpoint n1:25252";
+    const std::string start = "settings from Slurm step 123.0: 3 nodes, endpoint n1:25252";
     EXPECT_EQ(note_at(1'000'000, "1001799"), start + ", 29 min left");
     EXPECT_EQ(note_at(1'000'000, "999000"), start) << "clocks disagree";
     EXPECT_EQ(note_at(1'000'000, "Unknown"), start);
@@ -293,7 +294,7 @@ TEST(MpiPlan, NodesAndOrder) {
 
 TEST(MpiPlan, StartLine) {
     const Environment first = changed(kOpenMpi, {{"OMPI_COMM_WORLD_RANK", "0"}});
-    EXPECT_EQ(plan_of(first, request({{Flag::kRdzvEndpoint, "h0"}})).notes.front(), "from Open MPI: 3 nodes");
+    EXPECT_EQ(plan_of(first, request({{Flag::kRdzvEndpoint, "h0"}})).notes.front(), "settings from Open MPI: 3 nodes");
 }
 
 TEST(MpiPlan, Refusals) {

@@ -23,7 +23,7 @@ constexpr const char* kSecret = "0123456789abcdef0123456789abcdef";
 HostFacts with_file(const std::string& text, bool others_read = false, std::vector<std::string> environment = {}) {
     HostFacts host = machine({}, std::move(environment));
     host.read_secret = [text, others_read](const std::string& path) -> Result<SecretFile> {
-        return path == "/secret" ? Result<SecretFile>(SecretFile{text, others_read}) : fail("cannot be read: why");
+        return path == "/secret" ? Result<SecretFile>(SecretFile{text, others_read}) : fail("cannot read " + path);
     };
     return host;
 }
@@ -107,7 +107,7 @@ TEST(Token, OneThatIsNoneIsRefused) {
                 AllOf(HasSubstr("5 characters"), Not(HasSubstr("sh0rt"))));
     EXPECT_THAT(error_of(two_nodes("/secret"), with_file("\n")), HasSubstr("--token-file /secret: 0 characters"));
     EXPECT_THAT(error_of(two_nodes("/secret"), with_file(std::string(5000, 'x'))), HasSubstr("5000 characters"));
-    EXPECT_EQ(error_of(two_nodes("/gone"), with_file("")), "--token-file /gone: cannot be read: why");
+    EXPECT_EQ(error_of(two_nodes("/gone"), with_file("")), "--token-file: cannot read /gone");
 }
 
 TEST(Token, AFileThatOthersReadIsWorthANote) {
@@ -124,8 +124,7 @@ TEST(Token, OneNodeNeedsNoneButJudgesIt) {
     EXPECT_EQ(plan->rendezvous.token, "");
     EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("no effect here: --token-file")));
     EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("chmod 600")));
-    EXPECT_EQ(error_of(request({{Flag::kTokenFile, "/gone"}}), with_file("")),
-              "--token-file /gone: cannot be read: why");
+    EXPECT_EQ(error_of(request({{Flag::kTokenFile, "/gone"}}), with_file("")), "--token-file: cannot read /gone");
     EXPECT_THAT(error_of(request({}), machine({}, {"DDLAUNCH_TOKEN="})),
                 HasSubstr("0 characters is not a valid length"));
 }

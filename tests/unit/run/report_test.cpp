@@ -74,7 +74,7 @@ TEST(FailureReport, BlamesNobodyForASilentJob) {
     silence.message = "silence for 600 s";
     const std::string report = report_of(silence);
     EXPECT_THAT(report, HasSubstr("first failure: the job made no progress and was ended: silence for 600 s"));
-    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: from the job");
+    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: taken from the job");
 }
 
 TEST(FailureReport, NamesTheFirstCauseAndWhoDecided) {
@@ -93,24 +93,25 @@ TEST(FailureReport, NamesTheFirstCauseAndWhoDecided) {
     EXPECT_THAT(report, HasSubstr("    ValueError: no weights\n"));
     EXPECT_THAT(report, HasSubstr("\nddlaunch:   " + os::time_of_day(kNow - 2s) +
                                   ", 0.250 s later: rank 5 on n1 (pid 405) exited with code 1\n"));
-    EXPECT_EQ(last_line(report), "ddlaunch: exit code 7: from rank 3 on n1");
+    EXPECT_EQ(last_line(report), "ddlaunch: exit code 7: taken from rank 3 on n1");
 }
 
 TEST(FailureReport, LauncherDecisionsSaySo) {
     const std::string report = report_of(over(64, wire::ExitOrigin::kLauncher, {}, "join timeout after 600 s"));
-    EXPECT_EQ(report, "ddlaunch: exit code 64: decided by ddlaunch: join timeout after 600 s\n");
+    EXPECT_EQ(report, "ddlaunch: exit code 64: set by ddlaunch, not by a worker; join timeout after 600 s\n");
     const std::string with_death =
         report_of(over(65, wire::ExitOrigin::kLauncher, {death(1, wire::DeathKind::kSignalled, SIGKILL)}, "why"));
     EXPECT_THAT(with_death, HasSubstr("was killed by SIGKILL"));
-    EXPECT_EQ(last_line(with_death), "ddlaunch: exit code 65: decided by ddlaunch: why");
+    EXPECT_EQ(last_line(with_death), "ddlaunch: exit code 65: set by ddlaunch, not by a worker; why");
     EXPECT_EQ(report_of(over(0, wire::ExitOrigin::kSuccess, {})),
               "ddlaunch: exit code 0: every rank exited with code 0\n");
-    EXPECT_EQ(report_of(over(3, wire::ExitOrigin::kWorker, {}, "w")), "ddlaunch: exit code 3: from a worker: w\n");
+    EXPECT_EQ(report_of(over(3, wire::ExitOrigin::kWorker, {}, "w")),
+              "ddlaunch: exit code 3: taken from a worker; w\n");
 }
 
 TEST(FailureReport, NamesTheExitStatusWhereItIsAnother) {
     EXPECT_EQ(failure_report(over(7, wire::ExitOrigin::kWorker, {}, "w"), 67),
-              "ddlaunch: exit code 7, which ddlaunch returns as 67 (see --exit-code): from a worker: w\n");
+              "ddlaunch: exit code 7, which ddlaunch returns as 67 (see --exit-code): taken from a worker; w\n");
 }
 
 TEST(FailureReport, EveryLineIsMarkedAsOurs) {
@@ -148,16 +149,16 @@ TEST(FailureReport, OfWhoWasEndedLeavesTheExitCodeToTheNextCause) {
     end.origin = wire::ExitOrigin::kWorker;
     end.deaths = {first, survivor};
     const std::string report = failure_report(end, 1);
-    EXPECT_THAT(report, HasSubstr("first failure: rank 1 on n1 (pid 401) failed, and was ended by ddlaunch"));
+    EXPECT_THAT(report, HasSubstr("first failure: rank 1 on n1 (pid 401) reported an error, and was then stopped"));
     EXPECT_THAT(report, Not(HasSubstr("[rank1]"))) << "the same traceback twice";
     EXPECT_THAT(report, Not(HasSubstr("hint:")));
-    EXPECT_THAT(report, HasSubstr("exit code 1: from rank 0 on n1"));
+    EXPECT_THAT(report, HasSubstr("exit code 1: taken from rank 0 on n1"));
     end.deaths = {survivor};
     EXPECT_THAT(failure_report(end, 1), HasSubstr("hint: this rank lost its connection to another"));
 }
 
 TEST(FailureReport, HintsSayWhatANumberDoesNot) {
-    EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGKILL)), HasSubstr("memory limit"));
+    EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGKILL)), HasSubstr("out of memory"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGABRT)), HasSubstr("assertion"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGSEGV)), HasSubstr("PYTHONFAULTHANDLER"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGBUS)), HasSubstr("/dev/shm"));
@@ -189,7 +190,7 @@ TEST(FailureReport, LostNodesHaveNoRank) {
     const std::string report = report_of(over(1, wire::ExitOrigin::kWorker, {lost}));
     EXPECT_THAT(report, HasSubstr("first failure: node n1 was lost: no sign of life for 10 s\n"));
     EXPECT_THAT(report, Not(HasSubstr("rank -1")));
-    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: from node n1");
+    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: taken from node n1");
 }
 
 TEST(FailureReport, ANodeThatItsWorkerTookOutWasNotLost) {
@@ -197,7 +198,7 @@ TEST(FailureReport, ANodeThatItsWorkerTookOutWasNotLost) {
     out.message = "its rank 3 reported it as faulty: ECC errors";
     const std::string report = report_of(out);
     EXPECT_THAT(report,
-                HasSubstr("first failure: node n1 takes no further part: its rank 3 reported it as faulty: ECC"));
+                HasSubstr("first failure: node n1 was removed as faulty: its rank 3 reported it as faulty: ECC"));
     EXPECT_THAT(report, HasSubstr("hint: --node-check or exclude_this_node() found this node faulty"));
     EXPECT_THAT(report, Not(HasSubstr("power")));
 }

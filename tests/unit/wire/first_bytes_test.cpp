@@ -72,7 +72,7 @@ INSTANTIATE_TEST_SUITE_P(
 
 TEST(Stranger, IsNamedByItsFirstWords) {
     const std::string strange = "something else seems to listen there: it ";
-    EXPECT_EQ(describe_stranger(""), strange + "hangs up without answering");
+    EXPECT_EQ(describe_stranger(""), strange + "closes the connection without answering");
     EXPECT_EQ(describe_stranger("SSH-2.0-OpenSSH_9.2p1\r\nmore"), strange + "says \"SSH-2.0-OpenSSH_9.2p1\"");
     EXPECT_EQ(describe_stranger(std::string(500, 'x')), strange + "says \"" + std::string(40, 'x') + "\"");
     EXPECT_EQ(describe_stranger("\x15\3\1\0\2\2F"s), strange + "answers with the bytes 15 03 01 00");

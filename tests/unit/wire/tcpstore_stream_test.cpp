@@ -201,7 +201,7 @@ TEST(ReplyStream, CountsThatMakeNoSenseAskWhoThatIs) {
         const auto next = parser.next();
         ASSERT_FALSE(next);
         EXPECT_EQ(next.error().message,
-                  "the reply's count " + std::to_string(count) + " makes no sense: is this a TCPStore server?");
+                  "the reply's count " + std::to_string(count) + " is invalid: is this a TCPStore server?");
     }
 }
 
