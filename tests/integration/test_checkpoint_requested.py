@@ -94,7 +94,7 @@ def test_before_a_slurm_jobs_time_is_over(run, ddlaunch, probe, notes):
                   env={"SLURM_JOB_END_TIME": str(ends)})
     for line in notes.checkpoint(2).values():
         assert 10_000 < line["left_ms"] <= 20_000
-    assert process.popen.poll() is None and "leaving" not in process.err, process.describe()
+    assert process.popen.poll() is None and "stopping" not in process.err, process.describe()
 
 
 @pytest.mark.release_only

@@ -154,7 +154,7 @@ def test_signals_end_all(hosts, mark, signals):
         wait_until(lambda: starter.out.count("set") == 4, "all traps are set")
     starter.signal(signals[0])
     if stubborn:
-        wait_until(lambda: "grace" in starter.err and starter.err.count("another signal") == 2,
+        wait_until(lambda: "s to exit" in starter.err and starter.err.count("another signal") == 2,
                    lambda: f"agents were told\n{starter.describe()}")
         time.sleep(ONE_REQUEST)  # from when they have read the first; sooner it is the same request
         starter.signal(signals[1])
