@@ -108,7 +108,6 @@ void StorePort::admit(os::Fd fd, const std::string& address, std::string_view fi
         if (listener_) {
             listener_->expect_flood();
         }
-        reset_on_close(fd.get());
         warn(refusals_.count(address, port()));
     } else if (service_->server || start_server()) {
         member ? admit_member(std::move(fd), address, first_bytes) : admit_other(std::move(fd), address, first_bytes);
