@@ -98,9 +98,14 @@ Section subcommand_section(const plan::SubcommandInfo& command) {
     return section;
 }
 
+constexpr std::string_view kFlagTerms =
+    "Defaults are in square brackets. A round is one run of the workers, from a start or restart to their end. An "
+    "agent is the ddlaunch process of a node, the coordinator is the agent that forms the rounds, and a spare is a "
+    "node that waits to be used.";
+
 std::vector<Section> reference_sections() {
     std::vector<Section> sections = {{"Syntax", false, std::string(kSyntaxRules)},
-                                     {"Flags", false, "Defaults are in square brackets."}};
+                                     {"Flags", false, std::string(kFlagTerms)}};
     for (const OptionGroup& group : launch_options()) {
         sections.push_back({std::string(group.title), true, "", "Flag", definitions_of(group.options)});
     }

@@ -124,7 +124,7 @@ def test_a_failure_that_follows_its_rank_is_the_programs(job, tmp_path):
     running = with_spares(job, 4, 2, "--max-restarts=7", program=dies_if("[ $RANK = 1 ]"))
     (tmp_path / "sick").touch()
     for process in running.agents.values():
-        assert "followed rank 1" in process.expect(137).err
+        assert "rank 1 failed in the" in process.expect(137).err
     assert failures(running.events("job_over")[0]["account"]) == {"h2": (5, False), "h1": (3, False)}
 
 

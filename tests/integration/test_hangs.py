@@ -131,7 +131,7 @@ def test_a_silent_job(cluster, ddlaunch, mark):
                           "--max-restarts=1")
     for launcher in launchers:
         launcher.expect(HUNG)
-        assert re.search(rf"first failure: the job {messages.NO_PROGRESS}.* --hang-timeout, 2 s",
+        assert re.search(rf"first failure: the job {messages.NO_PROGRESS}.* --hang-timeout of 2 s",
                          launcher.err), launcher.describe()
         assert "restart 1 of 1" in launcher.err
         assert "before the restart: rank" in launcher.err

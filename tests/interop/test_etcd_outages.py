@@ -30,7 +30,7 @@ def test_an_outage_costs_one_round(job):  # noqa: F811
     counts = {entry["restart_count"] for entry in running.events("round") if entry["generation"] == second}
     assert counts == {0}, running.said()
     for agent in running.agents.values():
-        assert "the job resumes when it answers" in agent.err, agent.describe()
+        assert "the job resumes when the coordinator answers" in agent.err, agent.describe()
         assert "was lost" not in agent.err, agent.describe()
 
 

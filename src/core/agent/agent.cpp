@@ -625,9 +625,8 @@ void Agent::forward(int signal) {
         context_.emit(SignalWorkers{round_.workers().running(), signal, true});
     }
     if (said_signals_.insert(runs ? signal : -signal).second) {
-        context_.say(Severity::kInfo,
-                     signal_name(signal) +
-                         (runs ? ": passed on to the workers" : ": not passed on, since no workers run at the moment"));
+        context_.say(Severity::kInfo, signal_name(signal) + (runs ? ": passed on to the workers"
+                                                                  : ": not passed on, because no workers are running"));
     }
 }
 

@@ -51,7 +51,7 @@ std::optional<std::string> CoordinatorSearch::on_time(AgentContext& context, boo
         say_at_ = context.now + kSeekNotice;
         const auto left = std::chrono::ceil<std::chrono::seconds>(*give_up_at_ - context.now);
         const std::string outlook =
-            for_ever ? "the job resumes when it answers" : std::to_string(left.count()) + " s left";
+            for_ever ? "the job resumes when the coordinator answers" : std::to_string(left.count()) + " s left";
         const bool hint = !connected && !member_ && !settings.line_for_seekers.empty();
         if (context.settings.speaks_for_others()) {
             context.say(Severity::kInfo, "waiting for the coordinator at " + settings.endpoint_text + ": " + why +

@@ -228,8 +228,8 @@ void WorkerEnding::say_who_is_waited_for(const View& view) const {
     const std::string who =
         running.size() == 1 ? "rank " + ranks[0] + " has" : "ranks " + join(ranks, ", ") + more + " have";
     const char* flag = flag_ == GraceFlag::kRestartGrace ? " (--restart-grace)" : " (--shutdown-timeout)";
-    view.context.say(Severity::kInfo,
-                     who + " been asked to stop and may be saving work" + limit + flag + ", or at the second Ctrl-C");
+    view.context.say(Severity::kInfo, who + " been asked to stop and may be saving work" + limit + flag +
+                                          ", or immediately on a second Ctrl-C");
 }
 
 }  // namespace ddl::core

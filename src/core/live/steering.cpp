@@ -78,7 +78,7 @@ Result<Steering::Decision> Steering::drain(const wire::LiveWord& request, const 
     const wire::NodeStatus& node = view.status.nodes[found.front()];
     if (others < view.status.min_nodes) {
         return fail("without " + node.name + " the job has fewer nodes than its minimum of " +
-                    std::to_string(view.status.min_nodes) + "; start another one first, or try ddlaunch stop");
+                    std::to_string(view.status.min_nodes) + "; add another node first, or try ddlaunch stop");
     }
     if (node.coordinator && !view.can_hand_over) {
         return fail(node.name + " coordinates the job, and no other node can take over");

@@ -124,10 +124,10 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
     }
     if (theirs.command_digest != ours.command_digest && !belongs_here) {
         return how_commands_differ({hello.node.name, hello.node.program}, {job.settings.local_name, own}) +
-               "; use the same command on all nodes or, if the difference is intended, give all the same --rdzv-id";
+               "; use the same command on all nodes or, if the difference is intended, pass the same --rdzv-id on each";
     }
     if (const auto unfit = banned_.find(hello.node.name); unfit != banned_.end()) {
-        return hello.node.name + " was removed from this job as faulty: " + unfit->second;
+        return hello.node.name + " was removed as faulty: " + unfit->second;
     }
     if (hello.node.workers < 1 || hello.node.workers > kMaxWorkersPerNode) {
         return "--nproc-per-node is " + std::to_string(hello.node.workers) + " on " + hello.node.name +

@@ -409,7 +409,7 @@ void Coordinator::on_unfit(PeerId id, const std::string& why) {
     }
     if (id == PeerId::kLocal && !(history_.has_begun() && mandate_->successor(job_))) {
         wire::JobOver over =
-            launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over from it");
+            launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over as coordinator");
         over.deaths = settlement_.deaths(job_.now);
         end_job(std::move(over));
         return;

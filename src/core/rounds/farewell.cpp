@@ -31,8 +31,8 @@ void Farewell::tell(Job& job, PeerId id) const {
     } else if (hello) {  // else it is told when it has said what it runs
         wire::JobOver undone = launcher_verdict(
             kExitUsage, "the job has ended without " + hello->node.name +
-                            ", and no node ran its program with its arguments; try a larger --nnodes, or "
-                            "--standalone for a job on each node");
+                            ", and that node's command was not run anywhere; try a larger --nnodes, or "
+                            "--standalone for a separate job on each node");
         undone.restart_count = verdict_.restart_count;
         if (id != PeerId::kLocal) {
             job.say(Severity::kWarning, undone.why);

@@ -66,7 +66,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
     } else if (vacancy_ == Vacancy::kForbidden) {
         tell("the job does not grow (--scale-up=never): this node waits as a spare");
     } else if (settings.terms.max_nodes == 1) {  // most often nobody has said how many there are
-        const std::string advice = "; for one job of several nodes, try --nnodes 2 on each";
+        const std::string advice = "; for a multi-node job, pass --nnodes 2 (or more) on every node";
         tell("the job has one node, " + settings.local_name + ": this node waits as a spare" + advice);
         job.say(Severity::kWarning,
                 "node " + job.roster.at(id).node().name + " waits as a spare, as --nnodes is 1" + advice);

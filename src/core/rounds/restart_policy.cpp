@@ -195,9 +195,10 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
         const std::string within = rules_.window ? " within " + duration_text(*rules_.window) : "";
         over = over_by_death(first, code, budget_text(used(now), rules_.max_restarts) + within);
     } else if (is_crash_loop(deaths, round_age)) {
-        over = over_by_launcher(kExitDontRetry, describe(first) + "; a crash loop: the same failure twice, within " +
-                                                    duration_text(rules_.crash_loop_window) +
-                                                    " of the start; to restart anyway: --crash-loop-window 0");
+        over = over_by_launcher(
+            kExitDontRetry,
+            describe(first) + "; not restarting a crash loop: the same failure occurred twice, each time within " +
+                duration_text(rules_.crash_loop_window) + " of the start; to restart anyway: --crash-loop-window 0");
     } else if (rules_.same_error_limit > 0 &&
                next_streak(streak_, deaths, round_age, work_).same_error >= rules_.same_error_limit) {
         over = over_by_launcher(kExitDontRetry, describe(first) + "; restarts do not help (--same-error-limit " +

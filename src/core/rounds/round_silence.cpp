@@ -65,7 +65,7 @@ void RoundSilence::on_quiet(Job& job, PeerId id, const wire::Quiet& quiet) {
     } else if (quiet_.erase(id) > 0 && quiet_.empty()) {
         const bool was_said = !std::exchange(say_at_, std::nullopt);
         if (was_said) {
-            job.notify_all("the workers print again, after " + whole_seconds(job.now - quiet_since_));
+            job.notify_all("worker output resumed after " + whole_seconds(job.now - quiet_since_));
         }
     }
 }
@@ -77,7 +77,7 @@ void RoundSilence::on_time(Job& job) {
     std::erase_if(quiet_, [&job](PeerId id) { return !job.roster.contains(id); });
     if (!quiet_.empty()) {
         job.notify_all("no output from " + job.names_of({quiet_.begin(), quiet_.end()}) + " for " +
-                           whole_seconds(job.now - quiet_since_) + "; the longest pause before was " +
+                           whole_seconds(job.now - quiet_since_) + "; the longest earlier pause was " +
                            whole_seconds(usual_pause_),
                        true);
     }

@@ -118,7 +118,7 @@ void announce_pattern(Job& job, const wire::FailureStreak& before, const wire::F
                        true);
     }
     if (streak.same_error == kRoundsWorthANote && job.settings.restart_rules.same_error_limit == 0) {
-        job.notify_all("this error has now ended " + std::to_string(streak.same_error) +
+        job.notify_all("the same error has now ended " + std::to_string(streak.same_error) +
                            " rounds with no sign of progress; set --same-error-limit to end such jobs early",
                        true);
     }

@@ -16,7 +16,7 @@ namespace {
 constexpr std::array<VariableNote, 24> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
-     "the worker's rank and the number of workers on this node; LOCAL_RANK=0 with --virtual-local-rank"},
+     "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
     {"GROUP_RANK, GROUP_WORLD_SIZE", "the node's rank and the number of nodes"},
     {"ROLE_NAME, ROLE_RANK, ROLE_WORLD_SIZE", "the worker's role, its rank in that role, and the role's size"},
     {"MASTER_ADDR", "rank 0's host: the name that you gave, or else its IP address (torchrun uses the full host name)"},
@@ -38,7 +38,7 @@ constexpr std::array<VariableNote, 24> kGiven = {{
     {"DDLAUNCH_GENERATION", "an id of the round, which increases with each new round"},
     {"DDLAUNCH_TOKEN", "removed from the workers' environment"},
     {"DDLAUNCH_CHECKPOINT_KEY",
-     "encrypts checkpoints between nodes if the job has a token; set it empty to turn that off"},
+     "in a job with a token, the key that encrypts checkpoints between nodes; set it empty to turn that off"},
     {"DDLAUNCH_OPENSSL", "the path of the libssl bundled with ddlaunch, used for encryption if the machine has none"},
     {"TORCH_TCPSTORE_TLS_PSK, TORCH_TCPSTORE_TLS_REQUIRE",
      "set by --store-tls, so that PyTorch encrypts store traffic"},
@@ -63,7 +63,7 @@ constexpr std::array<VariableNote, 6> kGivenAsOthers = {{
 constexpr std::array<VariableNote, 20> kRead = {{
     {"PET_*", "defaults of torchrun's flags; switches take 1/0, true/false, yes/no, on/off"},
     {"DDL_*", "defaults of the flags that torchrun lacks, such as DDL_HANG_TIMEOUT"},
-    {"DDLAUNCH_TOKEN", "the secret that all nodes of a job must know, unless --token-file names one"},
+    {"DDLAUNCH_TOKEN", "the job's shared secret, the same on all nodes; --token-file overrides it"},
     {"DDLAUNCH_REQUIRE_TOKEN", "if 1, a multi-node job refuses to start without a token"},
     {"DDL_ETCD_PASSWORD", "the password for `user` in --rdzv-conf; workers do not inherit it"},
     {"PYTHON_EXEC", "the Python for scripts and modules, unless --python names one"},

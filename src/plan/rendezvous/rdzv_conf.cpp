@@ -15,7 +15,7 @@ constexpr double kYear = 365.0 * 86'400;
 constexpr double kShortestLimit = 0.001;  // a limit of nothing could never be met
 
 constexpr std::array<RdzvConfKey, 26> kKeys = {{
-    {"join_timeout", true, "How long to wait for enough nodes to form a round [600; static backend: 900]"},
+    {"join_timeout", true, "How long to wait for enough nodes to form a round [600, or 900 with the static backend]"},
     {"last_call_timeout", true, "How long to wait for more nodes once MIN have joined [30]"},
     {"rejoin_timeout", true, "How long to wait for lost nodes to return when fewer than MIN remain [60]"},
     {"lease_timeout", true,
@@ -26,7 +26,7 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
      "given]"},
     {"is_host", true, "Whether this node hosts the rendezvous [yes if it has the endpoint's address]"},
     {"takeover", true,
-     "majority: the nodes elect a replacement for a lost coordinator; off: they do not [c10d: majority]"},
+     "Whether the nodes elect a replacement for a lost coordinator: majority or off [majority with c10d]"},
     {"protocol", true, "Protocol for etcd: http or https [https if a certificate is given]"},
     {"user", true, "User name for etcd"},
     {"password", true, "Password for etcd; prefer DDL_ETCD_PASSWORD, which other users cannot see"},

@@ -13,9 +13,9 @@ constexpr Advice kOtherName = {Severity::kWarning,
                                "correct /etc/hosts or the DNS entry; getent hosts NAME shows what a node sees"};
 constexpr Advice kOwnName = {Severity::kWarning,
                              "PyTorch's Gloo backend listens on that address, which other nodes cannot reach",
-                             "give the name the node's address in /etc/hosts, or set GLOO_SOCKET_IFNAME"};
+                             "map the host name to the node's address in /etc/hosts, or set GLOO_SOCKET_IFNAME"};
 constexpr Advice kNoInterface = {Severity::kError, "the workers there cannot connect to those of other nodes",
-                                 "name an interface that leads to the others; ip -brief address lists them"};
+                                 "choose an interface that reaches the other nodes; ip -brief address lists them"};
 constexpr Advice kOtherInterface = {
     Severity::kWarning, "this node's traffic uses a different network, which may be slower or not reach the others",
     "set NCCL_SOCKET_IFNAME and GLOO_SOCKET_IFNAME to the same network on all nodes"};

@@ -197,7 +197,7 @@ Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::str
     if (found.empty() && (job.empty() || endpoints.empty())) {
         const std::string& wanted = job.empty() ? job_id : job;
         return fail("no job " + (wanted.empty() ? "" : wanted + " ") +
-                    "of this user runs on this machine; for one elsewhere give its endpoint, HOST:PORT");
+                    "of this user runs on this machine; for a remote job, pass its endpoint (HOST:PORT)");
     }
     return found.empty() ? std::vector<JobAddress>{{"", endpoints, job}} : found;
 }

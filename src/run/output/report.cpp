@@ -57,7 +57,7 @@ std::string what_happened(const Death& death) {
             return "was killed by the kernel because the memory ran out";
         case DeathKind::kHung:
             return death.told_to_end ? "was stuck while the other ranks waited for it"
-                                     : "made no progress and was ended";
+                                     : "made no progress and was stopped by ddlaunch";
     }
     return "ended";
 }
@@ -102,9 +102,9 @@ std::string hint_for_signal(int number, bool said_why) {
 std::string hint_for_start(int error) {
     switch (error) {
         case ENOENT:
-            return "check the path, also on the other nodes; names without a slash are looked up in PATH";
+            return "check the path on every node; names without a slash are looked up in PATH";
         case EACCES:
-            return "check the permissions: chmod +x FILE, or a file system mounted noexec";
+            return "check the permissions: run chmod +x FILE, and make sure that its file system is not mounted noexec";
         case EAGAIN:
             return "too many processes or threads (ulimit -u, pids.max of the cgroup)";
         case EMFILE:
@@ -178,7 +178,8 @@ std::string hint_for(const Death& death, std::string_view served_store) {
         return "it ran out of memory (limits: ulimit -v, memory.max of the cgroup)";
     }
     if (mentions(death, "BdbQuit") || mentions(death, "EOFError: EOF when reading a line")) {
-        return "its standard input was empty; ranks share a pipe, and only rank 0 reads a terminal: --stdin " +
+        return "its standard input was empty; all ranks share piped input, and only rank 0 of a one-node job reads the "
+               "terminal; --stdin " +
                std::to_string(death.rank) + " sends the input to this rank only";
     }
     if (death.told_to_end) {
@@ -337,6 +338,9 @@ std::string verdict(const wire::JobOver& over, int reported) {
     if (over.origin == wire::ExitOrigin::kWorker && !over.deaths.empty()) {
         const auto with_status = std::find_if(over.deaths.begin(), over.deaths.end(), core::has_own_status);
         const Death& first = with_status == over.deaths.end() ? over.deaths[0] : *with_status;
+        if (first.kind == DeathKind::kHung && first.rank < 0) {
+            return line + "the job hung\n";
+        }
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;
         return line + "taken from " + (rank ? rank_on_node(first) : who(first)) + "\n";
     }

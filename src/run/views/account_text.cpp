@@ -57,7 +57,7 @@ std::vector<std::string> account_lines(const wire::JobAccount& account) {
         lines.push_back(failures_line(account));
     }
     if (account.program_fault_rank) {
-        lines.push_back(filled("the last failure followed rank {} to another node: look at the program or its data",
+        lines.push_back(filled("rank {} failed in the same way on two nodes; check the program or its data",
                                {*account.program_fault_rank}));
     }
     if (account.same_error_rounds > 1) {

@@ -344,7 +344,7 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
 std::string round_summary(const wire::JobStatus& status) {
     const std::int64_t round = round_shown(status.account ? status.account->rounds : 0, status.generation);
     if (status.state == wire::JobState::kNoCoordinator) {
-        return filled("only this node is known; its last round was {}", {round});
+        return filled("only this node's status is available; its last round was {}", {round});
     }
     std::int64_t nodes = 0;
     std::int64_t running = 0;
@@ -393,8 +393,8 @@ void draw_diagnosis(Screen& screen, const wire::Diagnosis& found) {
     }
     screen.add_long_fact(found.pace == wire::Pace::kUnknown ? "unclear" : name_of(found.pace), found.text,
                          colour_of(found.pace));
-    screen.add_fact("", found.pace == wire::Pace::kHung ? "(a call that outlasts the sample looks the same)" : "",
-                    kDim);
+    screen.add_fact(
+        "", found.pace == wire::Pace::kHung ? "(or it is in one call that lasts longer than the sample)" : "", kDim);
     if (!found.stack.empty() && !found.ranks.empty()) {
         const std::size_t end = screen.style().height == 0 ? std::string::npos : found.stack.find(core::kCalledBy);
         screen.add_stack(filled("rank {} spends that time in", {found.ranks.front()}), found.stack.substr(0, end),

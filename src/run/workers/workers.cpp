@@ -100,7 +100,7 @@ void name_python(const plan::Program& program, core::WorkerEnded& ended) {
     if (missing && !program.python_source.empty()) {
         ended.message += (ended.message.empty() ? core::last_words("", tail).error + "; " : "\n") +
                          program.argv.front() + " ran it (" + program.python_source +
-                         "); is the module installed there?";
+                         "); is the module installed for that Python?";
     }
 }
 

@@ -123,7 +123,8 @@ TEST(RestartPolicy, EndsACrashLoopAtTheSecondTime) {
             EXPECT_EQ(over->exit_code, kExitDontRetry);
             EXPECT_EQ(over->origin, ExitOrigin::kLauncher);
             EXPECT_EQ(over->why, std::string(row.text) +
-                                     "; a crash loop: the same failure twice, within 5 s of the start; to restart "
+                                     "; not restarting a crash loop: the same failure occurred twice, each time within "
+                                     "5 s of the start; to restart "
                                      "anyway: --crash-loop-window 0");
             EXPECT_EQ(over->restart_count, 1);
         }

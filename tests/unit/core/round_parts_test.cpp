@@ -54,8 +54,7 @@ TEST(Admission, RefusesABannedNodeAndFallsSilentAfterEight) {
     Admission admission;
     EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()), "");
     admission.ban("n1", "ECC errors");
-    EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()),
-              "n1 was removed from this job as faulty: ECC errors");
+    EXPECT_EQ(admission.objection(job, job.roster.at(kN1).hello.value()), "n1 was removed as faulty: ECC errors");
     for (int i = 1; i <= 9; ++i) {
         admission.refuse(job, kN1, "n1", "why", false);
         EXPECT_EQ(take_effects(job), i <= 8 ? "say, 1:refused" : "1:refused");

@@ -58,7 +58,8 @@ TEST(FailureReport, TellsWhatTheWorkersOfARoundThatHungWereDoing) {
     wire::JobOver end = over(134, wire::ExitOrigin::kWorker, {first});
     end.traces = {{{3}, "(stack by gdb): load"}, {{0, 1, 2}, "(stack by gdb): poll < barrier"}};
     const std::string report = report_of(end);
-    EXPECT_THAT(report, HasSubstr("made no progress and was ended: in section 'step' for 12.0 s, limit 10 s\n"));
+    EXPECT_THAT(report,
+                HasSubstr("made no progress and was stopped by ddlaunch: in section 'step' for 12.0 s, limit 10 s\n"));
     EXPECT_THAT(report, HasSubstr("what the ranks were doing:\nddlaunch:     rank 3 (stack by gdb):\n"
                                   "ddlaunch:       load\n"
                                   "ddlaunch:     ranks 0-2 (stack by gdb):\n"
@@ -73,8 +74,9 @@ TEST(FailureReport, BlamesNobodyForASilentJob) {
     silence.status = SIGABRT;
     silence.message = "silence for 600 s";
     const std::string report = report_of(silence);
-    EXPECT_THAT(report, HasSubstr("first failure: the job made no progress and was ended: silence for 600 s"));
-    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: taken from the job");
+    EXPECT_THAT(report,
+                HasSubstr("first failure: the job made no progress and was stopped by ddlaunch: silence for 600 s"));
+    EXPECT_EQ(last_line(report), "ddlaunch: exit code 1: the job hung");
 }
 
 TEST(FailureReport, NamesTheFirstCauseAndWhoDecided) {
@@ -317,7 +319,7 @@ TEST(Report, AJobOfSeveralRoundsEndsWithItsAccount) {
               "ddlaunch:   time lost: 2m 00s detecting failures, 1.5s stopping workers, 28.5s waiting for nodes, "
               "30.0s starting workers, 3m 00s repeating 90 steps\n"
               "ddlaunch:   failures by node: n2 3 of 5 (excluded), n1 2 of 5\n"
-              "ddlaunch:   the last failure followed rank 3 to another node: look at the program or its data\n"
+              "ddlaunch:   rank 3 failed in the same way on two nodes; check the program or its data\n"
               "ddlaunch:   the same error ended 4 rounds in a row, with no sign of progress\n");
     EXPECT_THAT(failure_report(end, 1), ::testing::StartsWith("ddlaunch: round 5 failed, and no restart is left"));
     EXPECT_THAT(failure_report(end, 1), ::testing::EndsWith(account_report(end) + verdict(end, 1)));
