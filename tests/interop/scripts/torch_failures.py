@@ -22,6 +22,10 @@ from torch.distributed.elastic.multiprocessing.errors import record
 
 RANK = int(os.environ["RANK"])
 TIME_SCALE = float(os.environ.get("TIME_SCALE", "1"))
+# PyTorch aborts if Gloo's thread drops the last C++ reference to a tensor while Python exits (pytorch/pytorch#190489).
+# The view holds one.
+TENSOR = torch.zeros(1)
+VIEW = TENSOR[:]
 
 
 def fall_silent():
@@ -30,7 +34,7 @@ def fall_silent():
 
 
 def all_reduce():
-    dist.all_reduce(torch.ones(1))
+    dist.all_reduce(TENSOR)
 
 
 def exception():
