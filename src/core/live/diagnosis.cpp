@@ -128,7 +128,7 @@ Finding find_hang(const RankList& ranks, Duration limit) {
     }
     wire::Diagnosis found = naming(wire::Pace::kHung, held.empty() ? RankList() : awaited);
     found.text = "no progress for at least " + std::to_string(std::lround(seconds(lasted))) + " s: " +
-                 (held.empty()      ? "every rank is idle"
+                 (held.empty()      ? "every rank is idle; --stacks shows where"
                   : awaited.empty() ? "every sampled rank waits for another rank or a GPU"
                                     : "the other ranks wait for " + named_ranks(found));
     return found;

@@ -64,7 +64,7 @@ std::string line_for_others(const LaunchPlan& plan) {
         return "";
     }
     const std::string& host = rendezvous.endpoint.host;
-    if (!is_loopback_host(host)) {
+    if (!is_loopback_host(host) || is_loopback_host(rendezvous.local_addr)) {
         return "the endpoint must be the same on all nodes: " + flags_for(rendezvous, host);
     }
     const std::string& own = rendezvous.local_addr.empty() ? plan.node_name : rendezvous.local_addr;

@@ -137,7 +137,7 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, wire::Li
         give_up(nobody + " (" + why + ")", true);
     };
     callbacks.retrying = [&](const std::string& why, bool nobody_listens) {
-        give_up(nobody + " (" + why + "); try it on one of the job's nodes", !nobody_listens);
+        give_up(nobody + " (" + why + "); if the job has not ended, try it on one of its nodes", !nobody_listens);
     };
     callbacks.refused = [&](const std::string& why, bool other_job) {
         answer = unexpected<NoAnswer>(NoAnswer{why, false, !other_job});
