@@ -192,7 +192,7 @@ constexpr std::array<FlagInfo, kFlagCount> kTable = {{
     {Flag::kNumGpus, "num-gpus", '\0', "N", kHosts, kUsed, kOursTyped,
      "Start N workers on each host, ignoring the hostfile's slots"},
     {Flag::kLauncher, "launcher", '\0', "ssh|pdsh|srun|mpirun|qrsh", kHosts, kUsed, kOursTyped,
-     "How to reach the hosts; in an allocation, srun and qrsh need no hostfile [ssh]"},
+     "How to reach the hosts; srun and qrsh work without a hostfile [ssh]"},
     {Flag::kLauncherArgs, "launcher-args", '\0', "TEXT", kHosts, kUsed, kOursTyped,
      "Extra arguments for the --launcher program, quoted as in a shell"},
     {Flag::kSshPort, "ssh-port", '\0', "PORT", kHosts, kUsed, kOursTyped, "SSH port of the hosts"},

@@ -344,7 +344,7 @@ void draw_rows(Screen& screen, const std::vector<TableRow>& rows, std::size_t ro
 std::string round_summary(const wire::JobStatus& status) {
     const std::int64_t round = round_shown(status.account ? status.account->rounds : 0, status.generation);
     if (status.state == wire::JobState::kNoCoordinator) {
-        return filled("only this node's status is available; its last round was {}", {round});
+        return filled("showing only this node; its last round was {}", {round});
     }
     std::int64_t nodes = 0;
     std::int64_t running = 0;

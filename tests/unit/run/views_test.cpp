@@ -78,7 +78,7 @@ TEST(StatusTable, CausesAreWrappedAndANodeThatIsCutOffSpeaksForItself) {
     job.history.push_back({.event = wire::EventKind::kRestart, .text = "the loss is NaN"});
     const std::string table = status_table(job, {.width = 42});
     EXPECT_THAT(table, HasSubstr("the loss\n" + std::string(32, ' ') + "is NaN\n"));
-    EXPECT_THAT(table, HasSubstr("only this node's status is available"));
+    EXPECT_THAT(table, HasSubstr("showing only this node"));
 }
 
 TEST(StatusTable, ColumnsStayApartAfterATakeover) {
