@@ -42,4 +42,4 @@ def test_codes_that_are_never_restarted(cluster, ddlaunch):
 def test_a_budget_per_time_is_named(run, ddlaunch):
     script = 'exit $((3 + TORCHELASTIC_RESTART_COUNT))'
     process = run(agent(ddlaunch, shell(script), "--max-restarts=2/1h", workers_here=1)).expect(5, 30)
-    assert "restart 2 of 2 within 1 h" in process.err, process.describe()
+    assert "restart 2 of 2 allowed per 1 h" in process.err, process.describe()

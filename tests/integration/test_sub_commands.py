@@ -49,7 +49,7 @@ def test_config_leaves_files_alone(run, ddlaunch, tmp_path, environment):
     run([ddlaunch, "config", "--default", "--output", "a"]).expect(0)
     written = (tmp_path / "a").read_text()
     process = run([ddlaunch, "config", "--default", "--output", "a"]).expect(2)
-    assert process.err == "ddlaunch: a already exists; use --force to replace it, or --output FILE\n"
+    assert process.err == "ddlaunch: the file a already exists; use --force to replace it, or --output FILE\n"
     (tmp_path / "a").write_text("x")
     run([ddlaunch, "config", "--default", "--output", "a", "--force"]).expect(0)
     assert (tmp_path / "a").read_text() == written

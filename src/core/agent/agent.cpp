@@ -693,17 +693,17 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
     if (!outcome_) {
         outcome_ = Outcome{.over = std::move(over), .known_at = context_.now, .leaving = true};
     }
+    const bool was_signalled = !by_command_ && word.unfit.empty();
+    const std::string hint = was_signalled ? "; send another signal to kill the workers now" : "";
     if (ending_) {
         ending_->finish_instead(view());
-        context_.say(
-            Severity::kWarning,
-            cause + "; this node leaves once its workers have ended; send another signal to kill the workers now");
+        context_.say(Severity::kWarning, cause + "; this node leaves once its workers have ended" + hint);
         return;
     }
     const std::size_t running = round_.workers().running().size();
-    const std::string ending =
-        "; stopping " + std::to_string(running) + (running == 1 ? " worker, with " : " workers, with ") +
-        std::to_string(static_cast<int>(seconds(grace))) + " s to exit; send another signal to kill the workers now";
+    const std::string ending = "; stopping " + std::to_string(running) +
+                               (running == 1 ? " worker, with " : " workers, with ") +
+                               std::to_string(static_cast<int>(seconds(grace))) + " s to exit" + hint;
     context_.say(Severity::kWarning, cause + (running == 0 ? "; this node leaves the job" : ending));
     end_workers({.next = Next::kFinish, .grace = grace, .signal = word.signal, .announced = true});
 }

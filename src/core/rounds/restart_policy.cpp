@@ -170,7 +170,7 @@ RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& dea
     count_restart(now);
     decision.text = "restart " + std::to_string(used(now)) + " of " + std::to_string(rules_.max_restarts);
     if (rules_.window) {
-        decision.text += " within " + duration_text(*rules_.window);
+        decision.text += " allowed per " + duration_text(*rules_.window);
     }
     if (class_of(first).of_worker) {
         decision.delay = next_delay(round_age);

@@ -23,7 +23,7 @@ constexpr const char* kUsualName = "ddlaunch.conf";
 Result<void> check_free(const std::string& path, bool force) {
     struct stat info {};
     if (::stat(path.c_str(), &info) == 0 && !force) {
-        return fail(path + " already exists; use --force to replace it, or --output FILE");
+        return fail("the file " + path + " already exists; use --force to replace it, or --output FILE");
     }
     return {};
 }

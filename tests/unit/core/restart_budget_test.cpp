@@ -26,9 +26,9 @@ RestartRules within(int restarts, Duration window) {
 
 TEST(Window, ForgetsOldRestarts) {
     FailingJob job(within(2, hours(1)));
-    EXPECT_EQ(job.fails(any(), minutes(20)).text, "restart 1 of 2 within 1 h");
-    EXPECT_EQ(job.fails(any(), minutes(20)).text, "restart 2 of 2 within 1 h");
-    EXPECT_EQ(job.fails(any(), minutes(41)).text, "restart 2 of 2 within 1 h");
+    EXPECT_EQ(job.fails(any(), minutes(20)).text, "restart 1 of 2 allowed per 1 h");
+    EXPECT_EQ(job.fails(any(), minutes(20)).text, "restart 2 of 2 allowed per 1 h");
+    EXPECT_EQ(job.fails(any(), minutes(41)).text, "restart 2 of 2 allowed per 1 h");
     EXPECT_EQ(job.policy.restart_count(), 3);
     const auto over = job.fails(any(), minutes(5)).over;
     ASSERT_TRUE(over);
@@ -45,10 +45,10 @@ TEST(Window, CountsARestartExactlyAsOldAsItself) {
 }
 
 TEST(Window, IsNamedInTheUnitItFits) {
-    EXPECT_EQ(FailingJob(within(2, hours(24))).fails(any()).text, "restart 1 of 2 within 24 h");
-    EXPECT_EQ(FailingJob(within(2, minutes(90))).fails(any()).text, "restart 1 of 2 within 90 min");
-    EXPECT_EQ(FailingJob(within(2, seconds(90))).fails(any()).text, "restart 1 of 2 within 90 s");
-    EXPECT_EQ(FailingJob(within(2, milliseconds(1500))).fails(any()).text, "restart 1 of 2 within 1.5 s");
+    EXPECT_EQ(FailingJob(within(2, hours(24))).fails(any()).text, "restart 1 of 2 allowed per 24 h");
+    EXPECT_EQ(FailingJob(within(2, minutes(90))).fails(any()).text, "restart 1 of 2 allowed per 90 min");
+    EXPECT_EQ(FailingJob(within(2, seconds(90))).fails(any()).text, "restart 1 of 2 allowed per 90 s");
+    EXPECT_EQ(FailingJob(within(2, milliseconds(1500))).fails(any()).text, "restart 1 of 2 allowed per 1.5 s");
 }
 
 TEST(Window, TellsTheAgesOfWhatStillCounts) {
@@ -103,7 +103,7 @@ TEST(Adopt, CountsForTheBudgetOfTheWindow) {
     RestartPolicy policy(within(2, hours(1)));
     policy.adopt(7, {minutes(10), minutes(50), minutes(70)}, kStart);
     EXPECT_TRUE(policy.judge({any()}, kLong, kStart).over);
-    EXPECT_EQ(policy.judge({any()}, kLong, kStart + minutes(11)).text, "restart 2 of 2 within 1 h");
+    EXPECT_EQ(policy.judge({any()}, kLong, kStart + minutes(11)).text, "restart 2 of 2 allowed per 1 h");
     EXPECT_EQ(policy.restart_count(), 8);
 }
 
