@@ -37,11 +37,14 @@ def program(variable, default):
 
 
 def python_package():
-    """The folder for PYTHONPATH, of the build whose launcher is under test."""
-    folder = Path(os.environ.get("DDLAUNCH_BIN") or ROOT / "build/ddlaunch").parent / "python"
-    if not (folder / "ddlaunch/libddlaunch_worker.so").exists():
-        pytest.skip(f"{folder}/ddlaunch is not built")
-    return str(folder)
+    """The folder for PYTHONPATH, of the build whose launcher is under test.
+
+    A build with sanitizers has none, so its launcher runs workers that use the release build's."""
+    own = Path(os.environ.get("DDLAUNCH_BIN") or ROOT / "build/ddlaunch").parent / "python"
+    for folder in (own, ROOT / "build/python"):
+        if (folder / "ddlaunch/libddlaunch_worker.so").exists():
+            return str(folder)
+    return pytest.skip(f"{own}/ddlaunch is not built")
 
 
 @pytest.fixture(scope="session")
