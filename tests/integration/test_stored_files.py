@@ -53,4 +53,5 @@ def test_names_that_are_not_utf8_form_one_job(cluster, ddlaunch, tmp_path):
 
 def test_a_token_file_that_nobody_writes_to_is_given_up(run, ddlaunch, tmp_path):
     os.mkfifo(tmp_path / "token")
-    assert "cannot read token" in run(agent(ddlaunch, ["--no-python", "true"], "--token-file=token")).expect(2).err
+    refused = run(agent(ddlaunch, ["--no-python", "true"], "--token-file=token")).expect(2)
+    assert "--token-file: cannot read token" in refused.err

@@ -278,7 +278,7 @@ TEST(Agent, HangupIsNeverTheSecondSignal) {
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "leaving 1, say, HUP to 0+1");
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "-");
     EXPECT_EQ(closed.text(SignalCame{SIGTERM}), "say") << "the first of those that count";
-    EXPECT_THAT(closed.last<Say>().text, HasSubstr("already leaving"));
+    EXPECT_THAT(closed.last<Say>().text, HasSubstr("SIGTERM: this node is already leaving"));
     closed.advance(StopSignals::kOneRequest);
     EXPECT_EQ(closed.text(SignalCame{SIGHUP}), "-");
     EXPECT_EQ(closed.text(SignalCame{SIGINT}), "KILL to 0+1");
