@@ -341,7 +341,7 @@ struct Refused {
 
 // One line for people on every node: who is missing from a forming round (about every 10 s), why a round was restarted.
 struct Notice {
-    std::string text;                   // "2 of 4 nodes: n0, n1; missing 2; 590 s left"
+    std::string text;                   // a line for the console, such as which nodes are missing
     bool warning = false;               // it is about something that is wrong
     bool common = false;                // all nodes are told the same: on a console that they share one line is enough
     std::optional<Death> cause{};       // of the restart that it announces, without its texts

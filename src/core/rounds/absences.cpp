@@ -6,6 +6,7 @@
 
 #include "base/cpu_list.hpp"
 #include "base/node_list.hpp"
+#include "base/plural.hpp"
 #include "base/text.hpp"
 
 namespace ddl::core {
@@ -85,7 +86,7 @@ std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace
     if (missing <= 0) {
         return "";
     }
-    const std::string count = "; missing " + std::to_string(missing) + (missing == 1 ? " node" : " nodes");
+    const std::string count = "; missing " + counted_text(missing, "node");
     std::vector<std::string> names = not_present(job, job.settings.node_names);
     if (const auto absent = static_cast<int>(names.size()); absent > 0) {
         return (missing == 1 && absent == 1 ? "; missing" : count) + (absent > missing ? " out of " : ": ") +

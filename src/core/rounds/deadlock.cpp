@@ -21,11 +21,6 @@ bool gave_up(const wire::Death& death) {
     return words == Words::kTimedOut || words == Words::kPeerLost;
 }
 
-// A job of which no rank wrote anything any more.
-bool fell_silent(const wire::Death& death) {
-    return death.kind == wire::DeathKind::kHung && death.rank < 0;
-}
-
 // A rank that was over its own limit; all that wait for another one are.
 bool is_overdue(const wire::Death& death) {
     return death.kind == wire::DeathKind::kHung && death.rank >= 0 && death.status != SIGSTOP;
@@ -141,6 +136,10 @@ bool all_others_are_in_one_place(const Places& places) {
 }
 
 }  // namespace
+
+bool fell_silent(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kHung && death.rank < 0;
+}
 
 std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
     // A rank that times out closes its connections first, so a peer may report their loss sooner.

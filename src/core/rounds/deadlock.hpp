@@ -12,6 +12,9 @@
 
 namespace ddl::core {
 
+// The whole job hung: no rank wrote any more output.
+[[nodiscard]] bool fell_silent(const wire::Death& death);
+
 // `deaths`: the first cause first. One of them, if that rank was over its limit itself; else without the node's name.
 // Nothing, where the first cause is no hang, or where no rank stands out.
 [[nodiscard]] std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/plural.hpp"
 #include "base/slurm_step.hpp"
 #include "base/text.hpp"
 #include "plan/quoted.hpp"
@@ -26,10 +27,6 @@ struct Obstacle {
     std::string remedy;  // empty: `what` names it
 };
 
-std::string counted(int number, const std::string& noun) {
-    return std::to_string(number) + " " + noun + (number == 1 ? "" : "s");
-}
-
 // The launcher as it was typed, for a line that can be copied.
 std::string typed_again(const Requested& typed) {
     if (!typed.command_line.empty()) {
@@ -49,9 +46,9 @@ std::string typed_again(const Requested& typed) {
 // ---- where the platform cannot form the job ---------------------------------------------------------------------
 
 Obstacle obstacle_of(const Allocation& allocation, const Requested& typed) {
-    return {
-        allocation.name + " has " + counted(allocation.nodes, "node") + ", but this command runs on only one of them",
-        allocation.starter + " " + typed_again(typed)};
+    return {allocation.name + " has " + counted_text(allocation.nodes, "node") +
+                ", but this command runs on only one of them",
+            allocation.starter + " " + typed_again(typed)};
 }
 
 std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job) {
@@ -60,7 +57,7 @@ std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job)
         const std::string tasks =
             group.node_names.empty()
                 ? "started " + std::to_string(group.tasks_per_node) + " copies of ddlaunch on this node"
-                : counted(group.tasks, "task") + " on " + counted(group.nodes, "node");
+                : counted_text(group.tasks, "task") + " on " + counted_text(group.nodes, "node");
         return Obstacle{group.name + " has " + tasks + ", but ddlaunch must run once per node",
                         group.one_per_node + ", and --nproc-per-node for the number of workers"};
     }
@@ -171,7 +168,7 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
     std::vector<std::string> supplied;
     if (!job.nodes_said) {
         offer(scheduler, Flag::kNnodes, {std::to_string(group.nodes), group.nodes_variable});
-        supplied.push_back(counted(group.nodes, "node"));
+        supplied.push_back(counted_text(group.nodes, "node"));
     }
     if (!job.names_place() && !group.head.empty()) {  // with node ranks, so that only the head's port must be open
         const std::string endpoint = host_and_port(group.head, job.master_port != 0 ? job.master_port : group.port);
@@ -213,7 +210,7 @@ void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& sch
 void note_doubt(const TaskGroup& group, const TypedJob& job, Requested& requested) {
     if (!job.nodes_said && job.place != Place::kShared) {
         requested.notes.push_back(group.name + " has " +
-                                  (group.nodes > 0 ? counted(group.nodes, "node") : "other nodes") +
+                                  (group.nodes > 0 ? counted_text(group.nodes, "node") : "other nodes") +
                                   ", but ddlaunch runs a separate job on this node, as with " + requested.alone_flag +
                                   "; for one job across all nodes " + group.doubt);
     }
@@ -237,7 +234,7 @@ Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& schedul
     if (fit == Fit::kAlone && !job.standalone && !job.nodes_said && group.nodes > 1) {
         scheduler.requested.notes.push_back(
             "the rendezvous address is local, so ddlaunch runs a separate job on this node; for one job across the " +
-            counted(group.nodes, "node") + " of " + group.name + ", remove that address and port");
+            counted_text(group.nodes, "node") + " of " + group.name + ", remove that address and port");
     }
     Result<void> can_meet = fit == Fit::kAlone ? Result<void>() : check_can_meet(group, job, scheduler.requested);
     if (can_meet) {

@@ -2,18 +2,12 @@
 
 #include <array>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
 
 namespace ddl::run {
-namespace {
-
-std::string counted(int number, const std::string& noun) {
-    return std::to_string(number) + " " + noun + (number == 1 ? "" : "s");
-}
-
-}  // namespace
 
 Result<TestPlace> test_place(const std::vector<std::string>& environment) {
     constexpr int kMost = 1 << 30;
@@ -52,9 +46,10 @@ std::string success_line(const TestPlace& place, const std::string& host_name, D
     const std::string ranks = last == place.rank
                                   ? "rank " + std::to_string(last)
                                   : "ranks " + std::to_string(place.rank) + " to " + std::to_string(last);
-    return "test passed on " + printable(host_name) + ": " + ranks + " of " + counted(place.world_size, "worker") +
-           " on " + counted(place.nodes, "node") + ", store at " + printable(host_and_port(place.address, place.port)) +
-           ", " + std::to_string(std::chrono::ceil<std::chrono::milliseconds>(taken).count()) + " ms\n";
+    return "test passed on " + printable(host_name) + ": " + ranks + " of " + counted_text(place.world_size, "worker") +
+           " on " + counted_text(place.nodes, "node") + ", store at " +
+           printable(host_and_port(place.address, place.port)) + ", " +
+           std::to_string(std::chrono::ceil<std::chrono::milliseconds>(taken).count()) + " ms\n";
 }
 
 }  // namespace ddl::run

@@ -6,6 +6,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "os/fd.hpp"
 #include "os/write_all.hpp"

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/plural.hpp"
+
 namespace ddl::run::health {
 namespace {
 
@@ -18,10 +20,6 @@ std::string range_of_rates(const Nodes& nodes) {
         }
     }
     return longest == 0 ? "" : concat({"; TCP links carry ", rate_text(longest), " to ", rate_text(shortest)});
-}
-
-std::string count_text(std::size_t count, std::string_view noun) {
-    return concat({std::to_string(count), " ", noun, count == 1 ? "" : "s"});
 }
 
 }  // namespace
@@ -95,8 +93,8 @@ std::string report(const std::vector<Finding>& findings, const Nodes& nodes) {
     }
     const std::string hidden =
         findings.size() > kMostShown ? concat({" (", std::to_string(findings.size() - kMostShown), " not shown)"}) : "";
-    return concat({text, "checked ", count_text(nodes.size(), "node"), ": ", count_text(errors, "error"), ", ",
-                   count_text(findings.size() - errors, "warning"), hidden, range_of_rates(nodes), "\n"});
+    return concat({text, "checked ", counted_text(nodes.size(), "node"), ": ", counted_text(errors, "error"), ", ",
+                   counted_text(findings.size() - errors, "warning"), hidden, range_of_rates(nodes), "\n"});
 }
 
 }  // namespace ddl::run::health

@@ -170,8 +170,7 @@ void send_blocks(Partner& partner) {
         partner.link.best_us = *std::min_element(times.begin(), times.end());
         partner.link.wire_us = on_wire[(on_wire.size() - 1) / 2];
     }
-    const linger at_once{1, 0};  // what is not sent yet must not slow down the next pair
-    ::setsockopt(fd.get(), SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+    net::reset_on_close(fd.get());  // what is not sent yet must not slow down the next pair
 }
 
 void receive_blocks(Partner& partner) {

@@ -12,6 +12,7 @@
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/rounds/deadlock.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "core/rounds/traces.hpp"
 #include "ddlaunch/version.h"
@@ -338,7 +339,7 @@ std::string verdict(const wire::JobOver& over, int reported) {
     if (over.origin == wire::ExitOrigin::kWorker && !over.deaths.empty()) {
         const auto with_status = std::find_if(over.deaths.begin(), over.deaths.end(), core::has_own_status);
         const Death& first = with_status == over.deaths.end() ? over.deaths[0] : *with_status;
-        if (first.kind == DeathKind::kHung && first.rank < 0) {
+        if (core::fell_silent(first)) {
             return line + "the job hung\n";
         }
         const bool rank = first.kind != DeathKind::kNodeLost && first.rank >= 0;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "run/views/view_text.hpp"
 

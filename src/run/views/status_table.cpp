@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/node_list.hpp"
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "core/rounds/stacks.hpp"
 #include "os/wall_clock.hpp"

@@ -3,6 +3,7 @@
 #include <array>
 #include <utility>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "run/views/account_text.hpp"
 #include "run/views/timeline.hpp"

@@ -47,10 +47,6 @@ std::string span_text(std::int64_t milliseconds) {
                         : two("{}d {}{}h", s / 86'400, s / 3600 % 24);
 }
 
-std::string counted_text(std::int64_t count, std::string_view noun) {
-    return filled("{} {}{}", {count, noun, count == 1 ? "" : "s"});
-}
-
 std::string plain_text(std::string_view text) {
     const std::string visible = printable(text);
     std::string result;

@@ -36,7 +36,6 @@ private:
 [[nodiscard]] std::string filled(std::string_view pattern, std::initializer_list<Filling> fillings);
 
 [[nodiscard]] std::string span_text(std::int64_t milliseconds);  // "7s", "3m 05s", "2h 10m", "4d 03h"
-[[nodiscard]] std::string counted_text(std::int64_t count, std::string_view noun);  // "1 node", "2 nodes"
 
 [[nodiscard]] std::string plain_text(std::string_view text);
 [[nodiscard]] std::string string_literal(std::string_view text);  // with quotes, for JSON and Prometheus alike
