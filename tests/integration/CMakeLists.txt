@@ -113,4 +113,5 @@ endforeach()
 ddl_computing_tests(integration/abi integration/package integration/chaos integration/many_nodes)
 # The longest start first.
 set_tests_properties(integration/abi integration/package integration/live integration/preload integration/rendezvous
-                     integration/preload_results integration/sick_nodes integration/told_differently PROPERTIES COST 100)
+                     integration/preload_results integration/sick_nodes integration/told_differently
+                     integration/interruptions integration/nccl PROPERTIES COST 100)

@@ -13,5 +13,8 @@ foreach(name random_job_test takeover_test)
   add_test(NAME sim/${name} COMMAND ${name})
   set_tests_properties(sim/${name} PROPERTIES LABELS sim TIMEOUT ${ddl_simulation_timeout})
   ddl_computing_tests(sim/${name})
+  # ASan spends a third of its time on the stacks of allocations. A seed that is replayed by hand has them whole.
+  set_tests_properties(sim/${name} PROPERTIES
+    ENVIRONMENT_MODIFICATION "ASAN_OPTIONS=path_list_append:malloc_context_size=2")
 endforeach()
 set_tests_properties(sim/takeover_test PROPERTIES COST 1000) # the longest starts first
