@@ -68,7 +68,7 @@ std::string subcommand_help(std::string_view name) {
     return concat(
         {command->description, "\n\nUsage\n", indented(usage_of(*command)), "\nExamples\n", indented(command->examples),
          option_lines("Arguments and flags", subcommand_options(name)),
-         command->takes_launch_flags ? "\nThe other flags of a launch work too; see ddlaunch --help.\n" : ""});
+         command->takes_launch_flags ? "\nThe usual flags, such as --nnodes, work too; see ddlaunch --help.\n" : ""});
 }
 
 }  // namespace ddl::cli

@@ -33,7 +33,7 @@ struct Section {
 constexpr std::string_view kSyntaxRules =
     R"(- Put ddlaunch's flags before the program. They end at the first other argument, or after `--`.
 - Write `--flag VALUE` or `--flag=VALUE`, with dashes or underscores in the name.
-- Most flags can be shortened to an unambiguous prefix. A prefix of a torchrun flag always keeps its meaning.
+- Most flags can be shortened to an unambiguous prefix. Abbreviations that work in torchrun work here too.
 - A duration is in seconds, or has the units `ms`, `s`, `m`, `h` and `d`: `90`, `500ms`, `1h30m`.
 - The command line overrides variables, and variables override the config file. `--dry-run` shows where each value comes from.
 - An unknown or contradictory flag gives exit code 2. A flag that has no effect gives a note.
@@ -91,7 +91,7 @@ Section rdzv_conf_section() {
 Section subcommand_section(const plan::SubcommandInfo& command) {
     Section section{concat({"ddlaunch ", command.name}), true, std::string(command.description), "Argument"};
     if (command.takes_launch_flags) {
-        section.text += "\nThe flags of a launch apply.";
+        section.text += "\nIt accepts the usual flags, such as `--nnodes`.";
     } else {
         section.definitions = definitions_of(subcommand_options(command.name));
     }

@@ -323,7 +323,7 @@ void Agent::fence_workers() {
     if (state_ == State::kInRound && local_) {
         end_workers({Next::kReadyAgain, Duration::zero()});
     } else if (state_ == State::kInRound) {
-        drop_session("it has not renewed this node's lease");
+        drop_session("it stopped answering heartbeats");
     }
     kill_workers();
 }
@@ -648,7 +648,7 @@ void Agent::on_worker_judged(const WorkerJudged& event) {
         }
         return;
     }
-    leave_as_faulty("rank " + std::to_string(rank) + " reported this node as faulty: " + event.verdict.why);
+    leave_as_faulty("rank " + std::to_string(rank) + " reported its node as faulty: " + event.verdict.why);
 }
 
 void Agent::leave_as_faulty(const std::string& fault) {

@@ -190,7 +190,7 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
     std::optional<wire::JobOver> over;
     if (of_worker && std::find(never.begin(), never.end(), code) != never.end()) {
         over = over_by_launcher(kExitDontRetry, describe(first) + "; code " + std::to_string(code) +
-                                                    " is not restarted (--no-restart-exit-codes)");
+                                                    " allows no restart (--no-restart-exit-codes)");
     } else if ((of_worker || !rules_.free_node_loss) && used(now) >= rules_.max_restarts) {
         const std::string within = rules_.window ? " within " + duration_text(*rules_.window) : "";
         over = over_by_death(first, code, budget_text(used(now), rules_.max_restarts) + within);
@@ -201,8 +201,9 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
                 duration_text(rules_.crash_loop_window) + " of the start; to restart anyway: --crash-loop-window 0");
     } else if (rules_.same_error_limit > 0 &&
                next_streak(streak_, deaths, round_age, work_).same_error >= rules_.same_error_limit) {
-        over = over_by_launcher(kExitDontRetry, describe(first) + "; restarts do not help (--same-error-limit " +
-                                                    std::to_string(rules_.same_error_limit) + ")");
+        over =
+            over_by_launcher(kExitDontRetry, describe(first) + "; the same error keeps returning (--same-error-limit " +
+                                                 std::to_string(rules_.same_error_limit) + ")");
     }
     if (over) {
         over->restart_count = restart_count_;

@@ -135,7 +135,8 @@ void name_those_not_at_the_store(Job& job, PeerId server, const wire::StoreClien
     const bool own_port = job.settings.terms.backend != "static";  // else agents have come by it
     job.notify_all("after " + whole_seconds(clients.lasted) + " no worker of " + job.names_of(absent) +
                        " has connected to the workers' store " + clients.store + ": " +
-                       (own_port ? "still starting, or is the port blocked? (--store-port A-B)" : "still starting?"),
+                       (own_port ? "still starting, or is the port blocked? (choose open ports with --store-port A-B)"
+                                 : "still starting?"),
                    true);
 }
 

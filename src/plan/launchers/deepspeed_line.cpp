@@ -241,7 +241,8 @@ private:
                         "; start this command on each of the " + count + " hosts, or leave --no_ssh out");
         }
         if (static_cast<std::size_t>(*node_rank_) >= hosts_.size()) {
-            return fail("--node_rank: " + std::to_string(*node_rank_) + " is not below the number of hosts, " + count);
+            return fail("--node_rank: " + std::to_string(*node_rank_) +
+                        " is too high: ranks start at 0, and the number of hosts is " + count);
         }
         const auto is_this_one = [](const HostSlots& host) {
             return is_loopback_host(host.host.substr(host.host.find('@') + 1));

@@ -22,7 +22,7 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
      "How long a node may be silent before it can be replaced. Range: 1 to 600 s (etcd: 2 to 600 s) "
      "[5 s; from 3,000 nodes on, 1 s per 500 nodes]"},
     {"interruption_timeout", true,
-     "How much longer than lease_timeout to wait for a silent node, unless a worker fails [30; 0 if lease_timeout is "
+     "Extra wait for a silent node after lease_timeout; a worker's failure ends it early [30; 0 if lease_timeout is "
      "given]"},
     {"is_host", true, "Whether this node hosts the rendezvous [yes if it has the endpoint's address]"},
     {"takeover", true,

@@ -26,7 +26,8 @@ void fix_store_port(Asked& asked, LaunchPlan& plan, std::uint16_t port, const st
 
 void check_node_rank(Asked& asked, const RendezvousPlan& rendezvous) {
     if (rendezvous.node_rank && *rendezvous.node_rank >= rendezvous.max_nodes) {
-        asked.refuse(Flag::kNodeRank, std::to_string(*rendezvous.node_rank) + " is not below the number of nodes, " +
+        asked.refuse(Flag::kNodeRank, std::to_string(*rendezvous.node_rank) +
+                                          " is too high: ranks start at 0, and the number of nodes is " +
                                           std::to_string(rendezvous.max_nodes));
     }
 }

@@ -144,7 +144,7 @@ Attempt start_with_address(const plan::Requested& requested, const plan::HostFac
                       "; set the endpoint yourself with --rdzv-endpoint HOST:PORT");
         return {plan::kUsageError, ""};
     }
-    console.note(what + ": starting again with " + facts.first_host);
+    console.note(what + ": retrying the launch with the address " + facts.first_host);
     return start(*plan, handled, console, outputs, host);
 }
 

@@ -41,7 +41,7 @@ TEST(Verdict, TheAgentOfAnUnfitNodeSaysWhyItLeaves) {
     AgentHarness agent;
     agent.run();
     agent.step(WorkerJudged{1, {wire::VerdictKind::kExcludeNode, "ECC errors"}});
-    EXPECT_EQ(agent.last_message<wire::Leaving>().unfit, "rank 3 reported this node as faulty: ECC errors");
+    EXPECT_EQ(agent.last_message<wire::Leaving>().unfit, "rank 3 reported its node as faulty: ECC errors");
     EXPECT_EQ(agent.text(WorkerJudged{1, {wire::VerdictKind::kDoNotRetry, "late"}}), "-");
     agent.step(AgentHarness::ended(0, 0, true));
     agent.step(AgentHarness::ended(1, 3, true));

@@ -193,7 +193,7 @@ TEST(RestartPolicy, NeverRestartsTheCodesThatWereNamed) {
             EXPECT_EQ(over->exit_code, kExitDontRetry);
             EXPECT_EQ(over->origin, ExitOrigin::kLauncher);
             EXPECT_EQ(over->why, std::string(row.text) + "; code " + std::to_string(row.exit_code) +
-                                     " is not restarted (--no-restart-exit-codes)");
+                                     " allows no restart (--no-restart-exit-codes)");
         }
     }
 }

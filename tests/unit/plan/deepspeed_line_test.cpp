@@ -287,7 +287,7 @@ TEST(DeepspeedLine, Refuses) {
     const std::vector<Row> rows = {
         {{"-H", "two", "--launcher=rsh", "x"}, "--launcher: \"rsh\" is not one of pdsh, ssh, slurm"},
         {{"-H", "two", "--no_ssh", "x"}, "--no_ssh: needs --node_rank N, from 0 to 1"},
-        {{"-H", "two", "--no_ssh", "--node_rank=2", "x"}, "--node_rank: 2 is not below the number of hosts, 2"},
+        {{"-H", "two", "--no_ssh", "--node_rank=2", "x"}, "--node_rank: 2 is too high"},
         {{"-H", "two", "--no_ssh", "--node_rank=0", "--master_port=65535", "x"}, "expected 1 to 65532"},
         {{"-H", "bad", "x"}, messages::of(parse_hostfile("\nw1", "bad"))},
         {{"-H", "none", "--num_gpus=1", "x"},

@@ -276,7 +276,7 @@ TEST(StaticRendezvous, RefusesWhatCannotWork) {
               "--nnodes: \"1:2\" is a range, but a static rendezvous has a fixed number of nodes; try --rdzv-endpoint "
               "HOST:PORT with --rdzv-backend c10d");
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kNodeRank, "2"}, {Flag::kMasterAddr, "h0"}})),
-              "--node-rank: 2 is not below the number of nodes, 2");
+              "--node-rank: 2 is too high: ranks start at 0, and the number of nodes is 2");
     EXPECT_EQ(error_of(request({{Flag::kNnodes, "2"}, {Flag::kMasterAddr, "h0"}, {Flag::kStorePort, "30000"}})),
               "--store-port: MASTER_PORT is already set to 29500 by the static rendezvous" + messages::kLeaveOneOut);
 }

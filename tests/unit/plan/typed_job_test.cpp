@@ -200,7 +200,7 @@ TEST(TypedJob, HasSparesBeyondItsNodeRanks) {
 
 TEST(TypedJob, WithoutItsNodeCountIsRefusedOnLaterNodes) {
     for (const char* flags : {"node-rank=1 master-addr=h0", "node-rank=1 rdzv-endpoint=h0"}) {
-        EXPECT_THAT(refusal(flags), HasSubstr("--node-rank: 1 is not")) << flags;
+        EXPECT_THAT(refusal(flags), HasSubstr("--node-rank: 1 is too high")) << flags;
     }
 }
 
