@@ -94,7 +94,7 @@ struct ConfigArgs {
 };
 
 void declare(CLI::App& app, ConfigArgs& args) {
-    app.add_flag("--default", args.defaults, "Skip the questions and write a file for one node");
+    app.add_flag("--default", args.defaults, "Skip the questions and write a config file for one node");
     app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [its default file]")
         ->type_name("accelerate [FILE]")
         ->expected(1, 2)
@@ -120,7 +120,7 @@ void declare(CLI::App& /*app*/, plan::DescribeMachine& /*request*/) {
 }
 
 void declare(CLI::App& app, plan::ReplaceTorchrun& request) {
-    app.add_option("--python", request.python, "Replace the torchrun of this Python interpreter [the workers' Python]")
+    app.add_option("--python", request.python, "Replace the torchrun of this Python interpreter [the first in PATH]")
         ->type_name("FILE");
     app.add_flag("--undo", request.undo, "Restore PyTorch's own torchrun");
 }

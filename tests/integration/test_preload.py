@@ -96,7 +96,7 @@ def test_a_job_with_restarts_builds_its_preloader_beside_the_first_round(project
                               "import torch._dynamo as torch\n" + RUNS.partition("\n")[2] + WAITS)
     launcher = project.launch(*RESTARTS)
     launcher.wait_for_text("preloaded torch: ", 60)
-    assert "mostly because lightning uses RANK" in launcher.err
+    assert "mostly because module lightning uses $RANK" in launcher.err
     project.write("compile")
     assert ran(project, 4) == "0000"
     assert restart(project, mark, 8) == "00001111"
@@ -241,9 +241,9 @@ def test_a_hazard_that_only_the_preloader_sees_is_remembered(project):
     ("os.spawnlp(os.P_NOWAIT, 'sleep', 'sleep', '99')", "starts a process"),
     ("import signal; signal.alarm(99)", "sets a timer"),
     ("_initialized = True; sys.modules['torch.cuda'] = sys.modules['torch']", "initialises CUDA"),
-    ("os.getenv('RANK')", "uses RANK"),
-    ("b'MASTER_PORT' in os.environb", "uses MASTER_PORT"),
-    ("os.environ['CUDA_VISIBLE_DEVICES'] = ''", "uses CUDA_VISIBLE_DEVICES"),
+    ("os.getenv('RANK')", "uses $RANK"),
+    ("b'MASTER_PORT' in os.environb", "uses $MASTER_PORT"),
+    ("os.environ['CUDA_VISIBLE_DEVICES'] = ''", "uses $CUDA_VISIBLE_DEVICES"),
     ("dict(os.environ)", "uses "),
     ("os.getpid()", "asks for the process id"),
     ("import random; random.seed(1)", "uses the generator"),
@@ -293,7 +293,7 @@ def test_a_fork_asks_the_driver_again_what_the_preloader_was_told(project, drive
         project.write("gpus", count)
         launcher = project.launch().expect(0)
     assert ran(project, 6) == "001100"
-    assert "because probes would see other GPUs" in launcher.err
+    assert "because module probes would see other GPUs" in launcher.err
 
 
 def test_networkx_may_look_for_its_own_variables(project):
@@ -325,7 +325,7 @@ def test_the_imports_before_a_refused_one_are_kept(project):
     project.write("train.py", "import torch, deepspeed")
     launcher = project.launch("--preload=torch,deepspeed", workers=3).expect(0)
     assert (sorted(launcher.out.split()), project.forks()) == (["0", "1", "2"], [1, 1, 1])
-    assert "preloaded torch; no more: import deepspeed uses RANK" in launcher.err
+    assert "preloaded torch; no more: import deepspeed uses $RANK" in launcher.err
 
 
 @pytest.mark.parametrize("file, text", [

@@ -67,7 +67,7 @@ def test_a_variable_that_differs_between_ranks_costs_its_readers_from_then_on(pa
 
 def test_a_failed_check_costs_that_module_and_later_readers(package):
     modules = {"early": {"reads": {b"A"}}, "failed": {}, "later": {"reads": {b"A"}}, "other": {"reads": {b"B"}}}
-    failure = (package("record").EXCLUDED, "failed", "uses A, which has changed", (b"A",))
+    failure = (package("record").EXCLUDED, "failed", "uses $A, which has changed", (b"A",))
     assert names(choose(package, modules, more=[failure])) == ["early", "other"]
 
 
@@ -75,7 +75,7 @@ def test_the_summary_names_the_costliest_cause(package):
     choice = choose(package, {"torch": {"seconds": 6.0}, "small": {"hazard": "writes a file"},
                               "rank": {"reads": {b"RANK"}}, "lightning": {"imports": {"rank"}, "seconds": 2.0}})
     assert choice.summary() == ("torch: 60% of the import time; the rest is imported by each worker, mostly because "
-                                "rank uses RANK, which differs between workers or rounds")
+                                "module rank uses $RANK, which differs between workers or rounds")
 
 
 def test_a_damaged_record_is_read_in_part_or_refused(package, tmp_path):
@@ -107,3 +107,7 @@ def test_a_lists_change_is_repeated_around_the_programs_own(package, before, aft
     ids=["in", "get", "item", "none", "long"])
 def test_names_that_a_module_looks_for(package, source, probed):
     assert package("trace").probed_modules(compile(source, "", "exec")) == probed
+
+
+def test_only_variables_are_named_with_a_dollar(package):
+    assert [package("record").input_text(key) for key in (b"A", "sys.argv")] == ["$A", "sys.argv"]

@@ -150,9 +150,9 @@ def test_what_only_one_rank_imports_is_left_to_it(project):
 
 # A line that only the second launch runs, and a module that notices it.
 SURPRISES = {
-    "variable": ("os.environ['A'] = '1'", "seen = os.getenv('A')", "uses A, which has changed"),
+    "variable": ("os.environ['A'] = '1'", "seen = os.getenv('A')", "uses $A, which has changed"),
     "putenv": ("os.putenv('A', '1')", "[name for name in os.environ]\nimport ctypes\n"
-               "seen = bool(ctypes.CDLL(None).getenv(b'A'))", "may use A, which has changed"),
+               "seen = bool(ctypes.CDLL(None).getenv(b'A'))", "may use $A, which has changed"),
     "blocked": ("sys.modules['torch'] = None", "try: import torch as seen\nexcept ImportError: seen = None\n"
                 "seen = bool(seen)", "torch, which is another module in this worker"),
     "provided": ("sys.path.append('lib')", "try: from optional import seen\nexcept ImportError: seen = 0",
@@ -182,7 +182,7 @@ def test_a_fork_that_would_see_something_else_starts_again_once(project, name):
                                for mode in ("auto", "auto", "off"))
     assert surprised.seen == later.seen == usual.seen != before.seen
     (line,) = [line for line in surprised.err.splitlines() if "preload" in line]
-    assert "workers start again without preloading, because reader " in line and SURPRISES[name][2] in line
+    assert "workers start again without preloading, because module reader " in line and SURPRISES[name][2] in line
     assert (surprised.starts, later.starts, "preload" in later.err) == (4, 2, False)
     assert project.forks()[2:6] == [1, 1, 1, 1]
 
@@ -194,7 +194,7 @@ def test_a_fork_that_has_met_its_peers_loads_the_module_again(project):
     project.write("surprise")
     surprised = Launch(project)
     assert (surprised.seen, surprised.starts, surprised.preloaded) == (["1", "1"], 2, {"torch"})
-    assert "workers import a preloaded module again, because reader uses A" in surprised.err
+    assert "workers import a preloaded module again, because module reader uses $A" in surprised.err
 
 
 def test_other_arguments_leave_late_imports_to_the_workers(project):

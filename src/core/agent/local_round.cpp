@@ -126,7 +126,7 @@ void LocalRound::on_workers_hung(AgentContext& context, const WorkersHung& event
         workers_.registered(hung.local_rank, false);
         wire::Death death =
             death_of(context, hung.local_rank, wire::DeathKind::kHung, hung.stopped ? SIGSTOP : SIGABRT);
-        death.message = hung.what + (hung.stopped ? "; it was stopped by a signal" : "");
+        death.message = hung.what + (hung.stopped ? "; it had been suspended, as by SIGSTOP" : "");
         death.age = hung.ago;
         death.hang_limit = hung.limit;
         note_death(context, std::move(death));

@@ -49,7 +49,7 @@ Result<RestartBudget> parse_restart_budget(std::string_view text) {
     if (windowed) {
         const Result<Duration> window = parse_duration(text.substr(slash + 1), 1, kYear);
         if (!window) {
-            return unexpected(window.error());
+            return fail("after the slash, " + window.error().message);
         }
         budget.window = *window;
     }

@@ -35,7 +35,7 @@ TEST(HungWorkers, ThatWereStoppedSaySo) {
     agent.run();
     agent.step(WorkersHung{{hung(0, true)}, {}});
     const wire::Death death = agent.last_message<wire::Failed>().death;
-    EXPECT_EQ(death.message, std::string(kWhat) + "; it was stopped by a signal");
+    EXPECT_EQ(death.message, std::string(kWhat) + "; it had been suspended, as by SIGSTOP");
     EXPECT_EQ(exit_code_of(death), 128 + SIGSTOP);
 }
 

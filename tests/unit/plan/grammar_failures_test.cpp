@@ -55,7 +55,7 @@ TEST(BudgetGrammar, SaysWhatIsWrong) {
     EXPECT_EQ(reason(parse_restart_budget("101/1h")), "\"101\" is not between 1 and 100; try 3/1h");
     EXPECT_THAT(reason(parse_restart_budget("3/")), HasSubstr("\"\" is not a duration"));
     EXPECT_THAT(reason(parse_restart_budget("3/1h/2")), HasSubstr("\"1h/2\" is not a duration"));
-    EXPECT_EQ(reason(parse_restart_budget("3/0")), "\"0\" is not between 1 and 31536000 seconds");
+    EXPECT_EQ(reason(parse_restart_budget("3/0")), "after the slash, \"0\" is not between 1 and 31536000 seconds");
 }
 
 TEST(ExitCodeGrammar, TakesRanges) {

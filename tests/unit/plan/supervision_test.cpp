@@ -107,7 +107,7 @@ TEST(FailurePlan, HasVariablesOfItsOwn) {
 
 TEST(FailurePlan, SaysWhatIsWrong) {
     EXPECT_EQ(error_of(by_variables({{Flag::kMaxRestarts, "3/x"}})),
-              "PET_MAX_RESTARTS: " + messages::of(parse_duration("x", 0, 1)));
+              "PET_MAX_RESTARTS: after the slash, " + messages::of(parse_duration("x", 0, 1)));
     EXPECT_THAT(error_of(request({{Flag::kNoRestartExitCodes, "0"}})),
                 HasSubstr("--no-restart-exit-codes: " + messages::of(parse_exit_codes("0"))));
     EXPECT_EQ(error_of(request({{Flag::kRestartBackoff, "-1"}})),

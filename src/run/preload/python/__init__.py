@@ -139,3 +139,8 @@ def leave(socket: int, message: str) -> NoReturn:
         os.write(socket, message.encode(errors="replace"))
     finally:
         os._exit(0)
+
+
+def input_text(key: str | bytes) -> str:
+    """For messages. Bytes name an environment variable, and a string describes any other input."""
+    return "$" + os.fsdecode(key) if isinstance(key, bytes) else key

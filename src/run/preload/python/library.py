@@ -286,7 +286,7 @@ class Library(Tracer):
     def on_read(self, key: Input) -> None:
         module = self.stack[-1]
         if key in self.varying and not module.standard:
-            self.on_hazard(f"uses {os.fsdecode(key)}, which differs between workers or rounds")
+            self.on_hazard(f"uses ${os.fsdecode(key)}, which differs between workers or rounds")
         if key in inputs.TERMINALS:
             self.terminals[str(key)] = bool(self.watch.terminals and self.watch.terminals[str(key)])
         elif key not in module.reads and key not in self.varying and not (module.standard and isinstance(key, str)):

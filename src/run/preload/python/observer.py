@@ -94,7 +94,7 @@ class Observer(Tracer):
             if isinstance(key, str) and key not in inputs.TERMINALS:
                 self.blame(module, f"uses {key}, which the program has changed")
             elif self.late and key in self.set_by_program and isinstance(key, bytes):
-                self.blame(module, f"uses {os.fsdecode(key)}, which the program sets")
+                self.blame(module, f"uses ${os.fsdecode(key)}, which the program sets")
         for file in module.files:
             if not self.settings.is_library(file) and (version_of(file) or (0, 0, 0))[2] >= (self.began - 1) * 1e9:
                 self.blame(module, f"reads {file}, which the program writes")

@@ -12,7 +12,7 @@ from __future__ import annotations
 import marshal
 import os
 
-from . import TYPE_CHECKING, Refusal, read
+from . import TYPE_CHECKING, Refusal, input_text, read
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator
@@ -155,9 +155,9 @@ class Choice:
         one, other = first.before[0], last.before[0]
         unequal = differing | {key for key in one.keys() | other.keys() if one.get(key, 0) != other.get(key, 0)}
         if used := (first.reads | last.reads) & (self.varying | unequal):
-            return f"uses {min(map(os.fsdecode, used))}, which differs between workers or rounds"
+            return f"uses {min(map(input_text, used))}, which differs between workers or rounds"
         if first.native and (used := {key for key in unequal if self.may_matter(key, self.varying)}):
-            return f"may use {min(map(os.fsdecode, used))}, which differs between workers or rounds"
+            return f"may use {min(map(input_text, used))}, which differs between workers or rounds"
         return ""
 
     def exclude_dependents(self) -> None:
@@ -195,4 +195,5 @@ class Choice:
         total = sum(entry.seconds for entry in self.entries.values())
         text = f"{', '.join(names[:3])}{more}: {100 * self.seconds / total:.0f}% of the import time"
         cause, cost = self.costliest_cause()
-        return text + (f"; the rest is imported by each worker, mostly because {cause}" if cost > total / 50 else "")
+        rest = f"; the rest is imported by each worker, mostly because module {cause}"
+        return text + (rest if cost > total / 50 else "")

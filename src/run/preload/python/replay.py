@@ -16,6 +16,7 @@ from . import (
     edit_list,
     effects,
     hazards,
+    input_text,
     inputs,
     is_standard,
     machinery,
@@ -127,9 +128,9 @@ class Replay:
         record.append(self.settings.record, [(record.EXCLUDED, mismatch.module, str(mismatch), mismatch.differing)])
         cause = f"{mismatch.module} {mismatch}"
         if self.is_late():
-            self.settings.notify("warning", f"workers import a preloaded module again, because {cause}")
+            self.settings.notify("warning", f"workers import a preloaded module again, because module {cause}")
         else:
-            self.settings.notify("warning", f"workers start again without preloading, because {cause}")
+            self.settings.notify("warning", f"workers start again without preloading, because module {cause}")
             assert self.start_again
             self.start_again()
 
@@ -222,7 +223,7 @@ class Replay:
 
     def check_input(self, key: Input, value: object) -> None:
         if inputs.value(key) != value:
-            raise Mismatch(f"uses {os.fsdecode(key)}, which has changed", key)
+            raise Mismatch(f"uses {input_text(key)}, which has changed", key)
 
     def check_native(self, variables: dict[bytes, bytes], is_listing: bool) -> None:
         """Starting again has a price, so a variable counts only if there is a sign that it is read."""
@@ -236,7 +237,7 @@ class Replay:
         elif not is_listing or self.is_late() or packages.is_harmless(hazards.LISTS_VARIABLES, self.current.name):
             changed = [name for name in changed if self.may_be_read(name)]
         if changed:
-            raise Mismatch(f"may use {os.fsdecode(min(changed))}, which has changed", *changed)
+            raise Mismatch(f"may use ${os.fsdecode(min(changed))}, which has changed", *changed)
 
     def may_be_read(self, name: bytes) -> bool:
         step = self.library.steps[self.current.name]
