@@ -304,6 +304,8 @@ def test_a_clone_trains_and_installs_with_cmake(folder, bare):
     root.take_sources()
     seconds_to_train("examples/run", root, manual("clone", page="docs/internals/testing.md"))
     root.shell(manual("cmake", page="docs/internals/testing.md") + IMPORT)
-    assert len(list((root / "usr/local/lib/ddlaunch").glob("ddlaunch-*.so"))) == 4
+    modules = {file.stem for file in (root / "usr/local/lib/ddlaunch").glob("ddlaunch-*.so")}
+    assert modules == {"ddlaunch-etcd", "ddlaunch-topology", "ddlaunch-yaml"}
+    root.shell(f"{TOKEN} {IMPORT}")
     root.shell("rm -r /usr/local/{bin,lib}; cmake --install build --prefix ~/.local")
     root.shell("PATH=~/.local/bin:$PATH\n" + IMPORT)
