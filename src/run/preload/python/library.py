@@ -12,6 +12,7 @@ from . import (
     edit_list,
     effects,
     hazards,
+    input_text,
     inputs,
     machinery,
     namespace,
@@ -286,7 +287,7 @@ class Library(Tracer):
     def on_read(self, key: Input) -> None:
         module = self.stack[-1]
         if key in self.varying and not module.standard:
-            self.on_hazard(f"uses ${os.fsdecode(key)}, which differs between workers or rounds")
+            self.on_hazard(f"uses {input_text(key)}, which differs between workers or rounds")
         if key in inputs.TERMINALS:
             self.terminals[str(key)] = bool(self.watch.terminals and self.watch.terminals[str(key)])
         elif key not in module.reads and key not in self.varying and not (module.standard and isinstance(key, str)):
