@@ -188,6 +188,7 @@ def test_a_hangup_is_never_the_second_signal(run, ddlaunch, mark, tmp_path):
     process.signal(signal.SIGHUP)
     process.signal(signal.SIGTERM)
     process.wait_for_text("SIGTERM: this node is")
+    process.wait_for_text("already leaving")
     (tmp_path / "go").touch()
     process.expect(66, 10)
     assert process.out.count("saved") == 2 and "again" not in process.out, process.describe()

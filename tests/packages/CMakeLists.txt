@@ -3,7 +3,7 @@ target_link_libraries(old_kernel PRIVATE ddl_options)
 
 # It compiles on all cores: half an hour on two slow ones.
 ddl_pytest(packages ${CMAKE_CURRENT_SOURCE_DIR}/test_install.py)
-set_tests_properties(packages/install PROPERTIES RUN_SERIAL ON TIMEOUT 3600)
+set_tests_properties(packages/install PROPERTIES RUN_SERIAL ON TIMEOUT 2400)
 set_property(TEST packages/install APPEND PROPERTY
   ENVIRONMENT "OLD_KERNEL_BIN=$<TARGET_FILE:old_kernel>;PYTEST_ADDOPTS=--capture=no")
 
