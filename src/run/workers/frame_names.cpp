@@ -26,14 +26,46 @@ std::string base_name(std::string_view path) {
     return std::string(path.substr(path.rfind('/') + 1));
 }
 
-// Without parameters: templates and tensors fill lines, and the name says enough.
+// The length of the "operator<<", "operator()" or the like that `text` begins with, or 0.
+std::size_t operator_length(std::string_view text) {
+    constexpr std::string_view kWord = "operator";
+    if (!text.starts_with(kWord)) {
+        return 0;
+    }
+    return text.substr(kWord.size()).starts_with("()")
+               ? kWord.size() + 2
+               : std::min(text.find_first_not_of("<=>-", kWord.size()), text.size());
+}
+
+// "f<void (int)>::{lambda(int)#1}::operator()(int)" gives "f<...>::{...}::operator()".
+std::string without_arguments(std::string_view function) {
+    std::string name;
+    int depth = 0;
+    while (!function.empty() && (depth > 0 || function.front() != '(')) {
+        const std::string_view token = function.substr(0, std::max<std::size_t>(operator_length(function), 1));
+        function.remove_prefix(token.size());
+        if (depth > 0 && (token == ">" || token == "}")) {
+            --depth;
+        }
+        if (depth == 0) {
+            name += token;
+        }
+        const bool opens = (token == "<" || token == "{") && name.size() > 1;  // not gdb's "<signal handler called>"
+        if (opens && depth++ == 0) {
+            name += "...";
+        }
+    }
+    return std::string(trim(name));
+}
+
+// Templates and tensors fill lines, and the name says enough.
 std::string short_name(std::string_view function) {
     constexpr std::string_view kNameless = "(anonymous namespace)::";
     std::string name(function);
     for (std::size_t at = name.find(kNameless); at != std::string::npos; at = name.find(kNameless)) {
         name.erase(at, kNameless.size());
     }
-    name.resize(std::min(name.size(), name.find('(', 1)));
+    name = without_arguments(name);
     return name.size() > kLongestFunction ? name.substr(0, kLongestFunction) + "..." : name;
 }
 
@@ -78,7 +110,7 @@ std::vector<std::string> frames_of_gdb(std::string_view backtrace) {
             }
         }
         if (!line.empty()) {
-            frames.push_back(frame(short_name(trim(line.substr(0, line.find(" (")))), place));
+            frames.push_back(frame(short_name(line), place));
         }
     }
     return frames;

@@ -21,6 +21,16 @@ TEST(FrameNames, OfGdb) {
                 ElementsAre("__GI___libc_pause (pause.c:29)", "lost (libtrain.so)", "main (train.cpp:42)", "??"));
 }
 
+TEST(FrameNames, TemplatesLambdasAndOperatorsKeepTheirNames) {
+    EXPECT_THAT(frames_of_gdb("#0  <signal handler called>\n"
+                              "#1  0x01 in std::function<void (std::vector<int>)>::operator()(int) const ()\n"
+                              "#2  0x02 in main::{lambda(int)#1}::operator()(int) const ()\n"
+                              "#3  0x03 in Log<int>::operator<< (this=<optimized out>) at log.hpp:7\n"
+                              "#4  0x04 in Pointer::operator-> (this=0x1)\n"),
+                ElementsAre("<signal handler called>", "std::function<...>::operator()", "main::{...}::operator()",
+                            "Log<...>::operator<< (log.hpp:7)", "Pointer::operator->"));
+}
+
 TEST(FrameNames, OfPySpyAreTheMainThreads) {
     EXPECT_THAT(
         frames_of_py_spy("Process 812: python3 train.py\nPython v3.11.2\n\n"
