@@ -41,11 +41,12 @@ enum Column : std::uint8_t {
     kStepRate,
     kSection,
     kSectionMeans,
+    kNodeRank,
     kColumns
 };
 constexpr std::array<const char*, kColumns> kHeadings = {
-    "NODE", "ADDRESS", "RANK",  "PID",         "STATE", "FAILURES", "CPU",     "MEM",
-    "GPU",  "GPU MEM", "WAITS", "LAST OUTPUT", "STEP",  "STEPS/S",  "SECTION", "MEAN TIMES"};
+    "NODE",    "ADDRESS", "RANK",        "PID",  "STATE",   "FAILURES", "CPU",        "MEM",      "GPU",
+    "GPU MEM", "WAITS",   "LAST OUTPUT", "STEP", "STEPS/S", "SECTION",  "MEAN TIMES", "NODE RANK"};
 
 struct TableRow {
     std::array<std::string, kColumns> cells;
@@ -204,6 +205,15 @@ std::string failures_cell(const wire::JobStatus& status, const wire::NodeStatus&
                                                 : filled(found->excluded ? "{}, excluded" : "{}", {found->failures});
 }
 
+// The cells that stand once for each node.
+void add_node_cells(TableRow& row, const wire::NodeStatus& node, const wire::JobStatus& status) {
+    row.cells[kAddress] = node.address;
+    row.cells[kFailures] = failures_cell(status, node);
+    if (status.nodes.size() > 1 && node.group_rank >= 0 && !node.is_gone()) {
+        row.cells[kNodeRank] = std::to_string(node.group_rank);
+    }
+}
+
 TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank, const wire::Diagnosis& found) {
     TableRow row;
     row.cells[kNode] = node.name;
@@ -238,9 +248,8 @@ TableRow rank_row(const wire::NodeStatus& node, const wire::RankStatus& rank, co
 
 TableRow node_row(const wire::NodeStatus& node, const wire::JobStatus& status) {
     TableRow row;
-    row.cells[kFailures] = failures_cell(status, node);
     row.cells[kNode] = node.name;
-    row.cells[kAddress] = node.address;
+    add_node_cells(row, node, status);
     if (node.base_rank >= 0) {
         row.cells[kRank] = NumberRange{node.base_rank, std::int64_t{node.base_rank} + node.workers - 1}.text();
     }
@@ -275,8 +284,7 @@ std::vector<TableRow> table_rows(const wire::JobStatus& status, std::size_t room
         if (node.ranks.empty()) {
             rows.push_back(node_row(node, status));
         }
-        rows[first].cells[kAddress] = node.address;
-        rows[first].cells[kFailures] = failures_cell(status, node);
+        add_node_cells(rows[first], node, status);
     }
     if (rows.size() <= room) {
         return rows;
@@ -360,6 +368,9 @@ std::string round_summary(const wire::JobStatus& status) {
 }
 
 std::string restarts_text(const wire::JobStatus& status) {
+    if (status.max_restarts == 0 && status.restart_count == 0) {
+        return "0 of 0 allowed: a failed worker ends the job (--max-restarts)";
+    }
     if (!status.restart_window) {
         return filled("{} of {} allowed", {status.restart_count, status.max_restarts});
     }

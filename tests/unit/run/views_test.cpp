@@ -48,14 +48,20 @@ program   train.py
 now       round 2, 2 of 4 ranks running on 2 nodes
 restarts  1 of 3 allowed
 
-NODE  RANK  PID  STATE      LAST OUTPUT  STEP
-h0    0     100  running    2s ago       7
+NODE  RANK  PID  STATE      LAST OUTPUT  STEP  NODE RANK
+h0    0     100  running    2s ago       7     0
 h0    1     101  running    2s ago       8
     outer
     inner
-h1    2-3        no answer
+h1    2-3        no answer                     1
 )");
     EXPECT_EQ(status_line(job), "ddlaunch 3m 05s | round 2, 2 of 4 ranks running on 2 nodes | step 7-8 | 1 restart");
+}
+
+TEST(StatusTable, SaysWhatALimitOfNoRestartsMeans) {
+    wire::JobStatus job = job_of(1, 1);
+    job.restart_count = job.max_restarts = 0;
+    EXPECT_THAT(status_table(job), HasSubstr("0 of 0 allowed: a failed worker ends the job"));
 }
 
 TEST(StatusTable, AThousandNodesFitTheWindowAndTroubleStaysVisible) {
