@@ -2,9 +2,12 @@
 
   clang_tidy.py [FILE…]      with files: only these
 
-Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for.
+Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for, and an
+unused using-declaration. tests/run --full leaves those two to --release and reads whole batches, because most of the
+time goes into the libraries' headers.
 """
 
+import json
 import os
 import re
 import shutil
@@ -17,6 +20,7 @@ import changes
 import tree
 
 VERSION = 22
+IN_BATCHES = os.environ.get("DDLAUNCH_TEST_TIER") == "full"
 DIAGNOSTIC = re.compile(r"^(\S.*?):(\d+):\d+: (warning|error): (.*)$", re.MULTILINE)
 
 
@@ -28,11 +32,11 @@ def output_of(*command: str | Path) -> str:
 
 
 def prepare(top: Path) -> Path:
-    """A build folder with a command for each file, and with precompiled headers that this clang can read."""
+    """A build folder with a command for each file or batch, and precompiled headers that this clang can read."""
     build = top / "build-lint"
-    output_of("cmake", "-S", top, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug", "-DDDLAUNCH_UNITY=OFF",
+    output_of("cmake", "-S", top, "-B", build, "-G", "Ninja", "-DCMAKE_BUILD_TYPE=Debug",
               "-DCMAKE_EXPORT_COMPILE_COMMANDS=ON", f"-DCMAKE_CXX_COMPILER=clang++-{VERSION}",
-              "-DCMAKE_CXX_COMPILER_LAUNCHER=")
+              "-DCMAKE_CXX_COMPILER_LAUNCHER=", f"-DDDLAUNCH_UNITY={IN_BATCHES}")
     if headers := re.findall(r"^(\S+\.pch):", output_of("ninja", "-C", build, "-t", "targets", "all"), re.MULTILINE):
         output_of("ninja", "-C", build, *headers)
     return build
@@ -44,6 +48,14 @@ def without_included(top: Path, names: list[Path]) -> list[Path]:
                 for header in re.findall(r'^#include ["<](.*)[">]', tree.read(top, name), re.MULTILINE)
                 for folder in (name.parent, "src", "include", "tests")}
     return [name for name in names if name not in included]
+
+
+def units_of(top: Path, build: Path, names: list[Path]) -> list[Path]:
+    """The files, with those of a unity batch replaced by the batch."""
+    units = [Path(entry["file"]) for entry in json.loads((build / "compile_commands.json").read_text())]
+    batch_of = {Path(source).resolve(): unit for unit in units if unit.parent.name == "Unity"
+                for source in re.findall(r'^#include "(.*)"', unit.read_text(), re.MULTILINE)}
+    return sorted({batch_of.get((top / name).resolve(), name) for name in names})
 
 
 def check(top: Path, build: Path, name: Path, changed: dict[Path, set[int]]) -> set[str]:
@@ -71,9 +83,11 @@ def main() -> None:
     names = [name for name in tree.code_files(top, "src", "include", "tests", "examples")
              if name in changed and name.suffix in {".cpp", ".hpp"} and not tree.needs_libtorch(name)]
     print(f"{len(names)} changed files", flush=True)
+    os.environ["GLIBC_TUNABLES"] = "glibc.malloc.hugetlb=1"  # huge pages save a fifth of the time
     build = prepare(top)
+    units = units_of(top, build, without_included(top, names))
     with ThreadPoolExecutor(max_workers=len(os.sched_getaffinity(0))) as pool:
-        found = pool.map(lambda name: check(top, build, name, changed), without_included(top, names))
+        found = pool.map(lambda name: check(top, build, name, changed), units)
         tree.finish(sorted(set().union(*found)))
 
 

@@ -213,6 +213,13 @@ class ClangTidy(unittest.TestCase):
                              "src/b.hpp": "int defined_in_a_header = 1;\n"})
         self.assertEqual(places(result), ["src/a.hpp:2", "src/b.hpp:1", "src/moved.cpp:11", "src/untracked.cpp:2"])
 
+    def test_a_finding_in_a_unity_batch_names_its_file(self):
+        batched = self.PROJECT["CMakeLists.txt"] + "set_target_properties(a PROPERTIES UNITY_BUILD ON)\n"
+        result = self.after({"CMakeLists.txt": batched, "src/old.cpp": self.OLD,
+                             "src/new.cpp": "int first = number0();\n", "src/a.cpp": "int number0();\n",
+                             "src/other.cpp": self.FAULTY.replace("same", "too")})
+        self.assertEqual(places(result), ["src/other.cpp:1"])
+
     def test_an_error_counts_in_any_line(self):
         self.assertEqual(places(self.after({"src/old.cpp": "int same;\n" + self.OLD})), ["src/old.cpp:2"])
 
