@@ -84,7 +84,7 @@ Options parse_options(int argc, char** argv) {
 
 std::string usage() {
     return "digits: trains a small network on 8x8 images of handwritten digits, data-parallel over all ranks\n"
-           "  --data FILE          images (default: digits.csv beside the program)\n"
+           "  --data FILE          images (default: digits.csv beside the program, or in ../share/ddlaunch)\n"
            "  --checkpoint DIR     written by rank 0 after each epoch; training goes on from it\n"
            "  --loss-log FILE      one JSON line for each epoch, written by rank 0\n"
            "  --epochs N           default 30\n"

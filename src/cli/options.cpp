@@ -104,9 +104,8 @@ void declare(CLI::App& app, ConfigArgs& args) {
 }
 
 void declare(CLI::App& app, plan::WriteTimeline& request) {
-    app.add_option("EVENTS", request.event_files, "Files written by --events")->type_name("FILE")->required();
-    app.add_option("-o,--output", request.output, "Name of the two output files, without extension [timeline]")
-        ->type_name("NAME");
+    app.add_option("EVENT_FILE", request.event_files, "Files written by --events")->type_name("FILE")->required();
+    app.add_option("-o,--output", request.output, "Write NAME.svg and NAME.json [timeline]")->type_name("NAME");
 }
 
 void declare(CLI::App& app, plan::MakeToken& request) {
@@ -120,7 +119,7 @@ void declare(CLI::App& /*app*/, plan::DescribeMachine& /*request*/) {
 }
 
 void declare(CLI::App& app, plan::ReplaceTorchrun& request) {
-    app.add_option("--python", request.python, "Replace the torchrun of this Python interpreter [the first in PATH]")
+    app.add_option("--python", request.python, "Python whose torchrun is to run ddlaunch instead [the first in PATH]")
         ->type_name("FILE");
     app.add_flag("--undo", request.undo, "Restore PyTorch's own torchrun");
 }
@@ -152,14 +151,14 @@ void declare(CLI::App& app, AskJobArgs& args) {
         ->type_name("ID")
         ->check(not_empty);
     app.add_option("--token-file", request.token_file,
-                   "File with the job's shared secret [DDLAUNCH_TOKEN, or ~/.config/ddlaunch/token]")
+                   "File with the job secret [value of DDLAUNCH_TOKEN, or ~/.config/ddlaunch/token]")
         ->type_name("FILE");
     if (request.verb == "status") {
         app.add_flag("--watch", request.watch, "Refresh every 2 s until the job ends");
         app.add_flag("--json", request.json, "Print one line of JSON per job");
         app.add_flag("--stacks", request.stacks, "Also show each rank's stack");
         app.add_flag("--sample{5}", args.sample,
-                     "Sample stacks for 5 s (up to --sample=30s) to find the rank others wait for");
+                     "Sample stacks to find a slow or hung rank; --sample=DURATION [5s; at most 30s]");
     }
 }
 

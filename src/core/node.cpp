@@ -506,7 +506,7 @@ void Node::on_probe_answer(const wire::Message& message) {
         finding == Finding::kStranger ? fail_for_port() : end_probe();
     }
     if (finding == Finding::kAnotherHosts) {
-        const std::string why = "node " + answer->leader.name + " hosts the job: this node joins it";
+        const std::string why = "node " + answer->leader.name + " is already the coordinator, so this node joins it";
         emit(Say{Severity::kInfo, why});
         coordinator_ ? to_election(OtherHosts{why}) : dial();
     }

@@ -293,7 +293,7 @@ std::string stage_text(Stage stage, const std::string& name, const std::string& 
             break;
     }
     if (error == ENOENT && ::access(path.c_str(), F_OK) == 0) {
-        return "exec " + name + " (the interpreter that it names)";
+        return "exec " + name + " (its #! interpreter or dynamic loader)";
     }
     return "exec " + name;
 }

@@ -246,9 +246,9 @@ void judge_no_effect(Asked& asked, LaunchPlan& plan) {
     }
     const std::string names = join(asked.no_effect(), ", ");
     if (asked.on(Flag::kStrict)) {
-        asked.refuse(Flag::kStrict, "no effect here: " + names + "; remove these, or --strict");
+        asked.refuse(Flag::kStrict, "these would have no effect: " + names + "; remove these, or --strict");
     }
-    plan.notes.push_back("no effect here: " + names);
+    plan.notes.push_back("ignored (no effect): " + names);
 }
 
 void judge_variables(Asked& asked, const Requested& requested, LaunchPlan& plan) {
@@ -263,7 +263,7 @@ void judge_variables(Asked& asked, const Requested& requested, LaunchPlan& plan)
 void note_timers(const HostFacts& host, LaunchPlan& plan) {
     constexpr std::string_view kTimers = "TORCHELASTIC_ENABLE_FILE_TIMER";
     if (lookup(host.environment, kTimers).value == "1") {
-        plan.notes.push_back("no effect here: " + std::string(kTimers) +
+        plan.notes.push_back("ignored (no effect): " + std::string(kTimers) +
                              "; try --hang-timeout, or the worker library's section timeouts");
     }
 }

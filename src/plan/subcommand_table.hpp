@@ -48,7 +48,7 @@ inline constexpr std::array<SubcommandInfo, 13> kSubcommands = {{
     {"replace-torchrun", "", "Make this Python environment's torchrun start ddlaunch",
      "Makes torchrun and torch.distributed.run start ddlaunch, in one Python environment.",
      "ddlaunch replace-torchrun --python venv/bin/python"},
-    {"timeline", "EVENTS...", "Draw a job's timeline from its --events files",
+    {"timeline", "EVENT_FILE...", "Draw a job's timeline from its --events files",
      "Draws a job's rounds, ranks and failures. Writes NAME.svg, and NAME.json for Perfetto or chrome://tracing.",
      "ddlaunch timeline events.jsonl"},
     {"env", "", "Describe this machine for a bug report",

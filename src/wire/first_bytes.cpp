@@ -93,7 +93,7 @@ std::string describe_stranger(std::string_view bytes) {
 std::string describe_no_store(std::string_view bytes) {
     constexpr std::string_view kAlertOfTls{"\x15\x03", 2};
     const bool tls = bytes.starts_with(kAlertOfTls) || bytes.starts_with(kOnlyTlsHere);
-    return tls ? "the store there speaks TLS with a key or certificate; this library needs a key in "
+    return tls ? "the store uses TLS with a key or certificate; this library needs a key in "
                  "TORCH_TCPSTORE_TLS_PSK"
                : describe_stranger(bytes);
 }

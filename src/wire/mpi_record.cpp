@@ -52,7 +52,7 @@ Result<std::vector<MpiRecord>> decode_records(std::string_view bytes) {
     while (parser.unread() > 0) {
         Result<std::optional<MpiRecord>> record = parser.next();
         if (!record || !*record) {
-            return fail(record ? "a record is cut short" : record.error().message);
+            return fail(record ? "a record is truncated" : record.error().message);
         }
         records.push_back(std::move(**record));
     }

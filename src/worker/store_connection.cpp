@@ -86,7 +86,7 @@ bool Store::Connection::greet(const Deadline& end) {
     if (!got) {
         throw StoreError(StoreErrc::kConnection,
                          name() + ": " + got.error().message +
-                             " at once: it is not a store, or it refuses this machine; its log may say why");
+                             "; the server is not a store, or it refuses this client; check its log");
     }
     if (*got == Transfer::kTimeout) {
         throw StoreError(StoreErrc::kTimeout, name() + ": connected, but got no answer within " +

@@ -62,7 +62,7 @@ std::int64_t number_or(const char* name, std::int64_t otherwise, std::int64_t le
 int below(const char* rank, const char* size, int limit) {
     const auto value = static_cast<int>(number(rank, 0, INT32_MAX));
     if (value >= limit) {
-        throw EnvironmentError(std::string(rank) + "=" + std::to_string(value) + " is not below " + size + "=" +
+        throw EnvironmentError(std::string(rank) + "=" + std::to_string(value) + " must be less than " + size + "=" +
                                std::to_string(limit));
     }
     return value;

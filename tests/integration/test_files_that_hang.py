@@ -115,7 +115,7 @@ def test_a_signal_is_heard_and_the_end_is_not_held_up(run, ddlaunch, mark, tmp_p
     wait_until(lambda: "begun" in process.out, "it runs", 20)
     process.signal(signal.SIGTERM)
     process.wait(8)
-    assert "incomplete: " in process.err
+    assert "written completely: " in process.err
     assert "stdout.log" in process.err
     assert_nothing_left(mark)
 

@@ -139,7 +139,7 @@ def test_pods_that_each_saw_only_themselves_behind_a_service_find_each_other(pod
         job.point([host], host, name="train")
     agents = [job.start(host, f"pod-{host}", "--nnodes=2", "--rdzv-endpoint=train:29400") for host in range(2)]
     for agent in agents:
-        agent.wait_for_text("1 of 2 nodes here", 30)
+        agent.wait_for_text("1 of 2 nodes present", 30)
     job.point([0, 1], name="train")
     job.wait_for_world(0, 1)
 
@@ -166,7 +166,7 @@ def test_a_replacement_joins_a_head_that_shares_its_network(cluster, ddlaunch, t
         return host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0:29400", *WORKER], env={**POD, "POD": pod})
 
     head = start("head")
-    head.wait_for_text("1 of 2 nodes here", 30)
+    head.wait_for_text("1 of 2 nodes present", 30)
     evicted = start("evicted")
     wait_until((tmp_path / "was.evicted").exists, "the first round runs", 30)
     evicted.signal(signal.SIGTERM)

@@ -276,7 +276,8 @@ def test_a_driver_may_be_loaded_but_not_initialised(project, driver):
     for _ in range(2):
         project.launch("--virtual-local-rank").expect(0)
     assert ran(project, 4) == "0011"
-    assert project.verdict("--preload=torch,probes") == "torch; no more: import probes initialises CUDA"
+    verdict = project.verdict("--preload=torch,probes")
+    assert verdict == "torch; stopped preloading because import probes initialises CUDA"
     project.install("probes", "_is_in_bad_fork = lambda: True\nsys.modules['torch.cuda'] = sys.modules['probes']")
     assert "import probes calls CUDA" in project.verdict("--preload=torch,probes")
 
@@ -293,7 +294,7 @@ def test_a_fork_asks_the_driver_again_what_the_preloader_was_told(project, drive
         project.write("gpus", count)
         launcher = project.launch().expect(0)
     assert ran(project, 6) == "001100"
-    assert "because module probes would see other GPUs" in launcher.err
+    assert "because module probes would see different GPUs than when it was preloaded" in launcher.err
 
 
 def test_networkx_may_look_for_its_own_variables(project):
@@ -325,7 +326,7 @@ def test_the_imports_before_a_refused_one_are_kept(project):
     project.write("train.py", "import torch, deepspeed")
     launcher = project.launch("--preload=torch,deepspeed", workers=3).expect(0)
     assert (sorted(launcher.out.split()), project.forks()) == (["0", "1", "2"], [1, 1, 1])
-    assert "preloaded torch; no more: import deepspeed uses $RANK" in launcher.err
+    assert "preloaded torch; stopped preloading because import deepspeed uses $RANK" in launcher.err
 
 
 @pytest.mark.parametrize("file, text", [

@@ -154,7 +154,7 @@ SURPRISES = {
     "putenv": ("os.putenv('A', '1')", "[name for name in os.environ]\nimport ctypes\n"
                "seen = bool(ctypes.CDLL(None).getenv(b'A'))", "may use $A, which has changed"),
     "blocked": ("sys.modules['torch'] = None", "try: import torch as seen\nexcept ImportError: seen = None\n"
-                "seen = bool(seen)", "torch, which is another module in this worker"),
+                "seen = bool(seen)", "torch, which resolves to a different module in this worker"),
     "provided": ("sys.path.append('lib')", "try: from optional import seen\nexcept ImportError: seen = 0",
                  "looks for optional"),
     "probed": ("import settings", "seen = 'settings' in sys.modules", "asks whether settings is imported"),

@@ -108,7 +108,8 @@ checkpoints = ddlaunch.Checkpoints(world, f"disk{%s}")
 """
     passes(on_disk % "world.rank" + "checkpoints.load(); [checkpoints.save_shard(step, b'') for step in range(4)]", 2)
     assert [len(list((tmp_path / disk).glob("run*"))) for disk in ("disk0", "disk1")] == [4, 2]
-    passes(on_disk % "1 - world.rank" + "raises(ddlaunch.Error, 'shard0.* is gone, and no other', checkpoints.load)", 2)
+    passes(on_disk % "1 - world.rank"
+           + "raises(ddlaunch.Error, 'shard0.* is missing, and no other', checkpoints.load)", 2)
 
 
 def test_bad_arguments(passes):

@@ -42,7 +42,7 @@ def test_waiting_is_reported_while_it_lasts(cluster, ddlaunch):
     hosts = cluster(3)
     processes = [hosts[i].run(node(ddlaunch, "--nnodes=3")) for i in (0, 1)]
     for process in processes:
-        wait_until(lambda p=process: re.search(r"2 of 3 nodes here: .*h0.*h1.*missing 1.*s left", p.err),
+        wait_until(lambda p=process: re.search(r"2 of 3 nodes present: .*h0.*h1.*missing 1.*s left", p.err),
                    f"the waiting text\n{process.describe()}", 15)
     processes.append(hosts[2].run(node(ddlaunch, "--nnodes=3")))
     for process in processes:

@@ -101,7 +101,7 @@ def test_torchrun_itself_runs_when_the_launcher_is_gone(shell, ddlaunch, tmp_pat
         (tmp_path / "venv/bin/ddlaunch").write_text(successor)
         (tmp_path / "venv/bin/ddlaunch").chmod(0o755)
     process = shell("torchrun worker.py").expect(0)
-    assert process.out == "PyTorch\n" and process.err.count("is gone, so torchrun itself runs") == 1
+    assert process.out == "PyTorch\n" and process.err.count("no longer exists, so PyTorch's torchrun runs") == 1
 
 
 def test_ddlaunch_in_front_of_it_does_not_loop(replaced, shell, ddlaunch):

@@ -90,7 +90,7 @@ def test_one_hosts_disk_serves_all_although_its_newest_file_is_torn(run, cluster
     agents = launch_on(cluster(4, debian_style=True), ddlaunch, ["--no-python", "/bin/sh", "-c", words])
     loads = lines([process.expect(0, 60) for process in agents], *SOURCES)
     assert len(loads) == 8 and found(loads) == {("disk", 1)}
-    assert "".join(process.err for process in agents).count("step2.ckpt is cut short; trying step 1") == 1
+    assert "".join(process.err for process in agents).count("step2.ckpt is truncated; trying step 1") == 1
 
 
 def test_a_broken_round_ends_a_load(run, ddlaunch, probe, mark):

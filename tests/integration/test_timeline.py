@@ -99,7 +99,7 @@ def test_a_thousand_nodes_fit_a_screen_and_the_bad_one_is_named(draw):
 
 
 @pytest.mark.parametrize(("words", "reason"), [
-    ([], "EVENTS is required"), (["missing"], "cannot read missing"), (["/dev/null"], "no events in"),
+    ([], "EVENT_FILE is required"), (["missing"], "cannot read missing"), (["/dev/null"], "no events in"),
     (["/dev/zero"], "more than 1 MiB"), (["e.json", "-o", "./e"], "would be overwritten"),
     (["e.json", "-o", "no/folder"], "cannot write no/folder.json")])
 def test_mistakes_are_named(run, ddlaunch, tmp_path, words, reason):

@@ -92,7 +92,7 @@ def test_a_refused_node_is_named_where_it_is_waited_for(cluster, ddlaunch):
     hosts = cluster(3)
     right = ["--nnodes=3", f"--rdzv_endpoint=h0:{PORT}"]
     agents = [hosts[node].run([ddlaunch, "--nproc_per_node=1", *right, *WORKER]) for node in (0, 1)]
-    agents[0].wait_for_text("2 of 3 nodes here")
+    agents[0].wait_for_text("2 of 3 nodes present")
     wrong = hosts[2].run([ddlaunch, "--nproc_per_node=1", "--nnodes=2", right[1], *WORKER])
     assert "--nnodes is 2 on h2 but 3 on h0; try --nnodes 3 on h2" in wrong.expect(2, 20).err
     for agent in agents:

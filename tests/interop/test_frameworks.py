@@ -97,7 +97,7 @@ def test_megatron_trains_on_its_grid(cluster, ddlaunch, deepspeed_python, tmp_pa
     for process in agents:
         process.expect(0, LIMIT_S)
     assert [preloaded(tmp_path / f"{name}.events") for name in ("h0", "h1")] == [[1, 1], [0, 0]]
-    assert "; no more: " not in agents[0].err
+    assert "; stopped preloading because " not in agents[0].err
     told = said_by_ranks(agents)
     trained = [one.pop("trained") for one in told]
     forks, usual = trained[:2], trained[2:]

@@ -131,7 +131,8 @@ def test_first_host_that_only_this_machine_knows(hosts, ddlaunch, tool):
         two.command = [ddlaunch, *tool, "--no_local_rank", *two.command[1:]]
     done = two.start(*(["--no_python"] if tool else ["--no-python"]), "/bin/sh", "-c", "echo $RANK $MASTER_ADDR").expect(0, 60)
     assert sorted(done.out.splitlines()) == ["h0: 1 10.77.0.2", "mine: 0 10.77.0.2"], done.describe()
-    assert "host mine cannot resolve the name mine: retrying the launch with the address 10.77.0.2" in done.err
+    retry = "host mine cannot resolve the name mine: retrying the launch with the address 10.77.0.2"
+    assert retry in done.err, done.describe()
     two.assert_nothing_left()
 
 

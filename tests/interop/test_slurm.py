@@ -286,7 +286,7 @@ def test_lost_node(slurm, ddlaunch, mark, tmp_path):
 def test_spare_node_of_a_step(slurm, ddlaunch, mark, tmp_path):
     """--nnodes=2 in a step of three: one waits, and takes the hole that a dead one leaves."""
     rounds = Rounds(slurm, ddlaunch, tmp_path, "--nnodes=2")
-    rounds.step.wait_for_text("2 of 2 nodes here")
+    rounds.step.wait_for_text("2 of 2 nodes present")
     wait_until(lambda: len(list(tmp_path.glob("round.0.*"))) == 2, "two workers have said where they are", 20)
     spare = ({"n1", "n2", "n3"} - {path.suffix[1:] for path in tmp_path.glob("round.0.*")}).pop()
     member = "n2" if spare == "n3" else "n3"

@@ -15,7 +15,7 @@ std::string of(const Failed& result) {
 // A few words that tell one message from all others.
 inline const std::string kEndpointIsLoopback = "node connect to itself";
 inline const std::string kServerClosed = "server closed the connection";
-inline const std::string kStoreSpeaksTls = "store there speaks TLS";
+inline const std::string kStoreSpeaksTls = "store uses TLS with";
 inline const std::string kUnkillable = "still running after SIGKILL";
 inline const std::string kVariableIsReserved = "is set by ddlaunch";
 

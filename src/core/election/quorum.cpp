@@ -71,7 +71,7 @@ std::string Quorum::text(Instant now) const {
                                         [this, now](const wire::Contact& voter) { return promise_of(voter) > now; });
         if (here < needed(round)) {
             return std::to_string(here) + " of the " + std::to_string(round.voters.size()) +
-                   " voting nodes are here, " + std::to_string(needed(round)) + " are needed";
+                   " voting nodes are present, " + std::to_string(needed(round)) + " are needed";
         }
     }
     return "";

@@ -145,9 +145,9 @@ std::string count_text(const Job& job) {
     const int max = job.settings.terms.max_nodes;
     const int present = job.roster.counts().present;
     if (present > max) {
-        return std::to_string(present) + " nodes here (" + std::to_string(present - max) + " spare)";
+        return std::to_string(present) + " nodes present (" + std::to_string(present - max) + " spare)";
     }
-    return std::to_string(present) + " of " + std::to_string(max) + " nodes here" +
+    return std::to_string(present) + " of " + std::to_string(max) + " nodes present" +
            (min == max ? "" : " (minimum " + std::to_string(min) + ")");
 }
 

@@ -25,7 +25,7 @@ public:
         return give_up_at_;
     }
 
-    // "2 of 3 nodes here: h0, h1 (10.0.0.2); missing: h2 (it exited with code 2: no such file)"
+    // "2 of 3 nodes present: h0, h1 (10.0.0.2); missing: h2 (it exited with code 2: no such file)"
     [[nodiscard]] std::string roster_text(const Job& job, const std::vector<FormerPlace>& last_round,
                                           bool mark_unready) const;
 
@@ -38,7 +38,7 @@ private:
     std::optional<Instant> give_up_at_;
 };
 
-[[nodiscard]] std::string count_text(const Job& job);  // "2 of 2 to 4 nodes here"
+[[nodiscard]] std::string count_text(const Job& job);  // "2 of 2 to 4 nodes present"
 // Those that have the property: few with their addresses, many by ranges of their names.
 [[nodiscard]] std::string peers_text(const Job& job, bool (Peer::*property)() const, bool mark_unready = false);
 

@@ -71,7 +71,7 @@ std::optional<int> missing_cpu(const Topology& topology, const std::vector<int>&
 Result<std::vector<WorkerPlacement>> share_cpus(const Topology& topology, int workers, const std::vector<int>& cpus) {
     if (const std::optional<int> missing = missing_cpu(topology, cpus)) {
         return fail("cpu " + std::to_string(*missing) + " of " + cpu_list_text(cpus) +
-                    " is not one that this process may use");
+                    " is outside this process's CPU affinity");
     }
     const std::vector<int> row = cpus.empty() ? one_of_each_core(topology) : cpus;
     const auto size = static_cast<std::ptrdiff_t>(row.size()) / workers;

@@ -158,7 +158,7 @@ private:
             set(Flag::kMasterAddr, words_.text("master_addr"), "--master_addr");
         } else if (words_.has("master_addr")) {
             requested_.notes.emplace_back(
-                "no effect here: --master_addr (without a hostfile, the job runs only on this machine)");
+                "ignored (no effect): --master_addr (without a hostfile, the job runs only on this machine)");
         }
         if (numbers_.nodes || from_hostfile_) {  // otherwise a scheduler may know of more
             set(Flag::kNnodes, "1", numbers_.nodes ? "--num_nodes" : "hostfile");
@@ -261,7 +261,7 @@ private:
     // Their agents are started from here.
     Result<void> reach_hosts() {
         if (node_rank_) {
-            requested_.notes.emplace_back("no effect here: --node_rank (without --no_ssh)");
+            requested_.notes.emplace_back("ignored (no effect): --node_rank (without --no_ssh)");
         }
         const std::string name = words_.has("launcher") ? lower_case(words_.text("launcher")) : "pdsh";
         const auto* known = std::find_if(kLaunchers.begin(), kLaunchers.end(),
@@ -315,7 +315,7 @@ private:
         const std::string list = words_.text("bind_core_list");
         if (!words_.has("bind_cores_to_rank")) {
             if (!list.empty()) {
-                requested_.notes.emplace_back("no effect here: --bind_core_list (without --bind_cores_to_rank)");
+                requested_.notes.emplace_back("ignored (no effect): --bind_core_list (without --bind_cores_to_rank)");
             }
             return {};
         }

@@ -135,7 +135,7 @@ void pass_on_common(std::span<const ForeignFlag> table, const ForeignWords& word
         }
     }
     if (!names.empty()) {
-        requested.notes.push_back("no effect here: " + join(names, ", "));
+        requested.notes.push_back("ignored (no effect): " + join(names, ", "));
     }
 }
 
@@ -146,7 +146,7 @@ std::string foreign_help(std::string_view usage, std::span<const ForeignFlag> ta
         if (flag.support == Support::kRefused) {
             continue;
         }
-        const std::string effect = flag.support == Support::kNoEffect ? "no effect here: " : "";
+        const std::string effect = flag.support == Support::kNoEffect ? "ignored (no effect): " : "";
         text += help_line(flag.letter, flag.name, flag.value, effect + std::string(flag.meaning), kColumn);
     }
     return text;

@@ -63,7 +63,7 @@ struct ForeignWords {
                                                const std::vector<std::string>& words,
                                                const std::function<Result<Requested>(ForeignWords)>& open);
 
-// What all of them have: --quiet, --dry_run, and one note "no effect here: --a, --b".
+// What all of them have: --quiet, --dry_run, and one note "ignored (no effect): --a, --b".
 void pass_on_common(std::span<const ForeignFlag> table, const ForeignWords& words, Requested& requested);
 
 [[nodiscard]] std::string foreign_help(std::string_view usage, std::span<const ForeignFlag> table);

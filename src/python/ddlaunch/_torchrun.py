@@ -184,7 +184,7 @@ def load(module: "dict[str, Any]") -> None:
     exec(code, module)
     module["__name__"] = name
     if not is_switched_off() and not torchrun_command():
-        say(f"{Finder.launcher} is gone, so torchrun itself runs; to end this warning, delete "
+        say(f"{Finder.launcher} no longer exists, so PyTorch's torchrun runs; to end this warning, delete "
             f"{os.path.splitext(__file__)[0]}.pth")
     module["run"] = replace(module["run"], lambda args: arguments_of(args, module["get_args_parser"]()))
     module["main"] = replace(module["main"], lambda args: sys.argv[1:] if args is None else list(args))

@@ -32,7 +32,8 @@ int perform(const plan::HandOn& wish, const plan::HostFacts& host) {
         }
     }
     const std::string& name = wish.command.front();
-    return complain({name + ": this link to ddlaunch serves only " + name + " launch, and PATH has no other " + name});
+    return complain(
+        {name + ": this symlink to ddlaunch handles only " + name + " launch, and PATH has no other " + name});
 }
 
 }  // namespace ddl::run

@@ -72,7 +72,7 @@ std::string DebugLines::on(const core::PortSaid& event) {
 std::string DebugLines::on(const core::PortGone& event) {
     const std::string name = name_of(event.peer);
     peers_.erase(event.peer);
-    return name + " is gone: " + event.why;
+    return name + " disconnected: " + event.why;
 }
 
 std::string DebugLines::on(const core::LinkUp& event) {
@@ -120,9 +120,9 @@ std::string DebugLines::on(const core::StartWorkers& effect) {
     round_ = round.round();
     base_rank_ = round.base_rank;
     begun_ = now_;
-    return "round " + std::to_string(round_) + " begins: node " + std::to_string(round.group_rank) + " of " +
-           std::to_string(round.group_world_size) + ", ranks from " + std::to_string(round.base_rank) + " of " +
-           std::to_string(round.world_size) + ", worker store at " +
+    return "round " + std::to_string(round_) + " begins: node rank " + std::to_string(round.group_rank) + " of " +
+           std::to_string(round.group_world_size) + ", first rank " + std::to_string(round.base_rank) +
+           ", world size " + std::to_string(round.world_size) + ", worker store at " +
            host_and_port(round.master_addr, round.master_port) +
            (closed_ ? ", " + text_of(now_ - *closed_) + " after the last one" : "");
 }

@@ -433,7 +433,7 @@ void FileProcess::lost() {
 void FileProcess::complete(int interrupt_fd, const std::function<bool()>& interrupted) {
     wait_for_jobs(false, kLastPatience, interrupt_fd, interrupted);
     if (const std::string names = unfinished(); !names.empty()) {
-        warn_("incomplete: " + names);
+        warn_("these files could not be written completely: " + names);
     }
 }
 

@@ -365,7 +365,7 @@ void Preloader::on_ready(const std::string& summary) {
     import_time_ += os::now() - began_;
     import_limit_.cancel();
     const bool is_part = !why_no_more_.empty();
-    say_outcome(is_part ? summary + "; no more: " + why_no_more_ : summary, is_part, true);
+    say_outcome(is_part ? summary + "; stopped preloading because " + why_no_more_ : summary, is_part, true);
     why_no_more_.clear();
     ask_for_forks();
 }

@@ -110,7 +110,7 @@ Result<Image> CheckpointDirectory::read(const Stamp& stamp, const WaitLimit& lim
     if (errno != ENOENT) {
         throw_with_errno("cannot read " + path);
     }
-    return fail(path + " is gone");
+    return fail(path + " is missing");
 }
 
 std::string CheckpointDirectory::path_of(std::string_view name) const {

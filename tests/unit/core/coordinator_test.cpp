@@ -172,7 +172,7 @@ TEST(Coordinator, SaysWhatToTypeElsewhereWhileNobodyHasCome) {
     C coordinator(settings);
     coordinator.gather();
     coordinator.time();
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("1 of 3 nodes here: n0; missing 2 nodes"));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("1 of 3 nodes present: n0; missing 2 nodes"));
     EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("; type this"));
     coordinator.join(1);
     coordinator.time();
@@ -641,7 +641,7 @@ TEST(Coordinator, ShowsManyNodesAsARange) {
     }
     coordinator.time();
     const std::string text = coordinator.sent<wire::Notice>(0).text;
-    EXPECT_THAT(text, HasSubstr("20 of 40 nodes here: n[0-19]; missing 20 nodes; 590 s left"));
+    EXPECT_THAT(text, HasSubstr("20 of 40 nodes present: n[0-19]; missing 20 nodes; 590 s left"));
 }
 
 TEST(Coordinator, TellsHowLongItStillWaits) {
@@ -650,7 +650,7 @@ TEST(Coordinator, TellsHowLongItStillWaits) {
     coordinator.advance(milliseconds(10'001));
     coordinator.text(TimePassed{});
     EXPECT_EQ(coordinator.sent<wire::Notice>(0).text,
-              "waiting for nodes at h0:29400: 1 of 3 nodes here (minimum 2): n0; missing 1 node; 590 s left");
+              "waiting for nodes at h0:29400: 1 of 3 nodes present (minimum 2): n0; missing 1 node; 590 s left");
 }
 
 }  // namespace

@@ -298,8 +298,8 @@ TEST(CoordinatorQuorum, SaysWhatItWaitsForThoughMinNodesAreHere) {
     coordinator.say(0, C::ready(0, 1));
     coordinator.advance(seconds(11));
     coordinator.step(TimePassed{});
-    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, AllOf(HasSubstr("1 of 3 nodes here (minimum 1): n0"),
-                                                              HasSubstr("1 of the 3 voting nodes are here, 2")));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, AllOf(HasSubstr("1 of 3 nodes present (minimum 1): n0"),
+                                                              HasSubstr("1 of the 3 voting nodes are present, 2")));
 }
 
 TEST(CoordinatorQuorum, WithoutOneItsVerdictIsDoubtful) {

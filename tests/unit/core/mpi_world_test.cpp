@@ -176,7 +176,7 @@ TEST(MpiWorld, DamagedExchangeFailsThoseThatWait) {
     MpiTestNode node = node_with({1, 1});
     node.pmi(0, kPmiBarrier);
     EXPECT_EQ(node.exchanged("x"),
-              Effects{"0 fails 1 MPI: the exchange between the nodes failed: a record is cut short"});
+              Effects{"0 fails 1 MPI: the exchange between the nodes failed: a record is truncated"});
 }
 
 TEST(MpiWorld, SlowStartNamesWhoIsAwaited) {

@@ -70,7 +70,7 @@ TEST(Absences, WaitsForThoseOnTheirWayBeforeItGivesUp) {
     EXPECT_FALSE(absences.give_up(job));
     job.now = absences.next_deadline().value();
     EXPECT_EQ(absences.give_up(job).value().why,
-              "too few nodes can take part: 1 of 4 nodes here (minimum 3); missing 2 nodes: n2 (no such file), n1");
+              "too few nodes can take part: 1 of 4 nodes present (minimum 3); missing 2 nodes: n2 (no such file), n1");
     absences.note_present("n2");
     EXPECT_FALSE(absences.give_up(job));
     EXPECT_FALSE(absences.next_deadline());

@@ -125,7 +125,7 @@ TEST(Spawn, SaysWhyAFileCannotBeExecuted) {
 
     const ScratchFile no_interpreter("ddl_spawn_no_interpreter", "#!/no/such/interpreter\n", 0755);
     request.arguments = {no_interpreter.path()};
-    EXPECT_NE(spawn(request).error().text().find("the interpreter that it names"), std::string::npos);
+    EXPECT_NE(spawn(request).error().text().find("interpreter or dynamic loader"), std::string::npos);
 
     const ScratchFile no_header("ddl_spawn_no_header", "echo hello\n", 0755);
     request.arguments = {no_header.path()};

@@ -274,7 +274,7 @@ TEST(AccelerateLine, OldReleasesAndTheirWorkersAreServed) {
     const Result<LaunchPlan> plan = planned({"--use_xpu", "train.py"}, {}, file);
     ASSERT_TRUE(plan) << plan.error().message;
     EXPECT_THAT(found_by_worker(*plan), IsSupersetOf({"ACCELERATE_USE_IPEX=true", "CCL_WORKER_COUNT=4"}));
-    EXPECT_THAT(plan->notes, Contains("no effect here: --use_xpu"));
+    EXPECT_THAT(plan->notes, Contains("ignored (no effect): --use_xpu"));
 }
 
 TEST(AccelerateLine, ProcessorsOfSeveralMachinesAreReachedFromHere) {
@@ -303,7 +303,7 @@ TEST(AccelerateLine, PassesOnWhatIsTorchruns) {
     EXPECT_EQ(plan->supervision.max_restarts, 2);
     EXPECT_EQ(plan->role, "r");
     EXPECT_THAT(plan->logs.tees, Contains(Streams{true, true}));
-    EXPECT_THAT(plan->notes, Contains("no effect here: --monitor_interval"));
+    EXPECT_THAT(plan->notes, Contains("ignored (no effect): --monitor_interval"));
     EXPECT_THAT(plan->program.argv, ElementsAre("/usr/bin/python3", "-u", "-m", "pkg.train", "--lr", "1"));
 }
 

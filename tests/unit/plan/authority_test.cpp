@@ -70,7 +70,7 @@ TEST(Lease, IsTakenFromTheConf) {
               "--rdzv-conf: lease_timeout=\"601\" is not between 1 and 600 seconds");
     const LaunchPlan alone = plan_of(request({{Flag::kRdzvConf, "lease_timeout=9"}}));
     EXPECT_EQ(alone.rendezvous.lease_timeout, Duration::zero());
-    EXPECT_THAT(alone.notes, ElementsAre("no effect here: --rdzv-conf lease_timeout"));
+    EXPECT_THAT(alone.notes, ElementsAre("ignored (no effect): --rdzv-conf lease_timeout"));
 }
 
 TEST(InterruptionTimeout, IsThirtySecondsUnlessALeaseIsTyped) {
@@ -100,7 +100,7 @@ TEST(TakeoverPlan, WhereThereIsNoneItIsSaid) {
               "--rdzv-endpoint, or remove takeover");
     EXPECT_THAT(plan_of(fixed({{Flag::kRdzvConf, "takeover=off"}})).notes, IsEmpty());
     EXPECT_THAT(plan_of(etcd({{Flag::kRdzvConf, "takeover=majority"}})).notes,
-                ElementsAre("no effect here: --rdzv-conf takeover"));
+                ElementsAre("ignored (no effect): --rdzv-conf takeover"));
     EXPECT_EQ(error_of(dynamic({{Flag::kRdzvConf, "takeover=1"}})),
               "--rdzv-conf: takeover=\"1\" is neither majority nor off");
 }
@@ -164,7 +164,8 @@ TEST(Etcd, OfOneNodeIsNotAsked) {
     EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kLocal);
     EXPECT_TRUE(plan.loopback_only);
     EXPECT_EQ(plan.master_addr, "") << "etcd's host is nobody's master";
-    EXPECT_THAT(plan.notes, ElementsAre("no effect here: --rdzv-backend etcd (a single node needs no rendezvous)"));
+    EXPECT_THAT(plan.notes,
+                ElementsAre("ignored (no effect): --rdzv-backend etcd (a single node needs no rendezvous)"));
     EXPECT_EQ(plan_of(request({{Flag::kRdzvBackend, "etcd"}, {Flag::kStandalone, "1"}})).rendezvous.kind,
               Rendezvous::kLocal);
 }
@@ -214,9 +215,9 @@ TEST(Etcd, RefusesHalfACertificate) {
 
 TEST(Etcd, ItsKeysMeanNothingElsewhere) {
     EXPECT_THAT(plan_of(dynamic({{Flag::kRdzvConf, "protocol=https,cert=/c"}})).notes,
-                ElementsAre("no effect here: --rdzv-conf protocol, --rdzv-conf cert"));
+                ElementsAre("ignored (no effect): --rdzv-conf protocol, --rdzv-conf cert"));
     EXPECT_THAT(plan_of(etcd({{Flag::kRdzvConf, "is_host=1"}})).notes,
-                ElementsAre("no effect here: --rdzv-conf is_host"));
+                ElementsAre("ignored (no effect): --rdzv-conf is_host"));
 }
 
 TEST(Etcd, AnOperatorsVariablesAreEnough) {
@@ -261,9 +262,9 @@ TEST(ScaleUpPlan, SaysWhatIsWrongOrUseless) {
     EXPECT_EQ(error_of(dynamic({{Flag::kScaleUp, "later"}})),
               "--scale-up: \"later\" is not one of now, at-checkpoint, never");
     EXPECT_THAT(error_of(dynamic({{Flag::kScaleUpDeadline, "0"}})), HasSubstr("--scale-up-deadline: \"0\" is not"));
-    EXPECT_THAT(plan_of(fixed({{Flag::kScaleUp, "never"}})).notes, ElementsAre("no effect here: --scale-up"));
+    EXPECT_THAT(plan_of(fixed({{Flag::kScaleUp, "never"}})).notes, ElementsAre("ignored (no effect): --scale-up"));
     EXPECT_THAT(plan_of(dynamic({{Flag::kScaleUpDeadline, "60"}})).notes,
-                ElementsAre("no effect here: --scale-up-deadline"));
+                ElementsAre("ignored (no effect): --scale-up-deadline"));
 }
 
 }  // namespace

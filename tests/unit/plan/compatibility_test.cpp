@@ -29,7 +29,7 @@ TEST(Compatibility, TableCellsAreEscaped) {
     const std::string text = compatibility_document();
     EXPECT_THAT(text, HasSubstr("| `--nnodes N\\|MIN:MAX` | `PET_NNODES` | used |"));
     EXPECT_THAT(text, HasSubstr("| `-r`, `--redirects SPEC` |"));
-    EXPECT_THAT(text, HasSubstr("| `--start-method METHOD` | `PET_START_METHOD` | no effect here |"));
+    EXPECT_THAT(text, HasSubstr("| `--start-method METHOD` | `PET_START_METHOD` | ignored |"));
     EXPECT_THAT(text, HasSubstr("| `--logs-specs NAME` |  | refused |"));
     EXPECT_THAT(text, HasSubstr("| `join_timeout` | used |"));
     EXPECT_THAT(text, Not(HasSubstr("| `--print-compatibility`")));

@@ -33,7 +33,7 @@ TEST(CpuShares, AreEqualAndTheRestIsUnused) {
     EXPECT_THAT(shares(one_node, 3), ElementsAre("0-1", "2-3", "4-5"));
     EXPECT_THAT(shares(one_node, 2, {1, 3, 4, 5, 7}), ElementsAre("1,3", "4-5"));
     EXPECT_THAT(shares(one_node, 9), ElementsAre("8 cpus for 9 workers; every worker needs one"));
-    EXPECT_THAT(shares(one_node, 1, {6, 7, 8}), ElementsAre("cpu 8 of 6-8 is not one that this process may use"));
+    EXPECT_THAT(shares(one_node, 1, {6, 7, 8}), ElementsAre("cpu 8 of 6-8 is outside this process's CPU affinity"));
 }
 
 TEST(CpuShares, UseOneThreadOfEachCoreUnlessTold) {

@@ -243,7 +243,7 @@ TEST(DeepspeedLine, PortsAddressesAndLogs) {
     EXPECT_EQ(plan_through({"--num_gpus=1", "train.py"}).store_ports.first, 0);
     const LaunchPlan alone = plan_through({"--num_gpus=1", "--master_addr=10.0.0.5", "train.py"});
     EXPECT_EQ(alone.master_addr, "");
-    EXPECT_THAT(alone.notes, Contains(StartsWith("no effect here: --master_addr (without a hostfile")));
+    EXPECT_THAT(alone.notes, Contains(StartsWith("ignored (no effect): --master_addr (without a hostfile")));
 }
 
 TEST(DeepspeedLine, ErrorsAloneAreQuiet) {
@@ -271,7 +271,7 @@ TEST(DeepspeedLine, WhatIsVisibleHolds) {
 
 TEST(DeepspeedLine, SaysWhatItLeavesOut) {
     EXPECT_THAT(plan_through({"--num_gpus=1", "--save_pid", "--launcher", "pdsh", "train.py"}).notes,
-                Contains("no effect here: --save_pid"));
+                Contains("ignored (no effect): --save_pid"));
     EXPECT_THAT(
         plan_through({"-H", "one", "train.py"}).notes,
         Contains("the only host is w0, but as with DeepSpeed its workers run here, on n0.cluster; --force_multi starts "
@@ -288,6 +288,7 @@ TEST(DeepspeedLine, Refuses) {
         {{"-H", "two", "--launcher=rsh", "x"}, "--launcher: \"rsh\" is not one of pdsh, ssh, slurm"},
         {{"-H", "two", "--no_ssh", "x"}, "--no_ssh: needs --node_rank N, from 0 to 1"},
         {{"-H", "two", "--no_ssh", "--node_rank=2", "x"}, "--node_rank: 2 is too high"},
+        {{"-H", "two", "--no_ssh", "--node_rank=3", "x"}, "number of hosts is 2"},
         {{"-H", "two", "--no_ssh", "--node_rank=0", "--master_port=65535", "x"}, "expected 1 to 65532"},
         {{"-H", "bad", "x"}, messages::of(parse_hostfile("\nw1", "bad"))},
         {{"-H", "none", "--num_gpus=1", "x"},

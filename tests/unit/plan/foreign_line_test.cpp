@@ -107,7 +107,7 @@ TEST(ForeignLine, OurFlagsGoBeforeWhatTheLineDoesUnasked) {
 
 TEST(ForeignLine, NamesWhatHasNoEffect) {
     for (const auto& [word, notes] : {std::pair<std::string, std::vector<std::string>>{"--module", {}},
-                                      {"--save_pid", {"no effect here: --save_pid"}}}) {
+                                      {"--save_pid", {"ignored (no effect): --save_pid"}}}) {
         Requested requested;
         pass_on_common(kTable, *read_foreign_line(kTable, {word, "x"}), requested);
         EXPECT_EQ(requested.notes, notes);
@@ -116,7 +116,7 @@ TEST(ForeignLine, NamesWhatHasNoEffect) {
 
 TEST(ForeignLine, HelpLeavesOutWhatIsRefused) {
     EXPECT_THAT(foreign_help("usage", kTable), HasSubstr("-n, --num_nodes N"));
-    EXPECT_THAT(foreign_help("usage", kTable), HasSubstr("no effect here: nothing to save"));
+    EXPECT_THAT(foreign_help("usage", kTable), HasSubstr("ignored (no effect): nothing to save"));
     EXPECT_THAT(foreign_help("usage", kTable), Not(HasSubstr("autotuning")));
 }
 

@@ -335,7 +335,7 @@ TEST(NoEffect, IsSaidOnceForAll) {
                                          {Flag::kEventLogHandler, "console"},
                                          {Flag::kRdzvConf, "read_timeout=3"}});
     EXPECT_THAT(plan_of(requested).notes,
-                ElementsAre("no effect here: --monitor-interval, --start-method, --event-log-handler, "
+                ElementsAre("ignored (no effect): --monitor-interval, --start-method, --event-log-handler, "
                             "--rdzv-conf read_timeout"));
 }
 
@@ -357,7 +357,7 @@ TEST(NoEffect, IsSaidOfATimerThatWorkersRelyOn) {
 
 TEST(NoEffect, IsAnErrorWithStrict) {
     EXPECT_EQ(error_of(request({{Flag::kMonitorInterval, "1"}, {Flag::kStrict, "1"}})),
-              "--strict: no effect here: --monitor-interval; remove these, or --strict");
+              "--strict: these would have no effect: --monitor-interval; remove these, or --strict");
     EXPECT_EQ(error_of(request({{Flag::kMaxRestarts, "1"}, {Flag::kStrict, "1"}})), "no error");
 }
 

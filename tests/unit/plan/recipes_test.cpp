@@ -177,23 +177,24 @@ INSTANTIATE_TEST_SUITE_P(
                              2,
                              0,
                              {}},
-                      Recipe{"batch_script_with_the_first_host",
-                             {{Flag::kNnodes, "2"},
-                              {Flag::kNprocPerNode, "gpu"},
-                              {Flag::kRdzvId, "4711"},
-                              {Flag::kRdzvBackend, "c10d"},
-                              {Flag::kRdzvEndpoint, "10.0.0.1:29500"},
-                              {Flag::kRdzvConf, "timeout=900,read_timeout=60,join_timeout=1200"},
-                              {Flag::kMonitorInterval, "5"}},
-                             {},
-                             Rendezvous::kDynamic,
-                             {"10.0.0.1", 29500},
-                             2,
-                             2,
-                             2,
-                             std::nullopt,
-                             0,
-                             {"no effect here: --monitor-interval, --rdzv-conf timeout, --rdzv-conf read_timeout"}},
+                      Recipe{
+                          "batch_script_with_the_first_host",
+                          {{Flag::kNnodes, "2"},
+                           {Flag::kNprocPerNode, "gpu"},
+                           {Flag::kRdzvId, "4711"},
+                           {Flag::kRdzvBackend, "c10d"},
+                           {Flag::kRdzvEndpoint, "10.0.0.1:29500"},
+                           {Flag::kRdzvConf, "timeout=900,read_timeout=60,join_timeout=1200"},
+                           {Flag::kMonitorInterval, "5"}},
+                          {},
+                          Rendezvous::kDynamic,
+                          {"10.0.0.1", 29500},
+                          2,
+                          2,
+                          2,
+                          std::nullopt,
+                          0,
+                          {"ignored (no effect): --monitor-interval, --rdzv-conf timeout, --rdzv-conf read_timeout"}},
                       Recipe{"what_was_typed_wins_over_the_pods_variables",
                              {{Flag::kNnodes, "1"}, {Flag::kNprocPerNode, "3"}, {Flag::kStandalone, "1"}},
                              {{Flag::kNnodes, "8"},
@@ -282,7 +283,7 @@ TEST(Notes, OfSeveralKindsAreKeptApart) {
     const Result<LaunchPlan> plan =
         make_plan(request({{Flag::kNprocPerNode, "2"}, {Flag::kMonitorInterval, "1"}}), machine());
     ASSERT_TRUE(plan);
-    EXPECT_THAT(plan->notes, ElementsAre(HasSubstr("OMP_NUM_THREADS"), "no effect here: --monitor-interval"));
+    EXPECT_THAT(plan->notes, ElementsAre(HasSubstr("OMP_NUM_THREADS"), "ignored (no effect): --monitor-interval"));
     const Result<LaunchPlan> silent =
         make_plan(request({{Flag::kMonitorInterval, "1"}, {Flag::kQuiet, "1"}}), machine());
     ASSERT_TRUE(silent);

@@ -103,7 +103,7 @@ TEST(Standalone, WinsOverAnEndpointThatWasLeftInTheLine) {
     const LaunchPlan plan = plan_of(request({{Flag::kStandalone, "1"}, {Flag::kRdzvEndpoint, "h0:29400"}}));
     EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kLocal);
     EXPECT_TRUE(plan.loopback_only);
-    EXPECT_EQ(plan.notes, std::vector<std::string>{"no effect here: --rdzv-endpoint"});
+    EXPECT_EQ(plan.notes, std::vector<std::string>{"ignored (no effect): --rdzv-endpoint"});
 }
 
 TEST(Standalone, AnOperatorsVariablesGiveWayToIt) {
@@ -160,7 +160,7 @@ TEST(DynamicRendezvous, NodeRankIsAWishAndMasterFlagsHaveNoEffect) {
     EXPECT_EQ(plan.master_addr, "");
     EXPECT_EQ(plan.store_ports.first, 0);
     ASSERT_EQ(plan.notes.size(), 1U);
-    EXPECT_EQ(plan.notes[0], "no effect here: --master-addr, --master-port");
+    EXPECT_EQ(plan.notes[0], "ignored (no effect): --master-addr, --master-port");
 }
 
 TEST(DynamicRendezvous, StorePortsAreTaken) {
@@ -186,7 +186,7 @@ TEST(DynamicRendezvous, TorchrunsConfKeysAreNamedInOneNote) {
     const LaunchPlan plan = plan_of(
         request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}, {Flag::kRdzvConf, "timeout=900,read_timeout=60"}}));
     ASSERT_EQ(plan.notes.size(), 1U);
-    EXPECT_EQ(plan.notes[0], "no effect here: --rdzv-conf timeout, --rdzv-conf read_timeout");
+    EXPECT_EQ(plan.notes[0], "ignored (no effect): --rdzv-conf timeout, --rdzv-conf read_timeout");
     const LaunchPlan quiet =
         plan_of(by_variables({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "h0"}, {Flag::kRdzvConf, "timeout=900"}}));
     EXPECT_TRUE(quiet.notes.empty());

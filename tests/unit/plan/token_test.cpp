@@ -122,7 +122,7 @@ TEST(Token, OneNodeNeedsNoneButJudgesIt) {
     const Result<LaunchPlan> plan = make_plan(alone, with_file(kSecret, true));
     ASSERT_TRUE(plan) << plan.error().message;
     EXPECT_EQ(plan->rendezvous.token, "");
-    EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("no effect here: --token-file")));
+    EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("ignored (no effect): --token-file")));
     EXPECT_THAT(plan->notes, ::testing::Contains(HasSubstr("chmod 600")));
     EXPECT_EQ(error_of(request({{Flag::kTokenFile, "/gone"}}), with_file("")), "--token-file: cannot read /gone");
     EXPECT_THAT(error_of(request({}), machine({}, {"DDLAUNCH_TOKEN="})),

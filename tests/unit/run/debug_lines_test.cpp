@@ -48,7 +48,7 @@ TEST_F(DebugLinesTest, TellWhoComesAndGoes) {
     event(core::LinkUp{"10.0.0.2", "h0", 29400});
     EXPECT_THAT(said_, ElementsAre("h1 asks to join: 8 workers, address 10.0.0.2",
                                    "h2 asks to join: 8 workers, address trainer-2, last generation 3",
-                                   "h1 is gone: connection reset", "agent 1 is gone: no answer",
+                                   "h1 disconnected: connection reset", "agent 1 disconnected: no answer",
                                    "connected to the coordinator at h0:29400, from 10.0.0.2"));
 }
 
@@ -73,12 +73,13 @@ TEST_F(DebugLinesTest, TimeEachRound) {
     effect(core::CloseStore{}, 1ms);
     start.assignment.generation = {0, 2};
     effect(start, 3ms);
-    EXPECT_THAT(said_,
-                ElementsAre("round 1 begins: node 1 of 2, ranks from 2 of 4, worker store at h0:31000",
-                            "rank 3 runs as pid 77, 0.005 s after the round's start",
-                            "rank 3 ended by SIGKILL, 2.005 s after the round's start", "round 1 is over after 2.006 s",
-                            "round 2 begins: node 1 of 2, ranks from 2 of 4, worker store at h0:31000, 0.004 s "
-                            "after the last one"));
+    EXPECT_THAT(
+        said_,
+        ElementsAre("round 1 begins: node rank 1 of 2, first rank 2, world size 4, worker store at h0:31000",
+                    "rank 3 runs as pid 77, 0.005 s after the round's start",
+                    "rank 3 ended by SIGKILL, 2.005 s after the round's start", "round 1 is over after 2.006 s",
+                    "round 2 begins: node rank 1 of 2, first rank 2, world size 4, worker store at h0:31000, 0.004 s "
+                    "after the last one"));
 }
 
 TEST_F(DebugLinesTest, TellOfVotes) {

@@ -190,7 +190,7 @@ TEST_F(FileProcessTest, ASignalCutsTheEndShortAndWhatIsIncompleteIsNamed) {
     const os::Fd read_end(signal[0]);
     os::Fd(signal[1]).reset();
     files_.complete(read_end.get(), [] { return true; });
-    EXPECT_THAT(warnings_, Contains("incomplete: " + (directory_ / "hanging")));
+    EXPECT_THAT(warnings_, Contains("these files could not be written completely: " + (directory_ / "hanging")));
 }
 
 }  // namespace

@@ -287,7 +287,7 @@ TEST_F(Launch, NotesComeOnceAndNotWhenQuiet) {
     const auto loud = job("exit 0", {{Flag::kNprocPerNode, "2"}, {Flag::kMonitorInterval, "1"}});
     EXPECT_EQ(loud->wait(), 0);
     EXPECT_THAT(loud->err(), HasSubstr("OMP_NUM_THREADS is not set"));
-    EXPECT_THAT(loud->err(), HasSubstr("no effect here: --monitor-interval\n"));
+    EXPECT_THAT(loud->err(), HasSubstr("ignored (no effect): --monitor-interval\n"));
     const auto quiet = job("exit 0", {{Flag::kNprocPerNode, "2"}, {Flag::kMonitorInterval, "1"}, {Flag::kQuiet, "1"}});
     EXPECT_EQ(quiet->wait(), 0);
     EXPECT_EQ(quiet->err(), "");

@@ -82,9 +82,8 @@ TEST(Stranger, IsNamedByItsFirstWords) {
 
 TEST(Stranger, MayBeAStoreThatWantsTls) {
     for (const std::string& bytes : {"\x15\3\3\0\2\2F"s, "\x52\x53\x4C\x7F"s}) {
-        EXPECT_EQ(
-            describe_no_store(bytes),
-            "the store there speaks TLS with a key or certificate; this library needs a key in TORCH_TCPSTORE_TLS_PSK");
+        EXPECT_EQ(describe_no_store(bytes),
+                  "the store uses TLS with a key or certificate; this library needs a key in TORCH_TCPSTORE_TLS_PSK");
     }
     EXPECT_EQ(describe_no_store("HTTP/1.1 400 Bad Request\r\n"), describe_stranger("HTTP/1.1 400 Bad Request\r\n"));
 }

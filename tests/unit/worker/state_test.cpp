@@ -270,7 +270,7 @@ TEST_F(State, DamageAnywhereFallsBackToTheLastGoodFile) {
 TEST_F(State, NeverStartsOverInSilence) {
     loaded().save(1, before);
     fs::resize_file(directory + "/run1-gen1-step1.ckpt", 66);
-    EXPECT_THAT(error_of([&] { loaded(); }), HasSubstr("is cut short, and no other checkpoint is left"));
+    EXPECT_THAT(error_of([&] { loaded(); }), HasSubstr("is truncated, and no other checkpoint is left"));
     std::ofstream(directory + "/run2-gen1-step2.ckpt") << encode_header({3, {2, 1, 2}, 0, 0});
     EXPECT_THAT(error_of([&] { loaded(); }), HasSubstr("has format 3: use a newer ddlaunch"));
     directory += "/run2-gen1-step2.ckpt";

@@ -334,7 +334,7 @@ TEST(StoreConnect, WhoHangsUpAtOnceServesOthers) {
     test::ScriptedServer server([](int) {}, "");
     const StoreError error = error_of([&] { Store("127.0.0.1", server.port(), kPatient); });
     EXPECT_EQ(error.code(), StoreErrc::kConnection);
-    EXPECT_THAT(error.what(), HasSubstr("it refuses this machine"));
+    EXPECT_THAT(error.what(), HasSubstr("it refuses this client"));
 }
 
 TEST(StoreConnect, ASilentServerMissesTheDeadline) {

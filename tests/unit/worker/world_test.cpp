@@ -163,9 +163,9 @@ TEST_F(Worlds, NumbersAreNumbers) {
 }
 
 TEST_F(Worlds, PlacesFitIntoSizes) {
-    EXPECT_THAT(error_from(with("RANK", "6")), HasSubstr("RANK=6 is not below WORLD_SIZE=6"));
-    EXPECT_THAT(error_from(with("LOCAL_RANK", "2")), HasSubstr("LOCAL_RANK=2 is not below LOCAL_WORLD_SIZE=2"));
-    EXPECT_THAT(error_from(with("GROUP_RANK", "3")), HasSubstr("GROUP_RANK=3 is not below GROUP_WORLD_SIZE=3"));
+    EXPECT_THAT(error_from(with("RANK", "6")), HasSubstr("RANK=6 must be less than WORLD_SIZE=6"));
+    EXPECT_THAT(error_from(with("LOCAL_RANK", "2")), HasSubstr("LOCAL_RANK=2 must be less than LOCAL_WORLD_SIZE=2"));
+    EXPECT_THAT(error_from(with("GROUP_RANK", "3")), HasSubstr("GROUP_RANK=3 must be less than GROUP_WORLD_SIZE=3"));
     EXPECT_THAT(error_from(with("LOCAL_WORLD_SIZE", "7")), HasSubstr("LOCAL_WORLD_SIZE=7 is more than WORLD_SIZE=6"));
 }
 
@@ -252,9 +252,9 @@ TEST_F(Worlds, WhatContradictsTheStepIsRefused) {
         {"SLURM_STEP_TASKS_PER_NODE", "x", "SLURM_STEP_TASKS_PER_NODE=x: \"x\" is neither"},
         {"SLURM_STEP_NODELIST", "n[1-2]", "SLURM_STEP_NODELIST=n[1-2] names 2 nodes"},
         {"SLURM_STEP_NODELIST", "n[1-", "SLURM_STEP_NODELIST=n[1-: its brackets"},
-        {"SLURM_PROCID", "8", "SLURM_PROCID=8 is not below SLURM_STEP_NUM_TASKS=8"},
-        {"SLURM_NODEID", "3", "SLURM_NODEID=3 is not below"},
-        {"SLURM_LOCALID", "3", "SLURM_LOCALID=3 is not below"},
+        {"SLURM_PROCID", "8", "SLURM_PROCID=8 must be less than SLURM_STEP_NUM_TASKS=8"},
+        {"SLURM_NODEID", "3", "SLURM_NODEID=3 must be less than"},
+        {"SLURM_LOCALID", "3", "SLURM_LOCALID=3 must be less than"},
         {"SLURM_JOB_ID", "x", "SLURM_JOB_ID=x is not a number"},
     };
     for (const Case& wrong : cases) {
@@ -394,7 +394,7 @@ TEST_F(Worlds, OddMpiNumbersAreRefused) {
                             {"OMPI_COMM_WORLD_SIZE", "4"},
                             {"OMPI_COMM_WORLD_LOCAL_RANK", "0"},
                             {"OMPI_COMM_WORLD_LOCAL_SIZE", "4"}}),
-                HasSubstr("OMPI_COMM_WORLD_RANK=4 is not below OMPI_COMM_WORLD_SIZE=4"));
+                HasSubstr("OMPI_COMM_WORLD_RANK=4 must be less than OMPI_COMM_WORLD_SIZE=4"));
     EXPECT_THAT(error_from({{"OMPI_COMM_WORLD_RANK", "x"}}), HasSubstr("OMPI_COMM_WORLD_RANK=x is not a number"));
     EXPECT_THAT(error_from({{"OMPI_COMM_WORLD_RANK", "0"}, {"OMPI_COMM_WORLD_LOCAL_SIZE", "5"}}),
                 HasSubstr("is more than OMPI_COMM_WORLD_SIZE=4"));

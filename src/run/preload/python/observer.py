@@ -7,7 +7,19 @@ import sys
 import time
 from _weakref import ref
 
-from . import TYPE_CHECKING, Settings, hazards, inputs, is_standard, namespace, place_of, reason, record, version_of
+from . import (
+    TYPE_CHECKING,
+    Settings,
+    hazards,
+    input_text,
+    inputs,
+    is_standard,
+    namespace,
+    place_of,
+    reason,
+    record,
+    version_of,
+)
 from .trace import Module, Tracer
 
 if TYPE_CHECKING:
@@ -94,7 +106,7 @@ class Observer(Tracer):
             if isinstance(key, str) and key not in inputs.TERMINALS:
                 self.blame(module, f"uses {key}, which the program has changed")
             elif self.late and key in self.set_by_program and isinstance(key, bytes):
-                self.blame(module, f"uses ${os.fsdecode(key)}, which the program sets")
+                self.blame(module, f"uses {input_text(key)}, which the program sets")
         for file in module.files:
             if not self.settings.is_library(file) and (version_of(file) or (0, 0, 0))[2] >= (self.began - 1) * 1e9:
                 self.blame(module, f"reads {file}, which the program writes")

@@ -183,7 +183,7 @@ class Replay:
         if name not in sys.modules and name not in self.library.modules:
             self.add_alias(name)
         if sys.modules.get(name, MISSING) is not self.objects[name]:
-            raise Mismatch(f"imports {name}, which is another module in this worker")
+            raise Mismatch(f"imports {name}, which resolves to a different module in this worker")
 
     # ---- where Python would look
 
@@ -237,7 +237,7 @@ class Replay:
         elif not is_listing or self.is_late() or packages.is_harmless(hazards.LISTS_VARIABLES, self.current.name):
             changed = [name for name in changed if self.may_be_read(name)]
         if changed:
-            raise Mismatch(f"may use ${os.fsdecode(min(changed))}, which has changed", *changed)
+            raise Mismatch(f"may use {input_text(min(changed))}, which has changed", *changed)
 
     def may_be_read(self, name: bytes) -> bool:
         step = self.library.steps[self.current.name]
@@ -252,7 +252,7 @@ class Replay:
         except Exception:
             same = False
         if not same:
-            raise Mismatch("would see other GPUs")
+            raise Mismatch("would see different GPUs than when it was preloaded")
 
     def check_file(self, file: str, version: object) -> None:
         if version_of(file) != version:
@@ -266,7 +266,7 @@ class Replay:
         else:
             same = self.would_find(name, place)
         if not same:
-            raise Mismatch(f"looks for {name}, which is another module in this worker")
+            raise Mismatch(f"looks for {name}, which resolves to a different module in this worker")
 
     def check_loaded(self, name: str, was_loaded: bool) -> None:
         place = place_of(namespace(sys.modules.get(name)).get("__spec__"))

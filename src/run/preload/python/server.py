@@ -230,7 +230,7 @@ class Server:
     def check_unchanged(self) -> None:
         for directory in [os.readlink("/proc/self/cwd"), *self.temporary_directories]:
             if not os.path.isdir(directory):  # the kernel adds " (deleted)" to the name of a removed one
-                raise Stale(f"{directory} is gone")
+                raise Stale(f"the directory {directory} no longer exists")
         for file, version in versions_of(list(self.versions)).items():
             if version != self.versions[file]:
                 raise Stale(f"{file} has changed")
