@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 #include <cstdio>
 #include <cstdlib>
 #include <fstream>
@@ -26,15 +27,15 @@ std::string base_name(std::string_view path) {
     return std::string(path.substr(path.rfind('/') + 1));
 }
 
-// The length of the "operator<<", "operator()" or the like that `text` begins with, or 0.
-std::size_t operator_length(std::string_view text) {
-    constexpr std::string_view kWord = "operator";
-    if (!text.starts_with(kWord)) {
-        return 0;
+// A word, an operator's name such as "operator<<" or "operator()", or one other character.
+std::string_view first_token(std::string_view text) {
+    const auto end = std::ranges::find_if(text, [](unsigned char c) { return std::isalnum(c) == 0 && c != '_'; });
+    const std::string_view word(text.begin(), end);
+    if (word != "operator") {
+        return word.empty() ? text.substr(0, 1) : word;
     }
-    return text.substr(kWord.size()).starts_with("()")
-               ? kWord.size() + 2
-               : std::min(text.find_first_not_of("<=>-", kWord.size()), text.size());
+    const bool is_call = text.substr(word.size()).starts_with("()");
+    return text.substr(0, is_call ? word.size() + 2 : text.find_first_not_of("<=>-", word.size()));
 }
 
 // "f<void (int)>::{lambda(int)#1}::operator()(int)" gives "f<...>::{...}::operator()".
@@ -42,7 +43,7 @@ std::string without_arguments(std::string_view function) {
     std::string name;
     int depth = 0;
     while (!function.empty() && (depth > 0 || function.front() != '(')) {
-        const std::string_view token = function.substr(0, std::max<std::size_t>(operator_length(function), 1));
+        const std::string_view token = first_token(function);
         function.remove_prefix(token.size());
         if (depth > 0 && (token == ">" || token == "}")) {
             --depth;

@@ -26,9 +26,9 @@ TEST(FrameNames, TemplatesLambdasAndOperatorsKeepTheirNames) {
                               "#1  0x01 in std::function<void (std::vector<int>)>::operator()(int) const ()\n"
                               "#2  0x02 in main::{lambda(int)#1}::operator()(int) const ()\n"
                               "#3  0x03 in Log<int>::operator<< (this=<optimized out>) at log.hpp:7\n"
-                              "#4  0x04 in Pointer::operator-> (this=0x1)\n"),
+                              "#4  0x04 in Pointer<add_operator>::operator-> (this=0x1)\n"),
                 ElementsAre("<signal handler called>", "std::function<...>::operator()", "main::{...}::operator()",
-                            "Log<...>::operator<< (log.hpp:7)", "Pointer::operator->"));
+                            "Log<...>::operator<< (log.hpp:7)", "Pointer<...>::operator->"));
 }
 
 TEST(FrameNames, OfPySpyAreTheMainThreads) {
