@@ -145,6 +145,7 @@ int main(int argc, char** argv) {
             std::fputs(digits::usage().c_str(), stdout);
             return 0;
         }
+        world = ddlaunch::World::from_environment();
         const auto data = digits::load_dataset(options.data);
         ddlaunch::run_elastic([&](ddlaunch::Round& round) {
             world = round.world();

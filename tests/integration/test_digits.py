@@ -49,6 +49,11 @@ def test_death_of_a_rank_ends_the_others(ranks, tmp_path, victim):
             one_line(process, f"rank {rank} of 4")
 
 
+def test_an_error_before_the_first_round_names_its_rank(ranks):
+    for rank, process in enumerate(ranks(2, ["--data", "missing.csv"])):
+        one_line(process.expect(1), f"rank {rank} of 2", "missing.csv")
+
+
 def test_rank_that_never_comes(ranks):
     """Rank 1 has to start within rank 0's timeout, or it is named too."""
     for process in ranks(3, ["--timeout-ms", int(2000 * TIME_SCALE)], leave_out=[2]):
