@@ -205,11 +205,15 @@ std::string failures_cell(const wire::JobStatus& status, const wire::NodeStatus&
                                                 : filled(found->excluded ? "{}, excluded" : "{}", {found->failures});
 }
 
+bool is_in_round(const wire::NodeStatus& node) {
+    return node.group_rank >= 0 && !node.is_gone();
+}
+
 // The cells that stand once for each node.
 void add_node_cells(TableRow& row, const wire::NodeStatus& node, const wire::JobStatus& status) {
     row.cells[kAddress] = node.address;
     row.cells[kFailures] = failures_cell(status, node);
-    if (status.nodes.size() > 1 && node.group_rank >= 0 && !node.is_gone()) {
+    if (status.nodes.size() > 1 && is_in_round(node)) {
         row.cells[kNodeRank] = std::to_string(node.group_rank);
     }
 }
@@ -358,7 +362,7 @@ std::string round_summary(const wire::JobStatus& status) {
     std::int64_t nodes = 0;
     std::int64_t running = 0;
     for (const wire::NodeStatus& node : status.nodes) {
-        nodes += node.group_rank >= 0 && !node.is_gone() ? 1 : 0;
+        nodes += is_in_round(node) ? 1 : 0;
         for (const wire::RankStatus& rank : node.ranks) {
             running += rank.state == wire::RankState::kRunning ? 1 : 0;
         }
