@@ -95,7 +95,7 @@ struct ConfigArgs {
 
 void declare(CLI::App& app, ConfigArgs& args) {
     app.add_flag("--default", args.defaults, "Skip the questions and write a config file for one node");
-    app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [its default file]")
+    app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [default_config.yaml]")
         ->type_name("accelerate [FILE]")
         ->expected(1, 2)
         ->excludes("--default");
@@ -151,7 +151,7 @@ void declare(CLI::App& app, AskJobArgs& args) {
         ->type_name("ID")
         ->check(not_empty);
     app.add_option("--token-file", request.token_file,
-                   "File with the job secret [value of DDLAUNCH_TOKEN, or ~/.config/ddlaunch/token]")
+                   "File with the token [the token in DDLAUNCH_TOKEN or ~/.config/ddlaunch/token]")
         ->type_name("FILE");
     if (request.verb == "status") {
         app.add_flag("--watch", request.watch, "Refresh every 2 s until the job ends");

@@ -33,7 +33,8 @@ std::string missing_proof(char kind) {
     return kind == wire::kByMunge
                ? "the job's nodes authenticate with MUNGE, but this node does not; give all nodes the same "
                  "DDLAUNCH_TOKEN"
-               : "the job has a token, but this node has none; give all nodes the same --token-file or DDLAUNCH_TOKEN";
+               : "the job has a token, but this node has none; pass the job's token with --token-file or "
+                 "DDLAUNCH_TOKEN";
 }
 
 }  // namespace

@@ -258,8 +258,8 @@ void StoreHost::adopt(int fd, const std::string& first_bytes) {
     const bool first = !rendezvous_;
     if (first && !on_rendezvous_port()) {
         warn_(
-            "a TCPStore client (torchrun?) connected to the rendezvous port, and got a store separate from the job's; "
-            "start all nodes with ddlaunch, and connect workers to MASTER_ADDR:MASTER_PORT");
+            "a TCPStore client (torchrun?) connected to the rendezvous port, but is not part of this job; "
+            "use ddlaunch on every node; a worker must connect to MASTER_ADDR:MASTER_PORT");
     }
     const Result<net::StorePort*> server = rendezvous_store();
     if (!server) {

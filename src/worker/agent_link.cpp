@@ -77,8 +77,8 @@ os::Fd connect_to_agent(const std::string& path) {
     }
     if (const int error = errno; !fd && !path.empty() && !warned.exchange(true)) {
         std::fprintf(stderr,
-                     "ddlaunch: process %d cannot reach its agent at %s: %s; it runs without hang detection, "
-                     "in-process restarts and state in memory\n",
+                     "ddlaunch: process %d cannot reach its agent at %s: %s; hang detection, in-process restarts and "
+                     "state in memory are all off\n",
                      ::getpid(), path.c_str(), std::strerror(error));
         errno = error;
     }

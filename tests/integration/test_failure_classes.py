@@ -36,7 +36,7 @@ def test_codes_that_are_never_restarted(cluster, ddlaunch):
                              "--no-restart-exit-codes=3,10-20"):
         process.expect(67, 30)
         assert "restart 1" not in process.err, process.describe()
-        assert "code 12 allows no restart (--no-restart-exit-codes)" in process.err, process.describe()
+        assert "--no-restart-exit-codes lists 12," in process.err, process.describe()
 
 
 def test_a_budget_per_time_is_named(run, ddlaunch):

@@ -65,7 +65,7 @@ def test_a_stopped_rank_is_named_with_its_stack(run, ddlaunch, probe, mark):
     assert re.search(rf"first failure: rank 3 on \S+ \(pid \d+\) {messages.NO_PROGRESS}.*: in section 'step' for "
                      rf"\d\.\d s, limit 2 s; .*{messages.STOPPED_BY_SIGNAL}", launcher.err), launcher.describe()
     for rank in range(4):
-        assert re.match(r"\(stack by its signal handler\).*main \(hang_probe\)", doing(rank, launcher.err))
+        assert re.match(r"\(stack reported by the worker\).*main \(hang_probe\)", doing(rank, launcher.err))
     assert_nothing_left(mark)
 
 
@@ -95,7 +95,7 @@ def test_without_the_handler(run, ddlaunch, probe, mark):
     launcher = run(agent(ddlaunch, ["--no-python", probe, 1000], workers_here=1))
     os.kill(pids([launcher], 1)[0], signal.SIGSTOP)
     launcher.expect(STOPPED)
-    assert re.match(r"\(stack by gdb\).*main|\(as /proc tells\):.* hang_probe, state T", doing(0, launcher.err))
+    assert re.match(r"\(stack by gdb\).*main|\(state from /proc\):.* hang_probe, state T", doing(0, launcher.err))
     assert_nothing_left(mark)
 
 

@@ -77,7 +77,7 @@ def test_verbose_tells_who_joined_and_where(run, tmp_path, ddlaunch, mark, loopb
     os.kill(wait_for_workers(mark, 2)[0], signal.SIGKILL)
     for node in nodes:
         assert node.wait(30) == 0, node.describe()
-        for part in ("worker store at 127.0.0.1:", "runs as pid ", " is over after ", " after the last one"):
+        for part in ("worker store at 127.0.0.1:", "runs as pid ", " is over after ", " after the previous round"):
             assert part in node.err, node.describe()
-    assert " asks to join: 1 workers" in nodes[0].err, nodes[0].describe()
+    assert " asks to join: 1 worker," in nodes[0].err, nodes[0].describe()
     assert re.search(TIME + "connected to the coordinator at 127.0.0.1:", nodes[1].err), nodes[1].describe()

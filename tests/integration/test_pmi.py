@@ -51,4 +51,4 @@ def test_node_that_does_not_serve_mpi_is_noticed(cluster, ddlaunch):
     hosts = cluster(2)
     agents = [host.run(agent(ddlaunch, ["--no-python", "true"], f"--mpi={mode}", nodes=2, endpoint="h0:29400"))
               for host, mode in zip(hosts, ("pmi", "off"), strict=True)]
-    assert agents[0].wait(90) != 0 and "not every node has joined" in agents[0].err
+    assert agents[0].wait(90) != 0 and "MPI setup waited 30 s" in agents[0].err

@@ -136,7 +136,7 @@ def test_an_environment_that_cannot_be_changed_is_named(run, ddlaunch, venv):
 def test_the_torchrun_of_another_environment_is_named(shell, ddlaunch, venv, tmp_path):
     other = Venv(tmp_path / "other", PYTHON, [])
     (venv.bin / "torchrun").unlink()
-    assert f"{other.bin}/torchrun is not affected" in shell(f"{ddlaunch} replace-torchrun",
+    assert f"{other.bin}/torchrun was not changed" in shell(f"{ddlaunch} replace-torchrun",
                                                             PATH=f"{other.bin}:/usr/bin:/bin").expect(0).err
 
 

@@ -82,7 +82,7 @@ import ddlaunch
 ddlaunch.expect_heartbeats(5); ddlaunch.heartbeat(); ddlaunch.run_elastic(lambda round: None)
 """).expect(0)
     assert process.err.count("cannot reach its agent at ") == 1
-    assert "gone: No such file or directory; it runs without hang detection" in process.err
+    assert "gone: No such file or directory; hang detection, in-process" in process.err
 
 
 @pytest.mark.parametrize("temporary", ["", "tmp"], ids=["shm", "TMPDIR"])

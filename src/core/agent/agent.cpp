@@ -318,8 +318,8 @@ void Agent::check_interruption() {
 
 void Agent::fence_workers() {
     context_.say(Severity::kWarning,
-                 "the coordinator has not confirmed this node in time (its lease has expired): killing its workers, "
-                 "since the job may have replaced this node");
+                 "this node's lease has expired with no reply from the coordinator: killing the workers here, since "
+                 "the job may have replaced this node");
     if (state_ == State::kInRound && local_) {
         end_workers({Next::kReadyAgain, Duration::zero()});
     } else if (state_ == State::kInRound) {

@@ -822,7 +822,7 @@ void Coordinator::hand_over() {
         return;
     }
     wire::Retire word = handover ? handover->word : wire::Retire{};
-    word.why = node + (handover ? " leaves, and another node takes over" : " leaves; its replacement will coordinate");
+    word.why = node + (handover ? " leaves; another node will coordinate" : " leaves; its replacement will coordinate");
     word.agents = job_.roster.counts().present;
     if (handover) {
         job_.say(Severity::kWarning,
@@ -866,8 +866,8 @@ std::string Coordinator::roster_text() const {
 std::string Coordinator::progress_text() const {
     if (const auto* stopping = std::get_if<Stopping>(&phase_)) {
         const auto left = std::chrono::ceil<std::chrono::seconds>(stopping->limit.value_or(job_.now) - job_.now);
-        return "waiting for the workers to end on " + peers_text(job_, &Peer::is_ending_workers) + "; " +
-               whole_seconds(left) + " left";
+        return "waiting for the workers to end on " + peers_text(job_, &Peer::is_ending_workers) + "; giving up in " +
+               whole_seconds(left);
     }
     const CoordinatorSettings& settings = job_.settings;
     const int present = job_.roster.counts().present;

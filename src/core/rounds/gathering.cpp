@@ -47,7 +47,7 @@ std::string Gathering::time_text(Instant now) const {
     const auto left =
         std::chrono::ceil<std::chrono::seconds>(last_call_until_.value_or(limit_.value_or(now)) - now).count();
     if (last_call_until_) {
-        return "; starting in " + std::to_string(left) + " s unless more nodes join";
+        return "; starting in " + std::to_string(left) + " s with these nodes, if no others join";
     }
     return left > 0 ? "; " + std::to_string(left) + " s left" : "";
 }

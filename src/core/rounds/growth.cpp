@@ -56,7 +56,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
             "this node was excluded after repeated failures; it waits, and rejoins only if the job runs short of "
             "nodes");
     } else if (vacancy_ == Vacancy::kFree) {
-        tell("the job is running: this node joins at the next restart, " +
+        tell("the job is running: it will restart to add this node " +
              (settings.scale_up != plan::ScaleUp::kAtCheckpoint
                   ? "in a moment"
                   : "after the workers' next checkpoint, or in " + decimal(seconds(settings.scale_up_deadline)) +

@@ -15,12 +15,6 @@ namespace {
 
 constexpr std::size_t kCopiesShown = 4;
 
-std::string ordinal(std::size_t number) {
-    constexpr std::array kEndings = {"th", "st", "nd", "rd"};
-    const bool teen = number % 100 / 10 == 1;
-    return std::to_string(number) + (teen || number % 10 > 3 ? kEndings[0] : kEndings[number % 10]);
-}
-
 std::string date_text(std::int64_t seconds_since_1970) {
     using std::chrono::days;
     const std::chrono::sys_seconds time{std::chrono::seconds(seconds_since_1970)};
@@ -66,7 +60,7 @@ std::string how_commands_differ(const NodeProgram& theirs, const NodeProgram& ou
         return "the path of " + name + ", or Python's own options," + on_both;
     }
     const auto at = static_cast<std::size_t>(differ.first - words.begin()) + 1;
-    return "the arguments of " + name + on_both + (at > 1 ? ", from the " + ordinal(at) + " on" : "");
+    return "the arguments of " + name + on_both + (at > 1 ? ", first at argument " + std::to_string(at) : "");
 }
 
 std::optional<std::string> differing_copies(const std::vector<NodeProgram>& nodes) {

@@ -20,7 +20,7 @@ struct NodeProgram {
 // Both have said what they run, and it is not the same program: most likely they are of two jobs.
 [[nodiscard]] bool are_other_programs(const wire::ProgramFacts& one, const wire::ProgramFacts& other);
 
-// Of one program: "the arguments of train.py on n1 differ from those on n0, from the 3rd on".
+// Of one program: "the arguments of train.py on n1 differ from those on n0, first at argument 3".
 [[nodiscard]] std::string how_commands_differ(const NodeProgram& theirs, const NodeProgram& ours);
 
 // Copies of one file that are not the same, by contents, or by size where a file is large; nullopt: there are none.

@@ -164,7 +164,7 @@ RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& dea
         return decision;
     }
     if (!class_of(first).of_worker && rules_.free_node_loss) {
-        decision.text = "not counted (--free-node-loss)";
+        decision.text = "this does not count toward --max-restarts (--free-node-loss)";
         return decision;
     }
     count_restart(now);
@@ -189,8 +189,9 @@ std::optional<wire::JobOver> RestartPolicy::end_of_job(const std::vector<wire::D
     const auto& never = rules_.no_restart_codes;
     std::optional<wire::JobOver> over;
     if (of_worker && std::find(never.begin(), never.end(), code) != never.end()) {
-        over = over_by_launcher(kExitDontRetry, describe(first) + "; code " + std::to_string(code) +
-                                                    " allows no restart (--no-restart-exit-codes)");
+        over = over_by_launcher(kExitDontRetry, describe(first) +
+                                                    "; not restarting, since --no-restart-exit-codes lists " +
+                                                    std::to_string(code) + ", the code of this failure");
     } else if ((of_worker || !rules_.free_node_loss) && used(now) >= rules_.max_restarts) {
         const std::string within = rules_.window ? " within " + duration_text(*rules_.window) : "";
         over = over_by_death(first, code, budget_text(used(now), rules_.max_restarts) + within);

@@ -60,7 +60,7 @@ public:
     struct Decision {
         std::optional<wire::JobOver> over;   // unset: another round, counted if it is to be counted
         Duration delay{};                    // before that round
-        std::string text;                    // "restart 2 of 3 within 1 h", "not counted (--free-node-loss)"
+        std::string text;                    // "restart 2 of 3 allowed per 1 h"
         std::optional<wire::Death> cause{};  // as wire::Notice has it
     };
 

@@ -65,8 +65,8 @@ std::string line_for_others(const LaunchPlan& plan) {
     }
     const std::string& host = rendezvous.endpoint.host;
     if (!rendezvous.endpoint_name.empty()) {
-        return "the other pods may need 30 s to find " + host +
-               " in DNS; after that, check them and the headless Service";
+        return "the other pods may need 30 s to resolve the name " + host +
+               "; if they take longer, check them and the headless Service";
     }
     if (!is_loopback_host(host) || is_loopback_host(rendezvous.local_addr)) {
         return "the endpoint must be the same on all nodes: " + flags_for(rendezvous, host);

@@ -24,7 +24,7 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
     {"interruption_timeout", true,
      "Extra wait for a silent node after lease_timeout; a worker's failure ends it early [30; 0 if lease_timeout is "
      "given]"},
-    {"is_host", true, "Whether this node hosts the rendezvous [yes if it has the endpoint's address]"},
+    {"is_host", true, "Whether this node hosts the rendezvous [yes if the endpoint points to it]"},
     {"takeover", true,
      "Whether the nodes elect a replacement for a lost coordinator: majority or off [majority with c10d]"},
     {"protocol", true, "Protocol for etcd: http or https [https if a certificate is given]"},

@@ -233,7 +233,8 @@ Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& schedul
     const Fit fit = fit_of(group, job);
     if (fit == Fit::kAlone && !job.standalone && !job.nodes_said && group.nodes > 1) {
         scheduler.requested.notes.push_back(
-            "the rendezvous address is local, so ddlaunch runs a separate job on this node; for one job across the " +
+            "other nodes cannot join at the given address and port, so ddlaunch runs a separate job on this node; for "
+            "one job across the " +
             counted_text(group.nodes, "node") + " of " + group.name + ", remove that address and port");
     }
     Result<void> can_meet = fit == Fit::kAlone ? Result<void>() : check_can_meet(group, job, scheduler.requested);

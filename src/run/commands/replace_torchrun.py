@@ -43,7 +43,7 @@ def note_other_torchrun() -> None:
     with open(found, "rb") as file:
         line = os.fsdecode(file.readline(4096)).strip()
     if line.startswith("#!") and "python" in line and os.path.dirname(line[2:]) != own:
-        print(f"ddlaunch: {found} is not affected: it belongs to {line[2:]}", file=sys.stderr)
+        print(f"ddlaunch: {found} was not changed, since it belongs to another Python, {line[2:]}", file=sys.stderr)
 
 
 def main() -> None:

@@ -41,9 +41,10 @@ MpiRound::MpiRound(net::Loop& loop, const plan::LaunchPlan& plan, const wire::As
         return;
     }
     timer_.start(kMpiStartLimit, [this] {
-        finish_start(fail(world_ ? "libpmix has not started within 30 s"
-                                 : "not every node has joined within 30 s; all need the same --mpi, a program that "
-                                   "links MPI, and a release of ddlaunch that serves it"));
+        finish_start(
+            fail(world_ ? "libpmix has not started within 30 s"
+                        : "MPI setup waited 30 s for the other nodes; each needs the same --mpi, a program linked "
+                          "with MPI, and a ddlaunch version that supports --mpi"));
     });
     std::string records = wire::encode_record({MpiKind::kNode, first_rank_, plan.workers, os::host_name()});
     if (first_rank_ == 0) {  // random: a PMIx client must know it to connect

@@ -3,6 +3,7 @@
 #include <array>
 #include <cstdio>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 
 namespace ddl::run {
@@ -48,7 +49,7 @@ std::string DebugLines::name_of(PeerId peer) const {
 // ---- meeting ----------------------------------------------------------------------------------------------------
 
 std::string DebugLines::on(const core::OwnsEndpoint& /*event*/) {
-    return "this node has the endpoint's address, so it is the coordinator";
+    return "the endpoint points to this node, so it is the coordinator";
 }
 
 std::string DebugLines::on(const core::PortOpened& event) {
@@ -59,7 +60,7 @@ std::string DebugLines::on(const core::PortSaid& event) {
     if (const auto* const hello = std::get_if<wire::Hello>(&event.message)) {
         const wire::NodeFacts& node = hello->node;
         peers_[event.peer] = node.name;
-        return node.name + " asks to join: " + std::to_string(node.workers) + " workers, address " +
+        return node.name + " asks to join: " + counted_text(node.workers, "worker") + ", address " +
                (node.announced_address.empty() ? node.connection_address : node.announced_address) +
                (hello->last == Generation{} ? "" : ", last generation " + std::to_string(hello->last.number()));
     }
@@ -124,7 +125,7 @@ std::string DebugLines::on(const core::StartWorkers& effect) {
            std::to_string(round.group_world_size) + ", first rank " + std::to_string(round.base_rank) +
            ", world size " + std::to_string(round.world_size) + ", worker store at " +
            host_and_port(round.master_addr, round.master_port) +
-           (closed_ ? ", " + text_of(now_ - *closed_) + " after the last one" : "");
+           (closed_ ? ", " + text_of(now_ - *closed_) + " after the previous round ended" : "");
 }
 
 std::string DebugLines::on(const core::WorkerStarted& event) {

@@ -82,7 +82,7 @@ void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hun
         inquiry.rank = target.rank;
         inquiry.pid = os::program_of(target.pid);
         inquiry.stopped = os::is_stopped(inquiry.pid);
-        inquiry.how = "as /proc tells";
+        inquiry.how = "state from /proc";
         inquiry.lines = os::what_it_does(inquiry.pid);
         inquiry.needs_tool = !ask_library(inquiry) && !read_python(inquiry);
     }
@@ -195,7 +195,7 @@ bool Tracer::run_tool(Inquiry& inquiry, const std::vector<std::string>& command)
 void Tracer::heard(int local_rank, const wire::StackTaken& stack) {
     for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
         if (inquiry->local_rank == local_rank && inquiry->open && inquiry->tool.empty() && !stack.frames.empty()) {
-            inquiry->how = "stack by its signal handler";
+            inquiry->how = "stack reported by the worker";
             inquiry->lines = names_of_frames(inquiry->pid, stack.frames);
             inquiry->open = false;
             conclude_if_all_told();

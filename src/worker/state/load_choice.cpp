@@ -101,8 +101,9 @@ void name_other_files(LoadChoice& choice, std::span<const Holdings> holdings, co
             add_warning(choice, concat({file_text(holdings, rank), " belongs to another training run and is ignored"}));
         }
         if (is_own && holdings[rank].on_disk.step > choice.newest.step && !std::exchange(has_named_further, true)) {
-            add_warning(choice, concat({file_text(holdings, rank), " has a higher step, but was written before step ",
-                                        std::to_string(choice.newest.step), ", which is loaded"}));
+            add_warning(choice, concat({file_text(holdings, rank),
+                                        " has a higher step, but is ignored: the checkpoint of step ",
+                                        std::to_string(choice.newest.step), " was written more recently"}));
         }
     }
 }

@@ -38,7 +38,7 @@ def what_is_wrong(told, kind):
     rank, how = first_of(told)
     if rank != CULPRIT or how not in kind.how:
         return f"first failure: rank {rank}, {how}"
-    if told["exit_code"] != 67 or f"code {kind.code} allows no restart" not in told["why"]:
+    if told["exit_code"] != 67 or f"--no-restart-exit-codes lists {kind.code}," not in told["why"]:
         return f"exit code {told['exit_code']} after {told['restart_count']} restarts: {told['why']}"
     return ""
 

@@ -19,7 +19,7 @@ constexpr const char* kTimedOut = "RuntimeError: Timed out waiting 2000ms for re
 constexpr const char* kClosed = "RuntimeError: Connection closed by peer [127.0.0.1]:7";
 constexpr const char* kLoads = "(Python stack): load (train.py:5) < main (train.py:9)";
 constexpr const char* kReduces = "(Python stack): all_reduce (distributed_c10d.py:2501) < main (train.py:8)";
-constexpr const char* kPolls = "(as /proc tells): train, state S, in poll";
+constexpr const char* kPolls = "(state from /proc): train, state S, in poll";
 
 wire::Death saying(int rank, const std::string& error) {
     wire::Death death = core::death(wire::DeathKind::kExited, 1);

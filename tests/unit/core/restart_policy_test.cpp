@@ -192,8 +192,8 @@ TEST(RestartPolicy, NeverRestartsTheCodesThatWereNamed) {
         if (over) {
             EXPECT_EQ(over->exit_code, kExitDontRetry);
             EXPECT_EQ(over->origin, ExitOrigin::kLauncher);
-            EXPECT_EQ(over->why, std::string(row.text) + "; code " + std::to_string(row.exit_code) +
-                                     " allows no restart (--no-restart-exit-codes)");
+            EXPECT_EQ(over->why, std::string(row.text) + "; not restarting, since --no-restart-exit-codes lists " +
+                                     std::to_string(row.exit_code) + ", the code of this failure");
         }
     }
 }
@@ -206,7 +206,7 @@ TEST(RestartPolicy, FreeNodeLossIsFreeForNodesAlone) {
         const auto decision = job.fails(row.death);
         const bool free = row.death.kind == DeathKind::kNodeLost;
         EXPECT_EQ(decision.over.has_value(), !free) << row.text;
-        EXPECT_EQ(decision.text == "not counted (--free-node-loss)", free) << row.text;
+        EXPECT_EQ(decision.text == "this does not count toward --max-restarts (--free-node-loss)", free) << row.text;
         EXPECT_EQ(job.policy.restart_count(), 0) << row.text;
     }
 }

@@ -177,7 +177,7 @@ TEST(Hosting, TheHeadPodSaysThatDnsTakesTime) {
     Result<LaunchPlan> plan = make_plan(request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "job-0.job"}}), machine());
     ASSERT_TRUE(plan.has_value());
     plan->rendezvous.endpoint_name = "job-0";
-    EXPECT_THAT(line_for_others(*plan), ::testing::HasSubstr("may need 30 s to find job-0.job in DNS"));
+    EXPECT_THAT(line_for_others(*plan), ::testing::HasSubstr("may need 30 s to resolve the name job-0.job;"));
 }
 
 // The workers' store has a port of its own with c10d; with static it is at the endpoint's, which is mapped with it.

@@ -79,7 +79,7 @@ TEST_F(DebugLinesTest, TimeEachRound) {
                     "rank 3 runs as pid 77, 0.005 s after the round's start",
                     "rank 3 ended by SIGKILL, 2.005 s after the round's start", "round 1 is over after 2.006 s",
                     "round 2 begins: node rank 1 of 2, first rank 2, world size 4, worker store at h0:31000, 0.004 s "
-                    "after the last one"));
+                    "after the previous round ended"));
 }
 
 TEST_F(DebugLinesTest, TellOfVotes) {
