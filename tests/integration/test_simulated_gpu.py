@@ -1,6 +1,8 @@
 """The other NCCL tests rely on this: each version is really loaded, and connects ranks within and between hosts."""
 import re
 
+import pytest
+from harness.fixtures import PYTHON, WORKERS
 from harness.launching import launch_on
 from harness.simulated_gpu import VERSIONS, on_nccl, wheel_folder
 
@@ -19,3 +21,10 @@ def test_each_version_runs_a_job_on_two_hosts(gpus, cluster, ddlaunch):
     if gpus.version != "installed":
         wheel, = wheel_folder(gpus.version).parents[2].glob("nvidia_nccl_*.dist-info")
         assert set(re.findall(r"NCCL version ([\d.]+)", out)) == {wheel.stem.partition("-")[2]}
+
+
+@on_nccl("installed")
+@pytest.mark.parametrize(("exchange", "reason"), [(True, "peer"), (True, "stall"), (False, "stall")])
+def test_aborted_kernels_leave_garbage(exchange, reason, gpus, cluster):
+    done = cluster(1)[0].run([PYTHON, WORKERS / "aborted_kernels.py", reason], env=gpus.environment(exchange=exchange))
+    assert done.expect(0, 60).out.split()[-4:] == ["3" if exchange else "1", *["5a" * 8] * 3]

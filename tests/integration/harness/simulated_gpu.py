@@ -56,6 +56,12 @@ class SimulatedGpus:
                 "SIMULATED_GPU_STALL_FILE": str(self.stall_file),
                 "NCCL_IB_DISABLE": "1", "NCCL_SOCKET_IFNAME": "eth0", "OMP_NUM_THREADS": "1"}
 
+    def torch_environment(self, package):
+        """The same with `exchange`, for PyTorch's nccl backend under run_elastic. `package` is python_package().
+
+        PyTorch's own kernels compute nothing: calculate on the host, and only copy and communicate on the device."""
+        return {**self.environment(exchange=True), "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0", "PYTHONPATH": package}
+
     def program(self, path):
         """A program of the build that links the real NCCL, such as "examples/nccl_elastic"."""
         if not os.access(build_folder() / path, os.X_OK):
@@ -63,7 +69,7 @@ class SimulatedGpus:
         return str(build_folder() / path)
 
     def stall(self):
-        """From now on, NCCL's kernels end only when their communicator is aborted."""
+        """From now on, NCCL's kernels end only when their communicator is aborted, and then leave garbage."""
         self.stall_file.touch()
 
     def resume(self):

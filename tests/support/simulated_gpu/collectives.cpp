@@ -10,6 +10,7 @@
 #include <numeric>
 
 #include "exchange.hpp"
+#include "kernels.hpp"
 
 using namespace simulated_gpu;
 
@@ -132,7 +133,7 @@ std::optional<Member> member_of(ncclComm_t comm) {
     int size = 0;
     int device = 0;
     ncclResult_t state = ncclSuccess;
-    if (comm == nullptr || DDL_REAL(ncclCommGetAsyncError)(comm, &state) != ncclSuccess || state != ncclSuccess ||
+    if (comm == nullptr || DDL_REAL(ncclCommGetAsyncError)(comm, &state) != ncclSuccess || state == ncclInProgress ||
         DDL_REAL(ncclCommUserRank)(comm, &rank) != ncclSuccess || DDL_REAL(ncclCommCount)(comm, &size) != ncclSuccess ||
         DDL_REAL(ncclCommCuDevice)(comm, &device) != ncclSuccess) {
         return std::nullopt;
@@ -143,7 +144,7 @@ std::optional<Member> member_of(ncclComm_t comm) {
 // `describe` changes a plan in which every rank sends to every rank. NCCL may launch the kernel inside `call`.
 template <class Describe, class Call>
 ncclResult_t with_transfer(ncclComm_t comm, size_t count, Describe describe, Call call) {
-    const auto member = is_exchange_enabled() && count > 0 ? member_of(comm) : std::nullopt;
+    const auto member = count > 0 && (is_exchange_enabled() || is_stalling()) ? member_of(comm) : std::nullopt;
     if (!member) {
         return call();
     }
@@ -171,6 +172,8 @@ ncclResult_t ncclAllReduce(const void* input, void* output, size_t count, ncclDa
     const auto describe = [=](Plan& plan) {
         plan.input = input;
         plan.input_size = bytes_of(count, type);
+        plan.output = output;
+        plan.output_size = plan.input_size;
         plan.finish = [=](const Inputs& inputs) {
             write(output, reduce(inputs, type, operation));
         };
@@ -184,6 +187,8 @@ ncclResult_t ncclReduce(const void* input, void* output, size_t count, ncclDataT
     const auto describe = [=](Plan& plan) {
         plan.input = input;
         plan.input_size = bytes_of(count, type);
+        plan.output = output;
+        plan.output_size = plan.member.rank == root ? plan.input_size : 0;
         plan.finish = [=, is_root = plan.member.rank == root](const Inputs& inputs) {
             write(output, is_root ? reduce(inputs, type, operation) : Bytes());
         };
@@ -199,6 +204,8 @@ ncclResult_t ncclReduceScatter(const void* input, void* output, size_t count, nc
         const size_t part = bytes_of(count, type);
         plan.input = input;
         plan.input_size = part * plan.senders.size();
+        plan.output = output;
+        plan.output_size = part;
         plan.finish = [=, rank = static_cast<size_t>(plan.member.rank)](const Inputs& inputs) {
             std::memcpy(output, reduce(inputs, type, operation).data() + rank * part, part);
         };
@@ -213,6 +220,8 @@ ncclResult_t ncclAllGather(const void* input, void* output, size_t count, ncclDa
     const auto describe = [=](Plan& plan) {
         plan.input = input;
         plan.input_size = bytes_of(count, type);
+        plan.output = output;
+        plan.output_size = plan.input_size * plan.senders.size();
         plan.finish = [=](const Inputs& inputs) {
             for (size_t rank = 0; rank < inputs.size(); ++rank) {
                 write(static_cast<char*>(output) + rank * bytes_of(count, type), inputs[rank]);
@@ -228,6 +237,8 @@ ncclResult_t ncclBroadcast(const void* input, void* output, size_t count, ncclDa
     const auto describe = [=](Plan& plan) {
         plan.input = input;
         plan.input_size = plan.member.rank == root ? bytes_of(count, type) : 0;
+        plan.output = output;
+        plan.output_size = plan.member.rank == root && input == output ? 0 : bytes_of(count, type);
         plan.finish = [=](const Inputs& inputs) {
             write(output, inputs.at(static_cast<size_t>(root)));
         };
@@ -244,7 +255,7 @@ ncclResult_t ncclBcast(void* buffer, size_t count, ncclDataType_t type, int root
 ncclResult_t ncclSend(const void* input, size_t count, ncclDataType_t type, int peer, ncclComm_t comm,
                       cudaStream_t stream) {
     const auto describe = [=](Plan& plan) {
-        plan = {plan.member, false, input, bytes_of(count, type), {peer}, {}, [](const Inputs& /*none*/) {
+        plan = {plan.member, false, input, bytes_of(count, type), nullptr, 0, {peer}, {}, [](const Inputs& /*none*/) {
                 }};
     };
     return with_transfer(comm, count, describe,
@@ -253,7 +264,7 @@ ncclResult_t ncclSend(const void* input, size_t count, ncclDataType_t type, int 
 
 ncclResult_t ncclRecv(void* output, size_t count, ncclDataType_t type, int peer, ncclComm_t comm, cudaStream_t stream) {
     const auto describe = [=](Plan& plan) {
-        plan = {plan.member, false, nullptr, 0, {}, {peer}, [=](const Inputs& inputs) {
+        plan = {plan.member, false, nullptr, 0, output, bytes_of(count, type), {}, {peer}, [=](const Inputs& inputs) {
                     write(output, inputs[0]);
                 }};
     };

@@ -9,8 +9,12 @@
 #include <map>
 #include <mutex>
 
+#include "memory.hpp"
+
 namespace simulated_gpu {
 namespace {
+
+constexpr int kGarbageByte = 0x5a;  // a large number in every type, so that no tolerance hides it
 
 struct Waiting {
     uint64_t communicator_hash = 0;  // a later communicator may get the same address
@@ -68,6 +72,9 @@ void Transfer::start() {
 }
 
 bool Transfer::advance() {
+    if (!is_exchange_enabled()) {
+        return true;
+    }
     if (!started_) {
         start();
     }
@@ -81,6 +88,12 @@ bool Transfer::advance() {
         finished_ = true;
     }
     return finished_;
+}
+
+void Transfer::abort() const {
+    if (!finished_) {
+        fill_if_allocated(plan_.output, kGarbageByte, plan_.output_size);
+    }
 }
 
 bool is_exchange_enabled() {

@@ -21,6 +21,8 @@ public:
         bool is_collective = true;
         const void* input = nullptr;
         size_t input_size = 0;
+        void* output = nullptr;
+        size_t output_size = 0;
         std::vector<int> receivers;
         std::vector<int> senders;
         std::function<void(const std::vector<Bytes>&)> finish;  // gets the input of each sender
@@ -30,7 +32,10 @@ public:
     }
 
     // Sends in the first call, and returns true once the result is written. It never waits.
+    // Without the exchange it returns true at once, and writes nothing.
     bool advance();
+    // Fills the output with garbage, unless the result has been written.
+    void abort() const;
 
 private:
     void start();

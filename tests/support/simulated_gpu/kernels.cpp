@@ -13,11 +13,6 @@ namespace {
 
 std::atomic<int> launches{0};
 
-bool is_stalling() {
-    static const char* const file = std::getenv("SIMULATED_GPU_STALL_FILE");
-    return file != nullptr && access(file, F_OK) == 0;
-}
-
 // A graph runs a fresh copy each time.
 struct Kernel {
     const void* device_communicator;
@@ -27,7 +22,13 @@ struct Kernel {
         if (transfers.empty() && !is_stalling()) {
             return true;  // the cheap case, for benchmarks
         }
-        return is_aborted(device_communicator) || (!is_stalling() && advance_all());
+        if (is_aborted(device_communicator)) {
+            for (const Transfer& transfer : transfers) {
+                transfer.abort();
+            }
+            return true;
+        }
+        return !is_stalling() && advance_all();
     }
 
     bool advance_all() {
@@ -40,6 +41,11 @@ struct Kernel {
 };
 
 }  // namespace
+
+bool is_stalling() {
+    static const char* const file = std::getenv("SIMULATED_GPU_STALL_FILE");
+    return file != nullptr && access(file, F_OK) == 0;
+}
 
 void launch_nccl_kernel(const StreamPointer& stream, const void* device_communicator) {
     ++launches;

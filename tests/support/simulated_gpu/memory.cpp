@@ -109,6 +109,14 @@ bool read_if_allocated(const void* address, void* copy, size_t size) {
     return true;
 }
 
+void fill_if_allocated(void* address, int value, size_t size) {
+    const std::lock_guard lock(allocations().mutex);
+    const Allocation* found = allocations().containing(address);
+    if (found != nullptr && static_cast<char*>(address) + size <= found->base + found->size) {
+        std::memset(address, value, size);
+    }
+}
+
 void fill(void* address, int value, size_t size) {
     const auto allocation = allocation_at(address);
     size_t dropped = 0;

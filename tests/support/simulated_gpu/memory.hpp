@@ -57,6 +57,9 @@ std::optional<Allocation> allocation_at(const void* address);
 // Copies `size` bytes unless they are outside every allocation, for memory that NCCL may have freed meanwhile.
 bool read_if_allocated(const void* address, void* copy, size_t size);
 
+// As memset, unless the bytes are outside every allocation, for memory that the program may have freed meanwhile.
+void fill_if_allocated(void* address, int value, size_t size);
+
 // As memset, but zeroing a large allocation does not touch its pages.
 void fill(void* address, int value, size_t size);
 
