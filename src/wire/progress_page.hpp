@@ -72,7 +72,16 @@ struct ProgressPage {
     std::array<OpenSections, kMostThreads - 1> more_open;
     std::array<std::atomic<std::int32_t>, kMostThreads> thread_ids;
     std::array<SectionEnds, kMostSections> ends;
+    // The agent's: one more than the last generation that is broken. An aborted NCCL kernel passes garbage on to its
+    // peers, so the agent sets this for all of its workers before it tells any of them to abort.
+    std::atomic<std::uint64_t> broken;
 
+    void mark_broken(std::uint64_t generation) {
+        broken.store(generation + 1);
+    }
+    [[nodiscard]] bool says_broken(std::uint64_t generation) const {
+        return broken.load() == generation + 1;
+    }
     [[nodiscard]] OpenSections& open_in(std::size_t slot) {
         return slot == 0 ? open : more_open[slot - 1];
     }

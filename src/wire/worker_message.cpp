@@ -71,6 +71,12 @@ template <class Archive>
 void fields(Archive& /*archive*/, PassOn& /*m*/) {
 }
 
+template <class Archive>
+void fields(Archive& archive, StateInDoubt& m) {
+    archive(m.generation);
+    archive(m.remedy);
+}
+
 class Writer {
 public:
     template <class Integer>

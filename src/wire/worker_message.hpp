@@ -5,7 +5,8 @@
 // before them. Pure: bytes in, values out. Unknown types are errors: both ends come from one release, and the hello
 // carries a version for the day when they don't.
 //
-//   worker -> agent   WorkerHello, Released, CheckpointWritten, StepPassed, Verdict, LimitsChanged, StackTaken, Raised
+//   worker -> agent   WorkerHello, Released, CheckpointWritten, StepPassed, Verdict, LimitsChanged, StackTaken, Raised,
+//                     StateInDoubt
 //   agent -> worker   RoundBroken, Place, PassOn, Verdict (said back once it has been acted on)
 #pragma once
 
@@ -112,8 +113,17 @@ struct PassOn {
     friend bool operator==(const PassOn&, const PassOn&) = default;
 };
 
+// In place of Released: an aborted NCCL collective may have touched this process's state, so it is to be restarted. An
+// older agent hangs up on it.
+struct StateInDoubt {
+    std::uint64_t generation = 0;
+    std::string remedy;  // what the program should do to keep its process
+
+    friend bool operator==(const StateInDoubt&, const StateInDoubt&) = default;
+};
+
 using WorkerMessage = std::variant<WorkerHello, Released, CheckpointWritten, RoundBroken, Place, Verdict, StepPassed,
-                                   LimitsChanged, StackTaken, Raised, PassOn>;
+                                   LimitsChanged, StackTaken, Raised, PassOn, StateInDoubt>;
 
 // The framed bytes of one message; cannot fail.
 [[nodiscard]] std::string encode(const WorkerMessage& message);

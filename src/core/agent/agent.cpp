@@ -528,11 +528,16 @@ void Agent::on_worker_ended(const WorkerEnded& event) {
 }
 
 void Agent::on_worker_released(const WorkerReleased& event) {
-    if (ending_ && ending_->awaits_release() && event.generation == round_.generation().number()) {
-        round_.workers().released(event.local_rank);
-        ending_->on_worker_gone(view());
-        go_on_if_ended();
+    if (!ending_ || !ending_->awaits_release() || event.generation != round_.generation().number()) {
+        return;
     }
+    if (!event.doubt.empty()) {
+        ending_->on_state_in_doubt(view(), event);
+        return;
+    }
+    round_.workers().released(event.local_rank);
+    ending_->on_worker_gone(view());
+    go_on_if_ended();
 }
 
 void Agent::on_worker_seen(const WorkerSeen& event) {

@@ -72,6 +72,7 @@ struct WorkerRegistered {  // it has linked the library and called its agent; st
 struct WorkerReleased {  // nothing of that round is left in it
     int local_rank = 0;
     std::uint64_t generation = 0;
+    std::string doubt{};  // not empty: its state may be damaged, and this would have spared it
 };
 struct WorkerWroteCheckpoint {
     std::uint64_t generation = 0;

@@ -138,6 +138,17 @@ void WorkerEnding::on_worker_gone(const View& view) {
     }
 }
 
+// SIGKILL, because a handler of SIGTERM would save that state.
+void WorkerEnding::on_state_in_doubt(const View& view, const WorkerReleased& event) {
+    if (!std::exchange(has_told_of_doubt_, true)) {
+        view.context.say(Severity::kWarning,
+                         "an aborted NCCL collective may have touched the state of rank " +
+                             std::to_string(view.round.rank_of(event.local_rank)) +
+                             ", so it is restarted, like any other such rank; to keep the processes, " + event.doubt);
+    }
+    view.context.emit(SignalWorkers{{event.local_rank}, SIGKILL});
+}
+
 // A worker may be a shell around the program, which dies of the signal at once while the program saves its work.
 void WorkerEnding::turn_to_families(const View& view) {
     awaited_ = Awaited::kFamilies;

@@ -4,7 +4,7 @@
 // A part of core::Agent, which makes one for each ending and does what next() says once it is done().
 //
 // If another round may follow, workers that can stay (run_elastic) get no signal. They are told to leave the round, and
-// are killed only if they have not done so in time.
+// are killed only if they have not done so in time, or if their state is in doubt.
 #pragma once
 
 #include <csignal>
@@ -47,6 +47,7 @@ public:
 
     void on_late_start(AgentContext& context, int local_rank);
     void on_worker_gone(const View& view);  // it has ended, or left the round
+    void on_state_in_doubt(const View& view, const WorkerReleased& event);
     void on_swept(const Swept& event, Instant now);
     // Each of these two returns the process that cannot be killed, if there is one.
     [[nodiscard]] std::optional<std::string> on_time(const View& view);
@@ -96,6 +97,7 @@ private:
     Awaited awaited_ = Awaited::kWorkers;
     Sweeps sweeps_;
     std::optional<Instant> say_at_;
+    bool has_told_of_doubt_ = false;
 };
 
 }  // namespace ddl::core

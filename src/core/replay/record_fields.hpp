@@ -59,7 +59,7 @@ DDL_FIELDS(StartFailed, local_rank, what, error)
 DDL_FIELDS(WorkerEnded, local_rank, signalled, status, stopped, out_of_memory, message, stderr_tail, error_file,
            log_file, error_age, ran_on, head_start)
 DDL_FIELDS(WorkerRegistered, local_rank, stays)
-DDL_FIELDS(WorkerReleased, local_rank, generation)
+DDL_FIELDS(WorkerReleased, local_rank, generation, doubt)
 DDL_FIELDS(WorkerWroteCheckpoint, generation)
 DDL_FIELDS(WorkerPassedStep, local_rank, generation)
 DDL_FIELDS(StepsHeard, report)

@@ -90,6 +90,15 @@ void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int wor
     }
 }
 
+void WorkerChannel::break_round(const std::vector<int>& local_ranks) {
+    stop_round();
+    for (const auto& [fd, worker] : workers_) {
+        if (worker->stays && worker->memory && std::ranges::count(local_ranks, worker->local_rank) > 0) {
+            static_cast<wire::ProgressPage*>(worker->memory->data())->mark_broken(generation_);
+        }
+    }
+}
+
 void WorkerChannel::on_worker_ended(core::WorkerEnded& ended) {
     raised_.on_worker_ended(ended, os::now());
     answer_raised();
@@ -225,6 +234,8 @@ void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
         drop(worker.fd.get());
     } else if (const auto* released = std::get_if<wire::Released>(&message)) {
         sink_(core::WorkerReleased{worker.local_rank, released->generation});
+    } else if (const auto* doubt = std::get_if<wire::StateInDoubt>(&message)) {
+        sink_(core::WorkerReleased{worker.local_rank, doubt->generation, printable(doubt->remedy)});
     } else if (const auto* raised = std::get_if<wire::Raised>(&message)) {
         raised_.on_raised(worker.local_rank, *raised, os::now());
         answer_raised();

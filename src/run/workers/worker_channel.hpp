@@ -58,6 +58,8 @@ public:
     void stop_round() {
         raised_.on_round_stopped();
     }
+    // The same before these workers are sent RoundBroken.
+    void break_round(const std::vector<int>& local_ranks);
     // Adds what the worker had said of the error that it has ended of.
     void on_worker_ended(core::WorkerEnded& ended);
     // The memory that this worker shares with its agent; null: it has none (yet, or any more). Good until the next

@@ -374,7 +374,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
 }
 
 void Workers::break_round(const std::vector<int>& local_ranks, const std::string& why) {
-    channel_.stop_round();
+    channel_.break_round(local_ranks);
     call_off_starts();
     release_steps();
     for (Worker& worker : workers_) {

@@ -55,6 +55,19 @@ TEST(StayingWorkers, RunTheNextRoundLikeTheFirst) {
     EXPECT_EQ(agent.released(1, 2), "sweep KILL");
 }
 
+TEST(StayingWorkers, AreKilledWithOneLineIfTheirStateIsInDoubt) {
+    Staying agent({0, 1});
+    agent.broken();
+    EXPECT_EQ(agent.text(WorkerReleased{1, 1, "call check()"}), "say, KILL to 1");
+    EXPECT_EQ(agent.text(WorkerReleased{0, 1, "call check()"}), "KILL to 0");
+    agent.step(AgentHarness::ended(0, 9, true));
+    agent.step(AgentHarness::ended(1, 9, true));
+    agent.step(Swept{0, true, ""});
+    EXPECT_EQ(agent.text(StorePrepared{40102}), "ready 1");
+    EXPECT_THAT(agent.last_message<wire::Ready>().kept, IsEmpty());
+    EXPECT_THAT(agent.last_message<wire::Ready>().deaths, IsEmpty());
+}
+
 TEST(StayingWorkers, AreKilledWhenTheyDoNotAnswerInTime) {
     Staying agent({0, 1});
     agent.broken();

@@ -17,7 +17,8 @@ std::vector<WorkerMessage> samples() {
             LimitsChanged{},
             StackTaken{411, {0x7fff12345678, 0x401000}},
             Raised{"cannot open shard-17", true},
-            PassOn{}};
+            PassOn{},
+            StateInDoubt{7, "call check()"}};
 }
 
 // All messages in these bytes, or the error's text.
