@@ -30,6 +30,7 @@
 #ifdef USE_C10D_NCCL
 #include <torch/csrc/distributed/c10d/nccl2/ProcessGroupNCCL.hpp>
 
+#include <ddlaunch/detail/foreign_nccl.h>
 #include <ddlaunch/detail/c10d_nccl.hpp>
 #include <ddlaunch/detail/nccl_stall.hpp>
 #include <ddlaunch/nccl.hpp>
@@ -181,6 +182,8 @@ using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
     try {
         auto group = detail::connect<detail::BoundedNccl>(meeting, ProcessGroupNCCL::Options::create(),
                                                           at::Device(at::kCUDA, index));
+        ddl_foreign_nccl_launched(0);
+        group->registerAbortHook(detail::kAbortHookId, ddl_foreign_nccl_aborted);  // for libtorch's watchdog
         round.on_broken([kept = std::make_shared<detail::GroupOfRound>(group)] { kept->round_broke(); });
         return group;
     } catch (const StoreError& error) {

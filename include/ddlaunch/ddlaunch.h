@@ -129,7 +129,10 @@ DDL_API int ddl_round_failed(ddl_round* round, const char* why, int own);
 DDL_API const ddl_world* ddl_round_world(const ddl_round* round);
 /* The round's store, connected at the first call; NULL on failure. Not to be closed. */
 DDL_API ddl_store* ddl_round_store(ddl_round* round, int64_t timeout_ms, char* message, size_t message_size);
-DDL_API int ddl_round_broken(const ddl_round* round); /* 1 for NULL, too */
+/* 1 for NULL, too. With NCCL, synchronise and call it in each step before the state is updated: see elastic.hpp. */
+DDL_API int ddl_round_broken(const ddl_round* round);
+/* The same with the reason in ddl_last_error(). It also fails once after an abort of NCCL that no call has reported. */
+DDL_API ddl_status ddl_round_check(const ddl_round* round);
 /* `abort` is called once, by another thread, when the round is broken: it must make blocked operations fail. It is
  * not called once `train` has returned. */
 DDL_API ddl_status ddl_round_on_broken(ddl_round* round, ddl_abort abort, void* context);

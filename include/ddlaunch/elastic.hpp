@@ -38,6 +38,10 @@ public:
     using std::runtime_error::runtime_error;
 };
 
+namespace detail {
+class RoundAccess;
+}
+
 class DDLAUNCH_API Round {
 public:
     [[nodiscard]] const World& world() const noexcept;
@@ -52,8 +56,11 @@ public:
     // Several are called in the order opposite to their registration, none after the training function has left.
     void on_broken(std::function<void()> abort);
 
-    [[nodiscard]] bool broken() const noexcept;  // cheap: one load
-    void check() const;                          // throws RoundBroken
+    // Neither makes a system call. An aborted NCCL collective returns garbage without an error, so in each step
+    // synchronise, call one of these in the training thread, and only then update the state. A process with NCCL that
+    // does not is restarted when its round breaks.
+    [[nodiscard]] bool broken() const noexcept;
+    void check() const;  // throws RoundBroken, also once after an abort of NCCL that no call has reported
 
     // Tells the agent that a checkpoint has just been written: a good moment to take in nodes that wait
     // (--scale-up=at-checkpoint). One rank's word is enough. Does not block; nothing without an agent.
@@ -61,6 +68,7 @@ public:
 
 private:
     friend class ElasticRun;
+    friend class detail::RoundAccess;
     struct State;
     explicit Round(std::shared_ptr<State> state);
 

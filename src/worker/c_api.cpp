@@ -249,6 +249,13 @@ int ddl_round_broken(const ddl_round* round) {
     return round == nullptr || round->round.broken() ? 1 : 0;
 }
 
+ddl_status ddl_round_check(const ddl_round* round) {
+    return with_message(nullptr, 0, [&] {
+        need(round, "round");
+        round->round.check();
+    });
+}
+
 ddl_status ddl_round_on_broken(ddl_round* round, ddl_abort abort, void* context) {
     return guarded(
         [&] {

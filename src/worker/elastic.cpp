@@ -6,6 +6,7 @@
 #include <atomic>
 #include <cerrno>
 #include <condition_variable>
+#include <cstdio>
 #include <exception>
 #include <mutex>
 #include <optional>
@@ -16,6 +17,7 @@
 
 #include "worker/agent_link.hpp"
 #include "worker/collectives/process_channel.hpp"
+#include "worker/nccl/result_watch.hpp"
 #include "worker/quiet_thread.hpp"
 #include "worker/round_alarm.hpp"
 #include "worker/rounds.hpp"
@@ -25,6 +27,7 @@
 namespace ddlaunch {
 
 using ddl::worker::AgentLink;
+using ddl::worker::ResultWatch;
 using ddl::worker::RoundAlarm;
 using ddl::worker::RoundCollectives;
 using ddl::worker::RoundLimits;
@@ -33,6 +36,9 @@ namespace {
 
 // An error that is certainly the process's own waits only until the agent has noted its time.
 constexpr std::chrono::milliseconds kUntilNoted{250};
+
+// The agent's message follows its mark in the shared memory at once, unless the agent is stopped.
+constexpr std::chrono::milliseconds kUntilTold{1000};
 
 // Of the exception that is being handled.
 ddl::wire::Raised current_error() {
@@ -86,17 +92,38 @@ struct Round::State {
     std::string why;
     std::vector<std::function<void()>> aborts;
     bool left = false;  // what the aborts refer to may be gone
+    bool has_abort_of_program = false;
+    std::condition_variable told;
+
+    [[nodiscard]] bool is_broken() const noexcept {
+        return broken.load() || (agent != nullptr && ddl::worker::progress_page().says_broken(world.generation));
+    }
+
+    // False: the round is broken already.
+    bool add_abort(std::function<void()>& abort, bool is_of_program) {
+        const std::lock_guard<std::mutex> lock(mutex);
+        has_abort_of_program = has_abort_of_program || is_of_program;
+        if (!broken.load()) {
+            aborts.push_back(std::move(abort));
+        }
+        return !broken.load();
+    }
 
     void break_now(const std::string& reason) {
         std::vector<std::function<void()>> now;
         {
             const std::lock_guard<std::mutex> lock(mutex);
+            if (has_abort_of_program && ResultWatch::finds_foreign_communicator()) {
+                ResultWatch()->on_foreign_launches(0);
+            }
+            ResultWatch()->on_round_broken();
             why = reason;
             broken.store(true);
             if (!left) {
                 now.swap(aborts);
             }
         }
+        told.notify_all();
         alarm->ring();
         for (auto abort = now.rbegin(); abort != now.rend(); ++abort) {
             (*abort)();
@@ -114,30 +141,50 @@ const World& Round::world() const noexcept {
 Store& Round::store(const StoreOptions& options) {
     if (!state_->store) {
         state_->store = state_->world.connect_store(options);
-        on_broken([interrupted = *state_->store]() mutable { interrupted.interrupt(); });
+        std::function<void()> interrupt = [store = *state_->store]() mutable {
+            store.interrupt();
+        };
+        if (!state_->add_abort(interrupt, false)) {
+            interrupt();
+        }
     }
     return *state_->store;
 }
 
 void Round::on_broken(std::function<void()> abort) {
-    {
-        const std::lock_guard<std::mutex> lock(state_->mutex);
-        if (!state_->broken.load()) {
-            state_->aborts.push_back(std::move(abort));
-            return;
-        }
+    if (!state_->add_abort(abort, true)) {
+        abort();
     }
-    abort();
 }
 
 bool Round::broken() const noexcept {
-    return state_->broken.load(std::memory_order_relaxed);
+    const bool is_broken = state_->is_broken();
+    if (ResultWatch::is_training_thread()) {
+        is_broken ? ResultWatch()->on_check_failed() : ResultWatch()->on_check_passed();
+    }
+    return is_broken;
 }
 
 void Round::check() const {
+    if (ResultWatch::is_training_thread() && !state_->is_broken() && ResultWatch()->has_unreported_abort()) {
+        ResultWatch()->on_check_failed();
+        throw RoundBroken(
+            "an NCCL communicator was aborted, as after a timeout: the results of its collectives are garbage");
+    }
     if (broken()) {
-        const std::lock_guard<std::mutex> lock(state_->mutex);
-        throw RoundBroken("the round is broken: " + state_->why);
+        detail::RoundAccess::throw_if_broken(*this);
+    }
+}
+
+bool detail::RoundAccess::is_broken(const Round& round) {
+    return round.state_->is_broken();
+}
+
+void detail::RoundAccess::throw_if_broken(const Round& round) {
+    if (Round::State& state = *round.state_; state.is_broken()) {
+        std::unique_lock<std::mutex> lock(state.mutex);
+        state.told.wait_for(lock, kUntilTold, [&state] { return state.broken.load(); });
+        throw RoundBroken("the round is broken: " + state.why);
     }
 }
 
@@ -179,6 +226,7 @@ public:
             state->world = std::move(world);
             Round round(std::move(state));
             const RoundCollectives collectives;
+            ResultWatch::add_training_thread();
             function(round);
         }
         ddl::worker::leave_last();
@@ -190,12 +238,26 @@ public:
         }
         for (auto state = begin(); !enter(function, state); state = begin()) {
             state->store.reset();
-            agent_.send(ddl::wire::Released{state->world.generation});
+            release(state->world.generation);
             next_place();
         }
     }
 
 private:
+    void release(std::uint64_t generation) {
+        const std::string remedy = ResultWatch()->doubt();
+        if (remedy.empty()) {
+            agent_.send(ddl::wire::Released{generation});
+            return;
+        }
+        std::fflush(stdout);  // the agent answers with SIGKILL
+        agent_.send(ddl::wire::StateInDoubt{generation, remedy});
+        std::unique_lock<std::mutex> lock(mutex_);
+        told_.wait(lock, [this] { return gone_; });
+        throw RoundBroken("an aborted NCCL collective may have touched this process's state; to keep the process, " +
+                          remedy);
+    }
+
     std::shared_ptr<Round::State> begin() {
         auto state = std::make_shared<Round::State>();
         state->world = world_;
@@ -203,6 +265,7 @@ private:
         state->alarm = std::make_shared<RoundAlarm>(world_.master_addr, world_.master_port);
         RoundAlarm::set_current(state->alarm);
         const std::lock_guard<std::mutex> lock(mutex_);
+        ResultWatch::begin_round(world_.generation);
         current_ = state;
         if (last_broken_ && last_broken_->generation == world_.generation) {
             state->break_now(last_broken_->why);  // told before this process got here
@@ -221,7 +284,7 @@ private:
                 return true;
             }
             leave(*state);
-            if (!state->broken.load()) {
+            if (!state->is_broken()) {
                 limits.training_is_done();
                 return true;
             }
@@ -241,7 +304,8 @@ private:
     // Nothing of the round is touched by the watcher from here on. Returns the aborts that were not called.
     std::vector<std::function<void()>> leave(Round::State& state) {
         std::unique_lock<std::mutex> lock(mutex_);
-        told_.wait(lock, [this] { return !aborting_; });
+        // A round that is only marked as broken still has its aborts to call.
+        told_.wait(lock, [&] { return !aborting_ && (state.broken.load() || !state.is_broken() || gone_); });
         pass_on_ = false;
         const std::lock_guard<std::mutex> of_state(state.mutex);
         state.left = true;

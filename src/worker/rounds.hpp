@@ -7,7 +7,19 @@
 #include <exception>
 #include <utility>
 
+#include "ddlaunch/elastic.hpp"
 #include "wire/worker_message.hpp"
+
+namespace ddlaunch::detail {
+
+// Round::broken() and Round::check() for the library itself: they do not count as checks by the program.
+class RoundAccess {
+public:
+    [[nodiscard]] static bool is_broken(const Round& round);
+    static void throw_if_broken(const Round& round);
+};
+
+}  // namespace ddlaunch::detail
 
 namespace ddl::worker {
 

@@ -7,6 +7,7 @@
 #include <atomic>
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
 #include <exception>
 #include <mutex>
 #include <thread>
@@ -15,6 +16,8 @@
 #include <vector>
 
 namespace ddlaunch::libtorch::detail {
+
+inline constexpr std::int64_t kAbortHookId = 0x64646C;  // "ddl"; programs choose their own
 
 // libtorch's shutdown() calls the private finalize(), and logs its exception with a stack trace. After an abort that
 // exception is expected. An explicit instantiation may name a private member.

@@ -10,7 +10,9 @@
 
 #include "worker/nccl/device.hpp"
 #include "worker/nccl/outer_group.hpp"
+#include "worker/nccl/result_watch.hpp"
 #include "worker/quiet_thread.hpp"
+#include "worker/rounds.hpp"
 
 namespace ddl::worker::nccl {
 namespace {
@@ -66,6 +68,11 @@ void await_teardowns_at_exit() {
     });
 }
 
+void note_launch(ResultChecks::Handles handles) {
+    ResultWatch::add_training_thread();
+    ResultWatch()->on_launches(1, handles);
+}
+
 std::string within(std::chrono::milliseconds timeout) {
     return " within " + std::to_string(timeout.count()) + " ms";
 }
@@ -99,8 +106,22 @@ void SupervisedComm::guard(const Step& step, bool end_groups) {
         step();
     } catch (const Error& error) {
         recover(error, end_groups);
+        ResultWatch()->on_call_failed();
         throw;
     }
+}
+
+// `step` fails if the communicator is aborted.
+template <class Step>
+void SupervisedComm::guard_check(const Step& step) {
+    ResultWatch::add_training_thread();
+    try {
+        guard(step);
+    } catch (const Error&) {
+        ResultWatch()->on_check_failed();
+        throw;
+    }
+    ResultWatch()->on_check_passed();
 }
 
 void SupervisedComm::recover(const Error& error, bool end_groups) {
@@ -173,6 +194,9 @@ bool SupervisedComm::use(const char* what, bool timed, const Work& work) {
 }
 
 bool SupervisedComm::in_progress(const char* what) {
+    if (ResultWatch()->is_round_broken()) {  // a peer may have aborted already, and sent garbage
+        abort_round();
+    }
     return use(what, false, [this](ncclComm* comm) {
         int state = kSuccess;
         const int result = calls_.async_error(comm, &state);
@@ -194,11 +218,12 @@ void SupervisedComm::call(const char* what, int (*work)(const void*, ncclComm*),
         }
     };
     guard(launch, true);
+    note_launch(ResultChecks::Handles::kSupervised);
 }
 
 void SupervisedComm::wait(int (*query)(void*), void* stream, std::chrono::milliseconds timeout) {
     const DeviceScope device(calls_, device_);
-    guard([&] {
+    guard_check([&] {
         const Deadline deadline(timeout);
         for (Backoff backoff;; backoff.pause()) {
             // A stream is also empty before NCCL has launched the work, and after an abort has ended it.
@@ -218,7 +243,7 @@ void SupervisedComm::wait(int (*query)(void*), void* stream, std::chrono::millis
 
 void SupervisedComm::check() {
     const DeviceScope device(calls_, device_);
-    guard([this] { in_progress("check"); });
+    guard_check([this] { in_progress("check"); });
 }
 
 ncclComm* SupervisedComm::get() {
@@ -227,6 +252,7 @@ ncclComm* SupervisedComm::get() {
         return nullptr;
     }
     exposed_ = true;
+    note_launch(ResultChecks::Handles::kUnseen);
     return comm_;
 }
 
@@ -297,6 +323,7 @@ bool SupervisedComm::open(std::function<int(ncclComm**)> init, const Deadline& d
         return false;
     }
     const Lock lock(registry().mutex);
+    note_if_all_idle();
     stage_ = Stage::kOpen;
     user_ = std::this_thread::get_id();
     return true;
@@ -340,6 +367,9 @@ void SupervisedComm::close_within(std::chrono::milliseconds timeout) {
         }
         lock.lock();
         stage_ = Stage::kGone;
+        if (!ResultWatch()->has_unreported_abort()) {
+            note_if_all_idle();
+        }
         stop_watchdog(lock, Clock::now() + kAbortWait);
     });
 }
@@ -357,7 +387,7 @@ void SupervisedComm::end(bool unwinding) noexcept {
         }
         lock.lock();
     }
-    mark_aborted();
+    mark_aborted_on_request();
     allow_free();
     await_interruption(lock);
     // A survivor has little time to leave its round. The next make_communicator waits for the teardown instead.
@@ -389,6 +419,7 @@ ncclComm* SupervisedComm::lend() {
     require_open("initialisation");
     lent_ = true;
     exposed_ = true;
+    note_launch(ResultChecks::Handles::kUnseen);
     return comm_;
 }
 
@@ -432,21 +463,24 @@ void SupervisedComm::join(ddlaunch::Round& round) {
         round_ = token;
         in_round_ = true;
     }
-    // All are marked before any kernel ends, so that no wait() takes an aborted stream for a finished one. A process
-    // is in one round at a time.
-    round.on_broken([token = std::move(token)] {
-        const Lock lock(registry().mutex);
-        for (SupervisedComm* each : registry().all) {
-            if (!each->round_.expired()) {
-                each->mark_aborted();
-            }
+    ResultWatch::note_communicator_of_round();
+    round.on_broken([token = std::move(token)] { abort_round(); });
+}
+
+// All are marked before any kernel ends, so that no wait() takes an aborted stream for a finished one. A process is in
+// one round at a time.
+void SupervisedComm::abort_round() {
+    const Lock lock(registry().mutex);
+    for (SupervisedComm* each : registry().all) {
+        if (!each->round_.expired()) {
+            each->mark_aborted();
         }
-    });
+    }
 }
 
 void SupervisedComm::request_abort() noexcept {
     const Lock lock(registry().mutex);
-    mark_aborted();
+    mark_aborted_on_request();
 }
 
 void SupervisedComm::abandon() noexcept {
@@ -457,7 +491,7 @@ void SupervisedComm::abandon() noexcept {
 
 void SupervisedComm::abort() noexcept {
     Lock lock(registry().mutex);
-    mark_aborted();
+    mark_aborted_on_request();
     if (!aborted_at_) {
         return;
     }
@@ -505,11 +539,28 @@ Error SupervisedComm::overdue_error(const char* what) const {
     return {Errc::kTimeout, label_ + ": " + what + ": the NCCL call is not done" + within(timeout_)};
 }
 
-void SupervisedComm::mark_aborted(const std::string& cause) {
+void SupervisedComm::mark_aborted(const std::string& cause, bool is_deliberate) {
     if (!aborted_at_ && stage_ != Stage::kGone) {
+        if (stage_ != Stage::kOpening && !is_deliberate) {
+            ResultWatch()->on_abort();
+        }
         aborted_at_ = Clock::now();
         abort_cause_ = cause;
         registry().changed.notify_all();
+    }
+}
+
+// A thread that aborts its own communicator knows which results it has waited for.
+void SupervisedComm::mark_aborted_on_request() {
+    mark_aborted("", user_ == std::this_thread::get_id());
+}
+
+void SupervisedComm::note_if_all_idle() {
+    const auto is_at_work = [](const SupervisedComm* each) {
+        return each->stage_ == Stage::kOpen && !each->aborted_at_;
+    };
+    if (std::none_of(registry().all.begin(), registry().all.end(), is_at_work)) {
+        ResultWatch()->on_idle();
     }
 }
 
@@ -535,7 +586,7 @@ void SupervisedComm::await_interruption(Lock& lock) {
 
 void SupervisedComm::await_teardowns(const Deadline& limit, const ddlaunch::Round* round) {
     Lock lock(registry().mutex);
-    while (round == nullptr || !round->broken()) {
+    while (round == nullptr || !ddlaunch::detail::RoundAccess::is_broken(*round)) {
         Clock::time_point last;
         for (const SupervisedComm* each : registry().all) {
             if (each->watching_ && each->may_free_since_) {

@@ -74,9 +74,13 @@ private:
     // kDestroying: ncclCommDestroy has the handle. kGone: it is destroyed, or the program's.
     enum class Stage { kOpening, kOpen, kDestroying, kGone };
 
+    static void abort_round();
+
     // The user's thread.
     template <class Step>
     void guard(const Step& step, bool end_groups = false);
+    template <class Step>
+    void guard_check(const Step& step);
     void recover(const Error& error, bool end_groups);
     template <class Work>
     bool use(const char* what, bool timed, const Work& work);
@@ -97,7 +101,9 @@ private:
     void require_open(const char* what) const;
     [[nodiscard]] Error aborted_error(const char* what) const;
     [[nodiscard]] Error overdue_error(const char* what) const;
-    void mark_aborted(const std::string& cause = "");
+    void mark_aborted(const std::string& cause = "", bool is_deliberate = false);
+    void mark_aborted_on_request();
+    static void note_if_all_idle();
     void abort_others(const std::string& failure);
     void allow_free();
     void await_interruption(Lock& lock);

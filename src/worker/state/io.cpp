@@ -11,6 +11,7 @@
 #include "base/text.hpp"
 #include "ddlaunch/state.hpp"
 #include "os/unix_socket.hpp"
+#include "worker/rounds.hpp"
 
 namespace ddl::worker {
 
@@ -45,7 +46,7 @@ os::Fd connect_locally(const std::string& name) {
 
 void WaitLimit::check_round() const {
     if (round != nullptr) {
-        round->check();
+        ddlaunch::detail::RoundAccess::throw_if_broken(*round);
     }
 }
 

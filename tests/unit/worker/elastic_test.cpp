@@ -13,6 +13,7 @@
 #include <mutex>
 #include <thread>
 
+#include "ddlaunch/detail/foreign_nccl.h"
 #include "ddlaunch/elastic.hpp"
 #include "net/socket.hpp"
 #include "os/fd.hpp"
@@ -129,6 +130,53 @@ private:
     std::condition_variable changed_;
     bool aborted_ = false;
 };
+
+TEST_F(RunElastic, AProcessInDoubtFailsIfAnOlderAgentHangsUp) {
+    std::promise<void> entered;
+    std::thread agent([&] {
+        agent_.accept();
+        agent_.expect<wire::WorkerHello>();
+        entered.get_future().wait();
+        agent_.say(wire::RoundBroken{5, "rank 3 died"});
+        EXPECT_EQ(agent_.expect<wire::StateInDoubt>().generation, 5U);
+        agent_.hang_up();
+    });
+    Collective collective;
+    const auto train = [&](Round& round) {
+        round.on_broken([&] { collective.abort(); });
+        ddl_foreign_nccl_launched(1);
+        entered.set_value();
+        collective.wait();
+    };
+    EXPECT_THAT([&] { run_elastic(train); }, ::testing::ThrowsMessage<RoundBroken>(::testing::HasSubstr("check()")));
+    agent.join();
+}
+
+TEST_F(RunElastic, ARoundIsBrokenOnceTheAgentHasMarkedItAndItsAbortsAreStillCalled) {
+    std::promise<void> checked;
+    std::thread agent([&] {
+        agent_.accept();
+        agent_.expect<wire::WorkerHello>();
+        checked.get_future().wait();
+        agent_.say(wire::RoundBroken{5, "rank 3 died"});
+        agent_.expect<wire::Released>();
+        agent_.say(place(0, 6, 0));
+    });
+    std::vector<bool> seen;
+    bool aborted = false;
+    run_elastic([&](Round& round) {
+        seen.push_back(round.broken());
+        if (round.world().generation == 5) {
+            round.on_broken([&] { aborted = true; });
+            ddl::worker::progress_page().mark_broken(5);
+            seen.push_back(round.broken());
+            checked.set_value();
+        }
+    });
+    agent.join();
+    EXPECT_EQ(seen, (std::vector<bool>{false, true, false}));
+    EXPECT_TRUE(aborted);
+}
 
 TEST_F(RunElastic, EntersAgainWithANewPlace) {
     std::thread agent([this] {

@@ -1,0 +1,106 @@
+#include "worker/nccl/result_checks.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace ddl::worker {
+
+void ResultChecks::on_launches(std::uint64_t count, Handles handles) {
+    has_unseen_launches_ = has_unseen_launches_ || handles == Handles::kUnseen;
+    launches_ += count;
+    stopped_by_check_ = stopped_by_check_ && count == 0;
+}
+
+void ResultChecks::on_foreign_launches(std::uint64_t count) {
+    has_foreign_communicator_ = true;
+    on_launches(count, Handles::kSupervised);
+}
+
+void ResultChecks::on_idle() {
+    if (!round_broken_ && !has_foreign_communicator_) {
+        *this = {};
+    }
+}
+
+void ResultChecks::on_round_broken() {
+    round_broken_ = true;
+}
+
+void ResultChecks::on_abort() {
+    aborted_ = aborted_ || !round_broken_;
+    abort_reported_ = false;
+}
+
+void ResultChecks::on_check_passed() {
+    if (has_unreported_abort()) {
+        risk_ = kCheckBeforeUpdates;
+        return;
+    }
+    // The launches before the first check include those of the set-up, and say nothing about a step.
+    if (checks_passed_++ > 0) {
+        most_launches_between_checks_ = std::max(most_launches_between_checks_, launches_);
+    }
+    aborted_ = false;  // the program knows of it, and goes on
+    stopped_by_check_ = false;
+    launches_ = 0;
+    saved_step_.reset();
+    has_saved_two_steps_ = false;
+    risk_.clear();
+}
+
+void ResultChecks::on_check_failed() {
+    abort_reported_ = true;
+    stopped_by_check_ = true;
+}
+
+void ResultChecks::on_call_failed() {
+    abort_reported_ = true;
+    stopped_by_check_ = stopped_by_check_ || checks_each_step();
+}
+
+void ResultChecks::on_save(std::uint64_t step) {
+    has_saved_two_steps_ = has_saved_two_steps_ || saved_step_.value_or(step) != step;
+    saved_step_ = step;
+    if (!stopped_by_check_) {
+        on_update();
+    }
+}
+
+void ResultChecks::on_update() {
+    if (may_have_garbage() && launches_ > 0) {
+        risk_ = kCheckBeforeUpdates;
+    }
+}
+
+void ResultChecks::on_risk(std::string remedy) {
+    risk_ = std::move(remedy);
+}
+
+bool ResultChecks::has_unreported_abort() const {
+    return aborted_ && !abort_reported_ && may_have_garbage();
+}
+
+bool ResultChecks::may_have_garbage() const {
+    return (round_broken_ || aborted_) && (has_unseen_launches_ || has_foreign_communicator_ || launches_ > 0);
+}
+
+bool ResultChecks::checks_each_step() const {
+    return checks_passed_ >= 2 && launches_ <= most_launches_between_checks_ && !has_saved_two_steps_;
+}
+
+// A refused save loses one checkpoint, so here a habit of checking is not enough.
+bool ResultChecks::may_save() const {
+    return !may_have_garbage() || (stopped_by_check_ && doubt().empty());
+}
+
+std::string ResultChecks::doubt() const {
+    if (!may_have_garbage()) {
+        return {};
+    }
+    if (!risk_.empty()) {
+        return risk_;
+    }
+    return !has_saved_two_steps_ && (stopped_by_check_ || checks_each_step()) ? "" : kCheckBeforeUpdates;
+}
+
+}  // namespace ddl::worker
