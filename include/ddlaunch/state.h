@@ -36,6 +36,9 @@ DDL_API ddl_status ddl_checkpoints_save(ddl_checkpoints* checkpoints, uint64_t s
 /* In the agent's memory, by local rank 0 of each node. */
 DDL_API ddl_status ddl_checkpoints_keep(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts,
                                         size_t count, char* message, size_t message_size);
+/* For language bindings: this rank has passed state to keep that the binding has not turned into bytes. The next load
+ * from memory then warns that the ranks were not compared. */
+DDL_API void ddl_checkpoints_note_unseen_state(const ddl_world* world);
 
 /* On disk, by all ranks: each saves its own part, and gets it back from ddl_checkpoints_load(). */
 DDL_API ddl_status ddl_checkpoints_save_shard(ddl_checkpoints* checkpoints, uint64_t step, const ddl_part* parts,

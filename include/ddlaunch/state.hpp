@@ -8,8 +8,9 @@
 //   checkpoints.keep(step, weights, momentum);    // often: in memory
 //   checkpoints.save(step, weights, momentum);    // now and then: on disk
 //
-// The state is the same on all ranks, except with save_shard(). An object serves one round and one thread at a time,
-// and starts no thread.
+// The state is the same on all ranks, except with save_shard(). Under ddlaunch, save() and keep() compare the ranks'
+// bytes in their 1st, 2nd, 4th, 8th… call, and warn of a difference. All three refuse state that an aborted NCCL
+// collective may have touched. An object serves one round and one thread at a time, and starts no thread.
 // Calls throw CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
 #pragma once
 
@@ -78,7 +79,7 @@ public:
     // changed. `timeout` limits each wait for another rank (300 s). A broken round ends the call.
     [[nodiscard]] std::optional<Checkpoint> load(Store::Timeout timeout = Store::kDefault);
 
-    // Rank 0 writes a file, and returns when it is durable. Other ranks return at once, and need not call.
+    // Rank 0 writes a file, and returns when it is durable. Other ranks do not wait, and need not call.
     // `step` is any measure of progress that does not decrease, such as Sampler::position().
     void save(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
@@ -101,8 +102,8 @@ public:
     // What rank `index` had saved, from this node's view of the directory. Call it before the next save or keep.
     [[nodiscard]] Checkpoint read_shard(int index) const;
 
-    // Local rank 0 of each node hands a copy to its agent, in place of the last one. Other ranks return at once, and
-    // need not call. Without an agent of ddlaunch it keeps nothing.
+    // Local rank 0 of each node hands a copy to its agent, in place of the last one. Other ranks do not wait, and
+    // need not call. It warns and keeps nothing without an agent of ddlaunch, and once load() would return shards.
     void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void keep(std::uint64_t step, const Parts&... parts) {

@@ -16,6 +16,7 @@ namespace ddl::wire {
 
 inline constexpr std::string_view kStateMagic = "DDLHOLD1";  // as a length, more than any worker message has
 inline constexpr std::size_t kMaxHeldStates = 16;
+inline constexpr std::uint64_t kLoadWarningName = 0;  // of a short text for the next load, which counts as no state
 
 struct StateRequest {
     std::uint64_t name = 0;

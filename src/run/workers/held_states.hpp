@@ -20,9 +20,11 @@ public:
     void answer(int connection, const wire::StateRequest& request, os::Fd passed, std::uint64_t generation) {
         const auto held = states_.find(request.name);
         const bool known = held != states_.end();
+        const bool is_full = request.name != wire::kLoadWarningName &&
+                             states_.size() - states_.count(wire::kLoadWarningName) >= wire::kMaxHeldStates;
         if (request.generation != generation) {
             reply(connection, wire::StateAnswer::kOtherRound, -1);
-        } else if (passed && !known && states_.size() >= wire::kMaxHeldStates) {
+        } else if (passed && !known && is_full) {
             reply(connection, wire::StateAnswer::kTooMany, -1);
         } else {
             reply(connection, wire::StateAnswer::kDone, known ? held->second.get() : -1);

@@ -17,7 +17,11 @@
 namespace ddl::worker {
 
 AgentMemory::AgentMemory(const std::string& name, std::uint64_t generation)
-    : request_{checksum_of(name), generation}, is_relative_(!name.empty() && name.front() != '/') {
+    : AgentMemory(wire::StateRequest{checksum_of(name), generation}) {
+    is_relative_ = !name.empty() && name.front() != '/';
+}
+
+AgentMemory::AgentMemory(const wire::StateRequest& request) : request_(request) {
     if (const char* const path = std::getenv(wire::kAgentSocketVariable)) {
         socket_ = path;
     }

@@ -16,6 +16,7 @@ namespace ddl::worker {
 class AgentMemory {
 public:
     AgentMemory(const std::string& name, std::uint64_t generation);
+    explicit AgentMemory(const wire::StateRequest& request);
 
     // False: there is no agent, or a call has shown that it holds no states.
     [[nodiscard]] bool available() const {
@@ -32,7 +33,7 @@ private:
 
     std::string socket_;
     wire::StateRequest request_;
-    bool is_relative_;
+    bool is_relative_ = false;
 };
 
 }  // namespace ddl::worker

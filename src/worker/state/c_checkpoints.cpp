@@ -2,6 +2,7 @@
 #include "ddlaunch/state.h"
 #include "ddlaunch/state.hpp"
 #include "worker/c_calls.hpp"
+#include "worker/state/comparison.hpp"
 
 struct ddl_checkpoints {
     ddlaunch::Checkpoints checkpoints;
@@ -88,6 +89,15 @@ ddl_status ddl_checkpoints_keep(ddl_checkpoints* checkpoints, uint64_t step, con
     return with_message(message, message_size, [&] {
         need(checkpoints, "checkpoints");
         checkpoints->checkpoints.keep(step, views_of(parts, count));
+    });
+}
+
+void ddl_checkpoints_note_unseen_state(const ddl_world* world) {
+    with_message(nullptr, 0, [&] {
+        need(world, "world");
+        ddl::worker::leave_warning_for_load(
+            world->generation, std::string("keep() was given a function, so the ranks' states were not compared") +
+                                   ddl::worker::kOneStateForAll);
     });
 }
 

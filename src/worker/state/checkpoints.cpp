@@ -8,9 +8,11 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/state.hpp"
+#include "worker/nccl/result_watch.hpp"
 #include "worker/state/agent_memory.hpp"
 #include "worker/state/agreement.hpp"
 #include "worker/state/checksum.hpp"
+#include "worker/state/comparison.hpp"
 #include "worker/state/directory.hpp"
 #include "worker/state/shards.hpp"
 #include "worker/state/transfer.hpp"
@@ -32,6 +34,21 @@ std::uint64_t next_sequence() {
     return static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
 }
 
+// A rank that does not write is not refused, but its call also shows how the program uses results.
+void refuse_aborted_results(std::uint64_t step, bool writes) {
+    const ResultWatch results;
+    results->on_save(step);
+    if (!writes || results->may_save()) {
+        return;
+    }
+    const std::string why =
+        concat({"step ", std::to_string(step), " is not saved: an aborted NCCL collective may have touched the state"});
+    if (results->is_round_broken()) {
+        throw ddlaunch::RoundBroken("checkpoint: " + why + ", since the round is broken");
+    }
+    throw_checkpoint_error(why + "; update it only after wait() or check()");
+}
+
 struct LoadAttempt {
     LoadTask task;
     std::optional<Image> image;
@@ -40,7 +57,7 @@ struct LoadAttempt {
 
 LoadAttempt try_to_load(const ddlaunch::World& world, const CheckpointDirectory& directory, AgentMemory& memory,
                         LoadAgreement& agreement, const LoadRules& rules, const WaitLimit& limit) {
-    const bool first_on_node = world.local_rank == 0 || world.rank == 0;
+    const bool first_on_node = is_first_on_node(world);
     std::optional<Image> image = first_on_node ? memory.get(limit) : std::nullopt;
     const ImageServer server(world);
     Offer offer{node_key(world), {}, server.contact()};
@@ -127,6 +144,18 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
     std::optional<worker::ShardExchange> shards{};  // of the last load
     std::optional<Checkpoint> opened{};             // by load_shards(): a list of shards, or the only one
 
+    enum class Wanted { kOwnState, kShardList };
+    struct SinceLoad {
+        Wanted wanted = Wanted::kOwnState;
+        worker::Stamp loaded{};
+        bool came_from_memory = false;
+        bool has_copy_in_memory = false;
+        bool is_sharded = false;  // load() has to give each rank its own state
+        worker::StateComparison of_saves{""};
+        worker::StateComparison of_keeps{""};
+    };
+    SinceLoad since_load{};
+
     [[nodiscard]] worker::WaitLimit limit() const {
         return {round ? &*round : nullptr};
     }
@@ -161,6 +190,44 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         move_to(step);
     }
 
+    void warn_once(const std::string& warning) {
+        if (!std::exchange(warned, true)) {
+            worker::warn_of_checkpoint(warning);
+        }
+    }
+
+    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
+    std::string compare(worker::StateComparison& comparison, const char* call, worker::Parts parts) const {
+        const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
+        const auto difference = is_possible ? comparison.compare(world, last.step, parts) : std::nullopt;
+        if (!difference) {
+            return {};
+        }
+        std::string warning = ddl::concat({"ranks ", std::to_string(difference->other_rank), " and ",
+                                           std::to_string(world.rank), " passed different bytes to ", call, " at step ",
+                                           std::to_string(last.step), worker::kOneStateForAll});
+        if (difference->is_first) {
+            worker::warn_of_checkpoint(warning);
+        }
+        return warning;
+    }
+
+    // From now on a copy in memory, which is one rank's, must not win against the shards.
+    void begin_shards() {
+        if (world.world_size == 1 || since_load.wanted != Wanted::kOwnState ||
+            std::exchange(since_load.is_sharded, true)) {
+            return;
+        }
+        if (since_load.came_from_memory && world.rank == 0) {
+            worker::warn_of_checkpoint(
+                ddl::concat({"save_shard() is called, but all ranks have resumed from one rank's keep() of step ",
+                             std::to_string(since_load.loaded.step), ": if their states differed, this job is wrong"}));
+        }
+        if (since_load.has_copy_in_memory && worker::is_first_on_node(world)) {
+            memory.put(worker::Image::of({}, {}, limit()), limit());
+        }
+    }
+
     void note_progress(ddl::wire::Durability durability) {
         if (world.rank == 0) {
             mark.sequence = worker::next_sequence();
@@ -175,15 +242,22 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         mark = task.mark;
         mark.run = run;
         directory.write_for(mark.training, memory.available());
-        if (world.local_rank == 0 || world.rank == 0) {
-            memory.put_mark(mark);
-        }
+        since_load.loaded = task.newest;
+        since_load.came_from_memory = since_load.has_copy_in_memory = task.newest.run > 0 && !task.from_disk;
         if (!task.warning.empty()) {
             worker::warn_of_checkpoint(task.warning);
         }
+        if (!worker::is_first_on_node(world)) {
+            return;
+        }
+        memory.put_mark(mark);
+        const std::string doubt =
+            since_load.came_from_memory ? worker::warning_for_load(world.generation, limit()) : "";
+        if (!doubt.empty()) {
+            worker::warn_of_checkpoint(
+                ddl::concat({"resuming from step ", std::to_string(task.newest.step), ": ", doubt}));
+        }
     }
-
-    enum class Wanted { kOwnState, kShardList };
 
     // Puts this rank's shard in place of the list, if that is wanted. Returns what is damaged; empty: nothing.
     std::string check_shards(worker::Image& image, Wanted wanted, const worker::WaitLimit& wait) {
@@ -206,6 +280,9 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         wait.timeout = timeout.count() < 0 ? wait.timeout : timeout;
         last = {};
         opened.reset();
+        if (worker::is_first_on_node(world)) {
+            directory.note_earlier_files();
+        }
         worker::LoadAgreement agreement(world, connect(wait.timeout), wait);
         std::uint64_t run = 0;  // above the damaged files, too
         std::string last_damage;
@@ -224,7 +301,13 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
             }
             run = std::max(run, task.mark.run);
             shards.emplace(world, agreement.attempt(), wait.timeout);
+            const std::string name =
+                ddl::concat({std::to_string(world.generation), "/", std::to_string(agreement.attempt())});
+            since_load = {.wanted = wanted,
+                          .of_saves = worker::StateComparison(name + "/save"),
+                          .of_keeps = worker::StateComparison(name + "/keep")};
             if (image && image->is_shard_list()) {
+                since_load.is_sharded = wanted == Wanted::kOwnState && world.world_size > 1;
                 damage = check_shards(*image, wanted, wait);
             }
             if (damage.empty()) {
@@ -286,15 +369,21 @@ Checkpoint Checkpoints::read_shard(int index) const {
 }
 
 void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& parts) {
-    state_->prepare_save(step);
-    if (state_->world.rank == 0) {
-        state_->directory.write(state_->last, parts);
+    State& state = *state_;
+    state.prepare_save(step);
+    worker::refuse_aborted_results(step, state.world.rank == 0);
+    state.compare(state.since_load.of_saves, "save()", parts);
+    if (state.world.rank == 0) {
+        state.directory.make_room(state.last, std::max(state.since_load.loaded, state.directory.newest_with_damaged()));
+        state.directory.write(state.last, parts);
     }
-    state_->note_progress(ddl::wire::Durability::kDisk);
+    state.note_progress(ddl::wire::Durability::kDisk);
 }
 
 void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_view>& parts) {
     state_->prepare_save(step);
+    worker::refuse_aborted_results(step, true);
+    state_->begin_shards();
     state_->shards->save(state_->directory, state_->last, parts);
     state_->note_progress(ddl::wire::Durability::kDisk);
 }
@@ -302,14 +391,24 @@ void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_v
 void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& parts) {
     State& state = *state_;
     state.move_to(step);
+    worker::refuse_aborted_results(step, state.world.local_rank == 0);
+    if (state.since_load.is_sharded) {
+        if (state.world.rank == 0) {
+            state.warn_once("keep() has no effect after save_shard(): it cannot hold a shard for each rank");
+        }
+        return;
+    }
+    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts); !warning.empty()) {
+        worker::leave_warning_for_load(state.world.generation, warning);
+    }
     if (state.world.local_rank == 0 && state.memory.available()) {
+        state.since_load.has_copy_in_memory = true;
         state.memory.put(worker::Image::of(state.last, parts, state.limit()), state.limit());
         state.note_progress(ddl::wire::Durability::kMemory);
     }
     // Without a launcher nothing restarts this process, so nothing is lost.
-    if (state.world.local_rank == 0 && state.world.launched && !state.memory.available() &&
-        !std::exchange(state.warned, true)) {
-        worker::warn_of_checkpoint("keep() has no effect: no ddlaunch agent that holds state can be reached");
+    if (state.world.local_rank == 0 && state.world.launched && !state.memory.available()) {
+        state.warn_once("keep() has no effect: no ddlaunch agent that holds state can be reached");
     }
 }
 

@@ -16,8 +16,6 @@
 namespace ddl::worker {
 namespace {
 
-constexpr char kUnfinished[] = ".partial";
-
 std::vector<std::string> names_in(const std::string& path) {
     std::vector<std::string> names;
     const std::unique_ptr<DIR, int (*)(DIR*)> directory(::opendir(path.c_str()), ::closedir);
@@ -93,6 +91,10 @@ std::set<Stamp> CheckpointDirectory::complete() const {
 Stamp CheckpointDirectory::newest() const {
     const std::set<Stamp> stamps = complete();
     return stamps.empty() ? Stamp() : *stamps.rbegin();
+}
+
+Stamp CheckpointDirectory::newest_with_damaged() const {
+    return std::max(newest(), damaged_.empty() ? Stamp() : *damaged_.rbegin());
 }
 
 Result<Image> CheckpointDirectory::read(const Stamp& stamp, const WaitLimit& limit,
@@ -194,6 +196,10 @@ void CheckpointDirectory::write_shard(const Stamp& stamp, const Shard& shard, Pa
     sync_directory(path_);
 }
 
+void CheckpointDirectory::remove_shard(const Stamp& stamp, const Shard& shard) const {
+    ::unlink(path_of(file_name_of(stamp, shard)).c_str());
+}
+
 void CheckpointDirectory::remove_shards(const Stamp& older_than) const {
     for (const std::string& name : names_in(path_)) {
         if (is_shard_name(name) && *stamp_in_name(name) < older_than) {
@@ -214,12 +220,59 @@ void CheckpointDirectory::remove_unfinished(const Stamp& up_to) const {
     }
 }
 
-Stamp CheckpointDirectory::tidy_up(const Stamp& written) {
+void CheckpointDirectory::note_earlier_files() {
+    earlier_files_ = names_in(path_);
+}
+
+std::optional<std::set<std::string>> CheckpointDirectory::shards_of(const Stamp& stamp) const {
+    const Result<Image> list = read(stamp, {});
+    if (!list) {
+        return std::nullopt;
+    }
+    std::set<std::string> names;
+    for (int index = 0; list->is_shard_list() && index < shard_count(*list); ++index) {
+        names.insert(file_name_of(stamp, shard_in(*list, index)));
+    }
+    return names;
+}
+
+void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& newest) {
+    if (!earlier_files_) {
+        return;
+    }
+    refuse_if_overtaken(stamp, this->newest());
+    refuse_if_foreign(stamp);
+    const std::vector<std::string> names = *std::exchange(earlier_files_, std::nullopt);
+    ShardNames listed;
+    for (const Stamp& one : damaged_) {
+        listed[one] = std::nullopt;
+    }
+    // There is one too many if a writer has died between its file and the removal of the oldest.
+    static_cast<void>(keep_newest(stamp, files_));
+    const std::set<Stamp> checkpoints = complete();
+    for (const std::string& name : names) {
+        const auto one = is_shard_name(name) ? stamp_in_name(name) : std::nullopt;
+        if (one && checkpoints.contains(*one) && !listed.contains(*one)) {
+            listed[*one] = shards_of(*one);
+        }
+    }
+    for (const std::string& name : find_leftovers(names, listed, newest, files_ + damaged_.size())) {
+        ::unlink(path_of(name).c_str());
+    }
+}
+
+// Of the checkpoints before that one. Returns those that stay.
+std::set<Stamp> CheckpointDirectory::keep_newest(const Stamp& before, std::size_t count) const {
     std::set<Stamp> older = complete();
-    older.erase(older.lower_bound(written), older.end());
-    for (; older.size() >= files_; older.erase(older.begin())) {
+    older.erase(older.lower_bound(before), older.end());
+    for (; older.size() > count; older.erase(older.begin())) {
         ::unlink(path_of(*older.begin()).c_str());
     }
+    return older;
+}
+
+Stamp CheckpointDirectory::tidy_up(const Stamp& written) {
+    const std::set<Stamp> older = keep_newest(written, files_ - 1);
     for (const Stamp& stamp : std::exchange(damaged_, {})) {
         std::rename(path_of(stamp).c_str(), (path_of(stamp) + ".damaged").c_str());
     }

@@ -9,8 +9,10 @@
 #include <set>
 #include <string>
 #include <utility>
+#include <vector>
 
 #include "worker/state/image.hpp"
+#include "worker/state/leftovers.hpp"
 
 namespace ddl::worker {
 
@@ -23,6 +25,7 @@ public:
         return path_;
     }
     [[nodiscard]] Stamp newest() const;
+    [[nodiscard]] Stamp newest_with_damaged() const;
     [[nodiscard]] std::uint64_t training() const;  // that its label names; 0: it has none
     void write_for(std::uint64_t training, bool has_agent) {
         training_ = training;
@@ -35,10 +38,15 @@ public:
     void ignore(const std::set<Stamp>& damaged) {
         damaged_ = damaged;
     }
+    // For make_room(). Called before the ranks agree on a load, it cannot see a file of this round or a later one.
+    void note_earlier_files();
+    // Removes what interrupted saves had left by then. `newest`: no node has a later checkpoint.
+    void make_room(const Stamp& stamp, const Stamp& newest);
     // Returns the oldest checkpoint that stays.
     Stamp write(const Stamp& stamp, Parts parts, std::uint64_t format = kCheckpointFormat);
     void write_shard(const Stamp& stamp, const Shard& shard, Parts parts) const;
     void write_label() const;  // once the shards count
+    void remove_shard(const Stamp& stamp, const Shard& shard) const;
     void remove_shards(const Stamp& older_than) const;
 
 private:
@@ -49,6 +57,8 @@ private:
     void refuse_if_overtaken(const Stamp& stamp, const Stamp& found) const;
     void refuse_if_foreign(const Stamp& stamp) const;
     void remove_unfinished(const Stamp& up_to) const;
+    [[nodiscard]] std::optional<std::set<std::string>> shards_of(const Stamp& stamp) const;
+    [[nodiscard]] std::set<Stamp> keep_newest(const Stamp& before, std::size_t count) const;
     Stamp tidy_up(const Stamp& written);
 
     std::string path_;
@@ -56,6 +66,7 @@ private:
     std::uint64_t training_ = 0;  // of the writer
     bool has_agent_ = false;
     std::set<Stamp> damaged_;
+    std::optional<std::vector<std::string>> earlier_files_;
 };
 
 }  // namespace ddl::worker

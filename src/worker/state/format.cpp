@@ -46,6 +46,14 @@ std::optional<CheckpointHeader> decode_header(std::string_view bytes) {
     return bytes.starts_with(encode_header(header)) ? std::optional(header) : std::nullopt;
 }
 
+std::string encode_stamp(const Stamp& stamp) {
+    return wire::encode_words({stamp.run, stamp.generation, stamp.step});
+}
+
+Stamp stamp_at(std::string_view bytes, std::size_t index) {
+    return {wire::word_at(bytes, index), wire::word_at(bytes, index + 1), wire::word_at(bytes, index + 2)};
+}
+
 std::string file_name_of(const Stamp& stamp) {
     return concat({"run", std::to_string(stamp.run), "-gen", std::to_string(stamp.generation), "-step",
                    std::to_string(stamp.step), ".ckpt"});
@@ -60,7 +68,7 @@ bool is_shard_name(std::string_view name) {
     std::string_view rest = stamp ? name.substr(file_name_of(*stamp).size()) : "";
     std::uint64_t number = 0;
     return take_labelled(rest, ".shard", number) && take_labelled(rest, "-", number) &&
-           (rest.empty() || rest.ends_with(".partial"));
+           (rest.empty() || rest.ends_with(kUnfinished));
 }
 
 std::optional<Stamp> stamp_in_name(std::string_view name) {

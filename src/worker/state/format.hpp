@@ -43,8 +43,13 @@ struct Shard {
 // Of the first bytes; nullopt: too few, or damaged.
 [[nodiscard]] std::optional<CheckpointHeader> decode_header(std::string_view bytes);
 
+inline constexpr std::size_t kStampWords = 3;
+[[nodiscard]] std::string encode_stamp(const Stamp& stamp);
+[[nodiscard]] Stamp stamp_at(std::string_view bytes, std::size_t index);  // `index` counts words
+
 [[nodiscard]] std::string file_name_of(const Stamp& stamp);                      // "run2-gen5-step1000.ckpt"
 [[nodiscard]] std::string file_name_of(const Stamp& stamp, const Shard& shard);  // "…step1000.ckpt.shard3-12345"
+inline constexpr char kUnfinished[] = ".partial";  // ends the name of a file until it is durable
 // Also of an unfinished one.
 [[nodiscard]] bool is_shard_name(std::string_view name);
 // Of a name that begins with a file_name_of().

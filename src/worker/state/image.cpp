@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "wire/words.hpp"
 #include "worker/state/checksum.hpp"
 #include "worker/stream.hpp"
 
@@ -166,6 +167,14 @@ Result<Image> Image::read(int fd, const std::string& name, const Stamp& stamp, c
         return fail(name + " has a wrong checksum");
     }
     return seal(std::move(memory));
+}
+
+int shard_count(const Image& list) {
+    return static_cast<int>((list.bytes().size() - kCheckpointHeaderBytes) / wire::kWordBytes);
+}
+
+Shard shard_in(const Image& list, int index) {
+    return {index, wire::word_at(list.bytes().substr(kCheckpointHeaderBytes), static_cast<std::size_t>(index))};
 }
 
 }  // namespace ddl::worker

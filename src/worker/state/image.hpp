@@ -57,4 +57,8 @@ private:
     Stamp stamp_;
 };
 
+// Of an image in kShardListFormat.
+[[nodiscard]] int shard_count(const Image& list);
+[[nodiscard]] Shard shard_in(const Image& list, int index);
+
 }  // namespace ddl::worker

@@ -26,6 +26,11 @@ void warn_of_checkpoint(const std::string& what);  // on stderr
 // To the Unix socket of that name; none unless a process of this user listens there.
 [[nodiscard]] os::Fd connect_locally(const std::string& name);
 
+// It speaks for the node's disk and agent.
+[[nodiscard]] inline bool is_first_on_node(const ddlaunch::World& world) {
+    return world.local_rank == 0 || world.rank == 0;
+}
+
 // What ends a wait: a broken round (RoundBroken), or the time (StoreError, kTimeout).
 struct WaitLimit {
     const ddlaunch::Round* round = nullptr;

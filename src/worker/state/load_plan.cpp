@@ -18,14 +18,6 @@ LoadChoice choose_among(const std::vector<Offer>& offers, const LoadRules& rules
     return choose_state(holdings, rules);
 }
 
-std::string encode_stamp(const Stamp& stamp) {
-    return encode_words({stamp.run, stamp.generation, stamp.step});
-}
-
-Stamp stamp_at(std::string_view bytes, std::size_t index) {
-    return {word_at(bytes, index), word_at(bytes, index + 1), word_at(bytes, index + 2)};
-}
-
 std::string encode_contact(const Contact& contact) {
     return encode_words({contact.secret, contact.socket_name, contact.port, contact.address.size()}) + contact.address;
 }

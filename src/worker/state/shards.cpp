@@ -1,5 +1,7 @@
 #include "worker/state/shards.hpp"
 
+#include <algorithm>
+
 #include "base/concat.hpp"
 #include "ddlaunch/state.hpp"
 #include "wire/words.hpp"
@@ -31,44 +33,68 @@ void throw_if_failed(std::string_view outcome, std::size_t words, std::size_t ra
     }
 }
 
+std::string list_of_shards(const std::vector<std::string>& outcomes, std::uint64_t own_step) {
+    std::string list;
+    for (std::size_t rank = 0; rank < outcomes.size(); ++rank) {
+        throw_if_failed(outcomes[rank], 2, rank, own_step);
+        if (const std::uint64_t step = wire::word_at(outcomes[rank], 0); step != own_step) {
+            throw_checkpoint_error(concat({"step ", std::to_string(own_step), " is not saved: rank ",
+                                           std::to_string(rank), " saves its shard of step ", std::to_string(step)}));
+        }
+        list += wire::encode_words({wire::word_at(outcomes[rank], 1)});
+    }
+    return list;
+}
+
 }  // namespace
-
-int shard_count(const Image& list) {
-    return static_cast<int>((list.bytes().size() - kCheckpointHeaderBytes) / wire::kWordBytes);
-}
-
-Shard shard_in(const Image& list, int index) {
-    return {index, wire::word_at(list.bytes().substr(kCheckpointHeaderBytes), static_cast<std::size_t>(index))};
-}
 
 ShardExchange::ShardExchange(ddlaunch::World world, std::int64_t attempt, std::chrono::milliseconds timeout)
     : world_(std::move(world)), attempt_(attempt), timeout_(timeout) {
 }
 
+// No rank writes before every node has removed the remains of interrupted saves.
+void ShardExchange::make_room(CheckpointDirectory& directory, const Stamp& stamp) {
+    const bool is_first = is_first_on_node(world_);
+    Stamp newest;
+    // What fails here fails again in write_shard(), whose error all ranks hear of.
+    failure_of([&] { newest = is_first ? directory.newest_with_damaged() : Stamp(); });
+    for (const std::string& other : exchange(kFromAll, is_first ? encode_stamp(newest) : "")) {
+        newest = other.size() == kStampWords * wire::kWordBytes ? std::max(newest, stamp_at(other, 0)) : newest;
+    }
+    if (is_first) {
+        failure_of([&] { directory.make_room(stamp, newest); });
+    }
+    static_cast<void>(exchange(kFromAll, ""));
+}
+
 void ShardExchange::save(CheckpointDirectory& directory, const Stamp& stamp, Parts parts) {
+    if (!std::exchange(has_made_room_, true)) {
+        make_room(directory, stamp);
+    }
     const Shard own{world_.rank, random_word()};
     std::string failure = failure_of([&] { directory.write_shard(stamp, own, parts); });
     const std::vector<std::string> outcomes = exchange(kFromAll, wire::encode_words({stamp.step, own.id}) + failure);
-    std::string list;
-    for (std::size_t rank = 0; rank < outcomes.size(); ++rank) {
-        throw_if_failed(outcomes[rank], 2, rank, stamp.step);
-        if (const std::uint64_t step = wire::word_at(outcomes[rank], 0); step != stamp.step) {
-            throw_checkpoint_error(concat({"step ", std::to_string(stamp.step), " is not saved: rank ",
-                                           std::to_string(rank), " saves its shard of step ", std::to_string(step)}));
-        }
-        list += wire::encode_words({wire::word_at(outcomes[rank], 1)});
-    }
     Stamp oldest;
-    if (world_.rank == 0) {
-        const std::string_view data = list;
-        failure = failure_of([&] { oldest = directory.write(stamp, {&data, 1}, kShardListFormat); });
+    try {
+        const std::string list = list_of_shards(outcomes, stamp.step);
+        if (world_.rank == 0) {
+            const std::string_view data = list;
+            failure = failure_of([&] { oldest = directory.write(stamp, {&data, 1}, kShardListFormat); });
+        }
+        const std::string outcome = exchange(kFromRankZero, encode_stamp(oldest) + failure).front();
+        throw_if_failed(outcome, kStampWords, 0, stamp.step);
+        oldest = stamp_at(outcome, 0);
+    } catch (
+        const ddlaunch::CheckpointError&) {  // unlike after a StoreError, it is known that the shard does not count
+        directory.remove_shard(stamp, own);
+        throw;
     }
-    const std::string outcome =
-        exchange(kFromRankZero, wire::encode_words({oldest.run, oldest.generation, oldest.step}) + failure).front();
-    throw_if_failed(outcome, 3, 0, stamp.step);
+    if (const auto replaced = std::exchange(last_saved_, std::pair(stamp, own)); replaced && replaced->first == stamp) {
+        directory.remove_shard(stamp, replaced->second);
+    }
     if (world_.local_rank == 0 && world_.rank != 0) {  // its disk may not be rank 0's
         directory.write_label();
-        directory.remove_shards({wire::word_at(outcome, 0), wire::word_at(outcome, 1), wire::word_at(outcome, 2)});
+        directory.remove_shards(oldest);
     }
 }
 

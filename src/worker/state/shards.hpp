@@ -7,16 +7,13 @@
 
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "worker/collectives/channel.hpp"
 #include "worker/state/directory.hpp"
 
 namespace ddl::worker {
-
-// Of an image in kShardListFormat.
-[[nodiscard]] int shard_count(const Image& list);
-[[nodiscard]] Shard shard_in(const Image& list, int index);
 
 class ShardExchange {
 public:
@@ -30,12 +27,15 @@ public:
                                                      const WaitLimit& limit);
 
 private:
+    void make_room(CheckpointDirectory& directory, const Stamp& stamp);
     [[nodiscard]] std::vector<std::string> exchange(const CollectiveCall& call, std::string_view data);
 
     ddlaunch::World world_;
     std::int64_t attempt_;
     std::chrono::milliseconds timeout_;
     std::optional<CollectiveChannel> channel_;  // with a connection of its own, made at the first call
+    bool has_made_room_ = false;
+    std::optional<std::pair<Stamp, Shard>> last_saved_;
 };
 
 }  // namespace ddl::worker

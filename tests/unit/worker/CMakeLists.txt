@@ -17,7 +17,7 @@ ddl_unit_test(store_host_test
   SOURCES store_host_test.cpp store_service_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads)
 ddl_unit_test(state_test
-  SOURCES load_choice_test.cpp load_plan_test.cpp sampler_test.cpp state_test.cpp
+  SOURCES leftovers_test.cpp load_choice_test.cpp load_plan_test.cpp result_checks_test.cpp sampler_test.cpp state_test.cpp
   LINKS ddlaunch::worker_static ddl_core)
 ddl_unit_test(report_test SOURCES report_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(checkpoint_test SOURCES checkpoint_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)

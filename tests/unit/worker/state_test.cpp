@@ -35,6 +35,17 @@ std::string error_of(const std::function<void()>& action) {
     return "no error";
 }
 
+std::string error_with_small_files(const std::function<void()>& action) {
+    rlimit usual{};
+    ::getrlimit(RLIMIT_FSIZE, &usual);
+    const rlimit small{1000, usual.rlim_max};
+    std::signal(SIGXFSZ, SIG_IGN);
+    ::setrlimit(RLIMIT_FSIZE, &small);
+    std::string error = error_of(action);
+    ::setrlimit(RLIMIT_FSIZE, &usual);
+    return error;
+}
+
 // Runs the action in a child, and kills it at that entry to or return from a system call. Returns the calls at which
 // it has stopped: fewer than `stops` if it came to its end.
 std::vector<long> kill_after(std::size_t stops, const std::function<void()>& action) {
@@ -235,13 +246,7 @@ TEST_F(State, DataAndThenItsNameAreDurableBeforeTheOldFileGoes) {
 TEST_F(State, AWriteThatFailsLeavesNothing) {
     Checkpoints checkpoints = loaded();
     checkpoints.save(1, before);
-    rlimit usual{};
-    ::getrlimit(RLIMIT_FSIZE, &usual);
-    const rlimit small{1000, usual.rlim_max};
-    std::signal(SIGXFSZ, SIG_IGN);
-    ::setrlimit(RLIMIT_FSIZE, &small);
-    const std::string error = error_of([&] { checkpoints.save(2, after); });
-    ::setrlimit(RLIMIT_FSIZE, &usual);
+    const std::string error = error_with_small_files([&] { checkpoints.save(2, after); });
     EXPECT_THAT(error, HasSubstr("step2.ckpt: File too large"));
     EXPECT_EQ(names(), Names{"run1-gen1-step1.ckpt"});
 }
@@ -294,6 +299,34 @@ TEST_F(State, AShardCountsOnlyWithItsListWhereverTheWriterIsKilled) {
         }
     }
     EXPECT_EQ(seen, (Names{before, after}));
+}
+
+// As on a disk that has room for the checkpoints that stay and for one more. Generations start again in each launch.
+TEST_F(State, AfterADeathAtAnySystemCallTheNextSaveFirstMakesRoom) {
+    for (const bool is_sharded : {false, true}) {
+        const auto save = [&](Checkpoints& checkpoints, std::uint64_t step) {
+            is_sharded ? checkpoints.save_shard(step, after) : checkpoints.save(step, after);
+        };
+        for (std::size_t stops = 1, made = 0; made + 1 == stops; ++stops) {
+            fs::remove_all(directory);
+            Checkpoints first = loaded(1, 1);
+            save(first, 1);
+            Checkpoints dying = loaded(7, 1);
+            made = kill_after(stops, [&] { save(dying, 2); }).size();
+            Checkpoints next = loaded(1, 1);
+            EXPECT_THAT(error_with_small_files([&] { save(next, 3); }), HasSubstr("File too large"));
+            ASSERT_EQ(names().size(), is_sharded ? 2U : 1U) << stops << ::testing::PrintToString(names());
+            ASSERT_EQ(newest(), after);
+        }
+    }
+}
+
+TEST_F(State, SavingAStepAgainReplacesItsShards) {
+    Checkpoints checkpoints = loaded();
+    checkpoints.save_shard(1, before);
+    checkpoints.save_shard(1, after);
+    EXPECT_EQ(names().size(), 2U);
+    EXPECT_EQ(newest(), after);
 }
 
 TEST_F(State, ShardsWithoutTheirListAreKeptOnlyIfTheyHaveCounted) {
