@@ -51,7 +51,8 @@ def train(entered):
         if rank == 0:
             report_epoch(arguments, epoch, loss, network, optimizer)
         dist.barrier()  # no node keeps an epoch that rank 0 has not reported
-        checkpoints.keep(epoch, partial(torch.save, (network.state_dict(), optimizer.state_dict())))
+        if entered.world.local_rank == 0:  # all ranks have the same state
+            checkpoints.keep(epoch, partial(torch.save, (network.state_dict(), optimizer.state_dict())))
     if rank == 0:
         report_result(network, *held_out, size)
     dist.barrier()

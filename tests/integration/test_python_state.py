@@ -24,7 +24,7 @@ def passes(run, ddlaunch):
     def start(text, ranks=0):
         command = [PYTHON, "-c", START + text]
         command = agent(ddlaunch, ["--no-python", *command], workers_here=ranks) if ranks else command
-        run(command, env={"PYTHONPATH": python_package()}).expect(0, 60)
+        return run(command, env={"PYTHONPATH": python_package()}).expect(0, 60)
 
     return start
 
@@ -110,6 +110,79 @@ checkpoints = ddlaunch.Checkpoints(world, f"disk{%s}")
     assert [len(list((tmp_path / disk).glob("run*"))) for disk in ("disk0", "disk1")] == [4, 2]
     passes(on_disk % "1 - world.rank"
            + "raises(ddlaunch.Error, 'shard0.* is missing, and no other', checkpoints.load)", 2)
+
+
+@pytest.mark.parametrize("disk", ["shared", "{world.rank}"], ids=["shared", "local"])
+def test_the_shards_of_an_interrupted_save_go_before_the_next_are_written(passes, tmp_path, disk):
+    start = f"""
+os.environ["LOCAL_RANK"] = "0"
+checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), f"disk-{disk}")
+"""
+    passes(start + """
+checkpoints.load(3 * TIME_SCALE)
+for step in (1, 2):
+    checkpoints.save_shard(step, b"%d" % step)
+if world.rank == 1:
+    raises(ddlaunch.Timeout, "waiting for rank 0", checkpoints.save_shard, 3, b"alone")
+ddlaunch.barrier()
+""", ranks=2)
+    assert len(list(tmp_path.glob("disk*/*step3*"))) == 1
+    passes(start + """
+import resource
+assert checkpoints.load().data == b"2"
+if world.rank == 0:
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1000, -1))
+raises(ddlaunch.Error, "too large", checkpoints.save_shard, 4, bytes(2000))
+""", ranks=2)
+    assert sorted(path.name.split(".")[0][-5:] for path in tmp_path.glob("disk*/run*")) == ["step1"] * 3 + ["step2"] * 3
+
+
+@pytest.mark.parametrize("calls", [
+    "checkpoints.save_shard(1, own); checkpoints.keep(2, own)",
+    "checkpoints.keep(1, own); checkpoints.save_shard(1, own)",
+    "checkpoints.save_shard(1, own); checkpoints.load(); checkpoints.keep(2, lambda file: file.write(own))"])
+def test_a_kept_copy_never_takes_the_place_of_shards(passes, calls):
+    job = passes(f"""
+own = b"of rank %d" % world.rank
+checkpoints.load()
+{calls}
+newest = checkpoints.load()
+assert (newest.step, newest.data) == (1, own)
+""", ranks=3)
+    assert job.err.count("keep()") == 1, job.describe()
+
+
+DIFFERENT, UNSEEN = "passed different bytes to", "states were not compared"
+
+
+@pytest.mark.parametrize("call, state, warnings", [
+    ("keep", "b'equal'", []),
+    ("keep", "b'equal' if world.rank == 0 else None", []),
+    ("keep", "b'%d' % (world.rank * (step > 2))", [DIFFERENT, DIFFERENT]),  # in the call, and in the load
+    ("keep", "lambda file: file.write(b'equal')", [UNSEEN]),
+    ("save", "b'%d' % world.rank", [DIFFERENT]),
+    ("save", "lambda file: file.write(b'equal')", [])])
+def test_ranks_that_may_have_other_states_go_on_with_a_warning(passes, call, state, warnings):
+    job = passes(f"""
+checkpoints.load()
+for step in range(1, 6):
+    checkpoints.{call}(step, {state})
+ddlaunch.barrier()
+assert checkpoints.load().step == 5
+""", ranks=3)
+    lines = [line for line in job.err.splitlines() if "checkpoint:" in line]
+    assert len(lines) == len(warnings), job.describe()
+    assert all(warning in line and f"{call}()" in line for warning, line in zip(warnings, lines, strict=True))
+
+
+def test_shards_that_follow_a_load_of_one_ranks_copy_get_a_warning(passes):
+    job = passes("""
+checkpoints.load()
+if world.rank == 0:  # the other had died before its call
+    checkpoints.keep(1, b"of rank 0")
+checkpoints.save_shard(2, checkpoints.load().data)
+""", ranks=2)
+    assert job.err.count("keep() of step 1") == 1, job.describe()
 
 
 def test_bad_arguments(passes):

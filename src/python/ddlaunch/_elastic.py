@@ -1,15 +1,18 @@
 """run_elastic: the training function is entered again, in the same process, when a peer has died."""
 from __future__ import annotations
 
+import contextlib
 import ctypes
 import functools
 import gc
 import itertools
 import os
+import sys
 import traceback
 
 from . import _torch
 from ._library import OK, Abort, Error, Train, library, message_buffer, text_of
+from ._torch_results import results
 from ._world import World
 
 
@@ -30,12 +33,20 @@ class Round:
 
     @property
     def broken(self):
-        return library.ddl_round_broken(self._live()) != 0
+        handle = self._live()
+        results.report()
+        return library.ddl_round_broken(handle) != 0
 
     def check(self):
-        """Raises Error if the round is broken."""
-        if self.broken:
-            raise Error("the round is broken")
+        """Raises Error if the round is broken, or if PyTorch has aborted an NCCL group.
+
+        An aborted NCCL collective returns garbage without an error. So in each step synchronise, call this in the
+        thread of run_elastic, and only then update the state. A process that does not is restarted when its round
+        breaks."""
+        handle = self._live()
+        results.report()
+        if library.ddl_round_check(handle) != OK:
+            raise Error(library.ddl_last_error().decode(errors="replace"))
 
     def on_broken(self, abort):
         """`abort()` is called once, in another thread, when the round is broken: it must make what blocks the training
@@ -84,6 +95,13 @@ def note_failure(handle: int, error: BaseException) -> int:
     return int(library.ddl_round_failed(handle, text.encode(errors="replace"), own))
 
 
+def flush_output() -> None:
+    """A process whose state is in doubt is killed."""
+    for stream in (sys.stdout, sys.stderr):
+        with contextlib.suppress(AttributeError, OSError, ValueError):  # replaced or closed
+            stream.flush()
+
+
 class _Run:
     """What the C library calls in each round, and the exception by which the function has left the last one."""
 
@@ -114,17 +132,22 @@ class _Run:
         entered = self.round = Round(handle)  # its callbacks live until the library has left the round
         connections = _torch.Connections(entered.world.master_port)
         entered.on_broken(connections.sever_until_left)
+        entered.on_broken(results.before_abort)  # the last one is called first
+        results.begin_round()
         connections.left.clear()
         left_well, process = False, os.getpid()
         try:
-            if not entered.broken:  # already: another peer has died since the last one
+            if not library.ddl_foreign_nccl_round_broken():  # already: another peer has died since the last one
                 self.function(entered)
-                left_well = not entered.broken
+                left_well = not library.ddl_foreign_nccl_round_broken()
         finally:
             connections.left.set()
             if not left_well and os.getpid() == process:  # a child of fork() shares its parent's sockets
+                results.before_abort()
                 connections.sever()
                 _torch.leave()
+                flush_output()
+            results.end_round()
             entered._handle = None
 
 

@@ -67,6 +67,7 @@ _SIGNATURES = {
     "ddl_world_open_checkpoints": (c_void_p, [POINTER(RawWorld), c_char_p, c_int, *_REASON]),
     "ddl_checkpoints_close": (None, [c_void_p]),
     "ddl_checkpoints_allow_starting_over": (None, [c_void_p]),
+    "ddl_checkpoints_note_unseen_state": (None, [POINTER(RawWorld)]),
     "ddl_checkpoints_load": (c_int, [c_void_p, POINTER(c_void_p), c_int64, *_REASON]),
     "ddl_checkpoints_save": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
     "ddl_checkpoints_keep": (c_int, [c_void_p, c_uint64, POINTER(RawPart), c_size_t, *_REASON]),
@@ -87,8 +88,14 @@ _SIGNATURES = {
     "ddl_round_failed": (c_int, [c_void_p, c_char_p, c_int]),
     "ddl_round_world": (POINTER(RawWorld), [c_void_p]),
     "ddl_round_broken": (c_int, [c_void_p]),
+    "ddl_round_check": (c_int, [c_void_p]),
     "ddl_round_on_broken": (c_int, [c_void_p, Abort, c_void_p]),
     "ddl_round_checkpoint_written": (None, [c_void_p]),
+    "ddl_foreign_nccl_launched": (None, [c_uint64]),
+    "ddl_foreign_nccl_aborted": (None, []),
+    "ddl_foreign_nccl_results_used": (None, []),
+    "ddl_foreign_nccl_state_at_risk": (None, [c_char_p]),
+    "ddl_foreign_nccl_round_broken": (c_int, []),
 }
 
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from ._elastic import Round
 from ._library import OK, Error, RawPart, error_of, library, message_buffer, milliseconds, text_of, unsigned
+from ._torch_results import results
 from ._world import World
 
 
@@ -48,6 +49,7 @@ class Checkpoints:
             self._world, self._handle = place, library.ddl_world_open_checkpoints(place._raw, *rest)
         if not self._handle:
             raise Error(text_of(reason))
+        self._has_unseen_state = False
         weakref.finalize(self, library.ddl_checkpoints_close, self._handle).atexit = False
 
     def allow_starting_over(self) -> None:
@@ -62,15 +64,18 @@ class Checkpoints:
 
     def save(self, step: int, *parts: Any) -> None:
         """Rank 0 writes a file, and returns when it is durable."""
-        self._write(library.ddl_checkpoints_save, step, parts if self._world.rank == 0 else ())
+        self._write(library.ddl_checkpoints_save, step, parts, self._world.rank == 0)
 
     def keep(self, step: int, *parts: Any) -> None:
-        """Local rank 0 of each node hands a copy to its agent."""
-        self._write(library.ddl_checkpoints_keep, step, parts if self._world.local_rank == 0 else ())
+        """Local rank 0 of each node hands a copy to its agent. All ranks load that copy, so it is not for shards."""
+        if self._world.local_rank != 0 and not self._has_unseen_state and any(map(callable, parts)):
+            self._has_unseen_state = True
+            library.ddl_checkpoints_note_unseen_state(self._world._raw)
+        self._write(library.ddl_checkpoints_keep, step, parts, self._world.local_rank == 0)
 
     def save_shard(self, step: int, *parts: Any) -> None:
         """Every rank writes its own part of the state, and load() gives it back. Returns when all are durable."""
-        self._write(library.ddl_checkpoints_save_shard, step, parts)
+        self._write(library.ddl_checkpoints_save_shard, step, parts, True)
 
     def load_shards(self, timeout: float | None = None) -> int:
         """In place of load(), for any world size: the number of shards in the newest checkpoint, or 0."""
@@ -84,9 +89,11 @@ class Checkpoints:
         self._call(library.ddl_checkpoints_read_shard, max(-1, min(index, 2**31 - 1)), shard)
         return Checkpoint(shard)
 
-    def _write(self, function: Any, step: int, parts: tuple) -> None:
+    def _write(self, function: Any, step: int, parts: tuple, writes: bool) -> None:
         with contextlib.ExitStack() as stack:
-            raw = (RawPart * len(parts))(*(stack.enter_context(_borrowed(part)) for part in parts))
+            views = [stack.enter_context(_borrowed(part)) for part in parts] if writes else _for_comparing(parts, stack)
+            raw = (RawPart * len(views))(*views)
+            results.report()
             self._call(function, unsigned("the step", step), raw, len(raw))
 
     def _call(self, function: Any, *arguments: Any) -> None:
@@ -118,6 +125,14 @@ def _borrowed(part: Any) -> Iterator[RawPart]:
         yield RawPart(buffer.buf, buffer.len)
     finally:
         ctypes.pythonapi["PyBuffer_Release"](ctypes.byref(buffer))
+
+
+def _for_comparing(parts: tuple, stack: contextlib.ExitStack) -> list[RawPart]:
+    """The parts of a rank that does not write. It may pass anything, and its functions are not called."""
+    if not any(map(callable, parts)):
+        with contextlib.suppress(TypeError, ValueError, BufferError):
+            return [stack.enter_context(_borrowed(part)) for part in parts]
+    return []
 
 
 class _MemoryFile(io.RawIOBase):

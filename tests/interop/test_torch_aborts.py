@@ -1,0 +1,42 @@
+"""What a survivor offers and stores after PyTorch's NCCL collective was aborted. The only right state is 6."""
+from pathlib import Path
+
+import pytest
+from harness import messages
+from harness.fixtures import python_package
+from harness.launching import agent
+from harness.simulated_gpu import on_nccl
+
+SCRIPT = Path(__file__).parent / "scripts" / "aborted_steps.py"
+
+pytestmark = [on_nccl("installed"), pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
+
+
+@pytest.fixture
+def second_round(gpus, torch_python, cluster, ddlaunch):
+    def start(way, **variables):
+        flags = [f"--python={torch_python}", "--preload=torch,torch._dynamo", "--max-restarts=1", "--restart-grace=60"]
+        env = {**gpus.torch_environment(python_package()), **variables}
+        return cluster(1)[0].run(agent(ddlaunch, [SCRIPT, way], *flags), env=env).expect(0, 180)
+
+    return start
+
+
+@pytest.mark.parametrize("way, stored", [("never", 6), ("before_the_collective", None), ("check_without_waiting", None)])
+def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
+    job = second_round(way)
+    assert f"source -1, state 0, stored {stored}\n" in job.out, job.describe()
+    (line,) = [line for line in job.err.splitlines() if messages.STATE_IN_DOUBT in line]
+    assert "check()" in line
+
+
+@pytest.mark.parametrize("way, stored", [("each_step", 6), ("busy", None)])
+def test_a_survivor_that_checks_stays(second_round, way, stored):
+    job = second_round(way)
+    assert f"source 0, state 6, stored {stored}\n" in job.out, job.describe()
+
+
+def test_check_fails_after_the_watchdog_has_aborted_a_group(second_round):
+    job = second_round("timeout", TORCH_NCCL_ASYNC_ERROR_HANDLING="2")
+    assert "stored 6\n" in job.out, job.describe()
+    assert "communicator was aborted" in job.err
