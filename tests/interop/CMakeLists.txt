@@ -6,8 +6,8 @@ endforeach()
 
 # These import PyTorch in several processes at once, on all cores.
 foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch numa_binding
-             own_master_port preloaded_programs ray store_clients store_tls tools torch_culprits torch_nccl torch_state
-             slow_ranks world)
+             own_master_port preloaded_programs ray results store_clients store_tls tools torch_culprits torch_nccl
+             torch_state slow_ranks world)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
 set_tests_properties(interop/comparison interop/doors interop/slow_ranks PROPERTIES TIMEOUT 3600) # all their rows, in --release
@@ -36,3 +36,8 @@ if(TARGET ddlaunch::gloo)
 endif()
 set_property(TEST interop/world APPEND PROPERTY ENVIRONMENT
   "PLAIN_C_BIN=${PROJECT_BINARY_DIR}/examples/plain_c/plain_c")
+
+if(TARGET simulated_gpu AND TARGET ddlaunch::gloo)
+  add_executable(results_probe results_probe.cpp)
+  target_link_libraries(results_probe PRIVATE ddlaunch::gloo ddlaunch::nccl ddl_test_options)
+endif()

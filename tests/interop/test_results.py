@@ -1,0 +1,235 @@
+"""A small training meets seeded faults under each way to recover, and must end with the bits of an undisturbed run.
+
+The test computes those bits itself. Every job must exit with 0. Only a program that keeps different state on each rank
+may end with other bits, and only after a warning. harness/results.py describes the variants and the faults.
+
+DDLAUNCH_RESULT_FAULTS faults, in jobs with the seeds from DDLAUNCH_FAULT_FIRST on. The seed selects the variant.
+DDLAUNCH_RESULT_VARIANTS is a regular expression that leaves out the seeds of other variants."""
+import contextlib
+import itertools
+import json
+import os
+import random
+import re
+import signal
+import time
+from collections import Counter
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+from harness.fixtures import python_package
+from harness.launching import agent
+from harness.procfs import assert_nothing_left, read
+from harness.results import IN_RECOVERY, Variant, draw, earliest_resumption, right_results
+from harness.simulated_gpu import on_nccl
+from harness.waiting import TIME_SCALE, wait_until
+
+SCRIPT = Path(__file__).parent / "scripts" / "results_probe.py"
+FAULTS_PER_JOB = 4
+JOB_SECONDS = 120
+# After a failed collective, PyTorch's flight recorder imports modules for seconds, and the abort waits for it.
+LEAN = {"TORCH_FR_BUFFER_SIZE": "0", "NCCL_RAS_ENABLE": "0", "OMP_NUM_THREADS": "1"}
+KEEP_WARNING = re.compile(r"ddlaunch: checkpoint: .*keep")
+
+
+def variants(*patterns):
+    """Each pattern is a variant's name, with commas between alternatives."""
+    return [Variant(*parts) for pattern in patterns
+            for parts in itertools.product(*(part.split(",") for part in pattern.split("-")))]
+
+
+SHORT_RUN = variants(
+    "python-nccl-elastic-unchecked-source_save", "python-nccl-elastic-checked-source",
+    "python-gloo-elastic-unchecked-shards_keep", "python-gloo-plain-unchecked-keep_save",
+    "cpp-gloo-plain-unchecked-restart,keep,save,shards,shards_keep,own_keep",
+    "cpp-gloo-elastic-unchecked-source,keep,save,shards,tagged_keep",
+    "cpp-nccl-plain-unchecked-keep_save", "cpp-nccl-elastic-unchecked-source,keep", "cpp-nccl-elastic-checked-source",
+    "cpp-nccl-elastic-waited-shards", "cpp-nccl-elastic-top-keep_save", "cpp-nccl-elastic-late-keep",
+    "c-nccl-elastic-unchecked-keep_save")
+# The styles top and late make the same calls as the style checked, so the library cannot know that their state is
+# spoilt. They do not use state_source.
+OTHERS = variants(
+    "cpp-gloo-plain-unchecked-keep_save,tagged_keep",
+    "cpp-gloo-elastic-unchecked-source_save,keep_save,shards_keep,own_keep",
+    "cpp-nccl-plain-unchecked,waited-restart,keep,save,shards",
+    "cpp-nccl-elastic-unchecked,checked,waited-source,source_save,keep,save,shards,shards_keep",
+    "cpp-nccl-elastic-top,late-keep,save,shards", "c-nccl-elastic-unchecked,checked-source,keep,save,shards",
+    "python-gloo-plain-unchecked-restart,shards,own_keep", "python-gloo-elastic-unchecked-source,tagged_keep",
+    "python-nccl-plain-unchecked-keep_save", "python-nccl-elastic-unchecked-keep,shards",
+    "python-nccl-elastic-checked,top,late-keep_save")
+VARIANTS = list(dict.fromkeys(SHORT_RUN + OTHERS))
+
+
+def plans():
+    faults = int(os.environ.get("DDLAUNCH_RESULT_FAULTS", FAULTS_PER_JOB * len(SHORT_RUN)))
+    wanted = [one for one in VARIANTS if re.search(os.environ.get("DDLAUNCH_RESULT_VARIANTS", ""), str(one))]
+    assert wanted, "no variant matches DDLAUNCH_RESULT_VARIANTS"
+    seeds = itertools.count(int(os.environ.get("DDLAUNCH_FAULT_FIRST", "0")))
+    drawn = (draw(seed, VARIANTS[seed % len(VARIANTS)], FAULTS_PER_JOB) for seed in seeds)
+    return list(itertools.islice((plan for plan in drawn if plan.variant in wanted), -(-faults // FAULTS_PER_JOB)))
+
+
+class Job:
+    """One plan's launchers, and what they and their workers have written."""
+
+    def __init__(self, plan, folder):
+        self.plan, self.folder, self.launchers = plan, folder, []
+        self.second_victim = self.lost_node = None
+        folder.mkdir()
+        (folder / "begun").touch()
+        (folder / "faults").write_text("".join(" ".join(map(str, fault)) + "\n" for fault in plan.faults))
+
+    def start(self, hosts, ddlaunch, program, variables):
+        """The spare comes last, so that the ranks of the other nodes are known."""
+        for node, workers in enumerate([*self.plan.workers, *self.plan.workers[-1:] * self.plan.has_spare]):
+            if node == len(self.plan.workers):
+                self.wait_until(lambda: self.events("round"), "the first round")
+            command = agent(ddlaunch, program, f"--max-restarts={len(self.plan.faults) + 1}", "--crash-loop-window=0",
+                            "--node-failure-limit=0", f"--restart-grace={10 * TIME_SCALE}",
+                            f"--rdzv-conf=lease_timeout={30 * TIME_SCALE}", f"--events={self.folder}/events{node}",
+                            nodes=len(self.plan.workers), workers_here=workers,
+                            endpoint=f"h0:{20000 + self.plan.seed % 8000}")
+            self.launchers.append(hosts[node].run(command, env={**variables, **self.plan.variables(self.folder)},
+                                                  name=f"{self.folder.name}-{node}"))
+
+    def wait_until(self, condition, what):
+        """Returns None if the job ends first."""
+        wait_until(lambda: condition() or not self.launchers[0].running, what, JOB_SECONDS)
+        return condition() or None
+
+    def events(self, *kinds):
+        lines = [line for path in self.folder.glob("events*") for line in read(path).split(b"\n")[:-1]]
+        return [event for event in map(json.loads, lines) if event["event"] in kinds]
+
+    def begun(self):
+        """(generation, pid, step) of each fault."""
+        return [tuple(map(int, line.split())) for line in read(self.folder / "begun").split(b"\n")[:-1]]
+
+    def printed(self, word):
+        out = "".join(launcher.out for launcher in self.launchers)
+        return [tuple(map(int, line.split())) for line in re.findall(rf"^{word} ([\d ]+)\n", out, re.MULTILINE)]
+
+    def workers(self, generation):
+        """{pid: event}, once all are in the files."""
+
+        def found():
+            events = {event["pid"]: event for event in self.events("worker_exec", "worker_kept")
+                      if event["generation"] == generation}
+            return len(events) == self.plan.ranks and events
+
+        return wait_until(found, f"the workers of generation {generation}", JOB_SECONDS)
+
+    def send_faults(self):
+        for index, fault in enumerate(self.plan.faults):
+            if not self.wait_until(lambda index=index: len(self.begun()) > index, f"the job reaches {fault}"):
+                return
+            generation, pid, _ = self.begun()[index]
+            if fault.kind == "kill":
+                time.sleep(fault.delay_us / 1e6)
+                os.kill(pid, signal.SIGKILL)
+            elif fault.kind == "two":
+                self.kill_two(fault, generation, pid)
+            elif fault.kind == "node":
+                self.wait_until(lambda: any(event["host"] == "h2" for event in self.events("node_joined")), "the spare")
+                time.sleep(fault.delay_us / 1e6)
+                self.lost_node = self.workers(generation)[pid]["node"]
+                self.launchers[int(self.lost_node[1:])].signal(signal.SIGKILL)
+
+    def kill_two(self, fault, generation, pid):
+        others = sorted((event["rank"], other) for other, event in self.workers(generation).items() if other != pid)
+        _, self.second_victim = random.Random(self.plan.seed).choice(others)
+        second = os.pidfd_open(self.second_victim)  # it may end by itself, and another process may get its pid
+        os.kill(pid, signal.SIGKILL)
+        time.sleep(fault.delay_us / 1e6)
+        with contextlib.suppress(ProcessLookupError):
+            signal.pidfd_send_signal(second, signal.SIGKILL)
+        os.close(second)
+
+    def judge_result(self):
+        """Returns "right", or "warned"."""
+        statuses = [launcher.wait(JOB_SECONDS) for launcher in self.launchers]
+        assert statuses == [128 + signal.SIGKILL if f"h{node}" == self.lost_node else 0
+                            for node in range(len(statuses))], f"exit codes {statuses}"
+        results = set(self.printed("result"))
+        assert {rank for rank, *_ in results} == set(range(self.plan.ranks)), "a rank has no result"
+        if results == right_results(self.plan):
+            return "right"
+        is_warned = any(KEEP_WARNING.search(launcher.err) for launcher in self.launchers)
+        assert self.plan.variant.way == "own_keep" and is_warned, "wrong bits with exit code 0"
+        return "warned"
+
+    def judge_recovery(self):
+        begun, resumed = self.begun(), self.printed("resumes")
+        assert len(begun) == len(self.plan.faults), f"only {len(begun)} faults have begun"
+        ends = {event["pid"]: (bool(event["signalled"]), event["status"]) for event in self.events("worker_reaped")}
+        stopped = {event["pid"] for event in self.events("worker_reaped") if event["stopped"]}
+        for fault, (generation, pid, step) in zip(self.plan.faults, begun, strict=True):
+            hit = {"exception": (False, 1), "node": None}.get(fault.kind, (True, signal.SIGKILL))
+            is_overtaken = fault.kind == "exception" and pid in stopped  # the round broke before the victim exited
+            assert ends.get(pid) == hit or is_overtaken, f"{fault} ended as {ends.get(pid)}"
+            later = [at for number, _, at in resumed if number > generation]
+            assert later, f"no round after {fault}"
+            if fault.moment not in IN_RECOVERY and not self.has_finished_twice():
+                assert min(later) >= earliest_resumption(self.plan, step), \
+                    f"resumed at step {min(later)} after a fault at step {step}"
+        if self.plan.survivors_stay:
+            victims = {pid for _, pid, _ in begun} | {self.second_victim}
+            replaced = {pid for _, pid, _ in resumed if ends.get(pid, (False, 0)) != (False, 0)} - victims
+            assert not replaced, f"survivors {replaced} were replaced"
+
+    def has_finished_twice(self):
+        """On a busy machine the second of two kills may come when the other ranks have exited with their state."""
+        last_generation = max(generation for generation, _, _ in self.printed("resumes"))
+        return any(event["generation"] < last_generation and not event["signalled"] and event["status"] == 0
+                   for event in self.events("worker_reaped"))
+
+    def stop(self):
+        for launcher in self.launchers:
+            launcher.signal(signal.SIGKILL)
+
+
+@pytest.fixture
+def train(gpus, torch_python, cluster, ddlaunch, tmp_path, mark):
+    """train(plans): runs the jobs, and fails unless all end well."""
+    hosts, package, probe = cluster(3), python_package(), gpus.program("tests/interop/results_probe")
+
+    def outcome(plan):
+        job = Job(plan, tmp_path / f"{plan.seed}-{plan.variant}")
+        is_python = plan.variant.language == "python"
+        program = [f"--python={torch_python}", "--preload=torch", SCRIPT] if is_python else ["--no-python", probe]
+        variables = gpus.torch_environment(package) if plan.variant.backend == "nccl" else {"PYTHONPATH": package}
+        try:
+            job.start(hosts, ddlaunch, program, {**variables, **LEAN})
+            job.send_faults()
+            verdict = job.judge_result()
+            job.judge_recovery()
+        except (AssertionError, ProcessLookupError) as error:
+            job.stop()
+            return "failed", "\n".join([f"seed {plan.seed}, {plan.variant}: {error}", str(plan),
+                                        *(launcher.describe() for launcher in job.launchers)])
+        return verdict, ""
+
+    def run(some):
+        with ThreadPoolExecutor(3) as pool:
+            outcomes = list(pool.map(outcome, some))
+        failures = [text for _, text in outcomes if text]
+        print("jobs:", dict(Counter(verdict for verdict, _ in outcomes)))
+        print("faults:", dict(Counter(f"{fault.kind} {fault.moment}" for plan in some for fault in plan.faults)))
+        if failures:
+            pytest.fail("\n".join([*(text.splitlines()[0] for text in failures), "", failures[0]]), pytrace=False)
+        assert_nothing_left(mark, 5)
+
+    return run
+
+
+pytestmark = [on_nccl("installed"), pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
+
+
+def test_an_undisturbed_run_has_the_computed_result(train):
+    undisturbed = variants("cpp-gloo,nccl-plain-unchecked-shards")
+    train([draw(seed, variant, 0) for seed, variant in enumerate(undisturbed)])
+
+
+def test_faults_do_not_change_the_result(train):
+    train(plans())
