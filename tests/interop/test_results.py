@@ -21,7 +21,7 @@ import pytest
 from harness.fixtures import python_package
 from harness.launching import agent
 from harness.procfs import assert_nothing_left, read
-from harness.results import IN_RECOVERY, Variant, draw, earliest_resumption, right_results
+from harness.results import IN_RECOVERY, Fault, Plan, Variant, draw, earliest_resumption, right_results
 from harness.simulated_gpu import on_nccl
 from harness.waiting import TIME_SCALE, wait_until
 
@@ -233,3 +233,9 @@ def test_an_undisturbed_run_has_the_computed_result(train):
 
 def test_faults_do_not_change_the_result(train):
     train(plans())
+
+
+def test_a_process_that_never_got_the_state_is_no_state_source(train):
+    """The new rank 0 survives its first round, but that round breaks before the broadcast."""
+    faults = (Fault("kill", 0, "reducing", 6, 0), Fault("exception", 1, "loading", 0, 0))
+    train([Plan(0, *variants("cpp-gloo-elastic-unchecked-source"), (3,), faults)])
