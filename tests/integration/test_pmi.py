@@ -3,6 +3,7 @@ import signal
 from pathlib import Path
 
 import pytest
+from harness import messages
 from harness.launching import agent
 from harness.namespaces import run_checked
 from harness.procfs import assert_nothing_left
@@ -14,11 +15,47 @@ def client(text):
     return ["--no-python", "bash", "-c", ASK + text]
 
 
-def test_other_workers_see_no_variable_and_no_descriptor(run, ddlaunch):
-    job = run(agent(ddlaunch, ["--no-python", "bash", "-c", "env; ls /proc/$$/fd; true"], workers_here=2)).expect(0)
+@pytest.mark.parametrize("flags, workers, names", [
+    ([], 2, {"PMI_PORT", "OMPI_MCA_mpi_show_mca_params", "OMPI_MCA_mpi_show_mca_params_file"}),
+    (["--mpi=off"], 2, set()),
+    ([], 1, set()),
+], ids=["auto", "off", "alone"])
+def test_other_workers_see_no_rank_and_no_descriptor(run, ddlaunch, flags, workers, names):
+    show = ["--no-python", "bash", "-c", "env; ls /proc/$$/fd; true"]
+    job = run(agent(ddlaunch, show, *flags, workers_here=workers)).expect(0)
     lines = job.out.splitlines()
-    assert "RANK=1" in lines and "10" not in lines
-    assert [line for line in lines if line.startswith(("PMI", "OMPI_", "MPI"))] == []
+    assert "RANK=0" in lines and "10" not in lines and "MPI" not in job.err
+    variables = [line for line in lines if line.startswith(("PMI", "OMPI_", "MPI_LOCAL", "MPIR_"))]
+    assert {line.partition("=")[0] for line in variables} == names
+
+
+def port_client(text):
+    return ["--no-python", "bash", "-c", "exec {PMI_FD}<>/dev/tcp/${PMI_PORT/://}; " + ASK + text]
+
+
+def test_client_of_the_port_is_a_world_of_one_and_gets_one_warning(run, ddlaunch):
+    job = run(agent(ddlaunch, port_client('ask "put key=k value=$RANK"; ask barrier_in; ask "get key=k"; '
+                                          'echo $RANK ${reply##*=}; ask finalize'), workers_here=3)).expect(0)
+    assert sorted(job.out.splitlines()) == ["0 0", "1 1", "2 2"]
+    assert [line.partition("warning: ")[2] for line in job.err.splitlines() if "MPI" in line] == [
+        f"a worker has {messages.SEPARATE_MPI_WORLDS}, so the 3 workers do not form one MPI world; "
+        "add --mpi=on to join them, or --mpi=off to silence this"]
+
+
+@pytest.mark.parametrize("request_, warnings", [("spawn", 2), ("abort exitcode=9", 1)])
+def test_failed_client_of_the_port_is_cut_off_and_not_killed(run, ddlaunch, request_, warnings):
+    job = run(agent(ddlaunch, port_client(f'[ $RANK = 0 ] || ask "{request_}" || echo closed'))).expect(0)
+    assert job.out == "closed\n" and job.err.count("--mpi=off") == warnings
+
+
+def test_another_user_is_not_served_at_the_port(cluster, ddlaunch):
+    host = cluster(1)[0]
+    job = host.run(agent(ddlaunch, ["--no-python", "sh", "-c", "echo $PMI_PORT; exec sleep 600"]))
+    job.wait_for_text("\n", stream="out")
+    stranger = ["setpriv", "--reuid=200002", "env", "--ignore-signal=PIPE", *port_client('echo "<$reply>"')[1:]]
+    assert host.run(stranger, env={"PMI_PORT": job.out.split()[0]}).expect(0).out == "<>\n"
+    job.signal(signal.SIGTERM)
+    assert "MPI" not in job.expect(66).err
 
 
 def test_ranks_exchange_values(run, ddlaunch):

@@ -10,9 +10,11 @@ import time
 from pathlib import Path
 
 import pytest
+from harness import messages
 from harness.fixtures import PYTHON, need
 from harness.launching import PORT, agent, launch_on, wait_for_workers
 from harness.namespaces import run_checked
+from harness.preloading import Project
 from harness.procfs import assert_nothing_left, marked, read, status_value, workers
 from harness.waiting import wait_until
 
@@ -47,14 +49,18 @@ def probe(mpicc, tmp_path_factory):
 
 @pytest.fixture
 def machines(cluster, tmp_path, environment, mark):
-    """machines(n): hosts with a /dev/shm and a TMPDIR of their own, in which nothing may be left in the end."""
+    """machines(n): hosts with a /dev/shm and a TMPDIR of their own, in which nothing may be left in the end.
+
+    With `served=False` only ddlaunch's files count, because Open MPI 5 leaves its own when it runs without a launcher.
+    """
     temporary = tmp_path / "tmp"
     temporary.mkdir()
     environment.update(TMPDIR=str(temporary), OMP_NUM_THREADS="1", UCX_TLS="sysv,self", UCX_NET_DEVICES="eth0",
                        FI_PROVIDER="tcp", OMPI_MCA_btl_tcp_if_include="eth0")
-    made = []
+    made, beginnings = [], []
 
-    def make(count):
+    def make(count, served=True):
+        beginnings.append("" if served else "ddlaunch")
         made.extend(hosts := cluster(count))
         for host in hosts:
             run_checked(*host.holder.inside("mount", "-t", "tmpfs", "tmpfs", "/dev/shm", mount=True))
@@ -63,7 +69,8 @@ def machines(cluster, tmp_path, environment, mark):
     yield make
     assert_nothing_left(mark, 10)
     left = [*temporary.iterdir(), *(path for host in made for path in shared_memory(host))]
-    assert [path.name for path in left if not path.name.startswith("ddlaunch-ports")] == []
+    names = [path.name for path in left if path.name.startswith(tuple(beginnings))]
+    assert [name for name in names if not name.startswith("ddlaunch-ports")] == []
 
 
 def shared_memory(host):
@@ -84,6 +91,15 @@ def printed(*processes):
 
 def wait_for_lines(processes, count):
     wait_until(lambda: len(printed(*processes)) >= count, lambda: "".join(p.describe() for p in processes), 60, 0.05)
+
+
+def warnings(job):
+    return job.err.count(messages.SEPARATE_MPI_WORLDS)
+
+
+def need_mpi4py():
+    if subprocess.run([PYTHON, "-c", "import mpi4py"], check=False).returncode != 0:
+        pytest.skip("mpi4py is missing (package python3-mpi4py)")
 
 
 def first_death(tmp_path):
@@ -162,12 +178,62 @@ def test_flag_serves_a_wrapper_that_hides_an_abort(machines, ddlaunch, probe, tm
     assert (first_death(tmp_path)["rank"], first_death(tmp_path)["message"]) == (1, "MPI_Abort with code 0")
 
 
-@only_mpich
-def test_wrapper_without_the_flag_gets_a_note(machines, ddlaunch, probe):
-    host = machines(1)[0]
-    wrapped = ["--no-python", "env", probe, "unused"]
-    assert "without --mpi=on" in host.run(agent(ddlaunch, wrapped)).expect(0).err
-    assert host.run(agent(ddlaunch, wrapped, "--mpi=off")).expect(0).err == ""
+def script(text):
+    return ["--no-python", "sh", "-c", text]
+
+
+def test_wrapper_without_the_flag_gets_a_warning_on_each_node(machines, ddlaunch, probe):
+    wrapped = script(f'dir={Path(probe).parent}; stdbuf -oL "$dir/probe"; true')
+    for one in launch_on(machines(2, served=False), ddlaunch, wrapped, workers_per_host=[1, 1]):
+        assert (printed(one.expect(0, 60)), warnings(one)) == (places(1), 1)
+
+
+def test_wrapper_in_which_one_rank_calls_mpi_init_finishes(machines, ddlaunch, probe):
+    job = machines(1, served=False)[0].run(agent(ddlaunch, ["--no-python", "env", probe, "skip", 0]))
+    assert (printed(job.expect(0, 60)), warnings(job)) == (places(1), 1)
+
+
+def test_wrapper_gets_no_warning_without_mpi_init_or_with_off(machines, ddlaunch, probe):
+    host = machines(1, served=False)[0]
+    assert host.run(agent(ddlaunch, ["--no-python", "env", probe, "unused"])).expect(0).err == ""
+    assert host.run(agent(ddlaunch, ["--no-python", "env", probe], "--mpi=off")).expect(0, 60).err == ""
+
+
+def test_library_that_is_loaded_late_gets_the_warning_while_it_runs(machines, ddlaunch, mpicc, tmp_path):
+    compile_with(mpicc, "-shared", "-fPIC", SOURCE, "-o", tmp_path / "libsolver.so")
+    (tmp_path / "late.py").write_text("import ctypes, os, time\n"
+                                      "print('started', flush=True)\n"
+                                      "while not os.path.exists('load'): time.sleep(0.02)\n"
+                                      "words = (ctypes.c_char_p * 2)(b'', b'loop')\n"
+                                      "ctypes.CDLL('./libsolver.so', os.RTLD_GLOBAL).main(2, words)\n")
+    job = machines(1, served=False)[0].run(agent(ddlaunch, ["late.py"], f"--python={PYTHON}"))
+    job.wait_for_text("started", stream="out")
+    assert warnings(job) == 0
+    (tmp_path / "load").touch()
+    job.wait_for_text(messages.SEPARATE_MPI_WORLDS, 60)
+    (tmp_path / "go").touch()
+    assert (printed(job.expect(0, 60)), warnings(job)) == (2 * places(1), 1)
+
+
+@only_open_mpi
+def test_warning_comes_after_the_temporary_files_were_removed(machines, ddlaunch, probe):
+    wrapped = script(f"[ $RANK = 1 ] && exit; [ $TORCHELASTIC_RESTART_COUNT = 1 ] && exec {probe}; "
+                     "rm -r /dev/shm/ddlaunch-*.mpi; exit 3")
+    assert warnings(machines(1)[0].run(agent(ddlaunch, wrapped, "--max-restarts=1")).expect(0, 60)) == 1
+
+
+def test_nvshmem_gets_the_warning(machines, ddlaunch, tmp_path):
+    """Its default bootstrap, which needs no GPU. The handle begins with the version, the rank and the size."""
+    torch_python = Path(os.environ.get("TORCH_PYTHON", SOURCE.parents[3] / ".venvs/torch/bin/python"))
+    plugin = next(torch_python.parents[1].glob("lib/*/site-packages/nvidia/nvshmem/lib/*_bootstrap_pmi.so.3"), None)
+    if plugin is None:
+        pytest.skip("TORCH_PYTHON has no NVSHMEM")
+    (tmp_path / "boot.py").write_text("import ctypes, os\nhandle = (ctypes.c_int * 64)()\n"
+                                      f"plugin = ctypes.CDLL('{plugin}')\n"
+                                      "assert plugin.nvshmemi_bootstrap_plugin_init(None, handle, 30000) == 0\n"
+                                      "os.write(1, b'rank %d/%d\\n' % (handle[1], handle[2]))\n")
+    job = machines(1)[0].run(agent(ddlaunch, ["boot.py"], f"--python={PYTHON}")).expect(0, 60)
+    assert (printed(job), warnings(job)) == (2 * ["rank 0/1"], 1)
 
 
 @only_mpich
@@ -237,15 +303,31 @@ def test_under_srun(slurm, ddlaunch, probe, plugin):
     assert printed(job.expect(0, 60)) == places(2)
 
 
-@only_open_mpi
-def test_worker_that_is_mpirun_keeps_its_own_world(machines, ddlaunch, probe):
-    job = machines(1)[0].run(agent(ddlaunch, ["--no-python", "mpirun.mpich", "-np", "1", probe, "unused"]))
-    assert job.expect(0, 60).err == ""
+def test_worker_that_runs_mpirun_keeps_its_own_world(machines, ddlaunch, mpicc, probe):
+    mpirun = "mpiexec".join(mpicc.rsplit("mpicc", 1))
+    variables = {"OMPI_ALLOW_RUN_AS_ROOT": "1", "OMPI_ALLOW_RUN_AS_ROOT_CONFIRM": "1"}
+    wrapped = script(f"[ $RANK = 0 ] || exec {mpirun} -host localhost:2 -np 2 {probe}")
+    job = machines(1)[0].run(agent(ddlaunch, wrapped), env=variables).expect(0, 60)
+    assert (printed(job), warnings(job)) == (places(2), 0)
+
+
+def test_module_that_uses_mpi4py_gets_the_warning(machines, ddlaunch):
+    need_mpi4py()
+    job = machines(1)[0].run(agent(ddlaunch, ["-m", "mpi4py.bench", "helloworld"], f"--python={PYTHON}"))
+    assert (job.expect(0, 60).out.count("process 0 of 1"), warnings(job)) == (2, 1)
+
+
+def test_forked_worker_that_imports_mpi4py_gets_the_warning(machines, ddlaunch, tmp_path):
+    need_mpi4py()
+    project = Project(tmp_path, machines(1)[0].run, ddlaunch)
+    project.install("solver", "from mpi4py import MPI")
+    project.write("train.py", "import torch, solver")
+    job = project.launch("--preload=torch").expect(0, 60)
+    assert (project.forks(), warnings(job)) == ([1, 1], 1)
 
 
 def test_mpi4py(machines, ddlaunch, tmp_path):
-    if subprocess.run([PYTHON, "-c", "import mpi4py"], check=False).returncode != 0:
-        pytest.skip("mpi4py is missing (package python3-mpi4py)")
+    need_mpi4py()
     (tmp_path / "sum.py").write_text("import numpy\nfrom mpi4py import MPI\n"
                                      "print(f'rank {MPI.COMM_WORLD.allgather(MPI.COMM_WORLD.rank)}\\n', end='')\n")
     job = machines(1)[0].run(agent(ddlaunch, ["sum.py"], f"--python={PYTHON}", "--mpi=on", "--preload=numpy"))

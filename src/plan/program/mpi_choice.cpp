@@ -2,10 +2,8 @@
 
 #include <algorithm>
 #include <array>
-#include <set>
 #include <string_view>
 
-#include "base/text.hpp"
 #include "plan/mpi_variables.hpp"
 #include "plan/program/program_check.hpp"
 
@@ -15,7 +13,6 @@ namespace {
 using Libraries = std::vector<LinkedLibrary>;
 
 constexpr std::string_view kPmixLibrary = "libpmix.so.2";  // of PMIx 2 to 6
-constexpr std::size_t kMaxWrappedCandidates = 16;
 
 const LinkedLibrary* first_named(const Libraries& libraries, std::initializer_list<std::string_view> beginnings) {
     for (const LinkedLibrary& library : libraries) {
@@ -83,60 +80,6 @@ Result<void> provide_pmix(LaunchPlan& plan, const HostFacts& host, const MpiFact
     return {};
 }
 
-std::vector<std::string_view> words_of_command(std::string_view text) {
-    constexpr std::string_view kBetween = " \t\n\"';&|()=";
-    std::vector<std::string_view> words;
-    for (std::size_t at = text.find_first_not_of(kBetween); at != std::string_view::npos;) {
-        const std::size_t end = text.find_first_of(kBetween, at);
-        words.push_back(text.substr(at, end - at));
-        at = text.find_first_not_of(kBetween, end);
-    }
-    return words;
-}
-
-bool starts_mpi_itself(std::string_view word) {
-    const std::string_view name = word.substr(word.rfind('/') + 1);
-    return name.starts_with("mpirun") || name.starts_with("mpiexec") || name == "srun" || name == "orterun" ||
-           name == "prterun" || name == "horovodrun";
-}
-
-bool imports_mpi4py(std::string_view script) {
-    return std::ranges::any_of(split(script, '\n'), [](std::string_view line) {
-        return line.starts_with("from mpi4py") || line.starts_with("import mpi4py");
-    });
-}
-
-// Only a guess, good for a note: "./solve links libmpi.so.40". Empty if nothing looks like MPI.
-std::string wrapped_mpi(const LaunchPlan& plan, const MpiFacts& facts, const std::string& program) {
-    const bool python = !plan.program.python_source.empty();
-    const std::string script = facts.script(python ? plan.program.target : program);
-    if (plan.program.target == "mpi4py" || imports_mpi4py(script)) {
-        return plan.program.target + " uses mpi4py";
-    }
-    const std::string text = python ? "" : join(plan.program.argv, " ") + "\n" + script;
-    const std::vector<std::string_view> words = words_of_command(text);
-    if (std::ranges::any_of(words, starts_mpi_itself)) {
-        return "";
-    }
-    std::set<std::string_view> seen = {plan.program.argv.front()};
-    for (const std::string_view word : words) {
-        const bool is_script = word.ends_with(".py");
-        if ((!is_script && word.find('/') == std::string_view::npos) || word.starts_with('#') ||
-            seen.size() > kMaxWrappedCandidates || !seen.insert(word).second) {
-            continue;
-        }
-        const std::string path(word);
-        if (is_script && imports_mpi4py(facts.script(path))) {
-            return path + " uses mpi4py";
-        }
-        const Libraries linked = is_script ? Libraries() : facts.libraries(path);
-        if (const LinkedLibrary* mpi = mpi_among(linked); mpi != nullptr && mpi->direct) {
-            return path + " links " + mpi->name;
-        }
-    }
-    return "";
-}
-
 // A lone worker is a world of one without help, and can then use MPI_Comm_spawn.
 bool is_lone_worker(const LaunchPlan& plan, const HostFacts& host) {
     return plan.workers == 1 && plan.rendezvous.max_nodes == 1 &&
@@ -160,6 +103,7 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
     MpiPlan& mpi = plan.mpi;
     if (plan.program.argv.empty() || plan.test.when == NodeTest::kOnly) {
         mpi = {};
+        mpi.detect = false;
         return {};
     }
     if (mpi.detect ? is_lone_worker(plan, host) : !mpi.served()) {
@@ -170,11 +114,6 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
     if (const LinkedLibrary* library = mpi_among(linked); mpi.detect && library != nullptr) {
         choose_protocols(*library, linked, mpi);
     } else if (mpi.detect) {
-        const bool several = plan.workers > 1 || plan.rendezvous.max_nodes > 1;
-        if (const std::string found = several ? wrapped_mpi(plan, facts, program) : ""; !found.empty()) {
-            plan.notes.push_back(printable(found) + ", but the workers will not form one MPI world without --mpi=on; " +
-                                 "--mpi=off silences this note");
-        }
         return {};
     }
     if (plan.rendezvous.max_nodes > 1 && plan.worker_store == WorkerStore::kWorker) {
@@ -183,7 +122,7 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
             return fail(mpi.reason + ": " + why);
         }
         plan.notes.push_back("each worker will be a separate MPI world: " + why);
-        mpi = {};
+        mpi.pmi = mpi.pmix = false;
     }
     return mpi.pmix ? provide_pmix(plan, host, facts, linked) : Result<void>();
 }

@@ -1,7 +1,7 @@
 // Whether the agent serves MPI, and with which protocol: decided by --mpi and by the libraries that the program links.
 //
 // Pure: looks at files through MpiFacts. Called by run::with_mpi() after make_plan(). Detection never refuses a launch:
-// what it cannot serve gets a note.
+// what it cannot serve gets a note. MPI that is not among the libraries is left to run::MpiWatch.
 #pragma once
 
 #include <functional>
@@ -17,7 +17,6 @@ namespace ddl::plan {
 struct LinkedLibrary {
     std::string name;  // as it is asked for: "libmpi.so.40"
     std::string path;  // empty: not found, or not looked for
-    bool direct = false;
 };
 
 struct MpiFacts {
@@ -25,8 +24,6 @@ struct MpiFacts {
     std::function<std::vector<LinkedLibrary>(const std::string& path)> libraries;
     // The path at which the loader would find a library; empty: nowhere.
     std::function<std::string(const std::string& name)> find_library;
-    // The beginning of a text file; empty for any other.
-    std::function<std::string(const std::string& path)> script;
 };
 
 // Completes plan.mpi, and adds notes. Error: what --mpi asks for cannot be served.

@@ -20,7 +20,6 @@ namespace ddl::run {
 namespace {
 
 constexpr std::size_t kMaxLibraries = 256;
-constexpr std::size_t kMaxScriptBytes = 16384;
 constexpr std::size_t kMaxLoaderCacheBytes = std::size_t{8} << 20U;
 
 // These never lead to MPI, and are not opened.
@@ -108,7 +107,7 @@ public:
         if (std::optional<ElfFile> file = open_elf(program)) {
             files.push_back(std::move(*file));
         }
-        for (bool direct = true; !files.empty() && found.size() < kMaxLibraries; files.pop_front(), direct = false) {
+        for (; !files.empty() && found.size() < kMaxLibraries; files.pop_front()) {
             const ElfFile& file = files.front();
             const std::string rpath = with_origin(file.needs.rpath, file.path) + ":" + file.inherited_rpath;
             const std::string runpath = with_origin(file.needs.runpath, file.path);
@@ -117,7 +116,7 @@ public:
                     continue;
                 }
                 std::optional<ElfFile> library = find(name, runpath.empty() ? rpath : "", runpath);
-                found.push_back({name.substr(name.rfind('/') + 1), library ? library->path : "", direct});
+                found.push_back({name.substr(name.rfind('/') + 1), library ? library->path : ""});
                 if (library) {
                     library->inherited_rpath = rpath;
                     files.push_back(std::move(*library));
@@ -161,12 +160,6 @@ private:
     std::optional<std::string> cache_;
 };
 
-std::string beginning_of_script(const std::string& path) {
-    constexpr std::size_t kGlance = 16;
-    const RegularFile file(path);
-    return file.read(0, kGlance).find('\0') == std::string::npos ? file.read(0, kMaxScriptBytes) : "";
-}
-
 }  // namespace
 
 Result<plan::LaunchPlan> with_mpi(plan::LaunchPlan plan, const plan::HostFacts& host) {
@@ -179,7 +172,6 @@ Result<plan::LaunchPlan> with_mpi(plan::LaunchPlan plan, const plan::HostFacts& 
         const std::optional<ElfFile> file = search.find(name);
         return file ? file->path : "";
     };
-    facts.script = beginning_of_script;
     if (const Result<void> chosen = plan::choose_mpi(plan, host, facts); !chosen) {
         return unexpected(chosen.error());
     }

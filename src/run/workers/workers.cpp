@@ -15,9 +15,11 @@
 #include "os/route.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
+#include "plan/mpi_variables.hpp"
 #include "plan/node_test.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/mpi/mpi_round.hpp"
+#include "run/mpi/mpi_watch.hpp"
 #include "run/output/log_files.hpp"
 #include "run/preload/preloader.hpp"
 #include "run/workers/python_stack.hpp"
@@ -142,25 +144,40 @@ void Workers::preload(std::string directory, std::function<void(LogLevel, const 
         }
         say(level, "preloaded " + outcome);
     };
-    preloader_ =
-        std::make_unique<Preloader>(loop_, plan_, Preloader::Options{nonce_, std::move(directory), descriptor_limit_},
-                                    tell, [this](const std::string& text) { warn_(text); });
+    preloader_ = std::make_unique<Preloader>(
+        loop_, plan_, Preloader::Options{nonce_, std::move(directory), descriptor_limit_, false, inherited_}, tell,
+        [this](const std::string& text) { warn_(text); });
 }
 
 void Workers::end_preload() {
     preloader_.reset();
 }
 
-void Workers::serve_mpi(std::string directory, std::function<void(const std::string&)> warn) {
+void Workers::serve_mpi(std::string directory, std::function<void(const std::string&)> warn,
+                        std::function<bool(const net::SocketEnd&, const net::SocketEnd&)> admits) {
     mpi_directory_ = std::move(directory);
     warn_ = [this, warn = std::move(warn)](const std::string& text) {
         pump_.end_line();
         warn(text);
     };
+    if (plan::needs_mpi_watch(plan_)) {
+        mpi_watch_ = std::make_unique<MpiWatch>(loop_, mpi_directory_, common_environment(),
+                                                MpiWatch::Callbacks{std::move(admits), warn_});
+        inherited_.insert(inherited_.end(), mpi_watch_->variables().begin(), mpi_watch_->variables().end());
+    }
+}
+
+std::vector<std::string> Workers::common_environment() const {
+    std::vector<std::string> environment;
+    for (const plan::Variable& variable : plan::worker_environment(plan_, {}, inherited_)) {
+        environment.push_back(variable.name + "=" + variable.value);
+    }
+    return environment;
 }
 
 void Workers::end_mpi() {
     mpi_.reset();
+    mpi_watch_.reset();
 }
 
 void Workers::start(const wire::Assignment& assignment, const std::string& job_id, const std::vector<int>& kept) {
@@ -251,14 +268,13 @@ void Workers::fork_awaited() {
 }
 
 void Workers::begin_mpi(const wire::Assignment& assignment) {
-    end_mpi();
+    mpi_.reset();
+    if (mpi_watch_) {
+        mpi_watch_->begin_round(assignment.world_size);
+    }
     const bool stays_bare = plan_.worker_variables == plan::WorkerVariables::kUnlessAlone && assignment.world_size == 1;
     if (!plan_.mpi.served() || stays_bare) {
         return;
-    }
-    std::vector<std::string> environment;
-    for (const plan::Variable& variable : plan::worker_environment(plan_, {}, inherited_)) {
-        environment.push_back(variable.name + "=" + variable.value);
     }
     MpiRound::Callbacks callbacks;
     callbacks.ready = [this](const Result<void>& served) {
@@ -268,7 +284,7 @@ void Workers::begin_mpi(const wire::Assignment& assignment) {
         fail_by_mpi(rank);
     };
     callbacks.warn = warn_;
-    mpi_ = std::make_unique<MpiRound>(loop_, plan_, assignment, mpi_directory_, std::move(environment),
+    mpi_ = std::make_unique<MpiRound>(loop_, plan_, assignment, mpi_directory_, common_environment(),
                                       std::move(callbacks));
 }
 
@@ -276,7 +292,7 @@ void Workers::begin_mpi(const wire::Assignment& assignment) {
 void Workers::start_with_mpi(const Result<void>& served) {
     std::vector<Start> starts = std::exchange(awaited_, {});
     if (!served) {
-        end_mpi();
+        mpi_.reset();
     }
     if (!served && !starts.empty()) {
         if (!plan_.mpi.detect) {
@@ -326,6 +342,8 @@ void Workers::kill_group(const Worker& worker, int signal) const {
 os::ExitStatus Workers::status_by_mpi(Worker& worker, os::ExitStatus status) {
     if (mpi_) {
         mpi_->drain(worker.local_rank);
+    } else if (mpi_watch_) {
+        mpi_watch_->drain();
     }
     if (worker.mpi_failure) {
         worker.stopped = false;

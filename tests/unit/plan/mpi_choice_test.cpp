@@ -11,7 +11,6 @@ namespace {
 // Two workers of ./a on a machine whose loader finds /lib/libpmix.so.2.
 struct MpiCase {
     std::map<std::string, std::vector<LinkedLibrary>> programs;
-    std::string script;
     std::string mode = "auto";
     HostFacts host =
         testing::machine({{"/lib/libpmix.so.2", testing::elf_file()}, {"/opt/libpmix.so.2", testing::elf_file()}});
@@ -27,15 +26,14 @@ struct MpiCase {
         LaunchPlan made = plan;
         made.mpi = *parse_mpi(mode);
         const MpiFacts facts{[this](const std::string& path) { return programs[path]; },
-                             [](const std::string& name) { return "/lib/" + name; },
-                             [this](const std::string& /*path*/) {
-                                 return script;
+                             [](const std::string& name) {
+                                 return "/lib/" + name;
                              }};
         if (!choose_mpi(made, host, facts)) {
             return "error";
         }
         return std::string(made.mpi.pmi ? "pmi;" : "") + (made.mpi.pmix ? made.mpi.pmix_library + ";" : "") +
-               (made.notes.empty() ? "" : "note");
+               (made.notes.empty() ? "" : "note") + (needs_mpi_watch(made) ? "watch" : "");
     }
 };
 
@@ -47,7 +45,7 @@ TEST(MpiChoice, FollowsTheLibraries) {
     EXPECT_EQ(MpiCase({LinkedLibrary{"libmpi.so.40", ""}}).choice(), "/lib/libpmix.so.2;");
     EXPECT_EQ(MpiCase({{"libmpi.so.80", "/opt/libmpi.so.80"}, {"libopen-pal.so.80", ""}}).choice(),
               "/opt/libpmix.so.2;");
-    EXPECT_EQ(MpiCase({{"libopen-pal.so.40", ""}, {"libmpfr.so.6", ""}}).choice(), "");  // mpirun itself
+    EXPECT_EQ(MpiCase({{"libopen-pal.so.40", ""}, {"libmpfr.so.6", ""}}).choice(), "watch");  // mpirun itself
 }
 
 TEST(MpiChoice, LoneWorkerIsServedOnlyUnderAnotherLauncher) {
@@ -76,18 +74,27 @@ TEST(MpiChoice, OnlyTheFlagCanFailALaunch) {
     EXPECT_FALSE(parse_mpi("pmi2"));
 }
 
-TEST(MpiChoice, WrappedProgramGetsANote) {
+TEST(MpiChoice, SeveralWorkersWithoutMpiAreWatched) {
     MpiCase wrapper;
-    wrapper.programs["./solve"] = {{"libmpi.so.40", "", true}};
-    wrapper.programs["./train"] = {{"libtorch.so", "", true}, {"libmpi.so.40", "", false}};
-    for (const auto& [script, expected] :
-         std::map<std::string, std::string>{{"exec \"./solve\" $@", "note"},
-                                            {"#!/bin/python\nfrom mpi4py import MPI", "note"},
-                                            {"exec ./train", ""},
-                                            {"mpirun -n 2 ./solve", ""}}) {
-        wrapper.script = script;
-        EXPECT_EQ(wrapper.choice(), expected) << script;
+    EXPECT_EQ(wrapper.choice(), "watch");
+    wrapper.plan.workers = 1;
+    EXPECT_EQ(wrapper.choice(), "");
+    wrapper.plan.rendezvous.max_nodes = 2;
+    EXPECT_EQ(wrapper.choice(), "watch");
+    wrapper.mode = "off";
+    EXPECT_EQ(wrapper.choice(), "");
+    wrapper.plan.test.when = NodeTest::kOnly;
+    EXPECT_EQ(wrapper.choice(), "");
+}
+
+TEST(MpiVariables, OfTheWatchOverruleNobody) {
+    using Variables = std::vector<std::string>;
+    const Variables open_mpi = {"OMPI_MCA_mpi_show_mca_params=enviro", "OMPI_MCA_mpi_show_mca_params_file=/p"};
+    for (const char* outer : {"PMI_FD=6", "PMI_PORT=h:1", "PMI_SIZE=2"}) {
+        EXPECT_EQ(mpi_watch_variables({outer}, 7, "/p"), open_mpi) << outer;
     }
+    EXPECT_EQ(mpi_watch_variables({"OMPI_MCA_mpi_show_mca_params=all"}, 7, "/p"), Variables{"PMI_PORT=127.0.0.1:7"});
+    EXPECT_EQ(mpi_watch_variables({}, 0, ""), Variables{});
 }
 
 TEST(MpiVariables, ReplaceTheOuterLaunchersAndKeepTheUsers) {
