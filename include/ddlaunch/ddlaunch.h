@@ -56,7 +56,7 @@ typedef struct ddl_world {
     int node, nodes; /* 0 nodes: the launcher doesn't say */
     uint64_t generation;
     int restart_count, max_restarts;
-    int state_source; /* the lowest rank whose process has stayed since the round before; -1: none */
+    int state_source; /* the rank whose process has stayed longest; -1: none */
     int launched;     /* 0: started without a launcher, a world of one */
     ddl_source source;
     int store_is_served; /* 0: rank 0 serves it; set it where another part of the program does (worker.hpp) */

@@ -34,7 +34,7 @@ struct DDLAUNCH_API World {
     std::uint64_t generation = 0;  // DDLAUNCH_GENERATION; 0 with other launchers
     int restart_count = 0;
     int max_restarts = 0;
-    // The lowest rank whose process has stayed since the round before (run_elastic), and with it what it had learned;
+    // The lowest rank among the processes that have stayed longest (run_elastic), and with it what it had learned;
     // -1: all processes are fresh. Broadcast state from it.
     int state_source = -1;
     std::string job_id;  // "123.0" (job and step) with srun; empty if the launcher doesn't say

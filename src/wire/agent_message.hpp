@@ -163,8 +163,9 @@ struct Ready {
     Generation ended;              // the round that was stopped; {0,0} the first time
     std::uint16_t store_port = 0;  // where this node would serve the next round's worker store
     std::vector<Death> deaths;     // all own deaths of that round; `age` dates also those that Failed has told
-    std::vector<int> kept;         // local ranks whose processes have stayed, and wait for their place
+    std::vector<int> kept;         // local ranks whose processes have stayed and wait for their place, oldest first
     std::vector<Trace> traces{};   // of that round, if it hung
+    int kept_rounds = 0;           // the rounds in a row that the first of `kept` was in before that one
 
     friend bool operator==(const Ready&, const Ready&) = default;
 };
@@ -373,7 +374,7 @@ struct Assignment {
     std::uint64_t lease_beat = 0;  // the lease that comes with it, as in Lease; unused when nothing is leased
     Duration lease_limit{};
     std::vector<Duration> restart_ages;  // as in Hello
-    int state_source = -1;               // the lowest rank whose process has stayed; -1: all are fresh
+    int state_source = -1;               // the rank whose process has stayed longest; -1: all are fresh
     Users job_users{};                   // the owner first
     std::optional<JobRecord> record{};
 

@@ -199,6 +199,7 @@ void fields(Archive& archive, Ready& v) {
     archive("deaths", v.deaths);
     archive("kept", v.kept);
     archive("traces", v.traces);
+    archive.since("kept_rounds", v.kept_rounds);
 }
 
 template <class Archive>

@@ -447,7 +447,9 @@ void Agent::on_workers_hung(const WorkersHung& event) {
 void Agent::on_stop(const wire::Stop& stop) {
     if (held_assignment_ && held_assignment_->generation == stop.generation) {
         held_assignment_.reset();
-        context_.send(wire::Ready{stop.generation, store_.port(), {}, round_.workers().released()});
+        const WorkerGroup& workers = round_.workers();
+        context_.send(
+            wire::Ready{stop.generation, store_.port(), {}, workers.released(), {}, workers.most_rounds_of_released()});
     } else if (state_ == State::kWaiting && context_.settings.node.has_check && stop.generation > round_.generation()) {
         state_ = State::kPreparing;
         context_.emit(CloseStore{});

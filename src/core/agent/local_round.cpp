@@ -15,7 +15,8 @@ void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port) {
         death.age = context.now - at;
     }
     std::vector<wire::Death> told = deaths_to_tell(context.settings.terms, in_causal_order(deaths_));
-    context.send(wire::Ready{generation_, store_port, std::move(told), promised_, traces_});
+    context.send(
+        wire::Ready{generation_, store_port, std::move(told), promised_, traces_, workers_.most_rounds_of_released()});
 }
 
 // A worker that has died since it was promised leaves its rank to nobody: the round fails at once, and the next is told
@@ -37,6 +38,9 @@ void LocalRound::begin(AgentContext& context, const wire::Assignment& assignment
         workers_ = WorkerGroup(context.settings.node.workers);
     }
     workers_.begin_round();
+    if (std::exchange(number_, assignment.round()) + 1 < assignment.round()) {
+        workers_.forget_rounds(assignment.state_source - base_rank_);
+    }
     context.emit(StartWorkers{assignment, job_id, workers_.running()});
     for (const int local_rank : std::exchange(promised_, {})) {
         if (!workers_.runs(local_rank)) {

@@ -67,6 +67,7 @@ private:
     Generation generation_;
     int group_rank_ = -1;
     int base_rank_ = 0;
+    int number_ = 0;  // as Assignment::round() counts
     WorkerGroup workers_;
     std::vector<int> promised_;  // local ranks
     std::vector<DatedDeath> deaths_;

@@ -1,6 +1,7 @@
 #include "core/agent/worker_group.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace ddl::core {
 
@@ -36,9 +37,16 @@ void WorkerGroup::begin_round() {
     for (Worker& worker : workers_) {
         if (worker.state == State::kRunning && worker.released) {
             worker.released = false;
+            ++worker.earlier_rounds;
         } else {
             worker = Worker{};
         }
+    }
+}
+
+void WorkerGroup::forget_rounds(int source) {
+    for (Worker& worker : workers_) {
+        worker.earlier_rounds = &worker == find(source) ? worker.earlier_rounds : 0;
     }
 }
 
@@ -98,7 +106,14 @@ std::vector<int> WorkerGroup::staying() const {
 }
 
 std::vector<int> WorkerGroup::released() const {
-    return those([](const Worker& worker) { return worker.released; });
+    std::vector<int> ranks = those([](const Worker& worker) { return worker.released; });
+    std::ranges::sort(ranks, {}, [this](int rank) { return std::pair(-find(rank)->earlier_rounds, rank); });
+    return ranks;
+}
+
+int WorkerGroup::most_rounds_of_released() const {
+    const std::vector<int> ranks = released();
+    return ranks.empty() ? 0 : find(ranks.front())->earlier_rounds;
 }
 
 bool WorkerGroup::any_running() const {

@@ -30,6 +30,8 @@ public:
     void released(int local_rank);
     // The next round begins: workers that were released run again, all others have yet to be started.
     void begin_round();
+    // After a round without them, workers that stay count as new. `source`, which may be no local rank, does not.
+    void forget_rounds(int source);
     // Returns the state it has then. `success` is an exit with code 0; `stopped` means that the launcher had signalled
     // it.
     State ended(int local_rank, bool success, bool stopped);
@@ -40,7 +42,8 @@ public:
     [[nodiscard]] std::vector<int> running() const;   // local ranks, released ones included
     [[nodiscard]] std::vector<int> working() const;   // running and not released
     [[nodiscard]] std::vector<int> staying() const;   // working, and can be released
-    [[nodiscard]] std::vector<int> released() const;  // and still alive
+    [[nodiscard]] std::vector<int> released() const;  // and still alive; those with most rounds first
+    [[nodiscard]] int most_rounds_of_released() const;
     [[nodiscard]] bool runs(int local_rank) const {
         return state(local_rank) == State::kRunning;
     }
@@ -59,6 +62,7 @@ private:
         int pid = 0;
         bool stays = false;
         bool released = false;
+        int earlier_rounds = 0;
     };
     template <class Condition>
     [[nodiscard]] std::vector<int> those(Condition condition) const;

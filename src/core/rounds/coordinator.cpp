@@ -287,8 +287,8 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
     job_.roster.update(id, [&ready, workers = peer.node().workers](PeerState& state) {
         state.ready = true;
         state.store_port = ready.store_port;
-        const auto lowest = std::min_element(ready.kept.begin(), ready.kept.end());
-        state.kept = lowest == ready.kept.end() ? std::nullopt : std::optional(std::clamp(*lowest, 0, workers - 1));
+        state.kept = ready.kept.empty() ? std::nullopt : std::optional(std::clamp(ready.kept.front(), 0, workers - 1));
+        state.kept_rounds = ready.kept_rounds;
     });
     if (is<Running>() || !job_.has_opened()) {
         mark_excluded(job_, ledger_.record(job_.now).account);

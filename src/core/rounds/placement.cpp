@@ -169,9 +169,13 @@ std::vector<wire::Assignment> assign_ranks(const std::vector<Candidate>& order) 
         world += candidate.facts.workers;
         role_sizes[candidate.facts.role] += candidate.facts.workers;
     }
+    // The oldest process, because the round of a younger one may have broken before it got the state.
     int source = -1;
-    for (std::size_t i = order.size(); i > 0; --i) {
-        source = order[i - 1].kept ? assignments[i - 1].base_rank + *order[i - 1].kept : source;
+    for (std::size_t i = 0, oldest = 0; i < order.size(); ++i) {
+        if (order[i].kept && (source < 0 || order[i].kept_rounds > order[oldest].kept_rounds)) {
+            oldest = i;
+            source = assignments[i].base_rank + order[i].kept.value_or(0);
+        }
     }
     for (std::size_t i = 0; i < order.size(); ++i) {
         assignments[i].world_size = world;

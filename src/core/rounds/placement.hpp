@@ -20,7 +20,8 @@ struct Candidate {
     bool owns_endpoint = false;
     bool reachable = true;    // false: behind address translation, so it must not serve the store
     int survivor_of = -1;     // its group rank in the last round, when it is the same process; else -1
-    std::optional<int> kept;  // the lowest local rank whose worker has stayed since then
+    std::optional<int> kept;  // the local rank whose worker has stayed longest
+    int kept_rounds = 0;      // as in wire::Ready
 };
 
 // What stood at each group rank of the last round; empty before the first.

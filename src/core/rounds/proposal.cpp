@@ -49,7 +49,7 @@ std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& 
         const wire::NodeFacts& node = peer.node();
         const bool reachable = local || !node.announced_address.empty() || node.connection_address == peer.address;
         all.push_back({id, node, local, reachable, peer.survivor_of,
-                       survivors && peer.survivor_of < 0 ? std::nullopt : peer.kept});
+                       survivors && peer.survivor_of < 0 ? std::nullopt : peer.kept, peer.kept_rounds});
         if (job.settings.terms.backend == "static" && (local || node.requested_rank == 0)) {
             // The workers' store is at the endpoint's own port.
             all.back().facts.requested_rank = local ? std::optional(0) : std::nullopt;

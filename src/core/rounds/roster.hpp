@@ -23,7 +23,8 @@ namespace ddl::core {
 struct PeerState {
     bool ready = false;            // no worker runs there, and it could take part in a round
     std::uint16_t store_port = 0;  // where it would serve that round's store
-    std::optional<int> kept;       // the lowest local rank whose worker has stayed
+    std::optional<int> kept;       // the local rank whose worker has stayed longest
+    int kept_rounds = 0;           // as in wire::Ready
     std::optional<int> member;     // its group rank in the current round
     int survivor_of = -1;          // its group rank in the job's last round
     bool finished = false;         // all its ranks of the current round have exited 0

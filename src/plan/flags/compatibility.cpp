@@ -41,7 +41,7 @@ constexpr std::array<VariableNote, 25> kGiven = {{
     {"DDLAUNCH_OPENSSL", "the path of the libssl bundled with ddlaunch, used for encryption if the machine has none"},
     {"TORCH_TCPSTORE_TLS_PSK, TORCH_TCPSTORE_TLS_REQUIRE",
      "set by --store-tls, so that PyTorch encrypts store traffic"},
-    {"DDLAUNCH_STATE_SOURCE", "with run_elastic, the lowest rank whose process survived the last round"},
+    {"DDLAUNCH_STATE_SOURCE", "with run_elastic, the lowest rank among the processes that have survived longest"},
     {"DDLAUNCH_AGENT_SOCKET", "the socket through which ddlaunch's C++ and Python library reaches the launcher"},
     {"DDLAUNCH_SPAWN_ID", "marks the worker's descendants for cleanup; do not remove it"},
     {"PMI_PORT, OMPI_MCA_mpi_show_mca_params, OMPI_MCA_mpi_show_mca_params_file",

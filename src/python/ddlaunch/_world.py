@@ -106,7 +106,7 @@ class World:
     generation: int
     restart_count: int
     max_restarts: int
-    state_source: int  # the lowest rank whose process has stayed since the round before; -1: all are fresh
+    state_source: int  # the rank whose process has stayed longest; -1: all are fresh
     launched: bool
     master_addr: str
     master_port: int

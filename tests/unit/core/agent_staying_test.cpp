@@ -55,6 +55,33 @@ TEST(StayingWorkers, RunTheNextRoundLikeTheFirst) {
     EXPECT_EQ(agent.released(1, 2), "sweep KILL");
 }
 
+// Rank 0 is replaced in round 2, and both stay in that round and in `last`.
+wire::Ready ready_after_rank_0_was_replaced(std::uint64_t last) {
+    Staying agent({1});
+    agent.broken();
+    agent.released(1);
+    agent.step(AgentHarness::ended(0, 15, true));
+    for (const std::uint64_t round : {std::uint64_t{2}, last}) {
+        agent.step(Swept{0, true, ""});
+        agent.step(StorePrepared{40102});
+        agent.hear(AgentHarness::assignment(round));
+        agent.step(WorkerStarted{0, 500});
+        agent.step(WorkerRegistered{0, true});
+        agent.hear(wire::Stop{{0, round}, wire::StopReason::kFailure, "why"});
+        agent.released(0, round);
+        agent.released(1, round);
+    }
+    agent.step(Swept{0, true, ""});
+    agent.step(StorePrepared{40103});
+    return agent.last_message<wire::Ready>();
+}
+
+TEST(StayingWorkers, AreOfferedOldestFirstUnlessTheyHaveMissedARound) {
+    EXPECT_EQ(ready_after_rank_0_was_replaced(3).kept, (std::vector<int>{1, 0}));
+    EXPECT_EQ(ready_after_rank_0_was_replaced(3).kept_rounds, 2);
+    EXPECT_EQ(ready_after_rank_0_was_replaced(4).kept_rounds, 0);
+}
+
 TEST(StayingWorkers, AreKilledWithOneLineIfTheirStateIsInDoubt) {
     Staying agent({0, 1});
     agent.broken();
