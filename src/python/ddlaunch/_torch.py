@@ -100,7 +100,11 @@ def leave():
         if distributed := _distributed():
             # It does not wait for the peers of NCCL groups; PyTorch before 2.6 has only the other one.
             end = getattr(distributed.distributed_c10d, "_abort_process_group", distributed.destroy_process_group)
-            end()
+            try:
+                end()
+            except RuntimeError:
+                # The abort queues the collectives that another thread calls meanwhile, and then fails to run them.
+                end()
         elif c10d := sys.modules.get("torch.distributed.distributed_c10d"):
             # An init_process_group() that was broken off has counted its group, whose number is in the names of its
             # keys: fresh processes would look for others.

@@ -106,6 +106,8 @@ class _Results:
         if not self.report():
             return
         library.ddl_foreign_nccl_results_used()
+        if self._aborted:  # during its abort PyTorch drops collectives without counting them
+            library.ddl_foreign_nccl_state_at_risk(_BEFORE_THE_OPTIMIZER)
         cuda = sys.modules["torch"].cuda
         if cuda.is_initialized() and not cuda.is_current_stream_capturing():
             event = cuda.Event()
