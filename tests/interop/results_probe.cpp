@@ -143,7 +143,7 @@ void store(const Place& place, const State& state) {
     if ((uses("save") || uses("save_shard")) && state.step % kSaveEvery == 0) {
         reach("saving", place, state.step);
         place.write(uses("save") ? "save" : "save_shard", state);
-    } else if (uses("keep")) {
+    } else if (uses("keep") && (!uses("save_shard") || state.step > kSaveEvery)) {
         reach("keeping", place, state.step);
         place.write("keep", state);
     }

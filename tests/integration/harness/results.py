@@ -12,7 +12,7 @@ SAVE_EVERY = 4
 STEPS_PER_FAULT = 8
 
 # The ways to recover, by what the program uses. own: each rank also has state of its own. tag: the bytes that a rank
-# writes contain its pid.
+# writes contain its pid. shards_keep begins to keep after its first shards; until then it would be own_keep.
 WAYS = {"restart": "", "source": "source", "source_save": "source save", "keep": "keep", "save": "save",
         "keep_save": "keep save", "shards": "own save_shard", "shards_keep": "own save_shard keep",
         "own_keep": "own keep", "tagged_keep": "tag keep"}

@@ -103,7 +103,7 @@ class Rank:
         if FEATURES & {"save", "save_shard"} and self.step % SAVE_EVERY == 0:
             self.reach("saving", self.step)
             (checkpoints.save if "save" in FEATURES else checkpoints.save_shard)(self.step, data)
-        elif "keep" in FEATURES:
+        elif "keep" in FEATURES and ("save_shard" not in FEATURES or self.step > SAVE_EVERY):
             self.reach("keeping", self.step)
             checkpoints.keep(self.step, data)
 
