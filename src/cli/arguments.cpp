@@ -89,6 +89,7 @@ Result<plan::Requested> read_arguments(const std::vector<std::string>& words, pl
         return fail(read.error().message);
     }
     requested.program = line.rest();
+    requested.separator = line.has_separator_behind_program() ? 1 : 0;
     const std::size_t first = words.size() - requested.program.size();
     if (first < words.size() && begins_with_long_dash(words[first]) && (first == 0 || words[first - 1] != "--")) {
         return fail(unknown_flag(words[first]));

@@ -106,6 +106,7 @@ Result<Command> launch_telling_ranks(plan::Requested requested, const std::vecto
     std::vector<std::string>& program = line->requested.program;
     if (!program.empty()) {
         program.insert(program.begin() + 1, "--local-rank=${local_rank}");
+        line->requested.separator += line->requested.separator > 0 ? 1 : 0;
     }
     return command;
 }
@@ -249,6 +250,9 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
     if (line.launcher == plan::Launcher::kAccelerate) {
         return parse_accelerate(line.words, own, environment, yaml);
     }
+    if (line.launcher != plan::Launcher::kOwnLaunch) {
+        own.macros = plan::Macros::kTorchrun;
+    }
     Result<plan::Requested> requested = read_arguments(line.words, std::move(own));
     if (!requested) {
         return unexpected(requested.error());
@@ -256,8 +260,8 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
     if (std::optional<Result<Command>> text = text_asked_for(*requested, CalledAs::kTorchrun)) {
         return std::move(*text);
     }
-    return (line.launcher == plan::Launcher::kTorchLaunch ? launch_telling_ranks : launch)(std::move(*requested),
-                                                                                           environment);
+    return (line.launcher == plan::Launcher::kTorchrun ? launch : launch_telling_ranks)(std::move(*requested),
+                                                                                        environment);
 }
 
 Result<Command> parse_line(const std::vector<std::string>& words, const std::vector<std::string>& environment,

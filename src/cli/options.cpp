@@ -462,7 +462,7 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
         return plan::SelfTestWorker{std::move(words)};
     }
     if (command == "launch") {
-        return parse_launcher({plan::Launcher::kTorchLaunch, "", std::move(words)}, {}, environment, yaml);
+        return parse_launcher({plan::Launcher::kOwnLaunch, "", std::move(words)}, {}, environment, yaml);
     }
     return command == "run" ? parse_launch(words, environment) : parse_line(words, environment, yaml);
 }

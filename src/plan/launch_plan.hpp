@@ -120,10 +120,20 @@ struct PlatformPlan {
     std::string failure_file;  // where it reads why a job has failed; empty: nowhere
 };
 
+// How ${local_rank} and $$ in a program's arguments are read.
+enum class Macros : std::uint8_t {
+    kOwn,       // as by torchrun, but $$ stays for a program other than Python: to a shell it is the process id
+    kTorchrun,  // as by torchrun
+    kNone,      // not at all, except in kDeepspeedRankArgument
+};
+
+constexpr const char* kDeepspeedRankArgument = "--local_rank=${local_rank}";
+
 struct Program {
     std::vector<std::string> argv;  // complete: interpreter, options, script, arguments; ${local_rank} still in it
     std::string python_source;      // where the interpreter came from, for --dry-run; empty when none is used
     std::string target{};           // of argv: what is run, a script, module or program
+    Macros macros = Macros::kOwn;
 };
 
 struct PreloadPlan {

@@ -99,6 +99,7 @@ void plan_workers(Asked& asked, const HostFacts& host, const Requested& requeste
     plan.preload = asked.value(Flag::kPreload, PreloadPlan{}, parse_preload);
     plan.mpi = asked.value(Flag::kMpi, MpiPlan{}, parse_mpi);
     plan.program = choose_program(asked, host);
+    plan.program.macros = requested.macros;
     if (plan.program.python_source.empty() && !plan.preload.modules.empty()) {
         asked.note_no_effect(Flag::kPreload);
     }
@@ -338,7 +339,7 @@ Lookup lookup(const std::vector<std::string>& environment, std::string_view name
 }
 
 Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) {
-    const Result<Scheduler> scheduler = ask_scheduler(requested, host);
+    const Result<Scheduler> scheduler = ask_scheduler(with_program_as_run(requested, host), host);
     if (!scheduler) {
         return unexpected(scheduler.error());
     }

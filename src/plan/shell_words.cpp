@@ -41,11 +41,13 @@ Result<std::vector<std::string>> shell_split(std::string_view text) {
             words.emplace_back();
             in_word = true;
         }
+        const bool escapes = c == '\\' && i + 1 < text.size() &&
+                             (quote == '\0' || (quote == '"' && text.find_first_of("$`\"\\", i + 1) == i + 1));
         if (c == quote) {
             quote = '\0';
         } else if (quote == '\0' && (c == '\'' || c == '"')) {
             quote = c;
-        } else if (c == '\\' && quote != '\'' && i + 1 < text.size()) {
+        } else if (escapes) {
             words.back() += text[++i];
         } else {
             words.back() += c;

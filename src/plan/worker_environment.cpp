@@ -185,12 +185,14 @@ std::vector<Variable> round_environment(const LaunchPlan& plan, const RankPlace&
 std::vector<std::string> worker_arguments(const LaunchPlan& plan, int local_rank) {
     const std::string value = std::to_string(local_rank);
     const std::array<Macro, 1> macros = {{{"local_rank", value}}};
-    // torchrun joins them for every program; but a shell's $$ is its process id, and DeepSpeed has no templates.
-    const bool joined = !plan.program.python_source.empty() && plan.worker_variables == WorkerVariables::kTorchrun;
-    const Dollars dollars = joined ? Dollars::kJoined : Dollars::kLeft;
-    std::vector<std::string> arguments = plan.program.argv;
+    const Program& program = plan.program;
+    const bool joined = program.macros == Macros::kTorchrun ||
+                        (!program.python_source.empty() && plan.worker_variables == WorkerVariables::kTorchrun);
+    std::vector<std::string> arguments = program.argv;
     for (std::string& argument : arguments) {
-        argument = fill_template(argument, macros, dollars);
+        if (program.macros != Macros::kNone || argument == kDeepspeedRankArgument) {
+            argument = fill_template(argument, macros, joined ? Dollars::kJoined : Dollars::kLeft);
+        }
     }
     return arguments;
 }

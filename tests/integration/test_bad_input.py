@@ -188,6 +188,21 @@ def test_words_after_the_program_are_its_own(run, ddlaunch):
     assert process.out.strip() == " ".join(words)
 
 
+@pytest.mark.parametrize("flags", [[], ["torchrun"], ["--hostfile=hosts"]], ids=str)
+@pytest.mark.parametrize("program, shown", [
+    (["words.py"], "-- a"), (["./words"], "-- a"), (["--no-python", "/bin/echo"], "-- a"),
+    (["--", "words.py"], "-- -- a"), (["/bin/echo"], "-- -- a"), (["./words.sh"], "-- -- a"),
+    (["python3", "words.py"], "-- -- a")], ids=str)
+def test_dashes_are_dropped_behind_a_program_for_torchrun(run, ddlaunch, tmp_path, flags, program, shown):
+    script = "#!/usr/bin/python3\nimport sys; print(*sys.argv[1:])\n"
+    for name, text in {"hosts": "localhost slots=1\n", "words.py": script, "words": script,
+                       "words.sh": '#!/bin/sh\necho "$@"\n'}.items():
+        (tmp_path / name).write_text(text)
+        (tmp_path / name).chmod(0o755)
+    process = run([ddlaunch, *flags, *program, "--", "--", "a"]).expect(0, 10)
+    assert process.out.removeprefix("localhost: ") == shown + "\n"
+
+
 def test_local_rank_macro(run, ddlaunch):
     process = run([ddlaunch, "--nproc_per_node=3", "--no-python", "/bin/echo", "part-${local_rank}.bin"]).expect(0, 10)
     assert sorted(process.out.split()) == ["part-0.bin", "part-1.bin", "part-2.bin"]

@@ -12,6 +12,7 @@ Result<void> FlagWords::read(const std::function<Result<void>(FlagWord)>& take) 
     while (at_flag()) {
         const std::string& word = next();
         if (word == "--") {
+            ended_by_separator_ = true;
             break;
         }
         const std::size_t equals = word.find('=');
@@ -35,6 +36,14 @@ Result<std::string> FlagWords::value_of(const FlagWord& flag, std::string_view p
         return fail(flag.name + ": needs a value" + (plain ? "" : " (" + std::string(placeholder) + ")"));
     }
     return next();
+}
+
+std::vector<std::string> FlagWords::rest_without_separator() const {
+    std::vector<std::string> words = rest();
+    if (has_separator_behind_program()) {
+        words.erase(words.begin() + 1);
+    }
+    return words;
 }
 
 bool FlagWords::at_flag() const {

@@ -48,6 +48,11 @@ public:
     [[nodiscard]] std::vector<std::string> rest() const {
         return {rest_.begin(), rest_.end()};
     }
+    // Whether rest() has the line's first `--` directly behind the program. argparse drops that one, and no later one.
+    [[nodiscard]] bool has_separator_behind_program() const {
+        return !ended_by_separator_ && rest_.size() > 1 && rest_[1] == "--";
+    }
+    [[nodiscard]] std::vector<std::string> rest_without_separator() const;
 
 private:
     [[nodiscard]] bool at_flag() const;
@@ -55,6 +60,7 @@ private:
 
     std::span<const std::string> rest_;
     Syntax syntax_;
+    bool ended_by_separator_ = false;
 };
 
 // `nearest` and `meanings` have their dashes in front.

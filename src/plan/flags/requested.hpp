@@ -51,6 +51,8 @@ public:
     }
 
     std::vector<std::string> program;  // script, module or program, then its arguments; untouched
+    std::size_t separator = 0;         // where it has a `--` that torchrun drops; 0: nowhere
+    Macros macros = Macros::kOwn;
 
     // What another launcher's line (plan/launchers/foreign_line.hpp) adds to the flags.
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;

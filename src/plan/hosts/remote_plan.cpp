@@ -13,6 +13,7 @@
 #include "plan/hosts/remote_launcher.hpp"
 #include "plan/make_plan.hpp"
 #include "plan/program/program_check.hpp"
+#include "plan/program/program_choice.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/rendezvous/token.hpp"
 #include "plan/secrets.hpp"
@@ -229,6 +230,9 @@ private:
             return unexpected(variables.error());
         }
         environment_ = std::move(*variables);
+        if (requested_.macros == Macros::kNone) {
+            environment_.push_back(std::string(kNoMacrosVariable) + "=1");
+        }
         return {};
     }
 
@@ -484,7 +488,7 @@ bool names_hosts(const Requested& requested) {
 }
 
 Result<RemotePlan> make_remote_plan(const Requested& requested, const HostFacts& host, const RemoteFacts& facts) {
-    return Maker(requested, host, facts).make();
+    return Maker(with_program_as_run(requested, host), host, facts).make();
 }
 
 std::string describe(const RemotePlan& plan) {

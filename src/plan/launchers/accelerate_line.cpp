@@ -208,7 +208,7 @@ private:
                 words.push_back("--" + std::string(flag));
             }
         }
-        words.insert(words.end(), words_.program.begin(), words_.program.end());
+        words.insert(words.end(), words_.script.begin(), words_.script.end());
         Result<Requested> placed = through_deepspeed(words, facts_);
         if (!placed) {
             return fail("DeepSpeed's launcher: " + placed.error().message);
@@ -299,13 +299,14 @@ private:
         if (words_.has("module") && words_.has("no_python")) {
             return fail("--module: contradicts --no_python; remove one of them");
         }
-        if (words_.program.empty()) {
+        if (words_.script.empty()) {
             return fail("no script to run; try: accelerate launch --num_processes 2 train.py");
         }
         if (requested_.worker_variables == WorkerVariables::kDeepspeed) {
             return {};  // by DeepSpeed's line
         }
-        requested_.program = words_.program;
+        requested_.program = words_.script;
+        requested_.macros = way_.simple ? Macros::kNone : Macros::kTorchrun;
         const Flag flag = words_.has("module")      ? Flag::kModule
                           : words_.has("no_python") ? Flag::kNoPython
                                                     : Flag::kRunPath;

@@ -7,10 +7,12 @@
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
 #include "plan/devices/devices.hpp"
+#include "plan/flags/flag_words.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/deepspeed_hosts.hpp"
 #include "plan/quoted.hpp"
+#include "plan/shell_words.hpp"
 #include "plan/typed_text.hpp"
 
 namespace ddl::plan {
@@ -23,14 +25,35 @@ constexpr std::string_view kEnvFile = ".deepspeed_env";
 constexpr int kPort = 29'500;
 constexpr int kAgentsBehind = 3;  // the agents' port: behind MASTER_PORT and two that programs may take beside it
 
-// DeepSpeed's name, and what starts an agent on each host.
-constexpr std::array<std::pair<std::string_view, std::string_view>, 7> kLaunchers = {{{"pdsh", "pdsh"},
-                                                                                      {"ssh", "ssh"},
-                                                                                      {"slurm", "srun"},
-                                                                                      {"openmpi", "mpirun"},
-                                                                                      {"mpich", "mpirun"},
-                                                                                      {"impi", "mpirun"},
-                                                                                      {"mvapich", "mpirun"}}};
+// A value of --launcher, and what becomes of the script's arguments on DeepSpeed's way from its runner to a worker.
+struct Transport {
+    std::string_view name;
+    std::string_view ours;     // what starts an agent on each host
+    bool by_shell = false;     // a remote shell reads them
+    bool parses_again = true;  // launch.py or launcher_helper.py reads them with argparse
+    bool tells_rank = true;    // launch.py adds --local_rank
+};
+
+constexpr std::array kLaunchers = {Transport{"pdsh", "pdsh", true},
+                                   Transport{"ssh", "ssh"},
+                                   Transport{"slurm", "srun", false, false, false},
+                                   Transport{"openmpi", "mpirun", false, false, false},
+                                   Transport{"mpich", "mpirun", false, true, false},
+                                   Transport{"impi", "mpirun", false, false, false},
+                                   Transport{"mvapich", "mpirun", false, false, false}};
+
+// DeepSpeed quotes only arguments with a blank. The shell removes the quotes of the others, and drops empty ones.
+std::vector<std::string> through_remote_shell(const std::vector<std::string>& script) {
+    std::string text = shell_word(script.front());
+    for (const std::string& argument : std::span(script).subspan(1)) {
+        std::string escaped;
+        for (const char c : argument) {
+            escaped += c == '"' ? std::string("\\\"") : std::string(1, c);
+        }
+        text += " " + (argument.find(' ') == std::string::npos ? argument : '"' + escaped + '"');
+    }
+    return shell_split(text).value_or(script);  // DeepSpeed fails at an open quote
+}
 
 constexpr std::array kFlags = {
     ForeignFlag{"hostfile", "", 'H', "FILE", kSame, "file of hosts, with lines HOST slots=N [/job/hostfile]"},
@@ -265,12 +288,13 @@ private:
         }
         const std::string name = words_.has("launcher") ? lower_case(words_.text("launcher")) : "pdsh";
         const auto* known = std::find_if(kLaunchers.begin(), kLaunchers.end(),
-                                         [&name](const auto& launcher) { return launcher.first == name; });
+                                         [&name](const auto& launcher) { return launcher.name == name; });
         if (known == kLaunchers.end()) {
             return fail("--launcher: " + quoted(name) +
                         " is not one of pdsh, ssh, slurm, openmpi, mpich, impi, mvapich");
         }
-        requested_.set(Flag::kLauncher, {std::string(known->second), "--launcher", words_.has("launcher")});
+        transport_ = *known;
+        requested_.set(Flag::kLauncher, {std::string(known->ours), "--launcher", words_.has("launcher")});
         for (const auto& [flag, ours] :
              {std::pair{"launcher_args", Flag::kLauncherArgs}, std::pair{"ssh_port", Flag::kSshPort},
               std::pair{"venv_script", Flag::kVenvScript}}) {
@@ -332,12 +356,19 @@ private:
         if (words_.has("module") && words_.has("no_python")) {
             return fail("--module: contradicts --no_python; remove one of them");
         }
-        if (words_.program.empty()) {
+        if (words_.script.empty()) {
             return fail("no script to run; try: deepspeed --num_gpus 2 train.py");
         }
-        requested_.program = words_.program;
-        if (!words_.has("no_local_rank")) {
-            requested_.program.insert(requested_.program.begin() + 1, "--local_rank=${local_rank}");
+        const std::vector<std::string> sent = transport_.by_shell ? through_remote_shell(words_.script) : words_.script;
+        if (sent != words_.script) {
+            requested_.notes.emplace_back(
+                "the script's arguments lose quotes, backslashes or empty words, as with DeepSpeed's pdsh launcher; "
+                "--launcher ssh passes them as typed");
+        }
+        requested_.program = transport_.parses_again ? FlagWords(sent).rest_without_separator() : sent;
+        requested_.macros = Macros::kNone;
+        if (transport_.tells_rank && !words_.has("no_local_rank")) {
+            requested_.program.insert(requested_.program.begin() + 1, kDeepspeedRankArgument);
         }
         if (words_.has("module")) {
             set(Flag::kModule, "1", "--module");
@@ -378,6 +409,7 @@ private:
     const ForeignFacts& facts_;
     Requested requested_;
     std::vector<HostSlots> hosts_;  // empty: this machine, with all its devices
+    Transport transport_{};         // without one, the runner starts launch.py itself
     bool from_hostfile_ = false;
     bool by_variable_ = false;
     DeepspeedNumbers numbers_;

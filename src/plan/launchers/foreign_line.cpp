@@ -95,6 +95,7 @@ Result<ForeignWords> read_foreign_line(std::span<const ForeignFlag> table, const
         return fail(read.error().message);
     }
     result.program = line.rest();
+    result.script = line.rest_without_separator();
     return result;
 }
 

@@ -40,8 +40,9 @@ struct ForeignFacts {
 
 struct ForeignWords {
     std::map<std::string, std::string, std::less<>> values;  // by ForeignFlag::name; "1" for a switch
-    std::vector<std::string> program;
-    Requested own;  // flags of ddlaunch's own that stand among them
+    std::vector<std::string> program;                        // as typed
+    std::vector<std::string> script;                         // the same as argparse reads a script and its arguments
+    Requested own;                                           // flags of ddlaunch's own that stand among them
 
     [[nodiscard]] bool has(std::string_view name) const {
         return values.find(name) != values.end();

@@ -18,6 +18,7 @@ namespace ddl::plan {
 enum class Launcher : std::uint8_t {
     kTorchrun,
     kTorchLaunch,  // torch.distributed.launch
+    kOwnLaunch,    // `ddlaunch launch`: its flags under our own name
     kDeepspeed,
     kAccelerate,  // its first word is a command
     kAccelerateLaunch,

@@ -1,5 +1,6 @@
 #include "plan/program/program_choice.hpp"
 
+#include <algorithm>
 #include <array>
 #include <utility>
 
@@ -203,6 +204,27 @@ bool is_for_a_shell(std::string_view bytes) {
     return trim(bytes.substr(0, bytes.find('\n'))).ends_with("sh") && bytes.find("'''exec'") == std::string_view::npos;
 }
 
+bool is_elf(std::string_view bytes) {
+    return bytes.starts_with(
+        "\x7F"
+        "ELF");
+}
+
+// torchrun would give it to Python, which cannot run it: a compiled program, a shell script, or Python itself.
+bool is_only_for_ddlaunch(const Requested& requested, const HostFacts& host) {
+    const std::string& name = requested.program.front();
+    if (requested.is_on(Flag::kModule) || requested.is_on(Flag::kNoPython) || requested.is_on(Flag::kRunPath) ||
+        name.ends_with(".py")) {
+        return false;
+    }
+    const std::string bytes = host.probe(name).first_bytes;
+    const std::string_view line = std::string_view(bytes).substr(0, bytes.find('\n'));
+    const bool for_python = std::ranges::any_of(std::array{"python", "pypy", "uv run"},
+                                                [line](const char* word) { return line.find(word) != line.npos; }) ||
+                            bytes.find("'''exec'") != std::string::npos;
+    return names_python(host, name) || is_elf(bytes) || (line.starts_with("#!") && !for_python);
+}
+
 Program by_its_looks(Asked& asked, const HostFacts& host) {
     const std::string& name = asked.program().front();
     if (has_macro(name)) {
@@ -222,9 +244,7 @@ Program by_its_looks(Asked& asked, const HostFacts& host) {
     if (facts.is_directory) {
         return with_package(asked, host);
     }
-    const bool elf = facts.first_bytes.starts_with(
-        "\x7F"
-        "ELF");
+    const bool elf = is_elf(facts.first_bytes);
     if (name.ends_with(".py") || !(elf || facts.first_bytes.starts_with("#!"))) {
         return with_python(asked, host, false);
     }
@@ -249,6 +269,22 @@ Program by_its_looks(Asked& asked, const HostFacts& host) {
 }
 
 }  // namespace
+
+Requested with_program_as_run(Requested requested, const HostFacts& host) {
+    const std::size_t separator = std::exchange(requested.separator, 0);
+    if (host.by_starter && lookup(host.environment, kNoMacrosVariable).found) {
+        requested.macros = Macros::kNone;
+    }
+    if (requested.program.empty() || (separator == 0 && requested.macros != Macros::kTorchrun)) {
+        return requested;
+    }
+    if (is_only_for_ddlaunch(requested, host)) {
+        requested.macros = Macros::kOwn;
+    } else if (separator > 0) {
+        requested.program.erase(requested.program.begin() + static_cast<std::ptrdiff_t>(separator));
+    }
+    return requested;
+}
 
 Program choose_program(Asked& asked, const HostFacts& host) {
     if (asked.program().empty() || asked.program().front().empty()) {

@@ -39,6 +39,9 @@ std::string typed_again(const Requested& typed) {
             words.push_back(entry.takes_value() ? name + "=" + typed.text(entry.flag) : name);
         }
     }
+    if (typed.program.size() > 1 && typed.program[1] == "--") {  // which would be dropped otherwise
+        words.emplace_back("--");
+    }
     words.insert(words.end(), typed.program.begin(), typed.program.end());
     return command_line(words);
 }

@@ -53,7 +53,7 @@ def no(case, name, flags, **more):
 FIXED = "--master_addr=127.0.0.1 --master_port={port}"
 ON_NODE = "--no_ssh --node_rank={node} " + FIXED
 PLACE = frozenset({"RANK", "LOCAL_RANK", "WORLD_SIZE", "LOCAL_SIZE", "CROSS_RANK", "CROSS_SIZE", "MASTER_ADDR", "MASTER_PORT",
-                   "CUDA_VISIBLE_DEVICES", "arguments"})
+                   "CUDA_VISIBLE_DEVICES"})
 # Both start their other halves through the stand-ins in bin/, whose hosts are all this machine, and ask the first one for
 # its address. Ours calls pdsh once for each host.
 MANY = {"theirs": "--master_port={port}", "ours": "--master_port={port}", "workers": 4, "either": {"NODE"}}
@@ -93,8 +93,7 @@ TORCHRUN = [
              program=("/usr/bin/python3", "{dump}", "--id=${local_rank}", "${other}"), workers=2),
     torchrun("macros", "--nproc_per_node=2", workers=2,
              program=("{dump}", "$local_rank", "a${local_rank}b", "$local_ranks", "5$$", "$$local_rank", "${", "$")),
-    torchrun("dollars_of_a_shell", "--no_python", program=("/usr/bin/python3", "{dump}", "$$"),
-             differs=MADE_UP | ADDRESS | {"arguments"}),
+    torchrun("dollars_of_a_shell", "--no_python", program=("/usr/bin/python3", "{dump}", "$$")),
     torchrun("exit_barrier", "--standalone --exit-barrier-timeout=5.5"),
     torchrun("exit_barrier_variables", "--standalone", variables={"PET_EXIT_BARRIER_TIMEOUT": "5",
                                                                  "TORCH_ELASTIC_EXIT_BARRIER_TIMEOUT": "7"}),
@@ -201,6 +200,8 @@ DEEPSPEED = [
               differs={".deepspeed_env"}),
     deepspeed("env_file_without_hosts", "--num_gpus=1", files=ENV_FILE),
     deepspeed("by_pdsh", "-H {folder}/hosts", differs=frozenset(), **MANY),
+    deepspeed("by_pdsh_with_dashes", "-H {folder}/hosts", program=("{dump}", "--", "--", "--", "'${local_rank}'", ""),
+              differs=frozenset(), **MANY),
     deepspeed("by_pdsh_uneven", "-H {folder}/uneven", differs={"LOCAL_RANK", "arguments"}, **{**MANY, "workers": 3}),
     deepspeed("by_pdsh_with_variables", "-H {folder}/hosts -i w1:1@w0:0 --no_ssh_check", differs=frozenset(),
               variables={"UCX_TLS": "tcp", "MLFLOW_NAME": "a b", "PYTHONPATH": "/p"}, **{**MANY, "workers": 2}),

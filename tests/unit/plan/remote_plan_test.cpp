@@ -458,6 +458,7 @@ TEST(RemotePlan, DryRunShowsNamesOnly) {
 TEST(ShellSplit, AsAShellReads) {
     EXPECT_THAT(shell_split("  -a 'b c'\t\"d \\\" e\"f \\ g '' ").value(),
                 ElementsAre("-a", "b c", "d \" ef", " g", ""));
+    EXPECT_THAT(shell_split(R"("a\n\\")").value(), ElementsAre(R"(a\n\)"));
     EXPECT_TRUE(shell_split("").value().empty());
     EXPECT_FALSE(shell_split("a \"b"));
     EXPECT_FALSE(shell_split("'"));

@@ -184,6 +184,15 @@ TEST(WorkerArguments, ReplaceTheMacroAndNothingElse) {
     EXPECT_EQ(worker_arguments(plan, 0).back(), "kill $$");
 }
 
+TEST(WorkerArguments, HaveTheMacrosOfTheLaunchersName) {
+    LaunchPlan plan;
+    plan.program.argv = {"./train", kDeepspeedRankArgument, "$local_rank", "$$"};
+    plan.program.macros = Macros::kTorchrun;
+    EXPECT_THAT(worker_arguments(plan, 3), ElementsAre("./train", "--local_rank=3", "3", "$"));
+    plan.program.macros = Macros::kNone;
+    EXPECT_THAT(worker_arguments(plan, 3), ElementsAre("./train", "--local_rank=3", "$local_rank", "$$"));
+}
+
 TEST(WorkerEnvironment, HasNoSecretOfOurs) {
     const Values found = values(worker_environment(
         three_workers(), sixth_of_eight(),
