@@ -251,6 +251,7 @@ Result<Command> parse_launcher(const plan::LauncherLine& line, plan::Requested o
         return parse_accelerate(line.words, own, environment, yaml);
     }
     if (line.launcher != plan::Launcher::kOwnLaunch) {
+        own.says_torchrun = true;
         own.macros = plan::Macros::kTorchrun;
     }
     Result<plan::Requested> requested = read_arguments(line.words, std::move(own));

@@ -16,4 +16,9 @@ struct Say {
     friend bool operator==(const Say&, const Say&) = default;
 };
 
+// "; HINT" for the end of a line; empty without a hint.
+[[nodiscard]] inline std::string as_hint(const std::string& hint) {
+    return hint.empty() ? "" : "; " + hint;
+}
+
 }  // namespace ddl::core

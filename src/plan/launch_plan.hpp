@@ -106,6 +106,7 @@ struct RendezvousPlan {
     bool nodes_are_replaced = false;   // they are pods: a new one comes for each that ends
     std::string endpoint_name;         // of pods: the first label of the endpoint's host, if that is a name
     bool is_told_by_platform = false;  // nobody has typed the endpoint
+    std::string inference;             // nobody has typed the nodes: which variables say them, and how to run alone
 };
 
 // What a platform sends before its SIGKILL.

@@ -278,6 +278,7 @@ std::string time_left(const Scheduler& scheduler, const HostFacts& host) {
 void take_from_scheduler(const Scheduler& scheduler, const HostFacts& host, LaunchPlan& plan) {
     plan.rendezvous.scheduler_order = scheduler.order;
     plan.rendezvous.switches = scheduler.switches;
+    plan.rendezvous.inference = scheduler.inference;
     plan.sources["node order"] = scheduler.order_variable;
     if (!plan.rendezvous.job_id_typed && !scheduler.default_id.empty()) {
         plan.rendezvous.job_id = scheduler.default_id;

@@ -111,6 +111,7 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     }
     settings.endpoint_text = endpoint_text(plan);
     settings.line_for_seekers = plan::line_for_this_node(plan);
+    settings.inference = plan.rendezvous.inference;
     settings.hosts = plan.rendezvous.kind == plan::Rendezvous::kLocal;
     settings.one_console = plan.rendezvous.one_console;
     settings.forward_signals = plan.supervision.forward_signals;
@@ -149,6 +150,7 @@ core::CoordinatorSettings coordinator_settings(const plan::LaunchPlan& plan, con
     settings.scale_up = plan.rendezvous.scale_up;
     settings.scale_up_deadline = plan.rendezvous.scale_up_deadline;
     settings.line_for_others = plan::line_for_others(plan);
+    settings.inference = plan.rendezvous.inference;
     settings.self = own_contact(plan, nonce);
     settings.announced_nodes = plan.rendezvous.announced_nodes;
     settings.node_names = plan.rendezvous.node_names;

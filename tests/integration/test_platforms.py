@@ -1,5 +1,6 @@
 """What batch systems and cloud services say and do, by their variables and signals. plan_test has the whole table."""
 import json
+import re
 import signal
 import subprocess
 
@@ -32,6 +33,35 @@ while not pathlib.Path("disk is done").exists():
     time.sleep(0.02)
 print("saved", flush=True)
 """
+
+
+@pytest.mark.parametrize("name", ["volcano", "sagemaker"])
+def test_a_torchrun_line_for_one_node_runs_on_each_by_itself(run, ddlaunch, tmp_path, name):
+    (tmp_path / "torchrun").symlink_to(ddlaunch)
+    for node, launcher in enumerate([[tmp_path / "torchrun"], [ddlaunch, "torchrun"]]):
+        assert run([*launcher, *SHOW], env=PLATFORMS[name](node)).expect(0).out == "rank 0 of 1\n"
+
+
+def test_nodes_that_wait_alone_or_differ_name_the_variables_and_the_flag(cluster, ddlaunch):
+    def start(host, name):
+        return host.run([ddlaunch, "--nproc-per-node=1", *SHOW, f"shard{host.index}"], env=PLATFORMS[name](host.index))
+
+    hosts = cluster(2)
+    first, stranger = start(hosts[0], "volcano"), start(hosts[1], "sagemaker")  # at another port
+    for agent, variable in [(first, "WORLD_SIZE"), (stranger, "SM_HOSTS")]:
+        agent.wait_for_text("--standalone", 15, "err")
+        assert variable in agent.err
+    stranger.signal(signal.SIGTERM)
+    stranger.expect(143)
+    for agent in [start(hosts[1], "volcano"), first]:
+        assert re.search("arguments.*WORLD_SIZE.*--standalone", agent.expect(0).err), agent.describe()
+
+
+def test_a_node_that_is_refused_for_its_arguments_names_the_flag(cluster, ddlaunch):
+    env = {"PET_NNODES": "2", "PET_RDZV_BACKEND": "c10d", "PET_RDZV_ENDPOINT": "h0:29400"}
+    first, second = cluster(2)
+    first.run([ddlaunch, *SHOW, "shard0"], env=env)
+    assert re.search("PET_NNODES.*--standalone", second.run([ddlaunch, *SHOW, "shard1"], env=env).expect(2).err)
 
 
 @pytest.mark.parametrize("name", PLATFORMS)

@@ -98,8 +98,8 @@ void Agent::on_message(const wire::Message& message) {
         [this](const wire::Stop& m) { on_stop(m); },
         [this](const wire::JobOver& m) { finish_with(m); },
         [this](const wire::Refused& m) {
-            finish_with(own_verdict(
-                kExitUsage, "refused by the coordinator at " + context_.settings.endpoint_text + ": " + m.reason));
+            finish_with(own_verdict(kExitUsage, "refused by the coordinator at " + context_.settings.endpoint_text +
+                                                    ": " + m.reason + as_hint(context_.settings.inference)));
         },
         [&confused](const auto&) { confused(); },
     };

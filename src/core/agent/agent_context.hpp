@@ -29,6 +29,7 @@ struct AgentSettings {
     Duration shutdown_timeout{};
     std::optional<Instant> ends_at;  // the time that a scheduler has given to this job is over
     Duration end_notice{};           // before it the workers are asked for a checkpoint
+    std::string inference{};         // see plan::RendezvousPlan
 
     // Without a coordinator all nodes of a console would say the same: a few are enough.
     [[nodiscard]] bool speaks_for_others() const {

@@ -1,6 +1,7 @@
 #include "core/agent/coordinator_search.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace ddl::core {
 namespace {
@@ -17,7 +18,9 @@ void CoordinatorSearch::begin(const AgentContext& context) {
     last_failure_.clear();
     if (!give_up_at_) {
         give_up_at_ = context.now + limit(context.settings);
-        say_at_ = context.now + kFirstSeekNotice;
+        // On a console that many nodes share, a second apart.
+        const int turn = context.settings.speaks_for_others() ? 0 : context.settings.node.scheduler_order.value_or(0);
+        say_at_ = context.now + kFirstSeekNotice + std::chrono::seconds(turn);
     }
 }
 
@@ -52,10 +55,14 @@ std::optional<std::string> CoordinatorSearch::on_time(AgentContext& context, boo
         const auto left = std::chrono::ceil<std::chrono::seconds>(*give_up_at_ - context.now);
         const std::string outlook =
             for_ever ? "the job resumes when the coordinator answers" : std::to_string(left.count()) + " s left";
-        const bool hint = !connected && !member_ && !settings.line_for_seekers.empty();
-        if (context.settings.speaks_for_others()) {
+        const bool alone = !connected && !member_;
+        if (settings.speaks_for_others()) {
             context.say(Severity::kInfo, "waiting for the coordinator at " + settings.endpoint_text + ": " + why +
-                                             "; " + outlook + (hint ? "; " + settings.line_for_seekers : ""));
+                                             "; " + outlook + (alone ? as_hint(settings.line_for_seekers) : ""));
+        }
+        // If the other nodes were only inferred, none may be there to speak for this one.
+        if (alone && !settings.inference.empty() && !std::exchange(inference_said_, true)) {
+            context.say(Severity::kInfo, "no other node has answered yet; " + settings.inference);
         }
     }
     return std::nullopt;

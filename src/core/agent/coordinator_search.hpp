@@ -37,6 +37,7 @@ private:
     [[nodiscard]] Duration limit(const AgentSettings& settings) const;
 
     bool member_ = false;  // has been in a round, or was told of one as a spare
+    bool inference_said_ = false;
     std::optional<Instant> give_up_at_;
     std::optional<Instant> say_at_;
     std::string last_failure_;

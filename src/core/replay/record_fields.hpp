@@ -37,10 +37,10 @@ DDL_FIELDS(RestartRules, max_restarts, window, no_restart_codes, backoff, crash_
            same_error_limit, node_failure_limit, shrink_on_sick_node)
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
            job_signals, keep_children, join_timeout, rejoin_timeout, restart_grace, shutdown_timeout, ends_at,
-           end_notice)
+           end_notice, inference)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
            last_call_timeout, rejoin_timeout, farewell_timeout, restart_rules, restart_grace, scale_up,
-           scale_up_deadline, announced_nodes, node_names, self, is_authenticated)
+           scale_up_deadline, announced_nodes, node_names, self, is_authenticated, inference)
 DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------

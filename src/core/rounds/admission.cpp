@@ -175,9 +175,21 @@ void Admission::remark_on_newcomer(Job& job, PeerId id, bool first_round) {
         }
     }
     // What differs may be meant (a node's own folder, say), or be an old copy of the script.
-    if (hello.terms.command_digest != job.settings.terms.command_digest) {
-        job.say(Severity::kInfo, how_commands_differ({hello.node.name, hello.node.program},
-                                                     {job.settings.local_name, local_program(job.roster)}));
+    if (hello.terms.command_digest == job.settings.terms.command_digest) {
+        return;
+    }
+    const std::string difference = how_commands_differ({hello.node.name, hello.node.program},
+                                                       {job.settings.local_name, local_program(job.roster)});
+    // Or each node was meant to run a job of its own, and would now do only a part of its work.
+    const std::string warning = difference + as_hint(job.settings.inference);
+    const bool may_be_merged = first_round && !job.settings.inference.empty();
+    if (may_be_merged) {
+        job.send(id, wire::Notice{warning, true, true});
+    }
+    if (may_be_merged && !std::exchange(merge_said_, true)) {
+        job.say(Severity::kWarning, warning);
+    } else {
+        job.say(Severity::kInfo, difference);
     }
 }
 

@@ -37,6 +37,7 @@ private:
     std::map<int, PeerId> wishes_;               // who has last asked for each node rank
     std::map<Number, PeerId> numbers_;           // who has last come with each
     bool shared_rank_said_ = false;
+    bool merge_said_ = false;
     std::string difference_said_;
 };
 

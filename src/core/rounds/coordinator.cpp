@@ -633,7 +633,8 @@ void Coordinator::gather(Duration pause) {
         gathering.hold(job_.now + pause);
     }
     settlement_ = Settlement();
-    notice_at_ = job_.now + (!begun && !settings.line_for_others.empty() ? kAloneNotice : kNoticeInterval);
+    const bool has_hint = !settings.line_for_others.empty() || !settings.inference.empty();
+    notice_at_ = job_.now + (!begun && has_hint ? kAloneNotice : kNoticeInterval);
 }
 
 void Coordinator::propose_round() {
@@ -873,9 +874,9 @@ std::string Coordinator::progress_text() const {
     const int present = job_.roster.counts().present;
     const std::string lack =
         present >= settings.terms.min_nodes && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
-    const bool alone = !history_.has_begun() && present < 2 && !settings.line_for_others.empty();
-    return "waiting for nodes at " + settings.endpoint_text + ": " + roster_text() + (lack.empty() ? "" : "; " + lack) +
-           (alone ? "; " + settings.line_for_others : "");
+    const bool alone = !history_.has_begun() && present < 2;
+    return "waiting for nodes at " + settings.endpoint_text + ": " + roster_text() + as_hint(lack) +
+           (alone ? as_hint(settings.line_for_others) + as_hint(settings.inference) : "");
 }
 
 }  // namespace ddl::core

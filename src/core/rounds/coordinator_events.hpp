@@ -33,6 +33,7 @@ struct CoordinatorSettings {
     std::vector<std::string> node_names{};  // their names; empty: not known
     wire::Contact self;                     // this agent, as other agents reach it
     bool is_authenticated = false;          // agents prove a token, or MUNGE their user: their own word is not asked
+    std::string inference{};                // see plan::RendezvousPlan
 };
 
 struct PeerArrived {

@@ -49,10 +49,14 @@ public:
     [[nodiscard]] bool is_in_file(Flag flag) const {
         return (*this)[flag].has_value() && (*this)[flag]->in_file;
     }
+    [[nodiscard]] bool is_variable(Flag flag) const {
+        return (*this)[flag].has_value() && !is_typed(flag) && !is_in_file(flag);
+    }
 
     std::vector<std::string> program;  // script, module or program, then its arguments; untouched
     std::size_t separator = 0;         // where it has a `--` that torchrun drops; 0: nowhere
     Macros macros = Macros::kOwn;
+    bool says_torchrun = false;  // or torch.distributed.launch: what the line leaves out has torchrun's defaults
 
     // What another launcher's line (plan/launchers/foreign_line.hpp) adds to the flags.
     WorkerVariables worker_variables = WorkerVariables::kTorchrun;

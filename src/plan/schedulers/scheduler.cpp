@@ -77,12 +77,16 @@ std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job)
     return std::nullopt;
 }
 
+void note_alone(const Obstacle& obstacle, Requested& requested) {
+    requested.notes.push_back(obstacle.what + "; ddlaunch runs a separate job on this node, as with " +
+                              requested.alone_flag +
+                              (obstacle.remedy.empty() ? "" : "; for one job across all nodes try " + obstacle.remedy));
+}
+
 // The other launchers run such a command on this node, so it runs here too.
 Result<void> go_alone_or_refuse(const Obstacle& obstacle, const TypedJob& job, Requested& requested) {
     if (job.may_be_alone()) {
-        requested.notes.push_back(
-            obstacle.what + "; ddlaunch runs a separate job on this node, as with " + requested.alone_flag +
-            (obstacle.remedy.empty() ? "" : "; for one job across all nodes try " + obstacle.remedy));
+        note_alone(obstacle, requested);
         return {};
     }
     const bool own_line = requested.alone_flag == spelling(Flag::kStandalone);
@@ -114,7 +118,8 @@ Result<void> check_can_meet(const TaskGroup& group, const TypedJob& job, const R
 
 // A group of one task is the job of a command for one node.
 Fit fit_of(const TaskGroup& group, const TypedJob& job) {
-    if (job.standalone || (job.is_alone() && group.tasks != 1)) {
+    const bool may_run_alone = job.says_torchrun && job.place == Place::kLoopback && job.nodes.min == 1;
+    if (job.standalone || ((job.is_alone() || may_run_alone) && group.tasks != 1)) {
         return Fit::kAlone;
     }
     if (!job.names_place() || group.tasks == 0 || job.nodes.max <= group.tasks) {
@@ -195,7 +200,8 @@ void supply_job(const TaskGroup& group, const TypedJob& job, Scheduler& schedule
 void supply(const TaskGroup& group, const TypedJob& job, Fit fit, Scheduler& scheduler) {
     supply_node_facts(group, scheduler);
     // --devices starts a worker for each device. A command with an endpoint has one worker, as with torchrun.
-    const bool counts_workers = !scheduler.requested[Flag::kDevices] && !(group.is_of_table && job.names_place());
+    const bool has_one_worker = (group.is_of_table && job.names_place()) || (job.says_torchrun && job.is_complete());
+    const bool counts_workers = !scheduler.requested[Flag::kDevices] && !has_one_worker;
     if (fit >= Fit::kNeedsMore && counts_workers && !scheduler.requested[Flag::kNprocPerNode]) {
         offer(scheduler, Flag::kNprocPerNode, group.workers);
         scheduler.requested.one_without_gpus |= group.is_of_table;
@@ -278,14 +284,47 @@ Result<void> ask(const Result<Platform>& platform, TypedJob job, Scheduler& sche
     return allocation == nullptr ? Result<void>() : ask(*allocation, job, scheduler);
 }
 
+// The same flags under ddlaunch's own name would make one job of all nodes.
+void note_torchruns_default(const Platform& platform, Requested& requested) {
+    const auto* group = std::get_if<TaskGroup>(&platform);
+    if (const auto* allocation = std::get_if<Allocation>(&platform)) {
+        note_alone(obstacle_of(*allocation, requested), requested);
+    } else if (group != nullptr && group->nodes > 1 && group->doubt.empty()) {
+        const std::string nodes = std::to_string(group->nodes);
+        note_alone({group->name + " has " + nodes + " nodes, but torchrun's default is one",
+                    group->tasks_per_node == 1 ? "--nnodes " + nodes : ""},
+                   requested);
+    }
+}
+
+// The command may have been meant for one node if only variables say that there are more.
+std::string inference_of(const Requested& requested) {
+    if (!requested.is_variable(Flag::kNnodes) || read_typed_job(requested).nodes.max < 2) {
+        return "";
+    }
+    std::vector<std::string> variables;
+    for (const Flag flag : {Flag::kNnodes, Flag::kNodeRank, Flag::kMasterAddr, Flag::kRdzvEndpoint}) {
+        if (requested.is_variable(flag) && std::ranges::count(variables, requested[flag]->origin) == 0) {
+            variables.push_back(requested[flag]->origin);
+        }
+    }
+    return "a job of " + requested.text(Flag::kNnodes) + " nodes was inferred from " + join(variables, ", ") +
+           "; for a separate job on this node add " + requested.alone_flag;
+}
+
 }  // namespace
 
 Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host) {
     Scheduler scheduler{typed};
     drop_contradicted_variables(scheduler.requested, host.environment);
+    read_as_torchrun(scheduler.requested);
     const TypedJob job = read_typed_job(scheduler.requested);
+    if (job.says_torchrun && job.is_alone() && !job.standalone && !scheduler.requested[Flag::kNnodes]) {
+        note_torchruns_default(read_platform(host, true).value_or(Platform{}), scheduler.requested);
+    }
     const bool says_all = job.standalone || (job.nodes_said && job.is_complete());
     const Result<void> asked = ask(read_platform(host, !says_all), job, scheduler);
+    scheduler.inference = inference_of(scheduler.requested);
     return asked ? Result<Scheduler>(std::move(scheduler)) : unexpected(asked.error());
 }
 

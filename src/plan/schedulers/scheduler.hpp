@@ -8,6 +8,8 @@
 //  may have more than the group has              | also the order of the nodes, and an id that nobody must match
 //  fits in the group                             | also the size, the endpoint, a binding id and MUNGE
 //
+// A line that says torchrun has torchrun's defaults: one node, and one worker unless the group must complete the line.
+//
 // Where the group cannot form the job (a batch script, several tasks on a node, no place to meet, half of the
 // variables), a command that gives its number of workers runs alone with a note. Any other is refused. Where it is in
 // doubt whether the other nodes run a launcher at all, the command runs alone with a note, unless it has --nnodes.
@@ -43,6 +45,7 @@ struct Scheduler {
     std::vector<std::string> node_names{};  // that it has started, in its order; empty: not known
     bool one_console = false;               // it shows the output of all nodes in one place
     bool tells_endpoint = false;
+    std::string inference{};  // see RendezvousPlan
 };
 
 [[nodiscard]] Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host);

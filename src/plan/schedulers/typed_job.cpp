@@ -32,13 +32,9 @@ Place place_of(const Asked& asked, const Meeting& meeting) {
     return asked.typed(Flag::kMasterPort) ? Place::kPortOnly : Place::kNone;
 }
 
-bool is_variable(const Requested& requested, Flag flag) {
-    return requested[flag] && !requested.is_typed(flag) && !requested.is_in_file(flag);
-}
-
 void drop_placing_variables(Requested& requested) {
     for (const Flag flag : kPlacing) {
-        if (is_variable(requested, flag)) {
+        if (requested.is_variable(flag)) {
             requested.unset(flag);
         }
     }
@@ -46,7 +42,7 @@ void drop_placing_variables(Requested& requested) {
 
 // The variables name another pod as the master of a static job.
 bool is_later_static_node(const Requested& requested, const std::vector<std::string>& environment) {
-    const std::string rank = is_variable(requested, Flag::kNodeRank)
+    const std::string rank = requested.is_variable(Flag::kNodeRank)
                                  ? requested.text(Flag::kNodeRank)
                                  : std::string(lookup(environment, variable_name(Flag::kNodeRank)).value);
     const bool is_static = !requested[Flag::kRdzvBackend] || requested.text(Flag::kRdzvBackend) == "static";
@@ -72,7 +68,8 @@ TypedJob read_typed_job(const Requested& requested) {
     const Meeting meeting = read_meeting(asked);
     TypedJob job;
     job.standalone = asked.on(Flag::kStandalone);
-    job.nodes_said = asked.given(Flag::kNnodes);
+    job.says_torchrun = requested.says_torchrun;
+    job.nodes_said = asked.given(Flag::kNnodes) || job.says_torchrun;
     job.nodes = asked.value(Flag::kNnodes, NodeRange{}, parse_node_range);
     job.place = place_of(asked, meeting);
     job.has_endpoint = meeting.endpoint.has_value();
@@ -90,9 +87,23 @@ TypedJob read_typed_job(const Requested& requested) {
     return job;
 }
 
+void read_as_torchrun(Requested& requested) {
+    const TypedJob job = read_typed_job(requested);
+    if (!job.says_torchrun || job.standalone || job.has_endpoint || job.nodes.min > 1) {
+        return;
+    }
+    if (job.nodes.max > 1 && requested.text(Flag::kRdzvBackend) == "c10d") {
+        requested.set(Flag::kRdzvEndpoint, {"localhost", "torchrun's default", false});
+    }
+    // Without a port torchrun runs one node as with --standalone, whichever node the line calls the master.
+    if (job.nodes.max == 1 && !requested[Flag::kMasterPort] && parse_integer(requested.text(Flag::kNodeRank)) > 0) {
+        requested.unset(Flag::kMasterAddr);
+    }
+}
+
 void drop_contradicted_variables(Requested& requested, const std::vector<std::string>& environment) {
     const auto is_stated = [&requested](Flag flag) {
-        return requested[flag] && !is_variable(requested, flag);
+        return requested[flag] && !requested.is_variable(flag);
     };
     if (requested.is_on(Flag::kStandalone) && is_stated(Flag::kStandalone)) {
         return drop_placing_variables(requested);

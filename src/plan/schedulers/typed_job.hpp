@@ -23,7 +23,8 @@ enum class Place : std::uint8_t {
 
 struct TypedJob {
     bool standalone = false;
-    bool nodes_said = false;
+    bool says_torchrun = false;
+    bool nodes_said = false;  // also by torchrun's default of one
     NodeRange nodes;
     Place place = Place::kNone;
     bool has_endpoint = false;
@@ -53,6 +54,9 @@ struct TypedJob {
 };
 
 [[nodiscard]] TypedJob read_typed_job(const Requested& requested);
+
+// For a line that says torchrun: settles what torchrun reads otherwise than ddlaunch, where it needs no other node.
+void read_as_torchrun(Requested& requested);
 
 // Unsets the PET_* variables that describe another job than the flags do, such as the job of an operator's pod.
 // `environment` still has the variables that flags have replaced.

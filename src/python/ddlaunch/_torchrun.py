@@ -120,7 +120,7 @@ def call(command: "list[str]") -> "tuple[int, int]":
 def arguments_of(args: "Namespace", parser: "ArgumentParser") -> "list[str]":
     """A command line that `parser` reads as `args`.
 
-    ddlaunch takes from Slurm or MPI what is not typed, so the job's size and its static address are always there."""
+    ddlaunch completes a line for several nodes from Slurm or MPI, so the size and static address are always there."""
     always = {"nnodes", "nproc_per_node"}
     if args.rdzv_backend == "static" and not args.standalone:
         if args.rdzv_endpoint:

@@ -434,6 +434,18 @@ TEST(Agent, WaitsForNoLongerThanTheJoinTimeoutIfItIsConnectedButNotWelcomed) {
     EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("connected, but no answer"));
 }
 
+TEST(Agent, SaysOnceWhatWasInferredEvenWhereOthersShouldSpeakForIt) {
+    AgentSettings settings = agent_settings();
+    settings.inference = "inferred";
+    settings.one_console = true;
+    settings.node.scheduler_order = 5;
+    AgentHarness agent(settings);
+    EXPECT_EQ(agent.time(), "say");
+    EXPECT_EQ(agent.now(), Instant{} + std::chrono::seconds(7));
+    EXPECT_TRUE(agent.last<Say>().text.ends_with("; inferred"));
+    EXPECT_EQ(agent.time(), "-");
+}
+
 TEST(Agent, HasLostNobodyWhoNeverWelcomedIt) {
     AgentHarness agent;
     for (int i = 0; i < 1000; ++i) {

@@ -179,6 +179,31 @@ TEST(Coordinator, SaysWhatToTypeElsewhereWhileNobodyHasCome) {
     EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, Not(HasSubstr("type this")));
 }
 
+TEST(Coordinator, SaysWhatWasInferredWhileAloneAndWhereArgumentsDiffer) {
+    CoordinatorSettings settings = for_nodes(4, 4);
+    settings.inference = "inferred";
+    C coordinator(settings);
+    coordinator.gather();
+    coordinator.time();
+    EXPECT_LE(coordinator.now(), Instant{} + std::chrono::seconds(3));
+    EXPECT_THAT(coordinator.sent<wire::Notice>(0).text, HasSubstr("; inferred"));
+    for (const int peer : {1, 2, 3}) {
+        const bool differs = peer > 1;
+        wire::Hello hello = coordinator.hello(peer);
+        hello.node.scheduler_order = peer;
+        hello.terms.command_digest += differs ? "other" : "";
+        coordinator.arrive(peer);
+        coordinator.say(peer, hello);
+        EXPECT_EQ(coordinator.count_sent<wire::Welcome>(peer), 1);
+        EXPECT_EQ(coordinator.said().find("; inferred") != std::string::npos, peer == 2) << "once on this node";
+        ASSERT_EQ(coordinator.count_sent<wire::Notice>(peer), differs ? 1 : 0);
+        if (differs) {
+            EXPECT_TRUE(coordinator.sent<wire::Notice>(peer).warning);
+            EXPECT_THAT(coordinator.sent<wire::Notice>(peer).text, HasSubstr("; inferred"));
+        }
+    }
+}
+
 // ---- under which address the others find rank 0 -------------------------------------------------------------------
 
 struct Master {

@@ -92,6 +92,30 @@ TEST(PlatformTable, TheBareCommandFormsOneJobWithAWorkerForEachGpu) {
     }
 }
 
+TEST(PlatformTable, TheBareCommandKnowsWhatItHasInferred) {
+    for (const SecondOfThree& row : kSecondOfThree) {
+        EXPECT_THAT(plan_on(row.variables).rendezvous.inference, HasSubstr("--standalone")) << row.variables;
+        EXPECT_EQ(plan_on(row.variables, request({{Flag::kNnodes, "3"}})).rendezvous.inference, "") << row.variables;
+    }
+    EXPECT_EQ(plan_on(kVolcano).rendezvous.inference,
+              "a job of 3 nodes was inferred from WORLD_SIZE, RANK, MASTER_ADDR; for a separate job on this node add "
+              "--standalone");
+}
+
+TEST(PlatformTable, TorchrunRunsOneWorkerOnOneNodeUnlessItsLineIsIncomplete) {
+    for (const SecondOfThree& row : kSecondOfThree) {
+        SCOPED_TRACE(row.variables);
+        Requested torchrun = request({});
+        torchrun.says_torchrun = true;
+        const LaunchPlan plan = plan_on(row.variables, torchrun);
+        EXPECT_EQ(plan.rendezvous.kind, Rendezvous::kLocal);
+        EXPECT_EQ(plan.workers, 1);
+        EXPECT_THAT(plan.notes, ::testing::ElementsAre(HasSubstr("try --nnodes 3")));
+        torchrun.set(Flag::kNnodes, {"3", "--nnodes"});
+        EXPECT_EQ(plan_on(row.variables, torchrun).rendezvous.endpoint.host, row.head);
+    }
+}
+
 TEST(PlatformTable, WhatIsTypedWins) {
     for (const SecondOfThree& row : kSecondOfThree) {
         SCOPED_TRACE(row.variables);

@@ -105,6 +105,43 @@ TEST(TypedJob, OfOneNodeIsPlannedAsWithoutAPlatform) {
     }
 }
 
+LaunchPlan plan_of_torchrun(std::string_view flags, const Environment& environment = {}) {
+    Requested requested = line(flags, environment);
+    requested.says_torchrun = true;
+    const Result<LaunchPlan> plan = make_plan(requested, machine({}, environment));
+    EXPECT_TRUE(plan) << flags << ": " << plan.error().message;
+    return plan.value_or(LaunchPlan{});
+}
+
+TEST(TypedJob, OfTorchrunIsPlannedAsWithoutAPlatform) {
+    std::vector<Environment> all = platforms();
+    all.push_back(step_of_one_node("0"));
+    for (const char* flags :
+         {"", "nproc-per-node=3", "nnodes=1", "node-rank=1", "master-addr=n1 node-rank=1", "master-addr=n1",
+          "rdzv-backend=c10d", "rdzv-backend=c10d rdzv-endpoint=n1:6000", "nnodes=1:3 rdzv-backend=c10d",
+          "nnodes=1:3 rdzv-backend=c10d rdzv-endpoint=localhost:6000", "nnodes=3 node-rank=1 master-addr=n1",
+          "nnodes=3 rdzv-backend=c10d rdzv-endpoint=n1:6000"}) {
+        const LaunchPlan bare = plan_of_torchrun(flags);
+        for (const Environment& platform : all) {
+            SCOPED_TRACE(flags + (" under " + join(platform, " ")));
+            const LaunchPlan plan = plan_of_torchrun(flags, platform);
+            EXPECT_EQ(plan.rendezvous.kind, bare.rendezvous.kind);
+            EXPECT_EQ(plan.rendezvous.endpoints, bare.rendezvous.endpoints);
+            EXPECT_EQ(plan.rendezvous.min_nodes, bare.rendezvous.min_nodes);
+            EXPECT_EQ(plan.rendezvous.max_nodes, bare.rendezvous.max_nodes);
+            EXPECT_EQ(plan.workers, bare.workers);
+        }
+    }
+    EXPECT_THAT(plan_of_torchrun("", batch_script()).notes, ElementsAre(HasSubstr("try srun")));
+}
+
+TEST(TypedJob, OfTorchrunCountsAnOperatorsVariables) {
+    const RendezvousPlan rendezvous = plan_of_torchrun("nproc-per-node=2", pod("1")).rendezvous;
+    EXPECT_EQ(rendezvous.max_nodes, 2);
+    EXPECT_EQ(rendezvous.node_rank, 1);
+    EXPECT_THAT(rendezvous.inference, HasSubstr("PET_NNODES, PET_NODE_RANK, PET_MASTER_ADDR"));
+}
+
 TEST(TypedJob, OfOneNodeKeepsTheFactsOfItsNode) {
     const LaunchPlan plan = plan_of("nnodes=1", srun_task(1));
     EXPECT_EQ(plan.node_name, "n2");
