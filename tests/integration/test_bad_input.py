@@ -188,7 +188,7 @@ def test_words_after_the_program_are_its_own(run, ddlaunch):
     assert process.out.strip() == " ".join(words)
 
 
-@pytest.mark.parametrize("flags", [[], ["torchrun"], ["--hostfile=hosts"]], ids=str)
+@pytest.mark.parametrize("flags", [[], ["torchrun"], ["--hostfile=hosts", "torchrun"]], ids=str)
 @pytest.mark.parametrize("program, shown", [
     (["words.py"], "-- a"), (["./words"], "-- a"), (["--no-python", "/bin/echo"], "-- a"),
     (["--", "words.py"], "-- -- a"), (["/bin/echo"], "-- -- a"), (["./words.sh"], "-- -- a"),
@@ -201,6 +201,12 @@ def test_dashes_are_dropped_behind_a_program_for_torchrun(run, ddlaunch, tmp_pat
         (tmp_path / name).chmod(0o755)
     process = run([ddlaunch, *flags, *program, "--", "--", "a"]).expect(0, 10)
     assert process.out.removeprefix("localhost: ") == shown + "\n"
+
+
+def test_a_line_with_one_of_our_flags_keeps_its_dashes_and_says_so(run, ddlaunch):
+    process = run([ddlaunch, "--hang-timeout=60", "--no-python", "/bin/echo", "--", "a"]).expect(0, 10)
+    assert process.out == "-- a\n"
+    assert "reaches the program, because --hang-timeout" in process.err
 
 
 def test_local_rank_macro(run, ddlaunch):

@@ -82,7 +82,7 @@ def test_the_same_arguments_under_the_launchers_name(start, theirs, folder, ddla
         assert ours(folder, [ddlaunch, "--dry-run", *line]) == theirs[tuple(line)], line
 
 
-@pytest.mark.parametrize("flags", [[], ["run"], ["--hang-timeout=60"], ["--python=python3", "torchrun"]], ids=str)
+@pytest.mark.parametrize("flags", [[], ["run"], ["--python=python3", "torchrun"]], ids=str)
 def test_torchruns_arguments_under_our_own_name(flags, theirs, folder, ddlaunch):
     for line in (line for start in TORCHRUN if start != "./t" for line in lines_of(f"torchrun {start}")):
         assert ours(folder, [ddlaunch, *flags, "--dry-run", *line[1:]]) == theirs[tuple(line)], line

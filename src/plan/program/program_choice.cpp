@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <utility>
 
 #include "base/text.hpp"
@@ -225,6 +226,17 @@ bool is_only_for_ddlaunch(const Requested& requested, const HostFacts& host) {
     return names_python(host, name) || is_elf(bytes) || (line.starts_with("#!") && !for_python);
 }
 
+// Typed under ddlaunch's own name, it makes a line that torchrun does not accept. A dry run shows the line without it.
+std::optional<Flag> first_own_flag(const Requested& requested) {
+    for (const FlagInfo& entry : flag_table()) {
+        if (!requested.says_torchrun && !entry.from_torchrun() && entry.flag != Flag::kDryRun &&
+            requested.is_typed(entry.flag)) {
+            return entry.flag;
+        }
+    }
+    return std::nullopt;
+}
+
 Program by_its_looks(Asked& asked, const HostFacts& host) {
     const std::string& name = asked.program().front();
     if (has_macro(name)) {
@@ -280,6 +292,10 @@ Requested with_program_as_run(Requested requested, const HostFacts& host) {
     }
     if (is_only_for_ddlaunch(requested, host)) {
         requested.macros = Macros::kOwn;
+    } else if (const std::optional<Flag> own = first_own_flag(requested); own && separator > 0) {
+        requested.notes.push_back("the -- behind " + requested.program.front() + " reaches the program, because " +
+                                  spelling(*own) + " makes this no line of torchrun's, which would drop it; " +
+                                  "if the program does not expect it, remove it");
     } else if (separator > 0) {
         requested.program.erase(requested.program.begin() + static_cast<std::ptrdiff_t>(separator));
     }

@@ -15,7 +15,7 @@ namespace ddl::plan {
 // Set by a starter whose line has Macros::kNone, which no flag of an agent's line can say.
 constexpr std::string_view kNoMacrosVariable = "DDLAUNCH_NO_MACROS";
 
-// Drops the `--` behind the program where torchrun does. A program that only ddlaunch can start keeps its arguments.
+// Drops the `--` behind the program where torchrun does. A line that only ddlaunch accepts keeps its arguments.
 [[nodiscard]] Requested with_program_as_run(Requested requested, const HostFacts& host);
 
 // Errors go to `asked`.
