@@ -176,7 +176,17 @@ class Job:
         if self.plan.survivors_stay:
             victims = {pid for _, pid, _ in begun} | {self.second_victim}
             replaced = {pid for _, pid, _ in resumed if ends.get(pid, (False, 0)) != (False, 0)} - victims
-            assert not replaced, f"survivors {replaced} were replaced"
+            assert not replaced - self.beginners(), f"survivors {replaced} were replaced"
+
+    def beginners(self):
+        """Processes that have not made two steps, and so have not shown yet that they check their NCCL results."""
+        resumed, found = self.printed("resumes"), set()
+        for pid in {pid for _, pid, _ in resumed} if self.plan.variant.backend == "nccl" else ():
+            own = [(generation, step) for generation, other, step in resumed if other == pid]
+            _, next_step = min([(generation, step) for generation, _, step in resumed if generation > max(own)[0]],
+                               default=(0, self.plan.steps))
+            found |= {pid} if next_step - min(own)[1] < 2 else set()
+        return found
 
     def has_finished_twice(self):
         """On a busy machine the second of two kills may come when the other ranks have exited with their state."""

@@ -18,8 +18,14 @@ void ResultChecks::on_foreign_launches(std::uint64_t count) {
 
 void ResultChecks::on_idle() {
     if (!round_broken_ && !has_foreign_communicator_) {
-        *this = {};
+        on_new_round();
     }
+}
+
+void ResultChecks::on_new_round() {
+    const Habit habit = habit_;
+    *this = {};
+    habit_ = habit;
 }
 
 void ResultChecks::on_round_broken() {
@@ -36,10 +42,10 @@ void ResultChecks::on_check_passed() {
         risk_ = kCheckBeforeUpdates;
         return;
     }
-    // The launches before the first check include those of the set-up, and say nothing about a step.
-    if (checks_passed_++ > 0) {
-        most_launches_between_checks_ = std::max(most_launches_between_checks_, launches_);
-    }
+    std::uint64_t& most = is_setting_up_ ? habit_.most_launches_in_set_up : habit_.most_launches_in_step;
+    most = std::max(most, launches_);
+    ++habit_.checks_passed;
+    is_setting_up_ = false;
     aborted_ = false;  // the program knows of it, and goes on
     stopped_by_check_ = false;
     launches_ = 0;
@@ -85,7 +91,9 @@ bool ResultChecks::may_have_garbage() const {
 }
 
 bool ResultChecks::checks_each_step() const {
-    return checks_passed_ >= 2 && launches_ <= most_launches_between_checks_ && !has_saved_two_steps_;
+    const std::uint64_t usual =
+        std::max(habit_.most_launches_in_step, is_setting_up_ ? habit_.most_launches_in_set_up : 0);
+    return habit_.checks_passed >= 2 && launches_ <= usual && !has_saved_two_steps_;
 }
 
 // A refused save loses one checkpoint, so here a habit of checking is not enough.

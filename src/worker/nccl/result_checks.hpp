@@ -24,6 +24,7 @@ public:
     // No communicator of the library is at work: the last one was closed, or the first one is about to be used.
     void on_idle();
 
+    void on_new_round();
     void on_round_broken();
     void on_abort();  // of one communicator, and not by the thread that uses it
 
@@ -57,8 +58,15 @@ private:
     bool abort_reported_ = false;
     bool stopped_by_check_ = false;
 
-    std::uint64_t checks_passed_ = 0;
-    std::uint64_t most_launches_between_checks_ = 0;
+    // It outlasts rounds and communicators.
+    struct Habit {
+        std::uint64_t checks_passed = 0;
+        std::uint64_t most_launches_in_set_up = 0;  // before a communicator's first check
+        std::uint64_t most_launches_in_step = 0;    // between two checks
+    };
+    Habit habit_;
+    bool is_setting_up_ = true;
+
     // Since the last check that passed:
     std::uint64_t launches_ = 0;
     std::optional<std::uint64_t> saved_step_;

@@ -58,7 +58,7 @@ void ResultWatch::begin_round(std::uint64_t generation) {
     add_training_thread();
     WatchedResults& watched = watched_results();
     const std::lock_guard<std::mutex> lock(watched.mutex);
-    watched.checks = {};
+    watched.checks.on_new_round();
     watched.generation = generation;
 }
 

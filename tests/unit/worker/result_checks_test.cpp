@@ -10,6 +10,7 @@ namespace {
 
 // L: call(). G: get(). F: PyTorch launches. c: a check passes. C: a check fails. E: call() fails. S: the next step is
 // saved. U: an optimizer's step. R: a known risk. B: the round breaks. A: one communicator is aborted. I: all closed.
+// N: a new round.
 ResultChecks play(std::string_view history) {
     ResultChecks checks;
     std::uint64_t step = 0;
@@ -45,6 +46,9 @@ ResultChecks play(std::string_view history) {
             case 'B':
                 checks.on_round_broken();
                 break;
+            case 'N':
+                checks.on_new_round();
+                break;
             case 'A':
                 checks.on_abort();
                 break;
@@ -64,7 +68,7 @@ TEST(ResultChecks, StateStaysAndMayBeSaved) {
 }
 
 TEST(ResultChecks, StateStaysButIsNotSavedIfAProgramThatChecksHasNotSeenTheBreak) {
-    for (const char* history : {"GcGcB", "GccBS", "FcFcBU", "FFcFFcFB"}) {
+    for (const char* history : {"GcGcB", "GccBS", "FcFcBU", "FFcFFcFB", "GGcGcBCNIGGB"}) {
         EXPECT_EQ(play(history).doubt(), "") << history;
         EXPECT_FALSE(play(history).may_save()) << history;
     }
@@ -72,7 +76,7 @@ TEST(ResultChecks, StateStaysButIsNotSavedIfAProgramThatChecksHasNotSeenTheBreak
 
 TEST(ResultChecks, StateIsInDoubt) {
     for (const char* history : {"LB", "LBE", "GB", "BF", "GcB", "GcGcGGB", "GccSSB", "GSSBC", "GcGcGBSC", "FcFcFBUC",
-                                "FcFcRBC", "FBCF", "GA", "GcGcGAcBC", "GBI", "FIB"}) {
+                                "FcFcRBC", "FBCF", "GA", "GcGcGAcBC", "GBI", "FIB", "GcGcBCNIGGB", "ccIGB"}) {
         EXPECT_NE(play(history).doubt(), "") << history;
         EXPECT_FALSE(play(history).may_save()) << history;
     }
