@@ -4,6 +4,7 @@
 //   dying N            the example's training; in each of N rounds a rank dies after 100 more steps
 //   faults SIGNAL N    in each of N rounds a rank raises SIGNAL, by turns while it connects and in a large all-reduce
 //   nccl-survivor      two NCCL groups that nobody shuts down; rank 0 dies in the first round (on simulated GPUs)
+//   nccl-timeout       rank 1 never joins the second all-reduce, which libtorch's watchdog then aborts
 //   groups MS          a timeout of MS milliseconds, groups by colour, and the store adapter
 #include <ATen/record_function.h>
 #include <dlfcn.h>
@@ -119,6 +120,22 @@ void nccl_survivor(Round& round) {
     std::printf("rank %d: sum %d, state of %d, contexts %d\n", world.rank, sum, world.state_source, contexts());
 }
 
+void nccl_timeout(Round& round) {
+    const auto group = libtorch::make_nccl_group(round);
+    std::vector<at::Tensor> numbers{at::ones({1}).to(*group->getBoundDeviceId())};
+    c10d::AllreduceOptions options;
+    for (int step = 0; step < 2; ++step, options.timeout = 1s) {
+        if (step == 1 && round.world().rank == 1) {
+            round.store().wait({"never"});
+        }
+        group->allreduce(numbers, options)->wait();
+        const float sum = numbers[0].cpu().item<float>();
+        round.check();
+        std::printf("sum %g\n", static_cast<double>(sum));
+        std::fflush(stdout);
+    }
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -131,6 +148,8 @@ int main(int argc, char** argv) {
         run_elastic([&](Round& round) { faults(round, std::stoi(words.at(1)), std::stoi(words.at(2))); });
     } else if (words[0] == "nccl-survivor") {
         run_elastic(nccl_survivor);
+    } else if (words[0] == "nccl-timeout") {
+        run_elastic(nccl_timeout);
     } else if (words[0] == "groups") {
         run_elastic([&](Round& round) { groups(round, std::chrono::milliseconds(std::stoi(words.at(1)))); });
     } else {

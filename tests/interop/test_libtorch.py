@@ -55,3 +55,11 @@ def test_nccl_survivor_keeps_to_its_gpu_and_ends_without_a_warning(gpus, cluster
     process = cluster(1)[0].run(command, env=env)
     assert "rank 1: sum 4, state of 1, contexts 2" in process.expect(0, 180).out, process.describe()
     assert "finalize" not in process.err, process.describe()
+
+
+@on_nccl("installed")
+def test_check_fails_after_the_watchdog_has_aborted_a_group(gpus, cluster, ddlaunch, probe):
+    env = {**gpus.environment(exchange=True), "TORCH_NCCL_ASYNC_ERROR_HANDLING": "2"}
+    process = cluster(1)[0].run(agent(ddlaunch, ["--no-python", probe, "nccl-timeout"]), env=env)
+    assert process.expect(128 + signal.SIGABRT, 180).out == "sum 2\n" * 2, process.describe()
+    assert "RoundBroken" in process.err, process.describe()

@@ -22,7 +22,8 @@ def second_round(gpus, torch_python, cluster, ddlaunch):
     return start
 
 
-@pytest.mark.parametrize("way, stored", [("never", 6), ("before_the_collective", None), ("check_without_waiting", None)])
+@pytest.mark.parametrize("way, stored", [
+    ("never", 6), ("before_the_collective", None), ("check_without_waiting", None)])
 def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
     job = second_round(way)
     assert f"source -1, state 0, stored {stored}\n" in job.out, job.describe()
@@ -34,6 +35,12 @@ def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
 def test_a_survivor_that_checks_stays(second_round, way, stored):
     job = second_round(way)
     assert f"source 0, state 6, stored {stored}\n" in job.out, job.describe()
+
+
+def test_a_survivor_whose_buffers_ddp_overwrites_is_restarted(second_round):
+    job = second_round("buffers")
+    assert "source -1, state 0" in job.out, job.describe()
+    assert "broadcast_buffers=False" in job.err
 
 
 def test_check_fails_after_the_watchdog_has_aborted_a_group(second_round):

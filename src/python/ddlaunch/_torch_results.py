@@ -23,11 +23,10 @@ def _device_backends() -> list[Any]:
     c10d = sys.modules.get("torch.distributed.distributed_c10d")
     found = []
     for group, (name, _) in list(getattr(getattr(c10d, "_world", None), "pg_map", {}).items()):
-        for device in getattr(group, "_device_types", ()) if name != "gloo" else ():
-            backend = group._get_backend(device)
-            if "Gloo" not in type(backend).__name__:
-                found.append(backend)
-    return found
+        if name != "gloo":
+            with contextlib.suppress(AttributeError, RuntimeError):  # a group of the program's own class
+                found += [group._get_backend(device) for device in group._device_types]
+    return [backend for backend in found if "Gloo" not in type(backend).__name__]
 
 
 def _ask(backend: Any, method: str) -> int:

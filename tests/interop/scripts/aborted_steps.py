@@ -22,7 +22,7 @@ def finish_step(current, summed):
     result = summed.cpu()
     if WAY == "check_without_waiting":
         return
-    if WAY in ("each_step", "busy", "timeout"):
+    if WAY in ("each_step", "busy", "timeout", "buffers"):
         current.check()
     total.grad = result
     if WAY == "never":
@@ -37,11 +37,13 @@ def train(current):
     newest = checkpoints.load()
     if world.restart_count > 0:
         if world.rank == 0:
-            print(f"source {world.state_source}, state {total.item():g}, stored {newest and bytes(newest.data).decode()}")
+            stored = newest and bytes(newest.data).decode()
+            print(f"source {world.state_source}, state {total.item():g}, stored {stored}")
         return
     device = torch.device("cuda", world.local_rank)
     torch.cuda.set_device(device)
     dist.init_process_group("nccl", device_id=device)
+    wrapper = wrap_a_model_with_buffers(device) if WAY == "buffers" else None  # noqa: F841 (it only has to live)
     for step in range(6):
         if WAY == "before_the_collective":
             current.check()
@@ -57,6 +59,13 @@ def train(current):
         finish_step(current, summed)
         if WAY in ("never", "each_step", "timeout"):
             checkpoints.save(step, f"{total.item():g}".encode())
+
+
+def wrap_a_model_with_buffers(device):
+    """Its broadcasts come from the rank that will die."""
+    group = dist.new_group([1, 0], sort_ranks=False)
+    return torch.nn.parallel.DistributedDataParallel(torch.nn.BatchNorm1d(2).to(device), process_group=group,
+                                                     init_sync=False)
 
 
 def meet_the_fault(current, store):

@@ -252,6 +252,15 @@ TEST(Ranks, AreContiguousPerNodeWhateverTheCounts) {
     }
 }
 
+TEST(Ranks, TheSourceOfStateIsTheFirstOfTheOldestProcesses) {
+    std::vector<Candidate> order{Who("a", 2), Who("b", 2), Who("c", 2)};
+    EXPECT_EQ(assign_ranks(order).back().state_source, -1);
+    order[0].kept = order[1].kept = order[2].kept = 1;
+    EXPECT_EQ(assign_ranks(order).back().state_source, 1);
+    order[1].kept_rounds = order[2].kept_rounds = 4;
+    EXPECT_EQ(assign_ranks(order).back().state_source, 3);
+}
+
 TEST(Ranks, OfRolesAreCountedWithinTheRole) {
     const auto ranks = assign_ranks({Who("a", 2).role("t"), Who("b", 1).role("r"), Who("c", 3).role("t")});
     EXPECT_EQ(ranks[0].base_role_rank, 0);

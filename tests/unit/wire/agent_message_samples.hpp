@@ -89,7 +89,7 @@ inline std::vector<Message> sample_messages() {
     lost.node = "n2";
     std::vector<Message> all;  // not one braced list, which takes a sanitizing compiler long
     all.emplace_back(sample_hello());
-    all.emplace_back(Ready{{1, 5}, 40001, {sample_death(), lost}, {0, 3}, {{{4, 5}, "poll < main"}}});
+    all.emplace_back(Ready{{1, 5}, 40001, {sample_death(), lost}, {0, 3}, {{{4, 5}, "poll < main"}}, 2});
     all.emplace_back(Failed{{1, 5}, sample_death()});
     all.emplace_back(FirstExit{{1, 5}});
     all.emplace_back(Finished{{1, 5}});
