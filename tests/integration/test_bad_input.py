@@ -206,7 +206,7 @@ def test_dashes_are_dropped_behind_a_program_for_torchrun(run, ddlaunch, tmp_pat
 def test_a_line_with_one_of_our_flags_keeps_its_dashes_and_says_so(run, ddlaunch):
     process = run([ddlaunch, "--hang-timeout=60", "--no-python", "/bin/echo", "--", "a"]).expect(0, 10)
     assert process.out == "-- a\n"
-    assert "reaches the program, because --hang-timeout" in process.err
+    assert "(--hang-timeout); remove the --" in process.err
 
 
 def test_local_rank_macro(run, ddlaunch):

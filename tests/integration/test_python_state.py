@@ -175,14 +175,15 @@ assert checkpoints.load().step == 5
     assert all(warning in line and f"{call}()" in line for warning, line in zip(warnings, lines, strict=True))
 
 
-def test_shards_that_follow_a_load_of_one_ranks_copy_get_a_warning(passes):
-    job = passes("""
+@pytest.mark.parametrize("call", ["keep", "save"])
+def test_shards_that_follow_a_load_of_one_ranks_copy_get_a_warning(passes, call):
+    job = passes(f"""
 checkpoints.load()
 if world.rank == 0:  # the other had died before its call
-    checkpoints.keep(1, b"of rank 0")
+    checkpoints.{call}(1, b"of rank 0")
 checkpoints.save_shard(2, checkpoints.load().data)
 """, ranks=2)
-    assert job.err.count("keep() of step 1") == 1, job.describe()
+    assert job.err.count(f"{call}() of step 1") == 1, job.describe()
 
 
 def test_bad_arguments(passes):

@@ -293,9 +293,9 @@ Requested with_program_as_run(Requested requested, const HostFacts& host) {
     if (is_only_for_ddlaunch(requested, host)) {
         requested.macros = Macros::kOwn;
     } else if (const std::optional<Flag> own = first_own_flag(requested); own && separator > 0) {
-        requested.notes.push_back("the -- behind " + requested.program.front() + " reaches the program, because " +
-                                  spelling(*own) + " makes this no line of torchrun's, which would drop it; " +
-                                  "if the program does not expect it, remove it");
+        requested.notes.push_back(requested.program.front() + " gets the -- as an argument: torchrun drops it, but " +
+                                  "ddlaunch keeps it beside one of its own flags (" + spelling(*own) +
+                                  "); remove the -- if the program does not expect it");
     } else if (separator > 0) {
         requested.program.erase(requested.program.begin() + static_cast<std::ptrdiff_t>(separator));
     }

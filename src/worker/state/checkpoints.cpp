@@ -218,9 +218,10 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
             std::exchange(since_load.is_sharded, true)) {
             return;
         }
-        if (since_load.came_from_memory && world.rank == 0) {
+        if (since_load.loaded.run > 0 && world.rank == 0) {
             worker::warn_of_checkpoint(
-                ddl::concat({"save_shard() is called, but all ranks have resumed from one rank's keep() of step ",
+                ddl::concat({"save_shard() is called, but all ranks have resumed from one rank's ",
+                             since_load.came_from_memory ? "keep()" : "save()", " of step ",
                              std::to_string(since_load.loaded.step), ": if their states differed, this job is wrong"}));
         }
         if (since_load.has_copy_in_memory && worker::is_first_on_node(world)) {

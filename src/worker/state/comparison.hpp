@@ -36,7 +36,7 @@ private:
 };
 
 inline constexpr char kOneStateForAll[] =
-    "; load() gives all ranks the state of one, so use only save_shard() if their states differ";
+    "; load() gives every rank the same copy, so state that differs between ranks needs save_shard() instead";
 
 // A warning for the next load from memory, which the agent holds like a state. It has one for all directories.
 void leave_warning_for_load(std::uint64_t generation, const std::string& warning);
