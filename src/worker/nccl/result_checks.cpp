@@ -7,6 +7,7 @@ namespace ddl::worker {
 
 void ResultChecks::on_launches(std::uint64_t count, Handles handles) {
     has_unseen_launches_ = has_unseen_launches_ || handles == Handles::kUnseen;
+    has_launched_ = true;
     launches_ += count;
     stopped_by_check_ = stopped_by_check_ && count == 0;
 }
@@ -38,6 +39,11 @@ void ResultChecks::on_abort() {
 }
 
 void ResultChecks::on_check_passed() {
+    has_unseen_launches_ = has_unseen_launches_ || launches_ > 0;
+    on_wait_passed();
+}
+
+void ResultChecks::on_wait_passed() {
     if (has_unreported_abort()) {
         risk_ = kCheckBeforeUpdates;
         return;
@@ -96,9 +102,11 @@ bool ResultChecks::checks_each_step() const {
     return habit_.checks_passed >= 2 && launches_ <= usual && !has_saved_two_steps_;
 }
 
-// A refused save loses one checkpoint, so here a habit of checking is not enough.
+// A refused save loses one checkpoint, so here a habit of checking is not enough, nor a wait for one of several
+// streams.
 bool ResultChecks::may_save() const {
-    return !may_have_garbage() || (stopped_by_check_ && doubt().empty());
+    const bool is_at_risk = may_have_garbage() || (round_broken_ && has_launched_);
+    return !is_at_risk || (stopped_by_check_ && doubt().empty());
 }
 
 std::string ResultChecks::doubt() const {

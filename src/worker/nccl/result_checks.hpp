@@ -28,7 +28,8 @@ public:
     void on_round_broken();
     void on_abort();  // of one communicator, and not by the thread that uses it
 
-    void on_check_passed();
+    void on_wait_passed();   // the library has seen the stream finish
+    void on_check_passed();  // the program should have synchronised
     void on_check_failed();
     void on_call_failed();
 
@@ -51,7 +52,8 @@ private:
     [[nodiscard]] bool may_have_garbage() const;
     [[nodiscard]] bool checks_each_step() const;
 
-    bool has_unseen_launches_ = false;
+    bool has_launched_ = false;
+    bool has_unseen_launches_ = false;  // or some whose end was not seen
     bool has_foreign_communicator_ = false;
     bool round_broken_ = false;
     bool aborted_ = false;

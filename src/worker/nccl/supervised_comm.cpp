@@ -121,7 +121,6 @@ void SupervisedComm::guard_check(const Step& step) {
         ResultWatch()->on_check_failed();
         throw;
     }
-    ResultWatch()->on_check_passed();
 }
 
 void SupervisedComm::recover(const Error& error, bool end_groups) {
@@ -239,11 +238,13 @@ void SupervisedComm::wait(int (*query)(void*), void* stream, std::chrono::millis
             }
         }
     });
+    ResultWatch()->on_wait_passed();
 }
 
 void SupervisedComm::check() {
     const DeviceScope device(calls_, device_);
     guard_check([this] { in_progress("check"); });
+    ResultWatch()->on_check_passed();
 }
 
 ncclComm* SupervisedComm::get() {

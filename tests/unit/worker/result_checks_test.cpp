@@ -10,7 +10,7 @@ namespace {
 
 // L: call(). G: get(). F: PyTorch launches. c: a check passes. C: a check fails. E: call() fails. S: the next step is
 // saved. U: an optimizer's step. R: a known risk. B: the round breaks. A: one communicator is aborted. I: all closed.
-// N: a new round.
+// N: a new round. w: wait() passes.
 ResultChecks play(std::string_view history) {
     ResultChecks checks;
     std::uint64_t step = 0;
@@ -27,6 +27,9 @@ ResultChecks play(std::string_view history) {
                 break;
             case 'c':
                 checks.on_check_passed();
+                break;
+            case 'w':
+                checks.on_wait_passed();
                 break;
             case 'C':
                 checks.on_check_failed();
@@ -60,23 +63,24 @@ ResultChecks play(std::string_view history) {
 }
 
 TEST(ResultChecks, StateStaysAndMayBeSaved) {
-    for (const char* history : {"B", "SSBS", "LcB", "LcBE", "LBC", "GBC", "FBC", "FcUSFcUSFBC", "GcGcGBE", "LLcLLcLBE",
-                                "GIB", "GSS", "LAEC", "GAECBA", "GAEc", "GAI", "FRcFBC", "FcFSFBC"}) {
+    for (const char* history : {"B", "SSBS", "LwA", "LBC", "GBC", "FBC", "FcUSFcUSFBC", "GcGcGBE", "LLcLLcLBE", "GIB",
+                                "GSS", "LAEC", "GAECBA", "GAEc", "GAI", "FRcFBC", "FcFSFBC"}) {
         EXPECT_EQ(play(history).doubt(), "") << history;
         EXPECT_TRUE(play(history).may_save()) << history;
     }
 }
 
 TEST(ResultChecks, StateStaysButIsNotSavedIfAProgramThatChecksHasNotSeenTheBreak) {
-    for (const char* history : {"GcGcB", "GccBS", "FcFcBU", "FFcFFcFB", "GGcGcBCNIGGB"}) {
+    for (const char* history : {"LwB", "LwBE", "LcLcB", "GcGcB", "GccBS", "FcFcBU", "FFcFFcFB", "GGcGcBCNIGGB"}) {
         EXPECT_EQ(play(history).doubt(), "") << history;
         EXPECT_FALSE(play(history).may_save()) << history;
     }
 }
 
 TEST(ResultChecks, StateIsInDoubt) {
-    for (const char* history : {"LB", "LBE", "GB", "BF", "GcB", "GcGcGGB", "GccSSB", "GSSBC", "GcGcGBSC", "FcFcFBUC",
-                                "FcFcRBC", "FBCF", "GA", "GcGcGAcBC", "GBI", "FIB", "GcGcBCNIGGB", "ccIGB"}) {
+    for (const char* history :
+         {"LB", "LcB", "LBE", "GB", "BF", "GcB", "GcGcGGB", "GccSSB", "GSSBC", "GcGcGBSC", "FcFcFBUC", "FcFcRBC",
+          "FBCF", "GA", "GcGcGAcBC", "GBI", "FIB", "GcGcBCNIGGB", "ccIGB"}) {
         EXPECT_NE(play(history).doubt(), "") << history;
         EXPECT_FALSE(play(history).may_save()) << history;
     }
@@ -87,7 +91,7 @@ TEST(ResultChecks, AnAbortIsUnreportedUntilACallFails) {
     for (const char* history : {"GA", "LA", "FACA"}) {
         EXPECT_TRUE(play(history).has_unreported_abort()) << history;
     }
-    for (const char* history : {"A", "LcA", "GAE", "GAC", "GBA"}) {
+    for (const char* history : {"A", "LwA", "GAE", "GAC", "GBA"}) {
         EXPECT_FALSE(play(history).has_unreported_abort()) << history;
     }
 }
