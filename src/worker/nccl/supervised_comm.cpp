@@ -193,9 +193,7 @@ bool SupervisedComm::use(const char* what, bool timed, const Work& work) {
 }
 
 bool SupervisedComm::in_progress(const char* what) {
-    if (ResultWatch()->is_round_broken()) {  // a peer may have aborted already, and sent garbage
-        abort_round();
-    }
+    abort_if_round_is_broken();
     return use(what, false, [this](ncclComm* comm) {
         int state = kSuccess;
         const int result = calls_.async_error(comm, &state);
@@ -479,6 +477,13 @@ void SupervisedComm::abort_round() {
     }
 }
 
+// The agent's mark comes before its message. A peer may have aborted already, and sent garbage.
+void SupervisedComm::abort_if_round_is_broken() {
+    if (ResultWatch()->is_round_broken()) {
+        abort_round();
+    }
+}
+
 void SupervisedComm::request_abort() noexcept {
     const Lock lock(registry().mutex);
     mark_aborted_on_request();
@@ -505,7 +510,11 @@ void SupervisedComm::abort() noexcept {
 }
 
 bool SupervisedComm::aborted() const {
+    abort_if_round_is_broken();
     const Lock lock(registry().mutex);
+    if (user_ == std::this_thread::get_id() && stage_ == Stage::kOpen) {  // a check, like Round::broken()
+        aborted_at_ ? ResultWatch()->on_check_failed() : ResultWatch()->on_check_passed();
+    }
     return aborted_at_.has_value();
 }
 

@@ -75,6 +75,7 @@ private:
     enum class Stage { kOpening, kOpen, kDestroying, kGone };
 
     static void abort_round();
+    static void abort_if_round_is_broken();
 
     // The user's thread.
     template <class Step>
