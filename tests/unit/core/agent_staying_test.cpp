@@ -56,12 +56,12 @@ TEST(StayingWorkers, RunTheNextRoundLikeTheFirst) {
 }
 
 // Rank 0 is replaced in round 2, and both stay in that round and in `last`.
-wire::Ready ready_after_rank_0_was_replaced(std::uint64_t last) {
+wire::Ready ready_after_rank_0_was_replaced(std::uint32_t last) {
     Staying agent({1});
     agent.broken();
     agent.released(1);
     agent.step(AgentHarness::ended(0, 15, true));
-    for (const std::uint64_t round : {std::uint64_t{2}, last}) {
+    for (const std::uint32_t round : {2U, last}) {
         agent.step(Swept{0, true, ""});
         agent.step(StorePrepared{40102});
         agent.hear(AgentHarness::assignment(round));

@@ -282,7 +282,8 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "has_check",
                                        "record",
                                        "is_recipient",
-                                       "hang_limit_ns"};
+                                       "hang_limit_ns",
+                                       "kept_rounds"};
         return std::any_of(kLater.begin(), kLater.end(),
                            [&text](const char* name) { return text.ends_with(std::string("\"") + name); }) ||
                (std::holds_alternative<Hello>(sample) && text.ends_with("\"accepted")) ||

@@ -57,8 +57,8 @@ TEST(WorkerMessage, EveryKindIsSampled) {
     for (const WorkerMessage& message : samples()) {
         kinds.push_back(message.index());
     }
-    EXPECT_THAT(kinds, testing::ElementsAre(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10));
-    EXPECT_EQ(std::variant_size_v<WorkerMessage>, 11U);
+    EXPECT_THAT(kinds, testing::ElementsAre(0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11));
+    EXPECT_EQ(std::variant_size_v<WorkerMessage>, 12U);
 }
 
 TEST(WorkerMessage, ASignalHandlerWritesTheSameBytes) {
