@@ -18,8 +18,7 @@ TORCH_PYTHON = os.environ.get("TORCH_PYTHON") or str(ROOT / ".venvs/torch/bin/py
 TRAINER_PYTHON = os.environ.get("TRAINER_PYTHON") or str(ROOT / ".venvs/trainer/bin/python")
 WORKERS = min(len(os.sched_getaffinity(0)), 8)
 RESTARTS = 1 if QUICK else 5
-BUDGET_SECONDS = 780  # what the other figures leave of it goes to first starts
-MAX_FIRST_STARTS = 15
+STARTS = 1 if QUICK else 5
 LIMIT_SECONDS = 300
 IDLE_SECONDS = 1.5  # longer than the pause after which the agent extends its preloader
 DELAY_MS, CACHE_SECONDS = 0.5, 60
@@ -34,7 +33,8 @@ METHOD = f"""{WORKERS} workers, with a core for each, form a Gloo group and trai
 DDP, or with Hugging Face's Trainer and `datasets`. The times run from the launch, or from a `kill -9` of one worker,
 until the last worker is done."""
 ROW_NOTE = f"""A second launch has the first one's record of imports. Memory is the PSS of all the job's processes. The
-slow file system adds {DELAY_MS} ms to each request. Most of these figures are single samples."""
+slow file system adds {DELAY_MS} ms to each request. The starts of DDP and Trainer, and ddlaunch's restarts, are
+medians of {STARTS}; the other figures are single samples."""
 SLOW_NOTE = f"""The slow file system is a read-only FUSE view of PyTorch's `site-packages`. Each lookup, listing, open
 and read waits {DELAY_MS} ms, as for a file server on the local network. As with NFS, the kernel keeps contents, keeps
 names and attributes for at most {CACHE_SECONDS} s, and asks the server at each open. Each launch begins with an empty
@@ -85,7 +85,6 @@ class Case:
     quick: str = OFF  # the launcher that --quick runs
     samples: dict = field(default_factory=lambda: defaultdict(list))  # by figure and label
     outcome: str = ""  # what ddlaunch says that it has preloaded
-    pair_seconds: list = field(default_factory=list)
 
 
 class Job:
@@ -212,18 +211,17 @@ def measure_fresh(case, label):
             case.samples["restart", label].append(job.restart_seconds())
 
 
-def measure_pair(case):
-    """One more first start and one more without preloading. The order alternates."""
-    began = time.monotonic()
-    for label in (FIRST, OFF) if len(case.pair_seconds) % 2 else (OFF, FIRST):
-        with project(case) as place, launch(case, label, *place):
-            pass
-    case.pair_seconds.append(time.monotonic() - began)
-
-
-def has_room_for_pair(case, deadline):
-    first, off = case.samples["start", FIRST], case.samples["start", OFF]
-    return len(first) < MAX_FIRST_STARTS and time.monotonic() + max(first) + max(off) < deadline
+def measure_starts(case, turn):
+    """One more start of each kind. The order rotates."""
+    labels = [FIRST, OFF, TORCHRUN]
+    for label in labels[turn % len(labels):] + labels[:turn % len(labels)]:
+        with project(case) as place:
+            with launch(case, label, *place) as job:
+                if label == FIRST:
+                    job.wait_for_preloader()
+            if label == FIRST:
+                with launch(case, SECOND, *place):
+                    pass
 
 
 def warm_caches(case):
@@ -233,7 +231,6 @@ def warm_caches(case):
 
 
 def measure(cases):
-    deadline = time.monotonic() + BUDGET_SECONDS
     for case in cases:
         if not QUICK and not case.slow:
             warm_caches(case)
@@ -242,8 +239,8 @@ def measure(cases):
                 measure_preloaded(case)
             else:
                 measure_fresh(case, label)
-    while not QUICK and (waiting := [case for case in cases if has_room_for_pair(case, deadline)]):
-        measure_pair(min(waiting, key=lambda case: sum(case.pair_seconds)))
+        for turn in range(1, 1 if case.slow else STARTS):
+            measure_starts(case, turn)
 
 
 def samples_of(case, figure):
@@ -261,8 +258,7 @@ def rows_of(case):
 
 
 def notes_on(cases):
-    counts = "; ".join(f"{case.name}: {len(case.samples['start', OFF])}" for case in cases)
-    yield (f"First launches and starts with `--preload=off` take turns, this many of each: {counts}. "
+    yield (f"The launchers take turns for {STARTS} starts each, except on the slow file system. "
            f"A first launch is restarted {RESTARTS} times, once its preloader is ready. Every other figure is one "
            "sample, whose scatter the interval of a ratio leaves out.")
     yield from (f"{case.name}: ddlaunch reported `{case.outcome}`." for case in cases if case.outcome)
