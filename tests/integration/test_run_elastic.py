@@ -46,7 +46,8 @@ def test_twenty_deaths_of_one_of_four(run, ddlaunch, probe, log, mark):
         survivors = [rank for rank in range(4) if rank != victim]
         assert all(entered[rank]["pid"] == before[rank]["pid"] for rank in survivors), launcher.describe()
         assert entered[victim]["pid"] != before[victim]["pid"]
-        assert {entry["source"] for entry in entered.values()} == {survivors[0]}
+        oldest = (victim + 1) % 4  # the victims take turns
+        assert {entry["source"] for entry in entered.values()} == {oldest}
         taken.append((max(entered[rank]["t_ns"] for rank in survivors) - fault) / 1e6)
         after = log.in_round("training", 4, generation(before))
         assert len({entry["steps"] for entry in after.values()}) == 1, "all go on from the same step"
