@@ -375,7 +375,7 @@ void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& 
     worker::refuse_aborted_results(step, state.world.rank == 0);
     state.compare(state.since_load.of_saves, "save()", parts);
     if (state.world.rank == 0) {
-        state.directory.make_room(state.last, std::max(state.since_load.loaded, state.directory.newest_with_damaged()));
+        state.directory.make_room(state.last, state.since_load.loaded);
         state.directory.write(state.last, parts);
     }
     state.note_progress(ddl::wire::Durability::kDisk);

@@ -236,11 +236,11 @@ std::optional<std::set<std::string>> CheckpointDirectory::shards_of(const Stamp&
     return names;
 }
 
-void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& newest) {
+void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) {
     if (!earlier_files_) {
         return;
     }
-    refuse_if_overtaken(stamp, this->newest());
+    refuse_if_overtaken(stamp, newest());
     refuse_if_foreign(stamp);
     const std::vector<std::string> names = *std::exchange(earlier_files_, std::nullopt);
     ShardNames listed;
@@ -256,7 +256,8 @@ void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& newest) {
             listed[*one] = shards_of(*one);
         }
     }
-    for (const std::string& name : find_leftovers(names, listed, newest, files_ + damaged_.size())) {
+    const Stamp anywhere = std::max(elsewhere, newest_with_damaged());
+    for (const std::string& name : find_leftovers(names, listed, anywhere, files_ + damaged_.size())) {
         ::unlink(path_of(name).c_str());
     }
 }

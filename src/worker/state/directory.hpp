@@ -40,8 +40,8 @@ public:
     }
     // For make_room(). Called before the ranks agree on a load, it cannot see a file of this round or a later one.
     void note_earlier_files();
-    // Removes what interrupted saves had left by then. `newest`: no node has a later checkpoint.
-    void make_room(const Stamp& stamp, const Stamp& newest);
+    // Removes what interrupted saves had left by then. `elsewhere`: no other node has a later checkpoint.
+    void make_room(const Stamp& stamp, const Stamp& elsewhere);
     // Returns the oldest checkpoint that stays.
     Stamp write(const Stamp& stamp, Parts parts, std::uint64_t format = kCheckpointFormat);
     void write_shard(const Stamp& stamp, const Shard& shard, Parts parts) const;

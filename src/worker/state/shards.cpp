@@ -84,8 +84,8 @@ void ShardExchange::save(CheckpointDirectory& directory, const Stamp& stamp, Par
         const std::string outcome = exchange(kFromRankZero, encode_stamp(oldest) + failure).front();
         throw_if_failed(outcome, kStampWords, 0, stamp.step);
         oldest = stamp_at(outcome, 0);
-    } catch (
-        const ddlaunch::CheckpointError&) {  // unlike after a StoreError, it is known that the shard does not count
+    } catch (const ddlaunch::CheckpointError&) {
+        // Unlike after a StoreError, it is known that the shard does not count.
         directory.remove_shard(stamp, own);
         throw;
     }
