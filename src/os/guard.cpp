@@ -125,18 +125,13 @@ Result<Guard> Guard::start(const Estate& estate) {
     SharedNotes notes(new (shared) Notes, [](Notes* all) { ::munmap(all, sizeof(Notes)); });
     Fd read_end(ends[0]);
     Fd write_end(ends[1]);
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    ::pthread_sigmask(SIG_SETMASK, &all, &before);  // from its first moment on, the guard is deaf to polite signals
     const pid_t agent = ::getpid();
-    const pid_t pid = ::fork();
+    const pid_t pid = fork_helper();
     const int error = errno;
     if (pid == 0) {
         write_end.reset();
         watch(std::move(read_end), agent, estate, *notes);
     }
-    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
     if (pid < 0) {
         return fail(std::string("cannot start the guard process: ") + std::strerror(error));
     }

@@ -11,6 +11,18 @@
 
 namespace ddl::os {
 
+pid_t fork_helper() {
+    sigset_t all;
+    sigset_t before;
+    sigfillset(&all);
+    ::pthread_sigmask(SIG_SETMASK, &all, &before);
+    const pid_t pid = ::fork();
+    if (pid != 0) {
+        ::pthread_sigmask(SIG_SETMASK, &before, nullptr);  // leaves errno alone
+    }
+    return pid;
+}
+
 // `fd` goes to its place first: it may be any descriptor, one of 0, 1, 2 included.
 Fd keep_only(Fd fd) {
     constexpr int kPlace = 3;

@@ -1,4 +1,4 @@
-// What the agent's forked helpers, os::Guard and run::FileProcess, have in common.
+// What the agent's forked helpers, such as os::Guard and run::FileProcess, have in common.
 //
 // They are ordinary children. Code that looks for leftovers of workers must spare their pids.
 #pragma once
@@ -8,6 +8,10 @@
 #include "os/fd.hpp"
 
 namespace ddl::os {
+
+// As fork(). The helper has all signals blocked from its first moment, so that no Ctrl-C ends it before its work is
+// done.
+[[nodiscard]] pid_t fork_helper();
 
 // In the helper: closes every descriptor but `fd`, whose number changes, and points 0, 1 and 2 at /dev/null. A reader
 // of the agent's output must see its end when the agent dies.

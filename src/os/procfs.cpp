@@ -35,6 +35,13 @@ std::optional<Number> number_in(std::string_view text) {
     return value;
 }
 
+// The first word behind `key` in the text of /proc/<pid>/status.
+std::string_view status_field(std::string_view text, std::string_view key) {
+    const std::size_t at = text.find(key);
+    const std::string_view rest = at == std::string_view::npos ? "" : trim(text.substr(at + key.size()));
+    return rest.substr(0, rest.find_first_of(" \n"));
+}
+
 std::vector<pid_t> numeric_entries(const std::string& directory) {
     const std::unique_ptr<DIR, int (*)(DIR*)> entries(::opendir(directory.c_str()), ::closedir);
     std::vector<pid_t> numbers;
@@ -182,14 +189,13 @@ bool all_threads_are_exiting(pid_t pid) {
 
 std::optional<ThreadActivity> read_activity(pid_t pid) {
     const std::string text = read_whole(path_of(pid, "status")).value_or("");
-    const auto value_of = [&text](std::string_view key) {
-        const std::size_t at = text.find(key);
-        const std::string_view rest = at == std::string::npos ? "" : std::string_view(text).substr(at + key.size());
-        return trim(rest.substr(0, rest.find('\n')));
-    };
-    const std::string_view state = value_of("\nState:");
-    const auto sleeps = number_in<std::uint64_t>(value_of("\nvoluntary_ctxt_switches:"));
+    const std::string_view state = status_field(text, "\nState:");
+    const auto sleeps = number_in<std::uint64_t>(status_field(text, "\nvoluntary_ctxt_switches:"));
     return state.empty() || !sleeps ? std::nullopt : std::optional(ThreadActivity{state.front(), *sleeps});
+}
+
+std::optional<std::uint64_t> read_library_kib(pid_t pid) {
+    return number_in<std::uint64_t>(status_field(read_whole(path_of(pid, "status")).value_or(""), "\nVmLib:"));
 }
 
 std::vector<pid_t> children_of(pid_t pid) {

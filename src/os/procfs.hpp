@@ -52,6 +52,8 @@ struct ThreadActivity {
 };
 // Of the process's main thread.
 [[nodiscard]] std::optional<ThreadActivity> read_activity(pid_t pid);
+// The size of the code of its shared libraries.
+[[nodiscard]] std::optional<std::uint64_t> read_library_kib(pid_t pid);
 
 [[nodiscard]] std::vector<pid_t> children_of(pid_t pid);
 using ChildrenOf = std::function<std::vector<pid_t>(pid_t)>;

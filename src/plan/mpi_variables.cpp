@@ -114,27 +114,4 @@ void set_mpi_variables(std::vector<std::string>& environment, const MpiAccess& a
     }
 }
 
-bool needs_mpi_watch(const LaunchPlan& plan) {
-    return plan.mpi.detect && plan.mpi.reason.empty() && (plan.workers > 1 || plan.rendezvous.max_nodes > 1);
-}
-
-// A launcher that a worker starts still wins: clients prefer its PMI_FD to PMI_PORT, and MPICH 5 chooses its PMIx
-// unless PMI_ID is set, too. Without PMI_ID, a client takes itself for rank 0 of 1, or believes PMI_SIZE. (source:
-// src/pmi/simple/simple_pmi.c of MPICH 4.0; src/util/mpir_pmi.c of MPICH 5.0)
-std::vector<std::string> mpi_watch_variables(const std::vector<std::string>& environment, std::uint16_t port,
-                                             const std::string& pipe) {
-    const auto lacks = [&environment](std::initializer_list<std::string_view> names) {
-        return std::ranges::none_of(names, [&environment](auto name) { return lookup(environment, name).found; });
-    };
-    std::vector<std::string> variables;
-    if (port != 0 && lacks({"PMI_PORT", "PMI_FD", "PMI_ID", "PMI_SIZE", "PMI_RANK"})) {
-        variables.push_back("PMI_PORT=127.0.0.1:" + std::to_string(port));
-    }
-    if (!pipe.empty() && lacks({"OMPI_MCA_mpi_show_mca_params", "OMPI_MCA_mpi_show_mca_params_file"})) {
-        variables.emplace_back("OMPI_MCA_mpi_show_mca_params=enviro");
-        variables.push_back("OMPI_MCA_mpi_show_mca_params_file=" + pipe);
-    }
-    return variables;
-}
-
 }  // namespace ddl::plan

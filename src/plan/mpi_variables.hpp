@@ -1,10 +1,9 @@
 // --mpi, and the variables by which an MPI library finds its launcher.
 //
-// Pure. parse_mpi() is called by make_plan(), the rest by run/mpi and --dry-run. Where MPI is not served, workers see
-// only mpi_watch_variables(), none of which tells a framework that mpirun has started it.
+// Pure. parse_mpi() is called by make_plan(), the rest by run::MpiRound and --dry-run, and only where MPI is served:
+// other workers see none of these variables.
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -30,13 +29,5 @@ struct MpiAccess {
 // Replaces the ties to another launcher in a worker's environment (NAME=VALUE) with those to this agent.
 void set_mpi_variables(std::vector<std::string>& environment, const MpiAccess& access, const RankPlace& place,
                        int workers);
-
-// Whether several workers run a program in which --mpi=auto has found no MPI.
-[[nodiscard]] bool needs_mpi_watch(const LaunchPlan& plan);
-
-// NAME=VALUE that make an MPI library report its start: a PMI client at `port` (0: none), and Open MPI in the file
-// `pipe` (empty: none). Leaves out what would overrule the user or another launcher in `environment`.
-[[nodiscard]] std::vector<std::string> mpi_watch_variables(const std::vector<std::string>& environment,
-                                                           std::uint16_t port, const std::string& pipe);
 
 }  // namespace ddl::plan

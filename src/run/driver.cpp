@@ -105,9 +105,8 @@ int Driver::run() {
     if (parts_.lifeline) {
         lifeline_watch_ = loop_.watch_readable(parts_.lifeline.get(), [this] { lifeline_ready(); });
     }
-    workers_.serve_mpi(
-        os::mpi_directory_of(parts_.estate.socket), [this](const std::string& text) { console_.warn(text); },
-        [this](const auto& client, const auto& server) { return neighbours_.objection(client, server).empty(); });
+    workers_.serve_mpi(os::mpi_directory_of(parts_.estate.socket),
+                       [this](const std::string& text) { console_.warn(text); });
     workers_.preload(
         parts_.estate.directory, [this](LogLevel level, const std::string& text) { console_.say(level, text); },
         [this] {

@@ -47,9 +47,12 @@ struct Found {
     std::uint64_t name_at = 0;  // in the file; 0: nothing
 };
 
+std::string segments_of(const ReadAt& read, std::string_view header) {
+    return read(number<std::uint64_t>(header, 32), number<std::uint16_t>(header, 56) * kSegmentBytes);
+}
+
 std::vector<Place> places_of(const ReadAt& read, std::string_view header, const std::vector<std::uint64_t>& offsets) {
-    const std::size_t count = number<std::uint16_t>(header, 56);
-    const std::string segments = read(number<std::uint64_t>(header, 32), count * kSegmentBytes);
+    const std::string segments = segments_of(read, header);
     std::vector<Place> places;
     for (std::size_t i = 0; i < offsets.size(); ++i) {
         for (std::size_t at = 0; at + kSegmentBytes <= segments.size(); at += kSegmentBytes) {
@@ -94,8 +97,7 @@ bool is_known_file(std::string_view header) {
 
 // What has to be added to the file's addresses in this process.
 std::optional<std::uint64_t> shift_of(const ReadAt& read, std::string_view header, const Mapping& mapping) {
-    const std::string segments =
-        read(number<std::uint64_t>(header, 32), number<std::uint16_t>(header, 56) * kSegmentBytes);
+    const std::string segments = segments_of(read, header);
     for (std::size_t at = 0; at + kSegmentBytes <= segments.size(); at += kSegmentBytes) {
         const auto offset = number<std::uint64_t>(segments, at + 8);
         if (number<std::uint32_t>(segments, at) == kLoad && offset >= mapping.offset &&
@@ -191,6 +193,26 @@ std::optional<std::uint64_t> address_of_object(const ReadAt& read, const Mapping
         }
     }
     return std::nullopt;
+}
+
+AddressRange zeroed_data_of(const ReadAt& read, const Mapping& mapping) {
+    const std::string header = read(0, kHeaderBytes);
+    const auto shift = is_known_file(header) ? shift_of(read, header, mapping) : std::nullopt;
+    if (!shift) {
+        return {};
+    }
+    const std::string segments = segments_of(read, header);
+    AddressRange largest;
+    for (std::size_t at = 0; at + kSegmentBytes <= segments.size(); at += kSegmentBytes) {
+        const std::uint64_t address = *shift + number<std::uint64_t>(segments, at + 16);
+        const AddressRange beyond_file{address + number<std::uint64_t>(segments, at + 32),
+                                       address + number<std::uint64_t>(segments, at + 40)};
+        if (number<std::uint32_t>(segments, at) == kLoad && beyond_file.begin < beyond_file.end &&
+            beyond_file.end - beyond_file.begin > largest.end - largest.begin) {
+            largest = beyond_file;
+        }
+    }
+    return largest;
 }
 
 }  // namespace ddl::wire

@@ -37,4 +37,12 @@ using ReadAt = std::function<std::string(std::uint64_t offset, std::size_t size)
 [[nodiscard]] std::optional<std::uint64_t> address_of_object(const ReadAt& read, const Mapping& mapping,
                                                              std::string_view name);
 
+struct AddressRange {
+    std::uint64_t begin = 0;
+    std::uint64_t end = 0;
+};
+
+// Where a process has the zero-initialised data (.bss) of a file of which `mapping` is a part; empty: nowhere.
+[[nodiscard]] AddressRange zeroed_data_of(const ReadAt& read, const Mapping& mapping);
+
 }  // namespace ddl::wire

@@ -17,5 +17,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     for (const std::string& name : wire::functions_at(read, {0, 0x1000, 0x1010, ~0ULL})) {
         fuzz::promise(name.size() <= 1024, "a name has a limit");
     }
+    const wire::AddressRange zeroed = wire::zeroed_data_of(read, {0x10000, 0x20000, 0, "/a"});
+    fuzz::promise(zeroed.begin <= zeroed.end, "a range does not end before it begins");
     return 0;
 }

@@ -60,7 +60,7 @@ def test_several_nodes_listen_where_they_must(cluster, ddlaunch):
     hosts = cluster(2)
     agents = launch_on(hosts, ddlaunch, SLEEP)
     wait_until(lambda: all(process.out.count("ready") == 2 for process in agents), "all workers run", 20)
-    first = [one for one in listening(hosts[0].holder.inside()) if "%lo:" not in one[0]]
+    first = listening(hosts[0].holder.inside())
     assert any(address.endswith(":29400") for address, _ in first)
     assert len({address.rpartition(":")[2] for address, _ in first}) == 2, first
 

@@ -24,7 +24,6 @@ DDLAUNCH = os.environ.get("DDLAUNCH_BIN", str(ROOT / "build" / "ddlaunch"))
 STAND_INS = Path(__file__).parent / "real_tools" / "bin"
 LIMIT_S = 60 * TIME_SCALE
 IMPORTS_LIMIT_S = 180 * TIME_SCALE  # the deepspeed command imports PyTorch and DeepSpeed twice
-MPI_WATCH = {"PMI_PORT", "OMPI_MCA_mpi_show_mca_params*"}
 AT_ONCE = 4  # most of a line's time is waiting: deepspeed looks once a second whether its workers have ended
 
 # Written once more by every attempt, so that the last one's is left. The shells between a tool and its workers add
@@ -175,8 +174,7 @@ def grouped(name):
     """As the table has it."""
     if name == "FROM_FILE":
         return ".deepspeed_env"
-    starts = ("DDLAUNCH_", "OMPI_MCA_mpi_show_mca_params")
-    return next((start + "*" for start in starts if name.startswith(start)), name)
+    return "DDLAUNCH_*" if name.startswith("DDLAUNCH_") else name
 
 
 @pytest.mark.parametrize("case", CASES, ids=lambda case: f"{case.tool}-{case.name}")
@@ -192,7 +190,6 @@ def test_same_workers(case, runs):
     assert sorted(theirs) == sorted(ours) == list(range(case.workers or len(theirs))), said
     found = differences(theirs, ours)
     always = {"DDLAUNCH_*"} | ({"TORCHELASTIC_ERROR_FILE"} if "TORCHELASTIC_ERROR_FILE" in theirs[0] else set())
-    always |= MPI_WATCH if len(ours) > 1 else set()
     assert {grouped(name) for name in found} - case.either == {*case.differs, *always}, found
 
 
@@ -205,7 +202,7 @@ def documented(case):
 def test_every_difference_is_documented():
     """And nothing is documented that no command line shows."""
     seen = set().union(*(documented(case) for case in CASES if not case.refused))
-    seen |= {(case.tool, name) for case in CASES for name in {"DDLAUNCH_*", *MPI_WATCH}}
+    seen |= {(case.tool, "DDLAUNCH_*") for case in CASES}
     seen |= {(case.tool, "TORCHELASTIC_ERROR_FILE") for case in CASES if case.tool != "deepspeed"}
     assert seen == intended_differences()
 

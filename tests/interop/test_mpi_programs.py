@@ -4,6 +4,7 @@ MPI_PREFIXES names further installations, between colons, for which the same cas
 """
 import json
 import os
+import re
 import signal
 import subprocess
 import time
@@ -14,7 +15,7 @@ from harness import messages
 from harness.fixtures import PYTHON, need
 from harness.launching import PORT, agent, launch_on, wait_for_workers
 from harness.namespaces import run_checked
-from harness.preloading import Project
+from harness.preloading import WAITS, Project
 from harness.procfs import assert_nothing_left, marked, read, status_value, workers
 from harness.waiting import wait_until
 
@@ -182,44 +183,52 @@ def script(text):
     return ["--no-python", "sh", "-c", text]
 
 
-def test_wrapper_without_the_flag_gets_a_warning_on_each_node(machines, ddlaunch, probe):
-    wrapped = script(f'dir={Path(probe).parent}; stdbuf -oL "$dir/probe"; true')
-    for one in launch_on(machines(2, served=False), ddlaunch, wrapped, workers_per_host=[1, 1]):
-        assert (printed(one.expect(0, 60)), warnings(one)) == (places(1), 1)
+# These tests start at most one Open MPI without a launcher on a host. Two that start together remove each other's
+# session directory now and then, with or without ddlaunch (open-mpi/ompi#8510).
+def expect_warning(tmp_path, *jobs):
+    """Each warns once while its workers wait for the file `go`, and then ends well."""
+    for job in jobs:
+        job.wait_for_text(messages.SEPARATE_MPI_WORLDS, 60)
+    (tmp_path / "go").touch()
+    assert [warnings(job.expect(0, 60)) for job in jobs] == len(jobs) * [1]
 
 
-def test_wrapper_in_which_one_rank_calls_mpi_init_finishes(machines, ddlaunch, probe):
-    job = machines(1, served=False)[0].run(agent(ddlaunch, ["--no-python", "env", probe, "skip", 0]))
-    assert (printed(job.expect(0, 60)), warnings(job)) == (places(1), 1)
+def test_wrapper_without_the_flag_gets_a_warning_on_each_node(machines, ddlaunch, probe, tmp_path):
+    wrapped = script(f'dir={Path(probe).parent}; stdbuf -oL "$dir/probe" loop; true')
+    agents = launch_on(machines(2, served=False), ddlaunch, wrapped, workers_per_host=[1, 1])
+    expect_warning(tmp_path, *agents)
+    assert printed(*agents) == 2 * places(1)
+    assert re.search(rf"warning: probe \(pid \d+\) has {messages.SEPARATE_MPI_WORLDS}, so the 2 workers do not form "
+                     "one MPI world; add --mpi=on to join them, or --mpi=off to silence this", agents[0].err)
 
 
-def test_wrapper_gets_no_warning_without_mpi_init_or_with_off(machines, ddlaunch, probe):
-    host = machines(1, served=False)[0]
-    assert host.run(agent(ddlaunch, ["--no-python", "env", probe, "unused"])).expect(0).err == ""
-    assert host.run(agent(ddlaunch, ["--no-python", "env", probe], "--mpi=off")).expect(0, 60).err == ""
-
-
-def test_library_that_is_loaded_late_gets_the_warning_while_it_runs(machines, ddlaunch, mpicc, tmp_path):
+def test_library_that_one_rank_loads_gets_the_warning_once_it_is_started(machines, ddlaunch, mpicc, tmp_path):
+    """Rank 0 is looked at first, and only loads it."""
     compile_with(mpicc, "-shared", "-fPIC", SOURCE, "-o", tmp_path / "libsolver.so")
     (tmp_path / "late.py").write_text("import ctypes, os, time\n"
-                                      "print('started', flush=True)\n"
-                                      "while not os.path.exists('load'): time.sleep(0.02)\n"
-                                      "words = (ctypes.c_char_p * 2)(b'', b'loop')\n"
-                                      "ctypes.CDLL('./libsolver.so', os.RTLD_GLOBAL).main(2, words)\n")
+                                      "solver = ctypes.CDLL('./libsolver.so', os.RTLD_GLOBAL)\n"
+                                      "solver.MPI_Initialized(ctypes.byref(ctypes.c_int()))\n"
+                                      "open('loaded' + os.environ['RANK'], 'w').close()\n"
+                                      "while not os.path.exists('loaded0'): time.sleep(0.02)\n"
+                                      "if os.environ['RANK'] == '1':\n"
+                                      "    print(os.getpid(), flush=True)\n"
+                                      "    solver.main(2, (ctypes.c_char_p * 2)(b'', b'loop'))\n" + WAITS)
     job = machines(1, served=False)[0].run(agent(ddlaunch, ["late.py"], f"--python={PYTHON}"))
-    job.wait_for_text("started", stream="out")
-    assert warnings(job) == 0
-    (tmp_path / "load").touch()
-    job.wait_for_text(messages.SEPARATE_MPI_WORLDS, 60)
-    (tmp_path / "go").touch()
-    assert (printed(job.expect(0, 60)), warnings(job)) == (2 * places(1), 1)
+    expect_warning(tmp_path, job)
+    assert f"(pid {job.out.split()[0]})" in job.err
 
 
-@only_open_mpi
-def test_warning_comes_after_the_temporary_files_were_removed(machines, ddlaunch, probe):
-    wrapped = script(f"[ $RANK = 1 ] && exit; [ $TORCHELASTIC_RESTART_COUNT = 1 ] && exec {probe}; "
-                     "rm -r /dev/shm/ddlaunch-*.mpi; exit 3")
-    assert warnings(machines(1)[0].run(agent(ddlaunch, wrapped, "--max-restarts=1")).expect(0, 60)) == 1
+@only_mpich
+def test_mpi_that_starts_in_a_later_round_gets_the_warning(machines, ddlaunch, probe, tmp_path):
+    wrapped = script(f"[ $TORCHELASTIC_RESTART_COUNT = 1 ] && exec {probe} loop; sleep 600 & exit 3")
+    expect_warning(tmp_path, machines(1)[0].run(agent(ddlaunch, wrapped, "--max-restarts=1")))
+
+
+@only_mpich
+def test_wrapper_in_another_network_namespace_runs_and_gets_the_warning(machines, ddlaunch, probe, tmp_path):
+    job = machines(1)[0].run(agent(ddlaunch, ["--no-python", "unshare", "--net", "--mount", probe, "loop"]))
+    expect_warning(tmp_path, job)
+    assert printed(job) == 2 * places(1)
 
 
 def test_nvshmem_gets_the_warning(machines, ddlaunch, tmp_path):
@@ -231,14 +240,16 @@ def test_nvshmem_gets_the_warning(machines, ddlaunch, tmp_path):
     (tmp_path / "boot.py").write_text("import ctypes, os\nhandle = (ctypes.c_int * 64)()\n"
                                       f"plugin = ctypes.CDLL('{plugin}')\n"
                                       "assert plugin.nvshmemi_bootstrap_plugin_init(None, handle, 30000) == 0\n"
-                                      "os.write(1, b'rank %d/%d\\n' % (handle[1], handle[2]))\n")
-    job = machines(1)[0].run(agent(ddlaunch, ["boot.py"], f"--python={PYTHON}")).expect(0, 60)
-    assert (printed(job), warnings(job)) == (2 * ["rank 0/1"], 1)
+                                      "os.write(1, b'rank %d/%d\\n' % (handle[1], handle[2]))\n" + WAITS)
+    job = machines(1)[0].run(agent(ddlaunch, ["boot.py"], f"--python={PYTHON}"))
+    expect_warning(tmp_path, job)
+    assert printed(job) == 2 * ["rank 0/1"]
 
 
 @only_mpich
 def test_off_leaves_worlds_of_one(machines, ddlaunch, probe):
-    assert printed(machines(1)[0].run(agent(ddlaunch, [probe], "--mpi=off")).expect(0, 60)) == 2 * places(1)
+    job = machines(1)[0].run(agent(ddlaunch, [probe], "--mpi=off")).expect(0, 60)
+    assert (printed(job), warnings(job)) == (2 * places(1), 0)
 
 
 @pytest.mark.parametrize("counts", [[2], [1, 1]], ids=["one-host", "two-hosts"])
@@ -311,19 +322,20 @@ def test_worker_that_runs_mpirun_keeps_its_own_world(machines, ddlaunch, mpicc, 
     assert (printed(job), warnings(job)) == (places(2), 0)
 
 
-def test_module_that_uses_mpi4py_gets_the_warning(machines, ddlaunch):
+def test_module_that_uses_mpi4py_gets_the_warning(machines, ddlaunch, tmp_path):
     need_mpi4py()
-    job = machines(1)[0].run(agent(ddlaunch, ["-m", "mpi4py.bench", "helloworld"], f"--python={PYTHON}"))
-    assert (job.expect(0, 60).out.count("process 0 of 1"), warnings(job)) == (2, 1)
+    (tmp_path / "solver.py").write_text("from mpi4py import MPI\n" + WAITS)
+    expect_warning(tmp_path, *launch_on(machines(2), ddlaunch, ["-m", "solver"], f"--python={PYTHON}",
+                                        workers_per_host=[1, 1]))
 
 
 def test_forked_worker_that_imports_mpi4py_gets_the_warning(machines, ddlaunch, tmp_path):
     need_mpi4py()
     project = Project(tmp_path, machines(1)[0].run, ddlaunch)
-    project.install("solver", "from mpi4py import MPI")
-    project.write("train.py", "import torch, solver")
-    job = project.launch("--preload=torch").expect(0, 60)
-    assert (project.forks(), warnings(job)) == ([1, 1], 1)
+    project.install("solver", "if os.environ['RANK'] == '1': from mpi4py import MPI")
+    project.write("train.py", "import torch, solver\n" + WAITS)
+    expect_warning(tmp_path, project.launch("--preload=torch"))
+    assert project.forks() == [1, 1]
 
 
 def test_mpi4py(machines, ddlaunch, tmp_path):

@@ -136,7 +136,7 @@ void MpiWorld::abort(int local_rank, int code, bool exits) {
     const int exit_code = static_cast<unsigned char>(code);
     stage_of(local_rank) = Stage::kEnded;
     effects_.emplace_back(
-        MpiRankFailed{local_rank, std::max(exit_code, 1), "MPI_Abort with code " + std::to_string(code), exits, true});
+        MpiRankFailed{local_rank, std::max(exit_code, 1), "MPI_Abort with code " + std::to_string(code), exits});
 }
 
 void MpiWorld::enter_barrier(int local_rank) {

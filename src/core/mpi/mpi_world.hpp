@@ -33,7 +33,6 @@ struct MpiRankFailed {  // the rank is to be ended, and reported like this
     int exit_code = 1;
     std::string message;
     bool exits = false;  // by itself, once it has printed why
-    bool aborted = false;
 };
 struct MpiWarning {
     std::string text;

@@ -13,7 +13,7 @@ namespace ddl::plan {
 
 namespace {
 
-constexpr std::array<VariableNote, 25> kGiven = {{
+constexpr std::array<VariableNote, 24> kGiven = {{
     {"RANK, WORLD_SIZE", "the worker's rank and the number of workers in the job"},
     {"LOCAL_RANK, LOCAL_WORLD_SIZE",
      "the worker's rank within its node (0 with --virtual-local-rank), and that node's number of workers"},
@@ -44,8 +44,6 @@ constexpr std::array<VariableNote, 25> kGiven = {{
     {"DDLAUNCH_STATE_SOURCE", "with run_elastic, the lowest rank among the processes that have survived longest"},
     {"DDLAUNCH_AGENT_SOCKET", "the socket through which ddlaunch's C++ and Python library reaches the launcher"},
     {"DDLAUNCH_SPAWN_ID", "marks the worker's descendants for cleanup; do not remove it"},
-    {"PMI_PORT, OMPI_MCA_mpi_show_mca_params, OMPI_MCA_mpi_show_mca_params_file",
-     "with --mpi=auto and several workers, make an MPI library report that it has started on its own"},
 }};
 
 constexpr std::array<VariableNote, 6> kGivenAsOthers = {{
@@ -146,7 +144,7 @@ struct Difference {
 constexpr std::string_view kTorch = "torchrun, torch.distributed.launch";
 constexpr std::string_view kElastic = "torchrun, torch.distributed.launch, accelerate";
 
-constexpr std::array<Difference, 17> kDifferences = {{
+constexpr std::array<Difference, 16> kDifferences = {{
     {kTorch, "`MASTER_ADDR`", "the host's name, or localhost", "numeric or localhost, unless you gave a name",
      "it needs no lookup and is unambiguous"},
     {kElastic, "`MASTER_PORT`", "any free port", "a free port outside the ephemeral range",
@@ -179,8 +177,6 @@ constexpr std::array<Difference, 17> kDifferences = {{
      "importing deepspeed sets it in the worker, too"},
     {"torchrun, torch.distributed.launch, deepspeed, accelerate", "`DDLAUNCH_*`", "none", "set",
      "the worker library and cleanup need them"},
-    {"torchrun, torch.distributed.launch, deepspeed, accelerate", "`PMI_PORT`, `OMPI_MCA_mpi_show_mca_params*`", "none",
-     "set if there are several workers, unless `--mpi=off`", "ddlaunch warns if each worker is a separate MPI world"},
 }};
 
 std::string cell(std::string_view text) {

@@ -26,7 +26,8 @@ const LinkedLibrary* first_named(const Libraries& libraries, std::initializer_li
 }
 
 const LinkedLibrary* mpi_among(const Libraries& libraries) {
-    return first_named(libraries, {"libmpi.so", "libmpich.so", "libmpi_abi.so", "libmpi_ibm.so", "libmpi_mt.so"});
+    const auto found = std::ranges::find_if(libraries, is_mpi_library, &LinkedLibrary::name);
+    return found == libraries.end() ? nullptr : &*found;
 }
 
 // MPICH, MVAPICH and Intel MPI share the version 12, which Open MPI 1.10 had, too. MPICH may be built for PMIx alone.
@@ -125,6 +126,10 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
         mpi.pmi = mpi.pmix = false;
     }
     return mpi.pmix ? provide_pmix(plan, host, facts, linked) : Result<void>();
+}
+
+bool needs_mpi_watch(const LaunchPlan& plan) {
+    return plan.mpi.detect && plan.mpi.reason.empty() && (plan.workers > 1 || plan.rendezvous.max_nodes > 1);
 }
 
 }  // namespace ddl::plan

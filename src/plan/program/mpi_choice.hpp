@@ -4,8 +4,11 @@
 // what it cannot serve gets a note. MPI that is not among the libraries is left to run::MpiWatch.
 #pragma once
 
+#include <algorithm>
+#include <array>
 #include <functional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/result.hpp"
@@ -28,6 +31,15 @@ struct MpiFacts {
 
 // Completes plan.mpi, and adds notes. Error: what --mpi asks for cannot be served.
 [[nodiscard]] Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts& facts);
+
+// Whether several workers run a program in which --mpi=auto has found no MPI.
+[[nodiscard]] bool needs_mpi_watch(const LaunchPlan& plan);
+
+// `name`: of a file, without its folder.
+[[nodiscard]] inline bool is_mpi_library(std::string_view name) {
+    constexpr std::array kBeginnings{"libmpi.so", "libmpich.so", "libmpi_abi.so", "libmpi_ibm.so", "libmpi_mt.so"};
+    return std::ranges::any_of(kBeginnings, [name](const char* beginning) { return name.starts_with(beginning); });
+}
 
 // The value that the workers will find.
 [[nodiscard]] std::string inherited_value(const LaunchPlan& plan, const HostFacts& host, const std::string& name);

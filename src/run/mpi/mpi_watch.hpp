@@ -1,72 +1,50 @@
 // Warns when a worker starts MPI although the plan serves none, and so is a world of one.
 //
-// The MPI library tells the agent itself, so no call is missed and nothing is polled. A PMI client connects to a
-// loopback port, and is served a world of one; Open MPI writes to a named pipe. The workers are never joined into one
-// world, where a rank that does not call MPI_Init would hang the others. Owned by run::Workers for all rounds, because
-// workers can outlive one. Never blocks, and never ends a worker.
+// The workers are only looked at, by a helper process (mpi_scan.hpp): they get no variable and no descriptor. They are
+// never joined into one world, where a rank that does not call MPI_Init would hang the others. Owned by run::Workers
+// for all rounds, because workers can outlive one. Only the destructor blocks, until the helper has ended.
 #pragma once
 
+#include <sys/types.h>
+
 #include <functional>
-#include <list>
 #include <memory>
 #include <string>
 #include <vector>
 
-#include "core/mpi/mpi_world.hpp"
-#include "net/listener.hpp"
-#include "net/timer.hpp"
-#include "run/mpi/byte_stream.hpp"
+#include "net/loop.hpp"
+#include "os/fd.hpp"
 
 namespace ddl::run {
 
 class MpiWatch {
 public:
-    struct Callbacks {
-        std::function<bool(const net::SocketEnd& client, const net::SocketEnd& server)> admits;
-        std::function<void(const std::string&)> warn;
-    };
-
-    // `directory`: made and removed here. `environment`: of a worker. Without a port or a pipe, that half is left out.
-    MpiWatch(net::Loop& loop, std::string directory, const std::vector<std::string>& environment, Callbacks callbacks);
+    // Forks, so no other thread may hold a lock. `shared`: variables that several workers inherit. A launcher that
+    // they name takes all of those workers for one rank. If the fork fails, nothing is watched.
+    MpiWatch(net::Loop& loop, const std::vector<std::string>& shared, std::function<void(const std::string&)> warn);
     MpiWatch(const MpiWatch&) = delete;
     MpiWatch& operator=(const MpiWatch&) = delete;
     ~MpiWatch();
 
-    [[nodiscard]] const std::vector<std::string>& variables() const {  // NAME=VALUE, for every worker
-        return variables_;
+    [[nodiscard]] pid_t pid() const {  // of the helper; -1: none runs
+        return pid_;
     }
-    // Makes the pipe again if it was deleted.
     void begin_round(int world_size);
-    // Reads what a worker has written before its end.
+    void add_worker(pid_t worker);
+    // Reads what the helper has found by now.
     void drain();
 
 private:
-    struct Client {
-        core::MpiWorld world;
-        std::unique_ptr<ByteStream> stream;
-        bool ended = false;
-    };
+    void end_helper();
+    void warn_if_found();
 
-    [[nodiscard]] std::uint16_t open_port();  // 0: none
-    void open_pipe();
-    void on_connection(os::Fd socket);
-    void on_pmi(Client& client, std::string_view bytes);
-    void drop(Client& client);
-    void warn_once();
-
-    net::Loop& loop_;
-    std::string directory_;
-    std::string pipe_path_;
-    Callbacks callbacks_;
-    bool has_outer_launcher_;
+    std::function<void(const std::string&)> warn_;
     int world_size_ = 1;
-    bool warned_ = false;
-    std::vector<std::string> variables_;
-    std::unique_ptr<net::Listener> listener_;
-    std::list<Client> clients_;
-    net::Timer cleanup_;
-    os::Fd pipe_;
-    std::unique_ptr<net::Watch> pipe_watch_;
+    std::string found_;  // a process that has not been reported yet
+    pid_t pid_ = -1;
+    os::Fd pidfd_;
+    os::Fd socket_;
+    std::unique_ptr<net::Watch> watch_;
 };
 
 }  // namespace ddl::run

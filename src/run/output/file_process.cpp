@@ -92,16 +92,11 @@ void FileProcess::start() {
     }
     os::Fd ours(ends[0]);
     os::Fd theirs(ends[1]);
-    sigset_t all;
-    sigset_t before;
-    sigfillset(&all);
-    ::pthread_sigmask(SIG_SETMASK, &all, &before);  // it ends when its work is done, not by a Ctrl-C
-    pid_ = ::fork();
+    pid_ = os::fork_helper();
     if (pid_ == 0) {
         serve_files(os::keep_only(std::move(theirs)), *progress_);
     }
     const int error = errno;
-    ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
     if (pid_ < 0) {
         warn_(std::string("cannot start the process that writes files: ") + std::strerror(error));
         return;

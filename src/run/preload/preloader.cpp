@@ -133,7 +133,7 @@ Preloader::Preloader(net::Loop& loop, const plan::LaunchPlan& plan, Options opti
       fork_limit_(loop),
       pause_(loop),
       record_poll_(loop) {
-    const std::vector<std::string>& inherited = options.inherited;
+    const std::vector<std::string> inherited = os::environment();
     auto environment = plan::prepare_preload(plan, inherited, is_elf_file(plan.program.argv.front()));
     if (!environment) {
         say_nothing(environment.error().message, false);

@@ -18,7 +18,6 @@
 #include "base/log_level.hpp"
 #include "net/loop.hpp"
 #include "net/timer.hpp"
-#include "os/host.hpp"
 #include "os/process.hpp"
 #include "plan/launch_plan.hpp"
 #include "run/preload/preload_folder.hpp"
@@ -31,8 +30,7 @@ public:
         std::string nonce;
         std::string directory;  // the agent's, for temporary files
         std::optional<std::size_t> descriptor_limit;
-        bool is_trial = false;                                   // for --dry-run: the cache is only read
-        std::vector<std::string> inherited = os::environment();  // by the workers
+        bool is_trial = false;  // for --dry-run: the cache is only read
     };
     struct Request {
         int local_rank = 0;

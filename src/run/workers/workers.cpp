@@ -15,8 +15,8 @@
 #include "os/route.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
-#include "plan/mpi_variables.hpp"
 #include "plan/node_test.hpp"
+#include "plan/program/mpi_choice.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/mpi/mpi_round.hpp"
 #include "run/mpi/mpi_watch.hpp"
@@ -144,35 +144,25 @@ void Workers::preload(std::string directory, std::function<void(LogLevel, const 
         }
         say(level, "preloaded " + outcome);
     };
-    preloader_ = std::make_unique<Preloader>(
-        loop_, plan_, Preloader::Options{nonce_, std::move(directory), descriptor_limit_, false, inherited_}, tell,
-        [this](const std::string& text) { warn_(text); });
+    preloader_ =
+        std::make_unique<Preloader>(loop_, plan_, Preloader::Options{nonce_, std::move(directory), descriptor_limit_},
+                                    tell, [this](const std::string& text) { warn_(text); });
 }
 
 void Workers::end_preload() {
     preloader_.reset();
 }
 
-void Workers::serve_mpi(std::string directory, std::function<void(const std::string&)> warn,
-                        std::function<bool(const net::SocketEnd&, const net::SocketEnd&)> admits) {
+void Workers::serve_mpi(std::string directory, std::function<void(const std::string&)> warn) {
     mpi_directory_ = std::move(directory);
     warn_ = [this, warn = std::move(warn)](const std::string& text) {
         pump_.end_line();
         warn(text);
     };
     if (plan::needs_mpi_watch(plan_)) {
-        mpi_watch_ = std::make_unique<MpiWatch>(loop_, mpi_directory_, common_environment(),
-                                                MpiWatch::Callbacks{std::move(admits), warn_});
-        inherited_.insert(inherited_.end(), mpi_watch_->variables().begin(), mpi_watch_->variables().end());
+        mpi_watch_ =
+            std::make_unique<MpiWatch>(loop_, plan_.workers > 1 ? inherited_ : std::vector<std::string>(), warn_);
     }
-}
-
-std::vector<std::string> Workers::common_environment() const {
-    std::vector<std::string> environment;
-    for (const plan::Variable& variable : plan::worker_environment(plan_, {}, inherited_)) {
-        environment.push_back(variable.name + "=" + variable.value);
-    }
-    return environment;
 }
 
 void Workers::end_mpi() {
@@ -276,6 +266,10 @@ void Workers::begin_mpi(const wire::Assignment& assignment) {
     if (!plan_.mpi.served() || stays_bare) {
         return;
     }
+    std::vector<std::string> environment;
+    for (const plan::Variable& variable : plan::worker_environment(plan_, {}, inherited_)) {
+        environment.push_back(variable.name + "=" + variable.value);
+    }
     MpiRound::Callbacks callbacks;
     callbacks.ready = [this](const Result<void>& served) {
         start_with_mpi(served);
@@ -284,7 +278,7 @@ void Workers::begin_mpi(const wire::Assignment& assignment) {
         fail_by_mpi(rank);
     };
     callbacks.warn = warn_;
-    mpi_ = std::make_unique<MpiRound>(loop_, plan_, assignment, mpi_directory_, common_environment(),
+    mpi_ = std::make_unique<MpiRound>(loop_, plan_, assignment, mpi_directory_, std::move(environment),
                                       std::move(callbacks));
 }
 
@@ -450,6 +444,9 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     }
     guard_.note_session(child->pid);
     scratch_.on_worker_started();
+    if (mpi_watch_ && !testing_) {
+        mpi_watch_->add_worker(child->pid);
+    }
     events_.write({.event = wire::EventKind::kWorkerExec,
                    .rank = base_rank_ + start.local_rank,
                    .local_rank = start.local_rank,
@@ -653,6 +650,9 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
     }
     if (mpi_ && mpi_->pid() > 0) {
         query.spared.push_back(mpi_->pid());
+    }
+    if (mpi_watch_ && mpi_watch_->pid() > 0) {
+        query.spared.push_back(mpi_watch_->pid());
     }
     if (other_children_) {
         const std::vector<pid_t> others = other_children_();

@@ -15,7 +15,6 @@
 #include "core/agent/agent.hpp"
 #include "core/rounds/step_agreement.hpp"
 #include "net/loop.hpp"
-#include "net/socket.hpp"
 #include "net/timer.hpp"
 #include "os/cgroup.hpp"
 #include "os/family.hpp"
@@ -57,9 +56,8 @@ public:
     // Keeps what was learnt about the imports for the next launch; the workers must have ended.
     void end_preload();
     // Where the plan serves MPI, start() returns before its workers run, too. `directory`: for the files of a round.
-    // Elsewhere, workers that start MPI get a warning; `admits` tells their connections from others. Before preload().
-    void serve_mpi(std::string directory, std::function<void(const std::string&)> warn,
-                   std::function<bool(const net::SocketEnd& client, const net::SocketEnd& server)> admits);
+    // Elsewhere, workers that start MPI get a warning. Call it before the first thread starts.
+    void serve_mpi(std::string directory, std::function<void(const std::string&)> warn);
     // Removes those files; the workers must have ended.
     void end_mpi();
     // Tells the `kept` local ranks their place and starts the others; stops at the first that cannot be started.
@@ -135,7 +133,6 @@ private:
     void reenter_working_directory();
     [[nodiscard]] std::vector<std::string> scratch_directories() const;
     void fork_awaited();
-    [[nodiscard]] std::vector<std::string> common_environment() const;
     void begin_mpi(const wire::Assignment& assignment);
     void start_with_mpi(const Result<void>& served);
     void fail_by_mpi(const core::MpiRankFailed& rank);
@@ -177,9 +174,9 @@ private:
     int next_serial_ = 1;
     std::unique_ptr<Preloader> preloader_;  // null unless Python runs the program
     std::function<void()> before_forks_;
-    std::vector<Start> awaited_;     // from the preloader, or until MPI is served
-    std::unique_ptr<MpiRound> mpi_;  // null unless this round's workers are served MPI
+    std::vector<Start> awaited_;  // from the preloader, or until MPI is served
     std::unique_ptr<MpiWatch> mpi_watch_;
+    std::unique_ptr<MpiRound> mpi_;  // null unless this round's workers are served MPI
     std::string mpi_directory_;
     std::function<void(const std::string&)> warn_;
     std::string working_directory_;  // as it was called at the start

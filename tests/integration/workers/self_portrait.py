@@ -15,7 +15,7 @@ from pathlib import Path
 import torch
 
 OF_ONE_LAUNCH = ("MASTER_PORT", "TORCHELASTIC_RUN_ID", "TORCHELASTIC_ERROR_FILE", "DDLAUNCH_SPAWN_ID",
-                 "DDLAUNCH_AGENT_SOCKET", "PMI_PORT", "OMPI_MCA_mpi_show_mca_params_file")
+                 "DDLAUNCH_AGENT_SOCKET")
 
 
 def variables(entries):

@@ -40,5 +40,5 @@ ddl_unit_test(step_agreement_test
 
 ddl_unit_test(membership_parts_test SOURCES election_parts_test.cpp live_test.cpp round_parts_test.cpp LINKS ddl_core)
 
-ddl_unit_test(mpi_test SOURCES mpi_world_test.cpp open_mpi_report_test.cpp ../plan/mpi_choice_test.cpp
+ddl_unit_test(mpi_test SOURCES mpi_world_test.cpp mpi_signs_test.cpp ../plan/mpi_choice_test.cpp
   LINKS ddl_core ddl_plan)

@@ -87,16 +87,6 @@ TEST(MpiChoice, SeveralWorkersWithoutMpiAreWatched) {
     EXPECT_EQ(wrapper.choice(), "");
 }
 
-TEST(MpiVariables, OfTheWatchOverruleNobody) {
-    using Variables = std::vector<std::string>;
-    const Variables open_mpi = {"OMPI_MCA_mpi_show_mca_params=enviro", "OMPI_MCA_mpi_show_mca_params_file=/p"};
-    for (const char* outer : {"PMI_FD=6", "PMI_PORT=h:1", "PMI_SIZE=2"}) {
-        EXPECT_EQ(mpi_watch_variables({outer}, 7, "/p"), open_mpi) << outer;
-    }
-    EXPECT_EQ(mpi_watch_variables({"OMPI_MCA_mpi_show_mca_params=all"}, 7, "/p"), Variables{"PMI_PORT=127.0.0.1:7"});
-    EXPECT_EQ(mpi_watch_variables({}, 0, ""), Variables{});
-}
-
 TEST(MpiVariables, ReplaceTheOuterLaunchersAndKeepTheUsers) {
     std::vector<std::string> environment = {"PMI_RANK=5",           "PMI_PORT=h:1",     "PMIX_RANK=5",
                                             "PMIX_MCA_psec=native", "OMPI_MCA_ess=pmi", "OMPI_MCA_btl=tcp"};

@@ -59,6 +59,19 @@ TEST(Functions, OfOtherBytesAreUnknown) {
     EXPECT_THAT(functions_at(reader(file), {}), IsEmpty());
 }
 
+TEST(ZeroedData, HoldsOnlyVariablesWithoutAValue) {
+    static int without_value;
+    static int with_value = 1;
+    const Mapping program = parse_memory_map(contents("/proc/self/maps")).at(0);
+    const AddressRange data = zeroed_data_of(reader(contents(program.path)), program);
+    const auto holds = [&data](const int& variable) {
+        return reinterpret_cast<std::uintptr_t>(&variable) - data.begin < data.end - data.begin;
+    };
+    EXPECT_TRUE(holds(without_value));
+    EXPECT_FALSE(holds(with_value));
+    EXPECT_EQ(zeroed_data_of(reader("no such file"), program).end, 0U);
+}
+
 TEST(Objects, OfALibraryAreWhereTheProcessHasThem) {
     void* const library = ::dlopen("libc.so.6", RTLD_LAZY);
     ASSERT_NE(library, nullptr);
