@@ -1,6 +1,5 @@
 #include "worker/store_service.hpp"
 
-#include <dirent.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
@@ -16,7 +15,7 @@
 #include <system_error>
 #include <utility>
 
-#include "base/text.hpp"
+#include "worker/descriptors.hpp"
 #include "worker/quiet_thread.hpp"
 #include "worker/tls_keys.hpp"
 
@@ -26,11 +25,8 @@ namespace {
 // Local ends of all of this process's sockets.
 std::set<net::SocketEnd> own_socket_names() {
     std::set<net::SocketEnd> names;
-    const std::unique_ptr<DIR, int (*)(DIR*)> folder(::opendir("/proc/self/fd"), ::closedir);
-    while (const dirent* entry = folder ? ::readdir(folder.get()) : nullptr) {
-        if (const auto fd = parse_integer(entry->d_name)) {
-            names.insert(net::own_end(static_cast<int>(*fd)));
-        }
+    for (const int fd : open_descriptors()) {
+        names.insert(net::own_end(fd));
     }
     return names;
 }

@@ -1,17 +1,16 @@
 #include "worker/nccl/result_watch.hpp"
 
-#include <dirent.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
+#include <algorithm>
 #include <atomic>
-#include <charconv>
-#include <memory>
 #include <optional>
 #include <string_view>
 
 #include "ddlaunch/detail/foreign_nccl.h"
 #include "worker/agent_link.hpp"
+#include "worker/descriptors.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -32,9 +31,7 @@ WatchedResults& watched_results() {
 thread_local bool trains = false;
 
 // From NCCL 2.19 on, each communicator's proxy has an abstract socket of this name (src/misc/ipcsocket.cc there).
-bool is_nccl_socket(std::string_view number) {
-    int fd = -1;
-    std::from_chars(number.data(), number.data() + number.size(), fd);
+bool is_nccl_socket(int fd) {
     sockaddr_un address{};
     socklen_t size = sizeof address;
     return ::getsockname(fd, reinterpret_cast<sockaddr*>(&address), &size) == 0 && address.sun_family == AF_UNIX &&
@@ -71,16 +68,7 @@ bool ResultWatch::is_training_thread() {
 }
 
 bool ResultWatch::finds_foreign_communicator() {
-    if (watched_results().has_communicator_of_round) {
-        return false;
-    }
-    const std::unique_ptr<DIR, int (*)(DIR*)> descriptors(::opendir("/proc/self/fd"), ::closedir);
-    while (const dirent* const entry = descriptors ? ::readdir(descriptors.get()) : nullptr) {
-        if (is_nccl_socket(entry->d_name)) {
-            return true;
-        }
-    }
-    return false;
+    return !watched_results().has_communicator_of_round && std::ranges::any_of(open_descriptors(), is_nccl_socket);
 }
 
 void ResultWatch::note_communicator_of_round() {

@@ -1,14 +1,11 @@
 #include "worker/nccl/root_listener.hpp"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include <cstdlib>
-#include <memory>
-
 #include "os/fd.hpp"
+#include "worker/descriptors.hpp"
 
 namespace ddl::worker::nccl {
 namespace {
@@ -32,12 +29,7 @@ void stop_root_listener(std::string_view unique_id) noexcept {
     if (unique_id.empty() || std::getenv("NCCL_COMM_ID") != nullptr) {
         return;
     }
-    const auto close_folder = [](DIR* folder) {
-        ::closedir(folder);
-    };
-    const std::unique_ptr<DIR, decltype(close_folder)> descriptors(::opendir("/proc/self/fd"), close_folder);
-    while (const dirent* entry = descriptors ? ::readdir(descriptors.get()) : nullptr) {
-        const int descriptor = std::atoi(entry->d_name);
+    for (const int descriptor : open_descriptors()) {
         if (!listens_for(descriptor, unique_id)) {
             continue;
         }
