@@ -291,7 +291,7 @@ struct RankPlace {
     std::string error_file;
     std::string job_id;
     std::string agent_socket;  // where the worker library finds its agent; empty: nowhere
-    int state_source = -1;     // the lowest rank whose process has stayed since the round before; -1: none
+    int state_source = -1;     // the lowest rank among the processes that have stayed longest; -1: none
 };
 
 }  // namespace ddl::plan

@@ -107,6 +107,10 @@ std::string flaw_for_env(const HostFacts& host, std::string_view bytes, std::str
 
 }  // namespace
 
+bool is_elf(std::string_view bytes) {
+    return bytes.starts_with("\177ELF");
+}
+
 bool is_program(const HostFacts& host, const std::string& path) {
     const FileFacts facts = host.probe(path);
     return facts.exists && !facts.is_directory && facts.executable;
@@ -144,8 +148,7 @@ std::string why_not_executable(const HostFacts& host, const std::string& file, c
     std::string flaw;
     if (script) {
         flaw = flaw_of_script(host, bytes);
-    } else if (bytes.starts_with("\x7F"
-                                 "ELF")) {
+    } else if (is_elf(bytes)) {
         flaw = flaw_of_binary(bytes);
     } else {
         flaw = "is neither a binary nor a script that starts with #!; for a Python script, remove --no-python";

@@ -13,6 +13,9 @@
 
 namespace ddl::plan {
 
+// `bytes`: the beginning of a file.
+[[nodiscard]] bool is_elf(std::string_view bytes);
+
 // Whether that is a file that may be executed.
 [[nodiscard]] bool is_program(const HostFacts& host, const std::string& path);
 

@@ -205,12 +205,6 @@ bool is_for_a_shell(std::string_view bytes) {
     return trim(bytes.substr(0, bytes.find('\n'))).ends_with("sh") && bytes.find("'''exec'") == std::string_view::npos;
 }
 
-bool is_elf(std::string_view bytes) {
-    return bytes.starts_with(
-        "\x7F"
-        "ELF");
-}
-
 // torchrun would give it to Python, which cannot run it: a compiled program, a shell script, or Python itself.
 bool is_only_for_ddlaunch(const Requested& requested, const HostFacts& host) {
     const std::string& name = requested.program.front();
