@@ -219,6 +219,13 @@ def test_library_that_one_rank_loads_gets_the_warning_once_it_is_started(machine
 
 
 @only_mpich
+def test_wrapper_that_drops_the_variables_gets_a_warning_despite_the_flag(machines, ddlaunch, probe, tmp_path):
+    job = machines(1)[0].run(agent(ddlaunch, ["--no-python", "env", "-i", probe, "loop"], "--mpi=on"))
+    expect_warning(tmp_path, job)
+    assert "its wrapper must pass on the variables" in job.err
+
+
+@only_mpich
 def test_mpi_that_starts_in_a_later_round_gets_the_warning(machines, ddlaunch, probe, tmp_path):
     wrapped = script(f"[ $TORCHELASTIC_RESTART_COUNT = 1 ] && exec {probe} loop; sleep 600 & exit 3")
     expect_warning(tmp_path, machines(1)[0].run(agent(ddlaunch, wrapped, "--max-restarts=1")))
@@ -344,6 +351,7 @@ def test_mpi4py(machines, ddlaunch, tmp_path):
                                      "print(f'rank {MPI.COMM_WORLD.allgather(MPI.COMM_WORLD.rank)}\\n', end='')\n")
     job = machines(1)[0].run(agent(ddlaunch, ["sum.py"], f"--python={PYTHON}", "--mpi=on", "--preload=numpy"))
     assert printed(job.expect(0, 60)) == 2 * ["rank [0, 1]"]
+    assert warnings(job) == 0
 
 
 def test_declarations_agree_with_the_headers_of_libpmix():

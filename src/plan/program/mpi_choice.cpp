@@ -129,7 +129,8 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
 }
 
 bool needs_mpi_watch(const LaunchPlan& plan) {
-    return plan.mpi.detect && plan.mpi.reason.empty() && (plan.workers > 1 || plan.rendezvous.max_nodes > 1);
+    const bool may_hide_mpi = plan.mpi.detect ? plan.mpi.reason.empty() : plan.mpi.served();
+    return may_hide_mpi && (plan.workers > 1 || plan.rendezvous.max_nodes > 1);
 }
 
 }  // namespace ddl::plan

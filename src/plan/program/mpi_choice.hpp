@@ -32,7 +32,7 @@ struct MpiFacts {
 // Completes plan.mpi, and adds notes. Error: what --mpi asks for cannot be served.
 [[nodiscard]] Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts& facts);
 
-// Whether several workers run a program in which --mpi=auto has found no MPI.
+// Whether several workers run a program in which --mpi=auto has found no MPI, or for which the flag asks for MPI.
 [[nodiscard]] bool needs_mpi_watch(const LaunchPlan& plan);
 
 // `name`: of a file, without its folder.

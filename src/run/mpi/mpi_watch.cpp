@@ -15,9 +15,9 @@
 
 namespace ddl::run {
 
-MpiWatch::MpiWatch(net::Loop& loop, const std::vector<std::string>& shared,
+MpiWatch::MpiWatch(net::Loop& loop, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
                    std::function<void(const std::string&)> warn)
-    : warn_(std::move(warn)) {
+    : warn_(std::move(warn)), is_served_(plan.mpi.served()) {
     std::array<int, 2> ends{};
     if (::socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends.data()) != 0) {
         return;
@@ -28,7 +28,9 @@ MpiWatch::MpiWatch(net::Loop& loop, const std::vector<std::string>& shared,
     if (pid_ == 0) {
         ::prctl(PR_SET_NAME, "ddl-mpi-watch");
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        scan_for_mpi(os::keep_only(std::move(theirs)), shared);
+        // The agent's own launcher can join one worker of each node, but takes several for the same rank.
+        const bool is_shared = plan.workers > 1 && !is_served_;
+        scan_for_mpi(os::keep_only(std::move(theirs)), is_shared ? inherited : std::vector<std::string>());
         ::_exit(0);
     }
     if (pid_ > 0) {
@@ -75,8 +77,10 @@ void MpiWatch::end_helper() {
 
 void MpiWatch::warn_if_found() {
     if (world_size_ > 1 && !found_.empty()) {
+        const char* const remedy = is_served_ ? "its wrapper must pass on the variables that --mpi sets"
+                                              : "add --mpi=on to join them, or --mpi=off to silence this";
         warn_(std::exchange(found_, "") + " has started MPI on its own, so the " + std::to_string(world_size_) +
-              " workers do not form one MPI world; add --mpi=on to join them, or --mpi=off to silence this");
+              " workers do not form one MPI world; " + remedy);
     }
 }
 

@@ -1,4 +1,4 @@
-// Warns when a worker starts MPI although the plan serves none, and so is a world of one.
+// Warns when a worker starts MPI without a launcher, and so is a world of one.
 //
 // The workers are only looked at, by a helper process (mpi_scan.hpp): they get no variable and no descriptor. They are
 // never joined into one world, where a rank that does not call MPI_Init would hang the others. Owned by run::Workers
@@ -14,14 +14,15 @@
 
 #include "net/loop.hpp"
 #include "os/fd.hpp"
+#include "plan/launch_plan.hpp"
 
 namespace ddl::run {
 
 class MpiWatch {
 public:
-    // Forks, so no other thread may hold a lock. `shared`: variables that several workers inherit. A launcher that
-    // they name takes all of those workers for one rank. If the fork fails, nothing is watched.
-    MpiWatch(net::Loop& loop, const std::vector<std::string>& shared, std::function<void(const std::string&)> warn);
+    // Forks, so no other thread may hold a lock. `inherited`: by the workers. If the fork fails, nothing is watched.
+    MpiWatch(net::Loop& loop, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
+             std::function<void(const std::string&)> warn);
     MpiWatch(const MpiWatch&) = delete;
     MpiWatch& operator=(const MpiWatch&) = delete;
     ~MpiWatch();
@@ -39,6 +40,7 @@ private:
     void warn_if_found();
 
     std::function<void(const std::string&)> warn_;
+    bool is_served_;
     int world_size_ = 1;
     std::string found_;  // a process that has not been reported yet
     pid_t pid_ = -1;

@@ -160,8 +160,7 @@ void Workers::serve_mpi(std::string directory, std::function<void(const std::str
         warn(text);
     };
     if (plan::needs_mpi_watch(plan_)) {
-        mpi_watch_ =
-            std::make_unique<MpiWatch>(loop_, plan_.workers > 1 ? inherited_ : std::vector<std::string>(), warn_);
+        mpi_watch_ = std::make_unique<MpiWatch>(loop_, plan_, inherited_, warn_);
     }
 }
 
@@ -336,7 +335,8 @@ void Workers::kill_group(const Worker& worker, int signal) const {
 os::ExitStatus Workers::status_by_mpi(Worker& worker, os::ExitStatus status) {
     if (mpi_) {
         mpi_->drain(worker.local_rank);
-    } else if (mpi_watch_) {
+    }
+    if (mpi_watch_) {
         mpi_watch_->drain();
     }
     if (worker.mpi_failure) {

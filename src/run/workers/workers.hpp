@@ -56,7 +56,7 @@ public:
     // Keeps what was learnt about the imports for the next launch; the workers must have ended.
     void end_preload();
     // Where the plan serves MPI, start() returns before its workers run, too. `directory`: for the files of a round.
-    // Elsewhere, workers that start MPI get a warning. Call it before the first thread starts.
+    // Workers that start MPI on their own get a warning. Call it before the first thread starts.
     void serve_mpi(std::string directory, std::function<void(const std::string&)> warn);
     // Removes those files; the workers must have ended.
     void end_mpi();

@@ -70,7 +70,7 @@ TEST(MpiChoice, OnlyTheFlagCanFailALaunch) {
         EXPECT_EQ(one->choice(), "");
     }
     missing.mode = "on";
-    EXPECT_EQ(missing.choice(), "pmi;note");
+    EXPECT_EQ(missing.choice(), "pmi;notewatch");
     EXPECT_FALSE(parse_mpi("pmi2"));
 }
 
