@@ -22,7 +22,7 @@ FLAGS = ["--standalone", "--nproc_per_node=2", "--no-python"]
 TRUE = "/bin/true"
 SHELL = ["/bin/sh", "-c", "true & true & wait"]
 TIMES_SLOWER = {"mpirun": 5, "srun": None, "torchrun": 100, "accelerate": None, "deepspeed": None}  # the goals
-MEMORY_GOAL = 15.0  # MB, agent and guard together
+MEMORY_GOAL = 15.0  # MB, the agent and its helpers together
 
 
 def spawn(command, environment):
@@ -97,7 +97,7 @@ def main():
             times[name], own = beside_ours(command, rounds, {**environment, "SLURM_CONF": f"{folder}/slurm.conf"})
             ratios.append(ratio(f"{name} / ddlaunch", times[name], own, at_least=TIMES_SLOWER[name]))
     peaks = [peak_megabytes(environment) for _ in range(10)]
-    memory = Row("Peak memory of agent and guard", max(peaks), max(peaks), max(peaks), "MB", at_most=MEMORY_GOAL)
+    memory = Row("Peak memory of agent and helpers", max(peaks), max(peaks), max(peaks), "MB", at_most=MEMORY_GOAL)
     medians = [median(f"{name}, {len(some)} runs", some, "ms") for name, some in times.items()]
     finish("Launch", METHOD, [*medians, *ratios, memory], [chart("Launching two workers", "ms", times)],
            [f"{name} was not available." for name in TIMES_SLOWER if name not in times])
