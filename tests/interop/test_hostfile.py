@@ -209,13 +209,16 @@ def test_host_that_is_not_reached(hosts):
 
 
 @pytest.mark.parametrize("flag, text", [("--remote-path=/nowhere/ddlaunch", "use --remote-path"),
-                                        ("", "cannot enter /srv")], ids=["program", "folder"])
-def test_what_is_missing_there(hosts, flag, text):
+                                        ("", "cannot enter {local}")], ids=["program", "folder"])
+def test_what_is_missing_there(hosts, tmp_path, flag, text):
+    local = tmp_path / "local"
+    local.mkdir()
+    text = text.format(local=local)
     two = hosts()
-    two.cluster[0].run(["mount", "-t", "tmpfs", "none", "/srv"]).expect(0)
-    two.cluster[0].run(["mkdir", "/srv/here"]).expect(0)
+    two.cluster[0].run(["mount", "-t", "tmpfs", "none", str(local)]).expect(0)
+    two.cluster[0].run(["mkdir", f"{local}/here"]).expect(0)
     words = [*two.command, *([flag] if flag else []), *SLEEP]
-    started = two.cluster[0].run(["/bin/sh", "-c", 'cd /srv/here && exec "$@"', "sh", *words], name="starter")
+    started = two.cluster[0].run(["/bin/sh", "-c", 'cd "$0/here" && exec "$@"', str(local), *words], name="starter")
     started.expect(2, 30)
     assert re.search(rf"host h[01] cannot take part: .*{re.escape(text)}", started.err), started.describe()
     two.assert_nothing_left()
