@@ -4,6 +4,7 @@ from __future__ import annotations
 from typing import Any
 
 from ._loop import refuse
+from ._tensors import get_modes, set_modes
 
 _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
 _UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers": "mixture of experts",
@@ -36,7 +37,7 @@ class Engine:
         return parameters if self._is_replicated else {}, {
             "module": module, "frozen": self._frozen_shards(), "optimizer": engine.optimizer.state_dict(),
             "scheduler": engine.lr_scheduler and engine.lr_scheduler.state_dict(),
-            "counters": {name: getattr(engine, name) for name in _COUNTERS}}
+            "counters": {name: getattr(engine, name) for name in _COUNTERS}, "training": get_modes(engine)[0]}
 
     def load(self, replicated: Any, own: Any) -> None:
         engine, optimizer = self.value, self.value.optimizer
@@ -55,6 +56,7 @@ class Engine:
             optimizer.checkpoint_event_epilogue()
         if engine.lr_scheduler:
             engine.lr_scheduler.load_state_dict(own["scheduler"])
+        set_modes(engine, own.get("training", []), [])
         for name, count in own["counters"].items():
             setattr(engine, name, count)
         self.steps = engine.global_steps

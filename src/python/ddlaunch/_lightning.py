@@ -6,6 +6,7 @@ Lightning gets it from a CheckpointIO, with the counters that it would have had 
 from __future__ import annotations
 
 import contextlib
+import copy
 import functools
 import glob
 import importlib
@@ -20,6 +21,7 @@ import torch
 from ._library import Error
 from ._progress import heartbeat
 from ._report import do_not_retry
+from ._tensors import set_modes
 from ._trainer_common import Training, check_replicated, describe, length, plain_values, refuse, replaced
 from ._trainer_data import Epoch, moved
 from ._trainer_start import OwnCheckpoint, Record, modified
@@ -168,7 +170,8 @@ class _Hooks:
         if kept := self._kept:
             checkpoint = {**kept.pop("checkpoint"), "state_dict": kept.pop("model"),
                           "optimizer_states": kept.pop("optimizers")}
-            self._again = checkpoint["callbacks"], [one["param_groups"] for one in checkpoint["optimizer_states"]]
+            self._again = copy.deepcopy((checkpoint["callbacks"], checkpoint["lr_schedulers"],
+                                         [one["param_groups"] for one in checkpoint["optimizer_states"]]))
             if not kept["has_ended"]:
                 _rewind(checkpoint["loops"]["fit_loop"])
             self._until_loaded.enter_context(_InMemory(checkpoint).used_by(trainer.strategy))
@@ -190,14 +193,17 @@ class _Hooks:
         if type(trainer.train_dataloader) is not _Loader:
             refuse("Lightning with several training loaders; use one, or call trainer.fit()")
         # What Lightning learns only after it has loaded the snapshot, and so cannot be part of the identity.
-        self._facts = {"data size": length(getattr(trainer.train_dataloader, "dataset", None)),
-                       "optimisers": [type(one).__name__ for one in trainer.optimizers]}
-        if self._kept and self._kept["facts"] != self._facts:
+        self._facts: dict[str, Any] = {"optimisers": [type(one).__name__ for one in trainer.optimizers]}
+        if not trainer.reload_dataloaders_every_n_epochs:
+            self._facts["data size"] = length(getattr(trainer.train_dataloader, "dataset", None))
+        if self._kept and any(self._kept["facts"].get(name, fact) != fact for name, fact in self._facts.items()):
             line = (f"the snapshots in {self._training.directory} are of a training with {self._kept['facts']}, and "
                     f"this one has {self._facts}; remove them, or pass another directory")
             do_not_retry(line)
             raise Error(line)
         trainer.callback_metrics.update(self._kept.get("metrics", {}))
+        loaded = module.state_dict() if self._kept else {}
+        self._buffers = {name: one.to("cpu", copy=True) for name, one in module.named_buffers() if name in loaded}
         if self._kept.get("batches") not in (None, batches := length(trainer.train_dataloader)):
             # The global batch size has changed. The same share of the epoch is done.
             progress, accumulation = trainer.fit_loop.epoch_loop.batch_progress.current, trainer.accumulate_grad_batches
@@ -207,7 +213,8 @@ class _Hooks:
     def iterate(self, loader: Any) -> Iterator[Any]:
         is_stateful = hasattr(loader, "state_dict") and hasattr(loader, "load_state_dict")
         self._epoch = Epoch(loader, 2, is_stateful)
-        self._unused = 1 if length(loader) is not None else 2  # without a length, Lightning fetches one batch ahead
+        has_end = length(loader) is not None or isinstance(self._trainer.limit_train_batches, int)
+        self._unused = 1 if has_end else 2  # otherwise Lightning fetches one batch ahead
         if self._kept.get("position") or (self._is_resuming and self._unused == 1 and not is_stateful):
             return self._resumed()
         self._epoch.begin(iter(loader))
@@ -225,7 +232,7 @@ class _Hooks:
 
     def on_train_batch_start(self, trainer: Any, module: Any, *_: Any) -> None:
         if self._kept:
-            self._complete_resume()
+            self._complete_resume(module)
         self._is_resuming = False
         if trainer.global_step == self._step:  # gradients are being accumulated
             return
@@ -239,9 +246,9 @@ class _Hooks:
                 self._training.note(saving=None)
                 self._has_saved = False
 
-    def _complete_resume(self) -> None:
+    def _complete_resume(self, module: Any) -> None:
         """Undoes what the epoch's second start has changed. A restarting loop would not step ReduceLROnPlateau."""
-        trainer, (callbacks, optimizers) = self._trainer, self._again
+        trainer, (callbacks, schedulers, optimizers) = self._trainer, vars(self).pop("_again")
         trainer.fit_loop.epoch_progress.current.ready = trainer.fit_loop.epoch_progress.current.started
         trainer.fit_loop.on_iteration_done()
         for callback in trainer.callbacks:
@@ -250,7 +257,14 @@ class _Hooks:
         for optimizer, groups in zip(trainer.optimizers, optimizers):  # noqa: B905 (strict needs Python 3.10)
             for group, kept in zip(optimizer.param_groups, groups):  # noqa: B905
                 group.update({name: value for name, value in kept.items() if name != "params"})
-        self._kept = {}
+        for config, kept in zip(trainer.lr_scheduler_configs, schedulers):  # noqa: B905
+            config.scheduler.load_state_dict(kept)
+        for name, buffer in self._buffers.items():
+            module.get_buffer(name).data = buffer.to(module.get_buffer(name).device)
+        for parameter, gradient in zip(module.parameters(), self._kept.pop("gradients", ())):  # noqa: B905
+            parameter.grad = gradient
+        set_modes(module, *self._kept["modes"])
+        self._kept, self._buffers = {}, {}
 
     def on_validation_batch_end(self, *_: Any, **__: Any) -> None:
         heartbeat()
@@ -277,10 +291,12 @@ class _Hooks:
             trainer.save_checkpoint("snapshot", weights_only=False)
         (checkpoint,), self._collected = self._collected, None
         checkpoint["loops"]["fit_loop"]["state_dict"].pop("combined_loader", None)  # it is ahead of the position
+        # One optimiser's step may come while another one accumulates gradients.
+        gradients = [one.grad for one in trainer.lightning_module.parameters() if len(trainer.optimizers) > 1]
         return {"model": checkpoint.pop("state_dict"), "optimizers": checkpoint.pop("optimizer_states"),
                 "checkpoint": checkpoint, "position": position, "has_ended": position is None,
                 "batches": length(trainer.train_dataloader), "facts": position and self._facts,
-                "metrics": dict(trainer.callback_metrics)}
+                "metrics": dict(trainer.callback_metrics), "gradients": gradients}
 
 
 def _rewind(loop: dict[str, Any]) -> None:

@@ -10,7 +10,7 @@ import torch
 from ._buckets import BucketOrder
 from ._deepspeed import Engine
 from ._loop import refuse
-from ._tensors import is_dtensor
+from ._tensors import get_modes, is_dtensor, set_modes
 
 
 def has_state(value: Any) -> bool:
@@ -68,8 +68,7 @@ class _Model:
     def capture(self) -> tuple[Any, Any]:
         own = self.value.state_dict()
         replicated = {name: own.pop(name) for name in self.replicated if name in own}
-        return replicated, (own, [one.training for one in self.value.modules()],
-                            [one.requires_grad for one in self.value.parameters()],
+        return replicated, (own, *get_modes(self.value),
                             self._ddp and (self._buckets.order, self._ddp.require_forward_param_sync))
 
     def load(self, replicated: Any, own: Any) -> None:
@@ -79,10 +78,7 @@ class _Model:
             self._ddp.require_forward_param_sync = ddp[1]
         state.update(replicated)
         self.value.load_state_dict(state)
-        for module, flag in zip(self.value.modules(), training):  # noqa: B905 (strict needs Python 3.10)
-            module.training = flag
-        for parameter, flag in zip(self.value.parameters(), requires_grad):  # noqa: B905
-            parameter.requires_grad = flag
+        set_modes(self.value, training, requires_grad)
 
 
 class _Optimizer:

@@ -65,6 +65,18 @@ def digest(state: Any) -> str | None:
     return hashlib.sha256(b"".join([pickler.data, *memory])).hexdigest()
 
 
+def get_modes(model: torch.nn.Module) -> tuple[list[bool], list[bool]]:
+    """Which modules train and which parameters do. state_dict() has neither."""
+    return [one.training for one in model.modules()], [one.requires_grad for one in model.parameters()]
+
+
+def set_modes(model: torch.nn.Module, training: list[bool], requires_grad: list[bool]) -> None:
+    for module, flag in zip(model.modules(), training):  # noqa: B905 (strict needs Python 3.10)
+        module.training = flag
+    for parameter, flag in zip(model.parameters(), requires_grad):  # noqa: B905
+        parameter.requires_grad = flag
+
+
 def is_dtensor(value: Any) -> bool:
     return isinstance(value, getattr(sys.modules.get("torch.distributed.tensor"), "DTensor", ()))
 

@@ -6,6 +6,7 @@ over by then. To resume, Trainer is given a checkpoint with nothing but its coun
 from __future__ import annotations
 
 import contextlib
+import copy
 import dataclasses
 import glob
 import inspect
@@ -18,10 +19,12 @@ from collections.abc import Iterator
 from typing import Any
 
 import safetensors.torch
+import torch
 import transformers
 from transformers.trainer_callback import ExportableState
 
 from ._progress import heartbeat
+from ._tensors import set_modes
 from ._trainer_common import Training, check_replicated, describe, length, plain_values, refuse, replaced
 from ._trainer_data import Epoch, moved
 from ._trainer_start import OwnCheckpoint, Record, Round, modified, say
@@ -29,6 +32,9 @@ from ._trainer_start import OwnCheckpoint, Record, Round, modified, say
 _STATE = "trainer_state.json"
 _HYPER_PARAMETERS = re.compile(r"learning_rate|weight_decay|adam_.*|optim.*|lr_scheduler_.*|warmup_.*|max_grad_norm|"
                                r"max_steps|num_train_epochs|seed|data_seed|[bf]p?16|label_smoothing_factor|neftune_.*")
+
+# On several CPU ranks, transformers 4 loads its checkpoints to a device that torch.load does not know.
+torch.serialization.register_package(987, lambda _: None, lambda storage, to: storage if to == "cpu:0" else None)
 
 
 def train(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: dict[str, Any]) -> Any:
@@ -169,7 +175,7 @@ class _Callback(transformers.TrainerCallback):
             callbacks = self._stateful_callbacks().get(name, [])
             for callback, state in zip(callbacks, kept[-len(callbacks):] if isinstance(kept, list) else [kept]):  # noqa: B905
                 for attribute, value in state.get("attributes", {}).items():
-                    setattr(callback, attribute, value)
+                    setattr(callback, attribute, copy.deepcopy(value))  # it may change before the next call
 
     def _stateful_callbacks(self) -> dict[str, list[Any]]:
         found: dict[str, list[Any]] = {}
@@ -188,11 +194,13 @@ class _Callback(transformers.TrainerCallback):
         if self._has_ended:
             trainer.control.should_training_stop = True
             return [], None
+        # After a checkpoint's first fetch, Trainer has yet to load the random state.
+        is_complete = self._position is None or bool(self._training.state)
         if self._epoch.fetches == 0:
             self._begin_epoch(epoch_iterator)
         before = self._epoch.fetches
         fetched = self._fetch(self._epoch, *more, **named)
-        if fetched[0]:
+        if fetched[0] and is_complete:
             # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
             position = self._epoch.position(self._epoch.fetches - before)
             self._training.offer(trainer.state.global_step, lambda: self._collect(position), trainer.model,
@@ -210,6 +218,8 @@ class _Callback(transformers.TrainerCallback):
         if hasattr(sampler, "set_epoch"):
             sampler.set_epoch(self._epoch_number)
         self._restore_callbacks()  # they have seen this epoch begin twice
+        if self._training.state:
+            set_modes(self._trainer.model, *self._training.state["modes"])
         self._epoch.resume(self._position, is_first_epoch=self._epoch_number == 0)
         self._position = None
 

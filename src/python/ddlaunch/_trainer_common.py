@@ -14,7 +14,7 @@ from ._collectives import all_gather
 from ._library import Error
 from ._report import do_not_retry
 from ._snapshots import Snapshots
-from ._tensors import is_dtensor, read_state, write_state
+from ._tensors import get_modes, is_dtensor, read_state, write_state
 from ._trainer_start import Record, Request, Round, choose, digest, read_records, say
 
 _FOLDER = "_snapshots"  # Trainer uploads no name that begins with an underscore
@@ -94,6 +94,7 @@ class Training:
         self.state: dict[str, Any] = {}
         if snapshot := self._snapshots.resume(at_least):
             self.state = own = read_state(snapshot.own)
+            own.setdefault("modes", ([], []))
             shared = read_state(snapshot.replicated)
             own["model"].update(shared["parameters"])
             for optimizer, tensors in zip(own["optimizers"], shared["optimizers"]):  # noqa: B905 (needs Python 3.10)
@@ -123,7 +124,7 @@ class Training:
         if not is_new or not (self._snapshots.due(step) or (force and self._snapshots.enabled)):
             return False
         with self._snapshots.taking(step) as writer:
-            own = {**collect(), "buckets": self._buckets and self._buckets.order}
+            own = {**collect(), "buckets": self._buckets and self._buckets.order, "modes": get_modes(model)}
             addresses = {one.data_ptr() for one in model.parameters()}
             parameters = {name: one for name, one in own["model"].items()
                           if isinstance(one, torch.Tensor) and one.numel() and one.data_ptr() in addresses}

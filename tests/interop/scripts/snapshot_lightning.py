@@ -9,7 +9,7 @@ import torch
 from lightning.pytorch.callbacks import EarlyStopping, ModelCheckpoint
 from lightning.pytorch.plugins import MixedPrecision, TorchCheckpointIO
 from lightning.pytorch.strategies import DDPStrategy
-from trainer_cases import CASE, WORLD_SIZE, Net, Samples, Stream, reach
+from trainer_cases import CASE, WORLD_SIZE, Net, Samples, Stream, reach, samples
 
 
 class Counting:
@@ -39,12 +39,14 @@ class Model(lightning.LightningModule):
         self.save_hyperparameters()
         self.net = Net()
         self.automatic_optimization = "manual" not in CASE
+        self.register_buffer("begun", torch.zeros(()))
 
     def train_dataloader(self):
         if "stateful" in CASE:
             return Counting()
+        count = samples() + self.current_epoch * WORLD_SIZE * ("growing" in CASE)
         loader = torch.utils.data.DataLoader(
-            Stream() if "stream" in CASE else Samples(), 2, shuffle="stream" not in CASE,
+            Stream() if "stream" in CASE else Samples(count), 2, shuffle="stream" not in CASE,
             num_workers=2 * ("workers" in CASE), persistent_workers="persistent" in CASE,
             generator=torch.Generator().manual_seed(5) if "generator" in CASE else None)
         return [loader, loader] if "unsupported" in CASE else loader
@@ -52,9 +54,22 @@ class Model(lightning.LightningModule):
     def val_dataloader(self):
         return torch.utils.data.DataLoader(Samples(4), 2)
 
+    def on_train_epoch_start(self):
+        self.begun += 1
+        if "tuning" in CASE:
+            self.lr_schedulers().step()
+
+    def on_train_epoch_end(self):
+        if "tuning" in CASE and self.current_epoch == 0:
+            self.net.begin_fine_tuning()
+
     def training_step(self, batch, index):
         loss = self.net(**batch)["loss"]
-        if not self.automatic_optimization:
+        if "alternating" in CASE:  # each optimiser steps with the gradients of two batches
+            self.manual_backward(loss)
+            self.optimizers()[index % 2].step()
+            self.optimizers()[index % 2].zero_grad()
+        elif not self.automatic_optimization:
             self.optimizers().zero_grad()
             self.manual_backward(loss)
             self.optimizers().step()
@@ -65,7 +80,11 @@ class Model(lightning.LightningModule):
         reach(f"evaluation{self.global_step}")
 
     def configure_optimizers(self):
+        if "alternating" in CASE:
+            return [torch.optim.AdamW(part.parameters()) for part in (self.net.layers[:2], self.net.layers[2:])]
         optimizer = torch.optim.AdamW(self.parameters(), self.hparams.lr)
+        if "tuning" in CASE:
+            return [optimizer], [torch.optim.lr_scheduler.LambdaLR(optimizer, lambda count: 0.9**count)]
         if "epochs" in CASE:
             scheduler = torch.optim.lr_scheduler.ReduceLROnPlateau(optimizer, factor=0.9, patience=0, threshold=0.9)
             return [optimizer], [{"scheduler": scheduler, "monitor": "loss"}]
@@ -74,7 +93,7 @@ class Model(lightning.LightningModule):
 
 class Watch(lightning.Callback):
     def __init__(self):
-        self.epochs = self.evaluations = 0
+        self.epochs, self.evaluations = [], 0
 
     def state_dict(self):
         return {"epochs": self.epochs, "evaluations": self.evaluations}
@@ -83,7 +102,7 @@ class Watch(lightning.Callback):
         vars(self).update(state)
 
     def on_train_epoch_start(self, *_):
-        self.epochs += 1
+        self.epochs.append(len(self.epochs))
 
     def on_validation_end(self, trainer, model):
         self.evaluations += not trainer.sanity_checking
@@ -124,11 +143,13 @@ def main():
         "max_steps": step_log.STEPS, "val_check_interval": 8}
     scaler = torch.amp.GradScaler("cpu", 4.0, growth_interval=3)
     plugins = [Files(), *[MixedPrecision("16-mixed", "cpu", scaler)] * ("scaler" in CASE)]
+    ddp = DDPStrategy(broadcast_buffers=False, find_unused_parameters="tuning" in CASE)
     trainer = lightning.Trainer(
         accelerator="cpu", devices=per_node, num_nodes=WORLD_SIZE // per_node, **limit, plugins=plugins,
-        strategy=DDPStrategy(broadcast_buffers=False) if WORLD_SIZE > 1 else "auto", enable_model_summary=False,
+        strategy=ddp if WORLD_SIZE > 1 else "auto", enable_model_summary=False,
         accumulate_grad_batches=int(CASE.get("accumulation", 1 if "manual" in CASE else 2)),
-        enable_progress_bar="bar" in CASE,
+        enable_progress_bar="bar" in CASE, limit_train_batches=9 if "limited" in CASE else None,
+        reload_dataloaders_every_n_epochs=int("growing" in CASE),
         callbacks=[Watch(), saver, *[EarlyStopping("loss", 1e9, 1)] * ("early" in CASE)])
     model = Model(float(CASE.get("lr", 0.01)))
     if step_log.IS_REFERENCE or "reference" in CASE:

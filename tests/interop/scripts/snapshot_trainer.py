@@ -13,13 +13,13 @@ from transformers.trainer_callback import ExportableState
 
 class Watch(transformers.TrainerCallback, ExportableState):
     def __init__(self):
-        self.epochs = self.evaluations = 0
+        self.epochs, self.evaluations = [], 0
 
     def state(self):
         return {"args": {}, "attributes": vars(self).copy()}
 
     def on_epoch_begin(self, *_, **__):
-        self.epochs += 1
+        self.epochs.append(len(self.epochs))
 
     def on_evaluate(self, args, state, control, **_):
         self.evaluations += 1
@@ -27,6 +27,8 @@ class Watch(transformers.TrainerCallback, ExportableState):
 
     def on_step_end(self, args, state, control, **_):
         step_log.note(state.global_step, *self.everything())
+        if "tuning" in CASE and state.global_step == 2:
+            trainer.model.begin_fine_tuning()
         reach(f"step{state.global_step}")
         control.should_training_stop |= str(state.global_step) == CASE.get("stop")
 
@@ -72,7 +74,7 @@ def main():
         eval_strategy=strategy, eval_steps=4, eval_on_start=True, save_strategy=strategy,
         save_steps=4, save_total_limit=2, load_best_model_at_end=True, ddp_broadcast_buffers=False,
         label_names=["labels"], lr_scheduler_type="reduce_lr_on_plateau" if "epochs" in CASE else "linear",
-        dataloader_num_workers=2 * ("workers" in CASE), ddp_find_unused_parameters=False,
+        dataloader_num_workers=2 * ("workers" in CASE), ddp_find_unused_parameters="tuning" in CASE,
         auto_find_batch_size="unsupported" in CASE)
     watch = Watch()
     callbacks = [watch, transformers.EarlyStoppingCallback(2, 1e9)] if "early" in CASE else [watch]

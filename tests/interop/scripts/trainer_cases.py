@@ -87,6 +87,11 @@ class Net(torch.nn.Module):
                                           torch.nn.Linear(8, 1))
         self.register_buffer("seen", torch.zeros(()))  # differs between the ranks
 
+    def begin_fine_tuning(self):
+        """Once in a training, so that a resumed one does not do it again."""
+        self.layers[1].eval()
+        self.layers[0].requires_grad_(False)
+
     def forward(self, x, labels):
         if self.training:
             self.seen += labels.sum()

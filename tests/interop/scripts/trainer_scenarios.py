@@ -69,6 +69,20 @@ def resumes_at_every_step(words):
     job.expect_an_undisturbed_run()
 
 
+def resumes_once(words):
+    job = Folder(words)
+    expect([job.train("fail=step8"), job.train()], [1, 8])
+    job.expect_an_undisturbed_run()
+
+
+def a_second_fault_keeps_a_checkpoints_random_state():
+    job, reference = Folder(), Folder()
+    for folder in (job, reference):
+        folder.train("snapshots=none fail=step6")
+    expect([job.train("fail=step5"), job.train("fail=step6"), reference.train("fail=step6")], [5, 5, 5])
+    expect(job.notes, reference.notes)
+
+
 def skips_a_long_replay():
     """Without `noise` the workers draw no random numbers, so the bits stay the same."""
     job = Folder("workers")
@@ -133,11 +147,15 @@ def main():
     variants = ["noise scaler", "noise workers epochs", "stream noise"]
     variants += ["adapters"] if IS_TRAINER else ["stateful", "generator manual bar", "workers persistent"]
     scenarios = {words: lambda words=words: resumes_at_every_step(words) for words in variants}
+    once = ["tuning"] if IS_TRAINER else ["tuning", "stream limited", "growing", "manual alternating"]
+    scenarios.update({words: lambda words=words: resumes_once(words) for words in once})
     scenarios.update({one.__name__: one for one in (
         skips_a_long_replay, an_early_stop_is_not_undone, another_stop_is_continued, another_training_starts_anew,
         without_snapshots_only_its_own_checkpoints_count, a_named_checkpoint_wins_until_its_training_has_snapshots,
         the_newest_checkpoint_stands_for_the_newest_state, a_later_checkpoint_wins_over_snapshots)})
-    if not IS_TRAINER:
+    if IS_TRAINER:
+        scenarios["second fault"] = a_second_fault_keeps_a_checkpoints_random_state
+    else:
         scenarios["sigterm"] = no_step_follows_the_snapshot_of_a_stop
     failed = []
     for name in sys.argv[2:] or scenarios:
