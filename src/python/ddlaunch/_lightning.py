@@ -20,10 +20,10 @@ import torch
 
 from ._library import Error
 from ._progress import heartbeat
+from ._replay import Epoch, moved
 from ._report import do_not_retry
 from ._tensors import set_modes
 from ._trainer_common import Training, check_replicated, describe, length, plain_values, refuse, replaced
-from ._trainer_data import Epoch, moved
 from ._trainer_start import OwnCheckpoint, Record, modified
 
 _HYPER_PARAMETERS = ("max_epochs", "max_steps", "gradient_clip_val", "precision", "limit_train_batches")

@@ -6,7 +6,6 @@ code of an epoch that was done runs again.
 from __future__ import annotations
 
 import builtins
-import functools
 import hashlib
 import itertools
 import os
@@ -72,12 +71,6 @@ def refuse(reason: str) -> NoReturn:
     """A restart would meet the same set-up."""
     do_not_retry(f"resumable(): {reason}")
     raise Error(f"resumable(): {reason}")
-
-
-@functools.lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8)
-def say_once(text: str) -> None:
-    if os.environ["RANK"] == "0":
-        print(f"ddlaunch: {text}", file=sys.stderr, flush=True)
 
 
 def _command() -> str:

@@ -4,31 +4,16 @@ from __future__ import annotations
 import contextlib
 import copy
 import itertools
-import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import torch
-from torch.utils.data import DataLoader, IterableDataset
 
 from . import _random_state
-from ._loop import say_once
 from ._loop_state import get_state, has_state, set_state
+from ._replay import replay
 from ._tensors import digest
-
-_MAX_REPLAY_SECONDS = 3
-_LOADER_OPTIONS = ("num_workers", "collate_fn", "pin_memory", "timeout", "worker_init_fn", "multiprocessing_context",
-                   "generator", "prefetch_factor", "persistent_workers")
-
-
-class _FirstAndRest:
-    """A batch sampler without the batches from the second to the one before `start`."""
-
-    def __init__(self, batches: Iterable[Any], start: int) -> None:
-        self._batches, self._start = batches, start
-
-    def __iter__(self) -> Iterator[Any]:
-        return (batch for index, batch in enumerate(self._batches) if not 0 < index < self._start)
+from ._trainer_start import say_once
 
 
 class Pass:
@@ -83,37 +68,23 @@ class Pass:
                   getattr(batches, "sampler", None)]
         return [one for owner in owners for one in (owner, getattr(owner, "generator", None)) if has_state(one)]
 
-    def _again(self, data: Any) -> Iterator[Any]:
-        if getattr(data, "persistent_workers", False) and self._start.get("had_workers"):
-            iter(data)  # only a loader's first pass draws a seed for them
+    def _rewind(self) -> None:
         for source, state in zip(self._sources(), self._start.get("sources", ())):  # noqa: B905
             set_state(source, state)
         if self._start:
             _random_state.restore(self._start["random"], self._device)
-        return iter(data)
 
     def _after(self, count: int, last_digest: str | None) -> Iterator[Any]:
-        """Workers' random state only comes back if they load the same batches again, so that is tried first."""
-        data = self._data
-        can_skip = type(data) is DataLoader and data.batch_sampler is not None and not isinstance(
-            data.dataset, IterableDataset)
-        if not can_skip or data.num_workers:
-            items, deadline = self._again(data), None
-            for index, item in enumerate(itertools.islice(items, count)):
-                self._compare(item, last_digest if index == count - 1 else None, index)
-                deadline = deadline or time.monotonic() + _MAX_REPLAY_SECONDS
-                if can_skip and time.monotonic() > deadline:
-                    say_once(f"{count} batches are skipped without loading them; workers now draw other random numbers")
-                    break
-            else:
-                return items
-        items = self._again(DataLoader(data.dataset, batch_sampler=_FirstAndRest(data.batch_sampler, count),
-                                       **{name: getattr(data, name) for name in _LOADER_OPTIONS}))
-        for item in itertools.islice(items, min(count, 1)):
-            self._compare(item, None, 0)
-        return items
+        expected, found = {0: self._start.get("digest")}, {}
 
-    def _compare(self, item: Any, expected: str | None, index: int) -> None:
-        expected = expected or (self._start.get("digest") if index == 0 else None)
-        if expected and digest(item) != expected:
+        def fetch(index: int, items: Iterator[Any]) -> None:
+            item = next(items)
+            if index in (0, count - 1):
+                found[index] = digest(item)
+
+        items, is_whole = replay(self._data, count, self._start.get("had_workers", False), self._rewind, fetch)
+        if is_whole and last_digest:
+            expected[count - 1] = last_digest
+        for index in (index for index in found if expected.get(index) not in (None, found[index])):
             say_once(f"batch {index} is not what it was before the restart: the data has state that no snapshot holds")
+        return items

@@ -13,12 +13,13 @@ import torch
 
 from . import _random_state
 from ._collectives import broadcast
-from ._loop import Progress, refuse, say_once
+from ._loop import Progress, refuse
 from ._loop_data import Pass
 from ._loop_source import Statement
 from ._loop_state import State
 from ._snapshots import Snapshot, Snapshots
 from ._tensors import read_state, write_state
+from ._trainer_start import say_once
 
 _MAX_ITEMS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
 

@@ -24,9 +24,9 @@ import transformers
 from transformers.trainer_callback import ExportableState
 
 from ._progress import heartbeat
+from ._replay import Epoch, moved
 from ._tensors import set_modes
 from ._trainer_common import Training, check_replicated, describe, length, plain_values, refuse, replaced
-from ._trainer_data import Epoch, moved
 from ._trainer_start import OwnCheckpoint, Record, Round, modified, say
 
 _STATE = "trainer_state.json"

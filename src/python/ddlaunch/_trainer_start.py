@@ -5,6 +5,7 @@ restart. So rank 0 keeps a record of each training, in a small file. Needs no fr
 """
 from __future__ import annotations
 
+import functools
 import glob
 import hashlib
 import json
@@ -73,6 +74,9 @@ class Record:
 def say(line: str) -> None:
     if os.environ.get("RANK", "0") == "0":
         print(f"ddlaunch: {line}", file=sys.stderr, flush=True)
+
+
+say_once = functools.lru_cache(maxsize=None)(say)
 
 
 def digest(*values: Any) -> str:

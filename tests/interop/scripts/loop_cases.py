@@ -19,7 +19,7 @@ import weakref
 
 import ddlaunch
 import torch
-from ddlaunch import _loop, _loop_data, _loop_run, _tensors, resumable
+from ddlaunch import _loop, _loop_run, _replay, _tensors, resumable
 from ddlaunch._buffers import Sink
 from torch import nn
 from torch.utils.data import DataLoader
@@ -65,7 +65,7 @@ def run(loop, snapshot=None, launched=True):
     for one in (taken, log, finished, at_exit):
         one.clear()
     Snapshots.newest, _loop.Progress.has_begun = snapshot, False
-    _loop.say_once.cache_clear()
+    _loop_run.say_once.cache_clear()
     os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
     if not launched:
         del os.environ["DDLAUNCH_GENERATION"]
@@ -314,16 +314,16 @@ def done_batches_are_not_loaded_again():
     point = run(loop)[1][6]
     Noisy.loads = 0
     run(loop, point)
-    assert Noisy.loads == 2  # the first, to compare it, and the last
+    assert Noisy.loads == 4  # the first, the two before the position, and the one that is left
 
 
 @case
 def a_long_replay_is_cut_short():
     loop = epochs(lambda: DataLoader(PLAIN, 2, shuffle=True, num_workers=1))
     expected, points, _ = run(loop)
-    _loop_data._MAX_REPLAY_SECONDS, before = -1, _loop_data._MAX_REPLAY_SECONDS
-    logged, _, said = run(loop, points[6])
-    _loop_data._MAX_REPLAY_SECONDS = before
+    clock = types.SimpleNamespace(monotonic=itertools.count(1, 20).__next__)
+    with _replay.replaced(_replay, "time", clock):
+        logged, _, said = run(loop, points[6])
     assert logged == expected[points[6].logged:] and "without loading" in said
 
 

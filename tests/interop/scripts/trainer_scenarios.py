@@ -15,7 +15,7 @@ from pathlib import Path
 import ddlaunch
 import step_log
 import trainer_cases
-from ddlaunch import _trainer_common, _trainer_data
+from ddlaunch import _replay, _trainer_common
 
 FRAMEWORK = sys.argv[1]
 IS_TRAINER = FRAMEWORK == "trainer"
@@ -88,7 +88,7 @@ def skips_a_long_replay():
     job = Folder("workers")
     job.train("fail=step10")
     clock = itertools.count(1, 20)
-    with _trainer_common.replaced(_trainer_data, "time", type("Clock", (), {"monotonic": clock.__next__})):
+    with _trainer_common.replaced(_replay, "time", type("Clock", (), {"monotonic": clock.__next__})):
         expect(job.train(), 10)
     job.expect_an_undisturbed_run()
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import torch
@@ -33,16 +33,16 @@ def moved(position: dict[str, Any] | None, batch: int) -> dict[str, Any]:
         "before": {number: before[old] for number, old in ((0, 0), (batch, position["batch"])) if old in before}}
 
 
-def _generators(source: Any) -> list[torch.Generator]:
+def generators(source: Any) -> list[torch.Generator]:
     """Of a loader and its samplers."""
     own = [source.generator] if isinstance(getattr(source, "generator", None), torch.Generator) else []
     inner = (getattr(source, name, None) for name in ("sampler", "batch_sampler"))
     return own + [one for sampler in inner if sampler is not None and sampler is not source
-                  for one in _generators(sampler)]
+                  for one in generators(sampler)]
 
 
 class _Indices:
-    """A batch sampler that leaves out the batches before `first`, so that they are not loaded."""
+    """A batch sampler that leaves out the batches between batch 0 and `first`, so that they are not loaded."""
 
     def __init__(self, sampler: Any) -> None:
         self._sampler, self.first, self.left_out = sampler, 0, 0
@@ -55,10 +55,43 @@ class _Indices:
 
     def __iter__(self) -> Iterator[Any]:
         for number, indices in enumerate(self._sampler):
-            if number < self.first:
+            if 0 < number < self.first:
                 self.left_out += 1
             else:
                 yield indices
+
+
+def replay(loader: Any, count: int, had_workers: bool, rewind: Callable[[], None],
+           fetch: Callable[[int, Iterator[Any]], Any]) -> tuple[Iterator[Any], bool]:
+    """The batches after the first `count`, and whether all of those were loaded, each by `fetch` with its number.
+
+    `rewind` restores what decides the order. The first batch is always loaded, since it may draw the order, and so are
+    the last two, since a loader may fetch one ahead.
+    """
+    base = getattr(loader, "base_dataloader", loader)  # Accelerate wraps the loader
+    can_skip = (getattr(type(base), "__iter__", None) is DataLoader.__iter__ and base.batch_sampler is not None
+                and not isinstance(base.dataset, IterableDataset) and type(loader).__name__ != "DataLoaderDispatcher")
+    indices = _Indices(base.batch_sampler if can_skip else None)
+    with replaced(base, "batch_sampler", indices) if can_skip else contextlib.nullcontext():
+        if had_workers and getattr(base, "persistent_workers", False):
+            iter(base)  # only their start draws a seed
+        rewind()
+        batches, loaded, began = iter(loader), 0, 0.0
+        is_skipping = can_skip and not base.num_workers
+        try:
+            while (number := loaded + indices.left_out) < count:
+                spent = time.monotonic() - began if began else 0
+                if can_skip and not is_skipping and spent > 1 and spent * count > _MAX_REPLAY_SECONDS * number:
+                    is_skipping = True
+                    say(f"skipping {count} batches without loading them; loader workers will draw other random numbers")
+                indices.first = count - 2 if is_skipping else 0
+                fetch(number, batches)
+                heartbeat()
+                loaded, began = loaded + 1, began or time.monotonic()
+        except StopIteration:
+            say(f"the data has ended after {number} batches, but {count} were done before the restart")
+    indices.first = 0  # persistent workers keep this sampler
+    return batches, not is_skipping
 
 
 class Epoch:
@@ -70,7 +103,7 @@ class Epoch:
 
     def __init__(self, loader: Any, depth: int, is_stateful: bool = False) -> None:
         self._loader, self._depth, self._is_stateful = loader, depth, is_stateful
-        self._start = _random_state.capture(), [one.get_state() for one in _generators(loader)]
+        self._start = _random_state.capture(), [one.get_state() for one in generators(loader)]
         self._before: dict[int, Any] = {}  # the random state before the first fetch and the last ones
         self._states: dict[int, Any] = {}  # likewise the loader's
         self._batches: Iterator[Any] = iter(())
@@ -109,36 +142,18 @@ class Epoch:
             self._loader.load_state_dict(position["loader"])
             self._batches, self.fetches, self._states = iter(self._loader), batch, {batch: position["loader"]}
             return
-        base = getattr(self._loader, "base_dataloader", self._loader)  # Accelerate wraps the loader
-        can_skip = (type(base).__iter__ is DataLoader.__iter__ and not isinstance(base.dataset, IterableDataset)
-                    and base.batch_sampler is not None and type(self._loader).__name__ != "DataLoaderDispatcher")
-        indices = _Indices(base.batch_sampler if can_skip else None)
-        with replaced(base, "batch_sampler", indices) if can_skip else contextlib.nullcontext():
-            if getattr(base, "persistent_workers", False) and not is_first_epoch:
-                iter(base)  # only their start draws a seed
+
+        def rewind() -> None:
             if position["start"]:
                 self._start = random_state, generator_states = position["start"]
                 _random_state.restore(random_state)
-                for generator, state in zip(_generators(self._loader), generator_states):  # noqa: B905
+                for generator, state in zip(generators(self._loader), generator_states):  # noqa: B905
                     generator.set_state(state)
-            self._batches = iter(self._loader)
-            if batch > 0:
-                self._drop(batch, indices, has_workers=can_skip and base.num_workers > 0)
 
-    def _drop(self, count: int, indices: _Indices, has_workers: bool) -> None:
-        """The last two are always loaded, since a loader may fetch one ahead. Fetch 0 may draw the order."""
-        indices.first = 0 if has_workers else count - 2
-        began = 0.0
-        with contextlib.suppress(StopIteration):
-            while self.fetches < count:
-                left_out = indices.left_out
-                next(self)
-                self.fetches += indices.left_out - left_out
-                heartbeat()
-                began = began or time.monotonic()
-                spent = time.monotonic() - began
-                if indices.first < count - 2 and spent > 1 and spent * count > _MAX_REPLAY_SECONDS * self.fetches:
-                    indices.first = count - 2
-                    say(f"skipping {count} batches without loading them; loader workers will draw other random numbers")
-        indices.first = 0  # persistent workers keep this sampler
-        self._before = {number: state for number, state in self._before.items() if not 0 < number < count - 1}
+        def fetch(number: int, batches: Iterator[Any]) -> None:
+            self.fetches, self._batches = number, batches
+            next(self)
+
+        self._batches, _ = replay(self._loader, batch, not is_first_epoch, rewind, fetch)
+        self.fetches = batch
+        self._before = {number: state for number, state in self._before.items() if not 0 < number < batch - 1}
