@@ -46,8 +46,10 @@ def test_a_planned_stop_loses_no_step(resumed, deepspeed_python, kind, stop):
     getattr(resumed(deepspeed_python, [SCRIPTS / "resumable_train.py", kind]), f"survives_{stop}")()
 
 
+@pytest.mark.parametrize("python", ["trainer_python", pytest.param("older_python", marks=RELEASE)], indirect=True)
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(run, python):
-    cases = run([python, SCRIPTS / "loop_cases.py"], env={"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1"})
+    env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo"}
+    cases = run([python, SCRIPTS / "loop_cases.py"], env=env)
     outcomes = json.loads(cases.expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 

@@ -19,6 +19,8 @@ from ._report import do_not_retry
 from ._torch_results import results
 
 _PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
+_OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
+                          r"([-_]?(file|path|json))?)(=|$)")
 _NUMERIC_SETTING = re.compile(rb"(\w+) ?= ?(-?\d[\w.-]*)")
 _SETTINGS_FILE = (".py", ".json", ".yaml", ".yml", ".toml")
 
@@ -81,7 +83,8 @@ def _command() -> str:
         if not flag and (word.startswith("-") or not is_value):
             words.append(word)
             path = word.rpartition("=")[2]
-            if path.endswith(_SETTINGS_FILE) and os.path.isfile(path):
+            is_output = _OUTPUT_FLAG.match(word if "=" in word else "".join(words[-2:-1]))  # the training changes it
+            if path.endswith(_SETTINGS_FILE) and not is_output and os.path.isfile(path):
                 with open(path, "rb") as file:
                     text = re.sub(rb"(?m)(^|\s)#.*", b"", file.read(1 << 20))
                 # A running job's script is often edited. Only other settings, such as lr=0.1, make it another training.

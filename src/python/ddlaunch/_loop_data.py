@@ -10,8 +10,8 @@ from typing import Any
 import torch
 
 from . import _random_state
-from ._loop_state import get_state, has_state, set_state
-from ._replay import replay
+from ._loop_state import get_state, has_state, is_a, set_state
+from ._replay import generators, replay
 from ._tensors import digest
 from ._trainer_start import say_once
 
@@ -30,6 +30,7 @@ class Pass:
     def begin(self, had_workers: bool) -> Iterator[Any]:
         if not has_state(self._data):
             self._start = {"random": _random_state.capture(self._device), "had_workers": had_workers,
+                           "iteration": self._data.iteration if hasattr(self._data, "base_dataloader") else None,
                            "sources": [copy.deepcopy(get_state(source)) for source in self._sources()]}
         return self._counted(iter(self._data))
 
@@ -66,11 +67,15 @@ class Pass:
         batches = getattr(self._data, "batch_sampler", None)
         owners = [self._data, getattr(self._data, "dataset", None), getattr(self._data, "sampler", None), batches,
                   getattr(batches, "sampler", None)]
-        return [one for owner in owners for one in (owner, getattr(owner, "generator", None)) if has_state(one)]
+        near = [one for owner in owners for one in (owner, getattr(owner, "generator", None)) if has_state(one)]
+        return near + generators(self._data)
 
     def _rewind(self) -> None:
         for source, state in zip(self._sources(), self._start.get("sources", ())):  # noqa: B905
-            set_state(source, state)
+            if not is_a(source, "datasets", "IterableDataset"):  # each later pass would begin at the last one's end
+                set_state(source, state)
+        if self._start.get("iteration"):  # the epoch, as Accelerate's loader counts it
+            self._data.set_epoch(self._start["iteration"])
         if self._start:
             _random_state.restore(self._start["random"], self._device)
 

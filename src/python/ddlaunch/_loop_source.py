@@ -63,9 +63,18 @@ def _filled(node: Any) -> str:
     return _name(node)
 
 
+def _is_array(value: Any) -> bool:
+    if type(value) is torch.Tensor:
+        return not value.requires_grad and value.layout == torch.strided and value.is_contiguous()
+    return type(value) is getattr(sys.modules.get("numpy"), "ndarray", None)
+
+
 def _refill(container: Any, saved: Any) -> None:
-    container.clear()
-    (container.extend if hasattr(container, "extend") else container.update)(saved)
+    if isinstance(container, _CONTAINERS):
+        container.clear()
+        (container.extend if hasattr(container, "extend") else container.update)(saved)  # type: ignore[union-attr]
+    elif _is_array(container) and container.shape == getattr(saved, "shape", None):
+        container[...] = saved
 
 
 def _is_data(value: Any) -> bool:
@@ -147,8 +156,9 @@ class Statement:
                  for name, value in self._values(self._stored if is_last else self._carried).items()
                  if (self._first_use[name] == "load" or _is_scalar(value)) and _is_data(value)
                  and not isinstance(value, bool)}
-        copies = {name: dict(value) if isinstance(value, dict) else list(value)
-                  for name, value in self._values(self._filled).items() if isinstance(value, _CONTAINERS)}
+        copies = {name: value if _is_array(value) else dict(value) if isinstance(value, dict) else list(value)
+                  for name, value in self._values(self._filled).items()
+                  if isinstance(value, _CONTAINERS) or _is_array(value)}
         return {**bound, **{name: value for name, value in copies.items() if _is_data(value)}}
 
     def left_out(self, is_forgotten: Callable[[Any], bool]) -> list[str]:

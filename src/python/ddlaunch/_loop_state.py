@@ -14,6 +14,7 @@ from ._tensors import get_modes, is_dtensor, set_modes
 
 
 def has_state(value: Any) -> bool:
+    value = getattr(value, "base_dataloader", value)  # Accelerate's wrapper has the methods even if they cannot work
     return isinstance(value, torch.Generator) or hasattr(value, "state_dict") and hasattr(value, "load_state_dict")
 
 
@@ -25,7 +26,7 @@ def set_state(value: Any, state: Any) -> None:
     value.set_state(state) if isinstance(value, torch.Generator) else value.load_state_dict(state)
 
 
-def _is_a(value: Any, module: str, name: str) -> bool:
+def is_a(value: Any, module: str, name: str) -> bool:
     """Without importing the module."""
     return isinstance(value, getattr(sys.modules.get(module), name, ()))
 
@@ -50,17 +51,17 @@ class _Model:
     """Buffers are own state even under DDP, which only makes them equal before a forward pass."""
 
     def __init__(self, model: Any, world_size: int) -> None:
-        if any(_is_a(one, "torch.distributed.fsdp", "FullyShardedDataParallel") for one in model.modules()):
+        if any(is_a(one, "torch.distributed.fsdp", "FullyShardedDataParallel") for one in model.modules()):
             refuse("FullyShardedDataParallel is not supported; use fully_shard")
         if any(hasattr(one, "ds_id") for one in model.parameters()):
             refuse("this model is partitioned by DeepSpeed; give its engine")
-        self._ddp: Any = None
+        self.ddp: Any = None
         while isinstance(model, torch.nn.parallel.DistributedDataParallel) or type(model).__name__ == "OptimizedModule":
-            self._ddp = model if isinstance(model, torch.nn.parallel.DistributedDataParallel) else self._ddp
+            self.ddp = model if isinstance(model, torch.nn.parallel.DistributedDataParallel) else self.ddp
             model = next(model.children())
-        self.value, self._buckets = model, self._ddp and BucketOrder(self._ddp)
-        is_copy = world_size == 1 or self._ddp and self._ddp.process_group.size() == world_size
-        ignored = getattr(self._ddp, "parameters_to_ignore", ())
+        self.value, self._buckets = model, self.ddp and BucketOrder(self.ddp)
+        is_copy = world_size == 1 or self.ddp and self.ddp.process_group.size() == world_size
+        ignored = getattr(self.ddp, "parameters_to_ignore", ())
         self.is_sharded = bool(ignored) or any(map(is_dtensor, model.parameters()))
         named = model.named_parameters(remove_duplicate=False)
         self.replicated = dict(named) if is_copy and not self.is_sharded else {}
@@ -69,13 +70,13 @@ class _Model:
         own = self.value.state_dict()
         replicated = {name: own.pop(name) for name in self.replicated if name in own}
         return replicated, (own, *get_modes(self.value),
-                            self._ddp and (self._buckets.order, self._ddp.require_forward_param_sync))
+                            self.ddp and (self._buckets.order, self.ddp.require_forward_param_sync))
 
     def load(self, replicated: Any, own: Any) -> None:
         state, training, requires_grad, ddp = own
-        if self._ddp and ddp:
+        if self.ddp and ddp:
             self._buckets.replay(ddp[0])
-            self._ddp.require_forward_param_sync = ddp[1]
+            self.ddp.require_forward_param_sync = ddp[1]
         state.update(replicated)
         self.value.load_state_dict(state)
         set_modes(self.value, training, requires_grad)
@@ -88,7 +89,7 @@ class _Optimizer:
         self.value, self._gradient = optimizer, None
         self.is_replicated = (type(optimizer).__module__.startswith("torch.optim.")
                               and replicated.issuperset(map(id, self._parameters())))
-        self._shard = getattr(optimizer, "optim", None) if _is_a(
+        self._shard = getattr(optimizer, "optim", None) if is_a(
             optimizer, "torch.distributed.optim", "ZeroRedundancyOptimizer") else None
         counts = (state["step"] for state in (self._shard or optimizer).state.values() if "step" in state)
         self.steps = self._steps_seen = int(next(counts, 0))
@@ -131,7 +132,7 @@ class State:
     def __init__(self, objects: tuple[Any, ...], world_size: int) -> None:
         if not objects or not hasattr(torch.optim.Optimizer, "register_step_post_hook"):
             refuse("it needs PyTorch 2.0 or later, and the model and the optimizer as arguments")
-        engines = [Engine(one, world_size) for one in objects if _is_a(one, "deepspeed", "DeepSpeedEngine")]
+        engines = [Engine(one, world_size) for one in objects if is_a(one, "deepspeed", "DeepSpeedEngine")]
         covered = [id(part) for engine in engines for part in engine.parts]
         rest = [one for one in objects if id(one) not in covered]
         models = [_Model(one, world_size) for one in rest if isinstance(one, torch.nn.Module)]
@@ -140,6 +141,7 @@ class State:
         others = [_Object(one) for one in rest if not isinstance(one, (torch.nn.Module, torch.optim.Optimizer))]
         self._holders: list[Any] = [*engines, *models, *optimizers, *others]
         self._steppers: list[Any] = [*engines, *optimizers]
+        self._joinable = [one.ddp for one in models if hasattr(one.ddp, "_join_config")]
         self._known = {*covered, *map(id, objects)}
         self._parameters = [(name, one) for holder in self._holders[:len(engines) + len(models)]
                             for name, one in holder.value.named_parameters()]
@@ -161,6 +163,8 @@ class State:
 
     def has_ended_a_step(self) -> bool:
         """Once in each iteration. Between the micro-batches of a step, gradients would be lost."""
+        if any(one._join_config.enable for one in self._joinable):
+            refuse("join() is not supported, since the ranks must make the same steps; give all as many batches")
         polled = [stepper.poll() for stepper in self._steppers] or [(1, False)]
         steps = max(steps for steps, _ in polled)
         self.steps += steps

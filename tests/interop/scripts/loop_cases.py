@@ -196,6 +196,31 @@ with contextlib.suppress(ImportError):
     exact(9)(made)
 
 
+with contextlib.suppress(ImportError):
+    import datasets
+    made = epochs(lambda: DataLoader(datasets.Dataset.from_dict({"x": PLAIN.tolist()}).to_iterable_dataset(), 2,
+                                     collate_fn=lambda rows: torch.tensor([row["x"] for row in rows])))
+    made.__name__ = "epochs_hugging_face_stream"
+    exact(9)(made)
+
+
+with contextlib.suppress(ImportError):
+    from accelerate.data_loader import prepare_data_loader
+    for seedable in (False, True):
+        made = epochs(lambda seedable=seedable: prepare_data_loader(
+            DataLoader(PLAIN, 1, shuffle=True), num_processes=2, process_index=0, use_seedable_sampler=seedable))
+        made.__name__ = f"epochs_accelerate_{seedable}"
+        exact(9)(made)
+
+
+@exact(4)
+def arrays_that_the_loop_fills(model, optimizer):
+    draws, steps = torch.zeros(3), torch.zeros(3).numpy()
+    for step in resumable(range(3), model, optimizer):
+        draws[step], steps[step] = random.random(), step + 1
+        train(model, optimizer, PLAIN, draws.tolist(), steps.tolist())
+
+
 @exact(7)
 def stateful_loader(model, optimizer):
     loader = Cursor()
@@ -359,6 +384,16 @@ def wrapping_the_inner_loop(model, optimizer):
         epoch()
 
 
+@refused("join()")
+def uneven_inputs(model, optimizer):
+    torch.distributed.init_process_group("gloo", store=torch.distributed.HashStore(), rank=0, world_size=1)
+    ddp = nn.parallel.DistributedDataParallel(model)
+    for _, loader in resumable(range(2), ddp, optimizer, loader=PLAIN):
+        with ddp.join():
+            for batch in loader:
+                train(ddp, optimizer, batch)
+
+
 @refused("loader=")
 def loader_as_state(model, optimizer):
     for _ in resumable(range(2), model, optimizer, DataLoader(PLAIN)):
@@ -412,6 +447,11 @@ def the_identity_is_made_of_the_settings():
     with open("settings.yaml", "w") as file:
         file.write("lr: 3")
     assert plain != command("--lr", "1", "--config=settings.yaml")
+    outputs = ("--output", "loss.json", "--metrics_file=loss.json")
+    before = command(*outputs)
+    with open("loss.json", "w") as file:
+        file.write("[0.5]")
+    assert command(*outputs) == before != command("--output", "other.json", "--metrics_file=loss.json")
     commands = []
     for text in ("fit(lr=0.1)", "# lr=5\nfit(lr=0.1)\nprint(3)", "fit(lr=0.2)"):
         with open("train.py", "w") as file:
