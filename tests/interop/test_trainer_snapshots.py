@@ -77,10 +77,9 @@ def test_no_step_is_lost_at_a_planned_stop(framework, stop, resumed, trainer_pyt
 
 @release
 @both
-@pytest.mark.parametrize(("python", "ranks"), [("trainer", 1), ("trainer", 3), ("older", 1)], indirect=["python"])
+@pytest.mark.parametrize(("python", "ranks"), [("trainer", 1), ("trainer", 3), ("older", 2)], indirect=["python"])
 def test_scenarios(framework, ranks, folders):
-    """With more than two ranks, the order of a sum depends on DDP's buckets. On several CPU ranks, transformers 4.57
-    cannot load its own checkpoints."""
+    """With more than two ranks, the order of a sum depends on DDP's buckets."""
     job, _ = folders(framework)
     job.script = SCRIPTS / "trainer_scenarios.py"
     job.launch(framework, ranks, restarts=0)
