@@ -57,6 +57,7 @@ def fit(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: di
         return result
     finally:
         trainer.callbacks.remove(callback)
+        vars(callback).pop("_epoch", None)  # the trainer keeps the loader, which would keep its workers alive
         training.close()
 
 

@@ -1,4 +1,5 @@
 """Lightning with snapshots. trainer_cases.py describes the arguments."""
+import multiprocessing
 import os
 from pathlib import Path
 
@@ -152,10 +153,12 @@ def main():
         reload_dataloaders_every_n_epochs=int("growing" in CASE),
         callbacks=[Watch(), saver, *[EarlyStopping("loss", 1e9, 1)] * ("early" in CASE)])
     model = Model(float(CASE.get("lr", 0.01)))
+    earlier = set(multiprocessing.active_children())
     if step_log.IS_REFERENCE or "reference" in CASE:
         trainer.fit(model, ckpt_path=CASE.get("resume"))
     else:
         ddlaunch.fit(trainer, model, ckpt_path=CASE.get("resume"), **step_log.OPTIONS)
+    assert earlier.issuperset(multiprocessing.active_children()), "the loader's workers outlive the training"
     reach("end")
     step_log.note("end", trainer.global_step, *model.parameters())
 
