@@ -50,7 +50,7 @@ def test_a_planned_stop_loses_no_step(resumed, deepspeed_python, kind, stop):
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(run, python):
     env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo"}
     cases = run([python, SCRIPTS / "loop_cases.py"], env=env)
-    outcomes = json.loads(cases.expect(0, 120).out)
+    outcomes = json.loads(cases.expect(0, 120).out.splitlines()[-1])  # older Gloo prints a line
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 

@@ -104,6 +104,8 @@ def zero(stage):
             engine.step()
             if (index + 1) % MICRO_BATCHES == 0:
                 step_log.note(engine.global_steps, loss, *shards(model))
+        if epoch == 0:
+            model[1].eval()
     step_log.note("end", *shards(model))
 
 
