@@ -924,6 +924,12 @@ std::string Coordinator::progress_text() const {
     }
     const CoordinatorSettings& settings = job_.settings;
     const int present = job_.roster.counts().present;
+    const auto* gathering = std::get_if<Gathering>(&phase_);
+    const Instant pause_end = (gathering != nullptr ? gathering->pause_end() : std::nullopt).value_or(job_.now);
+    if (history_.has_begun() && present >= settings.terms.min_nodes && pause_end > job_.now) {
+        return "the next round begins in " +
+               whole_seconds(std::chrono::ceil<std::chrono::seconds>(pause_end - job_.now));
+    }
     const std::string lack =
         present >= settings.terms.min_nodes && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
     const bool alone = !history_.has_begun() && present < 2;

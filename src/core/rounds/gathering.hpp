@@ -43,6 +43,9 @@ public:
     [[nodiscard]] bool is_complete(const Turnout& turnout, bool allowed, Instant now);
     [[nodiscard]] bool has_expired(Instant now);  // true once
     [[nodiscard]] std::optional<Instant> next_deadline() const;
+    [[nodiscard]] std::optional<Instant> pause_end() const {  // of a hold that no node can shorten
+        return hold_unless_ready_ ? std::nullopt : hold_until_;
+    }
     [[nodiscard]] std::string time_text(Instant now) const;  // "; 50 s left"
 
 private:

@@ -179,7 +179,7 @@ RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& dea
     }
     decision.over = end_of_job(deaths, round_age, now);
     const wire::FailureStreak before = std::exchange(streak_, next_streak(streak_, deaths, round_age, work_));
-    const Duration pause = pause_for_repeat(before, first);
+    const Duration pause = pause_for_repeat(before, first, now);
     last_deaths_ = may_begin_loop(first, round_age) ? deaths : std::vector<wire::Death>{};
     if (decision.over) {
         decision.text = decision.over->why;
@@ -240,15 +240,19 @@ bool RestartPolicy::may_begin_loop(const wire::Death& first, Duration round_age)
            may_loop(first);
 }
 
+bool RestartPolicy::awaits_exclusion(const wire::FailureStreak& streak) const {
+    return node_replaceable_ && streak.on_this_node > 1 && streak.on_this_node <= rules_.node_failure_limit;
+}
+
 // A failure that all ranks share may begin with another rank each time, so all deaths of the round before are looked
 // at.
 bool RestartPolicy::is_crash_loop(const std::vector<wire::Death>& deaths, Duration round_age) const {
     const wire::Death& first = deaths.front();
-    const int on_this_node = node_replaceable_ ? next_streak(streak_, deaths, round_age, work_).on_this_node : 0;
-    const bool awaits_exclusion = on_this_node > 1 && on_this_node <= rules_.node_failure_limit;
-    const bool may_be_outage = rules_.auto_backoff && !has_outlasted_plain_restarts(
-                                                          repeats_, round_age + first.head_start, rules_.max_restarts);
-    return !awaits_exclusion && !may_be_outage && may_begin_loop(first, round_age) &&
+    const bool may_be_node = awaits_exclusion(next_streak(streak_, deaths, round_age, work_));
+    const bool has_outlasted =
+        deferred_ == Duration::zero() &&
+        has_outlasted_plain_restarts(repeats_, round_age + first.head_start, rules_.max_restarts);
+    return !may_be_node && (!rules_.auto_backoff || has_outlasted) && may_begin_loop(first, round_age) &&
            std::any_of(last_deaths_.begin(), last_deaths_.end(),
                        [&first](const wire::Death& before) { return is_same_failure(first, before); });
 }
@@ -268,17 +272,24 @@ Duration RestartPolicy::next_delay(Duration round_age) {
 // Restarts that take no time would use up the budget within an outage that slower ones outlast. So rounds with the same
 // error begin 1, 2, 4 and then 8 units apart. The unit includes the imports that a forked worker was spared. Numbers in
 // an error are no sign of progress here: that of an outage often holds an address or a port.
-Duration RestartPolicy::pause_for_repeat(const wire::FailureStreak& before, const wire::Death& first) {
+//
+// Another node may cure the error sooner than waiting does. So the pauses are deferred until the node has been
+// replaced, provided that a restart will then be left to make up for them.
+Duration RestartPolicy::pause_for_repeat(const wire::FailureStreak& before, const wire::Death& first, Instant now) {
     const Duration unit =
         shortest_pause(rules_.max_restarts) + std::clamp(first.head_start, Duration::zero(), kLongestBackoff);
     const bool has_progressed = before.step && streak_.step ? *streak_.step > *before.step : work_.wrote_checkpoint;
     if (streak_.same_error == 0 || streak_.signature != before.signature || has_progressed ||
         streak_.round_age >= unit * (1 << kDoublings)) {
         repeats_ = 0;
+        deferred_ = {};
         return {};
     }
     const Duration apart = unit * (1 << std::min(repeats_++, kDoublings));
-    return std::clamp(apart - streak_.round_age, Duration::zero(), kLongestBackoff);
+    deferred_ += std::clamp(apart - streak_.round_age, Duration::zero(), kLongestBackoff);
+    const int restarts_on_this_node = rules_.node_failure_limit - streak_.on_this_node + 1;
+    const bool defers = awaits_exclusion(streak_) && restarts_on_this_node < rules_.max_restarts - used(now);
+    return defers ? Duration::zero() : std::exchange(deferred_, {});
 }
 
 int RestartPolicy::used(Instant now) const {

@@ -97,7 +97,7 @@ public:
         streak_ = streak;
     }
 
-    // While a node can be replaced, its crash loop goes on until it is excluded.
+    // While a node can be replaced, its crash loop goes on without pauses until it is excluded.
     void set_node_replaceable(bool replaceable) {
         node_replaceable_ = replaceable;
     }
@@ -111,11 +111,12 @@ public:
 private:
     [[nodiscard]] int used(Instant now) const;
     [[nodiscard]] bool may_begin_loop(const wire::Death& first, Duration round_age) const;
+    [[nodiscard]] bool awaits_exclusion(const wire::FailureStreak& streak) const;
     [[nodiscard]] bool is_crash_loop(const std::vector<wire::Death>& deaths, Duration round_age) const;
     [[nodiscard]] std::optional<wire::JobOver> end_of_job(const std::vector<wire::Death>& deaths, Duration round_age,
                                                           Instant now) const;
     [[nodiscard]] Duration next_delay(Duration round_age);
-    [[nodiscard]] Duration pause_for_repeat(const wire::FailureStreak& before, const wire::Death& first);
+    [[nodiscard]] Duration pause_for_repeat(const wire::FailureStreak& before, const wire::Death& first, Instant now);
     void count_restart(Instant now);
 
     JobSettings rules_;
@@ -126,6 +127,7 @@ private:
     int restart_count_ = 0;
     int in_a_row_ = 0;                      // failures of workers, none of them after a steady round
     int repeats_ = 0;                       // short rounds in a row that ended with the error of the one before
+    Duration deferred_{};                   // of the pauses between those rounds
     std::vector<Instant> counted_;          // with a window: the latest first
     std::vector<wire::Death> last_deaths_;  // of the round before, if that was ended by a failure soon after its start
 };

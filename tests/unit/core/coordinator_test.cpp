@@ -493,6 +493,21 @@ TEST(Coordinator, OpensTheNextRoundWhenTheBackOffIsOver) {
     EXPECT_EQ(coordinator.now(), failed + seconds(4));
 }
 
+TEST(Coordinator, DoesNotCallABackOffAWaitForNodes) {
+    CoordinatorSettings settings = for_nodes(1, 1);
+    settings.terms.restart_backoff = seconds(25);
+    settings.terms.crash_loop_window = {};
+    C coordinator(settings);
+    coordinator.join(0);
+    for (const int round : {1, 2}) {
+        coordinator.say(0, C::failed(0, round));
+        coordinator.say(0, C::ready(0, round));
+    }
+    coordinator.advance(milliseconds(10'001));
+    coordinator.text(TimePassed{});
+    EXPECT_EQ(coordinator.sent<wire::Notice>(0).text, "the next round begins in 15 s");
+}
+
 // ---- growth -----------------------------------------------------------------------------------------------------
 
 TEST(Coordinator, GrowsASecondAfterTheLastNewcomer) {

@@ -183,6 +183,44 @@ TEST(Backoff, ByDefaultOtherFaultsKillsAndProgressRestartAtOnce) {
     EXPECT_GT(job.fails(outage(1), kShort).delay, Duration::zero());
 }
 
+std::vector<long> pauses_with_a_spare(JobSettings rules, const std::vector<std::string>& nodes) {
+    rules.node_failure_limit = 3;
+    FailingJob job(rules);
+    job.policy.set_node_replaceable(true);
+    std::vector<long> pauses;
+    for (const std::string& node : nodes) {
+        wire::Death death = outage(1);
+        death.node = node;
+        pauses.push_back(job.fails(death, Duration::zero()).delay / seconds(1));
+    }
+    return pauses;
+}
+
+TEST(Backoff, ByDefaultASickNodeIsReplacedWithoutPauses) {
+    EXPECT_THAT(pauses_with_a_spare(by_default(10), {"n1", "n1", "n1"}), ElementsAre(0, 0, 0));
+}
+
+TEST(Backoff, ByDefaultThePausesAreMadeUpIfAnotherNodeIsNoCure) {
+    EXPECT_THAT(pauses_with_a_spare(by_default(4), {"n1", "n1", "n1", "n2"}), ElementsAre(0, 0, 0, 1 + 2 + 4));
+    EXPECT_THAT(pauses_with_a_spare(by_default(10), {"n1", "n1", "n1", "n1", "n1"}), ElementsAre(0, 0, 0, 7, 8))
+        << "the spare was not used";
+    EXPECT_THAT(pauses_with_a_spare(by_default(3), {"n1", "n1", "n1"}), ElementsAre(0, 1, 2))
+        << "no restart would be left for that";
+}
+
+TEST(Backoff, ByDefaultDeferredPausesDoNotCountTowardsACrashLoop) {
+    JobSettings rules = allow(7);
+    rules.auto_backoff = true;
+    rules.node_failure_limit = 5;
+    FailingJob job(rules);
+    job.policy.set_node_replaceable(true);
+    for (int failure = 1; failure <= 5; ++failure) {
+        ASSERT_FALSE(job.fails(outage(1), kShort).over);
+    }
+    EXPECT_GT(job.fails(outage(1), kShort).delay, seconds(15));
+    EXPECT_TRUE(job.fails(outage(1), kShort).over);
+}
+
 TEST(Backoff, IsSaid) {
     JobSettings rules = allow(3);
     rules.restart_backoff = milliseconds(2500);
