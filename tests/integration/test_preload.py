@@ -130,6 +130,23 @@ def test_a_spare_preloads_what_the_other_nodes_have_recorded(project, cluster):
     spare.expect(0)
 
 
+def test_a_spare_that_joins_after_a_takeover_preloads_too(project, cluster):
+    project.write("train.py", RUNS + WAITS)
+    hosts = cluster(4)
+
+    def start(host):
+        return host.run([project.ddlaunch, "--nnodes=2:3", "--nproc-per-node=1", "--rdzv-endpoint=h0,h1,h2", *RESTARTS,
+                         "--scale-up=never", "train.py"], env=project.variables)
+
+    lost, *others = map(start, hosts[:3])
+    assert ran(project, 3) == "000"
+    for node in lost, *others:
+        node.wait_for_text("preloaded torch", 60)
+    lost.signal(signal.SIGKILL)
+    assert ran(project, 5) == "00011"
+    start(hosts[3]).wait_for_text("preloaded torch", 60)
+
+
 def test_a_long_import_is_no_pause(project):
     project.install("slower", "time.sleep(2.5)")
     project.write("train.py", "import torch, slower\n" + WAITS)

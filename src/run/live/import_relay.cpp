@@ -14,9 +14,15 @@ ImportRelay::ImportRelay(net::Loop& loop, core::Node& node, int max_nodes, Send 
       timer_(loop) {
 }
 
-void ImportRelay::offer(const std::string& record) {
-    if (node_.job_users().size() == 1) {
+// A coordinator waits for the first node's record, since a spare imports anew for each that it gets.
+void ImportRelay::offer(const std::string& record, bool is_first_node) {
+    if (node_.job_users().size() != 1) {
+        return;
+    }
+    if (is_first_node || !node_.coordinates()) {
         on_record({record});
+    }
+    if (is_first_node) {
         tell_coordinator(control::ImportRecord{record});
     }
 }

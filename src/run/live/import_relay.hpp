@@ -1,7 +1,8 @@
 // Brings the record of a Python program's imports to the nodes that have had no round, so that spares can preload.
 //
-// Owned by LiveJob, and used by Preloader. One working node gives its record to the coordinator, and the others ask
-// there now and then. A record chooses what a preloader imports, so none travels in a job of several users.
+// Owned by LiveJob, and used by Preloader. The round's first node gives its record to the coordinator, and spares ask
+// there now and then. The other nodes keep theirs, in case they take over. A record chooses what a preloader imports,
+// so none travels in a job of several users.
 #pragma once
 
 #include <functional>
@@ -20,7 +21,7 @@ public:
 
     ImportRelay(net::Loop& loop, core::Node& node, int max_nodes, Send send);
 
-    void offer(const std::string& record);
+    void offer(const std::string& record, bool is_first_node);
     void await(Take take);  // it is called for each new record; nullptr: no longer
 
     void on_wanted(core::Party from, const control::ImportRecordWanted& wanted);

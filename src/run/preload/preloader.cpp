@@ -325,7 +325,7 @@ void Preloader::on_ready(const std::string& summary) {
     say_outcome(is_part ? summary + "; stopped preloading because " + why_no_more_ : summary, is_part, true);
     why_no_more_.clear();
     if (const auto record = shares_record_ ? os::read_whole(folder_->path() + "/shared") : std::nullopt) {
-        relay_->offer(*record);
+        relay_->offer(*record, is_first_node_);
     }
     ask_for_forks();
 }
@@ -337,7 +337,8 @@ bool Preloader::begin_round(const wire::Assignment& round) {
     read_news();
     relay_->await(nullptr);
     pause_.cancel();
-    shares_record_ = !is_listed_ && round.group_rank == 0;
+    shares_record_ = !is_listed_;
+    is_first_node_ = round.group_rank == 0;
     has_differed_ = observing_ = false;
     importing_workers_ = starts_ = 0;
     if (!folder_->make()) {
