@@ -103,6 +103,16 @@ std::optional<std::string> own_cpu_group_directory(std::string_view mountinfo, s
     return group ? directory_of(*group, mountinfo, "cgroup", "cpu") : std::nullopt;
 }
 
+// Above the mount point there is no cgroup.procs.
+std::vector<std::string> group_and_parents(const std::optional<std::string>& group) {
+    std::vector<std::string> groups;
+    for (std::string path = group.value_or(""); !path.empty() && ::access((path + "/cgroup.procs").c_str(), F_OK) == 0;
+         path.erase(path.rfind('/'))) {
+        groups.push_back(path);
+    }
+    return groups;
+}
+
 std::optional<WorkerCgroup> WorkerCgroup::create(const std::string& nonce) {
     if (std::getenv("SLURM_JOB_ID") != nullptr) {
         return std::nullopt;

@@ -13,6 +13,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "os/fd.hpp"
 
@@ -56,5 +57,7 @@ void remove_cgroup(const std::string& path, std::chrono::milliseconds patience =
 [[nodiscard]] std::optional<std::string> own_memory_group_directory(std::string_view mountinfo,
                                                                     std::string_view cgroup);
 [[nodiscard]] std::optional<std::string> own_cpu_group_directory(std::string_view mountinfo, std::string_view cgroup);
+// A group's directory and those of the groups above it.
+[[nodiscard]] std::vector<std::string> group_and_parents(const std::optional<std::string>& group);
 
 }  // namespace ddl::os

@@ -1,7 +1,6 @@
 #include "os/cpu_quota.hpp"
 
 #include <algorithm>
-#include <functional>
 #include <optional>
 
 #include "base/text.hpp"
@@ -21,16 +20,6 @@ double smaller(double a, double b) {
     return a == 0 || b == 0 ? std::max(a, b) : std::min(a, b);
 }
 
-// The directory and its parents, as long as they are groups: above the mount point there is no cgroup.procs.
-double smallest_quota(std::string directory, const std::function<double(const std::string&)>& quota_of) {
-    double smallest = 0;
-    while (!directory.empty() && read_whole(directory + "/cgroup.procs")) {
-        smallest = smaller(smallest, quota_of(directory));
-        directory.erase(directory.rfind('/'));
-    }
-    return smallest;
-}
-
 }  // namespace
 
 double quota_in_cpu_max(std::string_view text) {
@@ -43,15 +32,15 @@ double quota_in_cfs(std::string_view quota, std::string_view period) {
 }
 
 double cpu_quota(std::string_view mountinfo, std::string_view cgroup) {
-    const double version2 = smallest_quota(
-        own_group_directory(mountinfo, cgroup).value_or(""),
-        [](const std::string& directory) { return quota_in_cpu_max(read_whole(directory + "/cpu.max").value_or("")); });
-    const double version1 =
-        smallest_quota(own_cpu_group_directory(mountinfo, cgroup).value_or(""), [](const std::string& directory) {
-            return quota_in_cfs(read_whole(directory + "/cpu.cfs_quota_us").value_or(""),
-                                read_whole(directory + "/cpu.cfs_period_us").value_or(""));
-        });
-    return smaller(version1, version2);
+    double quota = 0;
+    for (const std::string& group : group_and_parents(own_group_directory(mountinfo, cgroup))) {
+        quota = smaller(quota, quota_in_cpu_max(read_whole(group + "/cpu.max").value_or("")));
+    }
+    for (const std::string& group : group_and_parents(own_cpu_group_directory(mountinfo, cgroup))) {
+        quota = smaller(quota, quota_in_cfs(read_whole(group + "/cpu.cfs_quota_us").value_or(""),
+                                            read_whole(group + "/cpu.cfs_period_us").value_or("")));
+    }
+    return quota;
 }
 
 double cpu_quota() {

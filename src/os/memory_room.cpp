@@ -33,13 +33,12 @@ std::int64_t room_below(std::int64_t limit, std::int64_t used) {
     return limit - limit / 10 - used;
 }
 
-// The directory and its parents, as long as they are groups: above the mount point there is no cgroup.procs.
-std::int64_t room_in_groups(std::string directory, const MemoryFiles& files) {
-    const auto text_of = [&directory](const char* name) {
-        return read_whole(directory + "/" + name).value_or("");
-    };
+std::int64_t room_in_groups(const std::vector<std::string>& groups, const MemoryFiles& files) {
     std::int64_t room = kUnlimitedMemory;
-    for (; !directory.empty() && read_whole(directory + "/cgroup.procs"); directory.erase(directory.rfind('/'))) {
+    for (const std::string& group : groups) {
+        const auto text_of = [&group](const char* name) {
+            return read_whole(group + "/" + name).value_or("");
+        };
         const auto limit = parse_integer(trim(text_of(files.limit)));
         if (!limit) {
             continue;
@@ -59,12 +58,12 @@ std::int64_t room_in_groups(std::string directory, const MemoryFiles& files) {
 std::uint64_t memory_room(std::string_view meminfo, std::string_view mountinfo, std::string_view cgroup) {
     const auto total = labelled_amount(meminfo, "MemTotal:");
     const auto available = labelled_amount(meminfo, "MemAvailable:");
-    const std::string version2 = own_group_directory(mountinfo, cgroup).value_or("");
+    const std::vector<std::string> version2 = group_and_parents(own_group_directory(mountinfo, cgroup));
     const std::int64_t room =
         std::min({total && available ? 1024 * room_below(*total, *total - *available) : kUnlimitedMemory,
                   room_in_groups(version2, {"memory.max", "memory.current", ""}),
                   room_in_groups(version2, {"memory.high", "memory.current", ""}),
-                  room_in_groups(own_memory_group_directory(mountinfo, cgroup).value_or(""),
+                  room_in_groups(group_and_parents(own_memory_group_directory(mountinfo, cgroup)),
                                  {"memory.limit_in_bytes", "memory.usage_in_bytes", "total_"})});
     return static_cast<std::uint64_t>(std::max<std::int64_t>(room, 0));
 }
