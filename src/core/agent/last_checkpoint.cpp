@@ -25,9 +25,13 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     const Duration left = grace - context.settings.shutdown_timeout / kEndingPart;
     wait_until_ = context.now + left;
     context.send(wire::CheckpointWish{round.generation(), left});
-    context.say(Severity::kWarning, "SIGTERM: this node leaves when all workers have saved a checkpoint, or in " +
-                                        std::to_string(static_cast<int>(seconds(left))) +
-                                        " s; send another signal to kill the workers now");
+    const std::string text = "this node leaves when all workers have saved a checkpoint, or in " +
+                             std::to_string(static_cast<int>(seconds(left))) + " s";
+    if (event.by_command) {
+        context.say(Severity::kInfo, text);
+    } else {
+        context.say(Severity::kWarning, "SIGTERM: " + text + "; send another signal to kill the workers now");
+    }
     return true;
 }
 
