@@ -5,9 +5,12 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#ifdef __SSE2__
+#include <emmintrin.h>
+#endif
+
 #include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <filesystem>
 #include <system_error>
 
@@ -23,6 +26,30 @@ constexpr std::size_t kGrowthPieceBytes = std::size_t{1} << 20U;
 
 std::string reason_of_errno() {
     return std::generic_category().message(errno);
+}
+
+// memcpy() bypasses the cache only for a piece that is about as large as the cache. A state comes in many smaller
+// ones, and each line of the target would be read before it is written.
+void copy_past_cache(char* to, std::string_view from) {
+#ifdef __SSE2__
+    constexpr std::size_t kLineBytes = 64;
+    constexpr std::size_t kSmallestBytes = std::size_t{16} << 10U;
+    if (from.size() >= kSmallestBytes) {
+        const std::size_t head = from.copy(to, -reinterpret_cast<std::uintptr_t>(to) % kLineBytes);
+        const std::size_t end = from.size() - (from.size() - head) % kLineBytes;
+        for (std::size_t line = head; line < end; line += kLineBytes) {
+#pragma GCC unroll 4
+            for (std::size_t at = 0; at < kLineBytes; at += sizeof(__m128i)) {
+                _mm_stream_si128(reinterpret_cast<__m128i*>(to + line + at),
+                                 _mm_loadu_si128(reinterpret_cast<const __m128i*>(from.data() + line + at)));
+            }
+        }
+        _mm_sfence();
+        to += end;
+        from.remove_prefix(end);
+    }
+#endif
+    from.copy(to, from.size());
 }
 
 // Not O_TMPFILE, which NFS lacks.
@@ -164,7 +191,7 @@ void StateBuffer::write_at(std::uint64_t offset, std::string_view bytes) {
     // A state that has grown a little still fits for the most part.
     const std::size_t known = std::min<std::uint64_t>(bytes.size(), std::max(file_size_, position) - position);
     if (char* const place = known > 0 ? mapped(position, known) : nullptr) {
-        std::memcpy(place, bytes.data(), known);
+        copy_past_cache(place, bytes.substr(0, known));
         size_ = std::max(size_, offset + known);
         write_to_file(position + known, bytes.substr(known));
     } else {

@@ -1,11 +1,79 @@
 #include "worker/state/kept_state.hpp"
 
+#include <atomic>
+#include <system_error>
+#include <thread>
 #include <utility>
 
+#include "worker/quiet_thread.hpp"
 #include "worker/snapshots/agent_parts.hpp"
 #include "worker/state/checksum.hpp"
 
 namespace ddl::worker {
+namespace {
+
+// A checksum takes as long as a copy, so that of a large state is begun in a thread. The caller does what is left.
+class ParallelChecksum {
+public:
+    explicit ParallelChecksum(Parts parts) : rest_(parts) {
+        constexpr std::size_t kWorthAThreadBytes = std::size_t{4} << 20U;
+        std::size_t size = 0;
+        for (const std::string_view part : parts) {
+            size += part.size();
+        }
+        try {
+            thread_ = size < kWorthAThreadBytes ? std::thread() : start_quiet_thread([this] {
+                while (!is_stopped_ && add_chunk()) {
+                }
+            });
+        } catch (const std::system_error&) {  // NOLINT(bugprone-empty-catch): all is left to the caller
+        }
+    }
+    ParallelChecksum(const ParallelChecksum&) = delete;
+    ParallelChecksum& operator=(const ParallelChecksum&) = delete;
+    ~ParallelChecksum() {
+        stop();
+    }
+
+    std::uint64_t value(const WaitLimit& limit) {
+        stop();
+        while (add_chunk()) {
+            if (offset_ > 0) {
+                limit.check_round();
+            }
+        }
+        return checksum_.value();
+    }
+
+private:
+    bool add_chunk() {
+        if (rest_.empty()) {
+            return false;
+        }
+        checksum_.add(rest_.front().substr(offset_, kChunkBytes));
+        offset_ += kChunkBytes;
+        if (offset_ >= rest_.front().size()) {
+            rest_ = rest_.subspan(1);
+            offset_ = 0;
+        }
+        return true;
+    }
+
+    void stop() {
+        is_stopped_ = true;
+        if (thread_.joinable()) {
+            thread_.join();
+        }
+    }
+
+    Parts rest_;
+    std::size_t offset_ = 0;  // in the first of them
+    Checksum checksum_;
+    std::atomic<bool> is_stopped_ = false;
+    std::thread thread_;
+};
+
+}  // namespace
 
 KeptState::KeptState(std::uint64_t generation)
     : space_{[agent = AgentParts(generation)] {
@@ -41,18 +109,16 @@ std::string KeptState::keep(AgentMemory& agent, const Stamp& stamp, Parts parts,
     if (!is_drafted) {
         next_.reset();
     }
-    Checksum checksum;
-    for (const std::string_view part : parts) {
+    ParallelChecksum checksum(parts);
+    for (const std::string_view part : is_drafted ? Parts() : parts) {
         for (std::size_t at = 0; at < part.size(); at += kChunkBytes) {
-            const std::string_view chunk = part.substr(at, kChunkBytes);
             if (at > 0) {  // a small state is worth finishing
                 limit.check_round();
             }
-            checksum.add(chunk);
-            next_.append(is_drafted ? std::string_view() : chunk);
+            next_.append(part.substr(at, kChunkBytes));
         }
     }
-    next_.seal(stamp, checksum.value());
+    next_.seal(stamp, checksum.value(limit));
     std::swap(next_, held_);
     try {
         agent.put(held_.fd(), limit);

@@ -42,6 +42,22 @@ TEST(StateBuffer, IsReusedForStatesOfAnySize) {
     EXPECT_TRUE(Image(buffer).is_intact());
 }
 
+TEST(StateBuffer, TakesLargePiecesAtAnyAlignment) {
+    std::string source(kMebibyte / 8, '\0');
+    for (std::size_t at = 0; at < source.size(); ++at) {
+        source[at] = static_cast<char>(at % 251);
+    }
+    StateBuffer buffer;
+    for (std::size_t offset = 0; offset <= 64; ++offset) {
+        write_state(buffer, std::string(2 * source.size(), 'x'));
+        buffer.reset();
+        const std::string_view piece = std::string_view(source).substr(3 * offset);
+        buffer.write_at(offset, piece);
+        buffer.append("end");
+        EXPECT_TRUE(buffer.data() == std::string(offset, '\0') + std::string(piece) + "end") << offset;
+    }
+}
+
 TEST(StateBuffer, LeavesAFileAloneThatIsBeingRead) {
     StateBuffer buffer;
     write_state(buffer, "first");
