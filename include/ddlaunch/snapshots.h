@@ -40,6 +40,7 @@ DDL_API int ddl_snapshots_enabled(const ddl_snapshots* snapshots);
 /* `*newest` is the caller's to free; NULL with DDL_OK: there is none. */
 DDL_API ddl_status ddl_snapshots_resume(ddl_snapshots* snapshots, uint64_t at_least, ddl_snapshot** newest,
                                         int64_t timeout_ms);
+DDL_API void ddl_snapshots_mark_loaded(ddl_snapshots* snapshots);
 DDL_API int ddl_snapshots_due(ddl_snapshots* snapshots, uint64_t step);
 /* begin, one write and done. */
 DDL_API ddl_status ddl_snapshots_take(ddl_snapshots* snapshots, uint64_t step, ddl_snapshot_part part,

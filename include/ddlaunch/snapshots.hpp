@@ -106,8 +106,11 @@ public:
     // The newest complete snapshot of this training. All ranks call it once, before the calls below, and all get the
     // same. `at_least` is the step of the program's own newest checkpoint, as rank 0 sees it: an older snapshot is not
     // returned. A snapshot that cannot be used is passed over with a line on stderr. That includes one after whose
-    // resume() a worker has twice failed before due(). `timeout` limits each wait for another rank (300 s).
+    // resume() a worker has twice failed before due(). `timeout` limits the wait for the other ranks' calls (300 s).
     [[nodiscard]] std::optional<Snapshot> resume(std::uint64_t at_least = 0, Store::Timeout timeout = Store::kDefault);
+    // For a program that does much between resume() and due(), such as opening its data: a failure from here on is not
+    // held against the snapshot.
+    void mark_loaded() noexcept;
 
     // Whether to take a snapshot now; the answer is the same on all ranks. `step` counts the steps that are done.
     // Call it on all ranks for the same growing steps. Like checkpoint_requested(), which the program may still call
@@ -134,7 +137,8 @@ public:
     [[nodiscard]] bool writes(SnapshotPart part) const noexcept;  // false: what this rank passes for it is ignored
     // Appends. For device memory it first waits for that device's work.
     void write(SnapshotPart part, const std::vector<std::string_view>& buffers);
-    // An empty folder for the program's own writer. The files that done() finds there become the part's.
+    // An empty folder for the program's own writer. The files that done() finds there become the part's. Throws
+    // CheckpointError if it can be made neither in memory nor in the directory; abandon() the snapshot then.
     [[nodiscard]] std::string folder(SnapshotPart part);
     // Refuses state that an aborted NCCL collective may have touched. Before a planned stop it waits until the
     // snapshot counts, and then up to two seconds for that stop. A program that calls checkpoint_requested() is
@@ -145,7 +149,7 @@ public:
     // Until the last snapshot counts (true) or has failed. The destructor waits for that too, for 2 s at most.
     bool wait();
     // All ranks call it when the training is over: if the job then succeeds, its snapshots are removed. Otherwise the
-    // next launch resumes.
+    // next launch resumes. What the program does afterwards is no standstill.
     void finish();
 
 private:

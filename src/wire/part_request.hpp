@@ -38,9 +38,9 @@ struct PartRequest {
     PartAction action = PartAction::kRoom;
     std::uint64_t generation = 0;
     std::uint64_t identity = 0;
-    std::uint64_t interval = 0;  // for kDisk: seconds
-    std::string directory{};     // absolute
-    std::string name{};          // of a part or a snapshot
+    std::uint64_t number = 0;  // for kDisk: seconds between two writes; for kLoading: failed loads of earlier launches
+    std::string directory{};   // absolute
+    std::string name{};        // of a part or a snapshot
 };
 
 struct PartAnswer {
@@ -53,7 +53,7 @@ struct PartAnswer {
 
 [[nodiscard]] inline std::string encode_part_request(const PartRequest& request) {
     const std::string words = encode_words(
-        {static_cast<std::uint64_t>(request.action), request.generation, request.identity, request.interval});
+        {static_cast<std::uint64_t>(request.action), request.generation, request.identity, request.number});
     return concat({kPartMagic, words, request.directory, std::string_view("\0", 1), request.name});
 }
 

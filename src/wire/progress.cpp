@@ -110,6 +110,7 @@ StepCount read_step_count(const ProgressPage& page) {
     if (const std::uint64_t first = page.steps.first; first != 0) {
         count.numbered = count.asked - std::min(count.asked, first);
     }
+    count.has_finished = count.asked != 0 && count.asked == page.snapshot.finished;
     count.is_told_to_save =
         page.steps.order != 0 && page.steps.answered == static_cast<std::uint32_t>(StepAnswer::kStopped);
     for (const SectionRecord& record : page.sections) {

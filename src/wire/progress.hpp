@@ -41,6 +41,7 @@ struct StepCount {
     std::uint64_t repeats = 0;                // of the most frequent one
     std::uint64_t section_limit = 0;          // milliseconds that the program has given its innermost section
     bool is_told_to_save = false;
+    bool has_finished = false;  // no further step is to come
 };
 
 [[nodiscard]] Progress read_progress(const ProgressPage& page);

@@ -59,6 +59,7 @@ struct SnapshotNews {
     std::atomic<std::uint64_t> taken_at;  // milliseconds of the Unix time; stored before the step
     std::atomic<std::uint64_t> step;      // plus 1; 0: there is none
     std::atomic<std::uint64_t> stalled;   // microseconds that this process has spent taking snapshots, in all
+    std::atomic<std::uint64_t> finished;  // StepWords::asked when the program said that its training is over
 };
 
 // Sent along with stack_signal to a process that was stopped, and had to be continued to answer.

@@ -21,6 +21,8 @@ constexpr std::array<NameField, 8> kNameFields{{{"run", &SnapshotId::run, 10},
                                                 {"-", &SnapshotId::training, 16},
                                                 {"-", &SnapshotId::nonce, 16}}};
 
+}  // namespace
+
 bool take_field(std::string_view& text, std::string_view label, std::uint64_t& number, int base) {
     if (!text.starts_with(label)) {
         return false;
@@ -29,8 +31,6 @@ bool take_field(std::string_view& text, std::string_view label, std::uint64_t& n
     text.remove_prefix(static_cast<std::size_t>(end - text.data()));
     return error == std::errc();
 }
-
-}  // namespace
 
 std::string to_text(const SnapshotId& id) {
     std::string text;
@@ -66,8 +66,22 @@ std::optional<PartName> parse_part_name(std::string_view name) {
     }
     PartName part{*id, id->replicated_index()};
     std::string_view rest = name.substr(to_text(*id).size());
-    static_cast<void>(take_field(rest, ".rank", part.index, 10));
+    static_cast<void>(take_field(rest, ".rank", part.index));
     return part.index <= id->replicated_index() && to_text(part) == name ? std::optional(part) : std::nullopt;
+}
+
+std::string failed_loads_name(const SnapshotId& id, std::uint64_t count) {
+    return to_text(id) + ".failed" + std::to_string(count);
+}
+
+std::uint64_t failed_loads_in_name(std::string_view name) {
+    const SnapshotId id = snapshot_in_name(name).value_or(SnapshotId());
+    for (std::uint64_t count = 1; id && count <= kMaxFailedLoads; ++count) {
+        if (name == failed_loads_name(id, count)) {
+            return count;
+        }
+    }
+    return 0;
 }
 
 }  // namespace ddl::wire

@@ -52,6 +52,15 @@ struct PartName {
 [[nodiscard]] std::optional<SnapshotId> snapshot_in_name(std::string_view name);
 [[nodiscard]] std::optional<PartName> parse_part_name(std::string_view name);
 
+// A snapshot is passed over when the program has failed so often while loading it. An empty file carries the count from
+// one launch to the next.
+inline constexpr std::uint64_t kMaxFailedLoads = 2;
+[[nodiscard]] std::string failed_loads_name(const SnapshotId& id, std::uint64_t count);
+[[nodiscard]] std::uint64_t failed_loads_in_name(std::string_view name);  // 0: it is no such file
+
+// Takes a label and the number behind it off the front of `text`.
+bool take_field(std::string_view& text, std::string_view label, std::uint64_t& number, int base = 10);
+
 // Below a directory of snapshots: where one goes that the program could not load.
 inline constexpr char kRejectedFolder[] = "rejected";
 

@@ -40,6 +40,7 @@ void read_as_snapshot(std::string_view bytes) {
     fuzz::promise(!id || bytes.starts_with(wire::to_text(*id)), "a snapshot has one name");
     const auto name = wire::parse_part_name(bytes);
     fuzz::promise(!name || (id == name->snapshot && name->index <= id->world_size), "a part is one of its snapshot");
+    fuzz::promise(wire::failed_loads_in_name(bytes) == 0 || (id && !name), "a count of failed loads is no part");
     const auto request = wire::decode_part_request(bytes);
     fuzz::promise(!request || bytes == wire::encode_part_request(*request), "a request has one form");
     const auto answer = wire::decode_part_answer(bytes);

@@ -50,6 +50,17 @@ assert "memfd:ddlaunch-state" not in open("/proc/self/maps").read()
 """, ranks=2)
 
 
+def test_a_large_kept_state_has_the_checksum_of_all_its_parts(passes):
+    passes("""
+checkpoints.load()
+parts = [os.urandom(size) for size in (5 << 20, 0, 3, (1 << 20) + 1)]
+for step, values in enumerate([parts, [lambda file: file.writelines(parts)]], 1):
+    checkpoints.keep(step, *values)
+    newest = checkpoints.load()
+    assert (newest.step, newest.from_memory) == (step, True) and newest.data == b"".join(parts)
+""", ranks=1)
+
+
 def test_a_load_can_be_repeated_also_after_a_timeout(passes):
     passes("""
 store = world.connect_store()

@@ -125,6 +125,39 @@ def test_a_damaged_part_is_replaced_by_its_copy(probes, cluster):
         assert found(notes) == {("memory", 2)}
 
 
+def test_a_connection_that_breaks_does_not_cost_the_only_copy(probes, cluster):
+    """The spare ends the first connection on which much data arrives."""
+    probes.launch_on(cluster(3), """
+import contextlib, socket, threading
+def break_one():
+    while True:
+        for fd in os.listdir("/proc/self/fd"):
+            with contextlib.suppress(OSError, ValueError), socket.fromfd(int(fd), socket.AF_INET, 1) as one:
+                if one.getsockopt(socket.SOL_SOCKET, socket.SO_DOMAIN) != socket.AF_UNIX and len(
+                        one.recv(1 << 14, socket.MSG_PEEK | socket.MSG_DONTWAIT)) == 1 << 14:
+                    one.shutdown(socket.SHUT_RDWR)
+                    return probe.note("broken")
+probe = Probe(own=64 << 20)
+if socket.gethostname() == "h2":
+    threading.Thread(target=break_one, daemon=True).start()
+assert probe.resume() or probe.take_all(1)
+probe.idle()
+""", workers=[1, 1])
+    probes.next_round(2)
+    probes.add_spare(2)
+    probes.lose(1)
+    assert found(probes.next_round(2)) == {("memory", 1)} and probes.log.lines("broken")
+
+
+@pytest.mark.tier("release")
+def test_a_disk_that_hangs_is_named(probes):
+    script = "probe = Probe(own=8 << 20, disk_interval=1, stall_budget=1)\nprobe.resume()\nprobe.train()"
+    launcher = probes.launch(script, ranks=1)
+    wait_until(lambda: stop_writer(launcher.pid, probes.directory), probes.describe, 60, 0.001)
+    launcher.wait_for_text("has made no progress for a minute", 90)
+    launcher.signal(signal.SIGKILL)
+
+
 def test_replicated_parts_that_differ_are_reported(probes, cluster):
     probes.launch_on(cluster(2), """
 probe = Probe()

@@ -1,11 +1,13 @@
 """Snapshots on one node: the calls, when one is due, and which one a launch may load."""
 import os
 import shutil
+import signal
 from pathlib import Path
 
 import pytest
 from harness.launching import agent, no_trace
 from harness.snapshots import JUST_RUNS, ONE_MORE, damage, found, holding, in_release, memory_files, parts_on_disk
+from harness.waiting import wait_until
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
 
@@ -215,16 +217,56 @@ probe.idle()
     assert probes.lines_with("step 2")
 
 
-def test_failures_after_a_good_load_do_not_count_against_the_snapshot(probes):
+def test_failed_loads_count_across_launches(probes):
+    for step in "12":
+        probes.save(steps=step)
+    script = "probe = Probe()\nassert probe.resume() != 2\nprobe.snapshots.due(probe.step)"
+    for _ in range(2):
+        probes.launch(script).expect(1, 60)
+    probes.launch(script).expect(0, 60)
+    assert found(probes.log.lines("resumed")) == {("disk", 1)} and probes.lines_with("failed twice", "step 2")
+    for path in (probes.directory / "rejected").iterdir():
+        path.rename(probes.directory / path.name)
+    assert probes.load() == {("disk", 2)}, "a snapshot that is moved back gets another try"
+
+
+def test_the_pages_of_a_due_snapshot_are_ready_before_the_training_copies(probes):
+    """Also the first after a restart, whose size the loaded one tells."""
+    probes.save("own=8 << 20", steps="1", ranks=1)
+    probes.launch("""
+def held():
+    paths = [f"/proc/self/fd/{fd}" for fd in os.listdir("/proc/self/fd")]
+    files = [os.stat(path) for path in paths if "memfd:" in os.path.realpath(path)]
+    return {file.st_ino for file in files if file.st_blocks * 512 >= 8 << 20}
+
+probe = Probe(own=8 << 20, stall_budget=1)
+probe.resume()
+for _ in range(2):
+    while not probe.snapshots.due(probe.step):
+        probe.work()
+    before = held()
+    assert probe.take_all(probe.step) and held() <= before, (held(), before)
+    probe.work()
+""", ranks=1).expect(0, 60)
+
+
+def test_a_snapshot_that_was_moved_away_is_not_written_back(probes):
+    probes.launch("probe = Probe()\nprobe.resume() or probe.world.restart_count or probe.take_all(1)\nos._exit(3)",
+                  "--max-restarts=3", ranks=1).expect(3, 60)
+    assert not parts_on_disk(probes.directory) and parts_on_disk(probes.directory / "rejected") == {1: {"rank0"}}
+
+
+@pytest.mark.parametrize("failure", ["probe.snapshots.due(1); os._exit(3)", "probe.snapshots.mark_loaded(); os._exit(3)",
+                                     "die()"])
+def test_failures_after_a_good_load_do_not_count_against_the_snapshot(probes, failure):
     probes.launch(f"""
 probe = Probe()
 assert probe.resume() or probe.take_all(1)
-probe.snapshots.due(1)
 if probe.world.restart_count < 4:
-    {NEXT_ROUND}
+    {failure}
 probe.idle()
-""", "--max-restarts=4")
-    assert found(probes.next_round(2)) == {("memory", 1)}
+""", "--max-restarts=4", ranks=1)
+    assert found(probes.next_round(1)) == {("memory", 1)}
 
 
 @pytest.mark.parametrize("ranks", [1, 3])
@@ -279,6 +321,51 @@ if probe.world.restart_count == 0:
         *3 * [("nothing", 0)], ("memory", 1), ("memory", 2), ("memory", 3)]
 
 
+def parts_in_memory(launcher):
+    return sum(size >= 300_000 for _, size in memory_files(launcher.pid).values())
+
+
+def test_finished_trainings_leave_the_memory_and_resume_from_disk(probes):
+    launcher = probes.launch("""
+for number in range(1, 5):
+    probe = Probe(directory=f"model{number}")
+    assert probe.resume() or probe.take_all(number)
+    if number < 4:
+        probe.snapshots.finish()
+        probe.snapshots.close()
+probe.idle()
+""", "--max-restarts=1", ranks=1)
+    notes = probes.next_round(1)
+    wait_until(lambda: parts_in_memory(launcher) == 1, lambda: memory_files(launcher.pid))
+    os.kill(notes[0]["pid"], signal.SIGKILL)
+    assert found(probes.next_round(1)) == {("disk", 1), ("disk", 2), ("disk", 3), ("memory", 4)}
+
+
+def test_a_directory_for_each_round_does_not_fill_the_memory(probes):
+    launcher = probes.launch("""
+probe = Probe(directory="round" + os.environ["TORCHELASTIC_RESTART_COUNT"])
+assert not probe.resume() and probe.take_all(1)
+probe.idle() if probe.world.restart_count == 5 else os._exit(3)
+""", "--max-restarts=5", ranks=1)
+    probes.next_round(1)
+    wait_until(lambda: parts_in_memory(launcher) == 2, lambda: memory_files(launcher.pid))
+
+
+def test_a_rank_that_loses_its_agent_for_a_moment_holds_up_no_other(probes):
+    probes.launch("""
+import resource
+probe = Probe()
+assert not probe.resume() and probe.take_all(1, 2)
+limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+if probe.rank == 0:
+    resource.setrlimit(resource.RLIMIT_NOFILE, (3, limits[1]))
+assert not probe.take_all(3)
+resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+assert not probe.take_all(4)
+probe.snapshots.finish()
+""").expect(0, 60)
+
+
 @pytest.mark.parametrize(("status", "left"), [(0, {("nothing", 0)}), (3, {("disk", 3)})])
 def test_finish_removes_the_snapshots_only_if_the_job_succeeds(probes, status, left):
     probes.save()
@@ -327,6 +414,8 @@ if not probe.resume():
     with probe.snapshots.taking(2) as writer:
         folder = writer.own.folder()
         if os.fork() == 0:
+            probe.snapshots.finish()
+            assert not probe.snapshots.wait()
             probe.snapshots.close()
             os._exit(0)
         assert os.wait()[1] == 0 and os.path.isdir(folder)

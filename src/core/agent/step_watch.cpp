@@ -83,7 +83,7 @@ std::optional<wire::StepPace> StepWatch::news(const StepCounts& counts, bool adv
     pace.allowed = is_past_first_steps() ? Duration::zero() : kAllowedAtStart;
     bool has_reporter = false;
     for (const auto& [pid, count] : counts) {
-        has_reporter = has_reporter || count.asked != 0 || count.begun != 0;
+        has_reporter = has_reporter || (!count.has_finished && (count.asked != 0 || count.begun != 0));
         pace.allowed = std::max<Duration>(pace.allowed, std::chrono::milliseconds(count.section_limit));
         pace.step = count.asked == 0 ? pace.step : static_cast<std::int64_t>(count.asked - 1);
     }

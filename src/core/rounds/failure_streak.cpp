@@ -62,9 +62,12 @@ bool follows_the_rank(const wire::FailureStreak& before, const wire::FailureStre
 
 }  // namespace
 
+bool is_sent_by_others(int signal) {
+    return signal == SIGKILL || signal == SIGTERM || signal == SIGINT;
+}
+
 bool was_killed_from_outside(const wire::Death& death) {
-    return death.kind == wire::DeathKind::kSignalled && !death.told_to_end &&
-           (death.status == SIGKILL || death.status == SIGTERM || death.status == SIGINT);
+    return death.kind == wire::DeathKind::kSignalled && !death.told_to_end && is_sent_by_others(death.status);
 }
 
 // Chance decides which rank dies first of an error that several have, and whether the launcher was faster to end it.

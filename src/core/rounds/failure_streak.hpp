@@ -22,6 +22,7 @@ struct RoundWork {
 };
 
 // Killed by an operator or another program, which tells nothing about the next try.
+[[nodiscard]] bool is_sent_by_others(int signal);
 [[nodiscard]] bool was_killed_from_outside(const wire::Death& death);
 [[nodiscard]] bool is_same_failure(const wire::Death& a, const wire::Death& b);
 

@@ -90,6 +90,7 @@ _SIGNATURES = {
     "ddl_snapshots_close": (None, [c_void_p]),
     "ddl_snapshots_enabled": (c_int, [c_void_p]),
     "ddl_snapshots_resume": (c_int, [c_void_p, c_uint64, POINTER(c_void_p), c_int64]),
+    "ddl_snapshots_mark_loaded": (None, [c_void_p]),
     "ddl_snapshots_due": (c_int, [c_void_p, c_uint64]),
     "ddl_snapshots_begin": (c_int, [c_void_p, c_uint64]),
     "ddl_snapshots_writes": (c_int, [c_void_p, c_int]),

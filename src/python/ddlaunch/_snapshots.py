@@ -28,12 +28,6 @@ def _check(status: int) -> None:
         raise error_of(status, _reason())
 
 
-def _path(text: bytes | None) -> str:
-    if text is None:
-        raise Error(_reason())
-    return os.fsdecode(text)
-
-
 class _Handle:
     """Frees a snapshot when neither it, nor a part, nor a view of its data is in use."""
 
@@ -63,7 +57,10 @@ class PartReader:
 
     def folder(self) -> str:
         """The files that were left in the writer's folder. They are removed with the snapshot's last reference."""
-        return _path(library.ddl_snapshot_folder(self._handle, self._part))
+        path = library.ddl_snapshot_folder(self._handle, self._part)
+        if path is None:
+            raise Error(_reason())
+        return os.fsdecode(path)
 
 
 class Snapshot:
@@ -87,7 +84,10 @@ class PartWriter(Sink):
 
     def folder(self) -> str:
         """An empty folder for a writer that wants a path. What it leaves there becomes part of the snapshot."""
-        return _path(library.ddl_snapshots_folder(self._snapshots._handle, self._part))
+        path = library.ddl_snapshots_folder(self._snapshots._handle, self._part)
+        if path is None:
+            raise OSError(errno.ENOSPC, _reason())
+        return os.fsdecode(path)
 
 
 class SnapshotWriter:
@@ -129,6 +129,10 @@ class Snapshots:
         _check(library.ddl_snapshots_resume(self._handle, unsigned("at_least", at_least), newest,
                                             milliseconds(timeout)))
         return Snapshot(newest) if newest else None
+
+    def mark_loaded(self) -> None:
+        """A failure from here on is not held against the snapshot. The first due() says so too."""
+        library.ddl_snapshots_mark_loaded(self._handle)
 
     def due(self, step: int) -> bool:
         """Whether all ranks are to take a snapshot now, after `step` steps."""

@@ -102,9 +102,10 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected) 
     }
     for (const std::filesystem::path& file : files) {
         const auto id = wire::snapshot_in_name(file.filename().string());
-        if (id && job.kind == DiskJob::Kind::kReject && *id == job.subject) {
+        const bool is_rejected = job.kind == DiskJob::Kind::kReject && id == job.subject;
+        if (is_rejected && wire::failed_loads_in_name(file.filename().string()) == 0) {  // a user may move it back
             std::filesystem::rename(file, rejected / file.filename(), ignored);
-        } else if (id && is_obsolete(job, *id)) {
+        } else if (is_rejected || (id && is_obsolete(job, *id))) {
             std::filesystem::remove_all(file, ignored);
         }
     }
@@ -123,6 +124,9 @@ bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file) {
 
 Result<void> run_disk_job(const DiskJob& job, const std::function<void()>& on_progress) {
     std::filesystem::path target = job.directory;
+    if (job.kind == DiskJob::Kind::kFree) {
+        return {};
+    }
     if (job.kind == DiskJob::Kind::kRemove) {
         clear_directory(job, target);
         ::rmdir(target.c_str());
@@ -134,6 +138,9 @@ Result<void> run_disk_job(const DiskJob& job, const std::function<void()>& on_pr
     std::error_code error;
     if (!std::filesystem::create_directories(target, error) && error) {
         return fail(error.message());
+    }
+    for (const std::string& mark : job.marks) {
+        const os::Fd file(::open((target / mark).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
     }
     clear_directory(job, target);
     for (const auto& [name, fd] : job.parts) {

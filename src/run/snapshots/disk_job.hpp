@@ -21,6 +21,7 @@ struct DiskJob {
         kLast,    // first removes what is older than `keep`; takes over a file whose writer has died
         kReject,  // moves `subject` into wire::kRejectedFolder
         kRemove,  // all of the training of `subject`
+        kFree,    // nothing on disk: the process is the last to close the parts, which takes long
     };
     struct Part {
         wire::PartName name;
@@ -32,6 +33,7 @@ struct DiskJob {
     wire::SnapshotId subject{};
     wire::SnapshotId keep{};  // complete on disk; without one nothing is old
     std::vector<Part> parts{};
+    std::vector<std::string> marks{};  // names of empty files to create: wire::failed_loads_name()
 };
 
 [[nodiscard]] bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file);  // pure

@@ -11,6 +11,7 @@
 #include <csignal>
 
 #include "core/agent/last_words.hpp"
+#include "core/rounds/failure_streak.hpp"
 #include "os/clock.hpp"
 #include "os/memory_room.hpp"
 #include "os/unix_socket.hpp"
@@ -21,20 +22,25 @@ namespace {
 using wire::PartAction;
 using PartCode = wire::PartAnswer::Code;
 
-constexpr int kIdleTimesPerFlush = 9;  // the disk is written a tenth of the time at most
-constexpr int kFailedLoads = 2;
+constexpr int kIdleTimesPerFlush = 9;                      // the disk is written a tenth of the time at most
 constexpr auto kDiskPatience = std::chrono::seconds(120);  // without progress
+constexpr auto kHungFlush = std::chrono::seconds(60);      // likewise
 constexpr auto kSlowFlush = std::chrono::seconds(2);
 // The helper's messages.
 constexpr std::string_view kFlushProgress = "p";
 constexpr char kFlushResult = '=';
 
-// Nobody reads before the job's end. Progress is told only while the socket is writable, which leaves room for the
+// The agent reads only now and then. Progress is told only while the socket is writable, which leaves room for the
 // result.
 void run_in_helper(DiskJob job, const os::Fd& socket) {
     ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // on a disk that hangs it would hold the parts' memory for good
     for (int place = Children::kFirstKept; DiskJob::Part & part : job.parts) {
         part.fd = place++;
+    }
+    if (pollfd closed{socket.get(), POLLIN, 0}; job.kind == DiskJob::Kind::kFree) {
+        std::array<char, 8> word{};  // left unread, it would reset the connection
+        ::poll(&closed, 1, -1);
+        ::recv(socket.get(), word.data(), word.size(), 0);
     }
     const Result<void> done = run_disk_job(job, [&socket] {
         if (pollfd room{socket.get(), POLLOUT, 0}; ::poll(&room, 1, 0) > 0) {
@@ -53,6 +59,7 @@ HeldParts::HeldParts(Children& children, std::function<void(const std::string&)>
 void HeldParts::begin_round() {
     was_round_cut_short_ = false;
     for (auto& [key, series] : series_) {
+        ++series.unused_rounds;
         for (auto& [id, loads] : series.loads) {
             loads.open = 0;
         }
@@ -62,7 +69,8 @@ void HeldParts::begin_round() {
 void HeldParts::on_worker_ended(const core::WorkerEnded& ended) {
     const bool has_failed = ended.signalled || ended.status != 0;
     was_round_cut_short_ = was_round_cut_short_ || ended.stopped || has_failed;
-    if (has_failed && !ended.stopped && !series_.empty() &&
+    const bool was_killed = ended.signalled && !ended.out_of_memory && core::is_sent_by_others(ended.status);
+    if (has_failed && !ended.stopped && !was_killed && !series_.empty() &&
         core::last_words(ended.message, ended.stderr_tail).kind != core::Words::kPeerLost) {
         on_worker_failed();
     }
@@ -85,6 +93,8 @@ void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd 
         if (is_new) {
             entry->second.flushed_at = os::now();
         }
+        entry->second.unused_rounds = 0;
+        entry->second.is_retiring = false;
         answer = act(entry->second, request, passed);
     }
     static_cast<void>(os::send_whole(connection, wire::encode_part_answer(answer), passed.get()));
@@ -96,10 +106,14 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
     switch (request.action) {
         case PartAction::kList:
             series.finished = {};
+            retire_all_but(series);
             return {.text = list(series)};
-        case PartAction::kLoading:
-            ++series.loads[id].open;
+        case PartAction::kLoading: {
+            Loads& loads = series.loads[id];
+            ++loads.open;
+            loads.failed_rounds = std::max(loads.failed_rounds, std::min(request.number, wire::kMaxFailedLoads));
             return {};
+        }
         case PartAction::kLoaded:
             if (--series.loads[id].open == 0) {
                 series.loads.erase(id);
@@ -107,7 +121,8 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             return {};
         case PartAction::kDisk: {
             series.keep = id;
-            const Duration interval = std::chrono::seconds(std::min<std::uint64_t>(request.interval, INT32_MAX));
+            watch_disk();
+            const Duration interval = std::chrono::seconds(std::min<std::uint64_t>(request.number, INT32_MAX));
             const bool is_due =
                 os::now() - series.flushed_at >= std::max(interval, kIdleTimesPerFlush * series.flush_time);
             return {tasks_.empty() ? PartCode::kDone : PartCode::kBusy, is_due ? 1U : 0U,
@@ -116,6 +131,9 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
         case PartAction::kFlush:
         case PartAction::kReject: {
             const auto kind = request.action == PartAction::kFlush ? DiskJob::Kind::kFlush : DiskJob::Kind::kReject;
+            if (kind == DiskJob::Kind::kReject) {
+                series.loads[id].is_rejected = true;
+            }
             // If another node's disk always fails, no snapshot is ever complete, and this one's must not fill up.
             add_task(series, {kind, request.directory, id, series.keep ? series.keep : series.written});
             return {};
@@ -154,9 +172,53 @@ std::string HeldParts::list(const Series& series) {
         text += wire::to_text(name) + '\n';
     }
     for (const auto& [id, loads] : series.loads) {
-        text += loads.failed_rounds >= kFailedLoads ? wire::to_text(id) + '\n' : "";
+        text += loads.failed_rounds >= wire::kMaxFailedLoads ? wire::to_text(id) + '\n' : "";
     }
     return text;
+}
+
+// A script may train one model after the other, and each round may name another directory.
+void HeldParts::retire_all_but(const Series& wanted) {
+    for (auto& [key, series] : series_) {
+        const bool is_over = series.finished || series.unused_rounds > 1;
+        if (&series != &wanted && is_over && !series.parts.empty() && !std::exchange(series.is_retiring, true)) {
+            write_all(key.first, series);
+        }
+    }
+}
+
+// The snapshots before one that has not been loaded yet may still be needed.
+void HeldParts::write_all(const std::string& directory, Series& series) {
+    const auto is_usable = [&series](const auto& part) {
+        return !series.is_rejected(part.first.snapshot);
+    };
+    if (const auto newest = std::find_if(series.parts.rbegin(), series.parts.rend(), is_usable);
+        newest != series.parts.rend()) {
+        const wire::SnapshotId keep = series.loads.contains(series.keep) ? wire::SnapshotId() : series.keep;
+        add_task(series, {DiskJob::Kind::kLast, directory, newest->first.snapshot, keep});
+    }
+}
+
+// While one node writes, no node begins another flush.
+void HeldParts::watch_disk() {
+    if (tasks_.empty()) {
+        return;
+    }
+    while (take_progress()) {
+        progress_at_ = os::now();
+    }
+    if (progress_at_ && os::now() > *progress_at_ + kHungFlush) {
+        progress_at_.reset();
+        const DiskJob& job = tasks_.front().job;
+        warn_(concat({"writing the snapshot of step ", std::to_string(job.subject.step), " to ",
+                      printable(job.directory), " has made no progress for a minute; later ones stay in memory"}));
+    }
+}
+
+bool HeldParts::take_progress() const {
+    char kind = 0;
+    return ::recv(helper_.socket.get(), &kind, 1, MSG_PEEK | MSG_DONTWAIT) > 0 && kind != kFlushResult &&
+           ::recv(helper_.socket.get(), &kind, 1, MSG_DONTWAIT) > 0;
 }
 
 // A flush that has not begun gives way to a later one.
@@ -173,20 +235,33 @@ void HeldParts::add_task(Series& series, DiskJob job) {
 void HeldParts::start_task() {
     auto& [series, job] = tasks_.front();
     std::vector<int> descriptors;
+    const bool frees = job.kind == DiskJob::Kind::kFree && series->is_retiring;
     for (const auto& [name, fd] : series->parts) {
-        if (job.kind == DiskJob::Kind::kLast || (job.kind != DiskJob::Kind::kRemove && name.snapshot == job.subject)) {
+        const bool is_subject = job.kind != DiskJob::Kind::kRemove && name.snapshot == job.subject;
+        if (frees || (job.kind == DiskJob::Kind::kLast ? !series->is_rejected(name.snapshot) : is_subject)) {
             job.parts.push_back({name});
             descriptors.push_back(fd.get());
         }
     }
-    started_at_ = os::now();
+    for (const auto& [id, loads] : series->loads) {
+        if (job.kind == DiskJob::Kind::kLast && loads.failed_rounds > 0 && !loads.is_rejected) {
+            job.marks.push_back(wire::failed_loads_name(id, std::min(loads.failed_rounds, wire::kMaxFailedLoads)));
+        }
+    }
+    progress_at_ = started_at_ = os::now();
     auto helper = children_.fork(
         "ddl-snapshots", [&job = job](const os::Fd& socket) { run_in_helper(job, socket); },
         [this](os::ExitStatus) { end_task(result_of_helper()); }, descriptors);
-    if (helper) {
-        helper_ = std::move(*helper);
-    } else {
+    if (!helper) {
         end_task("cannot start a process: " + helper.error().message);
+        return;
+    }
+    helper_ = std::move(*helper);
+    if (frees) {
+        series->parts.clear();
+    }
+    if (job.kind == DiskJob::Kind::kFree) {
+        static_cast<void>(os::send_whole(helper_.socket.get(), "closed"));
     }
 }
 
@@ -216,9 +291,8 @@ void HeldParts::end_task(const std::string& error) {
                       printable(job.directory), ": ", error,
                       is_last ? "; the next launch may go back to an older state" : "; it stays in memory"}));
     }
-    if (is_last && error.empty()) {
-        last_written_ = concat({"snapshots up to step ", std::to_string(job.subject.step), " are in ",
-                                printable(job.directory), "; a new launch resumes from there"});
+    if (is_last && error.empty() && series->is_retiring) {
+        tasks_.push_back({series, {DiskJob::Kind::kFree, job.directory}});
     }
     if (!tasks_.empty()) {
         start_task();
@@ -236,12 +310,10 @@ bool HeldParts::await_helper(int signals, const std::function<bool()>& hurry) {
         if ((any[0].revents & POLLHUP) != 0) {
             return true;
         }
-        if (char kind = 0; ::recv(helper_.socket.get(), &kind, 1, MSG_PEEK | MSG_DONTWAIT) > 0) {
-            if (kind == kFlushResult) {
-                return true;
-            }
-            ::recv(helper_.socket.get(), &kind, 1, MSG_DONTWAIT);
+        if (take_progress()) {
             heard = os::now();
+        } else if (any[0].revents != 0) {  // the result
+            return true;
         }
         if (any[1].revents != 0 && hurry()) {
             return false;
@@ -257,22 +329,29 @@ bool HeldParts::await_helper(int signals, const std::function<bool()>& hurry) {
 // If the job has succeeded without this node, its parts are from the middle of the training.
 std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry) {
     for (auto& [key, series] : series_) {
+        series.is_retiring = false;
         if (has_job_succeeded && series.finished) {
             add_task(series, {DiskJob::Kind::kRemove, key.first, series.finished});
-        } else if (!(has_job_succeeded && was_round_cut_short_) && !series.parts.empty()) {
-            add_task(series, {DiskJob::Kind::kLast, key.first, series.parts.rbegin()->first.snapshot, series.keep});
+        } else if (!(has_job_succeeded && was_round_cut_short_)) {
+            write_all(key.first, series);
         }
     }
+    std::string written;
     while (!tasks_.empty()) {
         if (await_helper(signals, hurry)) {
-            end_task(result_of_helper());
+            const std::string error = result_of_helper();
+            if (const DiskJob& job = tasks_.front().job; job.kind == DiskJob::Kind::kLast && error.empty()) {
+                written = concat({"this node's snapshots up to step ", std::to_string(job.subject.step), " are in ",
+                                  printable(job.directory), ", where a new launch looks for them"});
+            }
+            end_task(error);
         } else {
             tasks_.erase(tasks_.begin(), tasks_.end() - 1);
             end_task("the disk was not waited for any longer");
         }
     }
     series_.clear();
-    return last_written_;
+    return written;
 }
 
 }  // namespace ddl::run

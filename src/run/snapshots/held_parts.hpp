@@ -8,6 +8,7 @@
 #include <deque>
 #include <functional>
 #include <map>
+#include <optional>
 #include <string>
 #include <utility>
 
@@ -26,7 +27,8 @@ public:
     // `passed` came with the request. The caller then closes the connection.
     void answer(int connection, const wire::PartRequest& request, os::Fd passed);
 
-    // A load counts as failed only if a worker here fails by itself meanwhile, and not if the round ends otherwise.
+    // A load counts as failed only if a worker here fails by itself meanwhile: not if it is killed from outside, or if
+    // the round ends otherwise.
     void begin_round();
     void on_worker_ended(const core::WorkerEnded& ended);
     void on_worker_failed();
@@ -38,7 +40,8 @@ public:
 private:
     struct Loads {
         int open = 0;  // ranks of this round that have loaded the snapshot and not gone on from it
-        int failed_rounds = 0;
+        std::uint64_t failed_rounds = 0;
+        bool is_rejected = false;
     };
     // The snapshots of one directory and identity.
     struct Series {
@@ -50,6 +53,12 @@ private:
         Instant flushed_at;  // or first seen
         Duration flush_time{};
         std::string last_error;
+        int unused_rounds = 0;
+        bool is_retiring = false;  // its parts leave the memory when they are on disk
+
+        [[nodiscard]] bool is_rejected(const wire::SnapshotId& id) const {
+            return loads.contains(id) && loads.at(id).is_rejected;
+        }
     };
     struct Task {
         Series* series = nullptr;
@@ -59,6 +68,10 @@ private:
     [[nodiscard]] wire::PartAnswer act(Series& series, const wire::PartRequest& request, os::Fd& passed);
     [[nodiscard]] wire::PartAnswer act_on_part(Series& series, const wire::PartRequest& request, os::Fd& passed);
     [[nodiscard]] static std::string list(const Series& series);
+    void retire_all_but(const Series& wanted);
+    void write_all(const std::string& directory, Series& series);
+    void watch_disk();
+    [[nodiscard]] bool take_progress() const;
     void add_task(Series& series, DiskJob job);
     void start_task();
     void end_task(const std::string& error);
@@ -71,8 +84,8 @@ private:
     std::deque<Task> tasks_;  // the helper runs the first
     Helper helper_;
     Instant started_at_;
-    std::string last_written_;
-    bool was_round_cut_short_ = false;  // the last one on this node
+    std::optional<Instant> progress_at_;  // of the helper; unset: it was said to hang
+    bool was_round_cut_short_ = false;    // the last one on this node
 };
 
 }  // namespace ddl::run

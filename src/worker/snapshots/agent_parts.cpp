@@ -46,11 +46,11 @@ std::uint64_t AgentParts::memory_room() const {
 }
 
 AgentParts::Answer AgentParts::ask(wire::PartAction action, const std::string& name, int passed,
-                                   std::uint64_t interval) const {
+                                   std::uint64_t number) const {
     wire::PartRequest request = request_;
     request.action = action;
     request.name = name;
-    request.interval = interval;
+    request.number = number;
     std::optional<Answer> answer = exchange(request, passed);
     if (!answer || answer->code == wire::PartAnswer::Code::kRefused) {
         throw_checkpoint_error(answer ? "the agent cannot hold another part" : "the agent does not answer");

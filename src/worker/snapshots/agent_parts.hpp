@@ -25,8 +25,7 @@ public:
     [[nodiscard]] bool is_served() const;             // by an agent that knows snapshots
     [[nodiscard]] std::uint64_t memory_room() const;  // without such an agent there is no limit
 
-    Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1,
-               std::uint64_t interval = 0) const;
+    Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
     void hold(const wire::PartName& name, int file) const;
     [[nodiscard]] os::Fd get(const wire::PartName& name) const;  // none: it is not held
 

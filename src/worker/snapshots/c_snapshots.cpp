@@ -98,6 +98,12 @@ ddl_status ddl_snapshots_resume(ddl_snapshots* snapshots, uint64_t at_least, ddl
     });
 }
 
+void ddl_snapshots_mark_loaded(ddl_snapshots* snapshots) {
+    if (snapshots != nullptr) {
+        snapshots->snapshots.mark_loaded();
+    }
+}
+
 int ddl_snapshots_due(ddl_snapshots* snapshots, uint64_t step) {
     return snapshots != nullptr && snapshots->snapshots.due(step) ? 1 : 0;
 }

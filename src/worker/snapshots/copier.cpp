@@ -124,6 +124,9 @@ void Copier::run() try {
         }
     }
 } catch (const std::exception& error) {
+    if (!session_.is_closing) {
+        exchange_.leave();
+    }
     std::unique_lock lock(mutex_);
     progress_ = {.is_busy = false, .is_over = true};
     changed_.notify_all();
@@ -174,7 +177,7 @@ bool Copier::process(SnapshotDraft& draft, Progress& progress) {
         {!draft.failure.empty(), has_data(own), has_data(replicated), static_cast<std::uint64_t>(draft.stall.count()),
          is_first ? checksum : 0, is_first ? ~checksum : 0, disk.is_due, disk.is_busy, disk.written.nonce,
          is_first ? ~disk.written.nonce : 0, draft.step, ~draft.step});
-    progress.stall = std::chrono::nanoseconds(all[kStall]);
+    progress.stall = stall_.add(std::chrono::nanoseconds(all[kStall]));
     on_disk_ = disk.written && all[kWritten] == ~all[kWrittenComplement] ? disk.written : on_disk_;
 
     SnapshotId id = task_.next;
@@ -212,7 +215,9 @@ bool Copier::process(SnapshotDraft& draft, Progress& progress) {
         session_.agent.ask(PartAction::kDisk, wire::to_text(on_disk_));
         session_.agent.ask(PartAction::kFlush, wire::to_text(id));
     }
-    if (!copy_error.empty()) {  // all ranks are alive, so this is no side effect of a fault
+    if (copy_error.empty()) {
+        warned_.erase("copy");
+    } else {  // all ranks are alive, so this is no side effect of a fault
         warn_once("copy", concat({"the part of ", rank, " would not outlive its node: rank ",
                                   std::to_string(task_.holder), " has no copy: ", copy_error}));
     }
@@ -246,6 +251,7 @@ std::string Copier::secure(SnapshotDraft& draft, const SnapshotId& id, std::stri
         }
         const int file = buffer.fd();
         session_.pool.hold(name, std::move(buffer));
+        session_.pool.expect(name.index, part.bytes);
         copy_error = is_own ? copy(name, file) : "";
     }
     return {};

@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "worker/snapshots/exchange.hpp"
+#include "worker/snapshots/pacing.hpp"
 #include "worker/snapshots/resume_plan.hpp"
 #include "worker/snapshots/session.hpp"
 #include "worker/snapshots/staging.hpp"
@@ -46,7 +47,7 @@ public:
         bool is_over = false;                                       // the store or the agent is lost
         bool counts = false;                                        // the last draft
         int failures = 0;                                           // in a row
-        std::chrono::nanoseconds stall{};                           // the longest of any rank in the last draft
+        std::chrono::nanoseconds stall{};                           // that the next interval makes up for
         std::uint64_t folder_bytes = 0;                             // of the last draft's files
         std::optional<Deadline::Clock::time_point> pinned_since{};  // the next buffer is being written to disk
     };
@@ -83,6 +84,7 @@ private:
     Exchange exchange_;
     // Only the thread uses these.
     std::uint64_t count_ = 0;
+    StallAccount stall_;
     wire::SnapshotId newest_;   // that counts
     wire::SnapshotId last_;     // that is decided; other parts up to it are unwanted
     wire::SnapshotId on_disk_;  // the newest that is complete there

@@ -82,7 +82,9 @@ public:
             pushed_ = {context, Pop{driver_}};
         }
         if (is_device_ && std::ranges::count(memory.idle_contexts_, context) == 0) {
+            const auto began = std::chrono::steady_clock::now();
             check_driver(driver_->synchronize(), "cuCtxSynchronize");
+            memory.time_waited_ += std::chrono::steady_clock::now() - began;
             memory.idle_contexts_.push_back(context);
         }
     }

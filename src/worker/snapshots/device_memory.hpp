@@ -4,6 +4,7 @@
 // it waits once for the work of each device that it meets. Throws CheckpointError if CUDA fails.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <span>
 #include <string_view>
@@ -19,6 +20,9 @@ public:
 
     void append(StateBuffer& to, std::string_view from);
     void fill(std::span<char> to, std::string_view from);
+    [[nodiscard]] std::chrono::nanoseconds time_waited() const {  // for the devices' earlier work
+        return time_waited_;
+    }
 
 private:
     struct Driver;
@@ -26,6 +30,7 @@ private:
 
     const Driver* driver_;  // null: all memory is the host's
     std::vector<void*> idle_contexts_;
+    std::chrono::nanoseconds time_waited_{};
 };
 
 }  // namespace ddl::worker

@@ -61,6 +61,16 @@ std::optional<Exchange::Values> Exchange::greatest_within(const Values& own, std
     return result == kGivenUp ? std::nullopt : std::optional(greatest_in(result, own.size()));
 }
 
+// A call that has thrown may still be open.
+void Exchange::leave() noexcept try {
+    for (const std::uint64_t call : {calls_, calls_ + 1}) {
+        if (store_) {
+            store_->compare_set(std::to_string(call) + "/result", "", kGivenUp);
+        }
+    }
+} catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): without the store they fail by themselves
+}
+
 void Exchange::interrupt() noexcept {
     if (store_) {
         store_->interrupt();

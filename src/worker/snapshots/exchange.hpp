@@ -26,6 +26,7 @@ public:
     [[nodiscard]] Values greatest(const Values& own);
     // nullopt, on all ranks: one of them has waited for `limit`.
     [[nodiscard]] std::optional<Values> greatest_within(const Values& own, std::chrono::milliseconds limit);
+    void leave() noexcept;      // the other ranks' next call fails, and does not wait for this one
     void interrupt() noexcept;  // from any thread
 
 private:

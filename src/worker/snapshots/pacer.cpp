@@ -56,6 +56,7 @@ void Pacer::on_done() noexcept {
 void Pacer::run() try {
     while (!session_.is_closing) {
         if (is_time()) {
+            session_.pool.prepare(session_.is_closing);  // only now has the training taken the memory that it needs
             agree();
         } else {
             std::this_thread::sleep_for(kLookAtTime);

@@ -3,10 +3,33 @@
 
 #include <algorithm>
 #include <chrono>
+#include <optional>
 
 namespace ddl::worker {
 
-// `stall`: what the last one cost the slowest rank. `failures`: of snapshots, in a row.
+// One slow snapshot would be followed by a long time without any. So what it took beyond the one before is charged to
+// the next intervals, a quarter of the rest each time. Beyond ten times, the process is taken to have been suspended.
+class StallAccount {
+public:
+    // Returns what the next interval has to make up for.
+    std::chrono::nanoseconds add(std::chrono::nanoseconds stall) {
+        constexpr int kMaxGrowth = 10;
+        constexpr std::chrono::nanoseconds kAlwaysPlausible = std::chrono::seconds(1);
+        const std::chrono::nanoseconds before = last_.value_or(stall);
+        last_ = stall = std::min(stall, std::max(kMaxGrowth * before, kAlwaysPlausible));
+        const std::chrono::nanoseconds usual = std::min(stall, before);
+        debt_ += stall - usual;
+        const std::chrono::nanoseconds paid = debt_ / 4;
+        debt_ -= paid;
+        return usual + paid;
+    }
+
+private:
+    std::optional<std::chrono::nanoseconds> last_;
+    std::chrono::nanoseconds debt_{};
+};
+
+// `stall`: of the slowest rank, as StallAccount gives it. `failures`: of snapshots, in a row.
 [[nodiscard]] inline std::chrono::nanoseconds snapshot_interval(std::chrono::nanoseconds stall, double budget,
                                                                 int world_size, int failures) {
     using Seconds = std::chrono::duration<double>;

@@ -1,5 +1,7 @@
 #include "worker/snapshots/part_pool.hpp"
 
+#include <algorithm>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -10,7 +12,9 @@ StateBuffer::Space PartPool::space() const {
 }
 
 StateBuffer PartPool::take(std::uint64_t index) {
+    const std::lock_guard prepared(preparing_);
     std::unique_lock lock(mutex_);
+    expected_.erase(index);
     auto entry = free_.extract(index);
     lock.unlock();
     StateBuffer buffer = entry ? std::move(entry.mapped()) : StateBuffer(space());
@@ -27,6 +31,34 @@ void PartPool::give_back(std::uint64_t index, StateBuffer buffer) {
         }
     }
     buffer.release();  // NOLINT(bugprone-use-after-move): try_emplace() has left it
+}
+
+void PartPool::expect(std::uint64_t index, std::uint64_t size) {
+    const std::lock_guard lock(mutex_);
+    expected_[index] = size;
+}
+
+void PartPool::prepare(const std::atomic<bool>& is_cancelled) try {
+    const std::lock_guard preparing(preparing_);
+    std::unique_lock lock(mutex_);
+    std::map<std::uint64_t, std::uint64_t> wanted = std::exchange(expected_, {});
+    std::erase_if(wanted, [this](const auto& entry) { return entry.second == 0 || free_.contains(entry.first); });
+    lock.unlock();
+    for (const auto& [index, size] : wanted) {
+        if (size > agent_.memory_room()) {
+            continue;
+        }
+        StateBuffer buffer(space());
+        const std::string zeros(std::min<std::uint64_t>(size, kChunkBytes), '\0');
+        while (buffer.size() < size && !buffer.is_on_disk() && !is_cancelled) {
+            buffer.append(std::string_view(zeros).substr(0, size - buffer.size()));
+        }
+        if (!buffer.is_on_disk()) {
+            buffer.reset();  // which maps it
+            give_back(index, std::move(buffer));
+        }
+    }
+} catch (const NoRoom&) {  // NOLINT(bugprone-empty-catch): the snapshot will find out, and say so
 }
 
 void PartPool::hold(const wire::PartName& name, StateBuffer sealed) {

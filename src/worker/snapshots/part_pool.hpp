@@ -3,6 +3,7 @@
 // Any thread may call. A buffer is written again only after the agent has dropped its part.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -23,6 +24,9 @@ public:
     // `index` is that of the part, so that a buffer gets about the same size again.
     [[nodiscard]] StateBuffer take(std::uint64_t index);
     void give_back(std::uint64_t index, StateBuffer buffer);
+    // prepare() gives each expected part a buffer with its pages, so that the training does not wait for them.
+    void expect(std::uint64_t index, std::uint64_t size);
+    void prepare(const std::atomic<bool>& is_cancelled);
 
     void hold(const wire::PartName& name, StateBuffer sealed);
     void note_held(const wire::PartName& name);  // a part in another's buffer
@@ -31,7 +35,9 @@ public:
 
 private:
     const AgentParts& agent_;
-    std::mutex mutex_;
+    std::mutex preparing_;
+    std::mutex mutex_;  // for what follows
+    std::map<std::uint64_t, std::uint64_t> expected_;
     std::map<std::uint64_t, StateBuffer> free_;
     std::map<wire::PartName, std::optional<StateBuffer>> held_;
 };

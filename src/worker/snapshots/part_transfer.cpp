@@ -20,6 +20,8 @@ constexpr std::size_t kPartTextBytes = 256;
 constexpr std::uint64_t kCallersAtOnce = 64;
 constexpr std::string_view kHasIt = "=";
 constexpr std::chrono::seconds kDialTimeout(10);
+constexpr int kFetchRetries = 3;
+constexpr std::chrono::milliseconds kFetchPause(250);
 
 void send_text(ByteStream& to, std::string text, const WaitLimit& limit) {
     text.resize(kPartTextBytes - 1);
@@ -87,6 +89,22 @@ Result<Image> read_part(SnapshotSession& session, const PartSource& source, cons
         }
     }
     return checked_image(std::move(file));
+}
+
+// An error is_missing unless the bytes that came were wrong.
+Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetch, bool is_local,
+                         const WaitLimit& limit) try {
+    const PartSource& source = fetch.source;
+    if (is_local) {
+        return read_part(session, source, limit);
+    }
+    const PartCall call = source.is_on_disk ? PartCall::kFromDisk : PartCall::kFromMemory;
+    ByteStream server = call_server(session, fetch.contact, source.rank, call, source.part, limit);
+    return Image::read(server, stamp_of(source.part.snapshot), limit, session.pool.space());
+} catch (const ddlaunch::CheckpointError& error) {
+    return unexpected(Error{error.what(), true});
+} catch (const ddlaunch::StoreError& error) {
+    return unexpected(Error{error.what(), true});
 }
 
 }  // namespace
@@ -159,25 +177,20 @@ std::string copy_to_holder(const SnapshotSession& session, const ResumeTask& tas
     return receive_text(holder, limit);
 } catch (const ddlaunch::StoreError& error) {
     return error.what();
+} catch (const ddlaunch::CheckpointError& error) {
+    return error.what();
 }
 
 Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetch, const WaitLimit& limit) {
     const PartSource& source = fetch.source;
     const auto first_on_node = static_cast<std::uint64_t>(session.world.rank - session.world.local_rank);
-    Result<Image> image = [&]() -> Result<Image> {
-        try {
-            if (source.rank == first_on_node) {
-                return read_part(session, source, limit);
-            }
-            const PartCall call = source.is_on_disk ? PartCall::kFromDisk : PartCall::kFromMemory;
-            ByteStream server = call_server(session, fetch.contact, source.rank, call, source.part, limit);
-            return Image::read(server, stamp_of(source.part.snapshot), limit, session.pool.space());
-        } catch (const ddlaunch::CheckpointError& error) {
-            return fail(error.what());
-        } catch (const ddlaunch::StoreError& error) {
-            return fail(error.what());
-        }
-    }();
+    const bool is_local = source.rank == first_on_node;
+    Result<Image> image = fetch_once(session, fetch, is_local, limit);
+    // A copy that is given up may have been the only one, and the snapshot's other parts are dropped with it.
+    for (int pause = 1; !image && image.error().is_missing && !is_local && pause <= kFetchRetries; ++pause) {
+        std::this_thread::sleep_for(pause * kFetchPause);
+        image = fetch_once(session, fetch, is_local, limit);
+    }
     if (image && decode_part(source.part, image->bytes().substr(kCheckpointHeaderBytes))) {
         return image;
     }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <map>
 #include <system_error>
 
 #include "base/concat.hpp"
@@ -17,14 +18,20 @@ namespace {
 
 using wire::PartAction;
 
+using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
+
 // A directory that is there and cannot be read is not taken for an empty one.
-std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer) {
+std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
     std::set<wire::PartName> parts;
     std::error_code error;
     for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
          file.increment(error)) {
-        const auto part = wire::parse_part_name(file->path().filename().native());
-        if (part && part->snapshot.identity == agent.identity()) {
+        const std::string name = file->path().filename();
+        const auto part = wire::parse_part_name(name);
+        if (const std::uint64_t count = part ? 0 : wire::failed_loads_in_name(name)) {
+            std::uint64_t& most = failed[wire::snapshot_in_name(name).value_or(wire::SnapshotId())];
+            most = std::max(most, count);
+        } else if (part && part->snapshot.identity == agent.identity()) {
             parts.insert(*part);
         } else if (part) {
             offer.sees_other_identity = true;
@@ -34,7 +41,7 @@ std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer) {
     return error == std::errc::no_such_file_or_directory ? std::error_code() : error;
 }
 
-void list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
+FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
     StagingFolder::remove_leftovers(session.agent, session.world.generation);
     offer.mark = session.marks.get_mark(limit);
     std::set<wire::PartName> parts;
@@ -48,9 +55,16 @@ void list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& li
         }
     }
     offer.in_memory = ranges_of(parts);
-    if (const std::error_code error = list_disk(session.agent, offer)) {
+    FailedLoads failed;
+    if (const std::error_code error = list_disk(session.agent, offer, failed)) {
         warn_of_snapshots(concat({"cannot read ", session.agent.directory(), ": ", error.message()}));
     }
+    for (const auto& [snapshot, count] : failed) {
+        if (count >= wire::kMaxFailedLoads) {
+            offer.rejected.push_back(snapshot);
+        }
+    }
+    return failed;
 }
 
 ResumeTask agree_on_resume(LoadAgreement& agreement, const ResumeOffer& offer, const ResumeRules& rules) {
@@ -112,9 +126,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
                         std::uint64_t at_least, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
     ResumeOffer offer{static_cast<std::uint64_t>(world.node), std::move(contact)};
-    if (is_first_on_node(world)) {
-        list_node(session, offer, limit);
-    }
+    FailedLoads failed = is_first_on_node(world) ? list_node(session, offer, limit) : FailedLoads();
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         const wire::SnapshotId next{.generation = world.generation,
                                     .nonce = random_word() >> 16U,
@@ -132,7 +144,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         // From here on, so that no rank has gone on before another has begun.
         const std::string chosen = wire::to_text(task.chosen);
         if (task.chosen) {
-            session.agent.ask(PartAction::kLoading, chosen);
+            session.agent.ask(PartAction::kLoading, chosen, -1, failed[task.chosen]);
         }
         const bool has_parts = fetch_parts(session, resumed, offer, limit);
         Exchange exchange(prefixed(store, task.next, "resume"), world.world_size);
@@ -148,7 +160,8 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
 
 bool has_snapshot_files(const AgentParts& agent) {
     ResumeOffer offer;
-    static_cast<void>(list_disk(agent, offer));
+    FailedLoads failed;
+    static_cast<void>(list_disk(agent, offer, failed));
     return !offer.on_disk.empty();
 }
 

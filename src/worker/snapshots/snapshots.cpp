@@ -51,6 +51,10 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
         return round && detail::RoundAccess::is_broken(*round);
     }
 
+    [[nodiscard]] bool is_running() const {  // a forked child has none of the threads
+        return copier && owner == ::getpid();
+    }
+
     // A connection of its own.
     [[nodiscard]] std::optional<Store> connect(Store::Timeout timeout) const {
         return session.world.world_size == 1 ? std::nullopt : std::optional(session.world.connect_store({timeout}));
@@ -82,6 +86,10 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
         return *draft;
     }
 
+    [[nodiscard]] std::uint64_t index_of(SnapshotPart part) const {
+        return static_cast<std::uint64_t>(part == SnapshotPart::kOwn ? session.world.rank : session.world.world_size);
+    }
+
     // Null: nothing is kept of what is written.
     worker::SnapshotDraft::Part* open_part(SnapshotPart which) {
         const bool is_own = which == SnapshotPart::kOwn;
@@ -90,8 +98,7 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
             return nullptr;
         }
         if (!part.buffer) {
-            const int index = is_own ? session.world.rank : session.world.world_size;
-            part.buffer = session.pool.take(static_cast<std::uint64_t>(index));
+            part.buffer = session.pool.take(index_of(which));
         }
         return &part;
     }
@@ -203,7 +210,18 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
     state.copier.emplace(session, resumed.task, exchange("copier"));
     state.pacer.emplace(session, *state.copier, std::move(for_pacer));
     ++running_snapshots;
-    return state.loading ? std::optional(Snapshot(std::make_shared<Snapshot::State>(session, resumed))) : std::nullopt;
+    if (!state.loading) {
+        return std::nullopt;
+    }
+    const Snapshot snapshot(std::make_shared<Snapshot::State>(session, resumed));
+    for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
+        session.pool.expect(state.index_of(part), writes(part) ? snapshot.bytes(part).size() : 0);
+    }
+    return snapshot;
+}
+
+void Snapshots::mark_loaded() noexcept {
+    state_->note_loaded();
 }
 
 bool Snapshots::due(std::uint64_t step) noexcept {
@@ -238,6 +256,9 @@ void Snapshots::begin(std::uint64_t step) {
         throw std::invalid_argument(state.draft ? "snapshots: call done() before the next begin()"
                                                 : "snapshots: call resume() on all ranks before taking one");
     }
+    if (state.is_enabled && !state.is_running()) {
+        throw std::invalid_argument("snapshots: a forked child cannot take one");
+    }
     if (step < state.next.step) {
         throw std::invalid_argument(ddl::concat({"snapshots: step ", std::to_string(step), " comes after step ",
                                                  std::to_string(state.next.step), ", but steps must not decrease"}));
@@ -268,6 +289,7 @@ void Snapshots::write(SnapshotPart part, const std::vector<std::string_view>& bu
         for (std::size_t index = 0; open != nullptr && index < buffers.size(); ++index) {
             memory.append(*open->buffer, buffers[index]);
         }
+        state_->stalled_since += memory.time_waited();  // the program would have waited for that work later
     } catch (const worker::NoRoom& error) {
         state_->draft->failure = error.what();
     } catch (const std::exception& error) {
@@ -316,13 +338,15 @@ void Snapshots::abandon(const std::string& reason) {
 }
 
 bool Snapshots::wait() {
-    return state_->copier && state_->await_copier().counts;
+    return state_->is_running() && state_->await_copier().counts;
 }
 
 void Snapshots::finish() {
-    if (state_->copier) {
+    if (state_->is_running()) {
         state_->note_loaded();
         state_->await_copier();
+        ddl::wire::ProgressPage& page = worker::progress_page();
+        page.snapshot.finished = page.steps.asked.load();
         state_->session.agent.ask(PartAction::kFinish, ddl::wire::to_text(state_->next));
     }
 }

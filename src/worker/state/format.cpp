@@ -1,9 +1,8 @@
 #include "worker/state/format.hpp"
 
-#include <charconv>
-
 #include "base/concat.hpp"
 #include "ddlaunch/version.h"
+#include "wire/snapshot_name.hpp"
 #include "wire/words.hpp"
 #include "worker/state/checksum.hpp"
 
@@ -11,15 +10,6 @@ namespace ddl::worker {
 namespace {
 
 constexpr std::string_view kCheckpointMagic = "DDLCKPT\n";
-
-bool take_labelled(std::string_view& text, std::string_view label, std::uint64_t& number) {
-    if (!text.starts_with(label)) {
-        return false;
-    }
-    const auto [end, error] = std::from_chars(text.data() + label.size(), text.data() + text.size(), number);
-    text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-    return error == std::errc();
-}
 
 }  // namespace
 
@@ -67,15 +57,15 @@ bool is_shard_name(std::string_view name) {
     const auto stamp = stamp_in_name(name);
     std::string_view rest = stamp ? name.substr(file_name_of(*stamp).size()) : "";
     std::uint64_t number = 0;
-    return take_labelled(rest, ".shard", number) && take_labelled(rest, "-", number) &&
+    return wire::take_field(rest, ".shard", number) && wire::take_field(rest, "-", number) &&
            (rest.empty() || rest.ends_with(kUnfinished));
 }
 
 std::optional<Stamp> stamp_in_name(std::string_view name) {
     Stamp stamp;
     std::string_view rest = name;
-    const bool good = take_labelled(rest, "run", stamp.run) && take_labelled(rest, "-gen", stamp.generation) &&
-                      take_labelled(rest, "-step", stamp.step) && name.starts_with(file_name_of(stamp));
+    const bool good = wire::take_field(rest, "run", stamp.run) && wire::take_field(rest, "-gen", stamp.generation) &&
+                      wire::take_field(rest, "-step", stamp.step) && name.starts_with(file_name_of(stamp));
     return good && stamp.run > 0 && stamp.run < UINT64_MAX ? std::optional(stamp) : std::nullopt;
 }
 
@@ -86,7 +76,7 @@ std::string encode_label(std::uint64_t training) {
 std::uint64_t training_in_label(std::string_view text) {
     std::uint64_t training = 0;
     const bool is_whole =
-        take_labelled(text, "training ", training) && (text.starts_with('\n') || text.starts_with('\r'));
+        wire::take_field(text, "training ", training) && (text.starts_with('\n') || text.starts_with('\r'));
     return is_whole ? training : 0;
 }
 

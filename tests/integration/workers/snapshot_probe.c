@@ -54,6 +54,7 @@ static void take_buffers(const ddl_world* world) {
     resume(snapshots, 0);
     CHECK(ddl_snapshots_done(snapshots) != DDL_OK && strstr(ddl_last_error(), "begin") != NULL);
     CHECK(ddl_snapshots_take(snapshots, 1, DDL_OWN, NULL, 1) != DDL_OK);
+    ddl_snapshots_mark_loaded(NULL);
     uint64_t step = 0;
     while (!ddl_snapshots_due(snapshots, step)) {
         ++step;

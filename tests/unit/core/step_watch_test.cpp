@@ -138,6 +138,26 @@ TEST_F(Steps, TimeThatDdlaunchTakesIsNoPause) {
     EXPECT_EQ(pauses_, 0);
 }
 
+TEST_F(Steps, WhatFollowsATrainingIsNoPauseButTheNextTrainingIsWatched) {
+    steps(20, 100ms);
+    worker().has_finished = true;
+    wait(1h);
+    EXPECT_FALSE(last_.is_reporting);
+    worker().has_finished = false;
+    steps(20, 100ms);
+    EXPECT_TRUE(last_.is_reporting && !last_.is_paused);
+    EXPECT_EQ(pauses_, 0);
+}
+
+TEST(StepCount, ATrainingIsFinishedUntilTheNextStep) {
+    const auto page = std::make_unique<wire::ProgressPage>();
+    EXPECT_FALSE(wire::read_step_count(*page).has_finished);
+    page->snapshot.finished = page->steps.asked = 8;
+    EXPECT_TRUE(wire::read_step_count(*page).has_finished);
+    page->steps.asked = 1;
+    EXPECT_FALSE(wire::read_step_count(*page).has_finished);
+}
+
 TEST_F(Steps, AProgramWithoutStepsIsHardlyLookedAtAndNeverPauses) {
     wait(1h);
     EXPECT_EQ(looks_, 0);

@@ -29,6 +29,18 @@ TEST(Exchange, GivesAllTheGreatestAndLeavesOneKey) {
     EXPECT_EQ(ddlaunch::Store("127.0.0.1", server.port()).num_keys(), 1);
 }
 
+TEST(Exchange, DoesNotWaitForARankThatHasLeft) {
+    const test::LoopbackStore server;
+    Exchange leaves(ddlaunch::Store("127.0.0.1", server.port()), 2);
+    Exchange stays(ddlaunch::Store("127.0.0.1", server.port()), 2);
+    auto first = std::async(std::launch::async, [&leaves] {
+        static_cast<void>(leaves.greatest({1}));
+        leaves.leave();
+    });
+    EXPECT_THAT(stays.greatest({2}), testing::ElementsAre(2));
+    EXPECT_THROW(static_cast<void>(stays.greatest({2})), ddlaunch::StoreError);
+}
+
 TEST(Exchange, FailsForTheLateRankToo) {
     const test::LoopbackStore server;
     Exchange early(ddlaunch::Store("127.0.0.1", server.port()), 2);

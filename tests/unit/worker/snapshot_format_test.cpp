@@ -45,6 +45,25 @@ TEST(SnapshotParts, KeepTheirFilesInTheFolder) {
     EXPECT_TRUE(decode_part({}, encode_file_head("a..b", 0) + encode_trailer({}, 0, 0)));
 }
 
+TEST(StallAccount, SpreadsASlowSnapshotAndChargesItOnce) {
+    StallAccount account;
+    EXPECT_EQ(account.add(300ms), 300ms);
+    EXPECT_EQ(account.add(40ms), 40ms) << "the first is paid for";
+    std::chrono::nanoseconds paid = account.add(200ms);
+    EXPECT_EQ(paid, 80ms);
+    for (int turn = 0; turn < 99; ++turn) {
+        paid += account.add(40ms);
+    }
+    EXPECT_EQ(std::chrono::round<std::chrono::milliseconds>(paid), 200ms + 99 * 40ms);
+}
+
+TEST(StallAccount, DoesNotChargeASuspension) {
+    StallAccount account;
+    account.add(40ms);
+    EXPECT_LT(account.add(1h), 300ms);
+    EXPECT_LT(account.add(40ms), 300ms);
+}
+
 TEST(SnapshotInterval, KeepsTheBudgetAndSparesTheStore) {
     const auto seconds = [](std::chrono::nanoseconds stall, double budget, int ranks, int failures) {
         return std::chrono::duration<double>(snapshot_interval(stall, budget, ranks, failures)).count();
