@@ -256,8 +256,8 @@ def test_a_snapshot_that_was_moved_away_is_not_written_back(probes):
     assert not parts_on_disk(probes.directory) and parts_on_disk(probes.directory / "rejected") == {1: {"rank0"}}
 
 
-@pytest.mark.parametrize("failure", ["probe.snapshots.due(1); os._exit(3)", "probe.snapshots.mark_loaded(); os._exit(3)",
-                                     "die()"])
+@pytest.mark.parametrize("failure", ["die()", "probe.snapshots.due(1); os._exit(3)",
+                                     "probe.snapshots.mark_loaded(); os._exit(3)"])
 def test_failures_after_a_good_load_do_not_count_against_the_snapshot(probes, failure):
     probes.launch(f"""
 probe = Probe()

@@ -97,6 +97,14 @@ def test_a_death_in_the_programs_own_save_costs_one_restart(framework, deaths, f
 
 
 @release
+@both
+def test_an_outage_of_the_data_is_not_held_against_the_snapshot(framework, folders):
+    job, _ = folders(framework)
+    job.launch("snapshots=all die=step3 outage=1,2", ranks=1, restarts=5)
+    assert job.first_steps() == [1, 3] and "cannot be read" in job.err
+
+
+@release
 @pytest.mark.parametrize(("framework", "death", "step"), [("trainer", "save12", 9), ("lightning", "save14", 10)])
 def test_without_snapshots_a_half_written_checkpoint_is_passed_over(framework, death, step, folders):
     job, _ = folders(framework)

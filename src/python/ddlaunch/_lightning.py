@@ -210,6 +210,7 @@ class _Hooks:
             progress, accumulation = trainer.fit_loop.epoch_loop.batch_progress.current, trainer.accumulate_grad_batches
             done = progress.ready * batches // self._kept["batches"] // accumulation * accumulation
             progress.increment_by(done - progress.ready)
+        self._training.mark_loaded()
 
     def iterate(self, loader: Any) -> Iterator[Any]:
         is_stateful = hasattr(loader, "state_dict") and hasattr(loader, "load_state_dict")

@@ -21,7 +21,7 @@ from ._torch_results import results
 _PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
 _OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
                           r"([-_]?(file|path|json))?)(=|$)")
-_NUMERIC_SETTING = re.compile(rb"(\w+) ?= ?(-?\d[\w.-]*)")
+_NUMERIC_SETTING = re.compile(rb"""(\w+)(?: *=|["']\] *=|["'] *:) *(-?\.?\d[\w.-]*)""")
 _SETTINGS_FILE = (".py", ".json", ".yaml", ".yml", ".toml")
 
 
@@ -44,7 +44,7 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     `state` is a DeepSpeed engine, or objects with state_dict(). Random state, the position in the data, and the numbers
     and tensors that the loop carries in variables come back too. The program's own checkpoint wins if the range starts
     later than the snapshot, or if the optimizer has made more steps. `identity` names the training in place of its
-    script, arguments and settings files. Without ddlaunch, the loop runs as it would without this call.
+    script, arguments and settings. Without ddlaunch, the loop runs as it would without this call.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return steps if loader is None else ((epoch, loader) for epoch in steps)
@@ -55,7 +55,8 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     from ._loop_run import Loop
     Progress.has_begun = Progress.may_skip = True
     name = _command() if identity is None else identity
-    return Loop(steps, state, loader).run(directory, name, stall_budget=stall_budget, disk_interval=disk_interval)
+    return Loop(steps, state, loader).run(directory, name, identity is not None, stall_budget=stall_budget,
+                                          disk_interval=disk_interval)
 
 
 def enumerate(iterable: Iterable[Any], start: int = 0) -> Iterator[tuple[int, Any]]:

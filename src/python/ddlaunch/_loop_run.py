@@ -19,7 +19,7 @@ from ._loop_source import Statement
 from ._loop_state import State
 from ._snapshots import Snapshot, Snapshots
 from ._tensors import read_state, write_state
-from ._trainer_start import say_once
+from ._trainer_start import Request, Round, choose, digest, read_records, say_once
 
 _MAX_ITEMS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
 
@@ -28,6 +28,15 @@ def _finish_unless_failed(snapshots: Snapshots) -> None:
     """Only the program's end tells a break from an exception, and whether a snapshot of the end was usable."""
     if not hasattr(sys, "last_value"):
         snapshots.finish()
+
+
+def _identify(directory: str, description: str, settings: str) -> str:
+    """A record in the directory keeps the identity when a script adapts its settings to the world size."""
+    request = Request(digest(description), settings, 0, None, False)
+    records = [one for one in read_records(directory) if one.request.description == request.description]
+    record, _, _ = choose(records, request, Round.current(), lambda _: {}, lambda *_: None)
+    record.write(directory)
+    return record.identity
 
 
 class _Loader:
@@ -65,14 +74,15 @@ class Loop:
         self._number = self._passes = self._items_without_step = 0
         self._step = -1  # the last at which a snapshot could be taken
 
-    def run(self, directory: str | os.PathLike, name: str, **options: float) -> Iterator[Any]:
+    def run(self, directory: str | os.PathLike, name: str, is_named: bool, **options: float) -> Iterator[Any]:
         self._statements = [self._consumer() or refuse("its result must be used by a for statement")]
         if not self._is_numbered and self._statements[0].is_in_a_loop():
             refuse("it is called inside another loop; wrap that one, and give the batches as loader=")
-        # Rank 0's, since arguments and shapes may differ between the ranks.
-        identity = broadcast(f"{name} {self._state.describe()} {self._is_numbered} {self._loader is None}", 0)
-        self._snapshots = Snapshots(directory, identity=identity, any_world_size=self._state.fits_any_world_size,
-                                    **options)  # type: ignore[arg-type]
+        identity = f"{name} {self._state.describe()} {self._is_numbered} {self._loader is None}"
+        if self._rank == 0 and not is_named:  # arguments and shapes may differ between the ranks
+            identity = _identify(os.fspath(directory), identity, self._state.settings())
+        self._snapshots = Snapshots(directory, identity=broadcast(identity, 0),
+                                    any_world_size=self._state.fits_any_world_size, **options)  # type: ignore[arg-type]
         atexit.register(_finish_unless_failed, self._snapshots)
         try:
             yield from self._numbers() if self._is_numbered else self._items()
@@ -163,6 +173,7 @@ class Loop:
                 statement.assign(variables)
             if self._rank < snapshot.world_size:  # a further rank would repeat another's random numbers
                 _random_state.restore(own["random"], device)
+            self._snapshots.mark_loaded()
         if for_good:
             self._pending, self._saved, Progress.may_skip = None, {}, False
 

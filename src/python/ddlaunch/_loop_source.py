@@ -38,18 +38,50 @@ def _called(node: Any) -> str:
     return _name(node.func) if isinstance(node, ast.Call) else ""
 
 
-def _uses(node: Any, store: str = "store") -> Iterator[tuple[str, str]]:
-    """Names in the order of evaluation, each with "load", "store", or "maybe" for a store under a condition."""
+class _Callees:
+    """The methods of `self` and the functions of its module that a frame's loop calls. Each is given out once."""
+
+    def __init__(self, frame: FrameType, owner: Any) -> None:
+        self._globals, self._owner = frame.f_globals, owner
+        self.found: dict[Any, set[str]] = {}  # with the variables that they share with the loop
+
+    def enter(self, name: str) -> tuple[list[Any], set[str]]:
+        first, _, method = name.partition(".")
+        function = inspect.unwrap(getattr(type(self._owner), method, None) if first == "self"  # type: ignore[arg-type]
+                                  else self._globals.get(name))
+        if not inspect.isfunction(function) or str(function.__module__).startswith("torch."):
+            return [], set()
+        is_here, code = function.__globals__ is self._globals, function.__code__
+        for node in _nodes(code.co_filename) if is_here or first == "self" else ():
+            if (isinstance(node, ast.FunctionDef) and node.name == code.co_name and node not in self.found
+                    and min([node.lineno, *(one.lineno for one in node.decorator_list)]) == code.co_firstlineno):
+                declared = [one.names for one in ast.walk(node) if is_here and isinstance(one, ast.Global)]
+                self.found[node] = ({first} & {"self"}).union(*declared)
+                return node.body, self.found[node]
+        return [], set()
+
+
+def _uses(node: Any, callees: _Callees, store: str = "store",
+          shared: set[str] | None = None) -> Iterator[tuple[str, str]]:
+    """Names in the order of evaluation, each with "load", "store", or "maybe" for a store under a condition.
+
+    In a function that the loop calls, only the `shared` variables count."""
+    def own(target: Any, *uses: str) -> list[tuple[str, str]]:
+        return [(_name(target), use) for use in uses if shared is None or _name(target).split(".")[0] in shared]
+
     if isinstance(node, ast.AugAssign):
-        yield _name(node.target), "load"
+        yield from own(node.target, "load")
     if _called(node) == "next" and node.args:
-        yield from ((_name(node.args[0]), use) for use in ("load", store))
+        yield from own(node.args[0], "load", store)
     if isinstance(node, ast.AST) and not isinstance(node, (ast.FunctionDef, ast.Lambda, ast.ClassDef)):
         for _, field in sorted(ast.iter_fields(node), key=lambda field: field[0] not in _EVALUATED_FIRST):
             for child in field if isinstance(field, list) else [field]:
-                yield from _uses(child, "maybe" if isinstance(node, ast.If) else store)
+                yield from _uses(child, callees, "maybe" if isinstance(node, ast.If) else store, shared)
+    if _called(node) and (shared is None or "self" in shared or not _called(node).startswith("self.")):
+        body, names = callees.enter(_called(node))
+        yield from (use for statement in body for use in _uses(statement, callees, store, names))
     if isinstance(node, (ast.Name, ast.Attribute)):
-        yield _name(node), store if isinstance(node.ctx, ast.Store) else "load"
+        yield from own(node, store if isinstance(node.ctx, ast.Store) else "load")
 
 
 def _filled(node: Any) -> str:
@@ -103,17 +135,21 @@ class Statement:
     def __init__(self, frame: FrameType, node: ast.For | None) -> None:
         self._frame, self._node, self.place = frame, node, f"{frame.f_code.co_filename}:{frame.f_lineno}"
         repeated = [node.target, *node.body] if node else []
-        uses = [(name, use) for one in repeated for name, use in _uses(one) if name]
+        callees = _Callees(frame, self._values(["self"]).get("self"))
+        uses = [(name, use) for one in repeated for name, use in _uses(one, callees) if name]
         self._first_use = dict(reversed(uses))
         stored = {name for name, use in uses if use != "load"}
         clocks: set[str] = set()  # another process, or another host, has another time
-        for one in [one for one in ast.walk(node) if isinstance(one, ast.Assign)] * 2 if node else ():
+        executed = [one for top in [*repeated, *callees.found] for one in ast.walk(top)]
+        for one in [one for one in executed if isinstance(one, ast.Assign)] * 2:
             if _called(one.value).rpartition(".")[2] in _CLOCKS or _name(one.value) in clocks:
                 clocks.update(map(_name, one.targets))
         self._stored = sorted(name for name in stored - clocks if "." not in name or name.split(".")[0] not in stored)
         self._carried = [name for name in self._stored if self._first_use[name] != "store"]
-        filled = {_filled(one) for statement in repeated for one in ast.walk(statement)} - stored
-        self._filled = sorted(name for name in filled if name and name.split(".")[0] not in stored)
+        filled = {_filled(one) for statement in repeated for one in ast.walk(statement)}
+        filled |= {name for function, shared in callees.found.items() for name in map(_filled, ast.walk(function))
+                   if name.split(".")[0] in shared}
+        self._filled = sorted(name for name in filled - stored if name and name.split(".")[0] not in stored)
 
     @classmethod
     def that_iterates(cls, frame: FrameType) -> Statement | None:

@@ -11,6 +11,8 @@ from ._buckets import BucketOrder
 from ._deepspeed import Engine
 from ._loop import refuse
 from ._tensors import get_modes, is_dtensor, set_modes
+from ._trainer_common import plain_values
+from ._trainer_start import digest
 
 
 def has_state(value: Any) -> bool:
@@ -153,6 +155,14 @@ class State:
     def describe(self) -> str:
         shapes = [(name, tuple(getattr(one, "ds_shape", one.shape)), one.dtype) for name, one in self._parameters]
         return f"{[type(one.value).__name__ for one in self._holders]} {self.fits_any_world_size} {shapes}"
+
+    def settings(self) -> str:
+        """The kinds of layers, and the numbers that the optimizers were made with, which no checkpoint changes."""
+        values = [one.value for one in self._holders]
+        layers = [type(layer).__name__ for one in values if isinstance(one, torch.nn.Module) for layer in one.modules()]
+        defaults = [getattr(getattr(one, "optimizer", one), "defaults", {}) for one in values]
+        return digest(layers, [plain_values({name: value for name, value in one.items() if not isinstance(value, bool)})
+                               for one in defaults if isinstance(one, dict)])
 
     def capture(self) -> tuple[Any, Any]:
         return tuple(zip(*[holder.capture() for holder in self._holders]))  # type: ignore[return-value]  # noqa: B905

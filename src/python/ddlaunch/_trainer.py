@@ -153,6 +153,7 @@ class _Callback(transformers.TrainerCallback):
             self._restore_callbacks()
             self._has_ended = kept.get("has_ended") or self._has_reached_its_end()
             self._find_position(args, state.global_step, kept)
+        self._training.mark_loaded()
 
     def _find_position(self, args: Any, step: int, kept: dict[str, Any]) -> None:
         """Trainer's rule, unless the data has no length: the steps so far, times today's global batch size."""

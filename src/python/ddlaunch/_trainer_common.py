@@ -137,6 +137,10 @@ class Training:
             write_state(writer.own, own)
         return True
 
+    def mark_loaded(self) -> None:
+        """Before the data is opened, whose failures are not the snapshot's."""
+        self._snapshots.mark_loaded()
+
     def wait(self) -> None:
         self._snapshots.wait()
 

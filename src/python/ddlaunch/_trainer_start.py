@@ -68,7 +68,7 @@ class Record:
                 json.dump(asdict(self), file)
             os.replace(f"{path}.new", path)
         except OSError as error:
-            say(f"cannot write {path}: {error.strerror}; a restart may overlook the program's own checkpoints")
+            say(f"cannot write {path}: {error.strerror}; a restart may overlook this training's state")
 
 
 def say(line: str) -> None:

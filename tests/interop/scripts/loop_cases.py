@@ -41,7 +41,10 @@ class Part(Sink):
 class Snapshots:
     enabled, newest = True, None
 
-    def __init__(self, *_, **__):
+    def __init__(self, *_, identity, **__):
+        Snapshots.identity = identity
+
+    def mark_loaded(self):
         pass
 
     def resume(self, at_least):
@@ -240,6 +243,48 @@ def containers_that_the_loops_fill(model, optimizer):
             train(model, optimizer, batch, len(sums))
         history["mean"].append(sum(sums) / len(sums))
         note(model, list(alias["mean"]))
+
+
+class Base:
+    @torch.no_grad()
+    def validate(self):
+        began = time.time()
+        self.validated_at = began
+        score = self.model(torch.ones(2)).item()
+        if score < self.best:
+            self.best = score
+        self.scores.append(score)
+
+
+class Trainer(Base):
+    def __init__(self, model, optimizer):
+        self.model, self.optimizer, self.global_step, self.best, self.scores = model, optimizer, 0, 1e9, []
+
+    def run_batch(self, batch):
+        self.optimizer.param_groups[0]["lr"] = 0.01 * (self.global_step + 1)
+        train(self.model, self.optimizer, batch, self.global_step, self.best, list(self.scores), count_samples(batch))
+        self.global_step += 1
+
+    def run_epoch(self, loader):
+        for batch in loader:
+            self.run_batch(batch)
+        self.validate()
+
+    def fit(self):
+        for _, loader in resumable(range(2), self.model, self.optimizer, loader=DataLoader(Noisy(), batch_size=2)):
+            self.run_epoch(loader)
+
+
+def count_samples(batch):
+    global samples  # noqa: PLW0603
+    samples += len(batch)
+    return samples
+
+
+@exact(9)
+def counters_in_methods_and_functions_that_the_loop_calls(model, optimizer):
+    globals()["samples"] = 0
+    Trainer(model, optimizer).fit()
 
 
 @exact(5)
@@ -458,6 +503,30 @@ def the_identity_is_made_of_the_settings():
             file.write(text)
         commands.append(command())
     assert commands[0] == commands[1] != commands[2]
+    for text in ("lr=.{}", "{{'lr': 0.{}}}", 'config["lr"] = 0.{}', "lr   = 1e-{}"):
+        commands = []
+        for digit in "12":
+            with open("train.py", "w") as file:
+                file.write(text.format(digit))
+            commands.append(command())
+        assert commands[0] != commands[1], text
+
+
+@case
+def other_layers_or_optimizer_settings_make_another_training():
+    def identity(lr, layer=nn.ReLU, **options):
+        def loop(*_):
+            model = nn.Sequential(nn.Linear(2, 2), layer())
+            for _ in resumable(range(1), model, torch.optim.SGD(model.parameters(), lr), **options):
+                pass
+            at_exit.clear()  # it is unfinished
+
+        run(loop)
+        return Snapshots.identity
+
+    first = identity(0.1)
+    assert len({first, identity(0.2), identity(0.1, nn.GELU)}) == 3 and identity(0.1) == first
+    assert identity(0.1, identity="mine") == identity(0.2, identity="mine")
 
 
 def outcome(function):

@@ -21,7 +21,7 @@ if sys.argv[1] == "sharded":
     from torch.distributed.optim import ZeroRedundancyOptimizer
     optimizer = ZeroRedundancyOptimizer(model.parameters(), torch.optim.Adam)
 else:
-    optimizer = torch.optim.Adam(model.parameters())
+    optimizer = torch.optim.Adam(model.parameters(), 0.001 * dist.get_world_size())
 scheduler = torch.optim.lr_scheduler.ExponentialLR(optimizer, 0.9)
 samples = DataLoader(range(12), sampler=DistributedSampler(range(12)))
 step = 0

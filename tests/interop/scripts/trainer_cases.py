@@ -71,6 +71,8 @@ class Samples(torch.utils.data.Dataset):
         return self.count
 
     def __getitem__(self, index):
+        if os.environ.get("TORCHELASTIC_RESTART_COUNT") in CASE.get("outage", "").split(","):
+            raise OSError("the data cannot be read in this round")
         noise = random.random() + numpy.random.rand() + torch.rand(()).item() if "noise" in CASE else 0
         return {"x": torch.arange(4.0).mul(index + 1).sin() + noise / 10, "labels": torch.tensor(index / self.count)}
 
