@@ -18,10 +18,10 @@ undisturbed step. Hugging Face's Trainer runs on three hosts and a spare, with {
 and optimiser state in each rank. The hosts share storage that moves {MB_PER_SECOND} MB/s in all. Each job meets the
 same {{faults}} seeded faults, one every {{every:g}} s, and ran once."""
 NOTES = ["""The first column has the two lines for snapshots, with their defaults. The second has Trainer's own
-checkpoints. torchrun and NVIDIA's ft_launcher have PyTorch's `async_save` with a reused stager.
-{dlrover} Each script without snapshots resumes from its last complete save, and gets the interval that Daly's
-formula gives for the measured cost of a save. NVIDIA's asynchronous and local checkpoints need CUDA, so they do not run
-here.""",
+checkpoints. torchrun and NVIDIA's ft_launcher have PyTorch's `async_save` with a reused stager. {dlrover}
+NVIDIA's asynchronous and local checkpoints need CUDA, so they do not run here.""",
+         """Each script without snapshots resumes from its last complete save, and gets the interval that Daly's formula
+gives for the measured cost of a save.""",
          f"""Every job has the same hang timeout: its collectives fail after {jobs.TIMEOUT_SECONDS} s. A killed node
 returns after {jobs.DOWN_SECONDS} s, and a cut lasts {jobs.CUT_SECONDS} s. The sick node cannot read its data until the
 end, and no launcher has a health check for that. A fault's row includes the saves until the next fault.""",

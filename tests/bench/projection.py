@@ -32,11 +32,12 @@ WAYS = {
 
 ASSUMPTIONS = f"""This table is arithmetic, not a measurement. The failure rates are Meta's: 419 unexpected
 interruptions in 54 days on 16,384 GPUs for [Llama 3](https://arxiv.org/abs/2407.21783), and 6.5 failures in 1,000 days
-of an eight-GPU node on [RSC-1](https://arxiv.org/abs/2410.21680). Each GPU has {STATE_GB} GB of state, the most
-that Llama 3 reports, and its share of that cluster's storage, which gives 16,000 GPUs 2 TB/s. So a save or a load
-takes {STORAGE:g} s. The rest is assumed: {COPY:g} s for a copy to the host's memory, {NETWORK:g} s for one to another
-node, and {RESTART_SECONDS // 60} minutes to detect a fault and restart, under any launcher. A fault costs that
-restart, a load, half an interval, and the time that a save needs to become usable."""
+of an eight-GPU node on [RSC-1](https://arxiv.org/abs/2410.21680).
+
+Each GPU has {STATE_GB} GB of state, the most that Llama 3 reports, and its share of that cluster's storage, which gives
+16,000 GPUs 2 TB/s. So a save or a load takes {STORAGE:g} s. The rest is assumed: {COPY:g} s for a copy to the host's
+memory, {NETWORK:g} s for one to another node, and {RESTART_SECONDS // 60} minutes to detect a fault and restart, under
+any launcher. A fault costs that restart, a load, half an interval, and the time that a save needs to become usable."""
 
 
 def goodput(saves, between_faults, restart=RESTART_SECONDS):
@@ -52,4 +53,5 @@ def markdown():
     lines = [["Hours between faults", *(f"{seconds / 3600:.1f}" for seconds in columns.values())],
              *([way, *(f"{goodput(saves, seconds):.3f}" for seconds in columns.values())]
                for way, saves in WAYS.items())]
-    return f"### Projection to thousands of GPUs\n\n{' '.join(ASSUMPTIONS.split())}\n\n{table(['', *columns], lines)}"
+    paragraphs = [" ".join(paragraph.split()) for paragraph in ASSUMPTIONS.split("\n\n")]
+    return "\n\n".join(["### Projection to thousands of GPUs", *paragraphs, table(["", *columns], lines)])
