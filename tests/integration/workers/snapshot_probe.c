@@ -40,9 +40,10 @@ static int counts(ddl_snapshots* snapshots) {
     return answer;
 }
 
-static void leave_round(const ddl_world* world) {
+/* The first rank to exit breaks a `round`, perhaps before the other has its answer. */
+static void leave_round(const ddl_world* world, const ddl_round* round) {
     ddl_store* const store = ddl_world_connect_store(world, 60000, NULL, 0);
-    CHECK(ddl_store_barrier(store, "checked", 2, 60000) == DDL_OK);
+    CHECK(ddl_store_barrier(store, "checked", 2, 60000) == DDL_OK || (round != NULL && ddl_round_broken(round)));
     exit(3);
 }
 
@@ -63,7 +64,7 @@ static void take_buffers(const ddl_world* world) {
     CHECK(!counts(snapshots));
     CHECK(ddl_snapshots_take(snapshots, UINT64_C(1) << 40, DDL_OWN, buffers, 3) == DDL_OK && counts(snapshots));
     ddl_snapshots_close(snapshots);
-    leave_round(world);
+    leave_round(world, NULL);
 }
 
 static int take_in_steps(ddl_round* round, void* unused) {
@@ -89,7 +90,7 @@ static int take_in_steps(ddl_round* round, void* unused) {
     CHECK(fputc(world->rank, file) != EOF && fclose(file) == 0);
     CHECK(ddl_snapshots_done(snapshots) == DDL_OK && counts(snapshots));
     ddl_snapshots_close(snapshots);
-    leave_round(world);
+    leave_round(world, round);
     return 0;
 }
 
