@@ -324,8 +324,8 @@ void Preloader::on_ready(const std::string& summary) {
     const bool is_part = !why_no_more_.empty();
     say_outcome(is_part ? summary + "; stopped preloading because " + why_no_more_ : summary, is_part, true);
     why_no_more_.clear();
-    if (const auto record = shares_record_ ? os::read_whole(folder_->path() + "/shared") : std::nullopt) {
-        relay_->offer(*record, is_first_node_);
+    if (const auto record = group_rank_ && !is_listed_ ? os::read_whole(folder_->path() + "/shared") : std::nullopt) {
+        relay_->offer(*record, group_rank_ == 0);
     }
     ask_for_forks();
 }
@@ -337,8 +337,7 @@ bool Preloader::begin_round(const wire::Assignment& round) {
     read_news();
     relay_->await(nullptr);
     pause_.cancel();
-    shares_record_ = !is_listed_;
-    is_first_node_ = round.group_rank == 0;
+    group_rank_ = round.group_rank;
     has_differed_ = observing_ = false;
     importing_workers_ = starts_ = 0;
     if (!folder_->make()) {

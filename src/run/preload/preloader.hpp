@@ -107,11 +107,10 @@ private:
     net::Timer import_limit_;
     net::Timer fork_limit_;
     net::Timer pause_;
+    std::optional<int> group_rank_;  // unset: this node has had no round
     bool importing_ = false;
     bool is_list_refused_ = false;  // another process would fare no better
     bool observing_ = false;        // in this round
-    bool shares_record_ = false;    // likewise
-    bool is_first_node_ = false;    // likewise
     bool has_differed_ = false;     // likewise
     int starts_ = 0;                // likewise
     bool has_told_success_ = false;
