@@ -74,7 +74,7 @@ def test_replicated_state_loads_at_another_world_size(launch, tmp_path):
     assert after[0]["step"] >= 9 and after[0]["weights"] == repeated["weights"]
     steps = before[:repeated["step"] - 1] + after
     assert sorted(sample for step in steps if step["epoch"] == 1 for sample in step["samples"]) == list(range(12))
-    assert not [path for path in tmp_path.glob("ddlaunch-snapshots/**/*") if path.suffix != ".json"]
+    assert [path.match("training-*.json") for path in tmp_path.glob("ddlaunch-snapshots/**/*")] == [True]
 
 
 @RELEASE

@@ -478,11 +478,15 @@ TEST(Coordinator, IgnoresReadyOfOneThatLeaves) {
     EXPECT_THAT(coordinator.text(TimePassed{}), Not(HasSubstr("assignment")));
 }
 
-TEST(Coordinator, OpensTheNextRoundWhenTheBackOffIsOver) {
+CoordinatorSettings with_backoff(Duration backoff) {
     CoordinatorSettings settings = for_nodes(1, 1);
-    settings.terms.restart_backoff = seconds(4);
+    settings.terms.restart_backoff = backoff;
     settings.terms.crash_loop_window = {};
-    C coordinator(settings);
+    return settings;
+}
+
+TEST(Coordinator, OpensTheNextRoundWhenTheBackOffIsOver) {
+    C coordinator(with_backoff(seconds(4)));
     coordinator.join(0);
     coordinator.say(0, C::failed(0, 1));
     EXPECT_EQ(coordinator.say(0, C::ready(0, 1)), "0:notice, 0:assignment 2");
@@ -494,10 +498,7 @@ TEST(Coordinator, OpensTheNextRoundWhenTheBackOffIsOver) {
 }
 
 TEST(Coordinator, DoesNotCallABackOffAWaitForNodes) {
-    CoordinatorSettings settings = for_nodes(1, 1);
-    settings.terms.restart_backoff = seconds(25);
-    settings.terms.crash_loop_window = {};
-    C coordinator(settings);
+    C coordinator(with_backoff(seconds(25)));
     coordinator.join(0);
     for (const int round : {1, 2}) {
         coordinator.say(0, C::failed(0, round));
