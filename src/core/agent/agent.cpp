@@ -566,7 +566,7 @@ void Agent::on_worker_started(const WorkerStarted& event) {
 void Agent::on_worker_ended(const WorkerEnded& event) {
     round_.on_worker_ended(context_, event);
     if (ending_) {
-        ending_->on_worker_gone(view());
+        ending_->on_worker_ended(view(), event);
         go_on_if_ended();
     }
 }

@@ -91,10 +91,10 @@ std::vector<int> WorkerEnding::still_to_end(const View& view) const {
 void WorkerEnding::break_round(const View& view, const Order& order) {
     const bool orphaned = next_ == Next::kSeek && view.context.leased();
     deadline_ = std::max(deadline_, view.context.now + (orphaned ? kOrphanReleaseLimit : kReleaseLimit));
-    const std::vector<int> staying = view.round.workers().staying();
+    survivors_ = view.round.workers().staying();
     std::vector<int> others = still_to_end(view);
-    std::erase_if(others, [&staying](int rank) { return std::binary_search(staying.begin(), staying.end(), rank); });
-    view.context.emit(BreakRound{staying, order.why});
+    std::erase_if(others, [this](int rank) { return std::ranges::binary_search(survivors_, rank); });
+    view.context.emit(BreakRound{survivors_, order.why});
     if (!others.empty()) {
         view.context.emit(SignalWorkers{others, force_ == Force::kNoGrace ? SIGKILL : order.signal});
     }
@@ -122,7 +122,12 @@ void WorkerEnding::kill(const View& view) {
 void WorkerEnding::signal_workers(AgentContext& context, std::vector<int> local_ranks) {
     awaited_ = Awaited::kWorkers;
     sweeps_.next_at.reset();
-    context.emit(SignalWorkers{std::move(local_ranks), killed() ? SIGKILL : SIGTERM});
+    send_signal(context, std::move(local_ranks), killed() ? SIGKILL : SIGTERM);
+}
+
+void WorkerEnding::send_signal(AgentContext& context, std::vector<int> local_ranks, int signal) {
+    std::erase_if(survivors_, [&local_ranks](int rank) { return std::ranges::count(local_ranks, rank) > 0; });
+    context.emit(SignalWorkers{std::move(local_ranks), signal});
 }
 
 void WorkerEnding::finish_instead(const View& view) {
@@ -162,6 +167,18 @@ void WorkerEnding::on_late_start(AgentContext& context, int local_rank) {
     signal_workers(context, {local_rank});
 }
 
+// One that had reported an error before the round broke is among the round's failures.
+void WorkerEnding::on_worker_ended(const View& view, const WorkerEnded& event) {
+    if (std::erase(survivors_, event.local_rank) > 0 && (event.signalled || event.status != 0) && !event.error_age) {
+        const std::string how = event.signalled ? " was killed by " + signal_name(event.status)
+                                                : " exited with code " + std::to_string(event.status);
+        view.context.say(Severity::kWarning, ranks_text(view.round, {event.local_rank}) + how +
+                                                 (event.message.empty() ? "" : " (" + event.message + ")") +
+                                                 " while it was leaving the broken round, so its process is not kept");
+    }
+    on_worker_gone(view);
+}
+
 void WorkerEnding::on_worker_gone(const View& view) {
     if (awaited_ == Awaited::kWorkers && still_to_end(view).empty()) {
         turn_to_families(view);
@@ -176,7 +193,7 @@ void WorkerEnding::on_state_in_doubt(const View& view, const WorkerReleased& eve
                              std::to_string(view.round.rank_of(event.local_rank)) +
                              ", so it is restarted, like any other such rank; to keep the processes, " + event.doubt);
     }
-    view.context.emit(SignalWorkers{{event.local_rank}, SIGKILL});
+    send_signal(view.context, {event.local_rank}, SIGKILL);
 }
 
 // A worker may be a shell around the program, which dies of the signal at once while the program saves its work.
@@ -231,10 +248,10 @@ void WorkerEnding::on_saves_seen(const View& view, const SavesSeen& event) {
     if (!only_waits_ || others_save_ || view.context.now < waiters_deadline_ || ranks.empty()) {
         return;
     }
-    say_who_is_killed(view, ranks_text(view.round, ranks), "no save is under way");
+    say_who_is_killed(view, ranks_text(view.round, ranks), why_killed(ranks, "no save is under way"));
     killed_waiters_.insert(killed_waiters_.end(), ranks.begin(), ranks.end());
     if (awaited_ == Awaited::kWorkers) {
-        view.context.emit(SignalWorkers{ranks, SIGKILL});
+        send_signal(view.context, ranks, SIGKILL);
     } else {
         view.context.emit(SweepFamilies{0, ranks});
     }
@@ -261,7 +278,7 @@ std::optional<std::string> WorkerEnding::on_time(const View& view) {
         const std::string who =
             awaited_ == Awaited::kWorkers ? ranks_text(view.round, still_to_end(view)) : sweeps_.example;
         if (!who.empty()) {
-            say_who_is_killed(view, who, "the time is up");
+            say_who_is_killed(view, who, why_killed(still_to_end(view), "the time is up"));
         }
         kill(view);
     }
@@ -308,6 +325,13 @@ void WorkerEnding::say_who_is_waited_for(const View& view) const {
     view.context.say(Severity::kInfo, ranks_text(view.round, running) + (running.size() == 1 ? " has" : " have") +
                                           " been asked to stop and may be saving work" + limit +
                                           ", or immediately on a second Ctrl-C");
+}
+
+std::string WorkerEnding::why_killed(const std::vector<int>& local_ranks, const char* otherwise) const {
+    return std::ranges::find_first_of(local_ranks, survivors_) == local_ranks.end()
+               ? otherwise
+               : "the function of run_elastic has not left the broken round (it may wait in a communicator that the "
+                 "round has not adopted, or compute without check())";
 }
 
 void WorkerEnding::say_who_is_killed(const View& view, const std::string& who, const std::string& why) const {

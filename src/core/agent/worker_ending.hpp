@@ -7,7 +7,7 @@
 // peer. While anything may be saving nobody is killed, since a save may need the ranks that wait.
 //
 // If another round may follow, workers that can stay (run_elastic) get no signal. They are told to leave the round, and
-// are killed only if they have not done so in time, or if their state is in doubt.
+// are killed only if they have not done so in time, or if their state is in doubt. Each that is lost gets a line.
 #pragma once
 
 #include <csignal>
@@ -53,6 +53,7 @@ public:
     }
 
     void on_late_start(AgentContext& context, int local_rank);
+    void on_worker_ended(const View& view, const WorkerEnded& event);
     void on_worker_gone(const View& view);  // it has ended, or left the round
     void on_state_in_doubt(const View& view, const WorkerReleased& event);
     void on_saves_seen(const View& view, const SavesSeen& event);
@@ -92,11 +93,13 @@ private:
 
     void break_round(const View& view, const Order& order);
     void signal_workers(AgentContext& context, std::vector<int> local_ranks);
+    void send_signal(AgentContext& context, std::vector<int> local_ranks, int signal);
     void turn_to_families(const View& view);
     void sweep(const View& view, int signal) const;
     void look_for_saves(const View& view);
     void say_who_is_waited_for(const View& view) const;
     void say_who_is_killed(const View& view, const std::string& who, const std::string& why) const;
+    [[nodiscard]] std::string why_killed(const std::vector<int>& local_ranks, const char* otherwise) const;
     [[nodiscard]] std::vector<int> still_to_end(const View& view) const;  // local ranks
     [[nodiscard]] bool killed() const {
         return force_ == Force::kKilled;
@@ -116,6 +119,7 @@ private:
     bool only_waits_ = false;  // by the last look
     bool others_save_ = false;
     std::vector<int> killed_waiters_;  // local ranks
+    std::vector<int> survivors_;       // local ranks that were told to leave the round, and got no signal
     bool has_told_of_doubt_ = false;
 };
 
