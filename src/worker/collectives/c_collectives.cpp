@@ -2,6 +2,7 @@
 #include "ddlaunch/collectives.h"
 #include "worker/c_calls.hpp"
 #include "worker/collectives/records.hpp"
+#include "worker/host_memory.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -22,6 +23,10 @@ ddl_status run_into_buffer(const CollectiveCall& call, const void* in, void* out
     return c::with_message(nullptr, 0, [&] {
         if (call.size > 0) {
             c::need(out, "the output");
+            if (!is_host_memory(out)) {
+                throw ddlaunch::StoreError(ddlaunch::StoreErrc::kInvalid,
+                                           describe(call) + ": the output is not host memory");
+            }
         }
         const std::string result = joined_result(call, in, call.size, timeout_ms);
         result.copy(static_cast<char*>(out), result.size());

@@ -9,6 +9,7 @@
 #include "base/text.hpp"
 #include "wire/tcpstore.hpp"
 #include "wire/words.hpp"
+#include "worker/host_memory.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -182,6 +183,9 @@ Result<std::string> encode_request(const CollectiveCall& call, std::string_view 
     const std::string mistake = mistake_in(call, has_any_size(call) ? sent.size() : call.size, world_size);
     if (!mistake.empty()) {
         return fail(concat({describe(call), ": ", mistake}));
+    }
+    if (!sent.empty() && !is_host_memory(sent.data())) {
+        return fail(describe(call) + ": the input is not host memory; send a GPU's data with NCCL");
     }
     return wire::encode_words({static_cast<std::uint64_t>(call.kind), call.size, static_cast<std::uint64_t>(call.root),
                                static_cast<std::uint64_t>(call.type), static_cast<std::uint64_t>(call.reduction)})

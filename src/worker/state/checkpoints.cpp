@@ -8,6 +8,7 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/state.hpp"
+#include "worker/host_memory.hpp"
 #include "worker/state/agent_memory.hpp"
 #include "worker/state/agreement.hpp"
 #include "worker/state/checksum.hpp"
@@ -33,6 +34,17 @@ std::uint64_t node_key(const ddlaunch::World& world) {
 // Only rank 0 numbers marks, so one clock orders all of a generation.
 std::uint64_t next_sequence() {
     return static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+}
+
+void refuse_unreadable(Parts parts) {
+    for (int index = 0; const std::string_view part : parts) {
+        if (!part.empty() && !(is_host_memory(&part.front()) && is_host_memory(&part.back()))) {
+            throw std::invalid_argument(
+                concat({"checkpoint: part ", std::to_string(index),
+                        " is not readable host memory: copy a GPU's state to the host first, or use snapshots"}));
+        }
+        ++index;
+    }
 }
 
 LoadTask agree_on_load(LoadAgreement& agreement, const Offer& offer, const LoadRules& rules) {
@@ -209,8 +221,11 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
     }
 
     // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
-    std::string compare(worker::StateComparison& comparison, const char* call, worker::Parts parts) const {
+    std::string compare(worker::StateComparison& comparison, const char* call, worker::Parts parts, bool writes) const {
         const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
+        if (is_possible || writes) {
+            worker::refuse_unreadable(parts);
+        }
         const auto difference = is_possible ? comparison.compare(world, last.step, parts) : std::nullopt;
         if (!difference) {
             return {};
@@ -390,7 +405,7 @@ void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& 
     State& state = *state_;
     state.prepare_save(step);
     worker::refuse_aborted_results(step, state.world.rank == 0);
-    state.compare(state.since_load.of_saves, "save()", parts);
+    state.compare(state.since_load.of_saves, "save()", parts, state.world.rank == 0);
     if (state.world.rank == 0) {
         state.directory.make_room(state.last, state.since_load.loaded);
         state.directory.write(state.last, parts);
@@ -401,6 +416,7 @@ void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& 
 void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_view>& parts) {
     state_->prepare_save(step);
     worker::refuse_aborted_results(step, true);
+    worker::refuse_unreadable(parts);
     state_->begin_shards();
     state_->shards->save(state_->directory, state_->last, parts);
     state_->note_progress(ddl::wire::Durability::kDisk);
@@ -416,7 +432,9 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
         }
         return;
     }
-    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts); !warning.empty()) {
+    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts,
+                                                  state.world.local_rank == 0 && state.memory.available());
+        !warning.empty()) {
         worker::leave_warning_for_load(state.world.generation, warning);
     }
     if (state.world.local_rank == 0 && state.memory.available()) {

@@ -1,5 +1,6 @@
 // The records, and channels of several ranks in threads. Real jobs are in tests/integration/test_collectives.py.
 #include <gmock/gmock.h>
+#include <sys/mman.h>
 
 #include <cmath>
 #include <ddlaunch/collectives.hpp>
@@ -89,6 +90,9 @@ TEST(Collectives, MistakesInCAreNamed) {
     EXPECT_THAT(error(ddl_all_reduce(&number, &number, (SIZE_MAX >> 2U) + 2, DDL_INT32, DDL_SUM, 0)),
                 HasSubstr("over the limit"));
     EXPECT_EQ(ddl_broadcast(nullptr, 0, 0, 0), DDL_OK);
+    void* const on_gpu = ::mmap(nullptr, 4, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    EXPECT_THAT(error(ddl_all_gather(on_gpu, &number, 4, 0)), HasSubstr("the input is not host memory"));
+    EXPECT_THAT(error(ddl_all_gather(&number, on_gpu, 4, 0)), HasSubstr("the output is not host memory"));
 }
 
 class Channels : public testing::Test {

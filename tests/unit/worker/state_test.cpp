@@ -2,6 +2,7 @@
 #include <ddlaunch/state.h>
 #include <gmock/gmock.h>
 #include <poll.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/resource.h>
@@ -150,6 +151,14 @@ TEST_F(State, PartsComeBack) {
     EXPECT_THAT(error_of([&] { found->copy_to(weights); }), HasSubstr("has 16 bytes, but the parts to fill have 8"));
     found->copy_to(weights, std::vector<int>(), rate);
     EXPECT_TRUE(weights[0] == 1 && weights[1] == 2 && rate == 3.5 && found->step() == UINT64_MAX);
+}
+
+TEST_F(State, MemoryThatCannotBeReadIsRefused) {
+    const std::string_view on_gpu(static_cast<char*>(::mmap(nullptr, 9, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)),
+                                  9);
+    EXPECT_THAT(error_of([&] { loaded().save(1, 3.5, on_gpu); }), HasSubstr("part 1 is not readable host memory"));
+    EXPECT_THAT(error_of([&] { loaded().save_shard(1, on_gpu); }), HasSubstr("part 0 is not readable host memory"));
+    EXPECT_EQ(newest(), "nothing");
 }
 
 TEST_F(State, OnlyItsOwnOldFilesAreRemoved) {
