@@ -44,11 +44,11 @@ class RoundAccess;
 
 class DDLAUNCH_API Round {
 public:
-    [[nodiscard]] const World& world() const noexcept;
+    [[nodiscard]] DDLAUNCH_STRINGS const World& world() const noexcept;
 
     // The round's store, connected at the first call (deadline and errors as Store's constructor). Its calls fail with
     // kConnection as soon as the round is broken; so do those of its clones, and connecting.
-    [[nodiscard]] Store& store(const StoreOptions& options = {});
+    [[nodiscard]] DDLAUNCH_STRINGS Store& store(const StoreOptions& options = {});
 
     // `abort` is called once when the round is broken, by the thread of run_elastic, at the same time as the training
     // function runs: it must be safe to call then (nccl::Aborter::abort and gloo::Context::abort are), must not
@@ -85,6 +85,7 @@ struct ElasticOptions {
 // itself returns when the others have left it, see World::connect_store.) An exception of the function is passed on
 // unless the round is broken. Throws EnvironmentError like World::from_environment(), RoundBroken when the agent is
 // gone, std::logic_error while another call runs, and std::system_error if its thread cannot start.
-DDLAUNCH_API void run_elastic(const std::function<void(Round&)>& function, const ElasticOptions& options = {});
+DDLAUNCH_API DDLAUNCH_STD void run_elastic(const std::function<void(Round&)>& function,
+                                           const ElasticOptions& options = {});
 
 }  // namespace ddlaunch

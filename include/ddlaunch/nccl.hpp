@@ -6,7 +6,8 @@
 //
 // Blocks at most the timeout for each step: for colours that are told over the store, for the ranks to come, and for
 // NCCL to initialise. It then takes up to a second to find the ranks at fault. The program links libnccl and the CUDA
-// runtime. Errors: Error; StoreError where the store is lost; std::invalid_argument for contradictory colours.
+// runtime, or uses DDL_NCCL_DLOPEN as <ddlaunch/nccl.h> describes. Errors: Error; StoreError where the store is lost;
+// std::invalid_argument for contradictory colours.
 #pragma once
 
 #include <chrono>
@@ -50,12 +51,18 @@ struct Options {
 
 namespace detail {
 
-inline int library_version() {
-    int version = 0;
-    return ncclGetVersion(&version) == ncclSuccess ? version : 0;
+inline const ddl_nccl_calls& bound_calls() {
+    const ddl_nccl_calls* const calls = ddl_bound_calls();
+    return calls != nullptr ? *calls : throw Error(Errc::kInvalid, kNotLoaded);
 }
 
-inline Communicator make_with(const Options& options, const World& world, const Store* store, Round* round) {
+inline int library_version() {
+    int version = 0;
+    return bound_calls().version(&version) == ncclSuccess ? version : 0;
+}
+
+// It refers to `options`.
+inline Request request_of(const Options& options) {
     Request request;
     request.name = options.name;
     request.colouring = options.colouring;
@@ -69,8 +76,34 @@ inline Communicator make_with(const Options& options, const World& world, const 
             options.on_start(Aborter(made));
         };
     }
-    Made made = make_supervised(*ddl_bound_calls(), request, world, store, round);
+    return request;
+}
+
+inline Communicator make_with(const Options& options, const World& world, const Store* store, Round* round) {
+    Made made = make_supervised(bound_calls(), request_of(options), world, store, round);
     return made.supervisor ? Communicator(std::move(made)) : Communicator();
+}
+
+inline std::vector<Communicator> make_set_with(const Options& options, int count, const int* devices,
+                                               const World& world, Round* round) {
+    std::vector<Communicator> comms;
+    for (Made& made : make_supervised_set(bound_calls(), request_of(options), count, devices, world, nullptr, round)) {
+        comms.emplace_back(std::move(made));
+    }
+    return comms;
+}
+
+inline Communicator adopt_with(ncclComm_t handle, const Options& options, Round* round) {
+    if (handle == nullptr) {
+        return {};
+    }
+    const ddl_nccl_calls& calls = bound_calls();
+    Group group{options.name, {}, 0};
+    int size = 0;
+    DDL_NCCL_FUNCTION(ncclCommUserRank)(handle, &group.rank);  // the library reports a handle that is not usable
+    DDL_NCCL_FUNCTION(ncclCommCount)(handle, &size);
+    group.members.assign(static_cast<std::size_t>(size), -1);
+    return Communicator(adopt_supervised(calls, handle, std::move(group), options.timeout, round));
 }
 
 }  // namespace detail
@@ -80,7 +113,7 @@ inline Communicator make_with(const Options& options, const World& world, const 
 // `space` belongs to this communicator and round alone. Throws Error or StoreError.
 [[nodiscard]] inline std::vector<ncclUniqueId> exchange_ids(const Group& group, Store space, int roots,
                                                             std::chrono::milliseconds timeout) {
-    const std::string bytes = detail::exchange_id_bytes(*ddl_bound_calls(), group, std::move(space), roots, timeout);
+    const std::string bytes = detail::exchange_id_bytes(detail::bound_calls(), group, std::move(space), roots, timeout);
     std::vector<ncclUniqueId> ids(bytes.size() / sizeof(ncclUniqueId));
     std::memcpy(ids.data(), bytes.data(), bytes.size());
     return ids;
@@ -101,6 +134,33 @@ inline Communicator make_with(const Options& options, const World& world, const 
 // The same for run_elastic: when the round breaks, this call and all calls of the communicator throw.
 [[nodiscard]] inline Communicator make_communicator(Round& round, const Options& options = {}) {
     return detail::make_with(options, round.world(), nullptr, &round);
+}
+
+// For a process that drives `count` devices: one communicator, in which device i of the process with rank r (within its
+// colour) has rank r * count + i. One thread of each process calls it, all with the same count. Afterwards a thread for
+// each device may use its Communicator, or one thread all of them, between ncclGroupStart and ncclGroupEnd.
+//
+// `devices` has `count` numbers. Without it they are consecutive, from options.device or else from local rank * count;
+// a process that sees only `count` devices takes those. A process without colour gets an empty vector.
+[[nodiscard]] inline std::vector<Communicator> make_communicators(const World& world, int count,
+                                                                  const Options& options = {},
+                                                                  const int* devices = nullptr) {
+    return detail::make_set_with(options, count, devices, world, nullptr);
+}
+[[nodiscard]] inline std::vector<Communicator> make_communicators(Round& round, int count, const Options& options = {},
+                                                                  const int* devices = nullptr) {
+    return detail::make_set_with(options, count, devices, round.world(), &round);
+}
+
+// Takes over a blocking communicator that the program has made or split; an empty one for nullptr. The program may go
+// on using the handle as that of get(), but must not destroy or abort it. Only the name and the timeout of the options
+// count, and the members of group() are all -1. Any thread. Does not block. After an exception the handle is still the
+// program's.
+[[nodiscard]] inline Communicator adopt(ncclComm_t handle, const Options& options = {}) {
+    return detail::adopt_with(handle, options, nullptr);
+}
+[[nodiscard]] inline Communicator adopt(Round& round, ncclComm_t handle, const Options& options = {}) {
+    return detail::adopt_with(handle, options, &round);
 }
 
 }  // namespace ddlaunch::nccl

@@ -49,7 +49,8 @@ public:
         : supervisor_(std::move(made.supervisor)), group_(std::move(made.group)), device_(made.device) {
     }
     // Closes the communicator. It aborts instead after a failure, while an exception unwinds the stack, or if closing
-    // fails. Blocks at most a second longer than close().
+    // fails. After two seconds it leaves the closing to a thread, so that a rank that fails alone can end. A process
+    // that exits with 0 waits for that thread, and one that exits with another code does not.
     ~Communicator() {
         end();
     }
@@ -116,10 +117,7 @@ public:
     // Blocks until everything on the stream is done, at most `timeout`. Unlike cudaStreamSynchronize it notices an
     // error of NCCL (kNccl), an abort (kAborted) and the deadline (kTimeout). Not to be called inside an NCCL group.
     void wait(cudaStream_t stream, std::chrono::milliseconds timeout) {
-        const auto query = [](void* queried) {
-            return static_cast<int>(cudaStreamQuery(static_cast<cudaStream_t>(queried)));
-        };
-        supervisor().wait(query, stream, timeout);
+        supervisor().wait(DDL_CUDA_FUNCTION(query_stream), stream, timeout);
     }
 
     // Throws kNccl if NCCL has found an error since the last call. Does not block.
@@ -127,7 +125,8 @@ public:
         supervisor().check();
     }
 
-    // Aborts this communicator only. Any thread, any time, more than once. Blocks at most a second.
+    // Aborts this communicator only, on all devices of make_communicators(). Any thread, any time, more than once.
+    // Blocks at most a second.
     void abort() const noexcept {
         if (supervisor_) {
             supervisor_->abort();
@@ -142,6 +141,7 @@ public:
 
     // All ranks call it. NCCL waits for outstanding work, for the node's other ranks, and until CUDA graphs that use
     // the communicator are destroyed. Blocks at most the timeout of the options. Throws kNccl, kTimeout or kAborted.
+    // Of those from make_communicators() only the last one waits so long; the others close in the background.
     void close() {
         supervisor().close();
     }

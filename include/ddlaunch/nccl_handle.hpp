@@ -14,7 +14,7 @@ namespace ddlaunch::nccl {
 // Throws Error kCuda, starting with `what`, unless a call of the CUDA runtime went well.
 inline void check_cuda(cudaError_t result, const std::string& what) {
     if (result != cudaSuccess) {
-        throw Error(Errc::kCuda, what + ": " + cudaGetErrorString(result));
+        throw Error(Errc::kCuda, what + ": " + DDL_CUDA_FUNCTION(cuda_error_text)(result));
     }
 }
 

@@ -40,14 +40,14 @@ inline constexpr std::chrono::milliseconds kLearnedLimit{-1};
 DDLAUNCH_API void heartbeat() noexcept;
 
 // The longest time from now to the next heartbeat, and between any two after it; 0: none is expected any more.
-DDLAUNCH_API void expect_heartbeats(std::chrono::milliseconds within) noexcept;
+DDLAUNCH_API DDLAUNCH_STD void expect_heartbeats(std::chrono::milliseconds within) noexcept;
 
 class DDLAUNCH_API Section {
 public:
     // The section lasts as long as this object. `name`: of at most 31 bytes, the rest is cut; for people, and all
     // sections of a name have one limit, the last given. 15 names are told apart, and 7 sections within each other.
     // Without a limit it may take as long as it likes.
-    explicit Section(const char* name, std::chrono::milliseconds limit = {}) noexcept;
+    DDLAUNCH_STD explicit Section(const char* name, std::chrono::milliseconds limit = {}) noexcept;
     ~Section();
     Section(const Section&) = delete;
     Section& operator=(const Section&) = delete;

@@ -76,7 +76,7 @@ public:
     // What was written, without gaps, starting at a multiple of 64.
     [[nodiscard]] std::string_view bytes(SnapshotPart part) const noexcept;
     // Fills the buffers from those bytes. Throws, and changes none, if there are too few.
-    void read(SnapshotPart part, std::size_t offset, const std::vector<Buffer>& buffers) const;
+    DDLAUNCH_VECTORS void read(SnapshotPart part, std::size_t offset, const std::vector<Buffer>& buffers) const;
     // A folder with the files that were left in Snapshots::folder().
     [[nodiscard]] std::string folder(SnapshotPart part) const;
 
@@ -90,7 +90,7 @@ private:
     friend class Snapshots;
     struct State;
     explicit Snapshot(std::shared_ptr<State> state);
-    void fill(const std::vector<Buffer>& buffers) const;
+    DDLAUNCH_VECTORS void fill(const std::vector<Buffer>& buffers) const;
 
     std::shared_ptr<State> state_;
 };
@@ -98,8 +98,8 @@ private:
 class DDLAUNCH_API Snapshots {
 public:
     // `directory` need not exist or be shared between the nodes.
-    Snapshots(const World& world, const std::string& directory, const SnapshotOptions& options = {});
-    Snapshots(Round& round, const std::string& directory, const SnapshotOptions& options = {});
+    DDLAUNCH_STRINGS Snapshots(const World& world, const std::string& directory, const SnapshotOptions& options = {});
+    DDLAUNCH_STRINGS Snapshots(Round& round, const std::string& directory, const SnapshotOptions& options = {});
 
     [[nodiscard]] bool enabled() const noexcept;  // false: this process has no agent that holds snapshots
 
@@ -136,7 +136,7 @@ public:
     void begin(std::uint64_t step);
     [[nodiscard]] bool writes(SnapshotPart part) const noexcept;  // false: what this rank passes for it is ignored
     // Appends. For device memory it first waits for that device's work.
-    void write(SnapshotPart part, const std::vector<std::string_view>& buffers);
+    DDLAUNCH_VECTORS void write(SnapshotPart part, const std::vector<std::string_view>& buffers);
     // An empty folder for the program's own writer. The files that done() finds there become the part's. Throws
     // CheckpointError if it can be made neither in memory nor in the directory; abandon() the snapshot then.
     [[nodiscard]] std::string folder(SnapshotPart part);

@@ -70,8 +70,8 @@ class DDLAUNCH_API Checkpoints {
 public:
     // `directory` belongs to one training, and also names its state in memory. It need not exist or be shared between
     // the nodes. Empty: memory only. The newest `files` checkpoints stay in it.
-    Checkpoints(Round& round, const std::string& directory, int files = 2);
-    Checkpoints(const World& world, const std::string& directory, int files = 2);
+    DDLAUNCH_STRINGS Checkpoints(Round& round, const std::string& directory, int files = 2);
+    DDLAUNCH_STRINGS Checkpoints(const World& world, const std::string& directory, int files = 2);
 
     // Under ddlaunch, a load throws if the job has saved and none of its present nodes has a checkpoint. After this
     // call it warns and finds nothing instead. All ranks call it.
@@ -85,7 +85,7 @@ public:
 
     // Rank 0 writes a file, and returns when it is durable. Other ranks do not wait, and need not call.
     // `step` is any measure of progress that does not decrease, such as Sampler::position().
-    void save(std::uint64_t step, const std::vector<std::string_view>& parts);
+    DDLAUNCH_VECTORS void save(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void save(std::uint64_t step, const Parts&... parts) {
         save(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
@@ -94,7 +94,7 @@ public:
     // For state of which each rank has its own part. All ranks call it for the same step, and each writes a file. It
     // returns when all are durable and the checkpoint counts; if one rank fails, it throws on all. It waits for the
     // other ranks as long as the last load did, and after a timeout needs another load.
-    void save_shard(std::uint64_t step, const std::vector<std::string_view>& parts);
+    DDLAUNCH_VECTORS void save_shard(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void save_shard(std::uint64_t step, const Parts&... parts) {
         save_shard(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
@@ -109,7 +109,7 @@ public:
     // Local rank 0 of each node hands a copy to its agent, in place of the last one. Other ranks do not wait, and
     // need not call. It warns and keeps nothing without an agent of ddlaunch, once load() would return shards, and
     // when memory is short. Snapshots (snapshots.hpp) use the same memory, and also hold shards.
-    void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
+    DDLAUNCH_VECTORS void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void keep(std::uint64_t step, const Parts&... parts) {
         keep(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});

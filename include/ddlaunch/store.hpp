@@ -75,7 +75,7 @@ public:
 
     // Connects, trying all addresses of `host` (a name or a numeric address, IPv6 without brackets) again and again
     // until one answers or connect_timeout has passed. Throws kTimeout with the last failure of each address.
-    Store(const std::string& host, std::uint16_t port, const StoreOptions& options = {});
+    DDLAUNCH_STRINGS Store(const std::string& host, std::uint16_t port, const StoreOptions& options = {});
 
     // A view on the same connection whose keys are `prefix` + "/" + key; nested views put the outer prefix last, like
     // PyTorch's PrefixStore.
@@ -107,10 +107,10 @@ public:
                             Timeout timeout = kDefault);
 
     // Do all keys exist now?
-    [[nodiscard]] bool check(const std::vector<std::string>& keys, Timeout timeout = kDefault);
+    [[nodiscard]] DDLAUNCH_VECTORS bool check(const std::vector<std::string>& keys, Timeout timeout = kDefault);
 
     // [waits] Until every key has been set. A zero timeout asks once.
-    void wait(const std::vector<std::string>& keys, Timeout timeout = kDefault);
+    DDLAUNCH_VECTORS void wait(const std::vector<std::string>& keys, Timeout timeout = kDefault);
 
     // Whether there was such a key.
     bool delete_key(std::string_view key, Timeout timeout = kDefault);
@@ -119,15 +119,17 @@ public:
     void append(std::string_view key, std::string_view suffix, Timeout timeout = kDefault);
 
     // [waits] Until all keys exist, then their values in the order of the keys.
-    [[nodiscard]] std::vector<std::string> multi_get(const std::vector<std::string>& keys, Timeout timeout = kDefault);
+    [[nodiscard]] DDLAUNCH_VECTORS std::vector<std::string> multi_get(const std::vector<std::string>& keys,
+                                                                      Timeout timeout = kDefault);
 
-    void multi_set(const std::vector<std::pair<std::string, std::string>>& pairs, Timeout timeout = kDefault);
+    DDLAUNCH_VECTORS void multi_set(const std::vector<std::pair<std::string, std::string>>& pairs,
+                                    Timeout timeout = kDefault);
 
     // Number of keys in the whole store, also outside of the prefix.
     [[nodiscard]] std::int64_t num_keys(Timeout timeout = kDefault);
 
     // The keys below the prefix, without it, in no order. Servers since PyTorch 2.10.
-    [[nodiscard]] std::vector<std::string> list_keys(Timeout timeout = kDefault);
+    [[nodiscard]] DDLAUNCH_VECTORS std::vector<std::string> list_keys(Timeout timeout = kDefault);
 
     // First-in, first-out queues beside the keys. Servers since PyTorch 2.8.
     void queue_push(std::string_view key, std::string_view item, Timeout timeout = kDefault);

@@ -57,7 +57,7 @@ struct DDLAUNCH_API World {
     // srun and mpirun name no master: MASTER_ADDR and MASTER_PORT if set. Else, where all ranks are on one node,
     // 127.0.0.1, and with srun on several the first host of the step's list; the port is made from the number of the
     // job (20000 + 4 x ((job x 31 + step) mod 2500); with Open MPI 20000 + 4 x (a hash mod 2500)).
-    [[nodiscard]] static World from_environment();
+    [[nodiscard]] DDLAUNCH_STRINGS static World from_environment();
 
     // Connects to the store at master_addr:master_port, waiting for it up to options.connect_timeout. Throws
     // StoreError; kInvalid for the World of a past round. Without a launcher the process serves a store of its own.
@@ -68,7 +68,10 @@ struct DDLAUNCH_API World {
     // run_elastic returns, that process waits until the others have left, at most 10 s in all, and not for those who
     // only wait for keys that nobody can set any more. After _exit() without any of these they may miss their last
     // answers.
-    [[nodiscard]] Store connect_store(const StoreOptions& options = {}) const;
+    [[nodiscard]] DDLAUNCH_STRINGS Store connect_store(const StoreOptions& options = {}) const;
 };
+
+static_assert(alignof(World) == alignof(std::uint64_t),
+              "include ddlaunch's headers outside #pragma pack, and compile without -fpack-struct");
 
 }  // namespace ddlaunch

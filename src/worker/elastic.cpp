@@ -87,6 +87,7 @@ struct Round::State {
     std::optional<Store> store;               // the training function's thread only
     std::shared_ptr<const RoundAlarm> alarm;  // null: no agent
     std::atomic<bool> broken{false};
+    std::thread::id thread = std::this_thread::get_id();
 
     std::mutex mutex;  // for all below
     std::string why;
@@ -178,6 +179,10 @@ void Round::check() const {
 
 bool detail::RoundAccess::is_broken(const Round& round) {
     return round.state_->is_broken();
+}
+
+bool detail::RoundAccess::is_in_its_thread(const Round& round) {
+    return round.state_->thread == std::this_thread::get_id();
 }
 
 void detail::RoundAccess::throw_if_broken(const Round& round) {

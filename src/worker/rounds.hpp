@@ -16,6 +16,7 @@ namespace ddlaunch::detail {
 class RoundAccess {
 public:
     [[nodiscard]] static bool is_broken(const Round& round);
+    [[nodiscard]] static bool is_in_its_thread(const Round& round);
     static void throw_if_broken(const Round& round);
 };
 

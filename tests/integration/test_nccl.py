@@ -199,7 +199,27 @@ def test_frozen_peer(fault, gpus, variant):
                      "plain": "error: .*: check: the communicator was aborted"}[variant], text)
 
 
+@variants("queued", "global", "c", "local", in_full_tier=3)
+def test_rank_that_fails_with_an_open_communicator_ends_the_job(job, variant):
+    """Its peer would close after two minutes."""
+    job(FAULT_PROBE, "leave", variant).expect(3, 20)
+
+
+def test_rank_that_is_merely_late_gets_its_sum(fault):
+    assert fault("late") == {0: "returned", 1: "returned"}
+
+
+@on_nccl("installed")
+def test_unequal_numbers_of_devices_are_refused(fault):
+    assert fault("unequal")[0].endswith("this process has 2 devices, and another has a different number")
+
+
 # ---- rounds ----
+
+@on_nccl("installed")
+def test_threads_of_a_round_make_communicators_at_once(fault):
+    assert fault("crossing") == {0: "returned", 1: "returned"}
+
 
 def test_survivor_keeps_its_process_its_handle_and_its_gpu(job):
     process = job(FAULT_PROBE, "survivor", flags=["--max-restarts=1", "--restart-grace=30"]).expect(0, LIMIT_S)

@@ -34,8 +34,8 @@ struct CollectiveCall {
 };
 
 // Returns one value for each rank from an all-gather, none from a barrier, and otherwise one.
-DDLAUNCH_API std::vector<std::string> run_collective(const CollectiveCall& call, std::string_view data,
-                                                     Store::Timeout timeout);
+DDLAUNCH_API DDLAUNCH_VECTORS std::vector<std::string> run_collective(const CollectiveCall& call, std::string_view data,
+                                                                      Store::Timeout timeout);
 
 template <class Number>
 constexpr std::int64_t type_of() {

@@ -55,6 +55,24 @@ typedef struct ddl_nccl_request {
 DDL_API ddl_status ddl_nccl_init_with(const ddl_nccl_calls* calls, const ddl_nccl_request* request, int in_round,
                                       ddl_round* round, struct ncclComm** comm);
 DDL_API ddl_status ddl_nccl_destroy_with(const ddl_nccl_calls* calls, struct ncclComm* comm, int64_t timeout_ms);
+DDL_API ddl_status ddl_nccl_init_devices_with(const ddl_nccl_calls* calls, const ddl_nccl_request* request, int count,
+                                              const int* devices, ddl_round* round, struct ncclComm** comms);
+DDL_API ddl_status ddl_nccl_adopt_with(const ddl_nccl_calls* calls, struct ncclComm* comm, ddl_round* round);
+DDL_API ddl_status ddl_nccl_wait_with(int (*query)(void* stream), struct ncclComm* comm, void* stream,
+                                      int64_t timeout_ms);
+
+/* For DDL_NCCL_DLOPEN; see <ddlaunch/nccl.h>. The first takes dlopen's handle of libnccl, and fails without a CUDA
+ * driver. Until it has succeeded, no function is found. */
+DDL_API ddl_status ddl_nccl_use_library(void* library);
+typedef void (*ddl_function)(void);
+DDL_API ddl_function ddl_loaded_nccl_function(const char* name);
+/* The table's calls of CUDA, made through its driver. */
+DDL_API int ddl_driver_device_count(int* count);
+DDL_API int ddl_driver_get_device(int* device);
+DDL_API int ddl_driver_set_device(int device);
+DDL_API int ddl_driver_identify_device(int device, char* identity, int size);
+DDL_API int ddl_driver_query_stream(void* stream);
+DDL_API const char* ddl_driver_cuda_error_text(int result);
 
 #ifdef __cplusplus
 }

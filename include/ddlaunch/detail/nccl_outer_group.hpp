@@ -6,7 +6,7 @@
 // gnu_inline emits no symbol: the functions' addresses, and calls in other source files, remain NCCL's own.
 #pragma once
 
-#include <nccl.h>
+#include <ddlaunch/detail/nccl_binding.h>
 
 #include <ddlaunch/detail/nccl_library.hpp>
 
@@ -20,14 +20,18 @@ inline int call_group_function(const void* function) {
 
 }  // namespace ddlaunch::nccl::detail
 
-extern "C" inline __attribute__((always_inline, gnu_inline)) ncclResult_t ncclGroupStart() {
-    const ddlaunch::nccl::detail::GroupFunction real = &ncclGroupStart;
+extern "C" {
+
+extern inline __attribute__((always_inline, gnu_inline)) ncclResult_t ncclGroupStart() {
+    const ddlaunch::nccl::detail::GroupFunction real = DDL_NCCL_FUNCTION(ncclGroupStart);
     return static_cast<ncclResult_t>(
         ddlaunch::nccl::detail::start_group(ddlaunch::nccl::detail::call_group_function, &real));
 }
 
-extern "C" inline __attribute__((always_inline, gnu_inline)) ncclResult_t ncclGroupEnd() {
-    const ddlaunch::nccl::detail::GroupFunction real = &ncclGroupEnd;
+extern inline __attribute__((always_inline, gnu_inline)) ncclResult_t ncclGroupEnd() {
+    const ddlaunch::nccl::detail::GroupFunction real = DDL_NCCL_FUNCTION(ncclGroupEnd);
     return static_cast<ncclResult_t>(
         ddlaunch::nccl::detail::end_group(ddlaunch::nccl::detail::call_group_function, &real));
 }
+
+}  // extern "C"

@@ -11,9 +11,11 @@
 #include "ddlaunch/detail/nccl_library.hpp"
 #include "ddlaunch/detail/nccl_stall.hpp"
 #include "ddlaunch/group_meeting.hpp"
+#include "worker/nccl/device.hpp"
 #include "worker/nccl/root_listener.hpp"
 #include "worker/nccl/roots.hpp"
 #include "worker/nccl/supervised_comm.hpp"
+#include "worker/rounds.hpp"
 
 namespace ddl::worker::nccl {
 namespace {
@@ -29,12 +31,22 @@ const char* permanent_copy(const std::string& name) {
     return names->second.insert(name).first->c_str();
 }
 
-// One attempt to make one communicator. Without a store the world is this process.
+// The group in which each process of `group` is `count` ranks, as its rank number `index` sees it.
+ddlaunch::Group widened(const ddlaunch::Group& group, int count, int index) {
+    ddlaunch::Group wide{group.name, {}, group.rank * count + index};
+    for (const int member : group.members) {
+        wide.members.insert(wide.members.end(), static_cast<std::size_t>(count), member);
+    }
+    return wide;
+}
+
+// One attempt to make one communicator, with a rank for each of this process's devices. Without a store the world is
+// this process.
 class Bootstrap {
 public:
-    Bootstrap(const ddl_nccl_calls& calls, const Request& request, const ddlaunch::World& world,
+    Bootstrap(const ddl_nccl_calls& calls, const Request& request, DeviceRequest devices, const ddlaunch::World& world,
               const ddlaunch::Store* store)
-        : calls_(calls), request_(request), world_(world), store_(store) {
+        : calls_(calls), request_(request), devices_(devices), world_(world), store_(store) {
         if (store != nullptr) {
             meeting_.emplace(world, *store, "communicator", request.name, request.colouring, request.timeout);
         }
@@ -43,73 +55,103 @@ public:
         who_ = shared::label("communicator", group_);
     }
 
-    Made run(ddlaunch::Round* round) {
+    std::vector<Made> run(ddlaunch::Round* round) {
         if (group_.rank < 0) {
             return {};
         }
-        roots_ = number_of_roots(group_.size(), request_.ranks_per_root, library_version(calls_), who_);
+        roots_ = number_of_roots(ranks(), request_.ranks_per_root, library_version(calls_), who_);
         SupervisedComm::await_teardowns(Deadline(request_.timeout / 2), round);
-        const int device = ddlaunch::nccl::detail::claim_device(calls_, request_, world_, store_, who_, [this] {
+        const std::vector<int> devices = claim_devices(calls_, request_, devices_, world_, store_, who_, [this] {
             if (meeting_) {
                 meeting_->wait_for_all();
             }
         });
-        comm_ = std::make_shared<SupervisedComm>(calls_, who_, device, request_.timeout);
+        std::vector<Made> made;
         try {
-            if (round != nullptr) {
-                comm_->join(*round);
+            for (const int device : devices) {
+                ddlaunch::Group group = widened(group_, devices_.count, static_cast<int>(made.size()));
+                const auto& comm = comms_.emplace_back(std::make_shared<SupervisedComm>(
+                    calls_, shared::label("communicator", group), device, request_.timeout));
+                made.push_back({comm, std::move(group), device});
+                if (round != nullptr) {
+                    comm->join(*round);
+                }
             }
             if (request_.on_start) {
-                request_.on_start(comm_);
+                request_.on_start(comms_.front());
             }
             initialise();
         } catch (...) {
-            comm_->abandon();
-            stop_root_listener(own_id_);
+            for (const auto& comm : comms_) {
+                comm->abandon();
+            }
+            std::ranges::for_each(own_ids_, stop_root_listener);
             if (meeting_) {
                 shared::sign_if_possible(*meeting_, shared::kFailedList);
             }
             throw;
         }
-        return {comm_, group_, device};
+        return made;
     }
 
 private:
+    [[nodiscard]] int ranks() const {
+        return group_.size() * devices_.count;
+    }
+
     void initialise() {
-        comm_->refuse_aborted("initialisation");
+        comms_.front()->refuse_aborted("initialisation");
         const Deadline deadline(request_.timeout);
-        auto init = [start = calls_.init, ranks = group_.size(), rank = group_.rank, roots = roots_,
-                     ids = meeting_ ? exchange_ids(deadline) : make_own_id(), config = request_.config,
-                     name = permanent_copy(group_.name)](ncclComm** comm) mutable {
-            return start(comm, ranks, rank, roots, ids.data(), config.data(), name);
+        const auto init = [start = calls_.init, ranks = ranks(), first = group_.rank * devices_.count, roots = roots_,
+                           ids = exchange_ids(deadline), config = request_.config,
+                           name = permanent_copy(group_.name)](int index, ncclComm** comm) {
+            return start(comm, ranks, first + index, roots, std::string(ids).data(), config.data(), name);
         };
-        if (!comm_->open(std::move(init), deadline)) {
-            give_up(comm_->has_handle());
+        if (!SupervisedComm::open(comms_, init, deadline)) {
+            give_up(std::ranges::all_of(comms_, &SupervisedComm::has_handle));
         }
         if (meeting_) {
             meeting_->say_ready();
         }
     }
 
-    std::string make_own_id() {
-        own_id_ = make_id(calls_, who_);
-        return own_id_;
+    // NCCL would wait until the deadline for ranks that disagree on their number.
+    void refuse_unequal_counts(std::chrono::milliseconds patience) {
+        if (meeting_->space().add("devices", 0, patience) != ranks()) {
+            throw Error(Errc::kInvalid, who_ + ": this process has " + std::to_string(devices_.count) +
+                                            " devices, and another has a different number");
+        }
     }
 
     std::string exchange_ids(const Deadline& deadline) {
+        if (!meeting_) {
+            while (std::ssize(own_ids_) < roots_) {
+                own_ids_.push_back(make_id(calls_, who_));
+            }
+            return join_ids(own_ids_, who_);
+        }
         ddlaunch::Store& space = meeting_->space();
         const auto patience = std::max(request_.timeout, shared::kStorePatience);
         const std::vector<std::string> keys = id_keys(roots_);
         meeting_->sign(shared::kEnteredList);
+        if (devices_.count > 1) {
+            space.add("devices", devices_.count, patience);
+        }
         if (space.add("entered ranks", 1, patience) == group_.size()) {
             if (space.check({shared::kFailedList}, patience)) {
                 meeting_->give_up("the other ranks had given up before this one entered NCCL");
             }
             space.set("all entered", "", patience);
         }
-        if (const int root = root_of(group_.rank, group_.size(), roots_); root >= 0) {
+        if (devices_.count > 1) {
             await_keys({"all entered"}, deadline);
-            space.set(keys[static_cast<std::size_t>(root)], make_own_id(), patience);
+            refuse_unequal_counts(patience);
+        }
+        for (int index = 0; index < devices_.count; ++index) {
+            if (const int root = root_of(group_.rank * devices_.count + index, ranks(), roots_); root >= 0) {
+                await_keys({"all entered"}, deadline);
+                space.set(keys[static_cast<std::size_t>(root)], own_ids_.emplace_back(make_id(calls_, who_)), patience);
+            }
         }
         await_keys(keys, deadline);
         return join_ids(space.multi_get(keys, patience), who_);
@@ -119,7 +161,7 @@ private:
     void await_keys(const std::vector<std::string>& keys, const Deadline& deadline) {
         constexpr std::chrono::milliseconds kSlice(250);
         while (!shared::in_time([&] { meeting_->space().wait(keys, std::min(deadline.left(), kSlice)); })) {
-            comm_->refuse_aborted("initialisation");
+            comms_.front()->refuse_aborted("initialisation");
             if (deadline.passed()) {
                 give_up(true);
             }
@@ -138,14 +180,15 @@ private:
 
     const ddl_nccl_calls& calls_;
     const Request& request_;
+    DeviceRequest devices_;
     const ddlaunch::World& world_;
     const ddlaunch::Store* store_;
     std::optional<shared::Meeting> meeting_;
     ddlaunch::Group group_;
     std::string who_;
     int roots_ = 1;
-    std::string own_id_;  // empty unless this rank has started a root
-    std::shared_ptr<SupervisedComm> comm_;
+    std::vector<std::string> own_ids_;  // of the roots that this process has started
+    SupervisedComm::Set comms_;
 };
 
 }  // namespace
@@ -155,14 +198,35 @@ namespace ddlaunch::nccl::detail {
 
 Made make_supervised(const ddl_nccl_calls& calls, const Request& request, const World& world, const Store* store,
                      Round* round) {
+    std::vector<Made> made = make_supervised_set(calls, request, 1, nullptr, world, store, round);
+    return made.empty() ? Made() : std::move(made.front());
+}
+
+Made adopt_supervised(const ddl_nccl_calls& calls, ncclComm* handle, Group group, std::chrono::milliseconds timeout,
+                      Round* round) {
+    const auto comm = ddl::worker::nccl::SupervisedComm::adopt(calls, handle,
+                                                               ddlaunch::detail::label("communicator", group), timeout);
+    comm->expose();
+    if (round != nullptr) {
+        comm->join(*round);
+    }
+    return {comm, std::move(group), comm->device()};
+}
+
+std::vector<Made> make_supervised_set(const ddl_nccl_calls& calls, const Request& request, int count,
+                                      const int* devices, const World& world, const Store* store, Round* round) {
+    if (count < 1) {
+        throw Error(Errc::kInvalid, "communicator " + request.name + ": the number of devices must be at least 1");
+    }
     std::optional<Store> own;
-    if (store == nullptr && round != nullptr) {
+    // Threads that shared a connection would keep each other from their meetings.
+    if (store == nullptr && round != nullptr && ddlaunch::detail::RoundAccess::is_in_its_thread(*round)) {
         store = &round->store(ddlaunch::detail::connect_within(request.timeout));
     } else if (store == nullptr && world.launched) {
         store = &own.emplace(world.connect_store(ddlaunch::detail::connect_within(request.timeout)));
     }
     try {
-        return ddl::worker::nccl::Bootstrap(calls, request, world, store).run(round);
+        return ddl::worker::nccl::Bootstrap(calls, request, {count, devices}, world, store).run(round);
     } catch (const StoreError& error) {
         if (error.code() != StoreErrc::kTimeout) {
             throw;

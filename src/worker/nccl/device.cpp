@@ -42,15 +42,17 @@ std::string visible_devices_key(const ddl_nccl_calls& calls, const ddlaunch::Wor
            std::string(first.data(), first.size());
 }
 
-void refuse_sharing(const std::string& list, const ddlaunch::World& world, int visible, const std::string& who) {
+void refuse_sharing(const std::string& list, const ddlaunch::World& world, int count, int visible,
+                    const std::string& who) {
     std::vector<int> all(static_cast<std::size_t>(world.world_size));
     std::iota(all.begin(), all.end(), 0);
     std::vector<int> sharing;
     const std::vector<int> others = ddlaunch::detail::not_listed(list, all);
     std::set_difference(all.begin(), all.end(), others.begin(), others.end(), std::back_inserter(sharing));
-    if (std::ssize(sharing) > visible) {
-        throw Error(Errc::kInvalid, who + ": " + std::to_string(sharing.size()) + " ranks on this node and " +
-                                        std::to_string(visible) +
+    if (std::ssize(sharing) * count > visible) {
+        throw Error(Errc::kInvalid, who + ": " + std::to_string(sharing.size()) + " ranks on this node" +
+                                        (count > 1 ? " with " + std::to_string(count) + " devices each" : "") +
+                                        " and " + std::to_string(visible) +
                                         " visible devices: " + ddlaunch::detail::world_ranks(sharing) +
                                         " would share a GPU; start fewer ranks, or set share_devices");
     }
@@ -64,6 +66,35 @@ int choose_device(int wanted, int local_rank, int visible, const std::string& wh
                                         " was requested, but only " + std::to_string(visible) + " are visible");
     }
     return wanted >= 0 ? wanted : local_rank % visible;
+}
+
+std::vector<int> claim_devices(const ddl_nccl_calls& calls, const ddlaunch::nccl::detail::Request& request,
+                               DeviceRequest wanted, const ddlaunch::World& world, const ddlaunch::Store* store,
+                               const std::string& who, const std::function<void()>& meet) {
+    int visible = 0;
+    check_cuda(calls, calls.device_count(&visible), who + ": counting the devices");
+    const bool is_told = wanted.numbers != nullptr || request.device >= 0;
+    std::vector<int> devices;
+    for (int index = 0; index < wanted.count; ++index) {
+        // A process with too few devices asks for one that is not there.
+        const int usual = request.device >= 0                        ? request.device + index
+                          : index < visible || request.share_devices ? -1
+                                                                     : index;
+        devices.push_back(choose_device(wanted.numbers != nullptr ? wanted.numbers[index] : usual,
+                                        world.local_rank * wanted.count + index, visible, who));
+    }
+    check_cuda(calls, calls.set_device(devices.front()), who + ": device " + std::to_string(devices.front()));
+    if (store == nullptr || is_told || request.share_devices || visible >= world.local_world_size * wanted.count) {
+        meet();
+        return devices;
+    }
+    // One list for the whole round, so that ranks of different groups find each other too.
+    ddlaunch::Store users = ddlaunch::detail::round_space(*store, world, "devices", "users");
+    const std::string key = visible_devices_key(calls, world, visible, who);
+    ddlaunch::detail::sign_list(users, key, world.rank, request.timeout);
+    meet();
+    refuse_sharing(users.get(key, request.timeout), world, wanted.count, visible, who);
+    return devices;
 }
 
 DeviceScope::DeviceScope(const ddl_nccl_calls& calls, int device) : calls_(calls) {
@@ -86,22 +117,7 @@ namespace ddlaunch::nccl::detail {
 
 int claim_device(const ddl_nccl_calls& calls, const Request& request, const World& world, const Store* store,
                  const std::string& who, const std::function<void()>& meet) {
-    namespace own = ddl::worker::nccl;
-    int visible = 0;
-    own::check_cuda(calls, calls.device_count(&visible), who + ": counting the devices");
-    const int device = own::choose_device(request.device, world.local_rank, visible, who);
-    own::check_cuda(calls, calls.set_device(device), who + ": device " + std::to_string(device));
-    if (store == nullptr || request.device >= 0 || request.share_devices || visible >= world.local_world_size) {
-        meet();
-        return device;
-    }
-    // One list for the whole round, so that ranks of different groups find each other too.
-    Store users = ddlaunch::detail::round_space(*store, world, "devices", "users");
-    const std::string key = own::visible_devices_key(calls, world, visible, who);
-    ddlaunch::detail::sign_list(users, key, world.rank, request.timeout);
-    meet();
-    own::refuse_sharing(users.get(key, request.timeout), world, visible, who);
-    return device;
+    return ddl::worker::nccl::claim_devices(calls, request, {}, world, store, who, meet).front();
 }
 
 }  // namespace ddlaunch::nccl::detail

@@ -5,7 +5,9 @@
 // over the store: see claim_device() in ddlaunch/detail/nccl_library.hpp.
 #pragma once
 
+#include <functional>
 #include <string>
+#include <vector>
 
 #include "ddlaunch/detail/nccl_library.hpp"
 
@@ -13,6 +15,18 @@ namespace ddl::worker::nccl {
 
 // `wanted` is -1 for the default. Throws Error kInvalid.
 [[nodiscard]] int choose_device(int wanted, int local_rank, int visible, const std::string& who);
+
+// The devices of a process that is several ranks of a communicator.
+struct DeviceRequest {
+    int count = 1;
+    const int* numbers = nullptr;  // null: consecutive ones
+};
+
+// claim_device() for several. The first one becomes the current one.
+[[nodiscard]] std::vector<int> claim_devices(const ddl_nccl_calls& calls,
+                                             const ddlaunch::nccl::detail::Request& request, DeviceRequest wanted,
+                                             const ddlaunch::World& world, const ddlaunch::Store* store,
+                                             const std::string& who, const std::function<void()>& meet);
 
 // Selects a device on this thread. The previous one is selected again afterwards, unless that would create a context
 // on it: a new thread has device 0 selected without ever having used it.

@@ -1,9 +1,11 @@
 #include "worker/nccl/supervised_comm.hpp"
 
+#include <dlfcn.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <condition_variable>
+#include <cstdio>
 #include <cstdlib>
 #include <utility>
 #include <vector>
@@ -26,12 +28,17 @@ constexpr auto kCallGrace = 250ms;
 // NCCL's teardown joins a thread that polls every 500 ms.
 constexpr auto kAbortWait = 1s;
 constexpr auto kTeardownWait = 2s;
+// A rank that leaves with an error closes alone, while its peers wait for it in a collective.
+constexpr auto kCloseWait = 2s;
+constexpr auto kUnexplainedExitWait = 5s;
 constexpr int kMaxGroupDepth = 16;
 
 struct Registry {
     std::mutex mutex;
     std::condition_variable changed;
     std::vector<SupervisedComm*> all;
+    Deadline::Clock::time_point last_left_closing;
+    std::optional<int> exit_status;
 };
 
 // Never destroyed: a teardown may still be running while the process exits.
@@ -57,17 +64,6 @@ private:
     long turns_ = 0;
 };
 
-// The exit handlers of NCCL and CUDA should not run during a teardown. They are registered by now, so this one is
-// earlier.
-void await_teardowns_at_exit() {
-    static const pid_t owner = ::getpid();
-    [[maybe_unused]] static const int registered = std::atexit([] {
-        if (::getpid() == owner) {
-            SupervisedComm::await_teardowns(Deadline(kTeardownWait));
-        }
-    });
-}
-
 void note_launch(ResultChecks::Handles handles) {
     ResultWatch::add_training_thread();
     ResultWatch()->on_launches(1, handles);
@@ -85,7 +81,8 @@ SupervisedComm::SupervisedComm(const ddl_nccl_calls& calls, std::string label, i
       label_(std::move(label)),
       device_(device),
       timeout_(timeout),
-      aborts_in_two_steps_(library_version(calls) >= kGroupedAbortVersion) {
+      aborts_in_two_steps_(library_version(calls) >= kGroupedAbortVersion),
+      process_(::getpid()) {
     const Lock lock(registry().mutex);
     registry().all.push_back(this);
 }
@@ -93,8 +90,10 @@ SupervisedComm::SupervisedComm(const ddl_nccl_calls& calls, std::string label, i
 SupervisedComm::~SupervisedComm() {
     const Lock lock(registry().mutex);
     std::erase(registry().all, this);
-    if (watchdog_.joinable()) {
-        watchdog_.detach();
+    for (std::thread* thread : {&watchdog_, &background_}) {
+        if (thread->joinable()) {
+            thread->detach();
+        }
     }
 }
 
@@ -246,8 +245,9 @@ void SupervisedComm::check() {
 }
 
 ncclComm* SupervisedComm::get() {
+    abort_if_round_is_broken();
     const Lock lock(registry().mutex);
-    if (stage_ != Stage::kOpen || aborted_at_) {
+    if (!is_open()) {
         return nullptr;
     }
     exposed_ = true;
@@ -257,29 +257,36 @@ ncclComm* SupervisedComm::get() {
 
 // ---- initialising and closing -----------------------------------------------------------------------------------
 
-// False at the deadline; the thread goes on then.
-bool SupervisedComm::in_background(const char* what, std::function<int()> step, const Deadline& deadline) {
-    Lock lock(registry().mutex);
+void SupervisedComm::start_step(const char* what, std::function<int()> step) {
+    const Lock lock(registry().mutex);
     if (aborted_at_) {
         throw aborted_error(what);
     }
     background_result_.reset();
-    std::thread thread = start_quiet_thread([this, self = shared_from_this(), work = std::move(step)] {
+    background_ = start_quiet_thread([this, self = shared_from_this(), work = std::move(step)] {
         calls_.set_device(device_);
         const int result = work();
         Lock own(registry().mutex);
         --calls_inside_;
         background_result_ = result;
+        if (closing_until_) {
+            mark_aborted();  // nothing, if it is closed
+        }
         registry().changed.notify_all();
         // Older versions of NCCL keep a non-blocking call's state in its thread's storage, and an abort reads it.
         registry().changed.wait(own, [&] { return result == kSuccess || blocking_ || !watching_; });
     });
     ++calls_inside_;
+}
+
+// False at the deadline; the thread goes on then.
+bool SupervisedComm::finish_step(const char* what, const Deadline& deadline) {
+    Lock lock(registry().mutex);
     registry().changed.wait_until(lock, deadline.end(), [this] { return background_result_ || aborted_at_; });
     const std::optional<int> result = background_result_;
     const bool was_aborted = aborted_at_.has_value();
     lock.unlock();
-    result == kSuccess ? thread.join() : thread.detach();
+    result == kSuccess ? background_.join() : background_.detach();
     if (was_aborted) {
         refuse_aborted(what);
     }
@@ -310,21 +317,46 @@ int SupervisedComm::until_ready(ncclComm* comm, int result) {
     return result;
 }
 
-bool SupervisedComm::open(std::function<int(ncclComm**)> init, const Deadline& deadline) {
-    start_watchdog();
-    const auto step = [this, start = std::move(init)] {
-        const int started = start(&comm_);
-        const int result = until_ready(comm_, started);
-        await_teardowns_at_exit();
-        return result;
-    };
-    if (!in_background("initialisation", step, deadline)) {
+bool SupervisedComm::open(const Set& set, const std::function<int(int, ncclComm**)>& init, const Deadline& deadline) {
+    constexpr char kWhat[] = "initialisation";
+    const auto token = std::make_shared<const int>();
+    for (int index = 0; const auto& each : set) {
+        each->start_watchdog();
+        each->start_step(kWhat, [own = each.get(), init, index] {
+            const int started = init(index, &own->comm_);
+            const int result = own->until_ready(own->comm_, started);
+            watch_exit();
+            return result;
+        });
+        ++index;
+    }
+    // The others wait in vain for one that has failed.
+    Lock lock(registry().mutex);
+    for (const auto& each : set) {
+        each->set_ = token;
+    }
+    SupervisedComm* failed = nullptr;
+    registry().changed.wait_until(lock, deadline.end(), [&] {
+        bool are_done = true;
+        for (const auto& each : set) {
+            are_done = are_done && each->background_result_;
+            failed = each->aborted_at_ || each->background_result_.value_or(kSuccess) != kSuccess ? each.get() : failed;
+        }
+        return are_done || failed != nullptr;
+    });
+    lock.unlock();
+    if (failed != nullptr) {
+        failed->finish_step(kWhat, deadline);  // throws
+    }
+    if (!std::ranges::all_of(set, [&](const auto& each) { return each->finish_step(kWhat, deadline); })) {
         return false;
     }
-    const Lock lock(registry().mutex);
+    lock.lock();
     note_if_all_idle();
-    stage_ = Stage::kOpen;
-    user_ = std::this_thread::get_id();
+    for (const auto& each : set) {
+        each->stage_ = Stage::kOpen;
+        each->user_ = std::this_thread::get_id();
+    }
     return true;
 }
 
@@ -343,45 +375,83 @@ int SupervisedComm::finalize_and_destroy(ncclComm* comm) {
             return result;
         }
         stage_ = Stage::kDestroying;
+        call_deadline_.reset();
+        registry().changed.notify_all();
     }
-    result = calls_.destroy(comm);
-    return result == kInProgress ? kSuccess : result;
+    if (result = calls_.destroy(comm); result != kSuccess && result != kInProgress) {
+        return result;
+    }
+    const Lock lock(registry().mutex);
+    stage_ = Stage::kGone;
+    if (!aborted_at_ && !ResultWatch()->has_unreported_abort()) {
+        note_if_all_idle();
+    }
+    return kSuccess;
+}
+
+// False: the caller goes on waiting. Of destructors in a row only the first waits in vain. A newer NCCL also waits for
+// the other ranks in this process, which the same thread may close next.
+bool SupervisedComm::leave_closing(Wait wait, const Deadline& deadline) {
+    Lock lock(registry().mutex);
+    const auto sibling = std::ranges::find_if(
+        registry().all, [this](const SupervisedComm* each) { return set_ && each->set_ == set_ && each->is_open(); });
+    const bool is_last = sibling == registry().all.end();
+    if (is_last && wait == Wait::kToTheEnd) {
+        return false;
+    }
+    const auto now = Clock::now();
+    const bool in_vain = !is_last && (*sibling)->user_ == user_;
+    const auto limit = in_vain || now < registry().last_left_closing + kCloseWait ? now : now + kCloseWait;
+    if ((is_last && limit >= deadline.end()) ||
+        registry().changed.wait_until(lock, limit, [this] { return background_result_ || aborted_at_; })) {
+        return false;
+    }
+    registry().last_left_closing = limit > now ? limit : registry().last_left_closing;
+    closing_until_ = deadline.end();
+    call_deadline_ = stage_ == Stage::kOpen ? closing_until_ : std::nullopt;
+    registry().changed.notify_all();
+    return true;
 }
 
 void SupervisedComm::close() {
     close_within(timeout_);
 }
 
-void SupervisedComm::close_within(std::chrono::milliseconds timeout) {
+void SupervisedComm::close_within(std::chrono::milliseconds timeout, Wait wait) {
     guard([&] {
         Lock lock(registry().mutex);
         exposed_ = false;
         require_open("close");
+        is_closing_ = true;
         lock.unlock();
-        if (!in_background(
-                "close", [this] { return finalize_and_destroy(comm_); }, Deadline(timeout))) {
+        const Deadline deadline(timeout);
+        start_step("close", [this] { return finalize_and_destroy(comm_); });
+        if (leave_closing(wait, deadline)) {
+            return;
+        }
+        if (!finish_step("close", deadline)) {
             throw Error(Errc::kTimeout, label_ + ": close: not done" + within(timeout) +
                                             "; NCCL waits for unfinished work, for the other ranks of this node, and "
                                             "for CUDA graphs that use the communicator");
         }
         lock.lock();
-        stage_ = Stage::kGone;
-        if (!ResultWatch()->has_unreported_abort()) {
-            note_if_all_idle();
-        }
         stop_watchdog(lock, Clock::now() + kAbortWait);
     });
 }
 
 void SupervisedComm::end(bool unwinding) noexcept {
+    if (::getpid() != process_) {  // a forked child has none of its threads, but shares its sockets
+        return;
+    }
     Lock lock(registry().mutex);
-    if (stage_ == Stage::kGone) {
+    const std::optional<int> exit_status = registry().exit_status;
+    if (stage_ == Stage::kGone || closing_until_ || exit_status.value_or(0) != 0) {
         return;
     }
     if (!unwinding && !failed_ && !aborted_at_) {
         lock.unlock();
         try {
-            return close();
+            return close_within(timeout_, exit_status ? Wait::kToTheEnd : Wait::kBriefly);
         } catch (const std::exception&) {  // aborted below
         }
         lock.lock();
@@ -403,6 +473,44 @@ void SupervisedComm::stop_watchdog(Lock& lock, Clock::time_point limit) {
     }
 }
 
+// ---- the end of the process -------------------------------------------------------------------------------------
+
+// The exit handlers of NCCL and CUDA should not run during a teardown. They are registered by now, so this one is
+// earlier. Unlike atexit, on_exit does not follow a dlclose, so this code has to stay loaded.
+void SupervisedComm::watch_exit() {
+    static const pid_t owner = ::getpid();
+    [[maybe_unused]] static const int registered = [] {
+        if (Dl_info own{}; ::dladdr(&owner, &own) != 0) {
+            ::dlopen(own.dli_fname, RTLD_LAZY | RTLD_NOLOAD | RTLD_NODELETE);
+        }
+        return ::on_exit([](int status, void* /*context*/) { ::getpid() == owner ? on_exit(status) : void(); },
+                         nullptr);
+    }();
+}
+
+// Only now is it known whether a destructor's rank has failed. One that has not must stay for peers that are merely
+// later, because NCCL's threads in this process may still carry their data.
+void SupervisedComm::on_exit(int status) {
+    Lock lock(registry().mutex);
+    registry().exit_status = status;
+    for (auto say_at = Clock::now() + kUnexplainedExitWait; status == 0;) {
+        const auto closing = std::ranges::find_if(registry().all, [](const SupervisedComm* each) {
+            return each->closing_until_ > Clock::now() && !each->background_result_ && !each->aborted_at_;
+        });
+        if (closing == registry().all.end()) {
+            break;
+        }
+        if (Clock::now() >= say_at) {
+            say_at = Clock::time_point::max();
+            std::fprintf(stderr, "ddlaunch: %s: this rank has finished, and waits for the others to close it too\n",
+                         (*closing)->label_.c_str());
+        }
+        registry().changed.wait_for(lock, 100ms);
+    }
+    lock.unlock();
+    await_teardowns(Deadline(kTeardownWait));
+}
+
 // ---- handles that the program owns ------------------------------------------------------------------------------
 
 ncclComm* SupervisedComm::release() {
@@ -413,12 +521,16 @@ ncclComm* SupervisedComm::release() {
     return comm_;
 }
 
-ncclComm* SupervisedComm::lend() {
+void SupervisedComm::expose() {
     const Lock lock(registry().mutex);
-    require_open("initialisation");
-    lent_ = true;
     exposed_ = true;
     note_launch(ResultChecks::Handles::kUnseen);
+}
+
+ncclComm* SupervisedComm::lend() {
+    expose();
+    const Lock lock(registry().mutex);
+    lent_ = true;
     return comm_;
 }
 
@@ -430,26 +542,47 @@ void SupervisedComm::disown() noexcept {
     }
 }
 
-std::shared_ptr<SupervisedComm> SupervisedComm::take_back(const ddl_nccl_calls& calls, ncclComm* comm) {
-    {
-        const Lock lock(registry().mutex);
-        for (SupervisedComm* each : registry().all) {
-            if (each->lent_ && each->stage_ == Stage::kOpen && each->comm_ == comm) {
-                each->lent_ = false;
-                return each->shared_from_this();
-            }
+std::shared_ptr<SupervisedComm> SupervisedComm::find_lent(ncclComm* comm) {
+    const Lock lock(registry().mutex);
+    for (SupervisedComm* each : registry().all) {
+        if (each->lent_ && each->stage_ == Stage::kOpen && each->comm_ == comm) {
+            return each->shared_from_this();
         }
     }
+    return nullptr;
+}
+
+std::shared_ptr<SupervisedComm> SupervisedComm::take_back(const ddl_nccl_calls& calls, ncclComm* comm) {
+    const auto lent = find_lent(comm);
+    if (!lent) {
+        return adopt(calls, comm, "communicator", std::chrono::hours(1));
+    }
+    const Lock lock(registry().mutex);
+    lent->lent_ = false;
+    return lent;
+}
+
+std::shared_ptr<SupervisedComm> SupervisedComm::adopt(const ddl_nccl_calls& calls, ncclComm* comm,
+                                                      const std::string& label, std::chrono::milliseconds timeout) {
+    Lock lock(registry().mutex);
+    for (const SupervisedComm* each : registry().all) {
+        // The address of an aborted one may be in use again.
+        if (each->is_open() && each->comm_ == comm) {
+            throw Error(Errc::kInvalid, label + ": ddlaunch has this handle already, as " + each->label_);
+        }
+    }
+    lock.unlock();
     int device = 0;
     if (const int result = calls.device_of(comm, &device); result != kSuccess) {
-        throw nccl_error(calls, result, "communicator");
+        throw nccl_error(calls, result, label);
     }
-    auto adopted = std::make_shared<SupervisedComm>(calls, "communicator", device, std::chrono::hours(1));
+    auto adopted = std::make_shared<SupervisedComm>(calls, label, device, timeout);
     adopted->start_watchdog();
-    await_teardowns_at_exit();
-    const Lock lock(registry().mutex);
+    watch_exit();
+    lock.lock();
     adopted->comm_ = comm;
     adopted->stage_ = Stage::kOpen;
+    adopted->user_ = std::this_thread::get_id();
     return adopted;
 }
 
@@ -491,6 +624,7 @@ void SupervisedComm::request_abort() noexcept {
 
 void SupervisedComm::abandon() noexcept {
     const Lock lock(registry().mutex);
+    lent_ = false;
     mark_aborted();
     allow_free();
 }
@@ -532,11 +666,15 @@ void SupervisedComm::defer(const Error& error) {
     }
 }
 
+bool SupervisedComm::is_open() const {
+    return stage_ == Stage::kOpen && !aborted_at_ && !is_closing_;
+}
+
 void SupervisedComm::require_open(const char* what) const {
     if (aborted_at_) {
         throw deferred_.value_or(aborted_error(what));
     }
-    if (stage_ != Stage::kOpen) {
+    if (!is_open()) {
         throw Error(Errc::kInvalid, label_ + ": " + what + ": the communicator is closed");
     }
 }
@@ -556,6 +694,14 @@ void SupervisedComm::mark_aborted(const std::string& cause, bool is_deliberate) 
         }
         aborted_at_ = Clock::now();
         abort_cause_ = cause;
+        if (closing_until_) {
+            allow_free();
+        }
+        for (SupervisedComm* each : registry().all) {
+            if (set_ && each->set_ == set_) {
+                each->mark_aborted(cause, is_deliberate && each->user_ == user_);
+            }
+        }
         registry().changed.notify_all();
     }
 }

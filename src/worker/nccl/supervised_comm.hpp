@@ -10,6 +10,8 @@
 // communicators of the process. It is never held during a call of NCCL or CUDA.
 #pragma once
 
+#include <sys/types.h>
+
 #include <chrono>
 #include <functional>
 #include <memory>
@@ -17,6 +19,7 @@
 #include <optional>
 #include <string>
 #include <thread>
+#include <vector>
 
 #include "ddlaunch/detail/nccl_library.hpp"
 #include "worker/deadline.hpp"
@@ -27,6 +30,10 @@ namespace ddl::worker::nccl {
 class SupervisedComm final : public ddlaunch::nccl::detail::Supervisor,
                              public std::enable_shared_from_this<SupervisedComm> {
 public:
+    using Set = std::vector<std::shared_ptr<SupervisedComm>>;
+    // How long closing is waited for. What is left goes on in the background, and an exit with 0 waits for it.
+    enum class Wait { kToTheEnd, kBriefly };
+
     // `label` starts the text of each error.
     SupervisedComm(const ddl_nccl_calls& calls, std::string label, int device, std::chrono::milliseconds timeout);
     ~SupervisedComm() override;
@@ -34,9 +41,18 @@ public:
     // Aborts it when the round breaks, together with the round's other communicators.
     void join(ddlaunch::Round& round);
 
-    // Runs `init`, which owns all that it uses, in another thread. False at the deadline. Throws kNccl or kAborted.
-    // After a failure the caller calls abandon().
-    [[nodiscard]] bool open(std::function<int(ncclComm**)> init, const Deadline& deadline);
+    // Initialises this process's ranks of one communicator, which are aborted together from now on. Runs `init`, which
+    // owns all that it uses, in a thread for each. False at the deadline. Throws kNccl or kAborted. After a failure the
+    // caller calls abandon().
+    [[nodiscard]] static bool open(const Set& set, const std::function<int(int index, ncclComm**)>& init,
+                                   const Deadline& deadline);
+    // For a handle that the program has made and may still use. Throws kNccl, or kInvalid if it has a supervisor.
+    [[nodiscard]] static std::shared_ptr<SupervisedComm> adopt(const ddl_nccl_calls& calls, ncclComm* comm,
+                                                               const std::string& label,
+                                                               std::chrono::milliseconds timeout);
+    [[nodiscard]] int device() const {
+        return device_;
+    }
     // Whether NCCL's initialisation got as far as waiting for other ranks.
     [[nodiscard]] bool has_handle() const;
     // Aborts it and lets the watchdog free it. Does not block.
@@ -46,12 +62,15 @@ public:
     // If it is aborted, its next use throws `error`, which the caller could not throw.
     void defer(const Error& error);
 
+    // The program has the handle, and may launch work on it unseen.
+    void expose();
     // The program owns the handle from now on. An abort only interrupts it, until take_back() or disown().
     [[nodiscard]] ncclComm* lend();
     void disown() noexcept;
+    [[nodiscard]] static std::shared_ptr<SupervisedComm> find_lent(ncclComm* comm);  // null: it was not lent
     // The supervisor of a handle that was lent, or a new one for any other handle.
     [[nodiscard]] static std::shared_ptr<SupervisedComm> take_back(const ddl_nccl_calls& calls, ncclComm* comm);
-    void close_within(std::chrono::milliseconds timeout);
+    void close_within(std::chrono::milliseconds timeout, Wait wait = Wait::kToTheEnd);
 
     // Gives aborted communicators time to free their memory: until `limit`, and for each at most two seconds in all.
     // Returns early if `round` breaks.
@@ -74,6 +93,8 @@ private:
     // kDestroying: ncclCommDestroy has the handle. kGone: it is destroyed, or the program's.
     enum class Stage { kOpening, kOpen, kDestroying, kGone };
 
+    static void watch_exit();
+    static void on_exit(int status);
     static void abort_round();
     static void abort_if_round_is_broken();
 
@@ -86,7 +107,9 @@ private:
     template <class Work>
     bool use(const char* what, bool timed, const Work& work);
     bool in_progress(const char* what);
-    bool in_background(const char* what, std::function<int()> step, const Deadline& deadline);
+    void start_step(const char* what, std::function<int()> step);
+    bool finish_step(const char* what, const Deadline& deadline);
+    bool leave_closing(Wait wait, const Deadline& deadline);
     void stop_watchdog(Lock& lock, Clock::time_point limit);
 
     // The short-lived thread.
@@ -99,6 +122,7 @@ private:
     void tear_down(Lock& lock);
 
     // With the mutex held.
+    [[nodiscard]] bool is_open() const;
     void require_open(const char* what) const;
     [[nodiscard]] Error aborted_error(const char* what) const;
     [[nodiscard]] Error overdue_error(const char* what) const;
@@ -114,20 +138,25 @@ private:
     const int device_;
     const std::chrono::milliseconds timeout_;
     const bool aborts_in_two_steps_;
+    const pid_t process_;
 
     ncclComm* comm_ = nullptr;  // NCCL writes it at the start of its initialisation, without our mutex
     Stage stage_ = Stage::kOpening;
     bool blocking_ = true;
     bool exposed_ = false;  // the program may have kept the handle
     bool lent_ = false;
+    bool is_closing_ = false;
     bool in_round_ = false;
     std::weak_ptr<const void> round_;  // alive while the round can break
+    std::shared_ptr<const void> set_;  // equal for those that were opened together
     std::thread::id user_;
 
     int calls_inside_ = 0;  // calls of NCCL that use the handle now
     std::optional<Clock::time_point> call_deadline_;
     bool overdue_ = false;
+    std::thread background_;
     std::optional<int> background_result_;
+    std::optional<Clock::time_point> closing_until_;  // set: it is being closed, and nobody waits for that
     bool failed_ = false;
     bool invalid_argument_ = false;
 

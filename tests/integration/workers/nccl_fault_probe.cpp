@@ -1,6 +1,7 @@
 // A worker for the NCCL tests that needs the simulated GPU: it stalls kernels, freezes ranks, and counts launches and
 // contexts. The first argument names a scenario in kScenarios, and the second a variant of it. Each rank prints how the
 // scenario ended.
+#include <ddlaunch/nccl.h>
 #include <dlfcn.h>
 #include <unistd.h>
 
@@ -10,6 +11,7 @@
 #include <ddlaunch/nccl.hpp>
 #include <filesystem>
 #include <fstream>
+#include <future>
 #include <map>
 #include <string>
 #include <thread>
@@ -312,10 +314,85 @@ void survivor() {
     });
 }
 
-const std::map<std::string, void (*)()> kScenarios = {
-    {"plain", plain},       {"non-blocking", non_blocking},    {"stuck", stuck},
-    {"graph", live_graph},  {"frozen-peer", frozen_peer},      {"retries", retries},
-    {"survivor", survivor}, {"frozen-in-init", frozen_in_init}};
+Communicator global;
+
+// Rank 1 ends with the code 3, as the variant says, while rank 0 is busy and has its communicator open.
+void leave() {
+    const auto work = [](Communicator& comm) {
+        comm = connected();
+        stall_kernels();
+        if (variant == "queued") {
+            comm.call("sum", sum);
+        }
+        std::this_thread::sleep_for(world.rank == 0 ? kLong : 0s);
+    };
+    if (variant == "global") {
+        work(global);
+    } else if (variant == "c") {
+        Communicator comm;
+        work(comm);
+        expect(ddl_nccl_destroy(comm.release(), DDL_DEFAULT) == DDL_OK, "it is destroyed");
+    } else {
+        Communicator comm;
+        work(comm);
+    }
+    std::exit(3);
+}
+
+// Rank 1 is done with its last sum, and with its communicator, long before rank 0 gets to that sum.
+void late() {
+    Communicator comm = connected();
+    if (::fork() == 0) {
+        comm = Communicator();
+        std::_Exit(0);
+    }
+    const float one = 1;
+    check_cuda(cudaMemcpy(numbers, &one, sizeof one, cudaMemcpyHostToDevice), "cudaMemcpy");
+    if (world.rank == 1) {
+        comm.call("sum", sum);
+        comm = Communicator();
+        return barrier("destroyed");
+    }
+    barrier("destroyed");
+    std::this_thread::sleep_for(short_timeout());
+    comm.call("sum", sum);
+    comm.wait(stream, kLong);
+    float total = 0;
+    check_cuda(cudaMemcpy(&total, numbers, sizeof total, cudaMemcpyDeviceToHost), "cudaMemcpy");
+    expect(total == 2, "the sum is right");
+}
+
+// Each process has a thread that waits for a communicator which the other process begins with later.
+void crossing_threads() {
+    ddlaunch::run_elastic([](ddlaunch::Round& round) {
+        const auto make = [&round](int number) {
+            std::this_thread::sleep_for(number == world.rank ? 0ms : 300ms);
+            auto options = options_with(2 * short_timeout());
+            options.name = std::to_string(number);
+            return make_communicator(round, options);
+        };
+        auto second = std::async(std::launch::async, make, 1);
+        const Communicator first = make(0);
+        second.get();
+    });
+}
+
+void unequal_counts() {
+    static_cast<void>(ddlaunch::nccl::make_communicators(world, 2 - world.rank, options_with(short_timeout())));
+}
+
+const std::map<std::string, void (*)()> kScenarios = {{"leave", leave},
+                                                      {"late", late},
+                                                      {"crossing", crossing_threads},
+                                                      {"unequal", unequal_counts},
+                                                      {"plain", plain},
+                                                      {"non-blocking", non_blocking},
+                                                      {"stuck", stuck},
+                                                      {"graph", live_graph},
+                                                      {"frozen-peer", frozen_peer},
+                                                      {"retries", retries},
+                                                      {"survivor", survivor},
+                                                      {"frozen-in-init", frozen_in_init}};
 
 }  // namespace
 

@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <array>
 #include <atomic>
 #include <string>
 #include <thread>
@@ -96,6 +97,16 @@ protected:
         request.device = device;
         made_.push_back(ddlaunch::nccl::detail::make_supervised(kCalls, request, {}, nullptr, nullptr).supervisor);
         return static_cast<SupervisedComm&>(*made_.back());
+    }
+
+    std::vector<ddlaunch::nccl::detail::Made> make_set(int count, const int* devices = nullptr) {
+        ddlaunch::nccl::detail::Request request;
+        request.timeout = 60s;
+        auto set = ddlaunch::nccl::detail::make_supervised_set(kCalls, request, count, devices, {}, nullptr, nullptr);
+        for (const auto& one : set) {
+            made_.push_back(one.supervisor);
+        }
+        return set;
     }
 
     static void call(Supervisor& comm, const std::function<int(ncclComm*)>& work) {
@@ -251,6 +262,42 @@ TEST_F(Supervised, LentHandleIsInterruptedButNeverFreed) {
     EXPECT_EQ(script_.destroyed, 1);
 }
 
+TEST_F(Supervised, DevicesOfAProcessAreRanksThatAreAbortedTogether) {
+    SupervisedComm& other = make();
+    const auto set = make_set(3, std::array{3, 0, 1}.data());
+    ASSERT_EQ(set.size(), 3);
+    EXPECT_TRUE(set[0].device == 3 && set[2].device == 1 && set[2].group.rank == 2 && set[2].group.size() == 3);
+    EXPECT_EQ(script_.ids, 2);
+    set[1].supervisor->end(true);
+    EXPECT_TRUE(set[0].supervisor->aborted() && set[2].supervisor->aborted() && !other.aborted());
+}
+
+TEST_F(Supervised, DeviceThatFailsToInitialiseEndsTheWaitOfTheOthers) {
+    script_.in_init = [](ncclComm* handle, const std::string&) {
+        return scripted_nccl::current_device == 1 ? kRemoteError : block(handle);
+    };
+    expect_error(Errc::kNccl, "(rank 1 of 3): initialisation: scripted error", [&] { make_set(3); });
+    spin_until([&] { return script_.aborted == 3; });
+    expect_error(Errc::kInvalid, "device 4 was requested", [&] { make_set(5); });
+    expect_error(Errc::kInvalid, "must be at least 1", [&] { make_set(0); });
+}
+
+TEST_F(Supervised, AdoptedHandleHasADeadlineInC) {
+    const auto busy_stream = [](void* /*stream*/) {
+        return kCudaNotReady;
+    };
+    ncclComm* const handle = make().release();
+    EXPECT_EQ(ddl_nccl_wait_with(idle_stream, handle, nullptr, 0), DDL_INVALID);
+    ASSERT_EQ(ddl_nccl_adopt_with(&kCalls, handle, nullptr), DDL_OK);
+    EXPECT_EQ(ddl_nccl_adopt_with(&kCalls, handle, nullptr), DDL_INVALID);
+    EXPECT_EQ(ddl_nccl_wait_with(idle_stream, handle, nullptr, 0), DDL_OK);
+    EXPECT_EQ(ddl_nccl_wait_with(busy_stream, handle, nullptr, 1), DDL_TIMEOUT);
+    spin_until([&] { return handle->interrupted.load(); });
+    EXPECT_EQ(script_.aborted, 0);
+    EXPECT_EQ(ddl_nccl_destroy_with(&kCalls, handle, DDL_DEFAULT), DDL_OK);
+    spin_until([&] { return script_.aborted == 1; });
+}
+
 TEST_F(Supervised, CInterfaceRefusesBadArguments) {
     ddl_nccl_request request{"world", DDL_DEFAULT, DDL_NCCL_ALL_RANKS, 0, -1, 0, 0, "", 0};
     ncclComm* handle = nullptr;
@@ -262,6 +309,8 @@ TEST_F(Supervised, CInterfaceRefusesBadArguments) {
     EXPECT_EQ(ddl_nccl_init_with(&kCalls, &request, 0, nullptr, &handle), DDL_INVALID);
     EXPECT_STREQ(ddl_last_error(), "colour -3 is negative");
     EXPECT_EQ(ddl_nccl_destroy_with(&kCalls, nullptr, 0), DDL_OK);
+    EXPECT_EQ(ddl_nccl_init_with(nullptr, &request, 0, nullptr, &handle), DDL_INVALID) << "NCCL is not loaded";
+    EXPECT_EQ(ddl_nccl_use_library(nullptr), DDL_INVALID);
 }
 
 }  // namespace
