@@ -11,6 +11,7 @@ namespace ddl {
 
 [[nodiscard]] std::vector<std::string_view> split(std::string_view text, char separator);  // "a,,b" has three parts
 [[nodiscard]] std::string_view trim(std::string_view text);
+[[nodiscard]] bool starts_with_any(std::string_view text, std::initializer_list<std::string_view> prefixes);
 // For lines of ours that quote others: what a terminal obeys becomes text ("\x1b"), except `kept`; of ESC only colours.
 [[nodiscard]] std::string printable(std::string_view text, std::string_view kept = {});
 [[nodiscard]] std::string join(const std::vector<std::string>& parts, std::string_view separator);

@@ -46,7 +46,7 @@ std::string status_text(const wire::JobStatus& status, const plan::AskJob& wish,
                                 .places = wish.stacks};
     std::string table = (terminal && wish.watch ? "\x1b[H\x1b[J" : "") + run::status_table(status, style);
     if (wish.sample && status.diagnosis.text.empty()) {
-        table += "\nNo verdict: it needs the Python stacks of at least two ranks that ran during the whole sample.\n";
+        table += "\nNo verdict: it needs the stacks of at least two ranks that ran during the whole sample.\n";
     }
     return table;
 }

@@ -5,8 +5,10 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <csignal>
+#include <filesystem>
 
 #include "base/text.hpp"
 #include "os/family_members.hpp"
@@ -108,16 +110,22 @@ std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Memb
     return members;
 }
 
+// Of a pipeline such as `./train | tee log`, the largest process.
 pid_t program_of(pid_t worker) {
     constexpr int kDeepest = 8;
+    constexpr auto kWrappers = std::to_array<std::string_view>({"sh", "bash", "dash", "ksh", "zsh", "time", "timeout"});
     for (int depth = 0; depth < kDeepest; ++depth) {
-        const auto facts = read_process(worker);
-        const std::vector<pid_t> children = children_of(worker);
-        const bool shell = facts && (facts->command == "sh" || facts->command == "bash" || facts->command == "dash");
-        if (!shell || children.size() != 1) {
+        const std::string command = read_process(worker).value_or(ProcessFacts()).command;
+        std::error_code error;  // a script's process has the script's name
+        const std::string file =
+            std::filesystem::read_symlink("/proc/" + std::to_string(worker) + "/exe", error).filename();
+        const bool wraps = std::ranges::count(kWrappers, command) + std::ranges::count(kWrappers, file) > 0;
+        const std::vector<pid_t> children = wraps ? children_of(worker) : std::vector<pid_t>();
+        if (children.empty()) {
             break;
         }
-        worker = children.front();
+        worker = std::ranges::max(
+            children, {}, [](pid_t child) { return read_process(child).value_or(ProcessFacts()).resident_pages; });
     }
     return worker;
 }

@@ -48,7 +48,7 @@ std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Memb
 // in uninterruptible sleep (D) is shown; what it waits for only where this process may see it.
 [[nodiscard]] std::string doing(pid_t pid);
 
-// The program that a worker is about: itself, or what a shell waits for.
+// The program that a worker is about: itself, or what a shell, `time` or `timeout` waits for.
 [[nodiscard]] pid_t program_of(pid_t worker);
 
 // More of the same as doing(), a line each: its system call, and where it is in the kernel if that may be seen.

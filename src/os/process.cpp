@@ -6,6 +6,7 @@
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
@@ -82,6 +83,8 @@ struct Launch {
     int memory_mode = MPOL_DEFAULT;  // nothing to do
     const unsigned long* memory_nodes = nullptr;
     unsigned long memory_bits = 0;
+    int tracer = -1;
+    int tracer_tag = 0;
     pid_t parent = -1;
     Outcome* outcome = nullptr;
 };
@@ -178,6 +181,15 @@ void place_memory(const Launch& launch) {
     }
 }
 
+// Under Yama only ancestors may trace a process, unless it names another one, whose descendants may then do so, too.
+void admit_tracers(const Launch& launch) {
+    ::prctl(PR_SET_PTRACER, launch.parent);
+    TraceRequest request{::getpid(), launch.tracer_tag};
+    if (launch.tracer >= 0 && ::send(launch.tracer, &request, sizeof request, MSG_NOSIGNAL) > 0) {
+        ::recv(launch.tracer, &request, sizeof request, 0);
+    }
+}
+
 // Runs in the child, on the stack of ChildArea.
 int child_main(void* argument) {
     const Launch& launch = *static_cast<const Launch*>(argument);
@@ -196,6 +208,7 @@ int child_main(void* argument) {
         give_up(launch, Stage::kAffinity);
     }
     place_memory(launch);
+    admit_tracers(launch);
     place_streams(launch);
     place_passed(launch);
     if (launch.descriptor_limit != nullptr) {  // not before: those that the agent has open may be more
@@ -373,6 +386,8 @@ Expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
     launch.streams = {null_input ? null_input.get() : request.standard_in, request.standard_out, request.standard_err};
     launch.passed = request.passed;
     launch.cgroup = request.cgroup;
+    launch.tracer = request.tracer;
+    launch.tracer_tag = request.tracer_tag;
     launch.own_session = !request.keep_terminal && !request.group_only;
     launch.own_group = request.group_only;
     launch.outlives_us = request.outlives_us;

@@ -39,6 +39,13 @@ struct SpawnRequest {
     bool outlives_us = false;                     // no parent-death signal: it ends by itself
     int cgroup = -1;                              // directory of a cgroup to be born in; -1: the agent's
     std::optional<std::size_t> descriptor_limit;  // soft RLIMIT_NOFILE; nullopt: inherited
+    int tracer = -1;                              // a socket; it gets a TraceRequest before the exec, and must answer
+    int tracer_tag = 0;
+};
+
+struct TraceRequest {
+    pid_t pid = 0;
+    int tag = 0;
 };
 
 struct Child {
@@ -71,6 +78,8 @@ struct ExitStatus {
 // True if it has ended or is on its way out: tells a death of its own from one that we are about to cause. A process
 // closes its sockets before it has ended, so its peers may know of its death sooner than we.
 [[nodiscard]] bool is_ending(pid_t pid);
+
+inline constexpr const char* kStackReaderName = "ddl-stacks";  // it stops threads only for a moment
 
 // True if its main thread was stopped by a signal or by a debugger.
 [[nodiscard]] bool is_stopped(pid_t pid);

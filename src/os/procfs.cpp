@@ -181,7 +181,7 @@ std::optional<ProcessFacts> read_thread(pid_t pid, pid_t thread) {
 }
 
 bool all_threads_are_exiting(pid_t pid) {
-    const std::vector<pid_t> threads = numeric_entries(path_of(pid, "task"));
+    const std::vector<pid_t> threads = threads_of(pid);
     return std::all_of(threads.begin(), threads.end(), [pid](pid_t thread) {
         const auto facts = read_thread(pid, thread);
         return !facts || facts->exiting;  // one that has vanished was
@@ -192,7 +192,17 @@ std::optional<ThreadActivity> read_activity(pid_t pid) {
     const std::string text = read_whole(path_of(pid, "status")).value_or("");
     const std::string_view state = status_field(text, "\nState:");
     const auto sleeps = number_in<std::uint64_t>(status_field(text, "\nvoluntary_ctxt_switches:"));
-    return state.empty() || !sleeps ? std::nullopt : std::optional(ThreadActivity{state.front(), *sleeps});
+    const auto number = [&text](std::string_view key) {
+        return number_in<pid_t>(status_field(text, key)).value_or(0);
+    };
+    if (state.empty()) {
+        return std::nullopt;
+    }
+    return ThreadActivity{state.front(), sleeps.value_or(0), number("\nTgid:"), number("\nTracerPid:")};
+}
+
+std::vector<pid_t> threads_of(pid_t pid) {
+    return numeric_entries(path_of(pid, "task"));
 }
 
 std::optional<std::uint64_t> read_library_kib(pid_t pid) {

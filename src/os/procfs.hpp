@@ -49,8 +49,11 @@ struct ProcessFacts {
 struct ThreadActivity {
     char state = '?';
     std::uint64_t sleeps = 0;  // voluntary context switches
+    pid_t process = 0;
+    pid_t tracer = 0;
 };
-// Of the process's main thread.
+[[nodiscard]] std::vector<pid_t> threads_of(pid_t pid);
+// Of a thread, or of a process's main thread.
 [[nodiscard]] std::optional<ThreadActivity> read_activity(pid_t pid);
 // The size of the code of its shared libraries.
 [[nodiscard]] std::optional<std::uint64_t> read_library_kib(pid_t pid);

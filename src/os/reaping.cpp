@@ -40,8 +40,9 @@ bool is_ending(pid_t pid) {
 }
 
 bool is_stopped(pid_t pid) {
-    const auto facts = read_process(pid);
-    return facts && (facts->state == 'T' || facts->state == 't');
+    const ThreadActivity thread = read_activity(pid).value_or(ThreadActivity());
+    return thread.state == 'T' || (thread.state == 't' && thread.tracer != 0 &&
+                                   read_process(thread.tracer).value_or(ProcessFacts()).command != kStackReaderName);
 }
 
 bool catches(pid_t pid, int signal) {

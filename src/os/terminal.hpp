@@ -30,6 +30,7 @@ private:
 };
 
 // `theirs` is a terminal with the size and settings of `model`. What is written to it can be read from `ours`.
+// `model` may be -1.
 struct CopiedTerminal {
     Fd ours;
     Fd theirs;

@@ -165,6 +165,9 @@ struct ViewPlan {
     bool live_line = false;  // if stderr is a terminal
 };
 
+// By a preloaded library where that is harmless, by ptrace, or not at all.
+enum class CrashStacks : std::uint8_t { kAuto, kTrace, kOff };
+
 struct Supervision {
     std::vector<int> forward_signals;  // passed on to the workers; they stop nothing
     Duration restart_grace{};          // between TERM and KILL when a broken round is ended
@@ -176,6 +179,7 @@ struct Supervision {
     std::vector<int> signals;          // --signals-to-handle, as numbers
     bool signal_ranks_only = false;
     bool keep_children = false;
+    CrashStacks crash_stacks = CrashStacks::kAuto;
     std::string node_check;  // shell commands; empty: none
     std::string on_node_excluded;
     std::string on_job_end;

@@ -24,6 +24,13 @@ Result<Duration> parse_pause(std::string_view text) {
     return parse_duration(text, 0, kLongestPause);
 }
 
+Result<CrashStacks> parse_crash_stacks(std::string_view text) {
+    if (text != "auto" && text != "trace" && text != "off") {
+        return fail(quoted(text) + " is not auto, trace or off");
+    }
+    return text == "auto" ? CrashStacks::kAuto : text == "trace" ? CrashStacks::kTrace : CrashStacks::kOff;
+}
+
 template <class T>
 Result<T> parse_setting(std::string_view text, const SettingInfo& info) {
     if constexpr (std::is_same_v<T, bool>) {
@@ -177,6 +184,10 @@ void derive_supervision(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan_signals(asked, plan);
     plan.supervision.signal_ranks_only = asked.on(Flag::kSignalRanksOnly);
     plan.supervision.keep_children = asked.on(Flag::kKeepChildren);
+    plan.supervision.crash_stacks = asked.value(Flag::kCrashStacks, CrashStacks::kAuto, parse_crash_stacks);
+    if (plan.supervision.crash_stacks == CrashStacks::kTrace) {
+        plan.preload = {false, ""};  // a worker is traced from its exec
+    }
 }
 
 }  // namespace ddl::plan

@@ -50,7 +50,13 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       progress_(channel_, [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
       round_progress_(loop_, channel_, [this](core::AgentEvent event) { happened(std::move(event)); }),
       silence_(plan.job.hang_timeout),
+      stacks_(children,
+              [this](const std::string& text) {
+                  pump_.end_line();
+                  console_.warn(text);
+              }),
       workers_(children, plan, parts_.cleanup.nonce, *parts_.guard, parts_.cgroup, pump_, parts_.events, channel_,
+               stacks_,
                [this](core::AgentEvent event) {
                    if (const auto* const ended = std::get_if<core::WorkerEnded>(&event)) {
                        snapshots_.on_worker_ended(*ended);
@@ -61,7 +67,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                   [this](const std::string& text) {
                       perform(core::Say{LogLevel::kWarning, text});
                   }),
-      tracer_(children, channel_, Tracer::Scope::kWorkersAndNccl,
+      tracer_(children, channel_, stacks_, Tracer::Scope::kWorkersAndNccl,
               [this](core::AgentEvent event) { happened(std::move(event)); }),
       rendezvous_(loop_, plan, parts_.cleanup.nonce, parts_.credentials,
                   {.happened = [this](core::NodeEvent event) { live_.filter(std::move(event)); },
@@ -219,6 +225,7 @@ LiveParts Driver::live_parts() {
             parts_.events,
             pump_,
             channel_,
+            stacks_,
             neighbours_,
             static_cast<bool>(parts_.lifeline),
             parts_.credentials != nullptr,

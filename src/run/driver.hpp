@@ -136,6 +136,7 @@ private:
     ProgressWatch progress_;
     RoundProgressWatch round_progress_;
     core::OutputWatch silence_;
+    StackReader stacks_;
     Workers workers_;
     StoreWaitWatch store_wait_;
     Tracer tracer_;

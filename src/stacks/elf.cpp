@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <charconv>
 #include <cstring>
-#include <map>
 
 #include "base/text.hpp"
 
@@ -53,12 +52,12 @@ struct ElfFile {
         return std::nullopt;
     }
 
-    // Calls visit(symbol, the section of its name) for those that the file's one table of this type defines.
-    void for_each_symbol(Elf64_Word type, const auto& visit) const {
+    // Calls visit(symbol, the section of its name) for those that the file exports.
+    void for_each_symbol(const auto& visit) const {
         constexpr std::uint64_t kMaxSymbols = 16U << 20U;
         constexpr std::uint64_t kAtOnce = 1U << 15U;
         const auto sections = read_table<Elf64_Shdr>(read, header.e_shoff, header.e_shnum);
-        const auto table = std::ranges::find(sections, type, &Elf64_Shdr::sh_type);
+        const auto table = std::ranges::find(sections, Elf64_Word{SHT_DYNSYM}, &Elf64_Shdr::sh_type);
         if (table == sections.end() || table->sh_link >= sections.size()) {
             return;
         }
@@ -107,48 +106,12 @@ std::vector<Mapping> parse_memory_map(std::string_view text) {
     return mappings;
 }
 
-std::vector<std::string> functions_at(const ReadAt& read, const std::vector<std::uint64_t>& offsets) {
-    constexpr std::size_t kMaxNameBytes = 1024;
-    struct Match {
-        std::size_t index = 0;      // in `offsets`
-        std::uint64_t start = 0;    // of nested symbols, the one that starts last counts
-        std::uint64_t name_at = 0;  // 0: none was found
-    };
-    const ElfFile file(read);
-    std::multimap<std::uint64_t, Match> by_address;
-    for (const Elf64_Phdr& segment : file.segments(PT_LOAD)) {
-        for (std::size_t i = 0; i < offsets.size(); ++i) {
-            if (offsets[i] - segment.p_offset < segment.p_filesz) {
-                by_address.emplace(offsets[i] - segment.p_offset + segment.p_vaddr, Match{i});
-            }
-        }
-    }
-    const auto match = [&by_address](const Elf64_Sym& symbol, const Elf64_Shdr& names) {
-        if (ELF64_ST_TYPE(symbol.st_info) != STT_FUNC && ELF64_ST_TYPE(symbol.st_info) != STT_GNU_IFUNC) {
-            return;
-        }
-        const std::uint64_t end = symbol.st_value + std::max<std::uint64_t>(symbol.st_size, 1);
-        for (auto one = by_address.lower_bound(symbol.st_value); one != by_address.end() && one->first < end; ++one) {
-            if (Match& known = one->second; known.name_at == 0 || symbol.st_value > known.start) {
-                known = {known.index, symbol.st_value, names.sh_offset + symbol.st_name};
-            }
-        }
-    };
-    file.for_each_symbol(SHT_DYNSYM, match);
-    file.for_each_symbol(SHT_SYMTAB, match);
-    std::vector<std::string> names(offsets.size());
-    for (const auto& [address, found] : by_address) {
-        names[found.index] = found.name_at == 0 ? "" : read_string(read, found.name_at, kMaxNameBytes);
-    }
-    return names;
-}
-
 std::optional<std::uint64_t> address_of_object(const ReadAt& read, const Mapping& mapping, std::string_view name) {
     const ElfFile file(read);
     const std::optional<std::uint64_t> bias = file.load_bias(mapping);
     std::optional<std::uint64_t> address;
     std::string names;
-    file.for_each_symbol(SHT_DYNSYM, [&](const Elf64_Sym& symbol, const Elf64_Shdr& section) {
+    file.for_each_symbol([&](const Elf64_Sym& symbol, const Elf64_Shdr& section) {
         constexpr std::uint64_t kMaxNamesBytes = 16U << 20U;
         if (names.empty()) {
             names = read(section.sh_offset, std::min(section.sh_size, kMaxNamesBytes)) + '\0';

@@ -1,4 +1,5 @@
-// Reads ELF files: their symbols, where a process has their parts, and the libraries that they need.
+// Reads ELF files without libdw, which a plain launch does not load: where a process has their parts, and the
+// libraries that they need.
 //
 // Pure and bounded: the caller reads the bytes, which may be anything. Only little-endian 64-bit files are understood,
 // which is what ddlaunch runs on; of all others nothing is known.
@@ -29,9 +30,6 @@ struct Mapping {
 
 // Bytes of a file; fewer than asked for at its end.
 using ReadAt = std::function<std::string(std::uint64_t offset, std::size_t size)>;
-
-// The symbol that covers each of these places in an ELF file; empty: none is known.
-[[nodiscard]] std::vector<std::string> functions_at(const ReadAt& read, const std::vector<std::uint64_t>& offsets);
 
 // Where a process has the object of this name, of a file of which `mapping` is a part; nullopt: it does not export one.
 [[nodiscard]] std::optional<std::uint64_t> address_of_object(const ReadAt& read, const Mapping& mapping,

@@ -7,12 +7,11 @@
 #include <cctype>
 #include <cstdio>
 #include <cstdlib>
-#include <iterator>
-#include <map>
 #include <memory>
+#include <set>
 
+#include "base/concat.hpp"
 #include "base/text.hpp"
-#include "stacks/process_files.hpp"
 
 namespace ddl::stacks {
 namespace {
@@ -47,57 +46,116 @@ std::string without_arguments(std::string_view function) {
         if (depth == 0) {
             name += token;
         }
-        const bool opens = (token == "<" || token == "{") && name.size() > 1;  // not gdb's "<signal handler called>"
-        if (opens && depth++ == 0) {
+        if ((token == "<" || token == "{") && depth++ == 0) {
             name += "...";
         }
     }
     return std::string(trim(name));
 }
 
-// Templates and tensors fill lines, and the name says enough.
-std::string short_name(std::string_view function) {
-    constexpr std::string_view kNameless = "(anonymous namespace)::";
-    std::string name(function);
-    for (std::size_t at = name.find(kNameless); at != std::string::npos; at = name.find(kNameless)) {
-        name.erase(at, kNameless.size());
+// Without a symbol's version, the compiler's suffixes such as ".cold", ABI tags and anonymous namespaces.
+std::string demangled(std::string_view symbol) {
+    const std::string bare(symbol.substr(0, symbol.find_first_of("@.", 1)));
+    int status = 0;
+    const std::unique_ptr<char, decltype(&std::free)> text(
+        bare.starts_with("_Z") ? abi::__cxa_demangle(bare.c_str(), nullptr, nullptr, &status) : nullptr, &std::free);
+    std::string name = text ? text.get() : bare;
+    for (const std::string_view noise : {"(anonymous namespace)::", "[abi:cxx11]"}) {
+        for (std::size_t at = name.find(noise); at != std::string::npos; at = name.find(noise)) {
+            name.erase(at, noise.size());
+        }
     }
-    name = without_arguments(name);
+    return name;
+}
+
+// Templates and tensors fill lines, and the name says enough. A template's name comes behind its return type.
+std::string short_name(std::string_view function) {
+    std::string name = without_arguments(function);
+    name.erase(0, name.rfind(' ', name.find("operator")) + 1);
     return name.size() > kLongestFunction ? name.substr(0, kLongestFunction) + "..." : name;
 }
 
-std::string demangled(const std::string& symbol) {
-    int status = 0;
-    const std::unique_ptr<char, decltype(&std::free)> text(
-        abi::__cxa_demangle(symbol.c_str(), nullptr, nullptr, &status), &std::free);
-    return short_name(status == 0 && text ? text.get() : symbol);
+// "main::lambda#2" of "std::thread::_State_impl<...<main(int)::{lambda(int)#2}> >::_M_run()"; clang calls it
+// "main::$_1".
+std::string lambda_in(std::string_view function) {
+    const std::size_t at = std::min(function.find("::{lambda"), function.find("::$_"));
+    if (at == std::string_view::npos) {
+        return "";
+    }
+    std::size_t begin = at;
+    for (int depth = 0; begin > 0; --begin) {
+        const char c = function[begin - 1];
+        depth += c == ')' || c == '>' ? 1 : c == '(' || c == '<' ? -1 : 0;
+        if (depth < 0 || (depth == 0 && c == ' ' && !function.substr(begin).starts_with("const"))) {
+            break;
+        }
+    }
+    constexpr std::string_view kDigits = "0123456789";
+    const std::string_view number = function.substr(std::min(function.find_first_of("#$", at), function.size()));
+    const std::string_view digits = number.substr(std::min(number.find_first_of(kDigits), number.size()));
+    return concat({short_name(function.substr(begin, at - begin)), "::lambda#",
+                   digits.substr(0, digits.find_first_not_of(kDigits))});
+}
+
+// A static program has the runtime's functions in its own file.
+bool is_runtime(const wire::Frame& frame) {
+    return starts_with_any(frame.module, {"libc.so", "libc-2.", "libpthread", "ld-linux", "libstdc++", "libc++",
+                                          "libgcc_s", "libgomp", "libomp", "ddlaunch-shim", "[vdso"}) ||
+           starts_with_any(frame.function, {"__libc_", "__clone", "execute_native_thread_routine"}) ||
+           frame.function == "start_thread" || frame.function == "clone" || frame.function == "clone3";
+}
+
+// What runs before main() or a thread's function: the runtime, and in the main thread the program's _start.
+std::span<const NativeFrame* const> without_startup(std::span<const NativeFrame* const> frames) {
+    const auto in_runtime = [](const NativeFrame* frame) {
+        return is_runtime(frame->calls.back());
+    };
+    auto last = frames.rbegin();
+    last += frames.size() > 1 && in_runtime(last[1]) ? 1 : 0;
+    last = std::find_if_not(last, frames.rend(), in_runtime);
+    return last == frames.rend() ? frames : frames.first(static_cast<std::size_t>(frames.rend() - last));
 }
 
 }  // namespace
 
-// "#1  0x00007f.. in pause () from /lib/libc.so.6", "#2  main (argc=1, argv=0x7ff..) at train.cpp:42"
-wire::Frames frames_of_gdb(std::string_view backtrace) {
-    wire::Frames frames;
-    for (std::string_view line : split(backtrace, '\n')) {
-        if (!line.starts_with('#')) {
+void NativeFrame::add(const CodePlace& place) {
+    const std::string function = demangled(place.symbol);
+    wire::Frame frame{short_name(function), base_name(place.module), base_name(place.file), place.line};
+    if (place.is_inlined && std::string_view(place.file).find("/include/c++/") != std::string_view::npos) {
+        return;
+    }
+    if (function.empty()) {
+        std::array<char, 32> offset{};
+        std::snprintf(offset.data(), offset.size(), "0x%llx", static_cast<unsigned long long>(place.offset));
+        frame.function = offset.data();
+        frame.module += *place.build_id == '\0' ? "" : concat({", build id ", place.build_id});
+    }
+    if (!place.is_inlined && !is_runtime(frame)) {
+        entry = lambda_in(function);
+        entry = entry.empty() && !frame.function.starts_with("std::") ? frame.function : entry;
+    }
+    calls.push_back(std::move(frame));
+}
+
+wire::Stack native_stack(std::span<const NativeFrame* const> frames) {
+    wire::Stack stack;
+    std::set<const NativeFrame*> seen;
+    for (const NativeFrame* const frame : without_startup(frames)) {
+        stack.thread = frame->entry.empty() ? stack.thread : frame->entry;
+        if (!seen.insert(frame).second) {
             continue;
         }
-        line = trim(line.substr(std::min(line.find(' '), line.size())));
-        if (const std::size_t in = line.find(" in "); line.starts_with("0x") && in != std::string_view::npos) {
-            line = line.substr(in + 4);
+        if (!stack.frames.empty() && is_runtime(stack.frames.back()) && is_runtime(frame->calls.back())) {
+            stack.frames.pop_back();
         }
-        std::string_view place;
-        for (const std::string_view word : {" from ", " at "}) {
-            if (const std::size_t at = line.rfind(word); at != std::string_view::npos) {
-                place = line.substr(at + word.size());
-                break;
-            }
-        }
-        if (!line.empty()) {
-            frames.push_back(wire::frame_at(short_name(line), base_name(place)));
-        }
+        stack.frames.insert(stack.frames.end(), frame->calls.begin(), frame->calls.end());
     }
-    return frames;
+    constexpr std::ptrdiff_t kInner = 40;
+    constexpr std::ptrdiff_t kOuter = 10;
+    if (std::ssize(stack.frames) > kInner + kOuter + 1) {
+        *stack.frames.erase(stack.frames.begin() + kInner, stack.frames.end() - kOuter - 1) = {"..."};
+    }
+    return stack;
 }
 
 // Thread 812 (idle): "MainThread", then its frames, indented: "    wait (threading.py:320)"
@@ -112,37 +170,6 @@ wire::Frames frames_of_py_spy(std::string_view dump) {
         }
     }
     return frames;
-}
-
-wire::Frames names_of_frames(int pid, const std::vector<std::uint64_t>& frames) {
-    const std::vector<Mapping> mappings = mappings_of(pid);
-    wire::Frames names(frames.size());
-    std::map<std::string, std::vector<std::pair<std::size_t, std::uint64_t>>> by_file;  // frame, offset
-    for (std::size_t i = 0; i < frames.size(); ++i) {
-        const std::uint64_t address = frames[i] - (i == 0 ? 0 : 1);  // a call, not what comes after it
-        const auto mapping = std::find_if(mappings.begin(), mappings.end(), [address](const Mapping& one) {
-            return address >= one.begin && address < one.end;
-        });
-        if (mapping == mappings.end()) {
-            names[i] = {"?"};
-        } else {
-            by_file[mapping->path].emplace_back(i, address - mapping->begin + mapping->offset);
-        }
-    }
-    for (const auto& [path, places] : by_file) {
-        const os::Fd file = open_mapped_file(pid, path);
-        std::vector<std::uint64_t> offsets;
-        for (const auto& [index, offset] : places) {
-            offsets.push_back(offset);
-        }
-        const std::vector<std::string> symbols = functions_at(reader_of(file), offsets);
-        for (std::size_t i = 0; i < places.size(); ++i) {
-            std::array<char, 32> number{};
-            std::snprintf(number.data(), number.size(), "0x%llx", static_cast<unsigned long long>(offsets[i]));
-            names[places[i].first] = {symbols[i].empty() ? number.data() : demangled(symbols[i]), base_name(path)};
-        }
-    }
-    return names;
 }
 
 }  // namespace ddl::stacks

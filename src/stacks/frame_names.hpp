@@ -1,21 +1,29 @@
-// Makes frames from the output of debuggers and from addresses, without what differs from rank to rank.
+// Makes frames from what libdw and py-spy tell, without what differs from rank to rank or means nothing to a user.
 //
-// Called by Tracer. The first two are pure; the third reads a process's memory map and the symbols of its files.
+// Called by Unwinder and Tracer. Pure.
 #pragma once
 
-#include <cstdint>
+#include <span>
 #include <string>
 #include <string_view>
-#include <vector>
 
+#include "stacks/unwind_abi.hpp"
 #include "wire/stack.hpp"
 
 namespace ddl::stacks {
 
-[[nodiscard]] wire::Frames frames_of_gdb(std::string_view backtrace);
-[[nodiscard]] wire::Frames frames_of_py_spy(std::string_view dump);  // of the main thread
+// One return address.
+struct NativeFrame {
+    wire::Frames calls;  // the inlined ones first, without those of the C++ library
+    std::string entry;   // its name as a thread's function; empty: it only starts threads
 
-// `frames`: return addresses, innermost first; the first one is where the thread is.
-[[nodiscard]] wire::Frames names_of_frames(int pid, const std::vector<std::uint64_t>& frames);
+    void add(const CodePlace& place);
+};
+
+// `frames`: innermost first. Of the C and C++ runtimes only the function that was called stays, and of a recursion one
+// round. Its `thread` is the function that the thread was started with, which tells threads of one kind.
+[[nodiscard]] wire::Stack native_stack(std::span<const NativeFrame* const> frames);
+
+[[nodiscard]] wire::Frames frames_of_py_spy(std::string_view dump);  // of the main thread
 
 }  // namespace ddl::stacks

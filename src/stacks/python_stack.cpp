@@ -2,6 +2,9 @@
 
 #include <fcntl.h>
 
+#include <filesystem>
+
+#include "os/procfs.hpp"
 #include "stacks/process_files.hpp"
 
 namespace ddl::stacks {
@@ -51,6 +54,13 @@ std::vector<wire::Frames> PythonProcess::all_stacks() const {
 std::optional<wire::Frames> python_stack(pid_t pid) {
     std::optional<PythonProcess> python = PythonProcess::open(pid);
     return python ? python->stack(kMostFrames) : std::nullopt;
+}
+
+bool is_python_interpreter(pid_t pid) {
+    std::error_code error;
+    const auto program = std::filesystem::read_symlink("/proc/" + std::to_string(pid) + "/exe", error);
+    return program.filename().string().starts_with("python") ||
+           os::read_process(pid).value_or(os::ProcessFacts()).command.starts_with("python");
 }
 
 bool is_in_main_module(pid_t pid) {

@@ -34,6 +34,9 @@ private:
 // known, or may not be read.
 [[nodiscard]] std::optional<wire::Frames> python_stack(pid_t pid);
 
+// Not a program that merely embeds one.
+[[nodiscard]] bool is_python_interpreter(pid_t pid);
+
 // Whether that thread is still in the program that was started: not in exit handlers, nor in an interpreter that ends.
 [[nodiscard]] bool is_in_main_module(pid_t pid);
 

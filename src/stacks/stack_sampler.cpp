@@ -1,7 +1,8 @@
 #include "stacks/stack_sampler.hpp"
 
+#include <sys/socket.h>
+
 #include <algorithm>
-#include <ctime>
 #include <map>
 #include <mutex>
 #include <random>
@@ -10,9 +11,11 @@
 #include <utility>
 
 #include "core/stacks/sample_history.hpp"
+#include "core/stacks/threads.hpp"
 #include "os/clock.hpp"
 #include "os/procfs.hpp"
 #include "stacks/python_stack.hpp"
+#include "stacks/stack_request.hpp"
 #include "worker/quiet_thread.hpp"
 
 namespace ddl::stacks {
@@ -22,11 +25,34 @@ constexpr Duration kSampleInterval = std::chrono::milliseconds(20);
 constexpr Duration kUntilNextRequest = std::chrono::seconds(5);  // one may take 3 s to come round
 constexpr int kRestPerWork = 19;
 
-Duration thread_cpu_time() {
-    timespec time{};
-    ::clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
-    return std::chrono::seconds(time.tv_sec) + std::chrono::nanoseconds(time.tv_nsec);
-}
+// Blocks until the stack reader answers or ends.
+class NativeSampler {
+public:
+    std::shared_ptr<const os::Fd> socket;
+    Duration cpu_time{};  // of the reader, so far
+
+    [[nodiscard]] std::optional<ThreadStack> sample(pid_t pid) {
+        const StackRequest request{StackRequest::Kind::kRunning, pid};
+        if (!socket || ::send(socket->get(), &request, sizeof request, MSG_NOSIGNAL) < 0) {
+            return std::nullopt;
+        }
+        buffer_.resize(kMaxAnswerBytes);
+        const ssize_t size = std::max<ssize_t>(::recv(socket->get(), buffer_.data(), buffer_.size(), 0), 0);
+        StackAnswer answer = decode_stack_answer({buffer_.data(), static_cast<std::size_t>(size)});
+        // The first answers read debug information, which says nothing about the later ones.
+        cpu_time += std::min<Duration>(answer.cpu_time, std::chrono::milliseconds(5));
+        for (const ThreadStack& thread : answer.threads) {
+            choice_.observe(thread.stack);
+        }
+        const auto chosen = std::ranges::max_element(
+            answer.threads, {}, [this](const ThreadStack& thread) { return choice_.priority(thread.stack); });
+        return chosen == answer.threads.end() ? std::nullopt : std::optional(std::move(*chosen));
+    }
+
+private:
+    std::string buffer_;
+    core::ThreadChoice choice_;
+};
 
 class SampledProcess {
 public:
@@ -36,10 +62,11 @@ public:
     void open_if_due() {
         if (os::now() >= open_at_) {
             python_ = PythonProcess::open(pid_);
+            is_interpreter_ = is_python_interpreter(pid_);
             open_at_ = os::now() + std::chrono::seconds(10);
         }
     }
-    [[nodiscard]] std::optional<core::ThreadSample> sample() {
+    [[nodiscard]] std::optional<core::ThreadSample> sample(NativeSampler& native) {
         using State = core::ThreadSample::State;
         constexpr std::size_t kMaxFrames = 200;  // callers are compared, so the outermost frames must be there
         const std::optional<os::ThreadActivity> activity = os::read_activity(pid_);
@@ -47,17 +74,21 @@ public:
             return std::nullopt;
         }
         auto frames = python_ ? python_->stack(kMaxFrames) : std::nullopt;
-        const char state = activity->state;
-        return core::ThreadSample{std::move(frames).value_or(wire::Frames()),
-                                  state == 'R'                   ? State::kRunning
-                                  : state == 'T' || state == 't' ? State::kStopped
-                                                                 : State::kAsleep,
-                                  activity->sleeps};
+        ThreadStack thread{{std::move(frames).value_or(wire::Frames())}, activity->state, activity->sleeps};
+        if (thread.stack.frames.empty() && !is_interpreter_) {
+            thread = native.sample(pid_).value_or(thread);
+        }
+        return core::ThreadSample{std::move(thread.stack.frames),
+                                  thread.state == 'R'                          ? State::kRunning
+                                  : thread.state == 'T' || thread.state == 't' ? State::kStopped
+                                                                               : State::kAsleep,
+                                  thread.wakeups};
     }
 
 private:
     pid_t pid_;
     std::optional<PythonProcess> python_;
+    bool is_interpreter_ = false;
     Instant open_at_{};
 };
 
@@ -69,25 +100,27 @@ struct StackSampler::Shared {
     Instant until{};
     Duration interval{};
     std::vector<pid_t> pids;
+    std::shared_ptr<const os::Fd> reader;
     std::map<pid_t, core::SampleHistory> histories;
 
     // Returns the CPU time that the samples took.
-    Duration sample_all(std::map<pid_t, SampledProcess>& processes) {
+    Duration sample_all(std::map<pid_t, SampledProcess>& processes, NativeSampler& native) {
         for (auto& [pid, process] : processes) {
             process.open_if_due();
         }
-        const Duration before = thread_cpu_time();
+        const Duration before = os::thread_cpu_time() + native.cpu_time;
         for (auto& [pid, process] : processes) {
-            if (std::optional<core::ThreadSample> sample = process.sample()) {
+            if (std::optional<core::ThreadSample> sample = process.sample(native)) {
                 const std::lock_guard lock(mutex);
                 histories[pid].add(std::move(*sample), os::now());
             }
         }
-        return thread_cpu_time() - before;
+        return os::thread_cpu_time() + native.cpu_time - before;
     }
 
     void run() {
         std::map<pid_t, SampledProcess> processes;
+        NativeSampler native;
         std::minstd_rand random;
         const auto is_gone = [this](const auto& entry) {
             return std::ranges::find(pids, entry.first) == pids.end();
@@ -101,8 +134,9 @@ struct StackSampler::Shared {
                 processes.try_emplace(pid, pid);
             }
             const Duration pause = std::max(interval, usual_cost * kRestPerWork);
+            native.socket = reader;
             lock.unlock();
-            usual_cost += (sample_all(processes) - usual_cost) / 32;
+            usual_cost += (sample_all(processes, native) - usual_cost) / 32;
             // An even beat could fall in step with the training loop.
             std::this_thread::sleep_for(pause * std::uniform_int_distribution(50, 150)(random) / 100);
             lock.lock();
@@ -119,12 +153,13 @@ StackSampler::~StackSampler() {
     }
 }
 
-void StackSampler::sample(std::vector<pid_t> pids, Duration window) {
+void StackSampler::sample(std::vector<pid_t> pids, Duration window, std::shared_ptr<const os::Fd> reader) {
     if (!shared_) {
         shared_ = std::make_shared<Shared>();
     }
     const std::lock_guard lock(shared_->mutex);
     shared_->pids = std::move(pids);
+    shared_->reader = std::move(reader);
     if (const Instant until = os::now() + window + kUntilNextRequest; until > shared_->until) {
         shared_->until = until;
         shared_->interval = std::max(kSampleInterval, window / static_cast<int>(core::SampleHistory::kMaxSamples));

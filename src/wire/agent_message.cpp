@@ -260,12 +260,12 @@ void shorten(Death& death, const Cut& cut) {
     shorten(death.node, cut.bytes);
     shorten(death.error_file, 2 * cut.bytes);
     shorten(death.log_file, 2 * cut.bytes);
-    if (death.stderr_tail.size() > cut.lines) {
-        death.stderr_tail.erase(death.stderr_tail.begin(),
-                                death.stderr_tail.end() - static_cast<std::ptrdiff_t>(cut.lines));
-    }
-    for (std::string& line : death.stderr_tail) {
-        shorten(line, cut.bytes);
+    drop_outer_frames(death.stack.frames, 4 * cut.bytes);
+    for (std::vector<std::string>* const tail : {&death.stderr_tail, &death.stdout_tail}) {
+        tail->erase(tail->begin(), tail->end() - static_cast<std::ptrdiff_t>(std::min(tail->size(), cut.lines)));
+        for (std::string& line : *tail) {
+            shorten(line, cut.bytes);
+        }
     }
 }
 

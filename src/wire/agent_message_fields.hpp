@@ -29,7 +29,6 @@ DDL_FIELDS(WhoRuns, generation)
 DDL_FIELDS(Seek, job_id, incarnation)
 DDL_FIELDS(Vote, term, trial, granted, promised)
 DDL_FIELDS(Redirect, terms, term, opened, leader, last)
-DDL_FIELDS(Trace, ranks, stack, text)
 
 // These have keys with a unit or another name, or members that came later.
 template <class Archive>
@@ -98,6 +97,16 @@ void fields(Archive& archive, Death& v) {
     archive.since("head_start_ns", v.head_start);
     archive.since("log_file", v.log_file);
     archive.since("hang_limit_ns", v.hang_limit);
+    archive.since("stdout_tail", v.stdout_tail);
+    archive.since("crash_stack", v.stack);
+}
+
+template <class Archive>
+void fields(Archive& archive, Trace& v) {
+    archive("ranks", v.ranks);
+    archive("stack", v.stack);
+    archive("text", v.text);
+    archive.since("behind", v.behind);
 }
 
 template <class Archive>

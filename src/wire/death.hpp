@@ -33,15 +33,18 @@ struct Death {
     bool ran_on = false;          // it was still in its main program then: it may have caught that error
     Duration head_start{};        // how long a preloader had run its imports before the round began
     Duration hang_limit{};        // that it has missed
+    std::vector<std::string> stdout_tail{};  // only if it has written nothing to stderr
+    Stack stack{};                           // of its crash; without frames, its `source` tells how to get them
 
     friend bool operator==(const Death&, const Death&) = default;
 };
 
-// What ranks were doing when their round hung.
+// What ranks were doing when their round hung. A native program has one for each thread of its own.
 struct Trace {
-    std::vector<int> ranks;  // ascending; empty: it is about none in particular
+    std::vector<int> ranks{};  // ascending; empty: it is about none in particular
     Stack stack{};
-    std::string text{};  // without ranks: what a library says about the whole job
+    std::string text{};         // without ranks: what a library says about the whole job
+    std::vector<int> behind{};  // likewise: the ranks that have launched the fewest collectives
 
     friend bool operator==(const Trace&, const Trace&) = default;
 };

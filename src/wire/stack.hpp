@@ -14,9 +14,9 @@ namespace ddl::wire {
 
 struct Frame {
     std::string function{};  // since Python 3.11 a method's includes its class
-    std::string module{};    // "torch.cuda.streams", "libnccl.so.2"; empty: not known
-    std::string file{};      // of the source; likewise
-    std::int64_t line = 0;   // 0: not known
+    std::string module{};  // "torch.cuda.streams", "libnccl.so.2", if stripped "a.out, build id 5e1f"; empty: not known
+    std::string file{};    // of the source; likewise
+    std::int64_t line = 0;  // 0: not known
 
     [[nodiscard]] bool is_python() const {
         return file.ends_with(".py");
@@ -29,8 +29,8 @@ using Frames = std::vector<Frame>;  // innermost first
 
 struct Stack {
     Frames frames{};
-    std::string source{};  // how it was read, for people only: "stack by gdb"
-    std::string thread{};  // its name; empty: the main thread
+    std::string source{};  // how it was read, for people only: "native stack"
+    std::string thread{};  // its name, or the function that it began in; empty: the main thread
 
     friend bool operator==(const Stack&, const Stack&) = default;
 };
@@ -49,7 +49,7 @@ inline constexpr std::string_view kCalledBy = " < ";
 // As Python prints a stack, outermost first: File "train.py", line 5, in load.
 [[nodiscard]] std::vector<std::string> traceback_lines(const Frames& frames);
 
-// For texts of other programs: gdb, py-spy, and ddlaunch up to 0.2.0. Any text is accepted.
+// For texts of other programs: py-spy, and ddlaunch up to 0.2.0. Any text is accepted.
 [[nodiscard]] Frame frame_at(std::string function, std::string_view place);  // "train.py:5", "libc.so.6"
 [[nodiscard]] Frame parse_frame(std::string_view text);                      // "load (train.py:5)"
 [[nodiscard]] Stack parse_stack(std::string_view text);                      // the reverse of stack_text()

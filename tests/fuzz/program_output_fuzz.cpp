@@ -9,6 +9,7 @@
 #include "base/text.hpp"
 #include "commands/hosts/job_end.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/stacks/ras_report.hpp"
 #include "fuzz_target.hpp"
 #include "os/fd.hpp"
 #include "plan/config/readable_text.hpp"
@@ -18,8 +19,8 @@
 #include "run/views/view_text.hpp"
 #include "run/workers/cut_json.hpp"
 #include "run/workers/error_file.hpp"
-#include "run/workers/nccl_ras.hpp"
 #include "stacks/frame_names.hpp"
+#include "stacks/stack_request.hpp"
 #include "wire/error_report.hpp"
 #include "wire/first_bytes.hpp"
 
@@ -71,9 +72,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const std::string_view text(reinterpret_cast<const char*>(data), size);
     as_stderr(text);
     as_error_file(text);
-    static_cast<void>(stacks::frames_of_gdb(text));
+    stacks::NativeFrame frame;
+    const std::string symbol(text.substr(text.starts_with("_Z") ? 1 : 0));  // the demangler is not ours
+    frame.add({symbol.c_str(), "", "", 0, "", 0, false});
+    fuzz::promise(frame.calls.at(0).function.size() <= 123, "a function's name has a limit");
+    static_cast<void>(stacks::decode_stack_answer(text));
+    static_cast<void>(core::parse_ras_address(text));
+    fuzz::promise(core::lagging_processes(core::lines_of_ras_answer(text)).size() <= size, "no process is made up");
     static_cast<void>(stacks::frames_of_py_spy(text));
-    fuzz::promise(join(run::lines_of_ras_answer(text), "\n").size() <= size, "nothing is added to NCCL's status");
+    fuzz::promise(join(core::lines_of_ras_answer(text), "\n").size() <= size, "nothing is added to NCCL's status");
     fuzz::promise(is_plain(wire::describe_stranger(text) + wire::describe_no_store(text)), "a stranger is quoted");
     const std::string cell = run::cut_to_columns(run::plain_text(text), 20);
     fuzz::promise(plan::is_utf8(cell) && run::columns_of(cell) <= 20, "a cell fits its column");

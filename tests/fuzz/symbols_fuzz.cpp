@@ -1,4 +1,4 @@
-// Arbitrary bytes as a memory map and as an ELF file: nothing is read beyond what is there, and names have a limit.
+// Arbitrary bytes as a memory map and as an ELF file: nothing is read beyond what is there.
 #include <string>
 
 #include "fuzz_target.hpp"
@@ -14,9 +14,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const auto read = [&bytes](std::uint64_t offset, std::size_t wanted) {
         return offset < bytes.size() ? bytes.substr(offset, wanted) : "";
     };
-    for (const std::string& name : stacks::functions_at(read, {0, 0x1000, 0x1010, ~0ULL})) {
-        fuzz::promise(name.size() <= 1024, "a name has a limit");
-    }
+    static_cast<void>(stacks::address_of_object(read, {0x10000, 0x20000, 0, "/a"}, "_PyRuntime"));
     const stacks::AddressRange zeroed = stacks::zeroed_data_of(read, {0x10000, 0x20000, 0, "/a"});
     fuzz::promise(zeroed.begin <= zeroed.end, "a range does not end before it begins");
     return 0;

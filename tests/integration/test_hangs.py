@@ -65,7 +65,7 @@ def test_a_stopped_rank_is_named_with_its_stack(run, ddlaunch, probe, mark):
     assert re.search(rf"first failure: rank 3 on \S+ \(pid \d+\) {messages.NO_PROGRESS}.*: in section 'step' for "
                      rf"\d\.\d s, limit 2 s; .*{messages.STOPPED_BY_SIGNAL}", launcher.err), launcher.describe()
     for rank in range(4):
-        assert re.match(r"\(stack reported by the worker\).*main \(hang_probe\)", doing(rank, launcher.err))
+        assert re.match(r"\(native stack\).*main \(hang_probe\)", doing(rank, launcher.err))
     assert_nothing_left(mark)
 
 
@@ -91,23 +91,20 @@ def test_the_odd_one_out(run, ddlaunch, probe, mark):
 
 
 def test_without_the_handler(run, ddlaunch, probe, mark):
-    """A debugger's stack where there is one, or else what /proc tells."""
     launcher = run(agent(ddlaunch, ["--no-python", probe, 1000], workers_here=1))
     os.kill(pids([launcher], 1)[0], signal.SIGSTOP)
     launcher.expect(STOPPED)
-    assert re.match(r"\(stack by gdb\).*main|\(state from /proc\):.* hang_probe, state T", doing(0, launcher.err))
+    assert re.match(r"\(native stack\).*main", doing(0, launcher.err))
     assert_nothing_left(mark)
 
 
-def test_ranks_that_our_debugger_holds_are_not_blamed(run, ddlaunch, probe, tmp_path):
-    debugger = tmp_path / "gdb"
-    debugger.write_text('#!/bin/sh\nwhile [ "$1" != -p ]; do shift; done\nkill -STOP "$2"; sleep 2; kill -CONT "$2"\n')
-    debugger.chmod(0o755)
-    launcher = run(agent(ddlaunch, ["--no-python", probe, 1000], workers_here=3),
-                   env={"PATH": f"{tmp_path}:{os.environ['PATH']}"})
-    os.kill(pids([launcher], 3)[1], signal.SIGSTOP)
-    launcher.expect(STOPPED)
-    assert "first failure: rank 1 " in launcher.err, launcher.describe()
+@pytest.mark.parametrize(("words", "stack"), [([1], r"\(state from /proc\):.* hang_probe, state S"),
+                                              ([1, DUMPS[1]], r"\(stack reported by the worker\).*lost_in_thought")])
+def test_where_ptrace_is_forbidden(words, stack, run, ddlaunch, probe, without_ptrace):
+    launcher = run([without_ptrace, *agent(ddlaunch, ["--no-python", probe, 1000, *words], workers_here=3)])
+    launcher.expect(HUNG)
+    assert launcher.err.count("ptrace is forbidden") == 1, launcher.describe()
+    assert re.match(stack, doing(1, launcher.err)), launcher.describe()
 
 
 def test_a_hang_uses_a_restart(run, ddlaunch, probe, mark):

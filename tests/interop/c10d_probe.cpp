@@ -144,7 +144,7 @@ int main(int argc, char** argv) {
         Model model;
         run_elastic([&](Round& round) { dying(round, model, std::stoi(words.at(1))); });
     } else if (words[0] == "faults") {
-        enable_stack_dumps(SIGUSR2);  // gdb would read libtorch for seconds
+        enable_stack_dumps(SIGUSR2);
         run_elastic([&](Round& round) { faults(round, std::stoi(words.at(1)), std::stoi(words.at(2))); });
     } else if (words[0] == "nccl-survivor") {
         run_elastic(nccl_survivor);

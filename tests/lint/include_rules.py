@@ -14,7 +14,7 @@ import tree
 POSIX = re.compile(r"(sys|netinet|arpa|net|linux|asm)/.+|(unistd|fcntl|poll|pthread|signal|sched|dirent|netdb|ifaddrs|"
                    r"pwd|grp|termios|dlfcn|spawn|syslog|wait|sysexits)\.h")
 THIRD_PARTY = re.compile(r"(asio|CLI|spdlog|fmt|nlohmann|yaml-cpp|gloo|nccl|cuda_runtime_api|cuda|gtest|gmock|"
-                         r"benchmark|curl|openssl|hwloc|torch|sanitizer)(/|\.h)|nccl\.h|asio\.hpp")
+                         r"benchmark|curl|openssl|hwloc|elfutils|dwarf|torch|sanitizer)(/|\.h)|nccl\.h|asio\.hpp")
 
 
 @dataclass
@@ -45,8 +45,10 @@ LAYERS = {
                                                     "os/unix_socket.hpp", "net/socket.hpp",
                                                     "net/store_server.hpp", "net/tls.hpp"}, posix=True),
     "modules": Layer(headers={"net/http_abi.hpp", "os/topology_abi.hpp",
-                              "plan/config/yaml_abi.hpp"}, posix=True,
-                     libraries={"curl@etcd_http.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp"}),
+                              "plan/config/yaml_abi.hpp", "stacks/unwind_abi.hpp", "stacks/crash_record.hpp",
+                              "stacks/shim_target.hpp"}, posix=True,
+                     libraries={"curl@etcd_http.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp",
+                                "elfutils@unwind.cpp", "dwarf@unwind.cpp"}),
     "main.cpp": Layer({"base", "cli", "commands", "plan", "run", "net", "os"}),
     "ddlaunch": Layer(libraries={"nccl@nccl*", "cuda_runtime_api@nccl*", "gloo@gloo.hpp", "torch@c10d*.hpp"}),
 }

@@ -60,10 +60,12 @@ struct WorkerEnded {
     std::string message;         // from its error file
     std::vector<std::string> stderr_tail;
     std::string error_file;
-    std::string log_file{};               // as wire::Death has it
-    std::optional<Duration> error_age{};  // since it said its error; of one that was stopped: before that
-    bool ran_on = false;                  // see wire::Death
-    Duration head_start{};                // likewise
+    std::string log_file{};                  // as wire::Death has it
+    std::optional<Duration> error_age{};     // since it said its error; of one that was stopped: before that
+    bool ran_on = false;                     // see wire::Death
+    Duration head_start{};                   // likewise
+    std::vector<std::string> stdout_tail{};  // likewise
+    wire::Stack stack{};                     // likewise
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

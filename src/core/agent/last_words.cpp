@@ -281,7 +281,7 @@ std::vector<std::string> without_frames(std::vector<std::string> lines) {
 }
 
 LastWords last_words(const wire::Death& death) {
-    return last_words(death.message, death.stderr_tail);
+    return last_words(death.message, death.stderr_tail.empty() ? death.stdout_tail : death.stderr_tail);
 }
 
 // Gloo: "Timed out waiting 1800000ms for"; c10d's watchdog: "ran for 600060 milliseconds before timing out".

@@ -5,6 +5,7 @@
 
 #include "base/text.hpp"
 #include "core/rounds/large_job.hpp"
+#include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 
 namespace ddl::core {
@@ -26,9 +27,14 @@ void LocalRound::begin(AgentContext& context, const wire::Assignment& assignment
     generation_ = assignment.generation;
     group_rank_ = assignment.group_rank;
     base_rank_ = assignment.base_rank;
-    deaths_.clear();
+    std::vector<wire::Trace> traces = without_common_threads(std::exchange(traces_, {}));
+    for (const auto& [death, at] : std::exchange(deaths_, {})) {
+        if (!death.stack.frames.empty()) {
+            merge(traces, {{death.rank}, death.stack});
+        }
+    }
     last_success_.reset();
-    for (const wire::Trace& trace : std::exchange(traces_, {})) {  // had the job ended, its report would tell
+    for (const wire::Trace& trace : traces) {  // had the job ended, its report would tell
         const std::string text = describe(trace);
         for (const std::string_view line : split(text, '\n')) {
             context.say(Severity::kWarning, "before the restart: " + std::string(line));
@@ -87,6 +93,8 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
         death.memory_ran_out = event.out_of_memory && !event.signalled;
         death.message = event.message;
         death.stderr_tail = event.stderr_tail;
+        death.stdout_tail = event.stdout_tail;
+        death.stack = event.stack;
         death.error_file = event.error_file;
         death.log_file = event.log_file;
         death.age =

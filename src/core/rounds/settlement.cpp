@@ -7,6 +7,7 @@
 #include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
 #include "core/stacks/deadlock.hpp"
+#include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 
 namespace ddl::core {
@@ -128,8 +129,8 @@ std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, Restart
     }
     RestartPolicy::Decision decision = judge_deaths(policy, ordered, stopped_at_ - opened_at_, stopped_at_);
     if (decision.over) {
-        put_odd_ones_first(traces_);
-        decision.over->traces = traces_;
+        decision.over->traces = without_common_threads(traces_);
+        put_odd_ones_first(decision.over->traces);
     }
     return decision;
 }

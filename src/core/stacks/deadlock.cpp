@@ -10,6 +10,7 @@
 #include "base/cpu_list.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
+#include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
 
@@ -122,17 +123,39 @@ const wire::Trace* odd_one(const Places& places, std::size_t given_up) {
     return elsewhere[0].ranks.size() > others ? nullptr : &elsewhere[0];
 }
 
-// A wait for a GPU in loss.item(), or for a collective in work.wait(), has no frame of its own. It shows as all other
-// ranks standing in one Python function.
+// Not merely what /proc tells.
+bool shows_code(const wire::Trace& trace) {
+    return std::ranges::any_of(trace.stack.frames,
+                               [](const wire::Frame& frame) { return !frame.module.empty() || !frame.file.empty(); });
+}
+
+// A wait for a GPU in loss.item(), or on a program's own socket, has no frame that is known. It shows as all other
+// ranks standing in one function.
 bool some_wait(const Places& places) {
-    return places.waiting > 0 ||
-           (places.elsewhere.size() == 2 && is_python_stack(places.elsewhere.back().stack.frames));
+    return places.waiting > 0 || (places.elsewhere.size() == 2 && shows_code(places.elsewhere.back()));
 }
 
 // Such a wait can also overrun its section. That one rank is stuck is likelier than that all but one are.
 bool all_others_are_in_one_place(const Places& places) {
     const wire::Trace& odd = places.elsewhere.front();
-    return places.waiting == 0 && some_wait(places) && odd.ranks.size() == 1 && is_python_stack(odd.stack.frames);
+    return places.waiting == 0 && some_wait(places) && odd.ranks.size() == 1 && shows_code(odd);
+}
+
+// NCCL's counts decide where stacks do not. A rank that waits may be behind only because it waits for another.
+std::optional<wire::Trace> rank_behind(const std::vector<wire::Trace>& traces, const GivenUp& given_up) {
+    const auto of_nccl = std::ranges::find_if(traces, [](const wire::Trace& trace) { return trace.ranks.empty(); });
+    std::vector<wire::Trace> waiting;
+    std::vector<wire::Trace> elsewhere;
+    for (const wire::Trace& trace : traces) {
+        for (const int rank : of_nccl == traces.end() ? std::vector<int>() : of_nccl->behind) {
+            if (std::ranges::binary_search(trace.ranks, rank) && !given_up.ranks.contains(rank)) {
+                (waits_for_others(trace.stack.frames, given_up.places) ? waiting : elsewhere)
+                    .push_back({{rank}, trace.stack});
+            }
+        }
+    }
+    const std::vector<wire::Trace>& suspects = elsewhere.empty() ? waiting : elsewhere;
+    return suspects.size() == 1 ? std::optional(suspects.front()) : std::nullopt;
 }
 
 }  // namespace
@@ -151,9 +174,14 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
         return std::nullopt;
     }
     const GivenUp given_up = who_gave_up(deaths);
-    const Places places = places_of(given_up, traces);
-    const wire::Trace* const odd = odd_one(places, given_up.ranks.size());
-    if (odd == nullptr || (fell_silent(*first) && !some_wait(places))) {
+    const std::vector<wire::Trace> chosen = one_thread_per_rank(traces);
+    const Places places = places_of(given_up, chosen);
+    const std::optional<wire::Trace> behind = rank_behind(chosen, given_up);
+    const wire::Trace* odd = odd_one(places, given_up.ranks.size());
+    // That some library's frames wait says more than NCCL's counts; that one stack differs says less.
+    const bool goes_by_nccl = behind && (odd == nullptr || places.waiting == 0 || odd->ranks.size() > 1);
+    odd = goes_by_nccl ? &*behind : odd;
+    if (odd == nullptr || (!goes_by_nccl && fell_silent(*first) && !some_wait(places))) {
         return std::nullopt;
     }
     const int rank = odd->ranks.front();
@@ -164,7 +192,7 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
         return *known;
     }
     const bool others_may_be_stuck =
-        std::any_of(places.elsewhere.begin() + 1, places.elsewhere.end(), [&](const auto& other) {
+        !goes_by_nccl && std::any_of(places.elsewhere.begin() + 1, places.elsewhere.end(), [&](const auto& other) {
             return std::any_of(deaths.begin(), deaths.end(), [&other](const wire::Death& death) {
                 return is_overdue(death) && std::binary_search(other.ranks.begin(), other.ranks.end(), death.rank);
             });

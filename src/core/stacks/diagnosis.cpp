@@ -153,9 +153,13 @@ Finding find_hang(const RankList& ranks, Duration limit) {
     RankList held;
     RankList awaited;
     bool all_idle = true;
+    const bool one_is_stuck = std::ranges::any_of(ranks, [limit](const wire::RankStatus* rank) {
+        return rank->profile->still_for >= limit && rank->profile->has_stacks() && !mostly_waits(*rank);
+    });
     for (const wire::RankStatus* rank : ranks) {
         const bool is_still = rank->profile->still_for >= limit;
-        if (is_still && (mostly_waits(*rank) || spins_for_its_gpu(*rank))) {
+        const bool polls = one_is_stuck && rank->profile->waiting == rank->profile->samples;  // so it wakes up
+        if (polls || (is_still && (mostly_waits(*rank) || spins_for_its_gpu(*rank)))) {
             held.push_back(rank);
         } else if (mostly_waits(*rank)) {
             return std::nullopt;  // its collectives complete
@@ -164,7 +168,10 @@ Finding find_hang(const RankList& ranks, Duration limit) {
             all_idle = all_idle && is_still && !works_elsewhere(*rank, limit);
         }
     }
-    if (ranks.empty() || (awaited.size() > held.size() && !all_idle)) {
+    // A rank that only drives its GPU is in the same wait in every sample, step after step.
+    const bool some_print = std::ranges::any_of(
+        held, [limit](const wire::RankStatus* rank) { return rank->silent_for.value_or(limit) < limit; });
+    if (ranks.empty() || (awaited.size() > held.size() && !all_idle) || (awaited.empty() && some_print)) {
         return std::nullopt;
     }
     if (held.empty()) {
@@ -172,7 +179,8 @@ Finding find_hang(const RankList& ranks, Duration limit) {
     }
     Duration lasted = Duration::max();
     for (const wire::RankStatus* rank : held.empty() ? awaited : held) {
-        lasted = std::min(lasted, rank->profile->still_for);
+        const wire::Profile& profile = *rank->profile;
+        lasted = std::min(lasted, profile.still_for >= limit ? profile.still_for : profile.sampled_for);
     }
     wire::Diagnosis found = naming(wire::Pace::kHung, held.empty() ? RankList() : awaited);
     found.text = "no progress for at least " + std::to_string(std::lround(seconds(lasted))) + " s: " +

@@ -26,6 +26,7 @@ void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
         same->text = std::move(trace.text);
     }
     add_ranks(*same, trace.ranks);
+    same->behind.insert(same->behind.end(), trace.behind.begin(), trace.behind.end());
 }
 
 void put_odd_ones_first(std::vector<wire::Trace>& all) {

@@ -3,11 +3,21 @@
 #include <algorithm>
 #include <array>
 
+#include "base/text.hpp"
+
 namespace ddl::core {
 namespace {
 
-bool starts_with_any(std::string_view text, std::initializer_list<std::string_view> prefixes) {
-    return std::ranges::any_of(prefixes, [text](std::string_view prefix) { return text.starts_with(prefix); });
+// Copies and frees wait for the device's earlier work, and so does a launch when its queue is full.
+bool is_device_wait(std::string_view name) {
+    const std::size_t prefix = name.starts_with("cuda")  ? 4
+                               : name.starts_with("hip") ? 3
+                               : name.starts_with("cu")  ? 2
+                                                         : 0;
+    return prefix > 0 &&
+           starts_with_any(name.substr(prefix),
+                           {"StreamSynchronize", "DeviceSynchronize", "CtxSynchronize", "EventSynchronize",
+                            "StreamQuery", "EventQuery", "Memcpy", "Free", "MemFree", "LaunchKernel"});
 }
 
 // A library may be linked statically, so its namespace or the names of its API identify it.
@@ -40,14 +50,13 @@ bool is_native_wait(const wire::Frame& frame) {
     const std::string_view name = std::string_view(frame.function).substr(frame.function.rfind(' ') + 1);  // no type
     const std::string_view api = name.substr(starts_with_any(name, {"pnccl", "PMPI_"}) ? 1 : 0);  // for profilers
     const bool is_mpi = api.size() > 4 && api.starts_with("MPI_") && api[4] >= 'A' && api[4] <= 'Z';
-    return frame.module.starts_with("libnccl.") || is_mpi || std::ranges::count(kNccl, api) > 0 ||
+    return is_in_communication_library(frame) || is_mpi || std::ranges::count(kNccl, api) > 0 ||
            starts_with_any(
                name, {"c10d::", "gloo::", "torch::cuda::nccl::", "ddlaunch::nccl::", "ddl::worker::nccl::", "ddl_nccl_",
-                      "ddl_barrier", "ddl_store_barrier", "ddlaunch::barrier", "ddlaunch::Store::barrier",
-                      "ddlaunch::Snapshots::begin", "ddlaunch::Snapshots::wait"}) ||
-           starts_with_any(name, {"cudaStreamSynchronize", "cudaDeviceSynchronize", "cudaEventSynchronize",
-                                  "cuStreamSynchronize", "cuCtxSynchronize", "cuEventSynchronize",
-                                  "hipStreamSynchronize", "hipDeviceSynchronize", "hipEventSynchronize"});
+                      "ddl_barrier", "ddl_store_barrier", "ddl_all_", "ddl_broadcast", "ddlaunch::barrier",
+                      "ddlaunch::all_", "ddlaunch::broadcast", "ddlaunch::Store::barrier", "ddlaunch::Snapshots::begin",
+                      "ddlaunch::Snapshots::wait"}) ||
+           is_device_wait(name);
 }
 
 bool is_collective(const wire::Frame& frame) {
@@ -107,6 +116,25 @@ Wait wait_inside_pytorch(const wire::Frame& innermost) {
 
 std::string_view bare_function(const wire::Frame& frame) {
     return std::string_view(frame.function).substr(frame.function.rfind('.') + 1);
+}
+
+bool is_in_communication_library(const wire::Frame& frame) {
+    return starts_with_any(frame.module, {"libnccl.", "librccl.", "libnvshmem", "libmpi.", "libmpi_", "libmpich",
+                                          "libmpifort", "libgloo", "libcuda.", "libcudart", "libamdhip"});
+}
+
+bool drop_frames_inside_wait(wire::Frames& frames) {
+    const auto outermost = std::find_if(frames.rbegin(), frames.rend(), is_native_wait);
+    if (outermost == frames.rend()) {
+        return false;
+    }
+    frames.erase(frames.begin(), std::prev(outermost.base()));
+    frames.front().file.clear();
+    frames.front().line = 0;
+    if (frames.front().function.starts_with("0x")) {
+        frames.front().function = "...";
+    }
+    return true;
 }
 
 bool is_python_stack(const wire::Frames& frames) {

@@ -15,6 +15,9 @@ enum class Wait : std::uint8_t {
 };
 
 [[nodiscard]] Wait wait_in(const wire::Frames& frames);
+[[nodiscard]] bool is_in_communication_library(const wire::Frame& frame);  // or in a GPU's
+// Ranks that spin in the same call then have the same stack. False: it is no wait.
+bool drop_frames_inside_wait(wire::Frames& frames);
 [[nodiscard]] bool is_python_stack(const wire::Frames& frames);
 // Without its class, as tracebacks and Pythons before 3.11 have it.
 [[nodiscard]] std::string_view bare_function(const wire::Frame& frame);

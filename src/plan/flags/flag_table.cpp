@@ -119,6 +119,8 @@ constexpr FlagInfo kRows[] = {
      "Send signals only to the workers, not to their child processes"},
     {Flag::kKeepChildren, "keep-children", '\0', "", kEnd, kUsed, kOurs,
      "Do not kill the processes that a successful worker leaves running"},
+    {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
+     "Report where native code crashed; trace: in any process, by ptrace [auto]"},
     {Flag::kByName, "hang-timeout", '\0', "DURATION|auto", kEnd, kUsed, kOurs,
      "Fail if no worker prints for this long; auto: if reported steps stop [off]"},
     {Flag::kExitCode, "exit-code", '\0', "exact|class|pod", kEnd, kUsed, kOurs,
@@ -271,7 +273,7 @@ constexpr auto kInFullOnly = std::to_array<std::string_view>(
     {"test-first",       "test-fail-on", "metrics-port",       "status-page",         "no-live-line",     "verbose",
      "log-level",        "debug-log",    "keep-logs",          "gather-events",       "preload",          "mpi",
      "allow-users",      "store-tls",    "node-failure-limit", "shrink-on-sick-node", "same-error-limit", "node-check",
-     "on-node-excluded", "on-job-end",   "hook-timeout"});
+     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks"});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

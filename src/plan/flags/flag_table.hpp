@@ -64,6 +64,7 @@ enum class Flag : std::uint8_t {
     kForwardSignals,
     kSignalRanksOnly,
     kKeepChildren,
+    kCrashStacks,
     kExitCode,
     kLogDir,
     kRedirects,

@@ -35,6 +35,7 @@ struct LiveParts {
     EventLog& events;
     const LogPump& pump;
     WorkerChannel& channel;
+    StackReader& stacks;
     Neighbours& neighbours;
     bool by_starter;        // then the token may be one that no person knows
     bool is_authenticated;  // whoever has a session at the port has proved that they may

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "core/stacks/threads.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/wall_clock.hpp"
@@ -50,8 +51,9 @@ void RankReports::complete(Ranks ranks, const control::ReportRanks& order, std::
     }
     if (!tracer_) {
         tracer_ = std::make_unique<Tracer>(
-            children_, channel_, Tracer::Scope::kWorkers,
-            [this](const core::AgentEvent& event) { traced(std::get<core::WorkersHung>(event).traces); });
+            children_, channel_, reader_, Tracer::Scope::kWorkers, [this](const core::AgentEvent& event) {
+                traced(core::one_thread_per_rank(std::get<core::WorkersHung>(event).traces));
+            });
     }
     waiting_.push_back({std::move(ranks), stack_bytes, std::move(done)});
     tracer_->take(targets, {});
@@ -106,7 +108,7 @@ void RankReports::sample(Ranks& ranks, Duration window, std::size_t stack_bytes)
         }
     }
     if (stack_bytes == 0) {  // the request for the stacks is the last one
-        sampler_.sample(std::move(programs), window);
+        sampler_.sample(std::move(programs), window, reader_.sampler_socket());
     }
 }
 

@@ -20,8 +20,8 @@ class RankReports {
 public:
     using Ranks = std::vector<wire::RankStatus>;
 
-    RankReports(Children& children, const LogPump& pump, WorkerChannel& channel)
-        : children_(children), pump_(pump), channel_(channel), usage_(children) {
+    RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader)
+        : children_(children), pump_(pump), channel_(channel), reader_(reader), usage_(children) {
     }
 
     // Completes what the chronicle knows. Unless stacks are to be taken now, `done` runs within this call.
@@ -42,6 +42,7 @@ private:
     Children& children_;
     const LogPump& pump_;
     WorkerChannel& channel_;
+    StackReader& reader_;
     UsageMeter usage_;
     stacks::StackSampler sampler_;
     std::unique_ptr<Tracer> tracer_;

@@ -50,9 +50,9 @@ void close_pipe(Channel& channel) {
 os::Spool::Piece read_pipe(Channel& channel, std::span<char> room) {
     std::size_t size = 0;
     for (bool goes_on = static_cast<bool>(channel.pipe); goes_on;) {
-        const ssize_t count = channel.is_terminal ? os::read_copied_terminal(channel.pipe.get(), channel.console->fd(),
-                                                                             room.subspan(size))
-                                                  : ::read(channel.pipe.get(), room.data(), room.size());
+        const ssize_t count = channel.is_terminal
+                                  ? os::read_copied_terminal(channel.pipe.get(), channel.model, room.subspan(size))
+                                  : ::read(channel.pipe.get(), room.data(), room.size());
         if (size == 0 && (count == 0 || (count < 0 && errno != EAGAIN && errno != EINTR))) {
             close_pipe(channel);
         }
@@ -84,7 +84,7 @@ os::Fd Channels::open_stand_in(Channel& channel, bool takes_turns) {
     if (channel.console->is_file() && open_spool(channel) && channel.spool) {
         return channel.spool->writer(true);
     }
-    os::Fd theirs = open_terminal(channel);
+    os::Fd theirs = ::isatty(channel.console->fd()) == 1 ? open_terminal(channel, channel.console->fd()) : os::Fd();
     if (!theirs) {
         theirs = open_pipe(channel);
         if (os::Fd reported = theirs && takes_turns ? os::reopen(theirs, O_WRONLY) : os::Fd()) {
@@ -112,13 +112,15 @@ void Channels::remove(Channel& channel, bool is_kept) {
     channels_.remove_if([&channel](const Channel& one) { return &one == &channel; });
 }
 
-os::Fd Channels::open_terminal(Channel& channel) {
-    if (::isatty(channel.console->fd()) != 1) {
-        return {};
-    }
-    os::CopiedTerminal terminal = os::open_copied_terminal(channel.console->fd()).value_or(os::CopiedTerminal());
+os::Fd Channels::open_plain_terminal(Channel& channel) {
+    return open_terminal(channel, -1);
+}
+
+os::Fd Channels::open_terminal(Channel& channel, int model) {
+    os::CopiedTerminal terminal = os::open_copied_terminal(model).value_or(os::CopiedTerminal());
     if (terminal.ours) {
         channel.is_terminal = true;
+        channel.model = model;
         attach(channel, std::move(terminal.ours));
     }
     return std::move(terminal.theirs);
@@ -321,7 +323,7 @@ void Channels::tick(Instant now) {
 void Channels::resize() {
     for (const Channel& channel : channels_) {
         if (channel.is_terminal && channel.pipe) {
-            os::copy_window_size(channel.console->fd(), channel.pipe.get());
+            os::copy_window_size(channel.model, channel.pipe.get());
         }
     }
 }

@@ -29,6 +29,7 @@ struct Channel {
     std::optional<os::Spool> spool{};  // or:
     os::Fd pipe{};
     bool is_terminal = false;
+    int model = -1;                       // the terminal of which it is a copy
     bool has_stdout = false;              // besides stderr
     bool is_paused = false;               // while its console or file is full
     int id = -1;                          // of its writes in the notifier; negative: they are not reported
@@ -45,6 +46,8 @@ public:
     Channel& add(Channel channel);
     // These return the worker's end; an empty one: see errno.
     [[nodiscard]] os::Fd open_pipe(Channel& channel);
+    // A pseudo-terminal that changes no byte, and is no copy of the console.
+    [[nodiscard]] os::Fd open_plain_terminal(Channel& channel);
     // Of the console's kind, or a pipe if there is none. `takes_turns`: its order among other channels matters.
     [[nodiscard]] os::Fd open_stand_in(Channel& channel, bool takes_turns);
     // Lets stdout into the channel of stderr, whose end is `its_stderr`.
@@ -72,7 +75,7 @@ public:
     void resize();
 
 private:
-    [[nodiscard]] os::Fd open_terminal(Channel& channel);
+    [[nodiscard]] os::Fd open_terminal(Channel& channel, int model);
     [[nodiscard]] bool open_spool(Channel& channel);
     [[nodiscard]] const os::WriteNotifier& notifier();
     void attach(Channel& channel, os::Fd pipe);

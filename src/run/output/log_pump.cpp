@@ -37,8 +37,7 @@ std::string prefix_for(const plan::LaunchPlan& plan, const plan::RankPlace& plac
 
 struct WorkerLogs {
     std::array<Channel*, 2> channels{};  // stdout, stderr; null: none of its own
-    std::string stderr_file;             // where stderr goes straight into a file
-    std::int64_t stderr_start = 0;
+    WorkerFiles own_files;               // where a stream goes straight into a file
     SeenOutput seen;
     std::optional<bool> folder_is_ready;  // for the worker that is to be opened next; nullopt: nobody has looked
 };
@@ -124,7 +123,7 @@ struct LogPump::Impl {
     [[nodiscard]] bool is_for_the_worker(const plan::RankPlace& place, bool err) const {
         return chosen(plan.logs.redirects, place.local_rank, err) &&
                !(is_shown(place) && chosen(plan.logs.tees, place.local_rank, err)) &&
-               plan.job.hang_timeout <= Duration::zero();
+               plan.job.hang_timeout <= Duration::zero() && (err || !stdout_terminal);
     }
 
     [[nodiscard]] bool is_shown(const plan::RankPlace& place) const {
@@ -167,10 +166,8 @@ struct LogPump::Impl {
             report_files(opened->error().message);
             return {};
         }
-        if (err) {
-            logs.stderr_file = path;
-            logs.stderr_start = (*opened)->size;
-        }
+        (err ? logs.own_files.stderr_file : logs.own_files.stdout_file) = path;
+        (err ? logs.own_files.stderr_start : logs.own_files.stdout_start) = (*opened)->size;
         logs.seen.own_files.push_back(err ? STDERR_FILENO : STDOUT_FILENO);
         logs.seen.has_stdout |= !err;
         return std::move((*opened)->file);
@@ -191,11 +188,12 @@ struct LogPump::Impl {
         }
         const bool on_console = shown && (tee || !wants_file);
         const bool is_plain = on_console && !tee;
-        if (Channel* const other = logs.channels[1]; !err && is_plain && can_take_stdout(other, place)) {
+        const bool may_share = !err && is_plain && can_take_stdout(logs.channels[1], place);
+        if (may_share && (!stdout_terminal || logs.channels[1]->is_terminal)) {
             shared_stdout = shared_stdout || !listens;
-            return checked(Channels::share(*other, its_stderr));
+            return checked(Channels::share(*logs.channels[1], its_stderr));
         }
-        if (!err && !tee && !listens && !wants_file) {
+        if (!err && !tee && !listens && !wants_file && !may_share) {
             shared_stdout = shared_stdout || shown;
             return shown ? os::Fd() : os::Fd(::open("/dev/null", O_WRONLY | O_CLOEXEC));
         }
@@ -210,6 +208,9 @@ struct LogPump::Impl {
                                          on_console ? outputs[err ? 1 : 0] : nullptr, wants_file ? path : ""});
         logs.channels[err ? 1 : 0] = &channel;
         console_only = console_only || (on_console && !wants_file);
+        if (os::Fd terminal = !err && stdout_terminal ? channels.open_plain_terminal(channel) : os::Fd()) {
+            return terminal;
+        }
         const bool takes_turns = plan.workers > 1 && outputs[0]->leads_to_same_place(*outputs[1]);
         return checked(is_plain ? channels.open_stand_in(channel, takes_turns) : channels.open_pipe(channel));
     }
@@ -245,6 +246,7 @@ struct LogPump::Impl {
     std::array<ConsoleLines, 2> consoles;
     LogFiles files;
     std::string subject;
+    bool stdout_terminal = false;
     bool shared_stdout = false;
     bool console_only = false;
     bool files_unusable = false;
@@ -283,6 +285,10 @@ void LogPump::keep_error_files_in(std::string private_directory) {
     impl_->files.use_private_directory(std::move(private_directory));
 }
 
+void LogPump::set_stdout_terminal(bool is_wanted) {
+    impl_->stdout_terminal = is_wanted;
+}
+
 void LogPump::prepare(const std::vector<plan::RankPlace>& places) {
     impl_->prepare_files(places);
 }
@@ -292,7 +298,7 @@ Result<WorkerStreams> LogPump::open(const plan::RankPlace& place) {
     WorkerLogs& logs = impl_->workers[place.local_rank];
     impl_->remove_channels(logs);
     logs.seen = {os::now(), {}, false};
-    logs.stderr_file.clear();
+    logs.own_files = {};
     WorkerStreams streams;
     if (!logs.folder_is_ready) {
         prepare({place});
@@ -334,13 +340,11 @@ void LogPump::drain(int local_rank) {
 // A file that only this machine's memory holds needs no other process to be read.
 LeftInFiles LogPump::look(int local_rank, const std::string& error_file) {
     const auto worker = impl_->workers.find(local_rank);
-    WorkerFiles files{error_file, "", 0, impl_->wants_files(local_rank) ? impl_->plan.logs.directory : ""};
-    Channel* channel = nullptr;
-    if (worker != impl_->workers.end()) {
-        files.stderr_file = worker->second.stderr_file;
-        files.stderr_start = worker->second.stderr_start;
-        channel = worker->second.channels[1];
-    }
+    const WorkerLogs logs = worker == impl_->workers.end() ? WorkerLogs() : worker->second;
+    WorkerFiles files = logs.own_files;
+    files.error_file = error_file;
+    files.log_directory = impl_->wants_files(local_rank) ? impl_->plan.logs.directory : "";
+    const Channel* const channel = logs.channels[1];
     const bool in_memory =
         files.log_directory.empty() && (error_file.empty() || error_file.starts_with(os::scratch_base() + "/"));
     const std::optional<LeftInFiles> answer =
@@ -355,6 +359,10 @@ LeftInFiles LogPump::look(int local_rank, const std::string& error_file) {
         left.stderr_tail = channel->stream.tail();
         left.stderr_age = os::now() - channel->stderr_read_at;
         left.has_stdout = channel->has_stdout && !channel->spool && !channel->is_terminal;
+    }
+    if (const Channel* const of_stdout = logs.channels[0] != nullptr ? logs.channels[0] : channel;
+        of_stdout != nullptr && left.stderr_tail.empty() && files.stdout_file.empty()) {
+        left.stdout_tail = of_stdout->stream.stdout_tail();
     }
     return left;
 }

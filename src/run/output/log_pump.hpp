@@ -60,6 +60,9 @@ public:
 
     [[nodiscard]] bool has_console_only_output() const;  // a worker's output has passed through here, into no log file
 
+    // Whether the workers that are opened next get a pseudo-terminal wherever their stdout is captured.
+    void set_stdout_terminal(bool is_wanted);
+
     // For all workers that will be opened next, so that their disk is waited for once.
     void prepare(const std::vector<plan::RankPlace>& places);
 

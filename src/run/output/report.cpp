@@ -80,7 +80,7 @@ std::string hint_for_signal(int number, bool said_why) {
                    "communication library)" +
                    std::string(said_why ? "; the reason is in the lines above" : "");
         case SIGSEGV:
-            return "invalid memory access; run with PYTHONFAULTHANDLER=1, or with ulimit -c unlimited for a core dump";
+            return "invalid memory access, or a stack overflow; run with ulimit -c unlimited for a core dump";
         case SIGBUS:
             return "most often /dev/shm or a disk under a mapped file is full (df -h /dev/shm; containers: --shm-size)";
         case SIGFPE:
@@ -253,9 +253,18 @@ std::string first_cause(const Death& first, os::WallTime now, std::string_view s
         if (!said) {
             add_block(report, "its last lines on stderr:", first.stderr_tail);
         }
+    } else if (message.empty() && !first.stdout_tail.empty()) {
+        add_block(report, "it wrote nothing to stderr; its last lines on stdout:", first.stdout_tail);
     } else if (message.empty() &&
                ((first.kind == DeathKind::kExited && first.status != 0) || first.kind == DeathKind::kSignalled)) {
         report.append(kMargin).append("it wrote nothing to stderr\n");
+    }
+    if (!first.stack.frames.empty()) {
+        add_block(report,
+                  "where it crashed" + (first.stack.thread.empty() ? "" : " (thread " + first.stack.thread + ")") + ":",
+                  wire::traceback_lines(first.stack.frames));
+    } else if (!first.stack.source.empty()) {
+        report.append(kMargin).append(first.stack.source).append("\n");
     }
     if (!first.log_file.empty()) {
         report.append(kMargin).append("its stderr: ").append(first.node + ":" + first.log_file).append("\n");
@@ -313,7 +322,9 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
             {"hint", &death == &first ? hint_for(death, served_store) : hint_for_later(death, first, served_store)},
             {"error_file", death.error_file},
             {"log_file", death.log_file},
-            {"told_to_end", death.told_to_end}};
+            {"told_to_end", death.told_to_end},
+            {"stdout_tail", death.stdout_tail},
+            {"stack", wire::stack_text({death.stack.frames})}};
 }
 
 // With the keys of its event.

@@ -25,9 +25,9 @@ std::size_t whole_part(std::string_view text) {
 }  // namespace
 
 void WorkerStream::record(std::string_view bytes, std::size_t for_tail) {
-    if (targets_.keep_tail) {
-        tail_.feed(bytes.substr(0, for_tail));
-    }
+    for_tail = targets_.keep_tail ? std::min(for_tail, bytes.size()) : 0;
+    tail_.feed(bytes.substr(0, for_tail));
+    stdout_tail_.feed(bytes.substr(for_tail));
     if (targets_.file) {
         targets_.file->write(bytes);
     }

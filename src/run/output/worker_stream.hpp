@@ -30,7 +30,7 @@ struct StreamTargets {
     std::string prefix;               // of console lines; empty: bytes as they are
     std::unique_ptr<ByteSink> file;   // null: no log file
     std::shared_ptr<LineFilter> filter;
-    bool keep_tail = false;
+    bool keep_tail = false;  // it is stderr
 };
 
 class WorkerStream {
@@ -68,6 +68,9 @@ public:
     [[nodiscard]] std::vector<std::string> tail() const {
         return tail_.lines();
     }
+    [[nodiscard]] std::vector<std::string> stdout_tail() const {
+        return stdout_tail_.lines();
+    }
 
 private:
     void to_console(std::string_view text);
@@ -77,6 +80,7 @@ private:
     StreamTargets targets_;
     std::function<void()> console_gone_;
     StderrTail tail_;
+    StderrTail stdout_tail_;
     std::string pending_;    // start of a line that is not on the console yet
     std::string unmatched_;  // start of a line that the filter has not seen yet
     std::optional<Instant> flush_at_;

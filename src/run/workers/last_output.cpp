@@ -45,6 +45,7 @@ LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump
     last.message = std::move(left.message);
     const std::vector<std::string> lines = core::without_frames(std::move(left.stderr_tail));
     last.stderr_tail = last_of(lines);
+    last.stdout_tail = last_of(std::span(left.stdout_tail).first(lines.empty() ? left.stdout_tail.size() : 0));
     last.is_error = core::last_words(last.message, last.stderr_tail).kind != core::Words::kNoError;
     if (!last.is_error) {
         last.message = left.disk;

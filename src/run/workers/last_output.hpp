@@ -17,6 +17,7 @@ struct LastOutput {
     Instant at{};         // of the last word; without an error: now
     std::string message;  // of its error file
     std::vector<std::string> stderr_tail;
+    std::vector<std::string> stdout_tail;  // only if stderr has nothing
 
     // Of an error that much has been written after: by exit handlers, or by a program that had caught it. The caller
     // knows which, and then takes them for the last ones.

@@ -9,11 +9,13 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/host.hpp"
 #include "os/procfs.hpp"
+#include "plan/host_facts.hpp"
 #include "stacks/frame_names.hpp"
 #include "stacks/python_stack.hpp"
 
@@ -21,7 +23,6 @@ namespace ddl::run {
 namespace {
 
 constexpr auto kToolLimit = std::chrono::seconds(8);
-constexpr auto kHandlerLimit = std::chrono::seconds(2);  // a signal handler answers at once or never
 // Who waits for a worker that hangs misses its own limit a moment later, also on other nodes. They are all looked at
 // before the first one's word ends the round everywhere.
 constexpr auto kTogether = std::chrono::milliseconds(800);
@@ -36,9 +37,10 @@ std::string beside_program(const std::string& pid, const std::string& tool) {
 
 }  // namespace
 
-Tracer::Tracer(Children& children, WorkerChannel& channel, Scope scope, Sink sink)
+Tracer::Tracer(Children& children, WorkerChannel& channel, StackReader& reader, Scope scope, Sink sink)
     : children_(children),
       channel_(channel),
+      reader_(reader),
       scope_(scope),
       sink_(std::move(sink)),
       limit_(children.loop()),
@@ -54,8 +56,8 @@ void Tracer::note_hung(std::vector<core::Hung> hung) {
     hung_at_ = now;
     for (core::Hung& one : hung) {
         for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
-            if (inquiry->local_rank == one.local_rank && !inquiry->tool.empty()) {
-                one.stopped = inquiry->stopped;  // by now our own debugger may have stopped it
+            if (inquiry->local_rank == one.local_rank && inquiry->command) {
+                one.stopped = inquiry->stopped;  // by now py-spy may have stopped it
             }
         }
         const bool known = std::any_of(hung_.begin(), hung_.end(),
@@ -72,9 +74,6 @@ void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hun
         return;
     }
     early_ = !hung_.empty();
-    if (scope_ == Scope::kWorkersAndNccl) {
-        ask_nccl();
-    }
     for (const TraceTarget& target : targets) {
         if (os::is_ending(target.pid)) {
             continue;  // it has said what it had to say
@@ -83,19 +82,43 @@ void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hun
         inquiry.local_rank = target.local_rank;
         inquiry.rank = target.rank;
         inquiry.pid = os::program_of(target.pid);
-        inquiry.stopped = os::is_stopped(inquiry.pid);
-        inquiry.stack.source = "state from /proc";
-        for (std::string& line : os::what_it_does(inquiry.pid)) {
-            inquiry.stack.frames.push_back({std::move(line)});
-        }
-        inquiry.needs_tool = !ask_library(inquiry) && !read_python(inquiry);
+        begin(inquiry);
     }
-    limit_workers(kHandlerLimit);
+    if (scope_ == Scope::kWorkersAndNccl && !inquiries_.empty()) {
+        ask_nccl(inquiries_.front()->pid);
+    }
+    limit_workers(kToolLimit);
     start_tools();
     pause_.start(kTogether, [this] {
         early_ = false;
         conclude_if_all_told();
     });
+}
+
+void Tracer::begin(Inquiry& inquiry) {
+    for (const SharedPage& shared : channel_.pages()) {
+        if (shared.local_rank == inquiry.local_rank && shared.pid > 0 &&
+            (shared.page->thread != 0 || shared.page->stack_signal > 0)) {
+            inquiry.pid = shared.pid;
+            inquiry.thread = shared.page->thread;
+            break;
+        }
+    }
+    if (inquiry.thread != 0 && inquiry.thread != inquiry.pid) {
+        inquiry.thread_name = os::read_thread(inquiry.pid, inquiry.thread).value_or(os::ProcessFacts()).command;
+    }
+    inquiry.stopped = os::is_stopped(inquiry.pid);
+    wire::Stack& state = inquiry.stacks.emplace_back(wire::Stack{.source = "state from /proc"});
+    for (std::string& line : os::what_it_does(inquiry.pid)) {
+        state.frames.push_back({std::move(line)});
+    }
+    inquiry.has_stacks = read_python(inquiry);
+    inquiry.needs_tool = inquiry.is_unknown_python;
+    if (inquiry.has_stacks) {
+        ask_library(inquiry);
+    } else if (!inquiry.needs_tool) {
+        read_native(inquiry);
+    }
 }
 
 void Tracer::limit_workers(Duration limit) {
@@ -106,18 +129,28 @@ void Tracer::limit_workers(Duration limit) {
     });
 }
 
-// A debugger stops NCCL's service thread too, so tools start only when the service has answered.
+// py-spy stops NCCL's service thread too, so it starts only when the service has answered.
 void Tracer::start_tools() {
     for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
-        if (!ras_open_ && std::exchange(inquiry->needs_tool, false) && run_tools(*inquiry)) {
+        if (!ras_open_ && std::exchange(inquiry->needs_tool, false)) {
+            if (!run_py_spy(*inquiry, "py-spy") &&
+                !run_py_spy(*inquiry, beside_program(std::to_string(inquiry->pid), "py-spy"))) {
+                read_native(*inquiry);
+            }
             limit_workers(kToolLimit);
         }
     }
 }
 
-void Tracer::ask_nccl() {
+// The address may come from --env or from a script.
+void Tracer::ask_nccl(pid_t worker) {
+    const std::string block = os::read_environment(worker).value_or("");
+    const std::vector<std::string_view> variables = split(block, '\0');
+    const std::vector<std::string> environment =
+        block.empty() ? os::environment() : std::vector<std::string>(variables.begin(), variables.end());
+    const core::RasAddress address = core::parse_ras_address(plan::lookup(environment, "NCCL_RAS_ADDR").value);
     ras_open_ = true;
-    ras_ = std::make_unique<NcclRas>(children_.loop(), [this](std::vector<std::string> lines) {
+    ras_ = std::make_unique<NcclRas>(children_.loop(), address, [this](std::vector<std::string> lines) {
         ras_open_ = false;
         ras_lines_ = std::move(lines);
         start_tools();
@@ -127,14 +160,14 @@ void Tracer::ask_nccl() {
 
 // A stopped process takes the signal as soon as it is continued, before that thread does anything else, and stops
 // again: if it went on, others that wait for it would do so, too, and nobody would see any more where they had been.
-bool Tracer::ask_library(Inquiry& inquiry) {
+void Tracer::ask_library(Inquiry& inquiry) {
     for (const SharedPage& shared : channel_.pages()) {
         const int signal = shared.page->stack_signal;
-        if (shared.local_rank != inquiry.local_rank || signal <= 0 || signal > SIGRTMAX || shared.pid <= 0) {
+        if (shared.pid != inquiry.pid || signal <= 0 || signal > SIGRTMAX) {
             continue;
         }
-        const int thread = shared.page->thread == 0 ? shared.pid : shared.page->thread.load();
-        const bool stopped = os::is_stopped(shared.pid);
+        const int thread = inquiry.thread == 0 ? shared.pid : inquiry.thread;
+        const bool stopped = inquiry.stopped;
         siginfo_t info{};
         info.si_signo = signal;
         info.si_code = SI_QUEUE;
@@ -147,71 +180,88 @@ bool Tracer::ask_library(Inquiry& inquiry) {
         if (stopped) {
             ::kill(shared.pid, SIGCONT);
         }
-        if (thread != shared.pid) {
-            inquiry.asked_thread = os::read_thread(shared.pid, thread).value_or(os::ProcessFacts()).command;
-        }
-        inquiry.pid = shared.pid;
-        inquiry.open = true;
-        return true;
+        inquiry.awaits_handler = true;
+        return;
     }
-    return false;
 }
 
 bool Tracer::read_python(Inquiry& inquiry) {
     const std::optional<wire::Frames> frames = stacks::python_stack(inquiry.pid);
-    const bool is_python = os::read_process(inquiry.pid).value_or(os::ProcessFacts()).command.starts_with("python");
+    const bool is_python = stacks::is_python_interpreter(inquiry.pid);
     inquiry.is_unknown_python = !frames && is_python;
     if (frames && !frames->empty()) {
-        inquiry.stack = {*frames, "Python stack"};
+        inquiry.stacks = {{*frames, "Python stack"}};
     }
-    // An interpreter that runs nothing is about to end, and gone before a debugger has read its symbols.
+    // An interpreter that runs nothing is about to end.
     return frames && (!frames->empty() || is_python);
 }
 
-bool Tracer::run_tools(Inquiry& inquiry) {
-    const std::string pid = std::to_string(inquiry.pid);
-    return (inquiry.is_unknown_python && (run_tool(inquiry, {"py-spy", "dump", "--pid", pid}) ||
-                                          run_tool(inquiry, {beside_program(pid, "py-spy"), "dump", "--pid", pid}))) ||
-           run_tool(inquiry, {"gdb", "-nx", "-batch", "-iex", "set debuginfod enabled off", "-p", pid, "-ex", "bt 40"});
+void Tracer::read_native(Inquiry& inquiry) {
+    using Kind = stacks::StackRequest::Kind;
+    ask_reader(inquiry, {scope_ == Scope::kWorkers ? Kind::kRunning : Kind::kHung, inquiry.pid, inquiry.thread});
 }
 
-bool Tracer::run_tool(Inquiry& inquiry, const std::vector<std::string>& command) {
-    auto started = Command::start(children_, {command, kToolLimit}, [this, &inquiry](const CommandResult& result) {
-        on_tool_ended(inquiry, result.out);
+void Tracer::ask_reader(Inquiry& inquiry, const stacks::StackRequest& request) {
+    const bool is_from_handler = request.kind == stacks::StackRequest::Kind::kAddresses;
+    inquiry.request = reader_.ask(request, [this, &inquiry, is_from_handler](const stacks::StackAnswer& answer) {
+        inquiry.request.reset();
+        on_answer(inquiry, is_from_handler, answer);
+        conclude_if_all_told();
     });
-    if (!started) {
-        return false;  // it is not installed
+}
+
+// The handler is called even if it is not needed, because it calls the program's own.
+void Tracer::on_answer(Inquiry& inquiry, bool is_from_handler, const stacks::StackAnswer& answer) {
+    constexpr std::size_t kMaxThreads = 6;
+    inquiry.has_stacks = !answer.threads.empty();
+    if (inquiry.has_stacks) {
+        inquiry.stacks.clear();
+    } else if (scope_ == Scope::kWorkers && !answer.error.empty() && !is_from_handler) {
+        inquiry.stacks.front().source += "; " + answer.error;  // whoever asks does not see the agent's warning
     }
-    inquiry.tool = command.front().substr(command.front().rfind('/') + 1);
-    inquiry.command = std::move(*started);
-    inquiry.open = true;
-    return true;
+    for (const stacks::ThreadStack& thread : answer.threads) {
+        const bool is_named = is_from_handler || inquiry.thread != 0;
+        inquiry.stacks.push_back({thread.stack.frames,
+                                  is_from_handler ? "stack reported by the worker" : "native stack",
+                                  is_named ? inquiry.thread_name : thread.stack.thread});
+    }
+    core::keep_likeliest_threads(inquiry.stacks, kMaxThreads);
+    if (!is_from_handler) {
+        ask_library(inquiry);
+    }
+}
+
+bool Tracer::run_py_spy(Inquiry& inquiry, const std::string& program) {
+    const auto ended = [this, &inquiry](const CommandResult& result) {
+        if (wire::Frames frames = stacks::frames_of_py_spy(result.out); !frames.empty()) {  // else it may not look
+            inquiry.stacks = {{std::move(frames), "stack by py-spy"}};
+        }
+        inquiry.is_unknown_python = false;
+        inquiry.command.reset();
+        conclude_if_all_told();
+    };
+    auto started =
+        Command::start(children_, {{program, "dump", "--pid", std::to_string(inquiry.pid)}, kToolLimit}, ended);
+    inquiry.command = started ? std::move(*started) : nullptr;
+    return inquiry.command != nullptr;
 }
 
 void Tracer::heard(int local_rank, const wire::StackTaken& stack) {
     for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
-        if (inquiry->local_rank == local_rank && inquiry->open && inquiry->tool.empty() && !stack.frames.empty()) {
-            inquiry->stack = {stacks::names_of_frames(inquiry->pid, stack.frames), "stack reported by the worker",
-                              inquiry->asked_thread};
-            inquiry->open = false;
-            conclude_if_all_told();
+        if (inquiry->local_rank == local_rank && std::exchange(inquiry->awaits_handler, false) &&
+            !inquiry->has_stacks) {
+            stacks::StackRequest request{stacks::StackRequest::Kind::kAddresses, inquiry->pid};
+            std::copy_n(stack.frames.begin(), std::min(stack.frames.size(), request.addresses.size()),
+                        request.addresses.begin());
+            ask_reader(*inquiry, request);
             return;
         }
     }
 }
 
-void Tracer::on_tool_ended(Inquiry& inquiry, std::string_view output) {
-    inquiry.open = false;
-    wire::Frames frames = inquiry.tool == "gdb" ? stacks::frames_of_gdb(output) : stacks::frames_of_py_spy(output);
-    if (!frames.empty()) {  // else it may not look: /proc has told what there is
-        inquiry.stack = {std::move(frames), "stack by " + inquiry.tool};
-    }
-    conclude_if_all_told();
-}
-
 void Tracer::conclude_if_all_told() {
-    const bool awaits_workers =
-        early_ || std::any_of(inquiries_.begin(), inquiries_.end(), [](const auto& inquiry) { return inquiry->open; });
+    const bool awaits_workers = early_ || std::any_of(inquiries_.begin(), inquiries_.end(),
+                                                      [](const auto& inquiry) { return inquiry->is_open(); });
     if (!ras_open_ && (workers_timed_out_ || !awaits_workers)) {
         conclude();
     }
@@ -252,13 +302,23 @@ void Tracer::forget() {
 std::vector<wire::Trace> Tracer::told() const {
     std::vector<wire::Trace> traces;
     for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
-        const bool is_opaque = inquiry->is_unknown_python && inquiry->tool != "py-spy";
-        wire::Trace trace{{inquiry->rank}, inquiry->stack};
-        trace.stack.source += is_opaque ? "; install py-spy for its Python stack" : "";
-        core::merge(traces, std::move(trace));
+        for (wire::Stack stack : inquiry->stacks) {
+            stack.source += inquiry->is_unknown_python ? "; install py-spy for its Python stack" : "";
+            core::merge(traces, {{inquiry->rank}, std::move(stack)});
+        }
     }
     if (!ras_lines_.empty()) {
-        core::merge(traces, {{}, {}, "NCCL's RAS service:\n  " + join(ras_lines_, "\n  ")});
+        wire::Trace of_nccl{.text = "NCCL's RAS service:\n  " + join(ras_lines_, "\n  ")};
+        const std::vector<core::RasProcess> lagging = core::lagging_processes(ras_lines_);
+        const std::vector<std::string> here = lagging.empty() ? std::vector<std::string>() : os::interface_addresses();
+        for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
+            if (std::ranges::any_of(lagging, [&](const core::RasProcess& process) {
+                    return process.pid == inquiry->pid && std::ranges::count(here, plain_address(process.address)) > 0;
+                })) {
+                of_nccl.behind.push_back(inquiry->rank);
+            }
+        }
+        core::merge(traces, std::move(of_nccl));
     }
     return traces;
 }

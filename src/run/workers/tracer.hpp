@@ -1,9 +1,9 @@
 // Finds out what the workers of a round that hangs are doing, before they are ended.
 //
-// Owned by Driver. Each worker is asked in the best way there is: its library's signal handler; else the frames in a
-// Python interpreter's memory; else py-spy or gdb; and in any case /proc. All at the same time, but tools only after
-// NCCL's own service. Never blocks; answers once, in time, with core::WorkersHung: a worker that hangs is told to core
-// only then, since core would end it.
+// Owned by Driver. Each worker is asked in the best way there is: the frames in a Python interpreter's memory; else
+// py-spy; else the stack reader; else its library's signal handler; and in any case /proc. All at the same time, but
+// py-spy only after NCCL's own service. Never blocks; answers once, in time, with core::WorkersHung: a worker that
+// hangs is told to core only then, since core would end it.
 #pragma once
 
 #include <sys/types.h>
@@ -17,6 +17,7 @@
 #include "net/timer.hpp"
 #include "run/children/command.hpp"
 #include "run/workers/nccl_ras.hpp"
+#include "run/workers/stack_reader.hpp"
 #include "run/workers/worker_channel.hpp"
 
 namespace ddl::run {
@@ -33,7 +34,7 @@ public:
 
     enum class Scope : std::uint8_t { kWorkers, kWorkersAndNccl };
 
-    Tracer(Children& children, WorkerChannel& channel, Scope scope, Sink sink);
+    Tracer(Children& children, WorkerChannel& channel, StackReader& reader, Scope scope, Sink sink);
 
     // `hung` go into the event, and those that are found stopped; none: the round hangs elsewhere. While one call is
     // under way, another adds its workers to it.
@@ -47,26 +48,34 @@ private:
     struct Inquiry {
         int local_rank = 0;
         int rank = 0;
-        pid_t pid = 0;                   // of the program itself
-        bool stopped = false;            // by a signal or a debugger, before it was asked
-        bool is_unknown_python = false;  // only a tool can read its stack
-        bool needs_tool = false;         // which has not been started yet
-        wire::Stack stack;
-        std::string asked_thread;  // as in wire::Stack
-        bool open = false;         // a better answer is under way
-        std::string tool;          // that gives it, if it is a program
+        pid_t pid = 0;                    // of the program itself
+        bool stopped = false;             // by a signal or a debugger, before it was asked
+        bool is_unknown_python = false;   // only a tool can read its stack
+        bool needs_tool = false;          // py-spy, which has not been started yet
+        std::vector<wire::Stack> stacks;  // the best so far, one for each thread
+        bool has_stacks = false;
+        bool awaits_handler = false;
+        pid_t thread = 0;         // that has missed its limit; 0: none has
+        std::string thread_name;  // as in wire::Stack
+        StackReader::Pending request;
         std::unique_ptr<Command> command;
+
+        [[nodiscard]] bool is_open() const {  // a better answer is under way
+            return request || command || (awaits_handler && !has_stacks);
+        }
     };
 
-    [[nodiscard]] bool ask_library(Inquiry& inquiry);
+    void begin(Inquiry& inquiry);
+    void ask_library(Inquiry& inquiry);
+    void ask_reader(Inquiry& inquiry, const stacks::StackRequest& request);
+    void on_answer(Inquiry& inquiry, bool is_from_handler, const stacks::StackAnswer& answer);
     [[nodiscard]] bool read_python(Inquiry& inquiry);
-    [[nodiscard]] bool run_tools(Inquiry& inquiry);  // false: there is none
-    [[nodiscard]] bool run_tool(Inquiry& inquiry, const std::vector<std::string>& command);
+    void read_native(Inquiry& inquiry);
+    [[nodiscard]] bool run_py_spy(Inquiry& inquiry, const std::string& program);
     void limit_workers(Duration limit);
     void start_tools();
-    void ask_nccl();
+    void ask_nccl(pid_t worker);
     void heard(int local_rank, const wire::StackTaken& stack);
-    void on_tool_ended(Inquiry& inquiry, std::string_view output);
     void conclude_if_all_told();
     void note_hung(std::vector<core::Hung> hung);
     void blame_stopped();
@@ -74,6 +83,7 @@ private:
 
     Children& children_;
     WorkerChannel& channel_;
+    StackReader& reader_;
     Scope scope_;
     Sink sink_;
     bool under_way_ = false;

@@ -68,27 +68,37 @@ LeftInFiles read_worker_files(const WorkerFiles& files) {
         left.stderr_tail = tail_since(files.stderr_file, files.stderr_start);
         left.stderr_age = time_since_written(files.stderr_file);
     }
+    if (left.stderr_tail.empty() && !files.stdout_file.empty()) {
+        left.stdout_tail = tail_since(files.stdout_file, files.stdout_start);
+    }
     left.disk = full_disk(files.log_directory);
     return left;
 }
 
 std::vector<std::string> words_of(const WorkerFiles& files) {
-    return {files.error_file, files.stderr_file, std::to_string(files.stderr_start), files.log_directory};
+    return {files.error_file,    files.stderr_file, std::to_string(files.stderr_start),
+            files.log_directory, files.stdout_file, std::to_string(files.stdout_start)};
 }
 
 WorkerFiles worker_files_from(const std::vector<std::string>& words) {
-    return {words.at(0), words.at(1), parse_integer(words.at(2)).value_or(0), words.at(3)};
+    return {words.at(0), words.at(1), parse_integer(words.at(2)).value_or(0),
+            words.at(3), words.at(4), parse_integer(words.at(5)).value_or(0)};
 }
 
 std::vector<std::string> words_of(const LeftInFiles& left) {
     std::vector<std::string> words = {beginning_of(left.message), word_of(left.message_age), word_of(left.stderr_age),
-                                      left.disk};
+                                      left.disk, std::to_string(left.stdout_tail.size())};
+    words.insert(words.end(), left.stdout_tail.begin(), left.stdout_tail.end());
     words.insert(words.end(), left.stderr_tail.begin(), left.stderr_tail.end());
     return words;
 }
 
 LeftInFiles left_in_files_from(const std::vector<std::string>& words) {
-    return {words.at(0), age_from(words.at(1)), {words.begin() + 4, words.end()}, age_from(words.at(2)), words.at(3)};
+    const std::int64_t stdout_lines = parse_integer(words.at(4)).value_or(0);
+    const auto of_stdout = words.begin() + 5;
+    const auto of_stderr = of_stdout + std::clamp<std::int64_t>(stdout_lines, 0, words.end() - of_stdout);
+    return {words.at(0), age_from(words.at(1)), {of_stderr, words.end()}, age_from(words.at(2)), words.at(3),
+            false,       {of_stdout, of_stderr}};
 }
 
 }  // namespace ddl::run

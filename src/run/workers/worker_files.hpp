@@ -18,6 +18,8 @@ struct WorkerFiles {
     std::string stderr_file;        // where stderr goes straight into a file
     std::int64_t stderr_start = 0;  // of what this worker wrote there
     std::string log_directory;
+    std::string stdout_file{};  // likewise
+    std::int64_t stdout_start = 0;
 };
 
 struct LeftInFiles {
@@ -25,8 +27,9 @@ struct LeftInFiles {
     std::optional<Duration> message_age;
     std::vector<std::string> stderr_tail;
     std::optional<Duration> stderr_age;
-    std::string disk;         // why there may be no words; empty: no reason known
-    bool has_stdout = false;  // the tail may end with what stdout had buffered until the exit
+    std::string disk;                        // why there may be no words; empty: no reason known
+    bool has_stdout = false;                 // the tail may end with what stdout had buffered until the exit
+    std::vector<std::string> stdout_tail{};  // only if stderr has nothing
 };
 
 [[nodiscard]] LeftInFiles read_worker_files(const WorkerFiles& files);

@@ -110,7 +110,7 @@ void name_python(const plan::Program& program, core::WorkerEnded& ended) {
 
 Workers::Workers(Children& children, const plan::LaunchPlan& plan, std::string nonce, Guard& guard,
                  std::optional<os::WorkerCgroup>& cgroup, LogPump& pump, EventLog& events, WorkerChannel& channel,
-                 Sink sink)
+                 StackReader& stacks, Sink sink)
     : children_(children),
       plan_(plan),
       nonce_(std::move(nonce)),
@@ -119,6 +119,7 @@ Workers::Workers(Children& children, const plan::LaunchPlan& plan, std::string n
       pump_(pump),
       events_(events),
       channel_(channel),
+      stacks_(stacks),
       sink_(std::move(sink)),
       count_kills_(children.loop()),
       inherited_(os::environment()),
@@ -191,6 +192,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
             fresh.push_back(place_of(assignment, job_id, local_rank));
         }
     }
+    pump_.set_stdout_terminal(!testing_ && needs_terminal_for_lines(plan_, inherited_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
     const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment);
@@ -445,10 +447,11 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     const OnExit on_exit = [this, serial = start.serial](os::ExitStatus status) {
         ended(serial, status);
     };
-    auto child = is_fork
-                     ? children_.adopt(std::move(forked), on_exit)
-                     : children_.spawn(
-                           preloader_ ? preloader_->observed(start.request, start.local_rank) : start.request, on_exit);
+    os::SpawnRequest request =
+        preloader_ && !is_fork ? preloader_->observed(start.request, start.local_rank) : start.request;
+    auto crash = std::make_unique<CrashCatcher>(
+        children_.loop(), stacks_, testing_ ? plan::CrashStacks::kOff : plan_.supervision.crash_stacks, request);
+    auto child = is_fork ? children_.adopt(std::move(forked), on_exit) : children_.spawn(request, on_exit);
     if (!child) {
         sink_(core::StartFailed{start.local_rank, child.error().text(), child.error().error});
         return false;
@@ -471,6 +474,7 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     worker.log_file = start.streams.stderr_log;
     worker.head_start = is_fork ? preloader_->head_start() : Duration();
     worker.child = std::move(*child);
+    worker.crash = std::move(crash);
     sink_(core::WorkerStarted{start.local_rank, worker.child->pid()});
     return true;
 }
@@ -526,6 +530,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
         ended.head_start = worker.head_start;
         ended.message = std::move(last.message);
         ended.stderr_tail = std::move(last.stderr_tail);
+        ended.stdout_tail = std::move(last.stdout_tail);
         // A file outside --log-dir goes away with the agent: its text is all that is worth telling.
         const bool stays = !ended.message.empty() && !plan_.logs.directory.empty();
         ended.error_file = stays ? worker.error_file : "";
@@ -538,7 +543,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
         explain_lost_loader(worker);
     }
     channel_.on_worker_ended(ended);
-    sink_(std::move(ended));
+    failed ? worker.crash->add_stack(std::move(ended), sink_) : sink_(std::move(ended));
 }
 
 // The program has handled its signal, but its DataLoader's processes have died of the same one.

@@ -24,6 +24,7 @@
 #include "run/children/guard.hpp"
 #include "run/output/event_log.hpp"
 #include "run/output/log_pump.hpp"
+#include "run/workers/crash_catcher.hpp"
 #include "run/workers/last_output.hpp"
 #include "run/workers/scratch_keeper.hpp"
 #include "run/workers/tracer.hpp"
@@ -46,7 +47,7 @@ public:
 
     Workers(Children& children, const plan::LaunchPlan& plan, std::string nonce, Guard& guard,
             std::optional<os::WorkerCgroup>& cgroup, LogPump& pump, EventLog& events, WorkerChannel& channel,
-            Sink sink);
+            StackReader& stacks, Sink sink);
     ~Workers();
 
     // Prepares a Python program's preloader. start() may then return before its workers run; whatever ends the round
@@ -109,6 +110,7 @@ private:
         Instant kept_at{};       // what it said before was of another round
         Duration head_start{};   // see wire::Death
         std::optional<MpiFailure> mpi_failure;
+        std::unique_ptr<CrashCatcher> crash;
     };
 
     struct Start {
@@ -148,6 +150,7 @@ private:
     LogPump& pump_;
     EventLog& events_;
     WorkerChannel& channel_;
+    StackReader& stacks_;
     Sink sink_;
     net::Timer count_kills_;
     std::vector<std::string> inherited_;

@@ -104,6 +104,7 @@ TEST(Diagnosis, WithoutAKnownWaitOnlyAMinorityStandsOut) {
 TEST(Diagnosis, AHangNamesWhoDoesNotWait) {
     EXPECT_EQ(verdict({standing(kInBackward), standing(kInLoader)}), "hung 1");
     EXPECT_EQ(verdict({looping(kInLoader), standing(kInBackward)}), "hung 0");
+    EXPECT_EQ(verdict({looping(kInBackward), standing(kInLoader)}), "hung 1") << "a wait may poll";
     EXPECT_EQ(verdict({standing(kInBackward), standing(kInBackward, State::kStopped)}), "hung 1");
     EXPECT_EQ(verdict({standing(kInBackward), standing(kInBackward)}), "hung");
     EXPECT_EQ(verdict({standing(""), standing("")}), "hung");
@@ -120,6 +121,9 @@ TEST(Diagnosis, AnUnchangingStackIsNotYetAHang) {
     EXPECT_EQ(verdict({looping(kInBackward), looping(kInBackward)}), "even");
     EXPECT_EQ(verdict({standing("", State::kRunning)}), "");
     EXPECT_EQ(verdict({standing(kInBackward, State::kAsleep, 50), standing(kInLoader, State::kAsleep, 50)}), "");
+    wire::RankStatus drives_its_gpu = standing("cudaStreamSynchronize (a.out) < main (a.cpp:3)", State::kRunning);
+    drives_its_gpu.silent_for = 1s;
+    EXPECT_EQ(verdict({drives_its_gpu, drives_its_gpu}), "even");
     wire::RankStatus joins_a_thread = standing(kInItem);
     joins_a_thread.usage = {.cpu_percent = 90};
     EXPECT_EQ(verdict({joins_a_thread}), "");

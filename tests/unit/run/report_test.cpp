@@ -163,7 +163,7 @@ TEST(FailureReport, OfWhoWasEndedLeavesTheExitCodeToTheNextCause) {
 TEST(FailureReport, HintsSayWhatANumberDoesNot) {
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGKILL)), HasSubstr("out of memory"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGABRT)), HasSubstr("assertion"));
-    EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGSEGV)), HasSubstr("PYTHONFAULTHANDLER"));
+    EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGSEGV)), HasSubstr("core dump"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kSignalled, SIGBUS)), HasSubstr("/dev/shm"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kExited, 137)), HasSubstr("code 137 stands for SIGKILL"));
     EXPECT_THAT(report_of(death(0, wire::DeathKind::kExited, 1)), Not(HasSubstr("hint:")));

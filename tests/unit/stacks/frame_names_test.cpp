@@ -1,37 +1,96 @@
 #include "stacks/frame_names.hpp"
 
-#include <execinfo.h>
 #include <gmock/gmock.h>
-#include <unistd.h>
-
-#include <array>
 
 #include "frame_texts.hpp"
 
 namespace ddl::stacks {
 namespace {
 
-using ::testing::Contains;
 using ::testing::ElementsAre;
 
-TEST(FrameNames, OfGdb) {
-    EXPECT_THAT(
-        texts_of(frames_of_gdb("[Thread debugging using libthread_db enabled]\n"
-                               "0x00007f1c in __GI___libc_pause () at ../sysdeps/pause.c:29\n"
-                               "#0  0x00007f1c2d4b in __GI___libc_pause () at ../sysdeps/unix/sysv/linux/pause.c:29\n"
-                               "#1  0x000055d0 in (anonymous namespace)::lost(int) (x=1) from /lib/libtrain.so\n"
-                               "#2  main (argc=2, argv=0x7ffd) at train.cpp:42\n#3  0x00007f in ?? ()\n#4\n")),
-        ElementsAre("__GI___libc_pause (pause.c:29)", "lost (libtrain.so)", "main (train.cpp:42)", "??"));
+NativeFrame frame(const char* symbol, const char* module = "/job/train") {
+    NativeFrame result;
+    result.add({symbol, module, "5e1f", 0x12ab, "", 0, false});
+    return result;
 }
 
-TEST(FrameNames, TemplatesLambdasAndOperatorsKeepTheirNames) {
-    EXPECT_THAT(texts_of(frames_of_gdb("#0  <signal handler called>\n"
-                                       "#1  0x01 in std::function<void (std::vector<int>)>::operator()(int) const ()\n"
-                                       "#2  0x02 in main::{lambda(int)#1}::operator()(int) const ()\n"
-                                       "#3  0x03 in Log<int>::operator<< (this=<optimized out>) at log.hpp:7\n"
-                                       "#4  0x04 in Pointer<add_operator>::operator-> (this=0x1)\n")),
-                ElementsAre("<signal handler called>", "std::function<...>::operator()", "main::{...}::operator()",
-                            "Log<...>::operator<< (log.hpp:7)", "Pointer<...>::operator->"));
+NativeFrame in_libc(const char* symbol = "") {
+    return frame(symbol, "/lib/libc.so.6");
+}
+
+wire::Stack stack_of(const std::vector<NativeFrame>& frames) {
+    std::vector<const NativeFrame*> pointers;
+    std::ranges::transform(frames, std::back_inserter(pointers), [](const NativeFrame& one) { return &one; });
+    return native_stack(pointers);
+}
+
+TEST(FrameNames, AreShort) {
+    const std::vector<std::pair<const char*, const char*>> rows = {
+        {"_ZN12_GLOBAL__N_14lostEi", "lost"},
+        {"_ZNKSt8functionIFviEEclEi", "std::function<...>::operator()"},
+        {"_ZZ4mainENKUliE_clEi", "main::{...}::operator()"},
+        {"_ZN3LogIiElsEi", "Log<...>::operator<<"},
+        {"_Z4stepIiEvT_.cold", "step<...>"},
+        {"_Z4nameB5cxx11v", "name"},
+        {"_Znwm", "operator new"},
+        {"pthread_cond_wait@@GLIBC_2.3.2", "pthread_cond_wait"},
+        {"f", "f"},  // as a mangled type, that would be "float"
+    };
+    for (const auto& [symbol, name] : rows) {
+        EXPECT_EQ(frame(symbol).calls.at(0).function, name);
+    }
+}
+
+TEST(FrameNames, OfStrippedCodeHaveModuleOffsetAndBuildId) {
+    EXPECT_THAT(texts_of(frame("").calls), ElementsAre("0x12ab (train, build id 5e1f)"));
+}
+
+TEST(FrameNames, LeaveOutWhatTheCppLibraryInlines) {
+    NativeFrame one;
+    one.add({"_ZNSt6vectorIiE2atEm", "/job/train", "", 1, "/usr/include/c++/12/bits/stl_vector.h", 1123, true});
+    one.add({"decode", "/job/train", "", 1, "/src/data.hpp", 4, true});
+    one.add({"main", "/job/train", "", 1, "/src/train.cpp", 9, false});
+    EXPECT_THAT(texts_of(one.calls), ElementsAre("decode (data.hpp:4)", "main (train.cpp:9)"));
+}
+
+TEST(NativeStack, HasOneFrameOfTheRuntime) {
+    EXPECT_THAT(texts_of(stack_of({in_libc(), in_libc("raise"), in_libc("abort"), frame("check"), frame("main"),
+                                   in_libc(), in_libc("__libc_start_main"), frame("_start")})
+                             .frames),
+                ElementsAre("abort (libc.so.6)", "check (train)", "main (train)"));
+    EXPECT_THAT(texts_of(stack_of({in_libc("epoll_wait"), frame("cut_short")}).frames),
+                ElementsAre("epoll_wait (libc.so.6)", "cut_short (train)"));
+}
+
+TEST(NativeStack, HasOneRoundOfARecursion) {
+    const NativeFrame even = frame("even");
+    const NativeFrame odd = frame("odd");
+    const NativeFrame main = frame("main");
+    const std::vector frames{&even, &odd, &even, &odd, &even, &main};
+    EXPECT_THAT(texts_of(native_stack(frames).frames), ElementsAre("even (train)", "odd (train)", "main (train)"));
+}
+
+TEST(NativeStack, KeepsBothEndsOfADeepOne) {
+    std::vector<NativeFrame> frames(300, frame("layer"));
+    frames.front() = frame("inner");
+    frames.back() = frame("main");
+    const std::vector<std::string> texts = texts_of(stack_of(frames).frames);
+    EXPECT_THAT((std::vector{texts.at(0), texts.at(40), texts.at(50)}),
+                ElementsAre("inner (train)", "...", "main (train)"));
+}
+
+TEST(NativeStack, IsNamedByTheFunctionThatItsThreadBeganIn) {
+    const auto thread_of = [](const char* outermost) {
+        return stack_of(
+                   {frame("load"), frame("train"), frame(outermost), frame("", "libstdc++.so.6"), in_libc(), in_libc()})
+            .thread;
+    };
+    EXPECT_EQ(thread_of("_ZNSt6thread11_State_implINS_8_InvokerISt5tupleIJPFvvEEEEEE6_M_runEv"), "train");
+    EXPECT_EQ(thread_of("_ZNSt6thread11_State_implINS_8_InvokerISt5tupleIJZ4mainEUlvE0_EEEEE6_M_runEv"),
+              "main::lambda#2");
+    EXPECT_EQ(thread_of("_ZNSt6thread11_State_implINS_8_InvokerISt5tupleIJZN4PoolC4EiEUlvE_EEEEE6_M_runEv"),
+              "Pool::Pool::lambda#1");
 }
 
 TEST(FrameNames, OfPySpyAreTheMainThreads) {
@@ -40,24 +99,6 @@ TEST(FrameNames, OfPySpyAreTheMainThreads) {
                     "Thread 811 (active): \"loader\"\n    read (io.py:7)\n"
                     "Thread 812 (idle): \"MainThread\"\n    wait (threading.py:320)\n    <module> (x.py:3)\n")),
                 ElementsAre("wait (threading.py:320)", "<module> (x.py:3)"));
-}
-
-extern "C" __attribute__((noinline)) int where_am_i(std::vector<std::uint64_t>& frames) {
-    std::array<void*, 20> raw{};
-    const int count = ::backtrace(raw.data(), static_cast<int>(raw.size()));
-    for (int i = 0; i < count; ++i) {
-        frames.push_back(reinterpret_cast<std::uintptr_t>(raw[static_cast<std::size_t>(i)]));
-    }
-    return count;
-}
-
-TEST(FrameNames, OfAProcess) {
-    std::vector<std::uint64_t> frames;
-    ASSERT_GT(where_am_i(frames), 2);
-    frames.push_back(16);
-    const std::vector<std::string> names = texts_of(names_of_frames(::getpid(), frames));
-    EXPECT_THAT(names, Contains(::testing::StartsWith("where_am_i (stacks_test")));
-    EXPECT_EQ(names.back(), "?");
 }
 
 }  // namespace

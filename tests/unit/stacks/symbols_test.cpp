@@ -32,33 +32,6 @@ TEST(MemoryMap, IsOfExecutableFiles) {
                 ElementsAre(Mapping{0x55d0c8a21000, 0x55d0c8a41000, 0x21000, "/usr/bin/a program"}));
 }
 
-// This program itself, which has both tables or at least one of them.
-extern "C" __attribute__((noinline, used)) int a_function_to_be_found(int x) {
-    return x + 1;
-}
-
-TEST(Functions, OfThisProgram) {
-    const auto address = reinterpret_cast<std::uintptr_t>(&a_function_to_be_found);
-    for (const Mapping& mapping : parse_memory_map(contents("/proc/self/maps"))) {
-        if (address >= mapping.begin && address < mapping.end) {
-            const std::string file = contents("/proc/self/exe");
-            const std::uint64_t offset = address - mapping.begin + mapping.offset;
-            EXPECT_THAT(functions_at(reader(file), {offset + 1, file.size() + 5, offset}),
-                        ElementsAre("a_function_to_be_found", "", "a_function_to_be_found"));
-            return;
-        }
-    }
-    FAIL() << "not mapped";
-}
-
-TEST(Functions, OfOtherBytesAreUnknown) {
-    const std::string file = contents("/proc/self/exe");
-    for (const std::string& bytes : {std::string(), std::string(200, 'x'), file.substr(0, 64), file.substr(0, 5000)}) {
-        EXPECT_THAT(functions_at(reader(bytes), {0x1000}), ElementsAre(""));
-    }
-    EXPECT_THAT(functions_at(reader(file), {}), IsEmpty());
-}
-
 TEST(ZeroedData, HoldsOnlyVariablesWithoutAValue) {
     static int without_value;
     static int with_value = 1;

@@ -1,0 +1,39 @@
+// Picks, of a native program's threads, the one that tells what its rank is doing.
+//
+// Training may run in any thread, or in one for each GPU, beside loaders, loggers and the threads of libraries. Threads
+// are of one kind if they began in the same function (wire::Stack::thread), and a kind trains if one of its threads is
+// seen to wait for other ranks. Used for hangs, `status --stacks` and samples. Pure.
+#pragma once
+
+#include <set>
+#include <string>
+#include <vector>
+
+#include "wire/death.hpp"
+
+namespace ddl::core {
+
+// The innermost frame of a thread that waits for another thread of its process.
+inline constexpr std::string_view kFutexFrame = "futex";
+
+// Started by NCCL, CUDA, MPI, Gloo or the worker library for itself.
+[[nodiscard]] bool is_library_thread(const wire::Stack& stack);
+
+class ThreadChoice {
+public:
+    void observe(const wire::Stack& stack);
+    // Of a rank's threads, the one with the highest priority matters.
+    [[nodiscard]] int priority(const wire::Stack& stack) const;
+
+private:
+    std::set<std::string> training_kinds_;
+};
+
+// Of one rank's threads. The first one stays.
+void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count);
+// Leaves out what every rank has, such as a main thread that joins, unless it is a wait or all that a rank has.
+[[nodiscard]] std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces);
+// Leaves each rank in one trace.
+[[nodiscard]] std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces);
+
+}  // namespace ddl::core

@@ -1,0 +1,257 @@
+// What the agent preloads into native workers: it line-buffers stdout, and records a crash before the process dies.
+//
+// The program must not be able to tell. The shim leaves the environment at once, so children never get it, except from
+// a shell or a wrapper that runs the real program. Its handler stands in for SIG_DFL, and is reported as SIG_DFL. It
+// holds no descriptor, starts no thread, and uses no C++ runtime.
+#include <alloca.h>
+#include <dlfcn.h>
+#include <stdio_ext.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+
+#include <atomic>
+#include <cerrno>
+#include <cstdlib>
+
+#include "stacks/crash_record.hpp"
+#include "stacks/shim_target.hpp"
+
+#define DDL_EXPORT extern "C" __attribute__((visibility("default")))
+
+namespace ddl::stacks {
+namespace {
+
+using Handler = void (*)(int);
+using SignalAction = struct sigaction;
+
+constexpr std::string_view kPreload = "LD_PRELOAD=";
+
+struct Shim {
+    pid_t pid = 0;  // of the process whose crashes are caught; 0: none
+    std::array<char, 64> record_path{};
+    ino_t record_inode = 0;
+    std::array<char, 128> variable{};  // kShimVariable with its value; empty: it is not passed on
+    const char* path = nullptr;
+    std::atomic_flag is_crashing{};
+};
+constinit Shim shim;
+
+// Other libraries' constructors may call our functions before ours has run.
+template <auto Ours>
+auto next(const char* name) {
+    static std::atomic<void*> function;
+    if (function == nullptr) {
+        function = ::dlsym(RTLD_NEXT, name);
+    }
+    return reinterpret_cast<decltype(Ours)>(function.load());
+}
+
+int real_sigaction(int number, const SignalAction* action, SignalAction* old) {
+    return next<&::sigaction>("sigaction")(number, action, old);
+}
+
+// ---- crashes ----------------------------------------------------------------------------------------------------
+
+// The agent may have closed the descriptor, and given its number to another file.
+void record_crash(pid_t thread, const ucontext_t& context) {
+    struct stat info {};
+    if (::stat(shim.record_path.data(), &info) != 0 || info.st_ino != shim.record_inode) {
+        return;
+    }
+    const int file = ::open(shim.record_path.data(), O_WRONLY | O_TRUNC | O_CLOEXEC);
+    if (file >= 0) {
+        write_crash_record(file, {shim.pid, thread, registers_of(context.uc_mcontext)},
+                           ::open("/proc/thread-self/maps", O_RDONLY | O_CLOEXEC), [file](std::uint64_t page) {
+                               return ::syscall(SYS_write, file, page, kCrashPageBytes) == kCrashPageBytes;
+                           });
+    }
+}
+
+// The signal is sent again and arrives when this returns, so a core dump has the first one's registers and address.
+void on_crash(int number, siginfo_t* info, void* context) {
+    const auto thread = static_cast<pid_t>(::syscall(SYS_gettid));
+    if (::getpid() == shim.pid) {
+        while (shim.is_crashing.test_and_set()) {
+            ::sleep(1);  // another thread has crashed first, and is about to end the process
+        }
+        record_crash(thread, *static_cast<ucontext_t*>(context));
+    }
+    const SignalAction standard{};
+    real_sigaction(number, &standard, nullptr);
+    ::sigdelset(&static_cast<ucontext_t*>(context)->uc_sigmask, number);
+    if (::syscall(SYS_rt_tgsigqueueinfo, ::getpid(), thread, number, info) != 0) {
+        ::raise(number);
+    }
+}
+
+bool is_ours(Handler handler) {
+    return reinterpret_cast<std::uintptr_t>(handler) == reinterpret_cast<std::uintptr_t>(&on_crash);
+}
+
+void catch_if_default(int number) {
+    SignalAction action{};
+    if (shim.pid != 0 && std::ranges::count(kCrashSignals, number) > 0 &&
+        real_sigaction(number, nullptr, &action) == 0 && action.sa_handler == SIG_DFL) {
+        action.sa_sigaction = on_crash;
+        action.sa_flags = SA_SIGINFO | SA_ONSTACK;
+        ::sigfillset(&action.sa_mask);
+        real_sigaction(number, &action, nullptr);
+    }
+}
+
+// The program's own handlers with SA_ONSTACK will run on it, too. Other threads would need pthread_create() replaced.
+void add_signal_stack() {
+    constexpr std::size_t kBytes = 1U << 20U;
+    stack_t stack{};
+    if (::sigaltstack(nullptr, &stack) == 0 && (stack.ss_flags & SS_DISABLE) != 0) {
+        stack = {::mmap(nullptr, kBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0), 0,
+                 kBytes};
+        if (stack.ss_sp != MAP_FAILED) {
+            ::sigaltstack(&stack, nullptr);
+        }
+    }
+}
+
+Handler set_handler(Handler (*real)(int, Handler), int number, Handler handler) {
+    const Handler old = real(number, handler);
+    catch_if_default(number);
+    return is_ours(old) ? SIG_DFL : old;
+}
+
+// ---- the environment --------------------------------------------------------------------------------------------
+
+// A shell has its own getenv() and unsetenv().
+char** find_variable(char** environment, std::string_view prefix) {
+    while (*environment != nullptr && !std::string_view(*environment).starts_with(prefix)) {
+        ++environment;
+    }
+    return environment;
+}
+
+void remove_variable(char** entry) {
+    for (; *entry != nullptr; ++entry) {
+        entry[0] = entry[1];
+    }
+}
+
+// The shim is the last of the list.
+void leave_preload_list() {
+    char** const entry = find_variable(environ, kPreload);
+    if (*entry == nullptr || !std::string_view(*entry).ends_with(shim.path)) {
+        return;
+    }
+    const std::size_t others = std::strlen(*entry) - std::strlen(shim.path);
+    if (others == kPreload.size()) {
+        remove_variable(entry);
+    } else if (char* const shorter = ::strndup(*entry, others - 1)) {
+        *entry = shorter;
+    }
+}
+
+bool is_wrapper(std::string_view program) {
+    constexpr auto kWrappers =
+        std::to_array<std::string_view>({"sh", "bash", "dash", "ksh", "zsh", "env", "nice", "ionice", "chrt", "nohup",
+                                         "setsid", "stdbuf", "taskset", "numactl", "time", "timeout"});
+    return std::ranges::count(kWrappers, program) > 0;
+}
+
+// Calls `exec` with the environment that the program is to get.
+int exec_with_shim(const char* program, const char* folders, char* const* environment, const auto& exec) {
+    if (shim.variable[0] == '\0' || environment == nullptr ||
+        shim_target_in_path(program, folders) != ShimTarget::kLoadsIt) {
+        return exec(environment);
+    }
+    std::size_t count = 0;
+    while (environment[count] != nullptr) {
+        ++count;
+    }
+    auto** const copy = static_cast<char**>(alloca((count + 3) * sizeof(char*)));
+    std::fill_n(std::copy_n(environment, count, copy + 1), 2, nullptr);
+    copy[0] = shim.variable.data();
+    char** const entry = find_variable(copy, kPreload);
+    const char* const others = *entry == nullptr ? kPreload.data() : *entry;
+    const std::size_t size = std::strlen(others) + std::strlen(shim.path) + 2;
+    auto* const list = static_cast<char*>(alloca(size));
+    std::snprintf(list, size, "%s%s%s", others, *entry == nullptr ? "" : ":", shim.path);
+    *entry = list;
+    return exec(copy);
+}
+
+__attribute__((constructor)) void start() {
+    char** const entry = find_variable(environ, kShimVariable);
+    Dl_info self{};
+    if (*entry == nullptr || ::dladdr(&shim, &self) == 0) {
+        return;
+    }
+    const int error = errno;
+    char* numbers = *entry + sizeof kShimVariable;
+    const long agent = std::strtol(numbers, &numbers, 10);
+    const long record = std::strtol(numbers, &numbers, 10);
+    shim.record_inode = std::strtoul(numbers, &numbers, 10);
+    const ino_t worker_stdout = std::strtoul(numbers, &numbers, 10);
+    shim.path = self.dli_fname;
+    remove_variable(entry);
+    leave_preload_list();
+
+    struct stat out {};
+    if (::fstat(STDOUT_FILENO, &out) == 0 && (worker_stdout == 0 || worker_stdout == out.st_ino) &&
+        !S_ISCHR(out.st_mode) && ::__fbufsize(stdout) == 0) {  // stdbuf or a library may have chosen already
+        std::setvbuf(stdout, nullptr, _IOLBF, 0);
+    }
+    if (is_wrapper(program_invocation_short_name)) {
+        next<&::execve>("execve");  // not after a vfork
+        next<&::execvpe>("execvpe");
+        std::snprintf(shim.variable.data(), shim.variable.size(), "%s=%ld %ld %lu %lu", kShimVariable, agent, record,
+                      shim.record_inode, worker_stdout != 0 ? worker_stdout : out.st_ino);
+    } else if (record >= 0) {
+        std::snprintf(shim.record_path.data(), shim.record_path.size(), "/proc/%ld/fd/%ld", agent, record);
+        shim.pid = ::getpid();
+        add_signal_stack();
+        std::ranges::for_each(kCrashSignals, catch_if_default);
+    }
+    ::prctl(PR_SET_PTRACER, agent);  // under Yama, the agent's stack reader is no ancestor
+    errno = error;
+}
+
+}  // namespace
+
+DDL_EXPORT int sigaction(int number, const SignalAction* action, SignalAction* old) noexcept {
+    const int result = real_sigaction(number, action, old);
+    if (result == 0 && old != nullptr && is_ours(old->sa_handler)) {
+        *old = {};
+    }
+    if (result == 0 && action != nullptr) {
+        catch_if_default(number);
+    }
+    return result;
+}
+
+DDL_EXPORT Handler signal(int number, Handler handler) noexcept {
+    return set_handler(next<&::signal>("signal"), number, handler);
+}
+
+DDL_EXPORT Handler sysv_signal(int number, Handler handler) noexcept {
+    return set_handler(next<&::sysv_signal>("sysv_signal"), number, handler);
+}
+
+// What signal() means in strict ISO C.
+DDL_EXPORT Handler __sysv_signal(int number, Handler handler) noexcept {  // NOLINT(bugprone-reserved-identifier)
+    return sysv_signal(number, handler);
+}
+
+DDL_EXPORT int execve(const char* path, char* const* arguments, char* const* environment) noexcept {
+    return exec_with_shim(path, ".", environment,
+                          [=](char* const* given) { return next<&::execve>("execve")(path, arguments, given); });
+}
+
+DDL_EXPORT int execvp(const char* name, char* const* arguments) noexcept {
+    if (shim.variable[0] == '\0' || environ == nullptr) {
+        return next<&::execvp>("execvp")(name, arguments);
+    }
+    const char* const folders = *find_variable(environ, "PATH=");
+    return exec_with_shim(name, folders == nullptr ? nullptr : std::strchr(folders, '=') + 1, environ,
+                          [=](char* const* given) { return next<&::execvpe>("execvpe")(name, arguments, given); });
+}
+
+}  // namespace ddl::stacks

@@ -1,0 +1,116 @@
+#include "run/workers/crash_catcher.hpp"
+
+#include <sys/mman.h>
+
+#include "base/concat.hpp"
+#include "os/clock.hpp"
+#include "os/module.hpp"
+#include "os/wall_clock.hpp"
+#include "plan/host_facts.hpp"
+#include "stacks/crash_record.hpp"
+
+namespace ddl::run {
+namespace {
+
+// The loader splits its list at blanks and colons, and expands words with a dollar.
+std::string shim_path() {
+    for (const std::string& folder : os::module_folders()) {
+        std::string path = folder + "/ddlaunch-shim.so";
+        if (path.starts_with('/') && path.find_first_of(" :$") == std::string::npos &&
+            ::access(path.c_str(), R_OK) == 0) {
+            return path;
+        }
+    }
+    return "";
+}
+
+void preload_shim(os::SpawnRequest& request, int record) {
+    constexpr std::string_view kPreload = "LD_PRELOAD=";
+    const std::string shim = shim_path();
+    auto list =
+        std::ranges::find_if(request.environment, [&](const auto& entry) { return entry.starts_with(kPreload); });
+    if (shim.empty()) {
+        return;
+    }
+    if (list == request.environment.end()) {
+        request.environment.push_back(concat({kPreload, shim}));
+    } else {
+        *list += ":" + shim;
+    }
+    struct stat info {};
+    ::fstat(record, &info);
+    request.environment.push_back(concat({stacks::kShimVariable, "=", std::to_string(::getpid()), " ",
+                                          std::to_string(record), " ", std::to_string(info.st_ino), " 0"}));
+}
+
+stacks::ShimTarget target_of(const std::vector<std::string>& arguments, const std::vector<std::string>& environment) {
+    const std::string folders(plan::lookup(environment, "PATH").value);
+    return arguments.empty() ? stacks::ShimTarget::kOther
+                             : stacks::shim_target_in_path(arguments.front().c_str(), folders.c_str());
+}
+
+// Python's libraries say why they abort.
+std::string advice_for(stacks::ShimTarget target, int signal) {
+    if (target == stacks::ShimTarget::kPython) {
+        return signal == SIGABRT
+                   ? ""
+                   : "to see where it crashes, set PYTHONFAULTHANDLER=1, or pass --crash-stacks=trace for native code";
+    }
+    return "to see where it crashes, pass --crash-stacks=trace";
+}
+
+}  // namespace
+
+bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment) {
+    return plan.supervision.crash_stacks != plan::CrashStacks::kOff &&
+           target_of(plan.program.argv, environment) == stacks::ShimTarget::kStatic;
+}
+
+CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, plan::CrashStacks mode, os::SpawnRequest& request)
+    : reader_(reader), mode_(mode), target_(target_of(request.arguments, request.environment)), limit_(loop) {
+    const bool is_traced = mode == plan::CrashStacks::kTrace;
+    const bool loads_shim = mode != plan::CrashStacks::kOff && target_ == stacks::ShimTarget::kLoadsIt;
+    if (loads_shim || is_traced) {
+        record_.reset(::memfd_create("ddlaunch-crash", MFD_CLOEXEC));
+    }
+    if (loads_shim) {
+        preload_shim(request, is_traced ? -1 : record_.get());
+    }
+    if (is_traced && record_) {
+        request.tracer = reader.spawn_socket();
+        request.tracer_tag = record_.get();
+    }
+}
+
+void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink) {
+    constexpr auto kLimit = std::chrono::seconds(3);
+    constexpr auto kRecent = std::chrono::seconds(10);  // a script may survive a crash, and fail for another reason
+    constexpr int kShellsOffset = 128;
+    const int signal = ended.status - (ended.signalled ? 0 : kShellsOffset);
+    const bool is_crash = std::ranges::count(stacks::kCrashSignals, signal) > 0;
+    struct stat info {};
+    ::fstat(record_.get(), &info);
+    const bool is_recent = os::wall_now().time_since_epoch() - std::chrono::seconds(info.st_mtim.tv_sec) < kRecent;
+    const bool has_record = info.st_size > 0 && (ended.signalled ? is_crash : is_recent);
+    const bool is_traced = mode_ == plan::CrashStacks::kTrace;  // without a record, the reader says why
+    const auto finish = [this, ended, sink, ended_at = os::now()](stacks::StackAnswer answer) {
+        limit_.cancel();
+        pending_.reset();
+        core::WorkerEnded dated = ended;
+        dated.stack = answer.threads.empty() ? wire::Stack() : std::move(answer.threads.front().stack);
+        dated.stack.source = answer.threads.empty() ? "" : "its crash";
+        dated.error_age = ended.error_age.value_or(Duration::zero()) + (os::now() - ended_at);
+        sink(std::move(dated));
+    };
+    if (has_record || (is_traced && is_crash)) {
+        pending_ = reader_.ask({.kind = stacks::StackRequest::Kind::kCrash, .record = record_.get()}, finish);
+    }
+    if (pending_) {
+        limit_.start(kLimit, [finish] { finish({}); });
+        return;
+    }
+    ended.stack.source = is_crash && mode_ == plan::CrashStacks::kAuto ? advice_for(target_, signal) : "";
+    sink(std::move(ended));
+}
+
+}  // namespace ddl::run

@@ -1,0 +1,37 @@
+// Arranges for one worker to leave a record if it crashes, and makes a stack of that record.
+//
+// Owned by Workers, one for each worker. By default the shim (src/modules/shim.cpp) is preloaded where
+// that is harmless; with --crash-stacks=trace the stack reader follows the worker instead. Never blocks.
+#pragma once
+
+#include <functional>
+
+#include "core/agent/agent.hpp"
+#include "plan/launch_plan.hpp"
+#include "run/workers/stack_reader.hpp"
+#include "stacks/shim_target.hpp"
+
+namespace ddl::run {
+
+// A static program cannot load the shim, and its stdio writes whole lines at once only to a terminal.
+[[nodiscard]] bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment);
+
+class CrashCatcher {
+public:
+    // Changes `request`, which must be spawned next.
+    CrashCatcher(net::Loop& loop, StackReader& reader, plan::CrashStacks mode, os::SpawnRequest& request);
+
+    // Passes on the end of a worker that has failed: at once, or within 3 s if it has left a record. `sink` may destroy
+    // this object.
+    void add_stack(core::WorkerEnded ended, const std::function<void(core::AgentEvent)>& sink);
+
+private:
+    StackReader& reader_;
+    plan::CrashStacks mode_;
+    stacks::ShimTarget target_;
+    os::Fd record_;
+    StackReader::Pending pending_;
+    net::Timer limit_;
+};
+
+}  // namespace ddl::run

@@ -1,0 +1,33 @@
+"""Programs that know nothing of ddlaunch, built as users build them."""
+import functools
+import subprocess
+from pathlib import Path
+
+import pytest
+
+WORKERS = Path(__file__).resolve().parents[1] / "workers"
+
+
+def place(source, name):
+    """How a report shows the line that is marked with "// line: NAME"."""
+    lines = (WORKERS / source).read_text().splitlines()
+    (number,) = [number for number, line in enumerate(lines, 1) if line.endswith(f"// line: {name}")]
+    return f'File "{source}", line {number}, in '
+
+
+@pytest.fixture(scope="session")
+def build_native(tmp_path_factory):
+    """build_native(source, "c++ -O2 -g"): the program's path."""
+
+    @functools.cache
+    def build(source, command):
+        program = tmp_path_factory.mktemp("native") / Path(source).stem
+        subprocess.run([*command.split(), "-pthread", WORKERS / source, "-o", program], check=True)
+        return str(program)
+
+    return build
+
+
+@pytest.fixture
+def without_ptrace(build_native):
+    return build_native("without_ptrace.c", "cc")
