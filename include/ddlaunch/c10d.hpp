@@ -172,7 +172,7 @@ using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
     request.device = options.device;
     request.share_devices = options.share_devices;
     const auto index = static_cast<c10::DeviceIndex>(
-        nccl::detail::claim_device(*ddl_bound_calls(), request, round.world(), &round.store(),
+        nccl::detail::claim_device(nccl::detail::bound_calls(), request, round.world(), &round.store(),
                                    ddlaunch::detail::label("NCCL group", meeting.group()), [&meeting] {
                                        at::globalContext().lazyInitDevice(at::kCUDA);
                                        meeting.wait_for_all();
