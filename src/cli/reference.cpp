@@ -45,13 +45,17 @@ constexpr std::string_view kConfigRules =
     R"(`--config FILE` or `DDL_CONFIG` names a file of flags. An empty `--config=` overrides the variable.
 
 - Each line is `flag: value`, such as `max-restarts: 3/1h`. Use the flag's full name, in any letter case.
-- Switches take `yes` or `no`. Nothing is expanded.
+- Switches take `yes` or `no`. Nothing is expanded but `${ddlaunch.NAME}` in `env:`.
 - `#` starts a comment at the beginning of a line or after a space, except inside quotes.
 - An unknown name, a repeated name or a bad value gives exit code 2, with the file and line.
 - `env: NAME=VALUE` sets a variable for the workers, unless your shell sets it, and may be repeated. Quotes go after the `=`.
 - Variables that ddlaunch sets, such as `RANK`, cannot be overridden. `--env` rejects them, and `env:` prints a note.
 - With `--hostfile`, the hosts need no copy of the file.
 - `deepspeed` and `accelerate launch` read the file only with an explicit `--config`. Their own settings override it.)";
+
+constexpr std::string_view kEnvironmentRules =
+    "Workers inherit your environment, with these changes. In arguments and in the values of variables, "
+    "`${ddlaunch.NAME}` stands for one of those from `RANK` to `TORCHELASTIC_ERROR_FILE`.";
 
 constexpr std::string_view kCompletionSetup =
     "The packages install the man page and completion for bash, zsh and fish under `share/` in their prefix. "
@@ -115,8 +119,8 @@ std::vector<Section> reference_sections() {
     for (const plan::SubcommandInfo& command : plan::kSubcommands) {
         sections.push_back(subcommand_section(command));
     }
-    sections.push_back({"Worker environment", false, "Workers inherit your environment, with these changes.",
-                        "Variable", definitions_of(plan::variables_set())});
+    sections.push_back({"Worker environment", false, std::string(kEnvironmentRules), "Variable",
+                        definitions_of(plan::variables_set())});
     sections.push_back({"Variables read", false, "", "Variable", definitions_of(plan::variables_read())});
     sections.push_back({"Shell completion",
                         false,

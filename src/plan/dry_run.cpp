@@ -6,6 +6,7 @@
 
 #include "base/cpu_list.hpp"
 #include "base/text.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/secrets.hpp"
 #include "plan/shell_words.hpp"
 #include "plan/worker_environment.hpp"
@@ -219,13 +220,18 @@ std::string describe_flags(const std::vector<Variable>& flags) {
 }
 
 std::string describe_worker(const LaunchPlan& plan, int local_rank, const std::vector<std::string>& inherited) {
-    std::string text = "worker " + std::to_string(local_rank) + ": " +
-                       printable(command_line(without_secrets(worker_arguments(plan, local_rank)))) + "\n";
+    const RankPlace place = sample_place(plan, local_rank);
+    std::vector<Variable> known = place_variables(plan, place);
+    std::erase_if(known, [&plan](const Variable& variable) { return !placeholder(plan, variable).empty(); });
+    const std::vector<std::string> arguments = fill_placeholders(worker_arguments(plan, local_rank), known);
+    std::string text =
+        "worker " + std::to_string(local_rank) + ": " + printable(command_line(without_secrets(arguments))) + "\n";
     text += describe_placement(plan, local_rank);
-    for (const Variable& variable : worker_environment(plan, sample_place(plan, local_rank), inherited)) {
-        if (variable.source == "inherited") {
+    for (Variable& variable : worker_environment(plan, place, inherited)) {
+        if (variable.source == "inherited" && !has_placeholder(variable.value)) {
             continue;
         }
+        variable.value = fill_placeholders(variable.value, known);
         const std::string_view later = placeholder(plan, variable);
         text += "  " + printable(variable.name) + "=" +
                 (later.empty() ? printable(shown(variable)) : std::string(later)) + "  (" + variable.source + ")\n";

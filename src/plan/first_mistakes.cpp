@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "base/text.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/token.hpp"
 #include "plan/schedulers/service_link.hpp"
@@ -83,6 +84,7 @@ void note_first_mistakes(const Asked& asked, const HostFacts& host, LaunchPlan& 
     note_flag_behind_script(asked, plan);
     note_idle_log_directory(asked, plan);
     note_mistyped_variables(host, plan);
+    note_unfilled_placeholders(plan);
 }
 
 std::string why_program_is_missing(const Asked& asked) {

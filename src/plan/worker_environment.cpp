@@ -8,6 +8,7 @@
 #include "base/text.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/rendezvous/authority_derivation.hpp"
 #include "plan/rendezvous/token.hpp"
 #include "plan/template_text.hpp"
@@ -107,9 +108,6 @@ void set_elastic(Environment& environment, const LaunchPlan& plan, const RankPla
     environment.set("TORCHELASTIC_RUN_ID", place.job_id, plan.rendezvous.job_id_typed ? "--rdzv-id" : "generated");
     environment.set("TORCHELASTIC_USE_AGENT_STORE", agent_serves ? "True" : "False", "--worker-store");
     environment.set("TORCHELASTIC_ERROR_FILE", place.error_file, "--log-dir");
-    if (!environment.has("TORCH_NCCL_ASYNC_ERROR_HANDLING")) {
-        environment.set("TORCH_NCCL_ASYNC_ERROR_HANDLING", "1", "default");
-    }
 }
 
 // Without TORCHELASTIC_* for DeepSpeed's workers: those say that the launcher serves a store at MASTER_PORT.
@@ -121,6 +119,9 @@ void set_round(Environment& environment, const LaunchPlan& plan, const RankPlace
     set_place(environment, plan, place);
     if (plan.worker_variables != WorkerVariables::kDeepspeed) {
         set_elastic(environment, plan, place);
+        if (!environment.has("TORCH_NCCL_ASYNC_ERROR_HANDLING")) {
+            environment.set("TORCH_NCCL_ASYNC_ERROR_HANDLING", "1", "default");
+        }
     }
 }
 
@@ -180,6 +181,26 @@ std::vector<Variable> round_environment(const LaunchPlan& plan, const RankPlace&
     Environment environment({});
     set_round(environment, plan, place);
     return environment.take();
+}
+
+std::vector<Variable> place_variables(const LaunchPlan& plan, const RankPlace& place) {
+    Environment environment({});
+    set_place(environment, plan, place);
+    set_groups(environment, plan, place);
+    set_elastic(environment, plan, place);
+    return environment.take();
+}
+
+std::vector<Variable> kept_environment(const LaunchPlan& plan, const RankPlace& place,
+                                       const std::vector<std::string>& inherited) {
+    std::vector<Variable> variables = round_environment(plan, place);
+    for (Variable& variable : worker_environment(plan, place, inherited)) {
+        if (has_placeholder(variable.value)) {
+            variable.value = fill_placeholders(variable.value, place_variables(plan, place));
+            variables.push_back(std::move(variable));
+        }
+    }
+    return variables;
 }
 
 std::vector<std::string> worker_arguments(const LaunchPlan& plan, int local_rank) {

@@ -15,8 +15,16 @@ namespace ddl::plan {
 [[nodiscard]] std::vector<Variable> worker_environment(const LaunchPlan& plan, const RankPlace& place,
                                                        const std::vector<std::string>& inherited);
 
-// Those of them that a round decides, for a worker that stays.
+// Those of them that a round decides.
 [[nodiscard]] std::vector<Variable> round_environment(const LaunchPlan& plan, const RankPlace& place);
+
+// What placeholders may name: torchrun's variables of a round, whichever launcher's variables the worker gets. The
+// other functions here leave placeholders open, except kept_environment().
+[[nodiscard]] std::vector<Variable> place_variables(const LaunchPlan& plan, const RankPlace& place);
+
+// For a worker that stays: round_environment(), and the variables with placeholders, filled in.
+[[nodiscard]] std::vector<Variable> kept_environment(const LaunchPlan& plan, const RankPlace& place,
+                                                     const std::vector<std::string>& inherited);
 
 // The worker's argument vector with ${local_rank} replaced (plan/template_text.hpp).
 [[nodiscard]] std::vector<std::string> worker_arguments(const LaunchPlan& plan, int local_rank);

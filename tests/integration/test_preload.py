@@ -44,7 +44,7 @@ def test_a_fork_looks_like_an_ordinary_worker(project, program, flags):
     project.install("torch/__init__", SLOW + "stderr = sys.stderr\nos.environ['SET'] = 'x'\n"
                     "os.environ.pop('GONE', 0)\nos.putenv('NATIVE', 'y')\nsys.path.append('/added')\n")
     portrait = (WORKERS / "self_portrait.py").read_text()
-    project.variables.update(GONE="1", RANK="77", ODD="a=\udcff\n")
+    project.variables.update(GONE="1", RANK="77", MINE="${ddlaunch.RANK}", ODD="a=\udcff\n")
     options = {"program": [*program, "r${local_rank}", "é '\udcff", ""],
                "before": ["sh", "-c", 'ulimit -Sn 500; echo typed | "$@"', "sh"]}
     portraits = []
@@ -332,9 +332,16 @@ def test_networkx_may_look_for_its_own_variables(project):
 def test_a_listed_module_sees_no_other_workers_arguments(project):
     project.install("options")
     assert project.verdict("--preload=torch,options", program=["train.py", "1"]) == "torch, options"
-    differing = ["train.py", "${local_rank}"]
-    assert project.verdict("--preload=torch", program=differing) == "torch"
-    assert "nothing: options may read the arguments" in project.verdict("--preload=torch,options", program=differing)
+    for differing in (["train.py", "${local_rank}"], ["train.py", "${ddlaunch.WORLD_SIZE}"]):
+        assert project.verdict("--preload=torch", program=differing) == "torch"
+        assert "nothing: options may read the arg" in project.verdict("--preload=torch,options", program=differing)
+
+
+def test_a_fork_has_room_for_a_value_that_is_longer_than_its_placeholder(project):
+    project.write("train.py", "import sys, torch\nassert sys.argv[1] == 'j' * 60\n")
+    program = ["train.py", "${ddlaunch.TORCHELASTIC_RUN_ID}"]
+    project.launch("--preload=torch", "--rdzv-id=" + "j" * 60, program=program).expect(0)
+    assert project.forks() == [1, 1]
 
 
 def test_the_next_round_finds_the_files_that_a_new_python_would(project):

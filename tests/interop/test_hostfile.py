@@ -38,6 +38,13 @@ def test_ranks_variables_and_folder(hosts, tmp_path):
     two.assert_nothing_left()
 
 
+def test_placeholders_are_filled_in_on_the_hosts(hosts, tmp_path):
+    (tmp_path / "extra.env").write_text("A=${ddlaunch.RANK}\n")
+    done = hosts().start("--env-file=extra.env", "--env=B=${ddlaunch.GROUP_RANK}", "--no-python", "sh", "-c",
+                         "echo $A $B $0", "${ddlaunch.WORLD_SIZE}").expect(0, 60)
+    assert sorted(done.out.splitlines()) == [f"h{rank // 2}: {rank} {rank // 2} 4" for rank in range(4)]
+
+
 def test_programs_beside_python_are_found(hosts, tmp_path):
     """As ninja of a virtual environment, which builds DeepSpeed's extensions."""
     folder = tmp_path / "venv" / "bin"

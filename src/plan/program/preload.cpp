@@ -7,6 +7,7 @@
 #include "plan/config/env_file.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/quoted.hpp"
 #include "plan/worker_environment.hpp"
@@ -36,7 +37,7 @@ PreloadEnvironment divide_environment(const LaunchPlan& plan, const std::vector<
     std::set<std::string> varying = {std::string(kGlooInterface)};
     for (; other.local_rank < plan.workers; ++other.local_rank) {
         for (const Variable& variable : worker_environment(plan, other, inherited)) {
-            if (std::find(first.begin(), first.end(), variable) == first.end()) {
+            if (std::find(first.begin(), first.end(), variable) == first.end() || has_placeholder(variable.value)) {
                 varying.insert(variable.name);
             }
         }
@@ -70,8 +71,7 @@ std::string why_binding_forbids(const LaunchPlan& plan, const std::vector<std::s
 std::string why_arguments_forbid(const LaunchPlan& plan) {
     const std::vector<std::string_view> listed = split(plan.preload.modules, ',');
     const auto other = std::ranges::find_if_not(listed, ignores_arguments);
-    if (plan.preload.modules.empty() || other == listed.end() ||
-        worker_arguments(plan, 0) == worker_arguments(plan, plan.workers - 1)) {
+    if (plan.preload.modules.empty() || other == listed.end() || !arguments_vary(plan)) {
         return "";
     }
     return std::string(*other) + " may read the arguments, which differ between workers";
@@ -138,6 +138,11 @@ Result<PreloadEnvironment> prepare_preload(const LaunchPlan& plan, const std::ve
         return fail(why);
     }
     return environment;
+}
+
+bool arguments_vary(const LaunchPlan& plan) {
+    return std::ranges::any_of(plan.program.argv, has_placeholder) ||
+           worker_arguments(plan, 0) != worker_arguments(plan, plan.workers - 1);
 }
 
 bool may_restart(const LaunchPlan& plan) {

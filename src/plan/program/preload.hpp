@@ -28,4 +28,7 @@ struct PreloadEnvironment {
 // Whether a round after the first is to be expected.
 [[nodiscard]] bool may_restart(const LaunchPlan& plan);
 
+// Between workers, or between rounds.
+[[nodiscard]] bool arguments_vary(const LaunchPlan& plan);
+
 }  // namespace ddl::plan

@@ -10,6 +10,7 @@
 #include "plan/first_mistakes.hpp"
 #include "plan/launchers/launcher_line.hpp"
 #include "plan/pasted_text.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/program/program_check.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/program/python_choice.hpp"
@@ -70,7 +71,7 @@ Program with_python(Asked& asked, const HostFacts& host, bool module) {
 
 bool has_macro(const std::string& name) {
     constexpr std::array<Macro, 1> kMacros = {{{"local_rank", ""}}};
-    return fill_template(name, kMacros, Dollars::kLeft) != name;
+    return has_placeholder(name) || fill_template(name, kMacros, Dollars::kLeft) != name;
 }
 
 void check_executable(Asked& asked, const HostFacts& host, const std::string& name) {
@@ -357,6 +358,7 @@ std::string command_digest(const Program& program) {
     std::string bytes;
     for (std::size_t i = program.python_source.empty() ? 0 : 1; i < program.argv.size(); ++i) {
         bytes += program.argv[i];
+        bytes += has_placeholder(program.argv[i]) ? "$" : "";  // to an older agent, the same text is another command
         bytes += '\0';
     }
     return digest(bytes);

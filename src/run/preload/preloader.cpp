@@ -21,6 +21,7 @@
 #include "os/unix_socket.hpp"
 #include "os/write_all.hpp"
 #include "plan/host_facts.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/program/preload.hpp"
 #include "plan/program/python_call.hpp"
 #include "plan/worker_environment.hpp"
@@ -89,11 +90,17 @@ bool send_request(int socket, const os::SpawnRequest& request) {
            os::send_whole(socket, "stderr", request.standard_err < 0 ? STDERR_FILENO : request.standard_err);
 }
 
+constexpr std::size_t kPlaceholderBytes = 256;  // holds any host name
+
 // As python/preload/__init__.py reads them.
 std::string settings_text(const plan::LaunchPlan& plan, const plan::PreloadEnvironment& environment) {
-    const std::vector<std::string> words = plan::worker_arguments(plan, plan.workers - 1);  // no other's are longer
+    // A fork writes its arguments over these, so none may be longer.
+    std::vector<std::string> words = plan::worker_arguments(plan, plan.workers - 1);
+    for (std::string& word : words) {
+        word.append(plan::has_placeholder(word) ? kPlaceholderBytes : 0, ' ');
+    }
     const plan::PythonCall call = plan::read_python_call(words);
-    const std::string arguments = words == plan::worker_arguments(plan, 0) ? "" : ",sys.argv";
+    const std::string arguments = plan::arguments_vary(plan) ? ",sys.argv" : "";
     const std::vector<std::string> fields = {plan.preload.modules,
                                              join(environment.varying, ",") + "," + os::kSpawnIdVariable + arguments,
                                              std::to_string(std::min(plan.workers, kObservers)),

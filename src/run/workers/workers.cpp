@@ -16,6 +16,7 @@
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
 #include "plan/node_test.hpp"
+#include "plan/placeholders.hpp"
 #include "plan/program/mpi_choice.hpp"
 #include "plan/worker_environment.hpp"
 #include "run/mpi/mpi_round.hpp"
@@ -384,7 +385,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
     worker->head_start = {};
     wire::Place told;
     told.generation = place.generation;
-    for (const plan::Variable& variable : plan::round_environment(plan_, place)) {
+    for (const plan::Variable& variable : plan::kept_environment(plan_, place, inherited_)) {
         told.environment.emplace_back(variable.name, variable.value);
     }
     channel_.tell(place.local_rank, told);
@@ -424,6 +425,9 @@ std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
     for (const plan::Variable& variable : plan::worker_environment(plan_, place, inherited_)) {
         request.environment.push_back(variable.name + "=" + variable.value);
     }
+    const std::vector<plan::Variable> values = plan::place_variables(plan_, place);
+    request.arguments = plan::fill_placeholders(std::move(request.arguments), values);
+    request.environment = plan::fill_placeholders(std::move(request.environment), values);
     name_gloo_interface(request.environment, place.master_addr, interfaces_);
     const int serial = next_serial_++;
     request.environment.push_back(std::string(os::kSpawnIdVariable) + "=" + nonce_ + "." + std::to_string(serial));

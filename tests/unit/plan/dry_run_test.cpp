@@ -18,6 +18,14 @@ std::string text_of(const Requested& requested, const std::vector<std::string>& 
     return plan ? describe(*plan, machine({}, inherited)) : "";
 }
 
+TEST(DryRun, FillsInOnlyThePlaceholdersThatAreKnown) {
+    const std::string text = text_of(request({{Flag::kNnodes, "2"}, {Flag::kRdzvEndpoint, "n0:29400"}},
+                                             {"train.py", "${ddlaunch.LOCAL_RANK}", "${ddlaunch.RANK}"}),
+                                     {"MINE=${ddlaunch.LOCAL_WORLD_SIZE}/${ddlaunch.WORLD_SIZE}"});
+    EXPECT_THAT(text, HasSubstr("train.py 0 '${ddlaunch.RANK}'\n"));
+    EXPECT_THAT(text, HasSubstr("MINE='1/${ddlaunch.WORLD_SIZE}'"));
+}
+
 TEST(DryRun, OneNodeIsKnownCompletely) {
     EXPECT_EQ(
         text_of(request({{Flag::kStandalone, "1"}, {Flag::kMasterPort, "6000"}, {Flag::kRdzvId, "j"}},

@@ -7,6 +7,7 @@
 #include <algorithm>
 #include <map>
 
+#include "plan/placeholders.hpp"
 #include "unit/plan/plan_fixture.hpp"
 
 namespace ddl::plan::testing {
@@ -191,6 +192,36 @@ TEST(WorkerArguments, HaveTheMacrosOfTheLaunchersName) {
     EXPECT_THAT(worker_arguments(plan, 3), ElementsAre("./train", "--local_rank=3", "3", "$"));
     plan.program.macros = Macros::kNone;
     EXPECT_THAT(worker_arguments(plan, 3), ElementsAre("./train", "--local_rank=3", "$local_rank", "$$"));
+}
+
+TEST(Placeholders, AreTheVariablesOfTheRoundWithEveryLauncher) {
+    LaunchPlan plan = three_workers();
+    for (const WorkerVariables style :
+         {WorkerVariables::kTorchrun, WorkerVariables::kDeepspeed, WorkerVariables::kUnlessAlone}) {
+        plan.worker_variables = style;
+        EXPECT_THAT(fill_placeholders({"${ddlaunch.RANK}${ddlaunch.LOCAL_RANK}/${ddlaunch.WORLD_SIZE}",
+                                       "tcp://${ddlaunch.MASTER_ADDR}:${ddlaunch.MASTER_PORT}",
+                                       "${ddlaunch.GROUP_RANK} ${ddlaunch.TORCHELASTIC_RESTART_COUNT}"},
+                                      place_variables(plan, sixth_of_eight())),
+                    ElementsAre("51/8", "tcp://10.0.0.1:29512", "2 2"));
+    }
+}
+
+TEST(Placeholders, LeaveAllElseToShellsAndOmegaConf) {
+    const std::string text = "${rank} ${RANK} $RANK ${world_size} $$ ${local_rank} ${ddlaunch.rank} ${ddlaunch.RANK";
+    EXPECT_EQ(fill_placeholders(text, place_variables(three_workers(), sixth_of_eight())), text);
+    EXPECT_EQ(fill_placeholders("${ddlaunch.A}${ddlaunch.B}${ddlaunch.A}", {{"A", "${ddlaunch.A}", ""}, {"B", "", ""}}),
+              "${ddlaunch.A}${ddlaunch.A}");
+}
+
+TEST(Placeholders, ThatStayGetANote) {
+    LaunchPlan plan;
+    plan.program.argv = {"sh", "-c", "echo ${rank} ${ddlaunch.RANK}", "--id=${ddlaunch.rank}.log"};
+    plan.inherited_environment = {{"MLX_RANK", "${rank}", "--env"}, {"OTHER", "${other}", "--env"}};
+    note_unfilled_placeholders(plan);
+    EXPECT_THAT(plan.notes,
+                ElementsAre("MLX_RANK gets the text ${rank}; for each worker's value write ${ddlaunch.RANK}",
+                            ::testing::StartsWith("${ddlaunch.rank} is passed on unchanged")));
 }
 
 TEST(WorkerEnvironment, HasNoSecretOfOurs) {
