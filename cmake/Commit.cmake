@@ -1,8 +1,8 @@
 # cmake -DOUTPUT=<header> -P Commit.cmake: defines DDLAUNCH_COMMIT, and leaves the header alone if that is unchanged.
 #
 # Outside a clone, commit.txt has the commit: `git archive` and packaging/backend.py fill it in.
-cmake_minimum_required(VERSION 3.25)
-cmake_path(GET CMAKE_CURRENT_LIST_DIR PARENT_PATH top)
+cmake_minimum_required(VERSION 3.22)
+get_filename_component(top "${CMAKE_CURRENT_LIST_DIR}" DIRECTORY)
 file(READ ${CMAKE_CURRENT_LIST_DIR}/commit.txt commit)
 if(EXISTS ${top}/.git)
   execute_process(COMMAND git describe --always --dirty --abbrev=40 --exclude=* WORKING_DIRECTORY ${top}

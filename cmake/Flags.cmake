@@ -2,6 +2,13 @@
 # installed. What not every toolchain has is probed.
 include(CheckCSourceCompiles)
 
+# Release is the default here, so its level must not replace one in CFLAGS or CXXFLAGS.
+foreach(flags CMAKE_C_FLAGS CMAKE_CXX_FLAGS)
+  if(PROJECT_IS_TOP_LEVEL AND " ${${flags}}" MATCHES " -O" AND ${flags}_RELEASE STREQUAL "-O3 -DNDEBUG")
+    set(${flags}_RELEASE -DNDEBUG)
+  endif()
+endforeach()
+
 add_library(ddl_options INTERFACE)
 target_compile_options(ddl_options INTERFACE
   -Wall -Wextra -Wpedantic -Wshadow -Wconversion
@@ -37,10 +44,13 @@ if(DDLAUNCH_SANITIZE)
   return() # fortified calls would go past the sanitizers
 endif()
 target_link_options(ddl_hardening INTERFACE LINKER:-z,relro,-z,now,-z,noexecstack)
+# What the packager has chosen of each kind stays.
 foreach(flag -fstack-protector-strong -fstack-clash-protection -fcf-protection -mbranch-protection=standard)
   string(MAKE_C_IDENTIFIER "DDLAUNCH_HAS${flag}" known)
   ddl_probe(${known} ${flag} 1)
-  if(${known})
+  string(REGEX MATCH "[a-z]+-[a-z]+" kind ${flag})
+  string(SUBSTRING ${kind} 1 -1 kind) # without f or m, so that -fno-stack-protector counts
+  if(${known} AND NOT CMAKE_CXX_FLAGS MATCHES "-(f|m|fno-)${kind}")
     target_compile_options(ddl_hardening INTERFACE ${flag})
   endif()
 endforeach()

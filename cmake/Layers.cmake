@@ -1,11 +1,16 @@
 # How the code of launcher and worker library is declared. All of it has the same flags, and so one precompiled header.
 find_package(Threads REQUIRED)
 
+# Small before fast: a launch runs almost everything once, and what it waits for is the pages of its own code.
+set(ddl_level "")
+if(CMAKE_CXX_FLAGS_RELEASE STREQUAL "-O3 -DNDEBUG") # else the user has chosen
+  set(ddl_level -Os)
+endif()
+
 add_library(ddl_product_options INTERFACE)
 target_link_libraries(ddl_product_options INTERFACE ddl_options ddl_hardening Threads::Threads)
 target_compile_options(ddl_product_options INTERFACE
-  # Small before fast: a launch runs almost everything once, and what it waits for is the pages of its own code.
-  $<$<CONFIG:Release>:-Os> -ffunction-sections -fdata-sections
+  $<$<CONFIG:Release>:${ddl_level}> -ffunction-sections -fdata-sections
   # Not by CMake's property, which gives programs another flag than libraries.
   -fPIC -fvisibility=hidden -fvisibility-inlines-hidden)
 

@@ -16,21 +16,39 @@ if(SKBUILD)
   install(TARGETS ddlaunch-digits COMPONENT launcher)
   install(FILES examples/digits/digits.csv examples/digits/DATA.md DESTINATION share/ddlaunch COMPONENT launcher)
 
-  # scikit-build-core brings the Python files.
-  install(FILES $<TARGET_FILE:ddlaunch_worker_shared> DESTINATION ${SKBUILD_PLATLIB_DIR}/ddlaunch
-          RENAME libddlaunch_worker.so COMPONENT wheel EXCLUDE_FROM_ALL)
+  # scikit-build-core brings the Python files. Their folder is the library's prefix, wherever pip puts it.
+  set(package ${SKBUILD_PLATLIB_DIR}/ddlaunch)
+  set(in_wheel COMPONENT wheel EXCLUDE_FROM_ALL)
+  get_target_property(soversion ddlaunch_worker_shared SOVERSION)
+  set(soname libddlaunch_worker.so.${soversion})
+  ddl_install_library_copy(${package}/lib/${soname} wheel EXCLUDE_FROM_ALL)
+  # A wheel cannot hold the usual symbolic link.
+  file(CONFIGURE OUTPUT wheel/libddlaunch_worker.so CONTENT "INPUT(${soname})\n")
+  install(FILES ${PROJECT_BINARY_DIR}/wheel/libddlaunch_worker.so DESTINATION ${package}/lib ${in_wheel})
+  install(DIRECTORY include DESTINATION ${package} ${in_wheel})
+  configure_file(cmake/packaging/wheel-targets.cmake.in wheel/ddlaunchTargets.cmake @ONLY)
+  set(pc_prefix "\${pcfiledir}")
+  set(pc_libdir "\${prefix}/lib")
+  set(pc_includedir "\${prefix}/include")
+  set(pc_libs " -Xlinker -rpath=\${libdir}") # nvcc does not know -Wl
+  configure_file(cmake/ddlaunch.pc.in wheel/ddlaunch.pc @ONLY)
+  install(FILES cmake/ddlaunchConfig.cmake cmake/ddlaunchCollectives.cmake
+                ${PROJECT_BINARY_DIR}/src/worker/ddlaunchConfigVersion.cmake
+                ${PROJECT_BINARY_DIR}/wheel/ddlaunchTargets.cmake ${PROJECT_BINARY_DIR}/wheel/ddlaunch.pc
+          DESTINATION ${package} ${in_wheel})
 endif()
-install(FILES LICENSE DESTINATION share/doc/ddlaunch RENAME copyright COMPONENT launcher)
+install(FILES LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright COMPONENT launcher)
 # The manual, with all that it links to.
-install(FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION share/doc/ddlaunch COMPONENT launcher OPTIONAL)
-install(DIRECTORY docs examples include DESTINATION share/doc/ddlaunch COMPONENT launcher
+install(FILES README.md CHANGELOG.md CONTRIBUTING.md LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT launcher
+        OPTIONAL)
+install(DIRECTORY docs examples include DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT launcher
         PATTERN __pycache__ EXCLUDE PATTERN build EXCLUDE)
 include(${CMAKE_CURRENT_LIST_DIR}/ShellFiles.cmake)
 
 if(DDLAUNCH_PORTABLE)
-  install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/lib/ DESTINATION lib/ddlaunch COMPONENT launcher)
-  install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/licenses DESTINATION share/doc/ddlaunch COMPONENT launcher)
-  foreach(module etcd topology yaml)
+  install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/lib/ DESTINATION ${ddl_module_dir} COMPONENT launcher)
+  install(DIRECTORY ${DDLAUNCH_PORTABLE}/bundle/licenses DESTINATION ${CMAKE_INSTALL_DOCDIR} COMPONENT launcher)
+  foreach(module etcd topology unwind yaml)
     set_target_properties(ddlaunch_${module} PROPERTIES INSTALL_RPATH $ORIGIN BUILD_WITH_INSTALL_RPATH ON)
     # RPATH, not RUNPATH: a job's LD_LIBRARY_PATH must not mix other versions in.
     target_link_options(ddlaunch_${module} PRIVATE LINKER:--disable-new-dtags,--no-undefined,--gc-sections)

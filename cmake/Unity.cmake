@@ -24,7 +24,7 @@ function(ddl_unity target)
   get_target_property(sources ${target} SOURCES)
   foreach(source ${sources})
     cmake_path(ABSOLUTE_PATH source)
-    cmake_path(GET source PARENT_PATH folder)
+    get_filename_component(folder "${source}" DIRECTORY) # PARENT_PATH does nothing in some builds of CMake 3.22
     cmake_path(GET folder FILENAME folder)
     ddl_defined_names(${source} names)
     foreach(number RANGE 1 999)

@@ -57,7 +57,9 @@ set_target_properties(ddlaunch PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BIN
 if(NOT DDLAUNCH_SANITIZE)
   target_link_options(ddlaunch PRIVATE -static-libstdc++ -static-libgcc LINKER:--as-needed,--gc-sections)
   # A portable build's libm.a is only for static programs. So is any libm.a's ceil(), which unoptimised code calls.
-  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT DDLAUNCH_PORTABLE)
+  # A user's flags may need other default libraries.
+  if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT DDLAUNCH_PORTABLE
+     AND ddl_level STREQUAL "-Os" AND "${CMAKE_CXX_FLAGS}${CMAKE_EXE_LINKER_FLAGS}" MATCHES "^ *$")
     # Nothing that is kept of libstdc++ needs libm, but g++ names it and the loader would map it at every start.
     target_link_options(ddlaunch PRIVATE -nodefaultlibs)
     set(CMAKE_CXX_STANDARD_LIBRARIES "-Wl,-Bstatic -lstdc++ -lm -Wl,-Bdynamic -lgcc -lgcc_eh -lpthread -ldl -lc")

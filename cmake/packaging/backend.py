@@ -30,7 +30,7 @@ SOURCES = ["CMakeLists.txt", "LICENSE", "*.md", "cmake/**/*", "docs/**/*", "exam
 DEBIAN_PACKAGES = {
     "span": "g++", "CLI/CLI.hpp": "libcli11-dev", "asio.hpp": "libasio-dev", "nlohmann/json.hpp": "nlohmann-json3-dev",
     "spdlog/spdlog.h": "libspdlog-dev", "curl/curl.h": "libcurl4-openssl-dev", "openssl/ssl.h": "libssl-dev",
-    "hwloc.h": "libhwloc-dev", "yaml-cpp/yaml.h": "libyaml-cpp-dev",
+    "hwloc.h": "libhwloc-dev", "yaml-cpp/yaml.h": "libyaml-cpp-dev", "elfutils/libdwfl.h": "libdw-dev",
 }
 # What environment modules and conda set for the host's compiler would tie the packages to this host.
 FOR_THE_HOSTS_COMPILER = re.compile(r"CC|CXX|(C|CXX|CPP|LD)FLAGS|CPATH|C(PLUS)?_INCLUDE_PATH|(LD_)?LIBRARY_PATH|"

@@ -20,11 +20,12 @@ SUBDIR = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}.get(MACHINE)
 COMPILED_IN = ["asio 1.22.*", "cli11 2.3.*", "nlohmann_json 3.11.*", "spdlog 1.10.*", "yaml-cpp-static 0.8.*"]
 ENVIRONMENTS = {
     "tools": [f"gxx_impl_{SUBDIR} 12.*", f"sysroot_{SUBDIR} {GLIBC}.*", "cmake 3.31.*", "ninja"],
-    "libraries": [*COMPILED_IN, "libcurl 8.*", "openssl 3.*", "libhwloc 2.* default*"],
+    "libraries": [*COMPILED_IN, "libcurl 8.*", "openssl 3.*", "libhwloc 2.* default*", "elfutils >=0.186"],
     # The newest libstdc++ that manylinux_2_28 lets a wheel expect.
     "runtime": ["libstdcxx-ng 7.*"],
 }
-BUNDLED = ["libcurl.so.4", "libssl.so.3", "libhwloc.so.15"]
+BUNDLED = ["libcurl.so.4", "libssl.so.3", "libhwloc.so.15", "libdw.so.1"]
+SOURCES = {"elfutils": "https://sourceware.org/elfutils/ftp/"}  # where conda-forge names a site that is gone
 ON_EVERY_HOST = re.compile(r"ld-linux.*|lib(c|m|dl|rt|pthread|resolv|gcc_s)\.so\.\d")
 
 
@@ -103,7 +104,7 @@ def bundle_licences(folder: Path, libraries: set[str]) -> None:
         if files or package["name"] in compiled_in:
             info = Path(package["extracted_package_dir"]) / "info"
             shutil.copytree(info / "licenses", target / package["name"])
-            home = json.loads((info / "about.json").read_text()).get("home", "")
+            home = SOURCES.get(package["name"]) or json.loads((info / "about.json").read_text()).get("home", "")
             lines.append(f"{package['name']} {package['version']}, conda-forge's build {package['build']} "
                          f"({package['license']}) {home}: {' '.join(files) or 'compiled in'}")
     (target / "CONTENTS").write_text("\n".join(lines) + "\n")

@@ -125,7 +125,8 @@ Result<RayWords> placed(RayWords result, const RayPlace& place) {
 
 Result<RayWords> read_ray_words(const std::vector<std::string>& words) {
     const bool symmetric = !words.empty() && words.front() == "symmetric-run";
-    plan::FlagWords line(std::span{words}.subspan(symmetric ? 1 : 0), plan::FlagWords::Syntax::kPlain);
+    const std::span<const std::string> all = words;
+    plan::FlagWords line(all.subspan(symmetric ? 1 : 0), plan::FlagWords::Syntax::kPlain);
     RayWords result;
     RayPlace place;
     const Result<void> read = line.read(

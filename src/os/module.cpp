@@ -63,7 +63,7 @@ std::vector<std::string> module_folders() {
     const ssize_t size = ::readlink("/proc/self/exe", program, sizeof program);
     const std::string path(program, size > 0 ? static_cast<std::size_t>(size) : 0);
     const std::string folder = path.substr(0, path.rfind('/'));
-    return {folder, folder + "/../lib/ddlaunch"};
+    return {folder, folder + "/" DDLAUNCH_MODULE_PATH};
 }
 
 Result<const void*> module_table(const ModuleNeed& need, const std::vector<std::string>& folders) {

@@ -1,6 +1,6 @@
 # Fuzz targets. With DDLAUNCH_FUZZERS (clang) each is a libFuzzer program, and a test that runs it briefly.
 # In every other build each is a test that replays the seeds and some thousand mutations.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
+find_program(Python3_EXECUTABLE python3 REQUIRED) # FindPython3 prefers the versions that it knows, even broken ones
 
 set(vectors ${PROJECT_SOURCE_DIR}/tests/data/tcpstore_vectors.json)
 set(corpus ${CMAKE_CURRENT_BINARY_DIR}/corpus)

@@ -122,6 +122,12 @@ foreach(name bad_input console exit_codes files_that_hang live metrics nccl node
   ddl_sanitize_in_full_tier(integration/${name})
 endforeach()
 
+# These run the CMake that has made this build.
+get_filename_component(cmake_folder "${CMAKE_COMMAND}" DIRECTORY)
+set_tests_properties(integration/package integration/foreign_builds PROPERTIES
+  ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${cmake_folder})
+
+ddl_computing_tests(integration/foreign_builds)
 ddl_computing_tests(integration/abi integration/package integration/chaos integration/many_nodes)
 # The longest start first.
 set_tests_properties(integration/abi integration/package integration/live integration/preload integration/rendezvous

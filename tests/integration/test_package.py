@@ -66,7 +66,7 @@ FetchContent_MakeAvailable(ddlaunch)
 }
 
 PARENT = """
-cmake_minimum_required(VERSION 3.25)
+cmake_minimum_required(VERSION 3.22)
 project(parent CXX)
 set(CMAKE_CXX_STANDARD 17)
 enable_testing()
@@ -106,7 +106,7 @@ def checked(*command, cwd, **environment):
 def prefix(tmp_path_factory):
     build = Path(program("DDLAUNCH_BIN", "build/ddlaunch")).parent
     folder = tmp_path_factory.mktemp("prefix")
-    checked("cmake", "--install", build, "--prefix", folder, cwd=folder)
+    checked("cmake", "--install", build, "--prefix", folder, "--strip", cwd=folder)
     assert not list(folder.rglob(RELEASES["9aafad0"])), "only on request"
     checked("cmake", "--install", build, "--prefix", folder, "--component", "first_soname", cwd=folder)
     return folder
@@ -183,6 +183,8 @@ def test_the_python_package_stands_alone(prefix, run, ddlaunch):
     text = "import ddlaunch, os; os.write(1, b'%d\\n' % ddlaunch.World.from_environment().world_size)"  # one write
     done = run(agent(ddlaunch, ["--no-python", PYTHON, "-c", text], workers_here=2), env={"PYTHONPATH": str(folder)})
     assert done.expect(0, 10).out == "2\n2\n"
+    assert checked(PYTHON, "-m", "ddlaunch", "--cmakedir", cwd=folder) == f"{prefix}\n"
+    assert (folder / "ddlaunch/libddlaunch_worker.so").stat().st_size == library(prefix).stat().st_size, "stripped too"
 
 
 def test_the_c_program_says_what_is_wrong(prefix, tmp_path, run):

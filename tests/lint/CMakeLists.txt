@@ -1,6 +1,6 @@
 # The project's rules, checked: each program here is one test. They look at the sources, not at the build, so one
 # build tree is enough: those with sanitizers leave them out.
-find_package(Python3 REQUIRED COMPONENTS Interpreter)
+find_program(Python3_EXECUTABLE python3 REQUIRED)
 
 if(NOT DDLAUNCH_SANITIZE)
   foreach(rule include_rules sizes texts wording artefacts format headers clang_tidy python_style python_types

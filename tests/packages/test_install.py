@@ -153,6 +153,23 @@ def test_the_wheel_brings_the_native_program_and_the_python_package(wheel):
     wheel.shell("echo 'import ddlaunch' >t.py; ~/venv/bin/ddlaunch --standalone t.py")  # not activated
 
 
+def test_a_cpp_program_links_the_wheels_library(dist, tmp_path):
+    checked(sys.executable, "-m", "venv", tmp_path / "venv")
+    checked(tmp_path / "venv/bin/pip", "install", *dist.glob("*.whl"))
+    shutil.copy(Path(__file__).with_name("user.cpp"), tmp_path / "train.cpp")
+    (tmp_path / "CMakeLists.txt").write_text("""cmake_minimum_required(VERSION 3.16)
+        project(user CXX)
+        find_package(ddlaunch REQUIRED)
+        add_executable(train train.cpp)
+        target_link_libraries(train ddlaunch::worker)
+        install(TARGETS train)""")
+    script = manual("wheel-library", page="docs/library/cpp.md") + "cmake --install build --prefix installed"
+    checked("bash", "-ec", ". venv/bin/activate\n" + script, cwd=tmp_path)
+    for name in ("train", "installed/bin/train"):
+        output = checked(tmp_path / "venv/bin/ddlaunch", "--standalone", "--nproc_per_node=2", tmp_path / name)
+        assert output.count("timeout=1 uncaught=0") == 2
+
+
 def test_the_wheel_is_manylinux_by_its_symbols(dist, tmp_path):
     (file,) = dist.glob(f"*-py3-none-manylinux_2_28_{platform.machine()}.whl")
     checked(sys.executable, "-m", "venv", tmp_path)
@@ -201,6 +218,14 @@ def test_the_oldest_system_trains_with_token_and_binding_as_gloo_does(oldest, re
     output = checked("env", TOKEN, *on_oldest(oldest, "--standalone", "--nproc_per_node=4", "--bind=numa",
                                               "--no-python", "ddlaunch-digits"))
     assert result_of(output) == pytest.approx({**reference()[1], "ranks": 4})
+
+
+def test_the_oldest_system_names_the_function_that_crashed(oldest, run, tmp_path):
+    (compiler,) = oldest.toolchain.glob("tools/bin/*-gcc")
+    (tmp_path / "crash.c").write_text("void reduce(int* p) { *p = 1; }\nint main(void) { reduce(0); }\n")
+    checked(compiler, "-g", "crash.c", "-o", oldest / "crash", cwd=tmp_path)
+    report = run(on_oldest(oldest, "--standalone", "/crash")).expect(139).err
+    assert "reduce" in report and "crash.c:1" in report, report
 
 
 def test_the_oldest_system_reads_yaml(oldest, run):
@@ -306,7 +331,7 @@ def test_a_clone_trains_and_installs_with_cmake(folder, bare):
     seconds_to_train("examples/run", root, manual("clone", page="docs/internals/testing.md"))
     root.shell(manual("cmake", page="docs/internals/testing.md") + IMPORT)
     modules = {file.stem for file in (root / "usr/local/lib/ddlaunch").glob("ddlaunch-*.so")}
-    assert modules == {"ddlaunch-etcd", "ddlaunch-topology", "ddlaunch-yaml"}
+    assert modules == {"ddlaunch-etcd", "ddlaunch-shim", "ddlaunch-topology", "ddlaunch-unwind", "ddlaunch-yaml"}
     root.shell(f"{TOKEN} {IMPORT}")
     root.shell("rm -r /usr/local/{bin,lib}; cmake --install build --prefix ~/.local")
     root.shell("PATH=~/.local/bin:$PATH\n" + IMPORT)

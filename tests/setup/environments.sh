@@ -108,6 +108,13 @@ fill_gridengine() {
         libjemalloc2
 }
 
+# CMake and libraries in the versions of Ubuntu 22.04. conda-forge lacks its asio and CLI11.
+fill_oldest() {
+    pip_into oldest cmake==3.22.1 'py-rattler==0.25.*' &&
+        "$venvs/oldest/bin/python" tests/setup/conda_install.py "$venvs/oldest/conda" 'spdlog 1.9.2.*' \
+            'nlohmann_json 3.10.5.*' 'gtest 1.11.*' 'gmock 1.11.*' 'libhwloc 2.7.*' 'yaml-cpp 0.7.*' 'elfutils 0.186.*'
+}
+
 recipe_of() { # NAME
     declare -f "fill_$1"
     if [ "$1" = lint ]; then cat tests/lint/requirements.txt; fi

@@ -3,6 +3,7 @@ death of a peer. Needs nothing but the standard library; docs/library/python.md 
 from ._collectives import all_gather, all_reduce, barrier, broadcast
 from ._elastic import Round, run_elastic
 from ._library import Error, Timeout, version
+from ._library import installed_prefix as _installed_prefix
 from ._loop import enumerate as enumerate  # not in __all__, so that only an import by name replaces Python's
 from ._loop import resumable
 from ._progress import expect_heartbeats, heartbeat, section
@@ -19,3 +20,4 @@ __all__ = [
     "expect_heartbeats", "fit", "heartbeat", "report_error", "resumable", "run_elastic", "section", "train", "version",
 ]
 __version__ = version()
+cmake_prefix_path = _installed_prefix()  # for CMAKE_PREFIX_PATH, and after `pip install` for PKG_CONFIG_PATH too

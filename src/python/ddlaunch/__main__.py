@@ -1,10 +1,11 @@
-"""`python -m ddlaunch`: the launcher, with this Python for the workers."""
+"""`python -m ddlaunch`: the launcher, with this Python for the workers. `--cmakedir` prints where the library is."""
 from __future__ import annotations
 
 import os
 import sys
 from pathlib import Path
 
+from . import cmake_prefix_path
 from ._torchrun import call, is_launcher
 
 
@@ -19,6 +20,9 @@ def find_launcher() -> str:
 
 
 def main() -> None:
+    if sys.argv[1:] == ["--cmakedir"]:
+        print(cmake_prefix_path)
+        return
     command = [find_launcher(), *sys.argv[1:]]
     os.environ["PYTHON_EXEC"] = os.environ.get("PYTHON_EXEC") or sys.executable
     frame = sys._getframe()

@@ -1,5 +1,6 @@
-"""The C interface of the worker library (ddlaunch.h) for ctypes. The shared library lies beside this file."""
+"""The C interface of the worker library (ddlaunch.h) for ctypes. The shared library lies in this package."""
 import ctypes
+import os
 from ctypes import POINTER, c_char, c_char_p, c_int, c_int64, c_size_t, c_uint16, c_uint64, c_void_p
 from pathlib import Path
 
@@ -158,6 +159,12 @@ def version() -> str:
     return str(library.ddl_version(), "ascii")
 
 
+def installed_prefix() -> str:
+    """The nearest folder that has the headers: this package's own in a wheel."""
+    folders = Path(__file__).absolute().parents
+    return str(next((folder for folder in folders if os.path.isdir(folder / "include/ddlaunch")), folders[0]))
+
+
 def unsigned(name: str, value: int, least: int = 0) -> int:
     """ctypes would silently wrap a number that does not fit."""
     if not hasattr(value, "__index__"):
@@ -168,7 +175,9 @@ def unsigned(name: str, value: int, least: int = 0) -> int:
 
 
 def _load():
-    library = ctypes.CDLL(str(Path(__file__).with_name("libddlaunch_worker.so")))
+    beside = Path(__file__).with_name("libddlaunch_worker.so")
+    of_wheel = beside.parent / "lib/libddlaunch_worker.so.1"  # the one that C++ programs link
+    library = ctypes.CDLL(str(of_wheel if of_wheel.exists() else beside))
     for name, (result, arguments) in _SIGNATURES.items():
         function = getattr(library, name)
         function.restype, function.argtypes = result, arguments
