@@ -12,6 +12,7 @@
 
 #include <atomic>
 #include <cerrno>
+#include <cstddef>
 #include <cstdlib>
 
 #include "stacks/crash_record.hpp"
@@ -68,6 +69,23 @@ void record_crash(pid_t thread, const ucontext_t& context) {
     }
 }
 
+// A handler of the program may have run on the signal stack, and raised the signal again. The stack that matters is
+// then the one that it interrupted, whose context the kernel has put at the top of the signal stack.
+const ucontext_t& first_context(const ucontext_t& ours, const siginfo_t& info) {
+    const stack_t& stack = ours.uc_stack;
+    const char* const bottom = static_cast<const char*>(stack.ss_sp);
+    const std::size_t used =
+        registers_of(ours.uc_mcontext).values[Registers::kStackPointer] - reinterpret_cast<std::uintptr_t>(bottom);
+    const std::size_t top = (stack.ss_size - offsetof(ucontext_t, uc_sigmask)) & -alignof(ucontext_t);
+    for (std::size_t at = top; info.si_code <= 0 && used < at && at < stack.ss_size; at -= alignof(ucontext_t)) {
+        const auto& found = *reinterpret_cast<const ucontext_t*>(bottom + at);
+        if (found.uc_stack.ss_sp == stack.ss_sp && found.uc_stack.ss_size == stack.ss_size) {
+            return found;
+        }
+    }
+    return ours;
+}
+
 // The signal is sent again and arrives when this returns, so a core dump has the first one's registers and address.
 void on_crash(int number, siginfo_t* info, void* context) {
     const auto thread = static_cast<pid_t>(::syscall(SYS_gettid));
@@ -75,7 +93,7 @@ void on_crash(int number, siginfo_t* info, void* context) {
         while (shim.is_crashing.test_and_set()) {
             ::sleep(1);  // another thread has crashed first, and is about to end the process
         }
-        record_crash(thread, *static_cast<ucontext_t*>(context));
+        record_crash(thread, first_context(*static_cast<ucontext_t*>(context), *info));
     }
     const SignalAction standard{};
     real_sigaction(number, &standard, nullptr);

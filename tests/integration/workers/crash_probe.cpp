@@ -69,10 +69,16 @@ void own_handler() {
 }
 
 void handler_that_raises() {
-    std::signal(SIGSEGV, [](int number) {
+    static char stack[1 << 17];
+    const stack_t own{stack, 0, sizeof stack};
+    ::sigaltstack(&own, nullptr);
+    struct sigaction action {};
+    action.sa_flags = SA_ONSTACK | SA_NODEFER;
+    action.sa_handler = [](int number) {
         std::signal(number, SIG_DFL);
         std::raise(number);
-    });
+    };
+    ::sigaction(SIGSEGV, &action, nullptr);
     segfault();
 }
 
