@@ -5,9 +5,11 @@
 // holds no descriptor, starts no thread, and uses no C++ runtime.
 #include <alloca.h>
 #include <dlfcn.h>
+#include <pthread.h>
 #include <stdio_ext.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/syscall.h>
 
 #include <atomic>
@@ -34,7 +36,7 @@ struct Shim {
     ino_t record_inode = 0;
     std::array<char, 128> variable{};  // kShimVariable with its value; empty: it is not passed on
     const char* path = nullptr;
-    std::atomic_flag is_crashing{};
+    std::atomic<bool> is_crashing = false;
 };
 constinit Shim shim;
 
@@ -69,6 +71,13 @@ void record_crash(pid_t thread, const ucontext_t& context) {
     }
 }
 
+// Another thread has crashed, and is about to end the process. An exit() must not come before that.
+__attribute__((destructor)) void wait_for_crash() {
+    while (shim.is_crashing && ::getpid() == shim.pid) {
+        ::sleep(1);
+    }
+}
+
 // A handler of the program may have run on the signal stack, and raised the signal again. The stack that matters is
 // then the one that it interrupted, whose context the kernel has put at the top of the signal stack.
 const ucontext_t& first_context(const ucontext_t& ours, const siginfo_t& info) {
@@ -90,8 +99,9 @@ const ucontext_t& first_context(const ucontext_t& ours, const siginfo_t& info) {
 void on_crash(int number, siginfo_t* info, void* context) {
     const auto thread = static_cast<pid_t>(::syscall(SYS_gettid));
     if (::getpid() == shim.pid) {
-        while (shim.is_crashing.test_and_set()) {
-            ::sleep(1);  // another thread has crashed first, and is about to end the process
+        ::pthread_setcancelstate(PTHREAD_CANCEL_DISABLE, nullptr);  // or open() would end only this thread
+        if (shim.is_crashing.exchange(true)) {
+            wait_for_crash();
         }
         record_crash(thread, first_context(*static_cast<ucontext_t*>(context), *info));
     }
@@ -118,15 +128,34 @@ void catch_if_default(int number) {
     }
 }
 
-// The program's own handlers with SA_ONSTACK will run on it, too. Other threads would need pthread_create() replaced.
+int real_sigaltstack(const stack_t* stack, stack_t* old) {
+    return next<&::sigaltstack>("sigaltstack")(stack, old);
+}
+
+// The program's own handlers with SA_ONSTACK will run on it, so it is as large as the stack that they would have had.
+// Other threads would need pthread_create() replaced.
 void add_signal_stack() {
-    constexpr std::size_t kBytes = 1U << 20U;
+    constexpr rlim_t kMinBytes = 1U << 20U;
+    constexpr rlim_t kMaxBytes = 64U << 20U;
+    rlimit limit{};
+    ::getrlimit(RLIMIT_STACK, &limit);
     stack_t stack{};
-    if (::sigaltstack(nullptr, &stack) == 0 && (stack.ss_flags & SS_DISABLE) != 0) {
-        stack = {::mmap(nullptr, kBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_STACK, -1, 0), 0,
-                 kBytes};
-        if (stack.ss_sp != MAP_FAILED) {
-            ::sigaltstack(&stack, nullptr);
+    if (real_sigaltstack(nullptr, &stack) == 0 && (stack.ss_flags & SS_DISABLE) != 0) {
+        const std::size_t size = std::clamp(limit.rlim_cur, kMinBytes, kMaxBytes);
+        stack = {::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0), 0,
+                 size};
+        if (stack.ss_sp != MAP_FAILED && ::mprotect(stack.ss_sp, 1, PROT_NONE) == 0) {
+            real_sigaltstack(&stack, nullptr);
+        }
+    }
+}
+
+void stop_catching() {
+    shim.pid = 0;
+    for (const int number : kCrashSignals) {
+        if (SignalAction action{}; real_sigaction(number, nullptr, &action) == 0 && is_ours(action.sa_handler)) {
+            action = {};
+            real_sigaction(number, &action, nullptr);
         }
     }
 }
@@ -168,9 +197,9 @@ void leave_preload_list() {
 }
 
 bool is_wrapper(std::string_view program) {
-    constexpr auto kWrappers =
-        std::to_array<std::string_view>({"sh", "bash", "dash", "ksh", "zsh", "env", "nice", "ionice", "chrt", "nohup",
-                                         "setsid", "stdbuf", "taskset", "numactl", "time", "timeout"});
+    constexpr auto kWrappers = std::to_array<std::string_view>(
+        {"sh", "bash", "dash", "ksh", "zsh", "env", "nice", "ionice", "chrt", "nohup", "setsid", "stdbuf", "taskset",
+         "numactl", "time", "timeout", "flock", "prlimit", "setarch"});
     return std::ranges::count(kWrappers, program) > 0;
 }
 
@@ -213,15 +242,16 @@ __attribute__((constructor)) void start() {
     leave_preload_list();
 
     struct stat out {};
-    if (::fstat(STDOUT_FILENO, &out) == 0 && (worker_stdout == 0 || worker_stdout == out.st_ino) &&
-        !S_ISCHR(out.st_mode) && ::__fbufsize(stdout) == 0) {  // stdbuf or a library may have chosen already
+    const bool is_chosen = *find_variable(environ, "_STDBUF_O=") != nullptr || ::__fbufsize(stdout) == 1;
+    if (::fstat(STDOUT_FILENO, &out) == 0 && out.st_ino == worker_stdout && !is_chosen) {
         std::setvbuf(stdout, nullptr, _IOLBF, 0);
+        std::fflush(stdout);  // a library's constructor may have printed
     }
     if (is_wrapper(program_invocation_short_name)) {
         next<&::execve>("execve");  // not after a vfork
         next<&::execvpe>("execvpe");
         std::snprintf(shim.variable.data(), shim.variable.size(), "%s=%ld %ld %lu %lu", kShimVariable, agent, record,
-                      shim.record_inode, worker_stdout != 0 ? worker_stdout : out.st_ino);
+                      shim.record_inode, worker_stdout);
     } else if (record >= 0) {
         std::snprintf(shim.record_path.data(), shim.record_path.size(), "/proc/%ld/fd/%ld", agent, record);
         shim.pid = ::getpid();
@@ -241,6 +271,17 @@ DDL_EXPORT int sigaction(int number, const SignalAction* action, SignalAction* o
     }
     if (result == 0 && action != nullptr) {
         catch_if_default(number);
+    }
+    return result;
+}
+
+// A handler of the program that aborts would make ours run below it, and overflow a small stack.
+DDL_EXPORT int sigaltstack(const stack_t* stack, stack_t* old) noexcept {
+    constexpr std::size_t kBytesForTwoHandlers = 32U << 10U;
+    const int result = real_sigaltstack(stack, old);
+    if (result == 0 && stack != nullptr && (stack->ss_flags & SS_DISABLE) == 0 &&
+        stack->ss_size < kBytesForTwoHandlers) {
+        stop_catching();
     }
     return result;
 }

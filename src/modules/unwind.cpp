@@ -55,7 +55,9 @@ int find_debuginfo(Dwfl_Module* module, void** user, const char* name, Dwarf_Add
             return -1;
         }
     }
-    return dwfl_standard_find_debuginfo(module, user, name, base, path, link, checksum, found);
+    return !static_cast<Session*>(*user)->target.with_lines
+               ? -1
+               : dwfl_standard_find_debuginfo(module, user, name, base, path, link, checksum, found);
 }
 
 // ---- unwinding --------------------------------------------------------------------------------------------------
@@ -227,8 +229,8 @@ std::vector<SourcePlace> source_places(Dwfl_Module* module, Dwarf_Addr address) 
     return places;
 }
 
-std::vector<SourcePlace> places_at(Dwfl_Module* module, Dwarf_Addr address) {
-    std::vector<SourcePlace> places = source_places(module, address);
+std::vector<SourcePlace> places_at(Dwfl_Module* module, Dwarf_Addr address, bool with_lines) {
+    std::vector<SourcePlace> places = with_lines ? source_places(module, address) : std::vector<SourcePlace>(1);
     GElf_Off offset = 0;
     GElf_Sym symbol{};
     const char* const name = dwfl_module_addrinfo(module, address, &offset, &symbol, nullptr, nullptr, nullptr);
@@ -260,11 +262,12 @@ void describe(void* session, std::uint64_t address, void (*add)(void*, const Cod
     place.module = dwfl_module_info(module, nullptr, &bias, nullptr, nullptr, nullptr, nullptr, nullptr);
     dwfl_module_getelf(module, &bias);
     place.offset = address - bias;
+    const bool with_lines = static_cast<Session*>(session)->target.with_lines;
     const std::string build_id = build_id_of(module);
     place.build_id = build_id.c_str();
-    std::vector<SourcePlace>& places = by_build_id[{build_id, place.offset}];
+    std::vector<SourcePlace>& places = by_build_id[{build_id + (with_lines ? "" : "-"), place.offset}];
     if (places.empty() || build_id.empty()) {
-        places = places_at(module, address);
+        places = places_at(module, address, with_lines);
     }
     for (const SourcePlace& source : places) {
         place.symbol = source.symbol.c_str();

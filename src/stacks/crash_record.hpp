@@ -2,7 +2,7 @@
 //
 // Written into a memory file of the agent, by the shim in its signal handler or by the stack reader for a process that
 // it traces. The stack is unwound after the process has died, which needs no ptrace and does not prolong its life.
-// Everything here is async-signal-safe.
+// Everything here is async-signal-safe, and for one thread at a time.
 #pragma once
 
 #include <fcntl.h>
@@ -45,7 +45,7 @@ inline void write_crash_record(int file, CrashRecord record, int maps, const aut
             break;
         }
     }
-    std::array<char, kCrashPageBytes> text{};
+    static std::array<char, kCrashPageBytes> text;  // a signal stack may be small
     ssize_t size = 0;
     while ((size = ::read(maps, text.data(), text.size())) > 0 &&
            ::write(file, text.data(), static_cast<std::size_t>(size)) == size) {

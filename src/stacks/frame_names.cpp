@@ -9,6 +9,7 @@
 #include <cstdlib>
 #include <memory>
 #include <set>
+#include <utility>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
@@ -116,11 +117,30 @@ std::span<const NativeFrame* const> without_startup(std::span<const NativeFrame*
     return last == frames.rend() ? frames : frames.first(static_cast<std::size_t>(frames.rend() - last));
 }
 
+std::string entry_of(std::span<const NativeFrame* const> frames) {
+    std::string entry;
+    bool is_next = true;
+    for (auto outer = frames.rbegin(); outer != frames.rend(); ++outer) {
+        const NativeFrame& frame = **outer;
+        is_next = is_next || frame.is_task;
+        if (!frame.entry.empty()) {
+            if (!std::exchange(is_next, false)) {
+                break;
+            }
+            entry = frame.entry;
+        }
+        is_next = is_next || frame.calls_task;
+    }
+    return entry;
+}
+
 }  // namespace
 
 void NativeFrame::add(const CodePlace& place) {
     const std::string function = demangled(place.symbol);
     wire::Frame frame{short_name(function), base_name(place.module), base_name(place.file), place.line};
+    is_task = frame.function.starts_with("std::_Function_handler<");
+    calls_task = calls_task || frame.function.starts_with("std::function<");
     if (place.is_inlined && std::string_view(place.file).find("/include/c++/") != std::string_view::npos) {
         return;
     }
@@ -132,16 +152,16 @@ void NativeFrame::add(const CodePlace& place) {
     }
     if (!place.is_inlined && !is_runtime(frame)) {
         entry = lambda_in(function);
-        entry = entry.empty() && !frame.function.starts_with("std::") ? frame.function : entry;
+        entry = entry.empty() ? frame.function : entry;
+        entry = entry.starts_with("std::") ? "" : entry;
     }
     calls.push_back(std::move(frame));
 }
 
 wire::Stack native_stack(std::span<const NativeFrame* const> frames) {
-    wire::Stack stack;
+    wire::Stack stack{.thread = entry_of(without_startup(frames))};
     std::set<const NativeFrame*> seen;
     for (const NativeFrame* const frame : without_startup(frames)) {
-        stack.thread = frame->entry.empty() ? stack.thread : frame->entry;
         if (!seen.insert(frame).second) {
             continue;
         }

@@ -38,6 +38,10 @@ public:
     [[nodiscard]] std::uint64_t argument(std::size_t index) const {
         return words_.at(index + 1);
     }
+    [[nodiscard]] bool transfers_all() const {
+        return is(SYS_write) || is(SYS_writev) || is(SYS_sendto) || is(SYS_sendmsg) ||
+               (is(SYS_recvfrom) && !resumes_unchanged());
+    }
     [[nodiscard]] Registers registers() const {
         Registers known{.pc = words_.back(), .is_complete = false};
         known.values[Registers::kStackPointer] = words_.at(words_.size() - 2);
@@ -120,7 +124,10 @@ int NativeProcess::update(pid_t id, Thread& thread, bool is_hung) {
         addresses = unwinder_.unwind(registers);
         thread.sleeps = os::read_activity(id).value_or(activity).sleeps + (call.is_blocked() ? 1 : 0);
     };
-    const bool stops = activity.state != 'D' && activity.state != 'Z' && (is_hung || call.resumes_unchanged());
+    // Between two sleeps of one transfer, /proc says only that the thread runs.
+    thread.transfer_until = call.transfers_all() ? os::now() + std::chrono::milliseconds(200) : thread.transfer_until;
+    const bool is_harmless = call.is_blocked() ? call.resumes_unchanged() : os::now() >= thread.transfer_until;
+    const bool stops = activity.state != 'D' && activity.state != 'Z' && (is_hung || is_harmless);
     const int error = stops ? traced_.while_stopped(id, std::chrono::milliseconds(is_hung ? 1000 : 250), unwind) : 0;
     if (error != 0 && error != ESRCH && error != ETIMEDOUT && activity.tracer == 0) {
         if (const auto facts = os::read_thread(pid_, id); facts && !facts->exiting) {

@@ -29,6 +29,7 @@ private:
         ThreadStack last;
         std::string call;          // /proc/PID/task/TID/syscall, when `last` was read
         std::uint64_t sleeps = 0;  // as the kernel will count them if it does not wake up
+        Instant transfer_until{};  // it may still be in a call that a stop would cut short
         bool is_of_library = false;
     };
 

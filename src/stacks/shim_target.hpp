@@ -23,10 +23,10 @@
 namespace ddl::stacks {
 
 // "AGENT RECORD RECORD_INODE STDOUT_INODE": the agent's pid and its descriptor of the crash record, which is -1 if
-// crashes are not to be caught. The last is 0 until the worker's first program has looked.
+// crashes are not to be caught. The last tells which stdout is to be line-buffered.
 inline constexpr char kShimVariable[] = "DDLAUNCH_SHIM";
 
-enum class ShimTarget : std::uint8_t { kLoadsIt, kStatic, kPython, kOther };
+enum class ShimTarget : std::uint8_t { kLoadsIt, kStaticGlibc, kPython, kOther };
 
 namespace shim_detail {
 
@@ -63,6 +63,13 @@ inline bool is_sanitized(int fd, const ElfW(Phdr) & dynamic, const ElfW(Phdr) & 
            });
 }
 
+// glibc's start files add that note; programs of Go and musl lack it.
+inline bool has_abi_tag(int fd, const ElfW(Phdr) & notes) {
+    constexpr ElfW(Nhdr) kTag{sizeof ELF_NOTE_GNU, 16, NT_GNU_ABI_TAG};
+    std::array<char, 256> bytes{};
+    return read_at(fd, notes.p_offset, bytes) && ::memmem(bytes.data(), bytes.size(), &kTag, sizeof kTag) != nullptr;
+}
+
 inline ShimTarget elf_target(int fd, const ElfW(Ehdr) & header) {
     std::array<ElfW(Phdr), 32> all{};
     read_at(fd, header.e_phoff, all);
@@ -72,7 +79,10 @@ inline ShimTarget elf_target(int fd, const ElfW(Ehdr) & header) {
         return found == segments.end() ? ElfW(Phdr){} : *found;
     };
     if (find(PT_INTERP).p_type == PT_NULL) {
-        return ShimTarget::kStatic;
+        const auto is_glibcs = [fd](const ElfW(Phdr) & segment) {
+            return segment.p_type == PT_NOTE && has_abi_tag(fd, segment);
+        };
+        return std::ranges::any_of(segments, is_glibcs) ? ShimTarget::kStaticGlibc : ShimTarget::kOther;
     }
     const bool fits = has_our_loader(fd, find(PT_INTERP)) && !is_sanitized(fd, find(PT_DYNAMIC), find(PT_LOAD));
     return fits ? ShimTarget::kLoadsIt : ShimTarget::kOther;

@@ -30,6 +30,7 @@ struct StackRequest {
     pid_t pid = 0;
     pid_t thread = 0;                                         // 0: all of the program's own
     int record = -1;                                          // the agent's descriptor of a crash record
+    bool with_lines = true;                                   // of a crash
     std::array<std::uint64_t, wire::kMaxFrames> addresses{};  // up to the first 0
 };
 

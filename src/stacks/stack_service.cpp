@@ -16,8 +16,8 @@
 namespace ddl::stacks {
 namespace {
 
-StackAnswer crash_stack(const UnwindTable& module, int descriptor) {
-    const std::string path = "/proc/" + std::to_string(::getppid()) + "/fd/" + std::to_string(descriptor);
+StackAnswer crash_stack(const UnwindTable& module, const StackRequest& request) {
+    const std::string path = "/proc/" + std::to_string(::getppid()) + "/fd/" + std::to_string(request.record);
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
     const ReadAt read = reader_of(file);
     CrashRecord record;
@@ -30,7 +30,7 @@ StackAnswer crash_stack(const UnwindTable& module, int descriptor) {
     };
     const auto maps_at = static_cast<off_t>(sizeof record + record.stack_bytes);
     const auto maps_bytes = static_cast<std::size_t>(std::max<off_t>(::lseek(file.get(), 0, SEEK_END) - maps_at, 0));
-    Unwinder unwinder(module, 0, memory, read(static_cast<std::uint64_t>(maps_at), maps_bytes));
+    Unwinder unwinder(module, 0, memory, read(static_cast<std::uint64_t>(maps_at), maps_bytes), request.with_lines);
     wire::Stack stack = unwinder.stack_of(unwinder.unwind(record.registers));
     stack.thread = record.thread == record.pid ? "" : stack.thread;
     return {{{std::move(stack)}}};
@@ -72,7 +72,7 @@ private:
             return {.error = module_.error().message};
         }
         if (request.kind == StackRequest::Kind::kCrash) {
-            return refusal_.empty() ? crash_stack(**module_, request.record) : StackAnswer{.error = refusal_};
+            return refusal_.empty() ? crash_stack(**module_, request) : StackAnswer{.error = refusal_};
         }
         if (!processes_.contains(request.pid)) {
             std::erase_if(processes_, [](const auto& entry) { return !os::read_process(entry.first); });

@@ -27,6 +27,7 @@ struct CodePlace {
 struct UnwindTarget {
     int pid;                                            // 0: the process has ended, and `maps` tells what it had mapped
     const char* maps;                                   // as /proc/PID/maps
+    bool with_lines;                                    // false: no debug information is read
     void* context;                                      // for the two functions
     int (*open_file)(void* context, const char* path);  // a descriptor, or -1
     bool (*read_word)(void* context, std::uint64_t address, std::uint64_t* word);

@@ -16,8 +16,8 @@ Result<const UnwindTable*> load_unwind_module() {
                                          "reading stacks of native code", "libdw", "libdw1", "libdw-dev"});
 }
 
-Unwinder::Unwinder(const UnwindTable& module, pid_t pid, ReadAt memory, std::string maps)
-    : module_(module), pid_(pid), memory_(std::move(memory)), maps_(std::move(maps)) {
+Unwinder::Unwinder(const UnwindTable& module, pid_t pid, ReadAt memory, std::string maps, bool with_lines)
+    : module_(module), pid_(pid), memory_(std::move(memory)), maps_(std::move(maps)), with_lines_(with_lines) {
     open_session();
 }
 
@@ -27,7 +27,10 @@ Unwinder::~Unwinder() {
 
 void Unwinder::open_session() {
     const UnwindTarget target{
-        pid_, maps_.c_str(), this,
+        pid_,
+        maps_.c_str(),
+        with_lines_,
+        this,
         [](void* self, const char* path) { return static_cast<Unwinder*>(self)->open_file(path); },
         [](void* self, std::uint64_t address, std::uint64_t* word) {
             return static_cast<Unwinder*>(self)->read_word(address, *word);

@@ -25,7 +25,7 @@ namespace ddl::stacks {
 class Unwinder {
 public:
     // `pid` 0: the process has ended, and had the memory map `maps`.
-    Unwinder(const UnwindTable& module, pid_t pid, ReadAt memory, std::string maps = "");
+    Unwinder(const UnwindTable& module, pid_t pid, ReadAt memory, std::string maps = "", bool with_lines = true);
     Unwinder(const Unwinder&) = delete;
     Unwinder& operator=(const Unwinder&) = delete;
     ~Unwinder();
@@ -45,6 +45,7 @@ private:
     pid_t pid_;
     ReadAt memory_;
     std::string maps_;
+    bool with_lines_;
     void* session_ = nullptr;
     std::map<std::uint64_t, std::string> pages_;  // of the stack that is being unwound
     std::map<std::uint64_t, NativeFrame> frames_;

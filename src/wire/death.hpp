@@ -34,7 +34,7 @@ struct Death {
     Duration head_start{};        // how long a preloader had run its imports before the round began
     Duration hang_limit{};        // that it has missed
     std::vector<std::string> stdout_tail{};  // only if it has written nothing to stderr
-    Stack stack{};                           // of its crash; without frames, its `source` tells how to get them
+    Stack stack{};                           // of its crash; `source` is its heading, or tells how to get one
 
     friend bool operator==(const Death&, const Death&) = default;
 };

@@ -1,5 +1,6 @@
 """Where an unmodified native program has crashed, that catching it changes nothing else, and that its lines arrive."""
 import json
+import os
 import re
 import shutil
 import signal
@@ -99,6 +100,21 @@ def test_the_programs_own_handler_wins(flag, launch, probe):
     assert "crashed" not in launch([probe, "own_handler"], flag).expect(42).err
 
 
+@pytest.mark.parametrize("fault", ["cancelled", "small_stack", "large_handler"])
+def test_the_exit_status_is_the_one_without_the_shim(fault, launch, probe):
+    launch([probe, fault]).expect(launch([probe, fault], "--crash-stacks=off").wait())
+
+
+def test_slow_debug_information_costs_only_the_lines(launch, probe, tmp_path):
+    shutil.copy(probe, tmp_path / "train.debug")
+    subprocess.run(["objcopy", "--strip-debug", "--add-gnu-debuglink=train.debug", probe, "train"], cwd=tmp_path,
+                   check=True)
+    assert DECODE in launch(["./train", "segfault"]).expect(SEGFAULT).err
+    (tmp_path / "train.debug").unlink()
+    os.mkfifo(tmp_path / "train.debug")
+    assert "trainer::segfault (train)" in launch(["./train", "segfault"]).expect(SEGFAULT).err
+
+
 @pytest.mark.parametrize("wrapper", [[], ["env"]])
 @pytest.mark.parametrize("preload", [{}, {"LD_PRELOAD": ""}, {"LD_PRELOAD": "libm.so.6"}])
 @pytest.mark.release_only
@@ -171,6 +187,10 @@ def test_so_do_those_on_the_console(redirection, command, run, ddlaunch, build_n
 @pytest.mark.parametrize("command", [OPTIMISED, STATIC])
 def test_printed_lines_count_as_activity(command, launch, build_native):
     launch([build_native(SOURCE, command), "print_slowly"], f"--hang-timeout={min(3, 1.5 * TIME_SCALE):g}").expect(0)
+
+
+def test_the_shells_own_pipe_is_left_alone(run, ddlaunch, probe):
+    assert run(["sh", "-c", '"$@" | wc -c', "-", ddlaunch, probe, "print_and_die"]).expect(0).out == "0\n"
 
 
 def test_off_loads_nothing(launch):

@@ -9,22 +9,26 @@
 namespace ddl::core {
 namespace {
 
+// For work or at a barrier. A lock is held only for a moment, so whoever waits for one may be in a deadlock.
 bool waits_for_threads(const wire::Stack& stack) {
-    return !stack.frames.empty() && (stack.frames.front().function == kFutexFrame ||
-                                     starts_with_any(stack.frames.front().module, {"libgomp", "libomp"}));
+    const wire::Frames& frames = stack.frames;
+    const auto takes_lock = [](const wire::Frame& frame) {
+        return frame.function.find("pthread_mutex_lock") != std::string::npos ||
+               starts_with_any(frame.function, {"pthread_rwlock_", "GOMP_critical", "omp_set_"});
+    };
+    return !frames.empty() && std::ranges::none_of(frames, takes_lock) &&
+           (frames.front().function == kFutexFrame || starts_with_any(frames.front().module, {"libgomp", "libomp"}));
 }
 
-// Leaves each trace the ranks for which `keeps(trace, rank)` is true, and drops those that have lost all.
-void filter_ranks(std::vector<wire::Trace>& traces, const auto& keeps) {
-    std::vector<wire::Trace> kept;
-    for (wire::Trace& trace : traces) {
-        const bool had_ranks = !trace.ranks.empty();
-        std::erase_if(trace.ranks, [&](int rank) { return !keeps(trace, rank); });
-        if (!had_ranks || !trace.ranks.empty()) {
-            kept.push_back(std::move(trace));
-        }
+// The traces that every rank has, but not its waits.
+auto commonness(const std::vector<wire::Trace>& traces) {
+    std::set<int> ranks;
+    for (const wire::Trace& trace : traces) {
+        ranks.insert(trace.ranks.begin(), trace.ranks.end());
     }
-    traces = std::move(kept);
+    return [count = ranks.size()](const wire::Trace& trace) {
+        return count > 1 && trace.ranks.size() == count && wait_in(trace.stack.frames) == Wait::kNone;
+    };
 }
 
 }  // namespace
@@ -69,36 +73,40 @@ void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count)
 }
 
 std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces) {
-    std::set<int> ranks;
-    for (const wire::Trace& trace : traces) {
-        ranks.insert(trace.ranks.begin(), trace.ranks.end());
-    }
-    std::set<const wire::Trace*> common;
+    const auto is_common = commonness(traces);
     std::set<int> with_others;
     for (const wire::Trace& trace : traces) {
-        if (ranks.size() > 1 && trace.ranks.size() == ranks.size() && wait_in(trace.stack.frames) == Wait::kNone) {
-            common.insert(&trace);
-        } else {
+        if (!is_common(trace)) {
             with_others.insert(trace.ranks.begin(), trace.ranks.end());
         }
     }
-    filter_ranks(traces, [&](const wire::Trace& trace, int rank) {
-        return !common.contains(&trace) || !with_others.contains(rank);
-    });
+    std::erase_if(
+        traces, [&](const wire::Trace& trace) { return is_common(trace) && trace.ranks.size() == with_others.size(); });
     return traces;
 }
 
+// Where a common thread is all that some ranks have, it is what the others do, too, whatever logger runs beside it.
 std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces) {
     traces = without_common_threads(std::move(traces));
     ThreadChoice choice;
     for (const wire::Trace& trace : traces) {
         choice.observe(trace.stack);
     }
-    std::ranges::stable_sort(traces, std::greater(),
-                             [&choice](const wire::Trace& trace) { return choice.priority(trace.stack); });
+    const auto is_common = commonness(traces);
+    std::ranges::stable_sort(traces, std::greater(), [&](const wire::Trace& trace) {
+        const int priority = choice.priority(trace.stack);
+        return std::pair(std::max(priority, is_common(trace) ? 2 : 0), priority);
+    });
     std::set<int> placed;
-    filter_ranks(traces, [&placed](const wire::Trace& /*trace*/, int rank) { return placed.insert(rank).second; });
-    return traces;
+    std::vector<wire::Trace> chosen;
+    for (wire::Trace& trace : traces) {
+        const bool had_ranks = !trace.ranks.empty();
+        std::erase_if(trace.ranks, [&placed](int rank) { return !placed.insert(rank).second; });
+        if (!had_ranks || !trace.ranks.empty()) {
+            chosen.push_back(std::move(trace));
+        }
+    }
+    return chosen;
 }
 
 }  // namespace ddl::core

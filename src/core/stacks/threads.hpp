@@ -31,7 +31,7 @@ private:
 
 // Of one rank's threads. The first one stays.
 void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count);
-// Leaves out what every rank has, such as a main thread that joins, unless it is a wait or all that a rank has.
+// Leaves out what every rank has, such as a main thread that joins, unless it is a wait or all that some rank has.
 [[nodiscard]] std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces);
 // Leaves each rank in one trace.
 [[nodiscard]] std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces);

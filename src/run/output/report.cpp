@@ -261,7 +261,7 @@ std::string first_cause(const Death& first, os::WallTime now, std::string_view s
     }
     if (!first.stack.frames.empty()) {
         add_block(report,
-                  "where it crashed" + (first.stack.thread.empty() ? "" : " (thread " + first.stack.thread + ")") + ":",
+                  first.stack.source + (first.stack.thread.empty() ? "" : " (thread " + first.stack.thread + ")") + ":",
                   wire::traceback_lines(first.stack.frames));
     } else if (!first.stack.source.empty()) {
         report.append(kMargin).append(first.stack.source).append("\n");

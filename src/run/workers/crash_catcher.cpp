@@ -39,8 +39,13 @@ void preload_shim(os::SpawnRequest& request, int record) {
     }
     struct stat info {};
     ::fstat(record, &info);
-    request.environment.push_back(concat({stacks::kShimVariable, "=", std::to_string(::getpid()), " ",
-                                          std::to_string(record), " ", std::to_string(info.st_ino), " 0"}));
+    // The shell's own pipe is left alone: `| head` would end the worker sooner.
+    struct stat out {};
+    ::fstat(request.standard_out >= 0 ? request.standard_out : STDOUT_FILENO, &out);
+    const bool wants_lines = S_ISREG(out.st_mode) || (request.standard_out >= 0 && S_ISFIFO(out.st_mode));
+    request.environment.push_back(
+        concat({stacks::kShimVariable, "=", std::to_string(::getpid()), " ", std::to_string(record), " ",
+                std::to_string(info.st_ino), " ", std::to_string(wants_lines ? out.st_ino : 0)}));
 }
 
 stacks::ShimTarget target_of(const std::vector<std::string>& arguments, const std::vector<std::string>& environment) {
@@ -63,7 +68,7 @@ std::string advice_for(stacks::ShimTarget target, int signal) {
 
 bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment) {
     return plan.supervision.crash_stacks != plan::CrashStacks::kOff &&
-           target_of(plan.program.argv, environment) == stacks::ShimTarget::kStatic;
+           target_of(plan.program.argv, environment) == stacks::ShimTarget::kStaticGlibc;
 }
 
 CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, plan::CrashStacks mode, os::SpawnRequest& request)
@@ -91,26 +96,36 @@ void CrashCatcher::add_stack(core::WorkerEnded ended, const std::function<void(c
     struct stat info {};
     ::fstat(record_.get(), &info);
     const bool is_recent = os::wall_now().time_since_epoch() - std::chrono::seconds(info.st_mtim.tv_sec) < kRecent;
-    const bool has_record = info.st_size > 0 && (ended.signalled ? is_crash : is_recent);
-    const bool is_traced = mode_ == plan::CrashStacks::kTrace;  // without a record, the reader says why
-    const auto finish = [this, ended, sink, ended_at = os::now()](stacks::StackAnswer answer) {
+    const bool has_record = info.st_size > 0 && (is_crash || (!ended.signalled && is_recent));
+    if (!has_record && !(is_crash && mode_ == plan::CrashStacks::kTrace)) {  // then the reader may know why
+        ended.stack.source = is_crash && mode_ == plan::CrashStacks::kAuto ? advice_for(target_, signal) : "";
+        sink(std::move(ended));
+        return;
+    }
+    stack_.source = "its stack could not be read";
+    const auto finish = [this, ended, sink, ended_at = os::now()] {
         limit_.cancel();
-        pending_.reset();
+        pending_ = {};
         core::WorkerEnded dated = ended;
-        dated.stack = answer.threads.empty() ? wire::Stack() : std::move(answer.threads.front().stack);
-        dated.stack.source = answer.threads.empty() ? "" : "its crash";
+        dated.stack = stack_;
         dated.error_age = ended.error_age.value_or(Duration::zero()) + (os::now() - ended_at);
         sink(std::move(dated));
     };
-    if (has_record || (is_traced && is_crash)) {
-        pending_ = reader_.ask({.kind = stacks::StackRequest::Kind::kCrash, .record = record_.get()}, finish);
+    // Files and lines may take too long, so names are asked for first.
+    for (const bool with_lines : {false, true}) {
+        const stacks::StackRequest request{
+            .kind = stacks::StackRequest::Kind::kCrash, .record = record_.get(), .with_lines = with_lines};
+        pending_.push_back(reader_.ask(request, [this, finish, is_crash, with_lines](stacks::StackAnswer answer) {
+            if (!answer.threads.empty()) {
+                stack_ = std::move(answer.threads.front().stack);
+                stack_.source = is_crash ? "where it crashed" : "where one of its processes had crashed";
+            }
+            if (with_lines) {
+                finish();
+            }
+        }));
     }
-    if (pending_) {
-        limit_.start(kLimit, [finish] { finish({}); });
-        return;
-    }
-    ended.stack.source = is_crash && mode_ == plan::CrashStacks::kAuto ? advice_for(target_, signal) : "";
-    sink(std::move(ended));
+    limit_.start(pending_.back() ? kLimit : Duration::zero(), finish);
 }
 
 }  // namespace ddl::run

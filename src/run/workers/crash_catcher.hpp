@@ -30,7 +30,8 @@ private:
     plan::CrashStacks mode_;
     stacks::ShimTarget target_;
     os::Fd record_;
-    StackReader::Pending pending_;
+    wire::Stack stack_;
+    std::vector<StackReader::Pending> pending_;
     net::Timer limit_;
 };
 

@@ -82,6 +82,37 @@ void handler_that_raises() {
     segfault();
 }
 
+void crash_while_cancelled() {
+    std::thread([] {
+        ::pthread_cancel(::pthread_self());
+        segfault();
+    }).join();
+}
+
+void abort_on_a_small_stack() {
+    static char stack[8192];
+    const stack_t own{stack, 0, sizeof stack};
+    ::sigaltstack(&own, nullptr);
+    struct sigaction action {};
+    action.sa_flags = SA_ONSTACK;
+    action.sa_handler = [](int) {
+        std::abort();
+    };
+    ::sigaction(SIGSEGV, &action, nullptr);
+    segfault();
+}
+
+void large_handler() {
+    struct sigaction action {};
+    action.sa_flags = SA_ONSTACK;
+    action.sa_handler = [](int) {
+        volatile char frame[2 << 20] = {};
+        zero = frame[0];
+    };
+    ::sigaction(SIGUSR1, &action, nullptr);
+    std::raise(SIGUSR1);
+}
+
 void print_and_die() {
     for (int step = 0; step < 50; ++step) {
         std::printf("step %d\r\t\xff terminal %d\n", step, ::isatty(STDOUT_FILENO));
@@ -132,6 +163,9 @@ int main(int /*count*/, char** arguments) {
          }},
         {"own_handler", own_handler},
         {"handler_that_raises", handler_that_raises},
+        {"cancelled", crash_while_cancelled},
+        {"small_stack", abort_on_a_small_stack},
+        {"large_handler", large_handler},
         {"child",
          [] {
              std::exit(std::system("env"));

@@ -61,6 +61,15 @@ TEST(ThreadChoice, IsNotAProgressThreadThatAlwaysWaits) {
     EXPECT_EQ(chosen_for(1, {{{0, 1}, reduces("progress")}, {{0}, reduces("")}, {{1}, loads("")}}), loads(""));
 }
 
+TEST(ThreadChoice, IsAGpusThreadInADeadlock) {
+    const wire::Stack locks = thread("train", "futex (kernel) < pthread_mutex_lock (libc.so.6) < train (a.cpp:3)");
+    EXPECT_EQ(chosen_for(1, {{{0, 1}, reduces()}, {{1}, locks}}), locks);
+}
+
+TEST(ThreadChoice, IsNotTheLoggerOfOneRankWhereAllAreStuck) {
+    EXPECT_EQ(chosen_for(0, {{{0}, logs()}, {{0, 1, 2}, joins()}}), joins());
+}
+
 TEST(ThreadChoice, KeepsAllWhereNoRankDiffers) {
     EXPECT_EQ(without_common_threads({{{0, 1}, joins()}, {{0, 1}, loads()}, {{}, {}, "tables"}}).size(), 3U);
     EXPECT_EQ(chosen_for(0, {{{0}, joins()}, {{0}, loads()}}), loads());

@@ -93,6 +93,14 @@ TEST(NativeStack, IsNamedByTheFunctionThatItsThreadBeganIn) {
               "Pool::Pool::lambda#1");
 }
 
+TEST(NativeStack, IsNamedByItsTaskInAPool) {
+    const NativeFrame function = frame("_ZNKSt8functionIFvvEEclEv");
+    const NativeFrame once = frame("_ZZSt9call_onceIiEvRSt9once_flagOT_ENKUlvE_clEv");
+    EXPECT_EQ(stack_of({frame("hook"), function, frame("step"), frame("train"), function, frame("pool")}).thread,
+              "train");
+    EXPECT_EQ(stack_of({frame("load"), frame("train"), once}).thread, "train");
+}
+
 TEST(FrameNames, OfPySpyAreTheMainThreads) {
     EXPECT_THAT(texts_of(frames_of_py_spy(
                     "Process 812: python3 train.py\nPython v3.11.2\n\n"
