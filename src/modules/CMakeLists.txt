@@ -62,7 +62,8 @@ endif()
 
 # Workers load the shim, so it has neither a C++ runtime nor a sanitizer's.
 ddl_module(ddlaunch_shim ddlaunch-shim shim.cpp ${CMAKE_DL_LIBS})
-target_compile_options(ddlaunch_shim PRIVATE -fno-exceptions -fno-sanitize=all)
+# Unoptimised, or with its assertions, the standard library's inline code would call into libstdc++.
+target_compile_options(ddlaunch_shim PRIVATE -O2 -U_GLIBCXX_ASSERTIONS -fno-exceptions -fno-sanitize=all)
 target_link_options(ddlaunch_shim PRIVATE -fno-sanitize=all)
 set_target_properties(ddlaunch_shim PROPERTIES LINKER_LANGUAGE C INSTALL_RPATH "")
 if(DDLAUNCH_SANITIZE OR DDLAUNCH_FUZZERS)
