@@ -52,8 +52,8 @@ def test_both_hosts_name_rank_and_place(fault, code, text, cluster, ddlaunch, pr
     assert_nothing_left(mark)
 
 
-@pytest.mark.parametrize("command", ["c++ -O0 -g -no-pie", "clang++-14 -O2 -g", "c++ -O2 -g -gz -gdwarf-4"])
-@pytest.mark.tier("full")
+@pytest.mark.parametrize("command", ["c++ -O0 -g -no-pie", "clang++ -O2 -g", "c++ -O2 -g -gz -gdwarf-4"])
+@pytest.mark.tier("release")
 def test_other_compilers(command, launch, build_native):
     assert DECODE in launch([build_native(SOURCE, command), "segfault"]).expect(SEGFAULT).err
 

@@ -81,7 +81,7 @@ constexpr std::array<VariableNote, 20> kRead = {{
     {"TMPDIR", "the directory for the job's temporary files, and for log files if --log-dir is not given"},
     {"AISC_JOB_NAME", "if set, NCCL_IB_HCA and UCX_NET_DEVICES are not copied to the hosts of --hostfile"},
     {"PDSH_SSH_ARGS_APPEND", "passed to pdsh, with --ssh-port appended; PDSH_RCMD_TYPE defaults to ssh"},
-    {"DDLAUNCH_MODULE_DIR", "the directory of ddlaunch's modules for etcd, CPU binding and YAML"},
+    {"DDLAUNCH_MODULE_DIR", "the directory of ddlaunch's modules for etcd, CPU binding, YAML and native stacks"},
     {"DDLAUNCH_PMIX_LIBRARY", "the path of libpmix, for Open MPI programs"},
 }};
 

@@ -99,7 +99,7 @@ protected:
                 loop_, plan_, files_, [](const std::string&) {}, ConsoleOutputs{console_.output(), console_.output()});
             workers_ =
                 std::make_unique<Workers>(children_, plan_, kNonce, *guard_, no_cgroup_, *pump_, event_log_, channel_,
-                                          [this](core::AgentEvent event) { events_.push_back(event); });
+                                          stacks_, [this](core::AgentEvent event) { events_.push_back(event); });
         }
         wire::Assignment round;
         round.generation = {0, counter};
@@ -142,6 +142,8 @@ protected:
     std::optional<os::WorkerCgroup> no_cgroup_;
     std::unique_ptr<LogPump> pump_;
     std::vector<core::AgentEvent> events_;
+    StackReader stacks_{children_, [](const std::string&) {
+                        }};
     WorkerChannel channel_{loop_, [this](core::AgentEvent event) {
                                events_.push_back(std::move(event));
                            }};
