@@ -227,7 +227,7 @@ def test_drain_and_stop_wait_for_a_checkpoint_and_cost_no_restart(hosts, start, 
     for agent in running.agents.values():
         agent.wait_for_text("of 4", 30, "out")
     for rank in ranks_of(status(on[1], "--stacks", ranks=4)):
-        assert rank["section"] == "epoch/load" and rank["step"] > 0 and "by the worker" in rank["stack"]
+        assert rank["section"] == "epoch/load" and rank["step"] > 0 and "main (live_probe" in rank["stack"]
     assert "node h9" in ask(on[1], "drain", "h9", code=1).err
     assert len(ask(on[1], "drain", "a\nb", code=1).err.splitlines()) == 1
     for leaves, word, left in ((3, "h3", 3), (0, "0", 2)):

@@ -20,8 +20,9 @@ CPP = """
 #include <future>
 #include "nccl_replica.h"
 struct Replica : replica {
-    explicit Replica(int number) { make_replica(this, number); }
-    void backward() { ::backward(this); }
+    bool fails;
+    explicit Replica(int number) : fails(number == 3 && getenv("BAD_SHARD")) { make_replica(this, number); }
+    void backward() { fails ? throw std::runtime_error("bad shard") : ::backward(this); }
     void update() { ::update(this); }
 };
 @BLOCKS@
@@ -114,6 +115,15 @@ def test_survivor_keeps_its_process(gpus, programs, cluster, ddlaunch, tmp_path,
     assert [last[1, device][1:] for device in range(devices)] == [
         [str(6 * devices), "4" if pattern == "state" else "6"]] * devices, process.describe()
     assert last[0, 0][0] == last[1, 0][0] and last[0, devices - 1][0] != last[1, devices - 1][0], process.describe()
+
+
+@on_nccl("installed")
+def test_one_threads_error_is_the_cause(gpus, programs, cluster, ddlaunch, tmp_path):
+    env = {**gpus.environment(exchange=True), "BAD_SHARD": "1"}
+    env["LD_LIBRARY_PATH"] += f":{found('NCCL_LIBRARY').parent}"
+    command = ["env", "-C", tmp_path, programs["cpp"], "threads"]
+    process = cluster(1)[0].run(agent(ddlaunch, command, "--no-python"), env=env).expect(134, 45)
+    assert "bad shard" in process.err.partition("first failure: rank 1 ")[2], process.describe()
 
 
 @pytest.mark.tier("full")

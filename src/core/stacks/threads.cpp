@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <functional>
+#include <span>
 
 #include "base/text.hpp"
 #include "core/stacks/waits.hpp"
@@ -20,15 +21,24 @@ bool waits_for_threads(const wire::Stack& stack) {
            (frames.front().function == kFutexFrame || starts_with_any(frames.front().module, {"libgomp", "libomp"}));
 }
 
-// The traces that every rank has, but not its waits.
-auto commonness(const std::vector<wire::Trace>& traces) {
+bool is_at_barrier(const wire::Stack& stack) {
+    return std::ranges::any_of(stack.frames, [](const wire::Frame& frame) {
+        return frame.function.find("arrier") != std::string::npos ||
+               starts_with_any(frame.module, {"libgomp", "libomp"});
+    });
+}
+
+std::size_t count_ranks(const std::vector<wire::Trace>& traces) {
     std::set<int> ranks;
     for (const wire::Trace& trace : traces) {
         ranks.insert(trace.ranks.begin(), trace.ranks.end());
     }
-    return [count = ranks.size()](const wire::Trace& trace) {
-        return count > 1 && trace.ranks.size() == count && wait_in(trace.stack.frames) == Wait::kNone;
-    };
+    return ranks.size();
+}
+
+// Every rank has it, and it is no wait.
+bool is_common(const wire::Trace& trace, std::size_t ranks) {
+    return ranks > 1 && trace.ranks.size() == ranks && wait_in(trace.stack.frames) == Wait::kNone;
 }
 
 }  // namespace
@@ -43,22 +53,34 @@ bool is_library_thread(const wire::Stack& stack) {
                                            "ncclAsync", "bootstrapRoot", "rasThreadMain", "persistentSocketThread"}));
 }
 
+// The outermost function may be that of a pool, unless it makes the call itself.
 void ThreadChoice::observe(const wire::Stack& stack) {
-    if (wait_in(stack.frames) != Wait::kNone) {
-        training_kinds_.insert(stack.thread);
+    if (wait_in(stack.frames) == Wait::kNone) {
+        return;
     }
+    std::vector<std::string> callers;
+    for (const wire::Frame& frame : std::span(stack.frames).subspan(1)) {
+        if (!starts_with_any(frame.function, {"std::", "__", "0x"})) {
+            callers.push_back(frame.function);
+        }
+    }
+    training_functions_[stack.thread].insert(callers.begin(), callers.end() - (callers.size() > 1 ? 1 : 0));
 }
 
-// A trainer that waits for threads may be an idle member of a pool, or at a barrier behind one that waits for ranks.
-int ThreadChoice::priority(const wire::Stack& stack) const {
-    const bool trains = training_kinds_.contains(stack.thread);
+// A trainer that waits for threads may lack its next batch. But it may also be an idle member of a pool, the main
+// thread that joins, or at a barrier behind a thread that waits for ranks.
+int ThreadChoice::priority(const wire::Stack& stack, bool is_rare) const {
+    const auto kind = training_functions_.find(stack.thread);
     if (wait_in(stack.frames) != Wait::kNone) {
         return 3;
     }
-    if (waits_for_threads(stack)) {
-        return trains ? 2 : 0;
+    if (kind == training_functions_.end()) {
+        return waits_for_threads(stack) ? 0 : 1;
     }
-    return trains ? 4 : 1;
+    const bool is_training = is_rare || std::ranges::any_of(stack.frames, [&kind](const wire::Frame& frame) {
+                                 return kind->second.contains(frame.function);
+                             });
+    return !waits_for_threads(stack) || (is_training && !stack.thread.empty() && !is_at_barrier(stack)) ? 4 : 2;
 }
 
 void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count) {
@@ -73,15 +95,16 @@ void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count)
 }
 
 std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces) {
-    const auto is_common = commonness(traces);
+    const std::size_t ranks = count_ranks(traces);
     std::set<int> with_others;
     for (const wire::Trace& trace : traces) {
-        if (!is_common(trace)) {
+        if (!is_common(trace, ranks)) {
             with_others.insert(trace.ranks.begin(), trace.ranks.end());
         }
     }
-    std::erase_if(
-        traces, [&](const wire::Trace& trace) { return is_common(trace) && trace.ranks.size() == with_others.size(); });
+    std::erase_if(traces, [&](const wire::Trace& trace) {
+        return is_common(trace, ranks) && trace.ranks.size() == with_others.size();
+    });
     return traces;
 }
 
@@ -92,10 +115,10 @@ std::vector<wire::Trace> one_thread_per_rank(std::vector<wire::Trace> traces) {
     for (const wire::Trace& trace : traces) {
         choice.observe(trace.stack);
     }
-    const auto is_common = commonness(traces);
+    const std::size_t ranks = count_ranks(traces);
     std::ranges::stable_sort(traces, std::greater(), [&](const wire::Trace& trace) {
-        const int priority = choice.priority(trace.stack);
-        return std::pair(std::max(priority, is_common(trace) ? 2 : 0), priority);
+        const int priority = choice.priority(trace.stack, 2 * trace.ranks.size() <= ranks);
+        return std::pair(std::max(priority, is_common(trace, ranks) ? 2 : 0), priority);
     });
     std::set<int> placed;
     std::vector<wire::Trace> chosen;

@@ -5,6 +5,7 @@
 // seen to wait for other ranks. Used for hangs, `status --stacks` and samples. Pure.
 #pragma once
 
+#include <map>
 #include <set>
 #include <string>
 #include <vector>
@@ -22,11 +23,11 @@ inline constexpr std::string_view kFutexFrame = "futex";
 class ThreadChoice {
 public:
     void observe(const wire::Stack& stack);
-    // Of a rank's threads, the one with the highest priority matters.
-    [[nodiscard]] int priority(const wire::Stack& stack) const;
+    // Of a rank's threads, the one with the highest priority matters. `is_rare`: at most half of the ranks have it.
+    [[nodiscard]] int priority(const wire::Stack& stack, bool is_rare = false) const;
 
 private:
-    std::set<std::string> training_kinds_;
+    std::map<std::string, std::set<std::string>> training_functions_;  // by kind: those that have led to a wait
 };
 
 // Of one rank's threads. The first one stays.

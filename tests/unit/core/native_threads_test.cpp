@@ -52,9 +52,18 @@ TEST(ThreadChoice, IsTheOneGpusThreadThatDoesNotWait) {
     EXPECT_EQ(chosen_for(1, traces), loads());
 }
 
-TEST(ThreadChoice, IsNeitherABusyLoaderNorAnIdleMemberOfThePool) {
-    const wire::Stack idle = thread("train", "futex (kernel) < pop (a.cpp:3)");
-    EXPECT_EQ(chosen_for(1, {{{0, 1}, reduces()}, {{1}, loads("loader")}, {{1}, idle}}), reduces());
+TEST(ThreadChoice, IsNeitherABusyLoaderNorAThreadAtABarrier) {
+    const wire::Stack meets = thread("train", "futex (kernel) < pthread_barrier_wait (libc.so.6) < train (a.cpp:3)");
+    EXPECT_EQ(chosen_for(1, {{{0, 1}, reduces()}, {{1}, loads("loader")}, {{1}, meets}}), reduces());
+}
+
+TEST(ThreadChoice, IsAThreadThatLacksItsBatchButNotAnIdleMemberOfThePool) {
+    const wire::Stack waits = thread("pool", "cudaMemcpy (a.out) < train (a.cpp:5) < pool (a.cpp:20)");
+    const wire::Stack starves = thread("pool", "futex (kernel) < pop (a.cpp:3) < train (a.cpp:4) < pool (a.cpp:20)");
+    const wire::Stack idles = thread("pool", "futex (kernel) < pop (a.cpp:3) < pool (a.cpp:19)");
+    EXPECT_EQ(chosen_for(0, {{{0}, waits}, {{0}, starves}}), starves);
+    EXPECT_EQ(chosen_for(0, {{{0}, waits}, {{0}, idles}}), waits);
+    EXPECT_EQ(chosen_for(1, {{{0, 1}, waits}, {{1}, idles}}), idles) << "only this rank has a thread there";
 }
 
 TEST(ThreadChoice, IsNotAProgressThreadThatAlwaysWaits) {
