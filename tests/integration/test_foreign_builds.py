@@ -59,7 +59,7 @@ def test_a_project_and_ddlaunch_use_the_projects_libraries(prefix, tmp_path, way
     checked("cmake", "-B", "build", "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}", cwd=tmp_path)
     link = checked("ninja", "-C", "build", "-t", "commands", "-s", "train", cwd=tmp_path)
     linked = set(re.findall(r"\S*(?:lib|-l)(?:nccl|gloo|hwloc)\S*", link))
-    assert linked == {str(path) for path in tmp_path.glob("own/lib*")}, link
+    assert {(tmp_path / "build" / path).resolve() for path in linked} == set(tmp_path.glob("own/lib*")), link
     assert "cudart" in link
     compile_ = checked("ninja", "-C", "build", "-t", "commands", "CMakeFiles/train.dir/train.cpp.o", cwd=tmp_path)
     assert re.search(r"-isystem \S*/own ", compile_), compile_
