@@ -44,6 +44,7 @@ class SimulatedGpus:
         self.stall_file = Path(folder) / "stall"
         self._messages = Path(folder) / "gpu-messages"
         self._copies = Path(folder) / "gpu-copies"
+        self._faults = Path(folder) / "gpu-faults"
         self.library = build_folder() / "simulated_gpu/libcuda.so.1"
         if not self.library.exists():
             pytest.skip(f"{self.library} is not built (it needs NCCL and x86-64)")
@@ -59,6 +60,7 @@ class SimulatedGpus:
                 "LD_PRELOAD": str(self.library), "LD_LIBRARY_PATH": ":".join(map(str, self._search_path)),
                 "SIMULATED_GPU_COUNT": str(count), "SIMULATED_GPU_MIG": str(mig_instances),
                 "SIMULATED_GPU_STALL_FILE": str(self.stall_file), "SIMULATED_GPU_COPY_FOLDER": str(self._copies),
+                "SIMULATED_GPU_FAULT_FOLDER": str(self._faults),
                 "NCCL_IB_DISABLE": "1", "NCCL_SOCKET_IFNAME": "eth0", "OMP_NUM_THREADS": "1"}
 
     def torch_environment(self, package):
@@ -79,6 +81,18 @@ class SimulatedGpus:
 
     def resume(self):
         self.stall_file.unlink()
+
+    def inject(self, host, gpu, fault, value=1):
+        """Switches on a fault of the README's table. `host` is one of `cluster`, or None for this machine."""
+        self._faults.mkdir(exist_ok=True)
+        with self._fault_file(host, gpu, fault).open("a") as file:
+            file.write(f"{value}\n")
+
+    def repair(self, host, gpu, fault):
+        self._fault_file(host, gpu, fault).unlink()
+
+    def _fault_file(self, host, gpu, fault):
+        return self._faults / f"{host.name if host else os.uname().nodename}.{gpu}.{fault}"
 
     def copy_calls(self):
         """{pid: ["push", "synchronize", "to_host", "held", "to_device", "pop", ...]}"""

@@ -9,10 +9,40 @@
 
 #include "devices.hpp"
 #include "driver.hpp"
+#include "faults.hpp"
 #include "redirect.hpp"
 #include "streams.hpp"
 
 using namespace simulated_gpu;
+
+namespace {
+
+struct StickyError {
+    int code;
+    const char* name;
+    const char* text;
+};
+
+// As libcudart 12 and 13 name and describe them.
+constexpr StickyError kStickyErrors[] = {
+    {214, "cudaErrorECCUncorrectable", "uncorrectable ECC error encountered"},
+    {220, "cudaErrorNvlinkUncorrectable", "uncorrectable NVLink error detected during the execution"},
+    {226, "cudaErrorContained", "Invalid access of peer GPU memory over nvlink or a hardware error"},
+    {700, "cudaErrorIllegalAddress", "an illegal memory access was encountered"},
+    {702, "cudaErrorLaunchTimeout", "the launch timed out and was terminated"},
+    {710, "cudaErrorAssert", "device-side assert triggered"},
+    {715, "cudaErrorIllegalInstruction", "an illegal instruction was encountered"},
+    {716, "cudaErrorMisalignedAddress", "misaligned address"},
+    {719, "cudaErrorLaunchFailure", "unspecified launch failure"},
+    {999, "cudaErrorUnknown", "unknown error"},
+};
+
+const char* describe_error(int code, const char* StickyError::*member) {
+    const auto* found = std::ranges::find(kStickyErrors, code, &StickyError::code);
+    return found != std::end(kStickyErrors) ? found->*member : error_text(code);
+}
+
+}  // namespace
 
 extern "C" {
 
@@ -40,7 +70,7 @@ cudaError_t cudaSetDevice(int device) {
 cudaError_t cudaDeviceSynchronize() {
     need_context();
     wait_for_device(current_device());
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaDeviceGetAttribute(int* value, int which, int device) {
@@ -106,11 +136,19 @@ cudaError_t cudaRuntimeGetVersion(int* version) {
 }
 
 const char* cudaGetErrorString(cudaError_t error) {
-    return error_text(error);
+    return describe_error(error, &StickyError::text);
 }
 
 const char* cudaGetErrorName(cudaError_t error) {
-    return error_text(error);
+    return describe_error(error, &StickyError::name);
+}
+
+cudaError_t cudaGetLastError() {
+    return context_error();
+}
+
+cudaError_t cudaPeekAtLastError() {
+    return context_error();
 }
 
 cudaError_t cudaGetDriverEntryPoint(const char* name, void** function, unsigned long long /*flags*/,

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "devices.hpp"
+#include "faults.hpp"
 #include "memory.hpp"
 #include "proxy_queues.hpp"
 #include "streams.hpp"
@@ -15,7 +16,12 @@ namespace {
 
 cudaError_t allocate_into(void** address, size_t size, MemoryKind kind) {
     *address = allocate(size, kind);
-    return *address != nullptr ? cudaSuccess : cudaErrorMemoryAllocation;
+    return *address != nullptr ? context_error() : cudaErrorMemoryAllocation;
+}
+
+size_t free_memory() {
+    const int device = current_device();
+    return kMemoryBytes - (is_device(device) ? static_cast<size_t>(fault_value(visible_gpus()[device], "used")) : 0);
 }
 
 }  // namespace
@@ -23,6 +29,9 @@ cudaError_t allocate_into(void** address, size_t size, MemoryKind kind) {
 extern "C" {
 
 cudaError_t cudaMalloc(void** address, size_t size) {
+    if (size > free_memory()) {
+        return cudaErrorMemoryAllocation;
+    }
     return allocate_into(address, size, MemoryKind::kDevice);
 }
 
@@ -53,7 +62,7 @@ cudaError_t cudaFree(void* address) {
         wait_for_device(allocation->device);
         release(address);
     }
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaFreeAsync(void* address, void* stream) {
@@ -87,18 +96,18 @@ cudaError_t cudaMemcpyAsync(void* to, const void* from, size_t size, cudaMemcpyK
     if (!captured && !allocation_at(to)) {
         wait_for(mark(stream));
     }
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaMemcpy(void* to, const void* from, size_t size, cudaMemcpyKind kind) {
     cudaMemcpyAsync(to, from, size, kind, cudaStreamLegacy);
     wait_for(mark(legacy_stream()));
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaMemsetAsync(void* address, int value, size_t size, void* stream) {
     enqueue_action(stream_of(stream), [address, value, size] { fill(address, value, size); });
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaMemset(void* address, int value, size_t size) {
@@ -106,8 +115,9 @@ cudaError_t cudaMemset(void* address, int value, size_t size) {
 }
 
 cudaError_t cudaMemGetInfo(size_t* available, size_t* total) {
-    *available = *total = kMemoryBytes;
-    return cudaSuccess;
+    *available = free_memory();
+    *total = kMemoryBytes;
+    return context_error();
 }
 
 cudaError_t cudaMemPoolCreate(void** pool) {

@@ -6,8 +6,6 @@
         return cudaSuccess;         \
     }
 
-DDL_SUCCEEDS(cudaGetLastError)
-DDL_SUCCEEDS(cudaPeekAtLastError)
 DDL_SUCCEEDS(cudaDeviceEnablePeerAccess)
 DDL_SUCCEEDS(cudaDeviceReset)
 DDL_SUCCEEDS(cudaDeviceSetLimit)

@@ -4,6 +4,7 @@
 
 #include <cstring>
 
+#include "faults.hpp"
 #include "kernels.hpp"
 #include "streams.hpp"
 
@@ -21,7 +22,12 @@ cudaError_t launch_by_runtime(const void* function, void** arguments, void* stre
     if (is_in_nccl(function)) {
         launch_nccl_kernel(stream_of(stream), *static_cast<void**>(arguments[0]));
     }
-    return cudaSuccess;
+    return context_error();
+}
+
+cudaError_t query(const Marker& marker) {
+    const cudaError_t error = context_error();
+    return error != cudaSuccess || is_reached(marker) ? error : cudaErrorNotReady;
 }
 
 }  // namespace
@@ -30,7 +36,7 @@ extern "C" {
 
 cudaError_t cudaStreamCreateWithFlags(StreamPointer** stream, unsigned flags) {
     *stream = new StreamPointer(make_stream((flags & cudaStreamNonBlocking) == 0));
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaStreamCreate(StreamPointer** stream) {
@@ -55,7 +61,7 @@ cudaError_t cudaStreamQuery(void* stream) {
     if (capture_of(stream_of(stream))) {
         return cudaErrorStreamCaptureUnsupported;
     }
-    return is_reached(mark(stream_of(stream))) ? cudaSuccess : cudaErrorNotReady;
+    return query(mark(stream_of(stream)));
 }
 
 cudaError_t cudaStreamSynchronize(void* stream) {
@@ -63,12 +69,12 @@ cudaError_t cudaStreamSynchronize(void* stream) {
         return cudaErrorStreamCaptureUnsupported;
     }
     wait_for(mark(stream_of(stream)));
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaStreamWaitEvent(void* stream, const Marker* event) {
     order_after(stream_of(stream), *event);
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaEventCreate(Marker** event) {
@@ -87,7 +93,7 @@ cudaError_t cudaEventDestroy(Marker* event) {
 
 cudaError_t cudaEventRecord(Marker* event, void* stream) {
     *event = mark(stream_of(stream));
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaEventRecordWithFlags(Marker* event, void* stream) {
@@ -95,12 +101,12 @@ cudaError_t cudaEventRecordWithFlags(Marker* event, void* stream) {
 }
 
 cudaError_t cudaEventQuery(const Marker* event) {
-    return is_reached(*event) ? cudaSuccess : cudaErrorNotReady;
+    return query(*event);
 }
 
 cudaError_t cudaEventSynchronize(const Marker* event) {
     wait_for(Marker(*event));
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaEventElapsedTime(float* milliseconds) {
@@ -110,7 +116,7 @@ cudaError_t cudaEventElapsedTime(float* milliseconds) {
 
 cudaError_t cudaLaunchHostFunc(void* stream, cudaHostFn_t function, void* data) {
     enqueue_action(stream_of(stream), [function, data] { function(data); });
-    return cudaSuccess;
+    return context_error();
 }
 
 cudaError_t cudaLaunchKernel(const void* function, dim3 /*grid*/, dim3 /*block*/, void** arguments,

@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "devices.hpp"
+#include "faults.hpp"
 #include "proxy_queues.hpp"
 
 namespace simulated_gpu {
@@ -40,7 +41,7 @@ void advance(const StreamPointer& stream) {
         stream->running = true;
         Work& first = stream->queue.front();
         lock.unlock();
-        const bool done = first();
+        const bool done = context_error() == cudaSuccess && first();
         if (done) {
             first = nullptr;
         }
@@ -166,7 +167,7 @@ void order_after(const StreamPointer& stream, const Marker& marker) {
 }
 
 void wait_for(const Marker& marker) {
-    while (!is_reached(marker)) {
+    while (!is_reached(marker) && context_error() == cudaSuccess) {
         std::this_thread::sleep_for(kRetryInterval);
     }
 }

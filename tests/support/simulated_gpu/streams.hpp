@@ -55,7 +55,7 @@ bool is_reached(const Marker& marker);
 // Later work of the stream comes after the marker. A captured marker draws the stream into its capture.
 void order_after(const StreamPointer& stream, const Marker& marker);
 
-// These block without a limit, as CUDA's do.
+// These block without a limit, as CUDA's do. They return when the context ends, whose work never runs.
 void wait_for(const Marker& marker);
 void wait_for_device(int device);
 
