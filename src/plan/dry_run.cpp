@@ -129,6 +129,7 @@ std::string describe_supervision(const LaunchPlan& plan) {
     std::string text = line("grace", exact_seconds(supervision.restart_grace) + " before a restart, " +
                                          exact_seconds(supervision.shutdown_timeout) + " at a shutdown" +
                                          (supervision.waits_for_saves ? " and for ranks that may be saving" : ""));
+    text += line("teardown", exact_seconds(supervision.teardown_timeout) + " for a dying worker to be gone");
     if (supervision.ends_at && supervision.end_notice > Duration::zero()) {
         text += line("time limit", "workers are asked for a checkpoint " + exact_seconds(supervision.end_notice) +
                                        " before it (SLURM_JOB_END_TIME)");

@@ -172,6 +172,7 @@ struct Supervision {
     std::vector<int> forward_signals;  // passed on to the workers; they stop nothing
     Duration restart_grace{};          // between TERM and KILL when a broken round is ended
     Duration shutdown_timeout{};       // between TERM and KILL when the job is stopped or its membership changes
+    Duration teardown_timeout{};       // for a killed or dying worker to be gone, and for its GPU memory to be free
     bool waits_for_saves = false;      // no restart_grace is typed: ranks that may be saving have shutdown_timeout
     bool uses_early_warning = false;   // no shutdown_timeout is typed: shortly before ends_at it lasts until then
     std::optional<Duration> ends_at;   // since 1970: then the job's time is over

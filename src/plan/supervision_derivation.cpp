@@ -103,6 +103,10 @@ void plan_graces(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     }
     supervision.shutdown_timeout = asked.value(Flag::kShutdownTimeout, shutdown, parse_grace);
     supervision.uses_early_warning = !asked.given(Flag::kShutdownTimeout) && inherited.value.empty();
+    // Unpinning 243 GB of host memory has been measured at 26 s, so 2 TB take about four minutes.
+    supervision.teardown_timeout = asked.value(Flag::kTeardownTimeout, Duration(600s), [](std::string_view text) {
+        return parse_duration(text, 1, kLongestPause);
+    });
 }
 
 void plan_end(Asked& asked, const HostFacts& host, Supervision& supervision) {

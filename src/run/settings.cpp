@@ -114,6 +114,7 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.join_timeout = plan.rendezvous.join_timeout;
     settings.restart_grace = plan.supervision.restart_grace;
     settings.shutdown_timeout = plan.supervision.shutdown_timeout;
+    settings.teardown_timeout = plan.supervision.teardown_timeout;
     settings.waits_for_saves = plan.supervision.waits_for_saves;
     settings.uses_early_warning = plan.supervision.uses_early_warning;
     if (plan.supervision.ends_at) {
@@ -136,6 +137,7 @@ core::CoordinatorSettings coordinator_settings(const plan::LaunchPlan& plan, con
         settings.farewell_timeout += plan.supervision.hook_timeout;
     }
     settings.restart_grace = plan.supervision.restart_grace;
+    settings.teardown_timeout = plan.supervision.teardown_timeout;
     settings.line_for_others = plan::line_for_others(plan);
     settings.inference = plan.rendezvous.inference;
     settings.self = own_contact(plan, nonce);

@@ -194,7 +194,8 @@ struct Finished {
 // has arrived.
 struct Beat {
     std::uint64_t number = 0;
-    bool saving = false;  // its workers are being ended, have grace left, and may be using it
+    bool saving = false;        // its workers are being ended, have grace left, and may be using it
+    bool tearing_down = false;  // it waits for dying workers or their GPU memory, within its own teardown timeout
 
     friend bool operator==(const Beat&, const Beat&) = default;
 };

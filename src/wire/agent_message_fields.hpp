@@ -324,6 +324,7 @@ template <class Archive>
 void fields(Archive& archive, Beat& v) {
     archive("number", v.number);
     archive.since("saving", v.saving);
+    archive.since("tearing_down", v.tearing_down);
 }
 
 template <class Archive>

@@ -59,6 +59,7 @@ Transcript::Transcript() {
     agent.join_timeout = seconds(600);
     agent.terms.rejoin_timeout = seconds(60);
     agent.restart_grace = seconds(2);
+    agent.teardown_timeout = seconds(10);
     agent.shutdown_timeout = seconds(30);
     agent.node.workers = 2;
     core::CoordinatorSettings& coordinator = settings_.coordinator;

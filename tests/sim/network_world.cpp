@@ -139,6 +139,7 @@ void World::start(int slot) {
     settings.agent.join_timeout = seconds(3600);
     settings.agent.terms.rejoin_timeout = seconds(1800);
     settings.agent.restart_grace = seconds(2);
+    settings.agent.teardown_timeout = seconds(10);
     settings.agent.shutdown_timeout = seconds(5);
     core::CoordinatorSettings& coordinator = settings.coordinator;
     coordinator.terms = terms;

@@ -75,6 +75,7 @@ private:
         agent.join_timeout = result.coordinator.join_timeout = seconds(600);
         agent.terms.rejoin_timeout = seconds(60);
         agent.restart_grace = seconds(random_.below(3));
+        agent.teardown_timeout = seconds(10);
         agent.shutdown_timeout = seconds(30);
         agent.terms.last_call_timeout = seconds(random_.below(10));
         result.coordinator.farewell_timeout = seconds(45);

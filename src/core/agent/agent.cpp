@@ -131,7 +131,7 @@ void Agent::on_time() {
     if (state_ == State::kOver) {
         return;
     }
-    lease_.beat_if_due(context_, ending_ && ending_->may_save());
+    lease_.beat_if_due(context_, ending_ && ending_->may_save(), ending_ && ending_->is_tearing_down());
     if (lease_.fell_silent(context_)) {
         on_silence();
     }

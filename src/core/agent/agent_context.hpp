@@ -26,7 +26,8 @@ struct AgentSettings {
     Duration join_timeout{};
     Duration restart_grace{};
     Duration shutdown_timeout{};
-    bool waits_for_saves = false;     // see plan::Supervision
+    Duration teardown_timeout{};      // see plan::Supervision
+    bool waits_for_saves = false;     // likewise
     bool uses_early_warning = false;  // likewise
     std::optional<Instant> ends_at;   // the time that a scheduler has given to this job is over
     Duration end_notice{};            // before it the workers are asked for a checkpoint; zero: they are not

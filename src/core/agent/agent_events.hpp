@@ -115,6 +115,7 @@ struct StoreUsed {  // answers LookAtStore
 struct WorkerSeen {
     int local_rank = 0;
     std::string doing;  // "python3, state D in nfs_wait"
+    bool dumps_core = false;
 };
 struct SavesSeen {               // answers LookForSaves
     bool may_save = false;       // any process of any of these workers
@@ -126,6 +127,7 @@ struct Swept {
     std::string example;   // one of them, for messages
     // Found for the first time, and not counted: "process 7 (sleep, state S)" that belongs to another user.
     std::string out_of_reach{};
+    bool dumps_core = false;  // the example does
 };
 struct SystemFailed {  // a system resource that the agent cannot do without
     std::string what;
@@ -182,7 +184,8 @@ struct TakeTraces {};  // find out what the workers do; answered by WorkersHung
 struct SignalWorkers {
     std::vector<int> local_ranks;
     int signal = 0;
-    bool forwarded = false;  // by --forward-signals: it is not meant to end them
+    bool forwarded = false;   // by --forward-signals: it is not meant to end them
+    bool ends_dumps = false;  // else a process that dumps core is spared
 };
 struct PauseWorkers {    // with all their descendants; the time does not count against their limits
     bool paused = true;  // false: they continue
@@ -202,6 +205,7 @@ struct LookAtStore {};         // who has used the workers' store of this node? 
 struct SweepFamilies {         // look for what the workers left, spare those that have stayed; answered by Swept
     int signal = 0;            // for who has had none with its worker's process group, or KILL; 0: only look
     std::vector<int> at_once;  // local ranks whose families get KILL in any case
+    bool ends_dumps = false;   // see SignalWorkers
 };
 struct Report {  // how the job ended
     wire::JobOver over;

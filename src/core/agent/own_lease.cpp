@@ -38,17 +38,17 @@ void OwnLease::stop_beats() {
     silent_at_.reset();
 }
 
-void OwnLease::beat_if_due(AgentContext& context, bool saving) {
+void OwnLease::beat_if_due(AgentContext& context, bool saving, bool tearing_down) {
     if (context.due(beat_at_)) {
-        send_beat(context, saving);
+        send_beat(context, saving, tearing_down);
     }
 }
 
-void OwnLease::send_beat(AgentContext& context, bool saving) {
+void OwnLease::send_beat(AgentContext& context, bool saving, bool tearing_down) {
     previous_sent_at_ = last_.at;
     last_ = {last_.number + 1, context.now};
     expect_answer(context);
-    context.send(wire::Beat{last_.number, saving});
+    context.send(wire::Beat{last_.number, saving, tearing_down});
 }
 
 // The second beat follows at once: it tells the coordinator that the first lease has arrived.

@@ -28,7 +28,7 @@ public:
         return granted_until_ > context.now;
     }
 
-    void beat_if_due(AgentContext& context, bool saving);
+    void beat_if_due(AgentContext& context, bool saving, bool tearing_down);  // see wire::Beat
     // Each of these two is true once for each silence, and for each lease.
     [[nodiscard]] bool fell_silent(const AgentContext& context) {
         return context.due(silent_at_);
@@ -46,7 +46,7 @@ private:
         Instant at{};
         bool answered = false;
     };
-    void send_beat(AgentContext& context, bool saving = false);
+    void send_beat(AgentContext& context, bool saving = false, bool tearing_down = false);
     void take(const AgentContext& context, std::uint64_t beat, Duration limit, bool revocable);
 
     bool votes_ = false;  // in its last round

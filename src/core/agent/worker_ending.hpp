@@ -71,6 +71,9 @@ public:
     [[nodiscard]] bool may_save() const {
         return force_ == Force::kGrace && !only_waits_;
     }
+    [[nodiscard]] bool is_tearing_down() const {
+        return killed();
+    }
     [[nodiscard]] bool awaits_release() const {
         return may_stay_ && awaited_ == Awaited::kWorkers && !killed();
     }

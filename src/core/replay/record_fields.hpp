@@ -21,10 +21,11 @@ using wire::fields;  // of numbers that are nobody's, as Generation
 
 // ---- settings -------------------------------------------------------------------------------------------------------
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
-           job_signals, keep_children, join_timeout, restart_grace, shutdown_timeout, waits_for_saves,
+           job_signals, keep_children, join_timeout, restart_grace, shutdown_timeout, teardown_timeout, waits_for_saves,
            uses_early_warning, ends_at, end_notice, inference)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
-           farewell_timeout, restart_grace, announced_nodes, node_names, self, is_authenticated, inference)
+           farewell_timeout, restart_grace, announced_nodes, node_names, self, is_authenticated, inference,
+           teardown_timeout)
 DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------
@@ -52,9 +53,9 @@ DDL_FIELDS(WorkersHung, workers, traces)
 DDL_FIELDS(WorkersSilent, lasted)
 DDL_FIELDS(WorkersQuiet, over, lasted, usual)
 DDL_FIELDS(StoreUsed, addresses)
-DDL_FIELDS(WorkerSeen, local_rank, doing)
+DDL_FIELDS(WorkerSeen, local_rank, doing, dumps_core)
 DDL_FIELDS(SavesSeen, may_save, waiting)
-DDL_FIELDS(Swept, remaining, certain, example, out_of_reach)
+DDL_FIELDS(Swept, remaining, certain, example, out_of_reach, dumps_core)
 DDL_FIELDS(SystemFailed, what)
 DDL_FIELDS(SignalCame, signal, asks, by_command)
 DDL_FIELDS(ProgressSeen, progress)
@@ -85,12 +86,12 @@ DDL_FIELDS(RoundWritten, generation, written)
 DDL_FIELDS(StartWorkers, assignment, job_id, kept)
 DDL_FIELDS(BreakRound, local_ranks, why)
 DDL_FIELDS(OrderSteps, order)
-DDL_FIELDS(SignalWorkers, local_ranks, signal, forwarded)
+DDL_FIELDS(SignalWorkers, local_ranks, signal, forwarded, ends_dumps)
 DDL_FIELDS(PauseWorkers, paused)
 DDL_FIELDS(LookAtWorker, local_rank)
 DDL_FIELDS(EndingWorker, local_rank, pid, was_signalled)
 DDL_FIELDS(LookForSaves, workers)
-DDL_FIELDS(SweepFamilies, signal, at_once)
+DDL_FIELDS(SweepFamilies, signal, at_once, ends_dumps)
 DDL_FIELDS(Say, severity, text)
 DDL_FIELDS(Report, over, told_elsewhere)
 DDL_FIELDS(Finish, exit_code)

@@ -111,6 +111,8 @@ constexpr FlagInfo kRows[] = {
      "Time between SIGTERM and SIGKILL after a failure [30; 2 if workers only wait]"},
     {Flag::kShutdownTimeout, "shutdown-timeout", '\0', "DURATION", kEnd, kUsed, kTorchrun,
      "Time that workers get between SIGTERM and SIGKILL when the job is stopped [30]"},
+    {Flag::kTeardownTimeout, "teardown-timeout", '\0', "DURATION", kEnd, kUsed, kOurs,
+     "Time for a dying worker to dump core, exit and free its GPU memory [10m]"},
     {Flag::kSignalsToHandle, "signals-to-handle", '\0', "NAME,...", kEnd, kUsed, kTorchrun,
      "Signals that stop the job [SIGTERM,SIGINT,SIGHUP,SIGQUIT]"},
     {Flag::kForwardSignals, "forward-signals", '\0', "NAME,...", kEnd, kUsed, kOurs,
@@ -273,7 +275,7 @@ constexpr auto kInFullOnly = std::to_array<std::string_view>(
     {"test-first",       "test-fail-on", "metrics-port",       "status-page",         "no-live-line",     "verbose",
      "log-level",        "debug-log",    "keep-logs",          "gather-events",       "preload",          "mpi",
      "allow-users",      "store-tls",    "node-failure-limit", "shrink-on-sick-node", "same-error-limit", "node-check",
-     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks"});
+     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks",        "teardown-timeout"});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

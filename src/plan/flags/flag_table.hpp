@@ -60,6 +60,7 @@ enum class Flag : std::uint8_t {
     kEndNotice,
     kRestartGrace,
     kShutdownTimeout,
+    kTeardownTimeout,
     kSignalsToHandle,
     kForwardSignals,
     kSignalRanksOnly,

@@ -21,6 +21,7 @@ inline AgentSettings agent_settings() {
     settings.join_timeout = std::chrono::seconds(600);
     settings.terms.rejoin_timeout = std::chrono::seconds(60);
     settings.restart_grace = std::chrono::seconds(2);
+    settings.teardown_timeout = std::chrono::seconds(10);
     settings.shutdown_timeout = std::chrono::seconds(30);
     return settings;
 }

@@ -38,6 +38,7 @@ TEST(DryRun, OneNodeIsKnownCompletely) {
         "program           /usr/bin/python3 -u train.py 'a b' '${local_rank}'\n  python            /usr/bin/python3 "
         "(from PATH; Python 3.11.2)\n  grace             2 s before "
         "a restart, 30 s at a shutdown and for ranks that may be saving\n"
+        "  teardown          600 s for a dying worker to be gone\n"
         "  forwarded         SIGUSR1, SIGUSR2, SIGXCPU, real-time signals\n  to files   "
         "       none\n  teed to files     none\n  log directory     none given\n"
         "job-wide settings (the first coordinator's apply)\n"

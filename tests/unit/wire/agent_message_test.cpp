@@ -268,7 +268,8 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
             "endpoint_name",  "handed_over",   "has_check",      "record",        "is_recipient",
             "hang_limit_ns",  "standstill_ns", "steps_reported", "unknown_ns",    "unstarted_ns",
             "ended_pause_ns", "ended_step",    "overdue_ns",     "pace",          "kept_rounds",
-            "saving",         "others_save",   "forked",         "fork_differs",  "without_forks"};
+            "saving",         "tearing_down",  "others_save",    "forked",        "fork_differs",
+            "without_forks"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
