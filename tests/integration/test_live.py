@@ -374,6 +374,7 @@ def test_the_newest_snapshot_is_shown_also_while_no_worker_has_it(hosts, start, 
     on = hosts(2)
     worker = ["--no-python", "env", f"PYTHONPATH={python_package()}", PYTHON, "-c", SNAPSHOTS]
     running = start(on, "2", workers=1, program=worker)
+    wait_until(lambda: len(running.events("worker_exec")) == 2, running.said, 30)
     assert status(on[1], "h0", ranks=2)["snapshot"] is None
     (tmp_path / "begin").touch()
     wait_until(lambda: len(list(tmp_path.glob("at17.*"))) == 2, running.said, 30)
