@@ -99,6 +99,7 @@ void fields(Archive& archive, Death& v) {
     archive.since("hang_limit_ns", v.hang_limit);
     archive.since("stdout_tail", v.stdout_tail);
     archive.since("crash_stack", v.stack);
+    archive.since("undecided", v.undecided);
 }
 
 template <class Archive>
@@ -107,6 +108,7 @@ void fields(Archive& archive, Trace& v) {
     archive("stack", v.stack);
     archive("text", v.text);
     archive.since("behind", v.behind);
+    archive.since("dump", v.dump);
 }
 
 template <class Archive>

@@ -35,6 +35,7 @@ struct Death {
     Duration hang_limit{};        // that it has missed
     std::vector<std::string> stdout_tail{};  // only if it has written nothing to stderr
     Stack stack{};                           // of its crash; `source` is its heading, or tells how to get one
+    bool undecided = false;                  // it comes first, but no evidence puts the fault on its node
 
     friend bool operator==(const Death&, const Death&) = default;
 };
@@ -45,6 +46,7 @@ struct Trace {
     Stack stack{};
     std::string text{};         // without ranks: what a library says about the whole job
     std::vector<int> behind{};  // likewise: the ranks that have launched the fewest collectives
+    std::string dump{};         // likewise: the path of PyTorch's flight recorder dumps, to which it adds the rank
 
     friend bool operator==(const Trace&, const Trace&) = default;
 };

@@ -66,6 +66,7 @@ struct WorkerEnded {
     Duration head_start{};                   // likewise
     std::vector<std::string> stdout_tail{};  // likewise
     wire::Stack stack{};                     // likewise
+    Duration dying{};                        // since it began to exit or to dump core, if that was seen
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

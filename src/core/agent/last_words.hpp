@@ -16,10 +16,11 @@
 namespace ddl::core {
 
 enum class Words : std::uint8_t {
-    kNoError,   // nothing, or what a program writes while it runs
-    kOwnError,  // "ValueError: shard 17 is damaged"
-    kPeerLost,  // "Connection closed by peer": another rank had gone before
-    kTimedOut,  // "Timed out waiting 1800000ms for recv operation": another rank never came
+    kNoError,    // nothing, or what a program writes while it runs
+    kOwnError,   // "ValueError: shard 17 is damaged"
+    kPeerLost,   // "Connection closed by peer": another rank had gone before
+    kTimedOut,   // "Timed out waiting 1800000ms for recv operation": another rank never came
+    kPeerMemory  // "Invalid access of peer GPU memory": that GPU or its rank failed, or else the access was wrong
 };
 
 struct LastWords {

@@ -97,8 +97,9 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
         death.stack = event.stack;
         death.error_file = event.error_file;
         death.log_file = event.log_file;
-        death.age =
-            had_failed ? *event.error_age : std::min<Duration>(event.error_age.value_or(Duration{}), kSlowestExit);
+        death.age = had_failed
+                        ? *event.error_age
+                        : std::clamp(event.error_age.value_or(Duration{}), event.dying, event.dying + kSlowestExit);
         death.told_to_end = had_failed;
         death.ran_on = had_failed && event.ran_on;
         death.head_start = event.head_start;

@@ -260,16 +260,28 @@ TEST(AgentMessage, WhatEarlierReleasesDoNotSendKeepsItsDefault) {
 
 TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
     const auto came_later = [](const std::string& text, const Message& sample) {
-        constexpr std::array kLater = {
-            "told_to_end",    "ran_on",        "stdout_tail",    "crash_stack",   "behind",
-            "head_start_ns",  "log_file",      "program",        "warning",       "common",
-            "origin",         "interim",       "rounds",         "cause",         "interruption_ns",
-            "final",          "job_users",     "user",           "allowed_users", "nodes_are_replaced",
-            "endpoint_name",  "handed_over",   "has_check",      "record",        "is_recipient",
-            "hang_limit_ns",  "standstill_ns", "steps_reported", "unknown_ns",    "unstarted_ns",
-            "ended_pause_ns", "ended_step",    "overdue_ns",     "pace",          "kept_rounds",
-            "saving",         "tearing_down",  "others_save",    "forked",        "fork_differs",
-            "without_forks"};
+        constexpr std::array kLater = {"undecided",       "dump",
+                                       "told_to_end",     "ran_on",
+                                       "stdout_tail",     "crash_stack",
+                                       "behind",          "head_start_ns",
+                                       "log_file",        "program",
+                                       "warning",         "common",
+                                       "origin",          "interim",
+                                       "rounds",          "cause",
+                                       "interruption_ns", "final",
+                                       "job_users",       "user",
+                                       "allowed_users",   "nodes_are_replaced",
+                                       "endpoint_name",   "handed_over",
+                                       "has_check",       "record",
+                                       "is_recipient",    "hang_limit_ns",
+                                       "standstill_ns",   "steps_reported",
+                                       "unknown_ns",      "unstarted_ns",
+                                       "ended_pause_ns",  "ended_step",
+                                       "overdue_ns",      "pace",
+                                       "kept_rounds",     "saving",
+                                       "tearing_down",    "others_save",
+                                       "forked",          "fork_differs",
+                                       "without_forks"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
