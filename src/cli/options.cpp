@@ -273,10 +273,6 @@ Result<Command> parse_test(const std::vector<std::string>& words, const std::vec
         return command;
     }
     plan::Requested& requested = launch->requested;
-    if (!requested.program.empty()) {
-        return fail("test: " + plan::shell_word(requested.program.front()) +
-                    ": unexpected argument; ddlaunch test runs built-in workers and no program");
-    }
     for (const plan::Flag flag :
          {plan::Flag::kWorkerStore, plan::Flag::kWorkerVariables, plan::Flag::kModule, plan::Flag::kRunPath}) {
         if (requested.is_typed(flag)) {
@@ -296,7 +292,9 @@ Result<Command> parse_test(const std::vector<std::string>& words, const std::vec
     for (const std::string_view name : kStoreTlsVariables) {  // they would leave the store to rank 0
         requested.inherited.push_back({std::string(name), "", "ddlaunch test"});
     }
-    requested.program = {std::string(plan::kOwnProgram), std::string(kSelfTestWorker)};
+    requested.program.resize(std::min<std::size_t>(requested.program.size(), 1));  // whose libraries are tested
+    requested.program.insert(requested.program.begin(), {std::string(plan::kOwnProgram), std::string(kSelfTestWorker)});
+    requested.separator = 0;
     requested.command_line =
         plan::command_line({"ddlaunch", "test"}) + (words.empty() ? "" : " ") + plan::command_line(words);
     return command;

@@ -19,6 +19,8 @@
 #include "base/store_tls.hpp"
 #include "base/text.hpp"
 #include "commands/health/judge.hpp"
+#include "commands/health/nccl_rank.hpp"
+#include "commands/health/nccl_survey.hpp"
 #include "commands/health/survey.hpp"
 #include "commands/subcommands.hpp"
 #include "commands/test_place.hpp"
@@ -66,7 +68,7 @@ struct TestOutcome {
 // Prints the findings. Returns the rank of the node that fails the test, a blank, and why; nothing if none does.
 std::string verdict_on(const health::Nodes& nodes, const std::string& fail_on) {
     const std::vector<health::Finding> findings = health::judge(nodes);
-    std::fputs(health::report(findings, nodes).c_str(), stderr);
+    std::fputs((health::nccl_summary(nodes) + health::report(findings, nodes)).c_str(), stderr);
     if (findings.empty() || fail_on == "never" ||
         (findings.front().advice.severity == health::Severity::kWarning && fail_on != "warning")) {
         return "";
@@ -128,8 +130,11 @@ private:
             if (place_.node == 0) {
                 store_->set("verdict", verdict_on(*nodes, settings_["fail-on"]));
             }
+        } else {
+            health::NodeFacts unused;
+            health::survey_nccl(*store_, place_, settings_, unused);
         }
-        const std::string verdict = store_->get("verdict");
+        const std::string verdict = store_->get("verdict", health::patience_behind_nccl(*store_));
         const std::string here = std::to_string(place_.node) + " ";
         return {verdict.empty(),
                 place_.local_rank == 0 && verdict.starts_with(here) ? verdict.substr(here.size()) : ""};
@@ -195,6 +200,9 @@ int perform(const plan::SelfTestWorker& wish, const plan::HostFacts& host) {
         if (variable[0] >= 'A' && variable[0] <= 'Z') {  // the test's own names are in lower case
             settings.variables.push_back(variable);
         }
+    }
+    if (!settings["library"].empty()) {
+        health::run_nccl_rank(settings);
     }
     // Without exit handlers: a thread may be stuck in a driver.
     ::_exit(test_and_go_on(settings, {dashes + (dashes == wish.words.end() ? 0 : 1), wish.words.end()},

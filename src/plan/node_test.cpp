@@ -1,6 +1,7 @@
 #include "plan/node_test.hpp"
 
 #include "base/text.hpp"
+#include "plan/program/program_check.hpp"
 #include "plan/program/python_choice.hpp"
 #include "plan/quoted.hpp"
 #include "plan/worker_environment.hpp"
@@ -9,7 +10,7 @@ namespace ddl::plan {
 
 void derive_node_test(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     const std::vector<std::string>& argv = plan.program.argv;
-    const bool only = argv.size() == 2 && argv[0] == kOwnProgram && argv[1] == kSelfTestWorker;
+    const bool only = (argv.size() == 2 || argv.size() == 3) && argv[0] == kOwnProgram && argv[1] == kSelfTestWorker;
     if (!only && !asked.on(Flag::kTestFirst)) {
         return asked.note_no_effect(Flag::kTestFailOn);
     }
@@ -20,8 +21,14 @@ void derive_node_test(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
         asked.refuse(Flag::kTestFailOn, plan::quoted(test.fail_on) + " is not one of error, warning, never");
     }
     if (only) {
+        plan.program.target = argv.size() == 3 ? argv[2] : "";
+        const FileFacts file = argv.size() == 3 ? host.probe(argv[2]) : FileFacts();
+        if (argv.size() == 3 && !file.exists && !host.is_another) {
+            asked.refuse("test: " + plan::quoted(argv[2]) +
+                         ": no such file; name the job's program or script, or none");
+        }
         const std::optional<Python> python = find_python(asked, host);
-        test.python = python ? python->path : "";
+        test.python = python && !is_elf(file.first_bytes) ? python->path : "";
         return;
     }
     test.python = plan.program.python_source.empty() ? "" : argv.front();
@@ -53,8 +60,10 @@ std::vector<std::string> test_arguments(const LaunchPlan& plan, const RankPlace&
     if (plan.worker_store == WorkerStore::kWorker) {
         tell("serve", plan.loopback_only ? "loopback" : "everywhere");
     }
+    tell("file", plan.program.target);
     if (plan.test.when == NodeTest::kFirst) {
-        tell("file", plan.program.target);
+        // NCCL takes its time, and the program may not use it: only a job that is to stop at a mere doubt waits for it.
+        tell("nccl", plan.test.fail_on == "warning" ? "on" : "off");
         words.emplace_back("--");
         const std::vector<std::string> program = worker_arguments(plan, place.local_rank);
         words.insert(words.end(), program.begin(), program.end());

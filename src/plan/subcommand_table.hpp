@@ -24,9 +24,10 @@ inline constexpr std::array<SubcommandInfo, 13> kSubcommands = {{
      "Removes a node from a running job. The job continues on the other nodes.", "ddlaunch drain h3 h0:29400"},
     {"resize", "N [ENDPOINT]", "Change how many nodes a running job uses",
      "Changes how many nodes a running job uses. The other nodes wait as spares.", "ddlaunch resize 4 h0:29400"},
-    {"test", "[flags]", "Check the nodes and the network between them",
+    {"test", "[flags] [PROGRAM]", "Check the nodes and the network between them",
      "Checks that a launch works, without Python, GPUs or your program. Built-in workers connect to the store,\n"
-     "exchange messages, and compare the nodes' links, names, limits, clocks and versions to find a faulty node.",
+     "exchange messages, and compare the nodes' links, names, limits, clocks and versions to find a faulty node.\n"
+     "On NVIDIA GPUs they also try an all-reduce, with the NCCL that PROGRAM would load. PROGRAM is not run.",
      "ddlaunch test --nnodes 2 --nproc-per-node 8 --rdzv-endpoint h0:29400   # on each node\n"
      "ddlaunch test --hostfile hosts",
      true},

@@ -64,6 +64,14 @@ def test_allreduce_on_all_gpus(run, ddlaunch):
     assert len(rows) == 24 and all(row[-1] == "0" for row in rows), process.describe()
 
 
+def test_the_node_test_tries_nccl(run, ddlaunch):
+    program = EXAMPLES / "nccl_allreduce"
+    process = run([ddlaunch, "test", "--standalone", "--nproc-per-node=gpu", program]).expect(0, 600)
+    (count,) = re.findall(r"^NCCL [\d.]+ .* (\d+) GPUs?\b.*libnccl", process.err, re.MULTILINE)
+    assert "all-reduce" not in process.err, process.describe()
+    assert ("bus bandwidth" in process.err) == (int(count) > 1 and "MIG" not in process.err), process.describe()
+
+
 def test_hybrid_grid_alone(run, ddlaunch):
     process = run(agent(ddlaunch, [EXAMPLES / "hybrid_grid", "1"], workers_here=1)).expect(0, 120)
     assert "after 50 steps" in process.out

@@ -94,7 +94,7 @@ def test_test_on_one_node(run, ddlaunch, tmp_path):
     assert process.out.startswith("test passed on ") and process.out.count("\n") == 1, process.describe()
     assert ": ranks 0 to 2 of 3 workers on 1 node, store at 127.0.0.1:" in process.out
     process = run([ddlaunch, "test", "--nproc-per-node=2", "train.py"]).expect(2)
-    assert re.search(f"train.py: .*{messages.PROGRAM_NOT_TAKEN}", process.err), process.describe()
+    assert re.search("train.py.*: no such file", process.err), process.describe()
 
 
 def test_test_on_two_hosts(cluster, ddlaunch):

@@ -41,14 +41,20 @@ public:
     void field(Version& version) {
         fields(version.of, version.value);
     }
+    void field(AllReduce& run) {
+        auto outcome = static_cast<std::int64_t>(run.outcome);
+        fields(outcome, run.detail, run.gpu, run.model, run.best_us, run.megabytes);
+        run.outcome = static_cast<Outcome>(std::clamp<std::int64_t>(outcome, 0, static_cast<int>(Outcome::kWrong)));
+    }
     void field(Link& link) {
-        fields(link.peer, link.resolved, link.refusal, link.stalled, link.best_us, link.wire_us);
+        fields(link.peer, link.resolved, link.refusal, link.stalled, link.best_us, link.wire_us, link.all_reduce);
     }
     void field(NodeFacts& n) {
         fields(n.name, n.role, n.unanswered, n.shm_bytes, n.shm_free, n.open_files, n.processes, n.address_space,
                n.locked_memory, n.has_gpus, n.gpu_users, n.versions, n.clock_before, n.clock_after, n.host_name,
                n.addresses, n.own_resolved, n.master_resolved, n.route, n.nccl.setting, n.nccl.name, n.gloo.setting,
                n.gloo.name, n.interface, n.address, n.port, n.mtu, n.megabits, n.links, n.shm_read_only);
+        fields(n.has_mig, n.nccl_library, n.nccl_version, n.gpus, n.within);
     }
     template <class T>
     void field(std::vector<T>& list) {
@@ -61,11 +67,15 @@ public:
         }
     }
 
-    [[nodiscard]] const std::string& written() const {
+    std::string write(auto value) {
+        field(value);
         return written_;
     }
-    [[nodiscard]] bool read_all() const {
-        return good_ && rest_.empty();
+    template <class T>
+    std::optional<T> read() {
+        T value;
+        field(value);
+        return good_ && rest_.empty() ? std::optional(std::move(value)) : std::nullopt;
     }
 
 private:
@@ -83,16 +93,26 @@ private:
 }  // namespace
 
 std::string encode(NodeFacts facts) {
-    Lines lines;
-    lines.field(facts);
-    return lines.written();
+    return Lines().write(std::move(facts));
 }
 
 std::optional<NodeFacts> decode(std::string_view text) {
-    Lines lines(text);
-    NodeFacts facts;
-    lines.field(facts);
-    return lines.read_all() ? std::optional(std::move(facts)) : std::nullopt;
+    return Lines(text).read<NodeFacts>();
+}
+
+std::string encode(AllReduce run) {
+    return Lines().write(std::move(run));
+}
+
+std::optional<AllReduce> decode_all_reduce(std::string_view text) {
+    return Lines(text).read<AllReduce>();
+}
+
+std::string AllReduce::text() const {
+    if (outcome == Outcome::kWrong) {
+        return "gives a wrong sum";
+    }
+    return outcome == Outcome::kHung ? "hangs: " + detail : (is_fault() ? "fails: " : "cannot be tried: ") + detail;
 }
 
 std::string size_text(std::int64_t bytes) {

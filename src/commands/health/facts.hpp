@@ -28,14 +28,37 @@ struct InterfaceChoice {
     std::string name;     // empty: none fits
 };
 
+enum class Outcome : std::uint8_t { kNotTried, kRight, kBusy, kFailed, kHung, kWrong };
+
+// With NCCL: on one GPU, within a node, or with the GPUs of two nodes.
+struct AllReduce {
+    Outcome outcome = Outcome::kNotTried;
+    std::string detail{};  // the call that failed or hung, and its error
+    std::string gpu{};     // "GPU 2 (0000:65:00.0)"; of several GPUs only those that are to blame
+    std::string model{};
+    std::int64_t best_us = kUnknown;
+    std::int64_t megabytes = kUnknown;  // per second
+
+    [[nodiscard]] bool is_fault() const {
+        return outcome >= Outcome::kFailed;
+    }
+    // A very short run tells more of the processor that has launched it.
+    [[nodiscard]] bool lags_behind(std::int64_t usual_megabytes) const {
+        return megabytes < usual_megabytes / 2 && best_us > 200;
+    }
+    [[nodiscard]] std::string text() const;  // "gives a wrong sum"
+};
+
 // From this node to one of its partners.
 struct Link {
     std::int64_t peer = 0;
-    std::string resolved;             // the peer's host name as addresses, with blanks between
-    std::string refusal;              // why no connection came about
+    std::string resolved{};           // the peer's host name as addresses, with blanks between
+    std::string refusal{};            // why no connection came about
     bool stalled = false;             // connected, but packets of full size do not arrive
     std::int64_t best_us = kUnknown;  // of the fastest block
     std::int64_t wire_us = kUnknown;  // of the median block, less the time that either end waited for a processor
+    bool has_nccl = false;            // TCP works, and both ends try the same NCCL in the same role
+    AllReduce all_reduce{};
 };
 
 struct NodeFacts {
@@ -53,6 +76,13 @@ struct NodeFacts {
     bool has_gpus = false;
     std::string gpu_users;  // "process 7 holds 3 GiB of GPU 0"
     std::vector<Version> versions;
+
+    bool has_nvidia_gpus = false;
+    bool has_mig = false;      // NCCL does not support all-reduces between MIG instances
+    std::string nccl_library;  // empty: NCCL is not tried
+    std::string nccl_version;
+    std::vector<AllReduce> gpus;  // each alone
+    AllReduce within;
 
     // By this node's clock, in ms since 1970: one instant, the same for all nodes, lies between the two.
     std::int64_t clock_before = kUnknown;
@@ -77,6 +107,8 @@ struct NodeFacts {
 [[nodiscard]] std::string encode(NodeFacts facts);
 // nullopt for what encode() has not written. Texts come out printable, numbers between kUnknown and kUnlimited.
 [[nodiscard]] std::optional<NodeFacts> decode(std::string_view text);
+[[nodiscard]] std::string encode(AllReduce run);
+[[nodiscard]] std::optional<AllReduce> decode_all_reduce(std::string_view text);
 
 [[nodiscard]] std::string size_text(std::int64_t bytes);  // "64 MiB"
 

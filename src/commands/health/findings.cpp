@@ -29,7 +29,10 @@ void Findings::add(const Advice& advice, std::size_t node, std::initializer_list
     if (is_new) {
         list_.push_back({advice, place->first, {}});
     }
-    list_[place->second].nodes.push_back(node);
+    std::vector<std::size_t>& nodes = list_[place->second].nodes;
+    if (nodes.empty() || nodes.back() != node) {
+        nodes.push_back(node);
+    }
 }
 
 std::vector<Finding> Findings::errors_first() const {
@@ -70,6 +73,12 @@ std::string rate_text(std::int64_t block_us) {
         return "less than 1 Mbit/s";
     }
     return megabits < 10'000 ? std::to_string(megabits) + " Mbit/s" : std::to_string(megabits / 1000) + " Gbit/s";
+}
+
+std::string bandwidth_text(std::int64_t megabytes) {
+    return megabytes < 1000
+               ? std::to_string(megabytes) + " MB/s"
+               : concat({std::to_string(megabytes / 1000), ".", std::to_string(megabytes / 100 % 10), " GB/s"});
 }
 
 std::string explained(std::string_view what, const Advice& advice) {

@@ -49,6 +49,7 @@ private:
 
 [[nodiscard]] std::string names_of(const std::vector<std::size_t>& some, const Nodes& nodes);  // "h1, h2 and 9 more"
 [[nodiscard]] std::string rate_text(std::int64_t block_us);                                    // "940 Mbit/s"
+[[nodiscard]] std::string bandwidth_text(std::int64_t megabytes);                              // "12.5 GB/s"
 [[nodiscard]] std::string explained(std::string_view what, const Advice& advice);  // three lines, the last one open
 
 // The findings and a line that sums up. Empty for a single node without any.

@@ -1,5 +1,6 @@
 #include "commands/health/gather.hpp"
 
+#include <dlfcn.h>
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <linux/ethtool.h>
@@ -34,6 +35,7 @@
 #include "plan/devices/devices.hpp"
 #include "plan/host_facts.hpp"
 #include "run/children/command.hpp"
+#include "run/mpi/with_mpi.hpp"
 
 namespace ddl::commands::health {
 namespace {
@@ -109,6 +111,8 @@ void read_gpus(const Settings& settings, NodeFacts& facts) {
     const std::string shown = settings["devices"];
     const auto devices = plan::visible_devices(shown == "all" ? std::nullopt : std::optional(shown), inventory);
     facts.has_gpus = !inventory.gpus.empty() && !devices.empty();
+    facts.has_nvidia_gpus = facts.has_gpus && inventory.make == GpuMake::kNvidia;
+    facts.has_mig = std::ranges::any_of(devices, &plan::VisibleDevice::mig);
     const std::string driver = os::nvidia_driver();
     facts.versions.push_back({"the NVIDIA driver", driver.empty() ? kMissing : driver});
     const char* const order = std::getenv("CUDA_DEVICE_ORDER");
@@ -153,20 +157,56 @@ std::string file_version(const std::string& path) {
 void read_files(const Settings& settings, NodeFacts& facts) {
     const std::string file = settings["file"];
     facts.versions.push_back({file.substr(file.rfind('/') + 1), file_version(file)});
-    std::optional<os::Library> nccl;
     if (const std::string python = settings["python"]; python.find('/') != std::string::npos) {
         const std::vector<std::string> folders = os::package_folders(python);
         for (const char* name : {"torch", "numpy", "accelerate", "deepspeed", "megatron_core", "lightning"}) {
             const std::vector<std::string> found = os::python_packages(folders, {name});
             facts.versions.push_back({name, found.empty() ? kMissing : found[0].substr(found[0].find(' ') + 1)});
         }
-        for (std::size_t i = 0; i < folders.size() && !nccl && facts.has_gpus; ++i) {
-            nccl = os::nccl_library(folders[i] + "/nvidia/nccl/lib/libnccl.so.2");
+    }
+}
+
+// In the order in which they would win. PyTorch loads its wheel's library whatever LD_LIBRARY_PATH says.
+std::vector<std::string> nccl_candidates(const Settings& settings) {
+    constexpr const char* kName = "libnccl.so.2";
+    const std::string library_path = settings["LD_LIBRARY_PATH"];
+    Dl_info preloaded{};
+    if (::dladdr(::dlsym(RTLD_DEFAULT, "ncclGetVersion"), &preloaded) != 0) {
+        return {preloaded.dli_fname};
+    }
+    std::vector<std::string> paths = {run::linked_library(settings["file"], kName, library_path)};
+    if (const std::string python = settings["python"]; !python.empty()) {
+        const std::string python_path = settings["PYTHONPATH"];
+        const std::vector<std::string_view> first = split(python_path, ':');
+        std::vector<std::string> folders(first.begin(), first.end());
+        for (const std::string& one : {python, settings["HOME"] + "/.local/bin/python"}) {  // pip install --user
+            std::ranges::copy(os::package_folders(one), std::back_inserter(folders));
+        }
+        for (const std::string& folder : folders) {
+            paths.push_back(concat({folder, "/nvidia/nccl/lib/", kName}));
+            paths.push_back(run::linked_library(folder + "/torch/lib/libtorch_cuda.so", kName, library_path));
         }
     }
-    if (facts.has_gpus) {
-        nccl = nccl ? nccl : os::nccl_library("libnccl.so.2");
-        facts.versions.push_back({"NCCL", nccl ? nccl->version : kMissing});
+    std::erase(paths, "");
+    paths.emplace_back(kName);
+    return paths;
+}
+
+void read_nccl(const Settings& settings, NodeFacts& facts) {
+    std::optional<os::Library> nccl;
+    for (const std::string& path : nccl_candidates(settings)) {
+        nccl = nccl ? nccl : os::nccl_library(path);
+    }
+    facts.versions.push_back({"NCCL", nccl ? nccl->version : kMissing});
+    if (settings["nccl"] == "off") {
+        return;
+    }
+    if (nccl) {
+        facts.nccl_library = nccl->path;
+        facts.nccl_version = nccl->version;
+    } else {
+        facts.gpus.push_back({.detail = "no libnccl.so.2 was found; name the program (ddlaunch test ./train), its "
+                                        "Python (--python), or the library's folder (LD_LIBRARY_PATH)"});
     }
 }
 
@@ -232,6 +272,12 @@ void gather_versions(const Settings& settings, NodeFacts& facts) {
     ask("the files of the program and its libraries", read_files, settings, facts);
     if (const std::string python = settings["python"]; !python.empty() && facts.unanswered.empty()) {
         facts.versions.push_back({"the interpreter", run::version_of_program(python, kLookUpLimit)});
+    }
+}
+
+void gather_nccl(const Settings& settings, NodeFacts& facts) {
+    if (facts.has_nvidia_gpus) {
+        ask("the files of NCCL", read_nccl, settings, facts);
     }
 }
 

@@ -22,6 +22,9 @@ struct Settings {
 void gather_machine(const Settings& settings, NodeFacts& facts);   // shared memory, limits, GPUs; 30 s at most
 void gather_versions(const Settings& settings, NodeFacts& facts);  // 40 s at most
 
+// After gather_machine(): the libnccl that the program would load, where there are GPUs; 30 s at most.
+void gather_nccl(const Settings& settings, NodeFacts& facts);
+
 // `source`: this node's address on the way to the others.
 void gather_interfaces(const Settings& settings, const std::string& source, NodeFacts& facts);
 

@@ -181,6 +181,7 @@ std::vector<Finding> judge(const Nodes& nodes) {
     Findings findings;
     judge_addressing(nodes, findings);
     judge_links(nodes, findings);
+    judge_gpus(nodes, findings);
     for (std::size_t i = 0; i < nodes.size(); ++i) {
         judge_alone(nodes[i], i, findings);
     }

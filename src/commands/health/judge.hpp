@@ -16,8 +16,13 @@ void normalise(Nodes& nodes);
 // Errors first. `nodes` is not empty.
 [[nodiscard]] std::vector<Finding> judge(const Nodes& nodes);
 
+// Lines that name each node's libnccl, or say why none was tried, and give the bandwidths. Empty without GPUs.
+[[nodiscard]] std::string nccl_summary(const Nodes& nodes);
+
 // Its parts that have files of their own.
 void judge_addressing(const Nodes& nodes, Findings& findings);
 void judge_links(const Nodes& nodes, Findings& findings);
+void judge_gpus(const Nodes& nodes, Findings& findings);
+[[nodiscard]] std::int64_t usual_rate(std::vector<std::int64_t> rates);  // the median; of two, the higher
 
 }  // namespace ddl::commands::health

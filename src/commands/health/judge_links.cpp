@@ -3,6 +3,7 @@
 // A node is, if it fares badly with each of its partners, and one of them fares well with somebody else.
 #include <algorithm>
 
+#include "base/plural.hpp"
 #include "base/text.hpp"
 #include "commands/health/judge.hpp"
 
@@ -21,6 +22,10 @@ constexpr Advice kStalled = {
 constexpr Advice kSlow = {
     Severity::kWarning, "every collective runs at the speed of the slowest link",
     "check its cable, switch port and other traffic (ethtool, ip -s link), or leave the node out"};
+
+constexpr Advice kNcclBlocked = {
+    Severity::kError, "a job that uses NCCL across these nodes would fail, hang, or compute wrong results",
+    "check the adapters (ibstat) and the NCCL_* variables, and run the test again with NCCL_DEBUG=INFO"};
 
 // Both directions between a node and a partner.
 struct Pair {
@@ -159,12 +164,61 @@ void judge_speed(const Nodes& nodes, std::vector<Pairs>& all, Findings& findings
     }
 }
 
+// Where neither end stands out, both are named.
+void judge_nccl_faults(const Nodes& nodes, const std::vector<Pairs>& all, Findings& findings) {
+    const auto fails = [](const Pair& pair) {
+        return pair.out->all_reduce.is_fault();
+    };
+    for (std::size_t i = 0; i < nodes.size(); ++i) {
+        if (is_to_blame(all, i, fails)) {
+            findings.add(kNcclBlocked, i,
+                         {"the all-reduce with each of its ", counted_text(all[i].size(), "partner"), " ",
+                          all[i].front().out->all_reduce.text()});
+            continue;
+        }
+        for (const Pair& pair : all[i]) {
+            if (fails(pair) && !is_to_blame(all, pair.peer, fails)) {
+                findings.add(kNcclBlocked, i,
+                             {"the all-reduce between them ", pair.out->all_reduce.text(), "; no one node stands out"});
+            }
+        }
+    }
+}
+
+void judge_nccl_speed(std::vector<Pairs> all, Findings& findings) {
+    std::vector<std::int64_t> best(all.size(), kUnknown);
+    for (std::size_t i = 0; i < all.size(); ++i) {
+        std::erase_if(all[i], [](const Pair& pair) { return pair.out->all_reduce.is_fault(); });
+        for (const Pair& pair : all[i]) {
+            best[i] = std::max(best[i], pair.out->all_reduce.megabytes);
+        }
+    }
+    std::vector<std::int64_t> known = best;
+    std::erase(known, kUnknown);
+    const std::int64_t usual = usual_rate(known);
+    for (std::size_t i = 0; i < all.size(); ++i) {
+        if (is_to_blame(all, i, [usual](const Pair& pair) { return pair.out->all_reduce.lags_behind(usual); })) {
+            findings.add(kSlow, i,
+                         {"the all-reduce with its partners reaches ", bandwidth_text(best[i]),
+                          " at best; other nodes reach ", bandwidth_text(usual)});
+        }
+    }
+}
+
 }  // namespace
 
 void judge_links(const Nodes& nodes, Findings& findings) {
     std::vector<Pairs> all = pairs_of(nodes);
     judge_broken(nodes, all, findings);
     judge_speed(nodes, all, findings);
+    all = pairs_of(nodes);
+    for (Pairs& pairs : all) {
+        std::erase_if(pairs, [](const Pair& pair) {
+            return !pair.out->all_reduce.is_fault() && pair.out->all_reduce.outcome != Outcome::kRight;
+        });
+    }
+    judge_nccl_faults(nodes, all, findings);
+    judge_nccl_speed(std::move(all), findings);
 }
 
 }  // namespace ddl::commands::health

@@ -17,7 +17,8 @@ struct Partner {
     std::string port;
     std::string our_word;    // by which it knows our connection
     std::string their_word;  // by which we know its
-    os::Fd out;              // closed unless it works
+    bool has_our_nccl = false;
+    os::Fd out;  // closed unless it works
     os::Fd in;
     Link link;
 };

@@ -9,6 +9,7 @@
 #include "commands/health/choices.hpp"
 #include "commands/health/judge.hpp"
 #include "commands/health/link_probe.hpp"
+#include "commands/health/nccl_survey.hpp"
 #include "net/socket.hpp"
 #include "os/host.hpp"
 #include "os/route.hpp"
@@ -35,6 +36,12 @@ public:
         facts_.name = settings_["node"];
         facts_.role = settings_["ROLE_NAME"];
         gather_machine(settings_, facts_);
+        if (place_.nodes > 1 || settings_["nccl"] != "off") {
+            gather_nccl(settings_, facts_);
+        }
+        if (!facts_.nccl_library.empty()) {
+            store_.set(kNcclIsTried, "");
+        }
         if (place_.nodes == 1) {
             return collect();
         }
@@ -82,20 +89,23 @@ private:
 
     void meet_partners() {
         const std::string word = os::random_hex(8);
-        store_.set(key("contact", place_.node),
-                   concat({facts_.address, " ", std::to_string(facts_.port), " ", word, " ", facts_.host_name}));
+        const std::string nccl = facts_.nccl_library.empty() ? "" : digest(facts_.role + " " + facts_.nccl_version);
+        store_.set(key("contact", place_.node), concat({facts_.address, " ", std::to_string(facts_.port), " ", word,
+                                                        " ", facts_.host_name, " ", nccl}));
         std::vector<std::string> names;
         bool elsewhere = false;
         for (const int peer : partners(place_.node, place_.nodes)) {
             const std::string contact = store_.get(key("contact", peer));
             std::vector<std::string_view> fields = split(contact, ' ');
-            fields.resize(4);
+            fields.resize(5);
             Partner& partner = partners_.emplace_back();
             partner.link.peer = peer;
             partner.address = fields[0];
             partner.port = fields[1];
             partner.their_word = fields[2];
             partner.our_word = word;
+            // Launchers on one machine may have the same GPUs, which NCCL refuses.
+            partner.has_our_nccl = !nccl.empty() && fields[4] == nccl && partner.address != facts_.address;
             names.emplace_back(fields[3]);
             elsewhere = elsewhere || partner.address != facts_.address;
         }
@@ -122,6 +132,7 @@ private:
             const std::int64_t peer = partner.link.peer;
             store_.set(key(key("link", place_.node), peer), partner.out ? "works" : "broken");
             if (store_.get(key(key("link", peer), place_.node)) == "works" && partner.out) {
+                partner.link.has_nccl = partner.has_our_nccl;
                 accept_partner(listener, partners_, partner);
                 (place_.node < peer ? send_blocks : receive_blocks)(partner);
                 (place_.node < peer ? receive_blocks : send_blocks)(partner);
@@ -131,13 +142,14 @@ private:
     }
 
     Result<Nodes> collect() {
+        survey_nccl(store_, place_, settings_, facts_);
         const std::string text = encode(facts_);
         const std::string own = key("facts", place_.node);
         for (std::size_t at = 0; at < text.size(); at += kLongestValue) {
             store_.append(own, std::string_view(text).substr(at, kLongestValue));
             static_cast<void>(store_.check({own}));  // or TCP would join the pieces
         }
-        store_.barrier("collected", place_.nodes);
+        store_.barrier("collected", place_.nodes, patience_behind_nccl(store_));
         Nodes nodes;
         for (int node = 0; place_.node == 0 && node < place_.nodes; ++node) {
             std::optional<NodeFacts> facts = decode(store_.get(key("facts", node)));

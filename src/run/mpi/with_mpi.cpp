@@ -101,7 +101,8 @@ public:
     }
 
     // Breadth first, as the loader does.
-    [[nodiscard]] std::vector<plan::LinkedLibrary> libraries_of(const std::string& program) {
+    [[nodiscard]] std::vector<plan::LinkedLibrary> libraries_of(const std::string& program,
+                                                                std::string_view wanted = {}) {
         std::vector<plan::LinkedLibrary> found;
         std::set<std::string> seen;
         std::deque<ElfFile> files;
@@ -113,7 +114,7 @@ public:
             const std::string rpath = with_origin(file.needs.rpath, file.path) + ":" + file.inherited_rpath;
             const std::string runpath = with_origin(file.needs.runpath, file.path);
             for (const std::string& name : file.needs.libraries) {
-                if (is_runtime(name) || !seen.insert(name).second) {
+                if ((is_runtime(name) && name != wanted) || !seen.insert(name).second) {
                     continue;
                 }
                 std::optional<ElfFile> library = find(name, runpath.empty() ? rpath : "", runpath);
@@ -162,6 +163,12 @@ private:
 };
 
 }  // namespace
+
+std::string linked_library(const std::string& file, const std::string& name, const std::string& library_path) {
+    const std::vector<plan::LinkedLibrary> all = LibrarySearch(library_path).libraries_of(file, name);
+    const auto found = std::ranges::find(all, name, &plan::LinkedLibrary::name);
+    return found == all.end() ? "" : found->path;
+}
 
 Result<plan::LaunchPlan> with_mpi(plan::LaunchPlan plan, const plan::HostFacts& host) {
     LibrarySearch search(plan::inherited_value(plan, host, "LD_LIBRARY_PATH"));

@@ -12,4 +12,8 @@ namespace ddl::run {
 
 [[nodiscard]] Result<plan::LaunchPlan> with_mpi(plan::LaunchPlan plan, const plan::HostFacts& host);
 
+// Where the loader would find the library `name` for an ELF file; empty unless that links it, directly or not.
+[[nodiscard]] std::string linked_library(const std::string& file, const std::string& name,
+                                         const std::string& library_path);
+
 }  // namespace ddl::run

@@ -6,10 +6,14 @@
 #include <nccl.h>
 
 #include <algorithm>
+#include <chrono>
+#include <csignal>
 #include <cstring>
 #include <numeric>
 
+#include "devices.hpp"
 #include "exchange.hpp"
+#include "faults.hpp"
 #include "kernels.hpp"
 
 using namespace simulated_gpu;
@@ -165,6 +169,40 @@ ncclResult_t with_transfer(ncclComm_t comm, size_t count, Describe describe, Cal
     return result;
 }
 
+// A fault of the current GPU's all-reduces, if the communicator is large enough for it.
+long long all_reduce_fault(ncclComm_t comm, const char* fault) {
+    const int gpu = is_device(current_device()) ? visible_gpus()[static_cast<size_t>(current_device())] : -1;
+    const long long value = fault_value(gpu, fault);
+    int size = 0;
+    return value != 0 && DDL_REAL(ncclCommCount)(comm, &size) == ncclSuccess && size >= fault_value(gpu, "from_ranks")
+               ? value
+               : 0;
+}
+
+// The GPU begins late, or contributes a wrong bit, which reaches every rank as it does in a ring.
+template <class Call>
+ncclResult_t with_faults(ncclComm_t comm, const void* input, const void* output, cudaStream_t stream, Call call) {
+    using Clock = std::chrono::steady_clock;
+    if (const std::chrono::milliseconds delay(all_reduce_fault(comm, "slow")); delay.count() > 0) {
+        enqueue(stream_of(stream), [end = Clock::now() + delay] { return Clock::now() >= end; });
+    }
+    if (const auto signal = static_cast<int>(all_reduce_fault(comm, "crash"))) {
+        std::raise(signal);
+    }
+    if (all_reduce_fault(comm, "wrong") == 0) {
+        return call();
+    }
+    const auto flip = [input] {
+        static_cast<char*>(const_cast<void*>(input))[2] ^= 0x40;
+    };
+    enqueue_action(stream_of(stream), flip);
+    const ncclResult_t result = call();
+    if (input != output) {
+        enqueue_action(stream_of(stream), flip);
+    }
+    return result;
+}
+
 }  // namespace
 
 ncclResult_t ncclAllReduce(const void* input, void* output, size_t count, ncclDataType_t type, ncclRedOp_t operation,
@@ -178,8 +216,11 @@ ncclResult_t ncclAllReduce(const void* input, void* output, size_t count, ncclDa
             write(output, reduce(inputs, type, operation));
         };
     };
-    return with_transfer(comm, count, describe,
-                         [=] { return DDL_REAL(ncclAllReduce)(input, output, count, type, operation, comm, stream); });
+    return with_faults(comm, input, output, stream, [=] {
+        return with_transfer(comm, count, describe, [=] {
+            return DDL_REAL(ncclAllReduce)(input, output, count, type, operation, comm, stream);
+        });
+    });
 }
 
 ncclResult_t ncclReduce(const void* input, void* output, size_t count, ncclDataType_t type, ncclRedOp_t operation,

@@ -29,11 +29,6 @@ CUresult get_error_text(int error, const char** text) {
     return CUDA_SUCCESS;
 }
 
-CUresult get_device(int* device, int ordinal) {
-    *device = ordinal;
-    return result_of(is_device(ordinal));
-}
-
 CUresult get_attribute(int* value, int which) {
     *value = device_attribute(which);
     return CUDA_SUCCESS;
@@ -171,7 +166,7 @@ void* driver_function(const char* name) {
         {"cuDriverGetVersion", address_of(cuDriverGetVersion)},
         {"cuGetErrorString", address_of(get_error_text)},
         {"cuGetErrorName", address_of(get_error_text)},
-        {"cuDeviceGet", address_of(get_device)},
+        {"cuDeviceGet", address_of(cuDeviceGet)},
         {"cuDeviceGetAttribute", address_of(get_attribute)},
         {"cuDeviceGetUuid", address_of(get_uuid)},
         {"cuDevicePrimaryCtxGetState", address_of(cuDevicePrimaryCtxGetState)},
@@ -207,6 +202,8 @@ const char* error_text(int error) {
             return "no CUDA-capable device is detected";
         case CUDA_ERROR_INVALID_DEVICE:
             return "invalid device ordinal";
+        case CUDA_ERROR_DEVICE_UNAVAILABLE:
+            return "CUDA-capable device(s) is/are busy or unavailable";
         default:
             return "error of the simulated GPU";
     }

@@ -1,12 +1,14 @@
-// The CUDA driver's calls by which ddlaunch's library selects devices in a program that links no runtime.
+// The CUDA driver's calls by which ddlaunch's library and `ddlaunch test` use devices without linking a runtime.
 // The runtime's calls of the same meaning do the work.
 #include <cuda.h>
 #include <cuda_runtime_api.h>
 
+#include <cstdio>
 #include <cstring>
 
 #include "devices.hpp"
 #include "driver.hpp"
+#include "faults.hpp"
 
 using namespace simulated_gpu;
 
@@ -14,11 +16,32 @@ CUresult cuDeviceGetCount(int* count) {
     return static_cast<CUresult>(cudaGetDeviceCount(count));
 }
 
+CUresult cuDeviceGet(CUdevice* device, int ordinal) {
+    *device = ordinal;
+    return is_device(ordinal) ? CUDA_SUCCESS : CUDA_ERROR_INVALID_DEVICE;
+}
+
+CUresult cuDeviceGetName(char* text, int size, CUdevice /*device*/) {
+    std::snprintf(text, static_cast<size_t>(size), "%s", kDeviceName);
+    return CUDA_SUCCESS;
+}
+
+CUresult cuMemGetInfo(size_t* available, size_t* total) {
+    return static_cast<CUresult>(cudaMemGetInfo(available, total));
+}
+
+CUresult cuMemAlloc(CUdeviceptr* address, size_t size) {
+    return static_cast<CUresult>(cudaMalloc(reinterpret_cast<void**>(address), size));
+}
+
 CUresult cuDeviceGetPCIBusId(char* text, int size, CUdevice device) {
     return static_cast<CUresult>(cudaDeviceGetPCIBusId(text, size, device));
 }
 
 CUresult cuDevicePrimaryCtxRetain(CUcontext* context, CUdevice device) {
+    if (is_device(device) && fault_value(visible_gpus()[static_cast<size_t>(device)], "taken") != 0) {
+        return CUDA_ERROR_DEVICE_UNAVAILABLE;
+    }
     const int before = current_device();
     const auto result = static_cast<CUresult>(cudaSetDevice(device));
     select_device(before);
@@ -45,7 +68,7 @@ CUresult cuStreamQuery(CUstream stream) {
 }
 
 CUresult cuGetErrorString(CUresult error, const char** text) {
-    *text = error_text(error);
+    *text = cudaGetErrorString(static_cast<cudaError_t>(error));
     return CUDA_SUCCESS;
 }
 

@@ -226,5 +226,101 @@ TEST(NodeFactsText, IsRefusedUnlessWhole) {
     EXPECT_FALSE(decode(text + "1\n"));
 }
 
+AllReduce right(std::int64_t megabytes, std::string gpu = "") {
+    return {Outcome::kRight, "", std::move(gpu), "H100", 32'000'000 / megabytes, megabytes};
+}
+
+Nodes with_nccl(int count) {
+    Nodes nodes = healthy(count);
+    for (NodeFacts& node : nodes) {
+        node.nccl_library = "/lib/libnccl.so.2";
+        node.nccl_version = "2.28.9";
+        node.gpus = {right(1'000'000, "GPU 0"), right(1'000'000, "GPU 1")};
+        node.within = right(200'000);
+        for (Link& link : node.links) {
+            link.all_reduce = right(40'000);
+        }
+    }
+    return nodes;
+}
+
+void hangs(Link& link) {
+    link.all_reduce = {Outcome::kHung, "ncclCommInitRank"};
+}
+void lags(Link& link) {
+    link.all_reduce = right(9000);
+}
+void untried(Link& link) {
+    link.all_reduce = {};
+}
+Nodes between(Nodes nodes, int one, int other, Damage damage) {
+    return damaged(damaged(std::move(nodes), one, other, damage), other, one, damage);
+}
+
+TEST(NcclFindings, OnlyTheNodeThatFaresBadlyWithEachPartnerIsNamed) {
+    for (const int count : {3, 4, 5, 8, 33}) {
+        EXPECT_EQ(found(with_nccl(count)), "");
+        for (int sick = 0; sick < count; ++sick) {
+            for (const Damage damage : {hangs, lags}) {
+                EXPECT_EQ(blamed(between(with_nccl(count), sick, kAny, damage)), concat({"h", std::to_string(sick)}));
+            }
+        }
+    }
+    EXPECT_EQ(blamed(between(between(with_nccl(8), 2, kAny, hangs), 4, kAny, hangs)), "h2, h4");
+    EXPECT_EQ(found(between(with_nccl(4), 2, kAny, lags)),
+              "h2: the all-reduce with its partners reaches 9.0 GB/s at best; other nodes reach 40.0 GB/s");
+}
+
+TEST(NcclFindings, WithoutAWitnessBothEndsAreNamed) {
+    EXPECT_EQ(found(between(with_nccl(2), 0, 1, hangs)),
+              "h0, h1: the all-reduce between them hangs: ncclCommInitRank; no one node stands out");
+    EXPECT_EQ(blamed(between(with_nccl(8), 2, 3, hangs)), "h2, h3");
+    EXPECT_EQ(blamed(between(with_nccl(8), 2, 3, lags)), "");
+    EXPECT_EQ(blamed(between(with_nccl(4), kAny, kAny, hangs)), "h0, h1, h2, h3");
+}
+
+TEST(NcclFindings, APartnerThatWasNotTriedNeitherExcusesNorAccuses) {
+    EXPECT_EQ(blamed(between(with_nccl(4), 0, kAny, untried)), "");
+    EXPECT_EQ(blamed(between(between(with_nccl(4), 2, kAny, hangs), 0, kAny, untried)), "h2");
+}
+
+TEST(NcclFindings, SpeedIsComparedAmongEqualsOnly) {
+    Nodes nodes = with_nccl(3);
+    nodes[1].within = right(20'000);
+    nodes[2].gpus[1] = right(50'000, "GPU 1");
+    nodes[0].gpus[0] = right(400'000, "GPU 0");  // 80 us
+    EXPECT_EQ(found(nodes),
+              "h1: the all-reduce within the node reaches 20.0 GB/s; others reach 200.0 GB/s\n"
+              "h2: GPU 1 alone reaches 50.0 GB/s; others reach 1000.0 GB/s");
+    nodes[1].gpus.push_back(right(1'000'000, "GPU 2"));
+    nodes[2].gpus[1].model = "T4";
+    EXPECT_EQ(found(nodes), "");
+}
+
+TEST(NcclFindings, AFaultIsAnErrorAndABusyGpuAWarning) {
+    Nodes nodes = with_nccl(2);
+    nodes[0].gpus[1] = {Outcome::kBusy, "only 1 MiB are free", "GPU 1"};
+    nodes[1].within = {Outcome::kWrong, "", "GPU 0"};
+    EXPECT_EQ(found(nodes),
+              "h1: the all-reduce with GPU 0 gives a wrong sum\n"
+              "h0: the all-reduce on GPU 1 cannot be tried: only 1 MiB are free");
+    EXPECT_EQ(judge(nodes).front().advice.severity, Severity::kError);
+    EXPECT_EQ(judge(nodes).back().advice.severity, Severity::kWarning);
+}
+
+TEST(NcclSummary, NamesEachLibraryAndTheBandwidths) {
+    EXPECT_EQ(nccl_summary(healthy(2)), "");
+    Nodes nodes = with_nccl(3);
+    nodes[1].within = right(180'500);
+    nodes[2] = healthy(3)[2];
+    nodes[2].gpus = {{Outcome::kNotTried, "why"}};
+    EXPECT_EQ(found(nodes), "");
+    EXPECT_EQ(nccl_summary(nodes),
+              "NCCL 2.28.9 was tried with 2 GPUs on h0, h1: /lib/libnccl.so.2\n"
+              "NCCL was not tried on h2: why\n"
+              "NCCL's bus bandwidth within a node: 180.5 GB/s to 200.0 GB/s\n"
+              "NCCL's bus bandwidth between partners: 40.0 GB/s\n");
+}
+
 }  // namespace
 }  // namespace ddl::commands::health

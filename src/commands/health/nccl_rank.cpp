@@ -1,0 +1,241 @@
+#include "commands/health/nccl_rank.hpp"
+
+#include <dlfcn.h>
+#include <sched.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cstdlib>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "os/clock.hpp"
+#include "os/process.hpp"
+
+namespace ddl::commands::health {
+namespace {
+
+// From cuda.h and nccl.h.
+constexpr int kCudaOutOfMemory = 2;
+constexpr int kCudaStubLibrary = 34;
+constexpr int kCudaDeviceUnavailable = 46;  // another process has it in exclusive mode
+constexpr int kCudaNotReady = 600;
+constexpr int kNcclFloat32 = 7;
+constexpr int kNcclSum = 0;
+struct NcclUniqueId {
+    std::array<char, 128> bytes;
+};
+
+// With less, NCCL's own buffers may not fit, and its error would not say so.
+constexpr std::size_t kMinFreeBytes = std::size_t{2} << 30;
+constexpr int kTimedRuns = 6;
+constexpr std::size_t kPeriod = 1021;  // of the inputs: small whole numbers, whose sum is exact in any order
+
+class NcclRank {
+public:
+    explicit NcclRank(const Settings& settings)
+        : settings_(settings), rank_(number("rank")), ranks_(number("ranks")), device_(number("device")) {
+    }
+
+    [[noreturn]] void run() {
+        load();
+        identify();
+        if (ranks_ > 0) {
+            values_.resize(static_cast<std::size_t>(number("bytes")) / sizeof(float));
+            prepare_device();
+            connect();
+            const bool first_is_right = reduce(1);  // which also sets up connections and loads kernels
+            const bool is_right = reduce(kTimedRuns) && first_is_right;
+            // nccl-tests' bus bandwidth. Alone, NCCL only copies.
+            const std::int64_t bytes = std::ssize(values_) * std::int64_t{sizeof(float)};
+            result_.megabytes = (ranks_ == 1 ? bytes : bytes * 2 * (ranks_ - 1) / ranks_) / result_.best_us;
+            tell(is_right ? Outcome::kRight : Outcome::kWrong, "");
+            function<void*>(RTLD_DEFAULT, "ncclCommDestroy")(communicator_);  // peers may still need our proxy thread
+            ::_exit(0);
+        }
+        end(Outcome::kRight, "");
+    }
+
+private:
+    [[nodiscard]] int number(std::string_view name) const {
+        return static_cast<int>(parse_integer(settings_[name]).value_or(0));
+    }
+
+    void tell(Outcome outcome, const std::string& detail) {
+        constexpr std::size_t kMaxDetailBytes = 300;
+        result_.outcome = outcome;
+        result_.detail = printable(trim(detail)).substr(0, kMaxDetailBytes);
+        const std::string message = encode(result_);
+        ::send(os::kPassedDescriptor, message.data(), message.size(), MSG_NOSIGNAL);
+    }
+    [[noreturn]] void end(Outcome outcome, const std::string& detail) {
+        tell(outcome, detail);
+        ::_exit(0);
+    }
+
+    template <class... Arguments>
+    auto function(void* library, const char* name) -> int (*)(Arguments...) {
+        void* const address = ::dlsym(library, name);
+        if (address == nullptr) {
+            end(Outcome::kNotTried, concat({"the CUDA driver or NCCL has no ", name}));
+        }
+        return reinterpret_cast<int (*)(Arguments...)>(address);
+    }
+
+    template <class... Arguments>
+    void cuda(const char* name, Arguments... arguments) {
+        tell(Outcome::kHung, name);
+        check_cuda(name, function<Arguments...>(driver_, name)(arguments...));
+    }
+    void check_cuda(const char* name, int error) {
+        if (error != 0) {
+            const char* text = nullptr;
+            function<int, const char**>(driver_, "cuGetErrorString")(error, &text);
+            const bool is_busy = error == kCudaOutOfMemory || error == kCudaDeviceUnavailable;
+            const Outcome outcome = is_busy ? Outcome::kBusy : Outcome::kFailed;
+            end(error == kCudaStubLibrary ? Outcome::kNotTried : outcome,
+                concat({name, ": ", text != nullptr ? text : "unknown", " (CUDA error ", std::to_string(error), ")"}));
+        }
+    }
+
+    template <class... Arguments>
+    void nccl(const char* name, Arguments... arguments) {
+        tell(Outcome::kHung, name);
+        check_nccl(name, function<Arguments...>(RTLD_DEFAULT, name)(arguments...));
+    }
+    void check_nccl(const char* name, int error) {
+        if (error != 0) {
+            const auto last = reinterpret_cast<const char* (*)(void*)>(::dlsym(RTLD_DEFAULT, "ncclGetLastError"));
+            const std::string_view text = last != nullptr ? last(nullptr) : "";
+            end(Outcome::kFailed,
+                concat({name, ": ", text, text.empty() ? "" : " ", "(NCCL error ", std::to_string(error), ")"}));
+        }
+    }
+
+    // NCCL's names are looked up globally, so that LD_PRELOAD counts as it does for a program that links them.
+    void load() {
+        tell(Outcome::kHung, "dlopen");
+        ::unsetenv("NCCL_COMM_ID");  // all communicators would meet at that one address
+        driver_ = ::dlopen("libcuda.so.1", RTLD_LAZY);
+        if (driver_ == nullptr ||
+            (ranks_ > 0 && ::dlopen(settings_["library"].c_str(), RTLD_LAZY | RTLD_GLOBAL) == nullptr)) {
+            end(Outcome::kNotTried, ::dlerror());
+        }
+    }
+
+    void identify() {
+        int count = 0;
+        cuda("cuInit", 0U);
+        cuda("cuDeviceGetCount", &count);
+        const int ordinal = device_ % std::max(count, 1);
+        const std::string visible = settings_["CUDA_VISIBLE_DEVICES"];
+        const std::vector<std::string_view> names = split(visible, ',');
+        const auto place = static_cast<std::size_t>(ordinal);
+        result_.gpu = concat({"GPU ", visible.empty() || place >= names.size() ? std::to_string(ordinal)
+                                                                               : std::string(trim(names[place]))});
+        std::array<char, 64> text{};
+        cuda("cuDeviceGet", &device_, ordinal);
+        cuda("cuDeviceGetPCIBusId", text.data(), static_cast<int>(text.size()), device_);
+        result_.gpu += concat({" (", text.data(), ")"});
+        cuda("cuDeviceGetName", text.data(), static_cast<int>(text.size()) - 1, device_);
+        result_.model = text.data();
+    }
+
+    // NCCL's CUDA runtime takes the device of the current context, which must be the primary one.
+    void prepare_device() {
+        void* context = nullptr;
+        std::size_t available = 0;
+        std::size_t total = 0;
+        cuda("cuDevicePrimaryCtxRetain", &context, device_);
+        cuda("cuCtxSetCurrent", context);
+        cuda("cuMemGetInfo_v2", &available, &total);
+        if (available < std::min(kMinFreeBytes, total / 2)) {
+            end(Outcome::kBusy, concat({"only ", size_text(static_cast<std::int64_t>(available)), " are free"}));
+        }
+        cuda("cuMemAlloc_v2", &input_, bytes());
+        cuda("cuMemAlloc_v2", &output_, bytes());
+        for (std::size_t i = 0; i < values_.size(); ++i) {
+            values_[i] = static_cast<float>(static_cast<int>(i % kPeriod) + rank_ + 1);
+        }
+        cuda("cuMemcpyHtoD_v2", input_, values_.data(), bytes());
+    }
+
+    void connect() {
+        struct {
+            char mark = kIdMark;
+            NcclUniqueId id{};
+        } message;
+        if (rank_ == 0) {
+            nccl("ncclGetUniqueId", &message.id);
+            ::send(os::kPassedDescriptor, &message, sizeof message, MSG_NOSIGNAL);
+        }
+        tell(Outcome::kHung, "ncclGetUniqueId");
+        ::recv(os::kPassedDescriptor, &message, sizeof message, 0);
+        nccl("ncclCommInitRank", &communicator_, ranks_, message.id, rank_);
+    }
+
+    // Returns whether the sum is right. Everything is on the default stream.
+    bool reduce(int runs) {
+        const auto all_reduce =
+            function<void*, void*, std::size_t, int, int, void*, void*>(RTLD_DEFAULT, "ncclAllReduce");
+        std::ranges::fill(values_, -1.0F);
+        cuda("cuMemcpyHtoD_v2", output_, values_.data(), bytes());
+        result_.best_us = kUnlimited;
+        for (int run = 0; run < runs; ++run) {
+            tell(Outcome::kHung, "ncclAllReduce");
+            const Instant start = os::now();
+            check_nccl("ncclAllReduce",
+                       all_reduce(input_, output_, values_.size(), kNcclFloat32, kNcclSum, communicator_, nullptr));
+            wait_for_stream();
+            const std::int64_t us = std::chrono::ceil<std::chrono::microseconds>(os::now() - start).count();
+            result_.best_us = std::clamp<std::int64_t>(us, 1, result_.best_us);
+        }
+        cuda("cuMemcpyDtoH_v2", values_.data(), output_, bytes());
+        const int offset = ranks_ * (ranks_ + 1) / 2;
+        for (std::size_t i = 0; i < values_.size(); ++i) {
+            if (values_[i] != static_cast<float>(static_cast<int>(i % kPeriod) * ranks_ + offset)) {
+                return false;
+            }
+        }
+        return true;
+    }
+
+    // A network error leaves the kernel running, so a blocking wait would never learn of it.
+    void wait_for_stream() {
+        const auto query = function<void*>(driver_, "cuStreamQuery");
+        const auto async_error = function<void*, int*>(RTLD_DEFAULT, "ncclCommGetAsyncError");
+        int state = 0;
+        while ((state = query(nullptr)) == kCudaNotReady) {
+            int error = 0;
+            async_error(communicator_, &error);
+            check_nccl("ncclAllReduce", error);
+            ::sched_yield();
+        }
+        check_cuda("ncclAllReduce", state);
+    }
+
+    [[nodiscard]] std::size_t bytes() const {
+        return values_.size() * sizeof(float);
+    }
+
+    const Settings& settings_;
+    int rank_;
+    int ranks_;
+    int device_;
+    void* driver_ = nullptr;
+    void* communicator_ = nullptr;
+    void* input_ = nullptr;  // CUdeviceptr has a pointer's size
+    void* output_ = nullptr;
+    std::vector<float> values_;
+    AllReduce result_;
+};
+
+}  // namespace
+
+void run_nccl_rank(const Settings& settings) {
+    NcclRank(settings).run();
+}
+
+}  // namespace ddl::commands::health

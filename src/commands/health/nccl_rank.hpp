@@ -1,0 +1,17 @@
+// One rank of a test's all-reduce: a process of its own that calls the CUDA driver and NCCL, both loaded by name.
+//
+// Started by commands/health/nccl_survey, which limits its time, so any call here may block. Before each step it sends
+// the AllReduce that is true if nothing follows. The last message is therefore the result, also after a hang.
+#pragma once
+
+#include "commands/health/gather.hpp"
+
+namespace ddl::commands::health {
+
+inline constexpr char kIdMark = '#';  // in front of NCCL's unique id, which rank 0 sends and every rank is sent
+
+// Messages travel on os::kPassedDescriptor. Settings: library, rank, ranks, device, bytes. With ranks=0 it only
+// identifies the GPU, and creates no context.
+[[noreturn]] void run_nccl_rank(const Settings& settings);
+
+}  // namespace ddl::commands::health

@@ -1,0 +1,243 @@
+#include "commands/health/nccl_survey.hpp"
+
+#include <poll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <csignal>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "commands/health/choices.hpp"
+#include "commands/health/nccl_rank.hpp"
+#include "os/clock.hpp"
+#include "os/fd_pair.hpp"
+#include "os/host.hpp"
+#include "plan/node_test.hpp"
+#include "run/children/children.hpp"
+
+namespace ddl::commands::health {
+namespace {
+
+constexpr std::chrono::seconds kStepLimit(60);
+constexpr std::chrono::hours kNcclPatience(1);  // behind others' all-reduces, which have their own limits
+constexpr std::int64_t kReducedBytes = 32 << 20;
+
+template <class... Numbers>
+std::string nccl_key(std::string_view what, Numbers... numbers) {
+    return (concat({"nccl/", what}) + ... + ("/" + std::to_string(numbers)));
+}
+
+struct Group {
+    std::string key;  // in the store
+    std::int64_t rank;
+    std::int64_t ranks;
+};
+
+class NcclSurvey {
+public:
+    NcclSurvey(ddlaunch::Store& store, const TestPlace& place, const Settings& settings, NodeFacts& facts)
+        : store_(store), place_(place), settings_(settings), facts_(facts), children_(loop_) {
+    }
+
+    // All workers of the node take the same steps, and get the same facts.
+    void run() {
+        const std::int64_t rank = try_alone();
+        const std::int64_t count = std::ssize(facts_.gpus);
+        bool is_fit = !facts_.has_mig && std::ranges::count(facts_.gpus, Outcome::kRight, &AllReduce::outcome) == count;
+        if (rank >= 0 && is_fit && count > 1) {
+            facts_.within = all_reduce({nccl_key("within", place_.node), rank, count});
+            is_fit = facts_.within.outcome == Outcome::kRight;
+            if (facts_.within.is_fault() && count > 2) {
+                find_faulty_gpus(rank, count);
+            }
+        }
+        if (rank == 0) {
+            store_.set(nccl_key("gpus", place_.node), std::to_string(is_fit ? count : 0));
+        }
+        for (Link& link : facts_.links) {
+            if (rank >= 0 && is_fit && link.has_nccl) {
+                const std::int64_t theirs = parse_integer(get(nccl_key("gpus", link.peer))).value_or(0);
+                const auto [low, high] = std::minmax<std::int64_t>({place_.node, link.peer});
+                const Group both{nccl_key("between", low, high), rank + (low == link.peer ? theirs : 0),
+                                 count + theirs};
+                link.all_reduce = theirs > 0 ? all_reduce(both) : AllReduce();
+            }
+        }
+    }
+
+private:
+    std::string get(const std::string& key) {
+        return store_.get(key, kNcclPatience);
+    }
+
+    // Returns what each member has given.
+    std::vector<AllReduce> share(const Group& group, const AllReduce& own) {
+        store_.set(group.key + "/" + std::to_string(group.rank), encode(own));
+        std::vector<AllReduce> all;
+        for (std::int64_t rank = 0; rank < group.ranks; ++rank) {
+            all.push_back(decode_all_reduce(get(group.key + "/" + std::to_string(rank))).value_or(AllReduce()));
+        }
+        return all;
+    }
+
+    // Of the workers that would share a GPU, the first takes part. Returns this one's place among those, or -1.
+    std::int64_t try_alone() {
+        const auto of_node = [this](std::string_view what) {
+            return Group{nccl_key(what, place_.node), place_.local_rank, place_.local_world_size};
+        };
+        const std::string key = nccl_key("gpu", place_.node, place_.local_rank);
+        const std::vector<AllReduce> found = share(of_node("found"), run_rank({key, 0, 0}));
+        const auto is_first = [&found](std::size_t worker) {
+            return &*std::ranges::find(found, found[worker].gpu, &AllReduce::gpu) == &found[worker];
+        };
+        const auto own = static_cast<std::size_t>(place_.local_rank);
+        const bool tries = is_first(own) && found[own].outcome == Outcome::kRight;
+        const std::vector<AllReduce> alone = share(of_node("alone"), tries ? run_rank({key, 0, 1}) : found[own]);
+        std::int64_t rank = -1;
+        for (std::size_t worker = 0; worker < found.size(); ++worker) {
+            if (is_first(worker)) {
+                rank = worker == own ? std::ssize(facts_.gpus) : rank;
+                facts_.gpus.push_back(alone[worker]);
+            }
+        }
+        return rank;
+    }
+
+    // A fault reaches all ranks of an all-reduce. A GPU is faulty if it fails with each partner, while others succeed.
+    void find_faulty_gpus(std::int64_t rank, std::int64_t count) {
+        AllReduce best;
+        for (const std::int64_t peer : partners(static_cast<int>(rank), static_cast<int>(count))) {
+            const auto [low, high] = std::minmax({rank, peer});
+            const AllReduce pair = all_reduce({nccl_key("pair", place_.node, low, high), rank == low ? 0 : 1, 2});
+            best = best.outcome == Outcome::kRight ? best : pair;
+        }
+        const std::vector<AllReduce> all = share({nccl_key("pairs", place_.node), rank, count}, best);
+        const bool can_tell = std::ranges::count(all, Outcome::kRight, &AllReduce::outcome) > 0;
+        std::vector<std::string> names;
+        for (std::size_t i = 0; i < all.size(); ++i) {
+            if (can_tell && all[i].is_fault()) {
+                names.push_back(facts_.gpus[i].gpu);
+            }
+        }
+        facts_.within.gpu = join(names, ", ");
+    }
+
+    // The first failure of any rank, since the others follow from it; else the time of the slowest rank.
+    AllReduce all_reduce(const Group& group) {
+        store_.barrier(group.key, group.ranks, kNcclPatience);  // a partner may still be busy with another
+        const std::vector<AllReduce> all = share(group, run_rank(group));
+        const std::optional<std::string> failure = store_.try_get(group.key + "/failure");
+        AllReduce result = failure ? decode_all_reduce(*failure).value_or(AllReduce())
+                                   : std::ranges::max(all, {}, &AllReduce::best_us);
+        result.gpu.clear();
+        return result;
+    }
+
+    AllReduce run_rank(const Group& group) {
+        const std::chrono::seconds limit(parse_integer(settings_["patience"]).value_or(kStepLimit.count()));
+        AllReduce result{.outcome = Outcome::kNotTried, .detail = "no process could be started for it"};
+        const Result<os::SocketPair> sockets = os::make_socket_pair(SOCK_SEQPACKET);
+        const std::unique_ptr<run::Child> child = sockets ? start(group, sockets->theirs) : nullptr;
+        if (child) {
+            result = listen(group, *child, sockets->ours, limit);
+            const std::optional<os::ExitStatus> status = child->wait({});
+            if (result.outcome == Outcome::kHung && status) {
+                result.outcome = Outcome::kFailed;
+                result.detail += status->signalled ? ": killed by " + signal_name(status->number) : ": exited";
+            } else if (result.outcome == Outcome::kHung) {
+                result.detail += concat({" has not finished after ", std::to_string(limit.count()), " s"});
+            }
+        }
+        if (result.outcome != Outcome::kRight) {
+            store_.compare_set(group.key + "/failure", "", encode(result));
+        }
+        if (child && !child->wait({})) {
+            child->kill(SIGKILL);
+            child->wait(limit);  // in exclusive mode, the next context needs this one gone
+        }
+        return result;
+    }
+
+    std::unique_ptr<run::Child> start(const Group& group, const os::Fd& socket) {
+        os::SpawnRequest request;
+        request.arguments = {std::string(plan::kOwnProgram),
+                             std::string(plan::kSelfTestWorker),
+                             "library=" + facts_.nccl_library,
+                             "rank=" + std::to_string(group.rank),
+                             "ranks=" + std::to_string(group.ranks),
+                             "device=" + std::to_string(place_.local_rank),
+                             "bytes=" + std::to_string(parse_integer(settings_["bytes"]).value_or(kReducedBytes))};
+        request.environment = os::environment();
+        request.standard_out = STDERR_FILENO;  // NCCL's log
+        request.passed = socket.get();
+        auto child = children_.spawn(request);
+        return child ? std::move(*child) : nullptr;
+    }
+
+    // Returns the rank's last message, once it has ended, is late, or another rank has failed.
+    AllReduce listen(const Group& group, run::Child& child, const os::Fd& socket, Duration limit) {
+        AllReduce last{.outcome = Outcome::kHung, .detail = "its start"};
+        bool has_id = group.ranks == 0;
+        std::array<char, 4096> buffer{};
+        for (Instant deadline = os::now() + limit; os::now() < deadline;) {
+            std::array<pollfd, 2> events = {{{socket.get(), POLLIN, 0}, {child.exit_fd(), POLLIN, 0}}};
+            const bool is_quiet = ::poll(events.data(), events.size(), has_id ? 1000 : 100) == 0;
+            const bool has_ended = child.wait({}).has_value();
+            for (ssize_t size = 0; (size = ::recv(socket.get(), buffer.data(), buffer.size(), MSG_DONTWAIT)) > 0;) {
+                const std::string_view message(buffer.data(), static_cast<std::size_t>(size));
+                if (message.starts_with(kIdMark)) {
+                    store_.set(group.key + "/id", message);
+                }
+                last = decode_all_reduce(message).value_or(last);
+                deadline = os::now() + limit;
+            }
+            if (has_ended || (is_quiet && store_.check({group.key + "/failure"}))) {
+                break;
+            }
+            if (const auto id = has_id ? std::nullopt : store_.try_get(group.key + "/id")) {
+                has_id = ::send(socket.get(), id->data(), id->size(), MSG_NOSIGNAL) > 0;
+            }
+        }
+        return last;
+    }
+
+    ddlaunch::Store& store_;
+    const TestPlace& place_;
+    const Settings& settings_;
+    NodeFacts& facts_;
+    net::Loop loop_;
+    run::Children children_;
+};
+
+}  // namespace
+
+ddlaunch::Store::Timeout patience_behind_nccl(ddlaunch::Store& store) {
+    return store.check({kNcclIsTried}) ? kNcclPatience : ddlaunch::Store::kDefault;
+}
+
+void survey_nccl(ddlaunch::Store& store, const TestPlace& place, const Settings& settings, NodeFacts& facts) {
+    const std::string key = nccl_key("plan", place.node);
+    if (place.local_rank == 0) {
+        std::string plan = concat({facts.nccl_library, "\n", facts.has_mig ? "mig" : ""});
+        for (const Link& link : facts.links) {
+            plan += link.has_nccl ? "\n" + std::to_string(link.peer) : "";
+        }
+        store.set(key, plan);
+    } else {
+        const std::string plan = store.get(key);
+        const std::vector<std::string_view> lines = split(plan, '\n');
+        facts.nccl_library = lines[0];
+        facts.has_mig = lines.size() > 1 && !lines[1].empty();
+        for (std::size_t i = 2; i < lines.size(); ++i) {
+            facts.links.push_back({.peer = parse_integer(lines[i]).value_or(0), .has_nccl = true});
+        }
+    }
+    if (!facts.nccl_library.empty()) {
+        NcclSurvey(store, place, settings, facts).run();
+    }
+}
+
+}  // namespace ddl::commands::health
