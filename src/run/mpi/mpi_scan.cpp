@@ -66,21 +66,19 @@ private:
 
 class MpiScan {
 public:
-    MpiScan(const os::Fd& agent, const std::vector<std::string>& ignored) : agent_(agent), ignored_(ignored) {
+    MpiScan(const os::Fd& agent, std::vector<pid_t> workers, const std::vector<std::string>& ignored)
+        : agent_(agent), ignored_(ignored), workers_(std::move(workers)) {
     }
 
     void run() {
-        if (!receive_worker()) {
-            return;
-        }
         restart_pace();
-        while (pause()) {
+        do {
             if (const std::optional<os::ProcessFacts> found = scan()) {
                 const std::string name = found->command + " (pid " + std::to_string(found->pid) + ")";
                 static_cast<void>(os::send_whole(agent_.get(), name));  // a failure means that the job is over
                 return;
             }
-        }
+        } while (pause());
     }
 
 private:
@@ -165,8 +163,8 @@ private:
 
 }  // namespace
 
-void scan_for_mpi(const os::Fd& agent, const std::vector<std::string>& ignored) {
-    MpiScan(agent, ignored).run();
+void scan_for_mpi(const os::Fd& agent, const std::vector<pid_t>& workers, const std::vector<std::string>& ignored) {
+    MpiScan(agent, workers, ignored).run();
 }
 
 }  // namespace ddl::run

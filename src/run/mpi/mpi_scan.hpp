@@ -4,6 +4,8 @@
 // needs no ptrace.
 #pragma once
 
+#include <sys/types.h>
+
 #include <string>
 #include <vector>
 
@@ -11,8 +13,8 @@
 
 namespace ddl::run {
 
-// Each packet from `agent` is the pid_t of a new worker. The only answer names the first process found, as in
+// Each packet from `agent` is the pid_t of a further worker. The only answer names the first process found, as in
 // "train (pid 7)". Returns after it, or when the socket is closed. `ignored`: see core::has_mpi_launcher().
-void scan_for_mpi(const os::Fd& agent, const std::vector<std::string>& ignored);
+void scan_for_mpi(const os::Fd& agent, const std::vector<pid_t>& workers, const std::vector<std::string>& ignored);
 
 }  // namespace ddl::run

@@ -15,16 +15,22 @@ namespace ddl::run {
 
 MpiWatch::MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
                    std::function<void(const std::string&)> warn)
-    : warn_(std::move(warn)), is_served_(plan.mpi.served()) {
-    Result<Helper> helper = children.fork("ddl-mpi-watch", [this, &plan, &inherited](const os::Fd& socket) {
+    : children_(children), warn_(std::move(warn)), is_served_(plan.mpi.served()), start_(children.loop()) {
+    // The agent's own launcher can join one worker of each node, but takes several for the same rank.
+    if (plan.workers > 1 && !is_served_) {
+        ignored_ = inherited;
+    }
+}
+
+void MpiWatch::start_helper() {
+    Result<Helper> helper = children_.fork("ddl-mpi-watch", [this](const os::Fd& socket) {
         ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        // The agent's own launcher can join one worker of each node, but takes several for the same rank.
-        const bool is_shared = plan.workers > 1 && !is_served_;
-        scan_for_mpi(socket, is_shared ? inherited : std::vector<std::string>());
+        scan_for_mpi(socket, *early_workers_, ignored_);
     });
+    early_workers_.reset();
     if (helper) {
         helper_ = std::move(*helper);
-        watch_ = children.loop().watch_readable(helper_.socket.get(), [this] { drain(); });
+        watch_ = children_.loop().watch_readable(helper_.socket.get(), [this] { drain(); });
     }
 }
 
@@ -34,7 +40,12 @@ void MpiWatch::begin_round(int world_size) {
 }
 
 void MpiWatch::add_worker(pid_t worker) {
-    if (helper_.socket) {
+    // Workers should not wait for a fork, and none has loaded and started MPI so soon.
+    constexpr std::chrono::milliseconds kFirstScan(3);
+    if (early_workers_) {
+        early_workers_->push_back(worker);
+        start_.start(kFirstScan, [this] { start_helper(); });
+    } else if (helper_.socket) {
         ::send(helper_.socket.get(), &worker, sizeof worker, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
 }

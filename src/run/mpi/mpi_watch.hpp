@@ -9,9 +9,11 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
+#include "net/timer.hpp"
 #include "plan/launch_plan.hpp"
 #include "run/children/children.hpp"
 
@@ -19,7 +21,8 @@ namespace ddl::run {
 
 class MpiWatch {
 public:
-    // Forks, so no other thread may hold a lock. `inherited`: by the workers. If the fork fails, nothing is watched.
+    // `inherited`: by the workers. The helper is forked just after the first workers; if that fails, nothing is
+    // watched.
     MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
              std::function<void(const std::string&)> warn);
     MpiWatch(const MpiWatch&) = delete;
@@ -32,12 +35,17 @@ public:
     void drain();
 
 private:
+    void start_helper();
     void warn_if_found();
 
+    Children& children_;
+    std::vector<std::string> ignored_;
     std::function<void(const std::string&)> warn_;
     bool is_served_;
     int world_size_ = 1;
-    std::string found_;  // a process that has not been reported yet
+    std::string found_;                                               // a process that has not been reported yet
+    std::optional<std::vector<pid_t>> early_workers_{std::in_place};  // unset once the helper was started
+    net::Timer start_;
     Helper helper_;
     std::unique_ptr<net::Watch> watch_;
 };
