@@ -64,7 +64,7 @@ def errors(findings):
 
 def test_healthy_nodes(job, gpus):
     two = job(2, 2, count=3)
-    two.env[1]["NCCL_COMM_ID"] = "h0:1"
+    two.env[0].update(NCCL_COMM_ID="h0:1", NCCL_COMM_BLOCKING="0")  # meant for the job
     assert errors(two.run(0, "test")) == []
     [(version, count, names, path)] = LIBRARY.findall(two.err)
     assert (count, names) == ("2", "h0, h1")

@@ -118,6 +118,7 @@ private:
     void load() {
         tell(Outcome::kHung, "dlopen");
         ::unsetenv("NCCL_COMM_ID");  // all communicators would meet at that one address
+        ::setenv("NCCL_COMM_BLOCKING", "1", 1);
         driver_ = ::dlopen("libcuda.so.1", RTLD_LAZY);
         if (driver_ == nullptr ||
             (ranks_ > 0 && ::dlopen(settings_["library"].c_str(), RTLD_LAZY | RTLD_GLOBAL) == nullptr)) {
