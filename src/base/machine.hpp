@@ -49,6 +49,7 @@ struct GpuInventory {
     std::vector<Gpu> gpus{};
     GpuMake make = GpuMake::kNvidia;  // of all of them
     std::string uncounted{};          // "Intel GPUs": there are some, of a make that we cannot count
+    std::vector<int> lost{};          // NVML's indices of those that it counts but cannot reach; not in `gpus`
 };
 
 }  // namespace ddl

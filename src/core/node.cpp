@@ -135,9 +135,10 @@ void Node::on_agent_event(const AgentEvent& event) {
     const std::vector<int>& forwarded = settings_.agent.forward_signals;
     const auto* signal = std::get_if<SignalCame>(&event);
     const auto* judged = std::get_if<WorkerJudged>(&event);
+    const auto* checked = std::get_if<HardwareChecked>(&event);
     if ((signal != nullptr && std::find(forwarded.begin(), forwarded.end(), signal->signal) == forwarded.end()) ||
         (judged != nullptr && judged->verdict.kind == wire::VerdictKind::kExcludeNode) ||
-        std::holds_alternative<NodeCheckFailed>(event)) {
+        (checked != nullptr && agent_.leaves_for(checked->fault)) || std::holds_alternative<NodeCheckFailed>(event)) {
         to_election(LeavingJob{});
     }
     to_agent(event);

@@ -94,10 +94,10 @@ struct Dial {                             // end the link, if there is one, and 
 };
 struct StopDialling {};
 struct MayLeave {};  // no other agent needs this process any more
-struct NodeEffect
-    : OneOf<PrepareStore, CloseStore, StartWorkers, BreakRound, TakeTraces, OrderSteps, SignalWorkers, PauseWorkers,
-            LookAtWorker, LookForSaves, LookAtStore, SweepFamilies, Say, Report, Finish, ToPort, DropAtPort, ToLink,
-            Dial, StopDialling, Call, HangUp, SayTo, CommitRound, StandDown, LeaderGone, FindStuckRanks, MayLeave> {
+struct NodeEffect : OneOf<PrepareStore, CheckHardware, CloseStore, StartWorkers, BreakRound, TakeTraces, OrderSteps,
+                          SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves, LookAtStore, SweepFamilies, Say,
+                          Report, Finish, ToPort, DropAtPort, ToLink, Dial, StopDialling, Call, HangUp, SayTo,
+                          CommitRound, StandDown, LeaderGone, FindStuckRanks, MayLeave> {
     using OneOf::OneOf;
     NodeEffect() = default;
     NodeEffect(const NodeEffect&);

@@ -5,6 +5,7 @@
 // never creates a CUDA context.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 
@@ -12,7 +13,11 @@
 
 namespace ddl::os {
 
-[[nodiscard]] GpuInventory gpu_inventory();
+[[nodiscard]] GpuInventory gpu_inventory();  // blocks while the driver does
+
+// The same from a child process, which is given up after 30 s: then the GPUs are only counted, by their files in /dev.
+// `say` gets a line when the driver is slow, and one when it is given up.
+[[nodiscard]] GpuInventory gpu_inventory_with_limit(const std::function<void(const std::string&)>& say);
 
 // How many there are, without names or addresses: as many files as there are. For every launch, so it takes
 // microseconds.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <memory>
 #include <string>
 
 #include "os/gpus.hpp"
@@ -12,7 +13,13 @@ namespace {
 
 // The few types and numbers of nvml.h that are needed here; its interface is stable, old names stay.
 using Device = void*;
+constexpr const char* kNvmlFile = "libnvidia-ml.so.1";
 constexpr int kOk = 0;
+constexpr int kGpuIsLost = 15;
+constexpr int kResetRequired = 16;
+// Why a GPU that we may use has no handle: power cables, interrupts, and "unknown", as a lost one often is.
+constexpr std::array kUnreachable = {8, 11, kGpuIsLost, kResetRequired, 999};
+constexpr unsigned long long kXidEvent = 8;
 constexpr unsigned kTextBytes = 96;  // of a name or a UUID, at most
 
 struct ProcessInfo {  // nvmlProcessInfo_v1_t, which belongs to the function without a suffix
@@ -35,9 +42,34 @@ struct PciInfo {  // nvmlPciInfo_t, as nvmlDeviceGetPciInfo_v3 fills it
     char address[32];
 };
 
+struct MemoryInfo {  // nvmlMemory_t
+    unsigned long long total;
+    unsigned long long free;
+    unsigned long long used;
+};
+
+struct FieldValue {  // nvmlFieldValue_t, whose value is a union
+    unsigned id;
+    unsigned scope;
+    long long timestamp;
+    long long latency;
+    int type;
+    int result;
+    unsigned value;
+    unsigned rest_of_value;
+};
+
+struct EventData {  // nvmlEventData_t
+    Device device;
+    unsigned long long type;
+    unsigned long long data;
+    unsigned gpu_instance;
+    unsigned compute_instance;
+};
+
 class Nvml {
 public:
-    Nvml() : library_(SharedLibrary::open("libnvidia-ml.so.1")) {
+    Nvml() : library_(SharedLibrary::open(kNvmlFile)) {
         if (!library_) {
             return;
         }
@@ -54,12 +86,22 @@ public:
         library_->find("nvmlDeviceGetMigMode", mig_mode_);
         library_->find("nvmlDeviceGetMaxMigDeviceCount", most_instances_);
         library_->find("nvmlDeviceGetMigDeviceHandleByIndex", instance_);
+        library_->find("nvmlDeviceGetMemoryInfo", memory_);
+        library_->find("nvmlDeviceGetTotalEccErrors", ecc_errors_);
+        library_->find("nvmlDeviceGetFieldValues", fields_);
+        library_->find("nvmlEventSetCreate", create_events_);
+        library_->find("nvmlDeviceRegisterEvents", register_events_);
+        library_->find("nvmlEventSetWait_v2", next_event_);
+        library_->find("nvmlEventSetFree", free_events_);
         started_ = init_ != nullptr && shutdown_ != nullptr && count_ != nullptr && by_index_ != nullptr &&
                    uuid_ != nullptr && init_() == kOk;
     }
     Nvml(const Nvml&) = delete;
     Nvml& operator=(const Nvml&) = delete;
     ~Nvml() {
+        if (events_ != nullptr && free_events_ != nullptr) {
+            free_events_(events_);
+        }
         if (started_) {
             shutdown_();
         }
@@ -72,35 +114,50 @@ public:
         return started_;
     }
 
-    [[nodiscard]] std::optional<std::vector<Gpu>> gpus() const {
+    [[nodiscard]] std::optional<GpuInventory> gpus() const {
         unsigned count = 0;
         if (!started_ || count_(&count) != kOk) {
             return std::nullopt;
         }
-        std::vector<Gpu> gpus;
+        GpuInventory inventory{true};
         for (unsigned index = 0; index < count; ++index) {
             Device device = nullptr;
-            if (by_index_(index, &device) == kOk) {  // one that we may not use (or that is broken) is nobody's
-                gpus.push_back(describe(device));
+            if (const int result = by_index_(index, &device); result == kOk) {  // else we may not use it, or cannot
+                inventory.gpus.push_back(describe(device));
+            } else if (std::ranges::count(kUnreachable, result) > 0) {
+                inventory.lost.push_back(static_cast<int>(index));
             }
         }
-        return gpus;
+        return inventory;
+    }
+
+    [[nodiscard]] std::vector<GpuHealth> health() {
+        collect_xids();
+        std::vector<GpuHealth> all;
+        unsigned count = 0;
+        const bool known = started_ && count_(&count) == kOk;
+        for (unsigned index = 0; known && index < count; ++index) {
+            Device device = nullptr;
+            if (const int result = by_index_(index, &device); result == kOk) {
+                all.push_back(health_of(device));
+            } else if (std::ranges::count(kUnreachable, result) > 0) {
+                all.push_back({.is_lost = true});
+            }
+        }
+        return all;
     }
 
     [[nodiscard]] std::vector<GpuProcess> processes() const {
-        constexpr unsigned kMost = 1024;
         std::vector<GpuProcess> found;
         unsigned gpus = 0;
         const bool known = started_ && processes_ != nullptr && count_(&gpus) == kOk;
         for (unsigned index = 0; known && index < gpus; ++index) {
             Device device = nullptr;
-            std::array<ProcessInfo, kMost> infos{};
-            unsigned count = kMost;
-            const bool told = by_index_(index, &device) == kOk && processes_(device, &count, infos.data()) == kOk;
+            const bool told = by_index_(index, &device) == kOk;
             Utilization use{};
             const bool has_use = told && utilization_ != nullptr && utilization_(device, &use) == kOk;
-            for (unsigned i = 0; told && i < std::min(count, kMost); ++i) {
-                found.push_back({text(uuid_, device), infos[i].pid, static_cast<std::int64_t>(infos[i].bytes),
+            for (const ProcessInfo& info : told ? processes_of(device) : std::vector<ProcessInfo>()) {
+                found.push_back({text(uuid_, device), info.pid, static_cast<std::int64_t>(info.bytes),
                                  has_use ? static_cast<int>(use.gpu) : -1});
             }
         }
@@ -117,6 +174,62 @@ private:
     [[nodiscard]] static std::string text(int (*ask)(Device, char*, unsigned), Device device) {
         std::array<char, kTextBytes> bytes{};
         return ask != nullptr && ask(device, bytes.data(), kTextBytes - 1) == kOk ? bytes.data() : std::string();
+    }
+
+    [[nodiscard]] std::vector<ProcessInfo> processes_of(Device device) const {
+        constexpr unsigned kMost = 1024;
+        std::vector<ProcessInfo> infos(kMost);
+        unsigned count = kMost;
+        const bool told = processes_ != nullptr && processes_(device, &count, infos.data()) == kOk;
+        infos.resize(told ? std::min(count, kMost) : 0);
+        return infos;
+    }
+
+    void collect_xids() {
+        constexpr int kMostAtOnce = 10'000;
+        if (started_ && events_ == nullptr && create_events_ != nullptr && create_events_(&events_) != kOk) {
+            events_ = nullptr;
+        }
+        EventData event{};
+        for (int i = 0; i < kMostAtOnce && !xids_.empty() && next_event_(events_, &event, 0) == kOk; ++i) {
+            ++xids_[event.device][static_cast<int>(event.data)];
+        }
+    }
+
+    [[nodiscard]] GpuHealth health_of(Device device) {
+        constexpr int kUncorrected = 1;
+        constexpr int kSinceDriverLoad = 0;
+        constexpr unsigned kRecoveryActionField = 230;
+        constexpr unsigned kActionReset = 1;
+        GpuHealth health{describe(device)};
+        const auto is_told = [&health](int result) {
+            health.is_lost |= result == kGpuIsLost;
+            health.recovery_action = result == kResetRequired ? kActionReset : health.recovery_action;
+            return result == kOk;
+        };
+        if (FieldValue field{kRecoveryActionField, 0, 0, 0, 0, kOk, 0, 0};
+            fields_ != nullptr && is_told(fields_(device, 1, &field)) && is_told(field.result)) {
+            health.recovery_action = field.value;
+        }
+        if (unsigned long long count = 0;
+            ecc_errors_ != nullptr && is_told(ecc_errors_(device, kUncorrected, kSinceDriverLoad, &count))) {
+            health.ecc_errors = count;
+        }
+        if (MemoryInfo memory{}; memory_ != nullptr && is_told(memory_(device, &memory))) {
+            health.total_bytes = static_cast<std::int64_t>(memory.total);
+            health.used_bytes = static_cast<std::int64_t>(memory.used);
+        }
+        for (const ProcessInfo& info : processes_of(device)) {
+            health.process_bytes[static_cast<int>(info.pid)] += static_cast<std::int64_t>(info.bytes);
+        }
+        if (events_ != nullptr && register_events_ != nullptr && next_event_ != nullptr) {
+            const auto [xids, is_new] = xids_.try_emplace(device);
+            health.xids = xids->second;
+            if (is_new) {
+                register_events_(device, kXidEvent, events_);
+            }
+        }
+        return health;
     }
 
     [[nodiscard]] Gpu describe(Device device) const {
@@ -156,13 +269,36 @@ private:
     int (*mig_mode_)(Device, unsigned*, unsigned*) = nullptr;
     int (*most_instances_)(Device, unsigned*) = nullptr;
     int (*instance_)(Device, unsigned, Device*) = nullptr;
+    int (*memory_)(Device, MemoryInfo*) = nullptr;
+    int (*ecc_errors_)(Device, int, int, unsigned long long*) = nullptr;
+    int (*fields_)(Device, int, FieldValue*) = nullptr;
+    int (*create_events_)(void**) = nullptr;
+    int (*register_events_)(Device, unsigned long long, void*) = nullptr;
+    int (*next_event_)(void*, EventData*, unsigned) = nullptr;
+    int (*free_events_)(void*) = nullptr;
     bool started_ = false;
+    void* events_ = nullptr;
+    std::map<Device, std::map<int, int>> xids_;  // of the devices that are registered
 };
 
 }  // namespace
 
-std::optional<std::vector<Gpu>> gpus_by_nvml() {
+std::optional<GpuInventory> gpus_by_nvml() {
     return Nvml().gpus();
+}
+
+bool has_nvml() {
+    Result<SharedLibrary> library = SharedLibrary::open(kNvmlFile);
+    if (library) {
+        library->unload();
+    }
+    return library.has_value();
+}
+
+std::function<std::vector<GpuHealth>()> open_gpu_health() {
+    return [nvml = std::make_shared<Nvml>()] {
+        return nvml->health();
+    };
 }
 
 std::vector<GpuProcess> nvidia_processes() {

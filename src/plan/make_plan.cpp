@@ -48,6 +48,9 @@ std::string why_uncounted(const HostFacts& host, const LaunchPlan& plan, const G
     if (!inventory.uncounted.empty()) {
         return host.host_name + " has " + inventory.uncounted + ", which ddlaunch cannot count";
     }
+    if (inventory.gpus.empty() && !inventory.lost.empty() && !device_variables(host, plan).cuda) {
+        return "the driver cannot reach any GPU of " + host.host_name + " (lost? reboot the node)";
+    }
     return why_none_is_left(device_variables(host, plan), inventory);
 }
 

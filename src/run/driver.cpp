@@ -50,6 +50,11 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       progress_(channel_, [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
       round_progress_(loop_, channel_, [this](core::AgentEvent event) { happened(std::move(event)); }),
       silence_(plan.job.hang_timeout),
+      hardware_(
+          children, plan, [this](core::AgentEvent event) { happened(std::move(event)); },
+          [this](const std::string& text) {
+              perform(core::Say{LogLevel::kWarning, text});
+          }),
       stacks_(children,
               [this](const std::string& text) {
                   pump_.end_line();
@@ -61,6 +66,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                    if (const auto* const ended = std::get_if<core::WorkerEnded>(&event)) {
                        snapshots_.on_worker_ended(*ended);
                    }
+                   hardware_.on_worker_event(event);
                    round_progress_.pass_on(std::move(event));
                }),
       store_wait_(loop_, store_, workers_,
@@ -114,6 +120,7 @@ Driver::~Driver() {
 int Driver::run() {
     pump_.keep_error_files_in(parts_.cleanup.directory);
     // Before the first thread: a later fork could inherit a lock that such a thread holds.
+    hardware_.start();
     if (pump_.has_files() || outputs_.out.is_file() || outputs_.err.is_file()) {
         files_.start();
     }
@@ -199,6 +206,7 @@ core::Node Driver::make_node() {
     core::NodeSettings settings =
         node_settings(plan_, parts_.cleanup.nonce, parts_.program, static_cast<bool>(parts_.lifeline));
     settings.coordinator.is_authenticated = parts_.credentials != nullptr;
+    settings.agent.checks_hardware = hardware_.has_devices();
     const Instant now = os::now();
     if (parts_.debug_log.is_open()) {
         parts_.debug_log.write_through(files_);
@@ -423,7 +431,18 @@ void Driver::open_views() {
 
 // ---- effects of the agent ---------------------------------------------------------------------------------------
 
+void Driver::perform(const core::CheckHardware& /*effect*/) {
+    hardware_.check(nullptr);
+}
+
 void Driver::perform(const core::PrepareStore& /*effect*/) {
+    hardware_.check([this] { prepare_store(); });
+}
+
+void Driver::prepare_store() {
+    if (exit_code_) {
+        return;
+    }
     hooks_.check_node([this](const std::string& failure) {
         if (!failure.empty()) {
             put(core::AgentEvent(core::NodeCheckFailed{"--node-check " + failure}));
@@ -463,6 +482,7 @@ std::string Driver::begin_log(const core::StartWorkers& effect) {
 
 void Driver::perform(const core::StartWorkers& effect) {
     snapshots_.begin_round();
+    hardware_.begin_round();
     const wire::Assignment& round = effect.assignment;
     journal_.begin_round(effect, begin_log(effect));
     rendezvous_.note_round();
@@ -578,6 +598,7 @@ void Driver::perform(const core::Report& effect) {
 
 void Driver::perform(const core::Finish& effect) {
     exit_code_ = reported_exit_code_.value_or(effect.exit_code);
+    hardware_.stop();
     live_.flush_events(true);
     parts_.events.divert(nullptr);
     rendezvous_.close_when_sent();

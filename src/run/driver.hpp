@@ -24,6 +24,7 @@
 #include "plan/launch_plan.hpp"
 #include "run/children/guard.hpp"
 #include "run/children/hooks.hpp"
+#include "run/live/hardware_watch.hpp"
 #include "run/live/live_job.hpp"
 #include "run/neighbours.hpp"
 #include "run/output/console.hpp"
@@ -88,10 +89,12 @@ private:
     void pass_signal(int signal);
     void workers_hang(std::vector<core::Hung> hung);
     void open_views();
+    void prepare_store();
 
     [[nodiscard]] std::string begin_log(const core::StartWorkers& round);  // its folder; empty: none
 
     void perform(const core::PrepareStore& effect);
+    void perform(const core::CheckHardware& effect);
     void perform(const core::CloseStore& effect);
     void perform(const core::StartWorkers& effect);
     void perform(const core::BreakRound& effect);
@@ -136,6 +139,7 @@ private:
     ProgressWatch progress_;
     RoundProgressWatch round_progress_;
     core::OutputWatch silence_;
+    HardwareWatch hardware_;
     StackReader stacks_;
     Workers workers_;
     StoreWaitWatch store_wait_;

@@ -27,6 +27,7 @@
 #include "os/terminal.hpp"
 #include "os/topology.hpp"
 #include "os/trial.hpp"
+#include "os/write_all.hpp"
 #include "plan/devices/binding.hpp"
 #include "plan/make_plan.hpp"
 #include "run/children/command.hpp"
@@ -214,7 +215,11 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.user_id = ::getuid();
     facts.user = os::own_user;
     facts.cpus = static_cast<int>(os::usable_cpus().size());
-    facts.gpus = os::gpu_inventory;
+    facts.gpus = [name = facts.host_name] {
+        return os::gpu_inventory_with_limit([&name](const std::string& text) {
+            static_cast<void>(os::write_all(STDERR_FILENO, "ddlaunch[" + name + "]: warning: " + text + "\n"));
+        });
+    };
     facts.shares_group = [](int pid) {
         const pid_t group = ::getpgid(pid);
         return group < 0 || group == ::getpgrp();

@@ -258,6 +258,7 @@ void shorten(std::string& text, std::size_t limit) {
 void shorten(Death& death, const Cut& cut) {
     shorten(death.message, 4 * cut.bytes);
     shorten(death.node, cut.bytes);
+    shorten(death.hardware, cut.bytes);
     shorten(death.error_file, 2 * cut.bytes);
     shorten(death.log_file, 2 * cut.bytes);
     drop_outer_frames(death.stack.frames, 4 * cut.bytes);
@@ -293,6 +294,7 @@ void shorten(Message& message, const Cut& cut) {
     } else if (auto* ready = std::get_if<Ready>(&message)) {
         shorten(ready->deaths, cut);
         shorten(ready->traces, cut);
+        shorten(ready->hardware.text, cut.bytes);
     } else if (auto* over = std::get_if<JobOver>(&message)) {
         shorten(over->deaths, cut);
         shorten(over->traces, cut);

@@ -165,6 +165,7 @@ struct Ready {
     std::vector<int> kept;         // local ranks whose processes have stayed and wait for their place, oldest first
     std::vector<Trace> traces{};   // of that round, if it hung
     int kept_rounds = 0;           // the rounds in a row that the first of `kept` was in before that one
+    HardwareFault hardware{};      // a spare says Ready again when this changes
 
     friend bool operator==(const Ready&, const Ready&) = default;
 };
@@ -227,7 +228,8 @@ struct Silent {
 // This node was told to stop: by a signal, or because a worker or --node-check found it faulty.
 struct Leaving {
     int signal = 0;
-    std::string unfit;  // why; empty: a signal it was
+    std::string unfit;         // why; empty: a signal it was
+    bool by_hardware = false;  // `unfit` is a fault that this pod has found after a failure
 
     friend bool operator==(const Leaving&, const Leaving&) = default;
 };

@@ -19,7 +19,7 @@ DDL_FIELDS(FirstExit, generation)
 DDL_FIELDS(Finished, generation)
 DDL_FIELDS(Accepted, generation, agreed, promised)
 DDL_FIELDS(CheckpointDone, generation)
-DDL_FIELDS(Leaving, signal, unfit)
+DDL_FIELDS(HardwareFault, text, is_new, local_rank)
 DDL_FIELDS(StepReport, generation, number, able, last_step, accepted, passed)
 DDL_FIELDS(DoNotRetry, generation, rank, why)
 DDL_FIELDS(ControlChunk, piece, more)
@@ -100,6 +100,7 @@ void fields(Archive& archive, Death& v) {
     archive.since("stdout_tail", v.stdout_tail);
     archive.since("crash_stack", v.stack);
     archive.since("undecided", v.undecided);
+    archive.since("hardware", v.hardware);
 }
 
 template <class Archive>
@@ -212,6 +213,14 @@ void fields(Archive& archive, Ready& v) {
     archive("kept", v.kept);
     archive("traces", v.traces);
     archive.since("kept_rounds", v.kept_rounds);
+    archive.since("hardware", v.hardware);
+}
+
+template <class Archive>
+void fields(Archive& archive, Leaving& v) {
+    archive("signal", v.signal);
+    archive("unfit", v.unfit);
+    archive.since("by_hardware", v.by_hardware);
 }
 
 template <class Archive>

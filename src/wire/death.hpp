@@ -15,6 +15,15 @@ namespace ddl::wire {
 
 enum class DeathKind : std::uint8_t { kExited, kSignalled, kStartFailed, kNodeLost, kOutOfMemory, kHung };
 
+// What is wrong with a node's GPUs or InfiniBand ports.
+struct HardwareFault {
+    std::string text{};   // the devices, and what to do; empty: nothing is wrong
+    bool is_new = false;  // since the node's last round began
+    int local_rank = -1;  // whose GPU it is; -1: nobody's in particular
+
+    friend bool operator==(const HardwareFault&, const HardwareFault&) = default;
+};
+
 // Why one rank ended when nobody asked it to, or what it had failed of before it was asked.
 struct Death {
     DeathKind kind = DeathKind::kExited;
@@ -36,6 +45,7 @@ struct Death {
     std::vector<std::string> stdout_tail{};  // only if it has written nothing to stderr
     Stack stack{};                           // of its crash; `source` is its heading, or tells how to get one
     bool undecided = false;                  // it comes first, but no evidence puts the fault on its node
+    std::string hardware{};  // the fault on its node that explains it; with pid 0, it had not failed itself
 
     friend bool operator==(const Death&, const Death&) = default;
 };

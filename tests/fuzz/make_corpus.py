@@ -243,7 +243,7 @@ def main():
           b"%!.body.report.ranks.stack.frames=1,0,%!.body.report.ranks.stack.frames.file=a%2c.py,")
     facts = ("h{0},default,,{0}000,9,{0}00,9,9,9,1,,1,NCCL,2.{0},{0}000,{0}001,h{0},a{0},a{0},a0,eth0,e,eth{0},,,eth0,"
              "a{0},80,150{0},10{0},2,{1},a{1},,0,{0}0001,{0}0000,1,,,,900,{0}00,{2},nothing,refused,1,-1,-1,4,x,,,-1,-1,"
-             "0,0,/l,2.{0},1,1,,GPU 0,A,900,{0}00,5,,GPU 0,,900,1,")
+             "0,0,/l,2.{0},1,1,,GPU 0,A,900,{0}00,5,,GPU 0,,900,1,GPU {0} is lost,p,")
     write(corpus / "node_facts", "three",
           "|".join(facts.format(i, (i + 1) % 3, (i + 2) % 3) for i in range(3)).replace(",", "\n").encode())
     write(corpus / "preload", "list", b"torch,torch._dynamo")

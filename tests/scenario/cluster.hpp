@@ -131,6 +131,8 @@ private:
     void perform(Node& node, const core::LookAtStore& effect);
     void perform(Node& /*node*/, const core::PauseWorkers& /*effect*/) {  // nothing is leased here
     }
+    void perform(Node& /*node*/, const core::CheckHardware& /*effect*/) {  // no node has GPUs here
+    }
     void perform(Node& node, const core::SweepFamilies& effect);
     void perform(Node& node, const core::Say& effect);
     void perform(Node& node, const core::Report& effect);

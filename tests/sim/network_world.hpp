@@ -164,6 +164,8 @@ private:
     void lose_all_connections(int slot);
 
     void perform(int slot, const core::PrepareStore& effect);
+    void perform(int /*slot*/, const core::CheckHardware& /*effect*/) {  // no node has GPUs here
+    }
     void perform(int slot, const core::StartWorkers& effect);
     void perform(int slot, const core::BreakRound& effect);
     void perform(int slot, const core::TakeTraces& effect);

@@ -74,7 +74,9 @@ struct NodeFacts {
     std::int64_t address_space = kUnknown;
     std::int64_t locked_memory = kUnknown;  // known only where RDMA depends on it
     bool has_gpus = false;
-    std::string gpu_users;  // "process 7 holds 3 GiB of GPU 0"
+    std::string gpu_users;       // "process 7 holds 3 GiB of GPU 0"
+    std::string hardware_fault;  // see core/agent/hardware_judge.hpp
+    std::string ports_down;      // that have been up before the test
     std::vector<Version> versions;
 
     bool has_nvidia_gpus = false;

@@ -26,9 +26,11 @@
 #include "base/text.hpp"
 #include "commands/health/choices.hpp"
 #include "commands/health/findings.hpp"
+#include "core/agent/hardware_judge.hpp"
 #include "os/fd.hpp"
 #include "os/gpus.hpp"
 #include "os/host.hpp"
+#include "os/infiniband.hpp"
 #include "os/nvml.hpp"
 #include "os/procfs.hpp"
 #include "os/system_facts.hpp"
@@ -85,7 +87,8 @@ private:
     bool threaded_ = false;
 };
 
-void ask(std::string_view whom, void (*work)(const Settings&, NodeFacts&), const Settings& settings, NodeFacts& facts) {
+void ask(std::string_view whom, const std::function<void(const Settings&, NodeFacts&)>& work, const Settings& settings,
+         NodeFacts& facts) {
     Query query(
         facts, [work, settings](NodeFacts& copy) { work(settings, copy); }, kAnswerLimit);
     if (!query.finish(facts) && facts.unanswered.empty()) {
@@ -265,6 +268,43 @@ void gather_machine(const Settings& settings, NodeFacts& facts) {
         facts.locked_memory = soft_limit(RLIMIT_MEMLOCK);
     }
     ask("the GPU driver", read_gpus, settings, facts);
+}
+
+std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFacts& facts) {
+    struct Watch {
+        std::function<std::vector<GpuHealth>()> read_gpus = os::open_gpu_health();
+        std::optional<core::HardwareJudge> judge;
+    };
+    // Before a job, only its own GPUs may fail the test.
+    const std::int64_t workers =
+        settings["nccl"] == "off" ? parse_integer(settings["LOCAL_WORLD_SIZE"]).value_or(1) : 1024;
+    const std::string shown = settings["devices"];
+    const core::HardwareUse use{shown == "all" ? std::nullopt : std::optional(shown), static_cast<int>(workers),
+                                settings["NCCL_IB_HCA"]};
+    const auto look = [use, state = std::make_shared<std::optional<Watch>>()](const Settings& /*settings*/,
+                                                                              NodeFacts& found) {
+        const bool is_first = !state->has_value();
+        Watch& watch = is_first ? state->emplace() : **state;
+        const HardwareReading reading{watch.read_gpus(), os::infiniband_ports()};
+        core::HardwareJudge& judge = watch.judge ? *watch.judge : watch.judge.emplace(use, reading);
+        judge.on_reading(reading);
+        found.hardware_fault = judge.fault().text;
+        for (const PortHealth& port : reading.ports) {
+            if (is_first && !port.is_up && port.has_gone_down && core::is_port_selected(port.name, use.adapters)) {
+                found.ports_down += (found.ports_down.empty() ? "" : ", ") + port.name;
+            }
+        }
+        if (!is_first) {
+            state->reset();  // here, because closing NVML may block, too
+        }
+    };
+    auto look_in_time = [look, settings](NodeFacts& found) {
+        if (found.unanswered.empty()) {
+            ask("the GPU driver", look, settings, found);
+        }
+    };
+    look_in_time(facts);
+    return look_in_time;
 }
 
 void gather_versions(const Settings& settings, NodeFacts& facts) {

@@ -4,6 +4,7 @@
 // time is over. The process must therefore end by _exit() or exec.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -24,6 +25,9 @@ void gather_versions(const Settings& settings, NodeFacts& facts);  // 40 s at mo
 
 // After gather_machine(): the libnccl that the program would load, where there are GPUs; 30 s at most.
 void gather_nccl(const Settings& settings, NodeFacts& facts);
+
+// After gather_machine(). Finds broken GPUs and ports; the function that it returns adds what has broken since.
+[[nodiscard]] std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFacts& facts);
 
 // `source`: this node's address on the way to the others.
 void gather_interfaces(const Settings& settings, const std::string& source, NodeFacts& facts);

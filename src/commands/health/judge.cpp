@@ -20,6 +20,10 @@ constexpr Advice kReadOnlyShm = {
     "mount -o remount,rw /dev/shm and chmod 1777 /dev/shm, or give the container one of its own"};
 constexpr Advice kGpuInUse = {Severity::kWarning, "a worker there may run out of GPU memory, or slow all others down",
                               "stop the processes that nvidia-smi lists there, or choose other GPUs with --devices"};
+constexpr Advice kBrokenDevice = {Severity::kError, "workers that use this device will fail or hang",
+                                  "do that, or leave the node out; dmesg has the driver's account"};
+constexpr Advice kPortDown = {Severity::kWarning, "NCCL will share the remaining ports, or fall back to TCP",
+                              "check its cable and switch port (ibstat), or leave the node out"};
 constexpr Advice kOtherVersion = {
     Severity::kWarning, "ranks that run different code may fail to connect, hang, or compute different results",
     "install the same version on all nodes"};
@@ -93,6 +97,9 @@ void judge_alone(const NodeFacts& node, std::size_t index, Findings& findings) {
         findings.add(kSmallShm, index, {"/dev/shm holds only ", size_text(node.shm_bytes)});
     } else if (node.shm_free != kUnknown && node.shm_free < kLeastShm / 2) {
         findings.add(kSmallShm, index, {"/dev/shm has only ", size_text(node.shm_free), " free"});
+    }
+    if (!node.ports_down.empty()) {
+        findings.add(kPortDown, index, {"InfiniBand has been up and is down on ", node.ports_down});
     }
     if (!node.gpu_users.empty()) {
         findings.add(kGpuInUse, index, {node.gpu_users});
@@ -179,6 +186,11 @@ void normalise(Nodes& nodes) {
 
 std::vector<Finding> judge(const Nodes& nodes) {
     Findings findings;
+    for (std::size_t i = 0; i < nodes.size(); ++i) {  // first, since it explains what NCCL says
+        if (!nodes[i].hardware_fault.empty()) {
+            findings.add(kBrokenDevice, i, {nodes[i].hardware_fault});
+        }
+    }
     judge_addressing(nodes, findings);
     judge_links(nodes, findings);
     judge_gpus(nodes, findings);

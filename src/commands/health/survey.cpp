@@ -36,6 +36,7 @@ public:
         facts_.name = settings_["node"];
         facts_.role = settings_["ROLE_NAME"];
         gather_machine(settings_, facts_);
+        check_hardware_again_ = watch_hardware(settings_, facts_);
         if (place_.nodes > 1 || settings_["nccl"] != "off") {
             gather_nccl(settings_, facts_);
         }
@@ -143,6 +144,7 @@ private:
 
     Result<Nodes> collect() {
         survey_nccl(store_, place_, settings_, facts_);
+        check_hardware_again_(facts_);
         const std::string text = encode(facts_);
         const std::string own = key("facts", place_.node);
         for (std::size_t at = 0; at < text.size(); at += kLongestValue) {
@@ -168,6 +170,7 @@ private:
     const Settings& settings_;
     NodeFacts facts_;
     std::vector<Partner> partners_;
+    std::function<void(NodeFacts&)> check_hardware_again_;
 };
 
 }  // namespace

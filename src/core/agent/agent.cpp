@@ -76,6 +76,7 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
         [this](const SignalCame& e) { on_signal(e); },
         [this](const ProgressSeen& e) { on_progress_seen(e.progress); },
         [this](const NodeCheckFailed& e) { leave_as_faulty(e.why); },
+        [this](const HardwareChecked& e) { on_hardware_checked(e.fault); },
         [this](const AgentTime&) { on_time(); },
     };
     context_.now = now;
@@ -131,7 +132,9 @@ void Agent::on_time() {
     if (state_ == State::kOver) {
         return;
     }
-    lease_.beat_if_due(context_, ending_ && ending_->may_save(), ending_ && ending_->is_tearing_down());
+    const bool may_await_memory = state_ == State::kPreparing && context_.settings.checks_hardware;
+    lease_.beat_if_due(context_, ending_ && ending_->may_save(),
+                       may_await_memory || (ending_ && ending_->is_tearing_down()));
     if (lease_.fell_silent(context_)) {
         on_silence();
     }
@@ -367,8 +370,27 @@ void Agent::on_store_prepared(const StorePrepared& event) {
     if (state_ == State::kPreparing) {
         state_ = State::kWaiting;
         store_.prepared(event.port);
-        round_.say_ready(context_, event.port);
+        round_.say_ready(context_, event.port, hardware_);
     }
+}
+
+void Agent::on_hardware_checked(const wire::HardwareFault& fault) {
+    const bool has_changed = std::exchange(hardware_, fault).text != fault.text;
+    if (leaves_for(fault)) {
+        leave_as_faulty(fault.text, true);
+        return;
+    }
+    if (!fault.text.empty() && (has_changed || fault.is_new)) {
+        context_.say(Severity::kWarning, "hardware fault: " + fault.text);
+    }
+    if (state_ == State::kAwaitingVerdict || (state_ == State::kWaiting && has_changed)) {
+        round_.say_ready(context_, store_.port(), hardware_);
+    }
+}
+
+bool Agent::leaves_for(const wire::HardwareFault& fault) const {
+    return context_.settings.is_replaceable_pod && !fault.text.empty() && idle() &&
+           (stopped_for_failure_ || round_.has_failed());
 }
 
 void Agent::on_assignment(const wire::Assignment& assignment) {
@@ -383,6 +405,7 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
         remember_job(assignment.restart_count, assignment.restart_ages, assignment.job_users, assignment.record);
         job_.round = assignment.round();
         fault_.clear();
+        stopped_for_failure_ = false;
         store_.begin_round(assignment, context_.now);
         round_.begin(context_, assignment, job_.id);
     } else if (Interruption::is_tolerated(context_)) {
@@ -500,6 +523,7 @@ void Agent::on_stop(const wire::Stop& stop) {
 }
 
 void Agent::end_round(const wire::Stop& stop) {
+    stopped_for_failure_ = stop.reason == wire::StopReason::kFailure;
     if (stop.last) {
         end_workers({Next::kVerdict, last_grace(context_.settings), last_flag(context_.settings)});
     } else if (stop.reason == wire::StopReason::kFailure) {
@@ -631,7 +655,8 @@ void Agent::go_on_if_ended() {
             break;
         case Next::kVerdict:
             state_ = State::kAwaitingVerdict;
-            round_.say_ready(context_, store_.port());
+            context_.settings.checks_hardware ? context_.emit(CheckHardware{})
+                                              : round_.say_ready(context_, store_.port(), {});
             break;
         case Next::kFinish:
             if (outcome_->leaving && session_ == Session::kGreeted) {
@@ -707,14 +732,14 @@ void Agent::on_worker_judged(const WorkerJudged& event) {
     leave_as_faulty("rank " + std::to_string(rank) + " reported its node as faulty: " + event.verdict.why);
 }
 
-void Agent::leave_as_faulty(const std::string& fault) {
+void Agent::leave_as_faulty(const std::string& fault, bool by_hardware) {
     if (outcome_) {
         return;
     }
     fault_ = fault;
     static_cast<void>(stop_signals_.next(SIGTERM, context_.now));  // the next one is the second
     const std::string why = "node " + context_.settings.node.name + " was removed as faulty: " + fault;
-    leave({SIGTERM, fault}, own_verdict(kExitTooFewNodes, why), why, after_failure(Next::kFinish, ""));
+    leave({SIGTERM, fault, by_hardware}, own_verdict(kExitTooFewNodes, why), why, after_failure(Next::kFinish, ""));
 }
 
 void Agent::on_system_failed(const SystemFailed& event) {

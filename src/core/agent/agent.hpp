@@ -68,6 +68,7 @@ public:
     [[nodiscard]] const std::string& fault() const {  // why this node is excluded; empty: it is not
         return fault_;
     }
+    [[nodiscard]] bool leaves_for(const wire::HardwareFault& fault) const;
     [[nodiscard]] wire::JobAccount account(Instant now) const {
         return ledger_.record(now).account;
     }
@@ -120,6 +121,7 @@ private:
 
     // A round.
     void on_store_prepared(const StorePrepared& event);
+    void on_hardware_checked(const wire::HardwareFault& fault);
     void on_assignment(const wire::Assignment& assignment);
     void on_propose(const wire::Propose& propose);
     void remember_job(int restart_count, const std::vector<Duration>& restart_ages, const Users& users,
@@ -148,7 +150,7 @@ private:
     void on_step_order(const wire::StepOrder& order);
     void on_worker_judged(const WorkerJudged& event);
     void on_system_failed(const SystemFailed& event);
-    void leave_as_faulty(const std::string& fault);
+    void leave_as_faulty(const std::string& fault, bool by_hardware = false);
     bool resume_leaving();
     void leave_by_signal(int signal, Duration grace);
     void leave(const wire::Leaving& word, wire::JobOver over, const std::string& cause, WorkerEnding::Order order);
@@ -176,7 +178,9 @@ private:
     std::optional<wire::Assignment> held_assignment_;  // its lease was over: it waits for the next
     std::optional<Outcome> outcome_;                   // once it is certain that this agent finishes
     std::string fault_;
-    std::set<int> said_signals_;  // forwarded; negative: dropped
+    wire::HardwareFault hardware_;
+    bool stopped_for_failure_ = false;  // the last round was
+    std::set<int> said_signals_;        // forwarded; negative: dropped
 
     Ledger ledger_;
     CoordinatorSearch search_;

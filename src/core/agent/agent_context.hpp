@@ -32,6 +32,8 @@ struct AgentSettings {
     std::optional<Instant> ends_at;   // the time that a scheduler has given to this job is over
     Duration end_notice{};            // before it the workers are asked for a checkpoint; zero: they are not
     std::string inference{};          // see plan::RendezvousPlan
+    bool checks_hardware = false;     // it has GPUs or InfiniBand
+    bool is_replaceable_pod = false;  // exiting gets it other hardware
 
     // Without a coordinator all nodes of a console would say the same: a few are enough.
     [[nodiscard]] bool speaks_for_others() const {

@@ -144,12 +144,15 @@ struct ProgressSeen {
 struct NodeCheckFailed {  // answers PrepareStore
     std::string why;
 };
+struct HardwareChecked {  // answers CheckHardware; also comes before StorePrepared, and when a spare's state changes
+    wire::HardwareFault fault;
+};
 struct AgentTime {};
 struct AgentEvent
     : OneOf<SessionUp, SessionDown, RoundAwaited, SessionRetry, JoinForbidden, FromCoordinator, StorePrepared,
             WorkerStarted, StartFailed, WorkerEnded, WorkerRegistered, WorkerReleased, WorkerWroteCheckpoint,
             WorkerPassedStep, StepsHeard, WorkerJudged, WorkersHung, WorkersSilent, WorkersQuiet, StoreUsed, WorkerSeen,
-            SavesSeen, Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, AgentTime> {
+            SavesSeen, Swept, SystemFailed, SignalCame, ProgressSeen, NodeCheckFailed, HardwareChecked, AgentTime> {
     using OneOf::OneOf;
     AgentEvent() = default;
     AgentEvent(const AgentEvent&);
@@ -168,8 +171,9 @@ struct PrepareStore {};  // check the node and take the next round's store port;
 struct DropSession {     // end the session with the coordinator, and dial again
     std::string why;
 };
-struct CloseStore {};  // the round is over: nothing of it is served any more
-struct StartWorkers {  // open the store if this node serves it, then start; answered by WorkerStarted / StartFailed
+struct CheckHardware {};  // after the last round, which no PrepareStore follows; answered by HardwareChecked
+struct CloseStore {};     // the round is over: nothing of it is served any more
+struct StartWorkers {     // open the store if this node serves it, then start; answered by WorkerStarted / StartFailed
     wire::Assignment assignment;
     std::string job_id;
     std::vector<int> kept;  // local ranks that run already: they are told their place
@@ -215,9 +219,9 @@ struct Report {  // how the job ended
 struct Finish {
     int exit_code = 0;
 };
-struct AgentEffect
-    : OneOf<ToCoordinator, DropSession, PrepareStore, CloseStore, StartWorkers, BreakRound, OrderSteps, TakeTraces,
-            SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves, LookAtStore, SweepFamilies, Say, Report, Finish> {
+struct AgentEffect : OneOf<ToCoordinator, DropSession, PrepareStore, CheckHardware, CloseStore, StartWorkers,
+                           BreakRound, OrderSteps, TakeTraces, SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves,
+                           LookAtStore, SweepFamilies, Say, Report, Finish> {
     using OneOf::OneOf;
     AgentEffect() = default;
     AgentEffect(const AgentEffect&);

@@ -10,14 +10,14 @@
 
 namespace ddl::core {
 
-void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port) {
+void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port, const wire::HardwareFault& hardware) {
     promised_ = workers_.released();
     for (auto& [death, at] : deaths_) {
         death.age = context.now - at;
     }
     std::vector<wire::Death> told = deaths_to_tell(context.settings.terms, in_causal_order(deaths_));
-    context.send(
-        wire::Ready{generation_, store_port, std::move(told), promised_, traces_, workers_.most_rounds_of_released()});
+    context.send(wire::Ready{generation_, store_port, std::move(told), promised_, traces_,
+                             workers_.most_rounds_of_released(), hardware});
 }
 
 // A worker that has died since it was promised leaves its rank to nobody: the round fails at once, and the next is told

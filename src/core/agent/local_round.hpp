@@ -14,7 +14,7 @@ namespace ddl::core {
 class LocalRound {
 public:
     // Promises the workers that have stayed to the next round.
-    void say_ready(AgentContext& context, std::uint16_t store_port);
+    void say_ready(AgentContext& context, std::uint16_t store_port, const wire::HardwareFault& hardware);
     void begin(AgentContext& context, const wire::Assignment& assignment, const std::string& job_id);
     void stop();
     void swept();  // nothing is left but workers that stay

@@ -22,7 +22,7 @@ using wire::fields;  // of numbers that are nobody's, as Generation
 // ---- settings -------------------------------------------------------------------------------------------------------
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
            job_signals, keep_children, join_timeout, restart_grace, shutdown_timeout, teardown_timeout, waits_for_saves,
-           uses_early_warning, ends_at, end_notice, inference)
+           uses_early_warning, ends_at, end_notice, inference, checks_hardware, is_replaceable_pod)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
            farewell_timeout, restart_grace, announced_nodes, node_names, self, is_authenticated, inference,
            teardown_timeout)
@@ -30,7 +30,7 @@ DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------
 DDL_FIELDS(Hung, local_rank, what, ago, stopped, limit)
-DDL_FIELDS(FormerPlace, name, workers)
+DDL_FIELDS(FormerPlace, name, workers, switches)
 DDL_FIELDS(RoundRecord, generation, restart_count, places)
 DDL_FIELDS(SessionUp, own_address, local)
 DDL_FIELDS(SessionDown, why, replaced)
@@ -60,6 +60,7 @@ DDL_FIELDS(SystemFailed, what)
 DDL_FIELDS(SignalCame, signal, asks, by_command)
 DDL_FIELDS(ProgressSeen, progress)
 DDL_FIELDS(NodeCheckFailed, why)
+DDL_FIELDS(HardwareChecked, fault)
 DDL_FIELDS(OwnsEndpoint, named)
 DDL_FIELDS(PortOpened, port, candidate, host)
 DDL_FIELDS(EndpointElsewhere, endpoint)

@@ -301,6 +301,7 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
         state.store_port = ready.store_port;
         state.kept = ready.kept.empty() ? std::nullopt : std::optional(std::clamp(ready.kept.front(), 0, workers - 1));
         state.kept_rounds = ready.kept_rounds;
+        state.hardware = ready.hardware;
     });
     if (is<Running>() || !job_.has_opened()) {
         mark_excluded(job_, ledger_.record(job_.now).account);
@@ -404,7 +405,7 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
         state.ready = false;
     });
     if (!leaving.unfit.empty()) {
-        on_unfit(id, leaving.unfit);
+        on_unfit(id, leaving);
         return;
     }
     if (is<Stopping>() && settlement_.ends_the_job()) {  // the failure stays the reason
@@ -438,22 +439,29 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
 }
 
 // It is lost, though it says goodbye.
-void Coordinator::on_unfit(PeerId id, const std::string& why) {
+void Coordinator::on_unfit(PeerId id, const wire::Leaving& leaving) {
+    const std::string& why = leaving.unfit;
     wire::Death loss = loss_of_node(job_.roster.at(id).node().name, why);
     loss.status = kExitTooFewNodes;
-    admission_.ban(loss.node, why);
-    ledger_.set_excluded(loss.node, true);
+    loss.hardware = leaving.by_hardware ? why : "";
+    // The pod's replacement has its name, but may have other hardware.
+    const bool is_replaced = leaving.by_hardware && job_.settings.terms.nodes_are_replaced;
+    if (!is_replaced) {
+        admission_.ban(loss.node, why);
+        ledger_.set_excluded(loss.node, true);
+    }
     job_.note(wire::EventKind::kNodeExcluded, job_.roster.at(id), "is excluded: " + why);
     if (job_.roster.at(id).member) {
         settlement_.note(loss, job_.now);
-    } else if (id != PeerId::kLocal) {
+    } else if (id != PeerId::kLocal && !is_replaced) {
         admission_.report_unable(job_, loss.node, why);
         absences_.note_unable(job_, loss.node, why, kExitTooFewNodes);
     }
-    if (id == PeerId::kLocal && !(history_.has_begun() && mandate_->successor(job_))) {
+    if (id == PeerId::kLocal && !is_replaced && !(history_.has_begun() && mandate_->successor(job_))) {
         wire::JobOver over =
             launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over as coordinator");
         over.deaths = settlement_.deaths(job_.now);
+        blame_hardware(job_, history_.places(), over.deaths);
         end_job(std::move(over));
         return;
     }

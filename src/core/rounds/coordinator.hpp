@@ -103,7 +103,7 @@ private:
     void on_failed(PeerId id, const wire::Failed& failed);
     void on_progress(PeerId id, const wire::RoundProgress& progress);
     void on_leaving(PeerId id, const wire::Leaving& leaving);
-    void on_unfit(PeerId id, const std::string& why);
+    void on_unfit(PeerId id, const wire::Leaving& leaving);
     void on_unable(PeerId id, const wire::Unable& unable);
     void on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict);
     void on_gone(PeerId id, const std::string& how);

@@ -53,7 +53,7 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
     };
     if (job.roster.at(id).excluded) {
         tell(
-            "this node was excluded after repeated failures; it waits, and rejoins only if the job runs short of "
+            "this node is excluded; it waits, and rejoins only if the job runs short of "
             "nodes");
     } else if (vacancy_ == Vacancy::kFree) {
         tell("the job is running: it will restart to add this node " +

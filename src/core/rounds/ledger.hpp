@@ -36,6 +36,9 @@ public:
     void end_round(Instant now);  // no worker is left
 
     void note_failure(const wire::FailureStreak& streak);
+    void add_node(const std::string& node) {
+        static_cast<void>(entry(node));
+    }
     bool set_excluded(const std::string& node, bool excluded);  // whether that is a change
 
     [[nodiscard]] wire::JobRecord record(Instant now) const;

@@ -86,21 +86,43 @@ std::vector<Candidate> first_order(std::vector<Candidate> candidates) {
 // How well a newcomer suits a hole. Who comes back to its own place goes before strangers of the right size.
 enum class Fit : std::uint8_t { kSameName, kSameWorkers, kAny };
 
-// What a newcomer and its hole must have in common.
-std::string key_of(const FormerPlace& place, Fit fit) {
-    return fit == Fit::kSameName ? place.name : fit == Fit::kSameWorkers ? std::to_string(place.workers) : "";
+// What a newcomer and its hole must have in common. `depth`: that many switches from the top, too.
+std::string key_of(const FormerPlace& place, Fit fit, std::size_t depth) {
+    std::string key = fit == Fit::kSameName      ? place.name
+                      : fit == Fit::kSameWorkers ? std::to_string(place.workers)
+                                                 : "";
+    const std::vector<std::string_view> switches = split(place.switches, '.');
+    for (std::size_t i = 0; i < std::min(depth, switches.size()); ++i) {
+        key.append(" ").append(switches[i]);
+    }
+    return key;
+}
+
+// A coordinator that has taken over knows nothing of the nodes that were lost. Nodes of a switch stood side by side.
+std::vector<FormerPlace> with_guessed_places(std::vector<FormerPlace> places) {
+    auto known = std::ranges::find_if(places, [](const FormerPlace& place) { return !place.name.empty(); });
+    for (auto place = places.begin(); known != places.end() && place != places.end(); ++place) {
+        if (place->name.empty()) {
+            *place = {"", known->workers, known->switches};
+        } else {
+            known = place;
+        }
+    }
+    return places;
 }
 
 // Moves the newcomers that suit a hole into it; the others stay, in their order.
-void fill_holes(Slots& slots, const std::vector<FormerPlace>& former, std::vector<Candidate>& newcomers, Fit fit) {
+void fill_holes(Slots& slots, const std::vector<FormerPlace>& former, std::vector<Candidate>& newcomers, Fit fit,
+                std::size_t depth = 0) {
     std::map<std::string, std::vector<std::size_t>> holes;  // the first at the back
     for (std::size_t i = slots.size(); i > 0; --i) {
         if (!slots[i - 1]) {
-            holes[key_of(former[i - 1], fit)].push_back(i - 1);
+            holes[key_of(former[i - 1], fit, depth)].push_back(i - 1);
         }
     }
     std::erase_if(newcomers, [&](Candidate& newcomer) {
-        std::vector<std::size_t>& suitable = holes[key_of({newcomer.facts.name, newcomer.facts.workers}, fit)];
+        const wire::NodeFacts& node = newcomer.facts;
+        std::vector<std::size_t>& suitable = holes[key_of({node.name, node.workers, node.switches}, fit, depth)];
         if (suitable.empty()) {
             return false;
         }
@@ -122,8 +144,12 @@ std::vector<Candidate> next_order(std::vector<Candidate> candidates, const std::
         }
     }
     sort_strangers(newcomers);
-    for (const Fit fit : {Fit::kSameName, Fit::kSameWorkers, Fit::kAny}) {
-        fill_holes(slots, former, newcomers, fit);
+    constexpr std::size_t kMostSwitchLevels = 5;
+    fill_holes(slots, former, newcomers, Fit::kSameName);
+    for (const Fit fit : {Fit::kSameWorkers, Fit::kAny}) {
+        for (std::size_t depth = kMostSwitchLevels + 1; depth > 0 && !newcomers.empty(); --depth) {
+            fill_holes(slots, former, newcomers, fit, depth - 1);
+        }
     }
     std::erase_if(slots, [](const auto& slot) { return !slot; });
     return filled(std::move(slots), std::move(newcomers));
@@ -140,8 +166,8 @@ void put_reachable_first(std::vector<Candidate>& order) {
 
 std::vector<Candidate> place(std::vector<Candidate> candidates, const std::vector<FormerPlace>& former,
                              std::size_t limit) {
-    std::vector<Candidate> order =
-        former.empty() ? first_order(std::move(candidates)) : next_order(std::move(candidates), former);
+    std::vector<Candidate> order = former.empty() ? first_order(std::move(candidates))
+                                                  : next_order(std::move(candidates), with_guessed_places(former));
     order.resize(std::min(order.size(), limit));
     put_reachable_first(order);
     return order;
@@ -151,7 +177,7 @@ std::vector<FormerPlace> places_of(const std::vector<Candidate>& order) {
     std::vector<FormerPlace> places;
     places.reserve(order.size());
     for (const Candidate& node : order) {
-        places.push_back({node.facts.name, node.facts.workers});
+        places.push_back({node.facts.name, node.facts.workers, node.facts.switches});
     }
     return places;
 }

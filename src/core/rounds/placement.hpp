@@ -3,7 +3,7 @@
 // Pure. Called by the coordinator when it opens a round. In the job's first round: asked-for ranks where they are free,
 // else the endpoint's owner first, then who shares most switches with it, nodes of a switch side by side, in the
 // scheduler's order, then names as people sort them (n2 before n10). Later: survivors keep their order, a returning or
-// new node takes the hole that fits it best, unfilled holes close up.
+// new node takes the hole that fits it best (by name, workers, then shared switches), unfilled holes close up.
 #pragma once
 
 #include <string>
@@ -28,6 +28,7 @@ struct Candidate {
 struct FormerPlace {
     std::string name;
     int workers = 1;
+    std::string switches{};
 
     friend bool operator==(const FormerPlace&, const FormerPlace&) = default;
 };

@@ -107,9 +107,7 @@ wire::JobOver over_by_death(const wire::Death& first, int exit_code, const std::
     return over;
 }
 
-}  // namespace
-
-std::string describe(const wire::Death& death) {
+std::string describe_end(const wire::Death& death) {
     const std::string message = death.message.empty() ? "" : " (" + death.message + ")";
     const std::string who = "rank " + std::to_string(death.rank) + " on " + death.node;
     const std::string process = who + " (pid " + std::to_string(death.pid) + ")";
@@ -136,6 +134,21 @@ std::string describe(const wire::Death& death) {
             break;
     }
     return "node " + death.node + (death.status == 0 ? " was lost" : " was removed as faulty") + message;
+}
+
+}  // namespace
+
+std::string describe(const wire::Death& death) {
+    if (death.hardware.empty() || death.kind == wire::DeathKind::kNodeLost) {
+        return describe_end(death);
+    }
+    const std::string stopped = "rank " + std::to_string(death.rank) + " on " + death.node + " was stopped";
+    return (is_only_stopped(death) ? stopped : describe_end(death)) + " after a hardware fault [" + death.hardware +
+           "]";
+}
+
+bool is_only_stopped(const wire::Death& death) {
+    return !death.hardware.empty() && death.kind == wire::DeathKind::kSignalled && death.pid == 0;
 }
 
 std::string describe_with_error(const wire::Death& death) {
@@ -179,6 +192,9 @@ RestartPolicy::Decision RestartPolicy::judge(const std::vector<wire::Death>& dea
     }
     decision.over = end_of_job(deaths, round_age, now);
     const wire::FailureStreak before = std::exchange(streak_, next_streak(streak_, deaths, round_age, work_));
+    if (!first.hardware.empty()) {
+        streak_.followed_from.clear();  // two broken nodes give the same error, too
+    }
     const Duration pause = pause_for_repeat(before, first, now);
     last_deaths_ = may_begin_loop(first, round_age) ? deaths : std::vector<wire::Death>{};
     if (decision.over) {
@@ -248,7 +264,9 @@ bool RestartPolicy::awaits_exclusion(const wire::FailureStreak& streak) const {
 // at.
 bool RestartPolicy::is_crash_loop(const std::vector<wire::Death>& deaths, Duration round_age) const {
     const wire::Death& first = deaths.front();
-    const bool may_be_node = awaits_exclusion(next_streak(streak_, deaths, round_age, work_));
+    const bool may_be_node =
+        awaits_exclusion(next_streak(streak_, deaths, round_age, work_)) ||
+        (node_replaceable_ && rules_.node_failure_limit > 0 && !first.hardware.empty() && first.node != streak_.node);
     const bool has_outlasted =
         deferred_ == Duration::zero() &&
         has_outlasted_plain_restarts(repeats_, round_age + first.head_start, rules_.max_restarts);

@@ -33,6 +33,9 @@ inline constexpr int kExitSignalBase = 128;
 // The same with the error that it had said: "...: ValueError: shard 17 is damaged".
 [[nodiscard]] std::string describe_with_error(const wire::Death& death);
 
+// It had not failed itself, and stands for its node's broken hardware.
+[[nodiscard]] bool is_only_stopped(const wire::Death& death);
+
 // The exit code that a death gives its job when nothing else decides it: the worker's own, 128+n for a signal, a
 // shell's for a program that cannot be started, kExitTooFewNodes for a lost node.
 [[nodiscard]] int exit_code_of(const wire::Death& death);

@@ -31,6 +31,7 @@ struct PeerState {
     bool leaving = false;          // it was told to stop
     bool excluded = false;         // see core/rounds/sick_nodes.hpp
     std::string why_unable;        // why its launcher is about to end
+    wire::HardwareFault hardware;  // as in its last Ready
 };
 
 struct Peer : PeerState {

@@ -36,7 +36,7 @@ void RoundHistory::adopt(Job& job, PeerId id, bool trusted) {
     if (!job.has_opened()) {
         const auto rank = static_cast<std::size_t>(hello.last_group_rank);
         places_.resize(std::max(places_.size(), rank + 1));
-        places_[rank] = {hello.node.name, hello.node.workers};
+        places_[rank] = {hello.node.name, hello.node.workers, hello.node.switches};
         largest_round_ = std::max(largest_round_, hello.config.largest_round);
     }
 }

@@ -6,6 +6,7 @@
 
 #include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
+#include "core/rounds/sick_nodes.hpp"
 #include "core/stacks/deadlock.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
@@ -127,6 +128,7 @@ std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, Restart
     if (reason_ != wire::StopReason::kFailure || !failed) {
         return std::nullopt;
     }
+    blame_hardware(job, places, ordered);
     RestartPolicy::Decision decision = judge_deaths(policy, ordered, stopped_at_ - opened_at_, stopped_at_);
     if (decision.over) {
         decision.over->traces = without_common_threads(traces_);

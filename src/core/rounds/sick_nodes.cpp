@@ -1,7 +1,11 @@
 #include "core/rounds/sick_nodes.hpp"
 
 #include <algorithm>
+#include <csignal>
 #include <string>
+#include <utility>
+
+#include "core/rounds/first_cause.hpp"
 
 namespace ddl::core {
 namespace {
@@ -22,15 +26,17 @@ bool has_equal_spare(const Job& job, const Peer& sick, const std::set<PeerId>& l
     return std::any_of(job.roster.begin(), job.roster.end(), [&sick, &left_out](const auto& entry) {
         const Peer& spare = entry.second;
         return spare.ready && spare.survivor_of < 0 && &spare != &sick && !left_out.contains(entry.first) &&
-               spare.node().workers == sick.node().workers && spare.node().role == sick.node().role &&
+               spare.hardware.text.empty() && spare.node().workers == sick.node().workers &&
+               spare.node().role == sick.node().role &&
                spare.hello->terms.command_digest == sick.hello->terms.command_digest;
     });
 }
 
 void announce_exclusion(Job& job, const wire::NodeFailures& node, const std::vector<PeerId>& agents) {
     const std::string failures = node.in_a_row == 1 ? "failure" : std::to_string(node.in_a_row) + " failures";
-    wire::Notice notice{
-        "node " + node.name + " is excluded: it caused the last " + failures + " (--node-failure-limit)", true, true};
+    const std::string& fault = job.roster.at(agents.front()).hardware.text;
+    const std::string why = fault.empty() ? "it caused the last " + failures + " (--node-failure-limit)" : fault;
+    wire::Notice notice{"node " + node.name + " is excluded: " + why, true, true};
     notice.excluded = node.name;
     for (const auto& [id, peer] : job.roster) {
         if (peer.hello) {
@@ -40,7 +46,57 @@ void announce_exclusion(Job& job, const wire::NodeFailures& node, const std::vec
     }
 }
 
+// The death of the broken GPU's rank, else the node's first own one. If there is none, that rank stands for the node.
+std::size_t death_for_fault(const Job& job, const Peer& peer, const std::vector<FormerPlace>& places,
+                            std::vector<wire::Death>& deaths) {
+    wire::Death stopped;
+    stopped.kind = wire::DeathKind::kSignalled;
+    stopped.status = SIGTERM;
+    stopped.told_to_end = true;
+    stopped.node = job.name_of(peer);
+    stopped.rank = stopped.local_rank = std::clamp(peer.hardware.local_rank, 0, std::max(peer.node().workers - 1, 0));
+    for (std::size_t i = 0; i < places.size() && std::cmp_less(i, peer.member.value_or(0)); ++i) {
+        stopped.rank += places[i].workers;
+    }
+    auto found = std::ranges::find_if(deaths, [&stopped, &peer](const wire::Death& death) {
+        return peer.hardware.local_rank >= 0 && death.rank == stopped.rank && !left_early(death);
+    });
+    if (found == deaths.end()) {
+        found = std::ranges::find_if(deaths, [&stopped](const wire::Death& death) {
+            return death.node == stopped.node && !left_early(death) && !has_lost_a_peer(death);
+        });
+    }
+    if (found == deaths.end()) {
+        found = deaths.insert(found, std::move(stopped));
+    }
+    return static_cast<std::size_t>(found - deaths.begin());
+}
+
 }  // namespace
+
+void blame_hardware(const Job& job, const std::vector<FormerPlace>& places, std::vector<wire::Death>& deaths) {
+    if (deaths.empty()) {
+        return;
+    }
+    // No device explains these, and the loss of a node can make devices elsewhere report errors.
+    const bool is_explained =
+        deaths.front().kind == wire::DeathKind::kNodeLost || deaths.front().kind == wire::DeathKind::kStartFailed;
+    for (const auto& [id, peer] : job.roster) {
+        if (is_explained || !peer.member || !peer.ready || peer.hardware.text.empty()) {
+            continue;
+        }
+        if (peer.hardware.is_new) {
+            const std::size_t place = death_for_fault(job, peer, places, deaths);
+            deaths[place].hardware = peer.hardware.text;
+        } else if (deaths.front().node == job.name_of(peer)) {
+            deaths.front().hardware = peer.hardware.text;
+        }
+    }
+    const Duration age = deaths.front().age;
+    std::ranges::stable_partition(deaths, [](const wire::Death& death) { return !death.hardware.empty(); });
+    deaths.front().age = std::max(deaths.front().age, age);
+    deaths.front().undecided &= deaths.front().hardware.empty();
+}
 
 bool can_do_without_a_node(const Job& job, int size) {
     const int needed = job.settings.terms.shrink_on_sick_node ? job.settings.terms.min_nodes : size;
@@ -63,19 +119,40 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
             leave_out(ready_agents_of(job, node.name), fewest);
         }
     }
-    const bool is_sick = rules.node_failure_limit > 0 && record.streak.on_this_node >= rules.node_failure_limit &&
-                         record.failed_round == record.account.rounds;
-    const std::vector<PeerId> sick = is_sick ? ready_agents_of(job, record.streak.node) : std::vector<PeerId>();
-    if (rules.shrink_on_sick_node) {
-        leave_out(sick, fewest);
-    } else if (!sick.empty() && has_equal_spare(job, job.roster.at(sick.front()), left_out)) {
-        leave_out(sick, std::max(fewest, std::min(former_size, job.most_nodes())));
+    const auto replace = [&](const std::vector<PeerId>& sick) {
+        if (sick.empty() || left_out.contains(sick.front()) || rules.node_failure_limit == 0) {
+            return;
+        }
+        if (rules.shrink_on_sick_node) {
+            leave_out(sick, fewest);
+        } else if (has_equal_spare(job, job.roster.at(sick.front()), left_out)) {
+            leave_out(sick, std::max(fewest, std::min(former_size, job.most_nodes())));
+        }
+    };
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.is_ready_survivor() && !peer.hardware.text.empty()) {
+            replace({id});
+        }
+    }
+    if (record.streak.on_this_node >= rules.node_failure_limit && record.failed_round == record.account.rounds) {
+        replace(ready_agents_of(job, record.streak.node));
+    }
+    for (const auto& [id, peer] : job.roster) {  // a broken spare is the last choice
+        if (peer.ready && peer.survivor_of < 0 && !peer.hardware.text.empty() && !left_out.contains(id) &&
+            rules.node_failure_limit > 0) {
+            leave_out({id}, job.most_nodes());
+        }
     }
     return left_out;
 }
 
 void update_exclusions(Job& job, Ledger& ledger, const std::set<PeerId>& left_out,
                        const std::vector<Candidate>& members) {
+    for (const PeerId id : left_out) {  // one with broken hardware may have caused no failure yet
+        if (job.roster.contains(id)) {
+            ledger.add_node(job.name_of(job.roster.at(id)));
+        }
+    }
     const wire::JobAccount account = ledger.record(job.now).account;
     for (const wire::NodeFailures& node : account.nodes) {
         const std::vector<PeerId> agents = ready_agents_of(job, node.name);

@@ -1,4 +1,4 @@
-// Keeps a node out of the rounds when it has caused failure after failure.
+// Keeps a node out of the rounds when its hardware is broken, or it has caused failure after failure.
 //
 // Part of the coordinator; the state is in its Ledger. An excluded node stays connected, and goes on coordinating if it
 // did. It is used again when the job would otherwise have too few nodes, so an exclusion never ends a job.
@@ -14,6 +14,10 @@ namespace ddl::core {
 
 // There is a spare, or the job may shrink. `size`: nodes of the current round.
 [[nodiscard]] bool can_do_without_a_node(const Job& job, int size);
+
+// Makes a death on a node with a new hardware fault the first of `deaths`, or adds one. A fault that the round began
+// with is only noted on a first death that is on its node anyway. The members have said Ready.
+void blame_hardware(const Job& job, const std::vector<FormerPlace>& places, std::vector<wire::Death>& deaths);
 
 // The ready nodes that the next round does without. `former_size`: nodes of the last round.
 [[nodiscard]] std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size);

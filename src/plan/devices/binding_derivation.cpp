@@ -72,6 +72,28 @@ void note_instances(const Devices& devices, LaunchPlan& plan) {
     }
 }
 
+// The job may well run on the other GPUs, but with another world size than its owner expects.
+void note_missing(const Asked& asked, const HostFacts& host, const Devices& devices, LaunchPlan& plan) {
+    const std::string workers = asked.text(Flag::kNprocPerNode);
+    const std::optional<std::string> list = value_for_workers(host, plan, kVisible);
+    const bool lacks_listed =
+        list && devices.visible.size() < split(trim(*list), ',').size() && !list->empty() && *list != "-1";
+    if ((workers != "gpu" && workers != "auto") || asked.given(Flag::kDevices) || (list && !lacks_listed)) {
+        return;
+    }
+    const std::string counted =
+        "; --nproc-per-node=" + workers + " counts only " + std::to_string(devices.visible.size());
+    for (const int index : devices.inventory.lost) {
+        plan.notes.push_back("the driver cannot reach GPU " + std::to_string(index) + " (lost? reboot the node)" +
+                             counted);
+    }
+    if (lacks_listed && devices.inventory.lost.empty() && !devices.visible.empty() &&
+        devices.inventory.make == GpuMake::kNvidia) {
+        plan.notes.push_back(std::string(kVisible) + "=" + printable(*list) + " names a GPU that is not there" +
+                             counted);
+    }
+}
+
 template <std::size_t kCount>
 Result<BindMode> mode_named(std::string_view text, const std::array<std::pair<const char*, BindMode>, kCount>& names) {
     std::vector<std::string> known;
@@ -186,6 +208,7 @@ Devices derive_devices(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
         plan.fixed_environment.push_back(
             {amd ? kVisibleOnAmd : kVisible, join(plan.devices, ","), asked.origin(Flag::kDevices)});
     }
+    note_missing(asked, host, devices, plan);
     note_instances(devices, plan);
     return devices;
 }

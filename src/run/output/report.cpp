@@ -13,6 +13,7 @@
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "core/stacks/deadlock.hpp"
 #include "core/stacks/traces.hpp"
 #include "ddlaunch/version.h"
@@ -42,6 +43,9 @@ std::string who(const Death& death) {
 }
 
 std::string what_happened(const Death& death) {
+    if (core::is_only_stopped(death)) {
+        return "was stopped after a hardware fault";
+    }
     switch (death.kind) {
         case DeathKind::kExited:
             return (death.told_to_end ? "reported an error, was asked to stop, and exited with code "
@@ -159,6 +163,9 @@ std::string hint_for_taken_port(const Death& death, std::string_view served_stor
 }
 
 std::string hint_for(const Death& death, std::string_view served_store) {
+    if (!death.hardware.empty()) {
+        return "hardware fault on " + death.node + ": " + death.hardware;
+    }
     if (death.kind == DeathKind::kNodeLost) {
         return death.status == 0
                    ? "check ddlaunch's output on that node, and the node's power, network and memory"
@@ -255,7 +262,7 @@ std::string first_cause(const Death& first, os::WallTime now, std::string_view s
         }
     } else if (message.empty() && !first.stdout_tail.empty()) {
         add_block(report, "it wrote nothing to stderr; its last lines on stdout:", first.stdout_tail);
-    } else if (message.empty() &&
+    } else if (message.empty() && !core::is_only_stopped(first) &&
                ((first.kind == DeathKind::kExited && first.status != 0) || first.kind == DeathKind::kSignalled)) {
         report.append(kMargin).append("it wrote nothing to stderr\n");
     }
@@ -322,6 +329,7 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
             {"hint", &death == &first ? hint_for(death, served_store) : hint_for_later(death, first, served_store)},
             {"error_file", death.error_file},
             {"log_file", death.log_file},
+            {"hardware", death.hardware},
             {"told_to_end", death.told_to_end},
             {"stdout_tail", death.stdout_tail},
             {"stack", wire::stack_text({death.stack.frames})}};

@@ -30,6 +30,8 @@ ddl_unit_test(own_arguments_test SOURCES job_users_test.cpp own_arguments_test.c
 
 ddl_unit_test(account_test SOURCES failure_streak_test.cpp ledger_test.cpp sick_nodes_test.cpp LINKS ddl_core)
 
+ddl_unit_test(hardware_judge_test SOURCES hardware_judge_test.cpp LINKS ddl_core)
+
 ddl_unit_test(diagnosis_test SOURCES deadlock_test.cpp native_threads_test.cpp diagnosis_test.cpp LINKS ddl_core)
 
 ddl_unit_test(large_job_test SOURCES large_job_test.cpp LINKS ddl_core)

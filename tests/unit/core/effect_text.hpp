@@ -140,6 +140,9 @@ inline std::string text_of(const AgentEffect& effect) {
         std::string operator()(const DropSession&) const {
             return "drop session";
         }
+        std::string operator()(const CheckHardware&) const {
+            return "check hardware";
+        }
         std::string operator()(const PrepareStore&) const {
             return "prepare";
         }

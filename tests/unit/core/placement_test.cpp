@@ -272,5 +272,19 @@ TEST(Ranks, OfRolesAreCountedWithinTheRole) {
     EXPECT_EQ(ranks[2].base_rank, 3);
 }
 
+TEST(NearestSpare, ComesFromTheLostNodesOwnSwitchOrTheNearestOne) {
+    const auto second = [](const std::vector<FormerPlace>& former, std::vector<Candidate> spares) {
+        spares.push_back(Who("kept").below("x.a").was(0));
+        return place(std::move(spares), former, 2).at(1).facts.name;
+    };
+    const std::vector<FormerPlace> former = {{"kept", 1, "x.a"}, {"lost", 1, "y.c"}};
+    const Who far = Who("far").below("x.a");
+    const Who near = Who("near").below("y.b");
+    EXPECT_EQ(second(former, {far, near, Who("own").below("y.c")}), "own");
+    EXPECT_EQ(second(former, {far, near}), "near");
+    EXPECT_EQ(second(former, {far, Who("larger", 8).below("y.c")}), "far");
+    EXPECT_EQ(second({former[0], {}}, {Who("a").below("w.a"), far}), "far") << "a new coordinator goes by neighbours";
+}
+
 }  // namespace
 }  // namespace ddl::core

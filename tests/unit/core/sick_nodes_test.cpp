@@ -36,7 +36,9 @@ public:
     std::vector<int> next_round() {
         for (const int peer : std::exchange(members_, {})) {
             if (members_.empty()) {
-                say(peer, ready(peer, round_));
+                wire::Ready word = ready(peer, round_);
+                word.hardware = faults[peer];
+                say(peer, word);
                 read_assignments();
             }
         }
@@ -50,6 +52,7 @@ public:
     }
 
     wire::JobRecord record;
+    std::map<int, wire::HardwareFault> faults;  // by peer
 
 private:
     void read_assignments() {
@@ -74,6 +77,37 @@ TEST(SickNodes, ASpareTakesThePlaceAtTheLimit) {
     EXPECT_THAT(job.fail_rank(1, 1), ElementsAre(0, 2));
     EXPECT_THAT(job.record.account.nodes, ElementsAre(wire::NodeFailures{"n1", 3, 3, true}));
     EXPECT_THAT(job.fail_rank(0, 4), ElementsAre(0, 2)) << "one sick node does not replace another";
+}
+
+TEST(SickNodes, ANewHardwareFaultIsTheCauseAndASpareComesAtOnce) {
+    SickJob job;
+    job.join(2);
+    job.join(3);
+    job.faults[1] = job.faults[2] = {"GPU 0 is on fire", true, 0};
+    EXPECT_THAT(job.fail_rank(0, 1), ElementsAre(0, 2));
+    EXPECT_THAT(job.record.account.nodes, ElementsAre(wire::NodeFailures{"n1", 1, 1, true}));
+    EXPECT_THAT(job.fail_rank(0, 1), ElementsAre(0, 3));
+    EXPECT_EQ(job.record.account.program_fault_rank, std::nullopt) << "the same rank has met two broken nodes";
+}
+
+TEST(SickNodes, WithoutASpareTheJobGoesOnAndAnOldFaultExplainsNothingElsewhere) {
+    SickJob job;
+    job.faults[1] = {"a port is down", false, -1};
+    EXPECT_THAT(job.fail_rank(0, 1), ElementsAre(0, 1));
+    EXPECT_THAT(job.record.account.nodes, ElementsAre(wire::NodeFailures{"n0", 1, 1, false}));
+}
+
+TEST(SickNodes, ABrokenSpareIsTheLastChoice) {
+    SickJob job;
+    job.join(2);
+    job.join(3);
+    wire::Ready again = SickJob::ready(2);
+    again.hardware.text = "GPU 0 is on fire";
+    job.say(2, again);
+    job.gone(1);
+    EXPECT_THAT(job.next_round(), ElementsAre(0, 3));
+    job.gone(3);
+    EXPECT_THAT(job.next_round(), ElementsAre(0, 2));
 }
 
 TEST(SickNodes, TheCoordinatorsNodeIsReplacedUnlessRank0IsFixedThere) {

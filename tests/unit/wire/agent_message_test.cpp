@@ -111,7 +111,7 @@ TEST(AgentMessage, ThereIsASampleOfEachType) {
 }
 
 TEST(AgentMessage, LeavingHasTheseBytes) {
-    EXPECT_EQ(encode(Leaving{15, ""}), framed(R"({"type":"leaving","signal":15,"unfit":""})"));
+    EXPECT_EQ(encode(Leaving{15, ""}), framed(R"({"type":"leaving","signal":15,"unfit":"","by_hardware":false})"));
 }
 
 TEST(AgentMessage, OptionalRanksMayBeAbsent) {
@@ -277,6 +277,7 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "standstill_ns",   "steps_reported",
                                        "unknown_ns",      "unstarted_ns",
                                        "ended_pause_ns",  "ended_step",
+                                       "hardware",        "by_hardware",
                                        "overdue_ns",      "pace",
                                        "kept_rounds",     "saving",
                                        "tearing_down",    "others_save",

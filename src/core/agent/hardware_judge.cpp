@@ -1,0 +1,224 @@
+#include "core/agent/hardware_judge.hpp"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "base/text.hpp"
+#include "plan/devices/devices.hpp"
+
+namespace ddl::core {
+namespace {
+
+// Those for which NVIDIA's Xid catalog prescribes a reset or a reboot. It prescribes a restart of the program for 13,
+// 31, 43 and 94, among others. If a memory error is behind 94, the ECC counter shows it.
+constexpr auto kDeviceXids = std::to_array<std::pair<int, const char*>>({{48, "double-bit ECC error"},
+                                                                         {62, "microcontroller halted"},
+                                                                         {64, "memory could not be remapped"},
+                                                                         {74, "NVLink error"},
+                                                                         {79, "fallen off the bus"},
+                                                                         {95, "uncontained memory error"},
+                                                                         {110, "security fault"},
+                                                                         {119, "GSP timeout"},
+                                                                         {120, "GSP error"},
+                                                                         {136, "link training failed"},
+                                                                         {140, "unrecovered ECC error"},
+                                                                         {143, "initialisation failed"},
+                                                                         {158, "fatal timeout"}});
+constexpr int kXidOffTheBus = 79;
+// Of nvmlDeviceGpuRecoveryAction_t. 5 is about the whole NVLink domain, so another node is no cure.
+constexpr std::array kResetActions = {1U, 3U, 4U, 6U};
+constexpr std::array kRebootActions = {2U, 7U};
+
+bool has_new_xid(const GpuHealth& before, const GpuHealth& now, int xid) {
+    return now.xids.contains(xid) && (!before.xids.contains(xid) || now.xids.at(xid) > before.xids.at(xid));
+}
+
+// What is wrong with the GPU and what to do; empty: nothing.
+std::string gpu_fault(int index, const GpuHealth& before, const GpuHealth& now) {
+    std::vector<std::string> signs;
+    if (now.is_lost) {
+        signs.emplace_back("is lost (fallen off the bus)");
+    }
+    if (before.ecc_errors && now.ecc_errors > before.ecc_errors) {
+        const std::uint64_t count = now.ecc_errors.value_or(0) - *before.ecc_errors;
+        signs.push_back("has " + std::to_string(count) + " new uncorrectable ECC error" + (count == 1 ? "" : "s"));
+    }
+    for (const auto& [xid, meaning] : kDeviceXids) {
+        if (has_new_xid(before, now, xid)) {
+            signs.push_back("reported Xid " + std::to_string(xid) + " (" + meaning + ")");
+        }
+    }
+    const bool asks_for_reboot = std::ranges::count(kRebootActions, now.recovery_action) > 0;
+    if (asks_for_reboot || std::ranges::count(kResetActions, now.recovery_action) > 0) {
+        signs.emplace_back(asks_for_reboot ? "asks for a reboot" : "asks for a reset");
+    }
+    if (signs.empty()) {
+        return "";
+    }
+    const std::string& id = now.gpu.pci.empty() ? now.gpu.uuid : now.gpu.pci;
+    const bool needs_reboot = asks_for_reboot || now.is_lost || has_new_xid(before, now, kXidOffTheBus);
+    return "GPU " + std::to_string(index) + (id.empty() ? " " : " (" + id + ") ") + join(signs, " and ") +
+           (needs_reboot ? ": reboot the node" : ": drain the node and run nvidia-smi -r -i " + std::to_string(index));
+}
+
+// The places in `gpus` that CUDA_VISIBLE_DEVICES names. A lost GPU has no UUID to be found by.
+std::vector<int> visible_gpus(const std::optional<std::string>& variable, const std::vector<GpuHealth>& gpus) {
+    GpuInventory inventory{true};
+    for (const GpuHealth& one : gpus) {
+        inventory.gpus.push_back(one.gpu);
+    }
+    const std::vector<plan::VisibleDevice> devices = plan::visible_devices(variable, inventory);
+    std::vector<int> places;
+    const auto add = [&places](int place) {
+        if (place >= 0 && std::ranges::count(places, place) == 0) {
+            places.push_back(place);
+        }
+    };
+    for (const plan::VisibleDevice& device : devices) {
+        add(device.gpu);
+    }
+    const bool lacks_uuid = variable && variable->starts_with("GPU-") && split(*variable, ',').size() > devices.size();
+    for (int place = 0; lacks_uuid && place < std::ssize(gpus); ++place) {
+        add(gpus[static_cast<std::size_t>(place)].is_lost ? place : -1);
+    }
+    return places;
+}
+
+}  // namespace
+
+bool is_port_selected(std::string_view port, std::string_view adapters) {
+    const bool excludes = adapters.starts_with('^');
+    adapters.remove_prefix(excludes ? 1 : 0);
+    const bool is_exact = adapters.starts_with('=');
+    adapters.remove_prefix(is_exact ? 1 : 0);
+    const std::vector<std::string_view> own = split(port, ':');
+    const auto names_it = [&own, is_exact](std::string_view entry) {
+        const std::vector<std::string_view> named = split(entry, ':');
+        return !entry.empty() && (is_exact ? own[0] == named[0] : own[0].starts_with(named[0])) &&
+               (named.size() == 1 || named[1] == own.back());
+    };
+    return adapters.empty() || std::ranges::any_of(split(adapters, ','), names_it) != excludes;
+}
+
+HardwareJudge::HardwareJudge(HardwareUse use, HardwareReading first) : use_(std::move(use)) {
+    int place = 0;
+    for (const int index : visible_gpus(use_.devices, first.gpus)) {
+        const GpuHealth& gpu = first.gpus[static_cast<std::size_t>(index)];
+        devices_.push_back({index, place, gpu, gpu});
+        place += gpu.is_lost ? 0 : 1;
+    }
+    on_reading(std::move(first));
+    begin_round();
+}
+
+void HardwareJudge::on_reading(HardwareReading reading) {
+    for (Device& device : devices_) {
+        const auto found = std::ranges::find_if(reading.gpus, [&device](const GpuHealth& one) {
+            return !one.is_lost && one.gpu.uuid == device.now.gpu.uuid;
+        });
+        if (found == reading.gpus.end()) {
+            device.now.is_lost |= !reading.gpus.empty();
+            continue;
+        }
+        device.now = *found;
+        for (const auto& [local_rank, pid] : living_) {
+            device.has_had_worker |= found->process_bytes.contains(pid);
+        }
+        // While all workers live and the driver lists processes, the rest is a desktop's or another container's.
+        if (ended_.empty() && !found->process_bytes.empty()) {
+            device.others_bytes = unowned_bytes(*found).value_or(device.others_bytes);
+        }
+    }
+    for (auto& [name, port] : ports_) {
+        port.is_up = false;  // an adapter may vanish
+    }
+    for (const PortHealth& port : reading.ports) {
+        if (port.is_up && is_port_selected(port.name, use_.adapters)) {
+            ports_[port.name].is_up = true;
+        }
+    }
+}
+
+void HardwareJudge::begin_round() {
+    ended_.clear();
+    for (Device& device : devices_) {
+        device.before = device.now;
+        device.others_bytes = unowned_bytes(device.now).value_or(device.now.used_bytes);
+    }
+    for (auto& [name, port] : ports_) {
+        port.was_up = port.is_up;
+    }
+}
+
+void HardwareJudge::on_worker_started(int local_rank, int pid) {
+    living_[local_rank] = pid;
+}
+
+void HardwareJudge::on_worker_ended(int local_rank) {
+    if (const auto worker = living_.extract(local_rank)) {
+        ended_.insert(worker.mapped());
+    }
+}
+
+wire::HardwareFault HardwareJudge::fault() const {
+    constexpr std::size_t kMostNamed = 3;
+    wire::HardwareFault fault;
+    std::vector<std::string> texts;
+    const auto add = [&fault, &texts](std::string text, bool is_new, int local_rank) {
+        const bool comes_first = texts.empty() || (is_new && !fault.is_new);
+        texts.insert(comes_first ? texts.begin() : texts.end(), std::move(text));
+        if (comes_first) {
+            fault = {"", is_new, local_rank};
+        }
+    };
+    for (const Device& one : devices_) {
+        if (const std::string text = gpu_fault(one.index, one.before, one.now); !text.empty() && is_used(one)) {
+            add(text, text != gpu_fault(one.index, one.before, one.before), one.place < use_.workers ? one.place : -1);
+        }
+    }
+    for (const auto& [name, port] : ports_) {
+        if (!port.is_up) {
+            add("InfiniBand port " + name + " was up and is down: check its cable and switch port", port.was_up, -1);
+        }
+    }
+    const std::size_t more = texts.size() - std::min(texts.size(), kMostNamed);
+    texts.resize(texts.size() - more);
+    fault.text = join(texts, "; ") + (more > 0 ? "; and " + std::to_string(more) + " more" : "");
+    return fault;
+}
+
+std::string HardwareJudge::late_memory() const {
+    constexpr std::int64_t kSlackShare = 20;  // the driver's own use varies, and so little is not worth a wait
+    const bool lists_processes =
+        std::ranges::any_of(devices_, [](const Device& one) { return !one.now.process_bytes.empty(); });
+    if (!living_.empty() && !lists_processes) {
+        return "";  // it may be that of the workers that stay
+    }
+    for (const Device& device : devices_) {
+        const std::int64_t late = unowned_bytes(device.now).value_or(0) - device.others_bytes;
+        if (is_used(device) && late > device.now.total_bytes / kSlackShare) {
+            return decimal(static_cast<double>((late * 10) >> 30) / 10) + " GiB of GPU " + std::to_string(device.index);
+        }
+    }
+    return "";
+}
+
+bool HardwareJudge::is_used(const Device& device) const {
+    const bool are_all_seen = std::ranges::count(devices_, true, &Device::has_had_worker) >= use_.workers;
+    return device.has_had_worker || (!are_all_seen && device.place < use_.workers);
+}
+
+// Used, but by no living process. Other instances of a split GPU are not listed.
+std::optional<std::int64_t> HardwareJudge::unowned_bytes(const GpuHealth& gpu) const {
+    std::int64_t bytes = gpu.used_bytes;
+    for (const auto& [pid, own] : gpu.process_bytes) {
+        if (own < 0) {
+            return std::nullopt;
+        }
+        bytes -= ended_.contains(pid) ? 0 : own;
+    }
+    return gpu.gpu.mig || gpu.total_bytes == 0 ? std::nullopt : std::optional(std::max<std::int64_t>(bytes, 0));
+}
+
+}  // namespace ddl::core
