@@ -93,7 +93,8 @@ void blame_hardware(const Job& job, const std::vector<FormerPlace>& places, std:
         }
     }
     const Duration age = deaths.front().age;
-    std::ranges::stable_partition(deaths, [](const wire::Death& death) { return !death.hardware.empty(); });
+    std::stable_partition(deaths.begin(), deaths.end(),
+                          [](const wire::Death& death) { return !death.hardware.empty(); });
     deaths.front().age = std::max(deaths.front().age, age);
     deaths.front().undecided &= deaths.front().hardware.empty();
 }
