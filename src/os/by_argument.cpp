@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "os/bounded_read.hpp"
 #include "os/kernel.hpp"
 #include "os/procfs.hpp"
 
@@ -10,7 +11,8 @@ namespace ddl::os {
 namespace {
 
 bool has_argument(pid_t pid, const std::string& argument) {
-    const std::optional<std::string> line = read_whole("/proc/" + std::to_string(pid) + "/cmdline");
+    const std::optional<std::string> line = bounded_read(
+        pid, [](pid_t its) { return read_whole("/proc/" + std::to_string(its) + "/cmdline").value_or(""); });
     const std::string word = '\0' + argument + '\0';
     return line && line->find(word) != std::string::npos;
 }

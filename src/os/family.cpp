@@ -11,6 +11,7 @@
 #include <filesystem>
 
 #include "base/text.hpp"
+#include "os/bounded_read.hpp"
 #include "os/family_members.hpp"
 #include "os/fd.hpp"
 #include "os/kernel.hpp"
@@ -44,7 +45,7 @@ std::vector<Candidate> look_around(const FamilyQuery& query) {
         }
         Candidate candidate;
         if (!facts.ended) {
-            candidate.serial = spawn_serial(settled_environment(facts.pid), query.nonce);
+            candidate.serial = spawn_serial(bounded_read(facts.pid, settled_environment).value_or(""), query.nonce);
         }
         candidate.is_foreign = query.only_marked_strangers && !is_marked(facts.pid);
         candidate.facts = std::move(facts);

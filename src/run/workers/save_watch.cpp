@@ -5,6 +5,7 @@
 #include <csignal>
 #include <utility>
 
+#include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/process.hpp"
@@ -20,8 +21,11 @@ bool survives_sigterm(const os::ProcessFacts& facts) {
 
 core::ProcessSample sample_of(const os::ProcessFacts& facts, bool was_signalled) {
     core::ProcessSample sample;
-    if (std::optional<stacks::PythonProcess> python = stacks::PythonProcess::open(facts.pid)) {
-        sample.threads = python->all_stacks();
+    sample.threads = os::bounded_read(facts.pid, [](pid_t pid) {
+                         const std::optional<stacks::PythonProcess> python = stacks::PythonProcess::open(pid);
+                         return python ? python->all_stacks() : std::vector<wire::Frames>();
+                     }).value_or(std::vector<wire::Frames>());
+    if (!sample.threads.empty()) {
         sample.has_nccl = os::has_unix_socket(facts.pid, "nccl-socket-");  // of a communicator's proxy
     }
     sample.written_bytes = os::read_written_bytes(facts.pid);

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/text.hpp"
+#include "os/bounded_read.hpp"
 #include "os/procfs.hpp"
 #include "stacks/python_stack.hpp"
 
@@ -24,7 +25,7 @@ bool connects_to_a_store(pid_t worker) {
     }
     pids.resize(std::min(pids.size(), kMaxProcessesRead));
     return std::ranges::any_of(pids, [](pid_t pid) {
-        const auto stack = stacks::python_stack(pid);
+        const auto stack = os::bounded_read(pid, stacks::python_stack).value_or(std::nullopt);
         return stack && !stack->empty() && stack->front().function == "_create_c10d_store";
     });
 }
