@@ -302,13 +302,14 @@ std::optional<wire::Frames> python_frames(const ReadAt& memory, std::uint64_t ru
                            : interpreter.frames(threads.front(), max_frames, cache != nullptr ? *cache : own);
 }
 
-std::vector<wire::Frames> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor) {
+std::vector<wire::Frames> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,
+                                         std::size_t max_frames) {
     std::vector<wire::Frames> stacks;
     if (const std::optional<Layout> layout = layout_of(memory, runtime, minor)) {
         const Interpreter interpreter(memory, *layout);
         FrameCache cache;
         for (const std::uint64_t thread : interpreter.threads(runtime)) {
-            stacks.push_back(interpreter.frames(thread, kMostFrames, cache));
+            stacks.push_back(interpreter.frames(thread, max_frames, cache));
         }
     }
     return stacks;

@@ -1,4 +1,4 @@
-// What a Python program is doing: the frames of its main thread, read from the memory of its process.
+// What a Python program is doing: the frames of its threads, read from the memory of its process.
 //
 // For python_stack, where the program has no signal handler and no tool is installed. Knows where CPython 3.8 to
 // 3.15 keep what is needed, since 3.14 also without the global lock: that has not changed within a minor version once
@@ -34,6 +34,7 @@ using FrameCache = std::map<std::pair<std::uint64_t, std::uint64_t>, wire::Frame
                                                         std::size_t max_frames = kMostFrames,
                                                         FrameCache* cache = nullptr);
 // The same of all its threads, the main thread first; empty instead of nullopt.
-[[nodiscard]] std::vector<wire::Frames> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor);
+[[nodiscard]] std::vector<wire::Frames> python_threads(const ReadAt& memory, std::uint64_t runtime, int minor,
+                                                       std::size_t max_frames = kMostFrames);
 
 }  // namespace ddl::stacks

@@ -47,8 +47,13 @@ std::optional<wire::Frames> PythonProcess::stack(std::size_t max_frames) {
     return python_frames(read_by_blocks, runtime_, minor_, max_frames, &frames_);
 }
 
-std::vector<wire::Frames> PythonProcess::all_stacks() const {
-    return python_threads(reader_of(memory_), runtime_, minor_);
+std::vector<wire::Frames> PythonProcess::all_stacks(std::size_t max_frames) const {
+    std::vector<wire::Frames> stacks = python_threads(reader_of(memory_), runtime_, minor_, max_frames);
+    std::erase_if(stacks, [](const wire::Frames& frames) {
+        return !frames.empty() && frames.back().function == "serve_quietly" &&
+               !frames.back().is_python();  // recorder.py
+    });
+    return stacks;
 }
 
 std::optional<wire::Frames> python_stack(pid_t pid) {

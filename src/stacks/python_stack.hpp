@@ -2,7 +2,7 @@
 //
 // Called by Tracer, SaveWatch and StackSampler. Reads the process's memory through /proc, which an agent may do with
 // what it has started, also where tools may not trace (Yama, containers). The process runs on and notices nothing.
-// Milliseconds; never blocks.
+// Takes milliseconds, but blocks while the process's memory map is locked (os/bounded_read.hpp).
 #pragma once
 
 #include <sys/types.h>
@@ -21,7 +21,8 @@ class PythonProcess {
 public:
     [[nodiscard]] static std::optional<PythonProcess> open(pid_t pid);
     [[nodiscard]] std::optional<wire::Frames> stack(std::size_t max_frames);  // as python_stack()
-    [[nodiscard]] std::vector<wire::Frames> all_stacks() const;               // as python_threads()
+    // As python_threads(), but only the program's own.
+    [[nodiscard]] std::vector<wire::Frames> all_stacks(std::size_t max_frames = kMostFrames) const;
 
 private:
     os::Fd memory_;

@@ -12,6 +12,7 @@
 
 #include "core/stacks/sample_history.hpp"
 #include "core/stacks/threads.hpp"
+#include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/procfs.hpp"
 #include "stacks/python_stack.hpp"
@@ -61,9 +62,11 @@ public:
     // Repeated, because the process may have started another program, or reused the memory of its functions.
     void open_if_due() {
         if (os::now() >= open_at_) {
-            python_ = PythonProcess::open(pid_);
+            auto opened = os::bounded_read(pid_, PythonProcess::open);
+            is_locked_ = !opened;
+            python_ = opened ? std::move(*opened) : std::nullopt;
             is_interpreter_ = is_python_interpreter(pid_);
-            open_at_ = os::now() + std::chrono::seconds(10);
+            open_at_ = os::now() + std::chrono::seconds(is_locked_ ? 0 : 10);
         }
     }
     [[nodiscard]] std::optional<core::ThreadSample> sample(NativeSampler& native) {
@@ -74,8 +77,11 @@ public:
             return std::nullopt;
         }
         auto frames = python_ ? python_->stack(kMaxFrames) : std::nullopt;
+        if (frames && core::leaves_work_to_threads(*frames)) {
+            frames = working_thread(core::python_stacks(python_->all_stacks(kMaxFrames))).value_or(*frames);
+        }
         ThreadStack thread{{std::move(frames).value_or(wire::Frames())}, activity->state, activity->sleeps};
-        if (thread.stack.frames.empty() && !is_interpreter_) {
+        if (thread.stack.frames.empty() && !is_interpreter_ && !is_locked_) {
             thread = native.sample(pid_).value_or(thread);
         }
         return core::ThreadSample{std::move(thread.stack.frames),
@@ -86,7 +92,18 @@ public:
     }
 
 private:
+    std::optional<wire::Frames> working_thread(const std::vector<wire::Stack>& stacks) {
+        for (const wire::Stack& stack : stacks) {
+            choice_.observe(stack);
+        }
+        const auto chosen =
+            std::ranges::max_element(stacks, {}, [this](const wire::Stack& stack) { return choice_.priority(stack); });
+        return chosen == stacks.end() ? std::nullopt : std::optional(chosen->frames);
+    }
+
     pid_t pid_;
+    core::ThreadChoice choice_;
+    bool is_locked_ = false;  // its memory map
     std::optional<PythonProcess> python_;
     bool is_interpreter_ = false;
     Instant open_at_{};

@@ -1,4 +1,4 @@
-// Samples this node's workers while somebody looks at the job: Python's main thread, or the native thread that matters.
+// Samples this node's workers while somebody looks at the job: of each the thread that matters.
 //
 // Owned by RankReports. For Python it only reads /proc, so no worker is stopped or signalled; for native code it asks
 // the stack reader. Either can block on the worker's page faults, so a thread does it. The thread ends by itself, and

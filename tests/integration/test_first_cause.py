@@ -39,7 +39,9 @@ def test_what_a_rank_had_caught_is_not_blamed(run, ddlaunch, tmp_path):
     caught = 'printf "Traceback (most recent call last):\\n  f()\\nOSError: no cache\\nINFO: building it anew\\n" >&2'
     script = worker(f"{caught}; : > closed; exec sleep 60")
     process = run(agent(ddlaunch, script)).expect(1, 30)
-    assert "first failure: rank 0 on" in process.err, process.describe()
+    report = process.err.partition("first failure: ")[2]
+    assert "OSError" not in report and "counts against none" in report, process.describe()
+    assert "exit code 1: taken from rank 0" in report
 
 
 def test_a_restart_is_explained(run, ddlaunch, tmp_path):

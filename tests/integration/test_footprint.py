@@ -67,7 +67,7 @@ def test_memory_of_agent_and_guard(run, ddlaunch, mark):
 
 @pytest.mark.release_only
 def test_idle_agent_uses_no_time(run, ddlaunch):
-    """Nothing is polled: while workers run and nothing happens, the agent gets no processor time worth a tick."""
+    """While workers run and nothing happens, the agent gets no processor time worth a tick."""
     process = running(run, ddlaunch)
 
     def ticks():

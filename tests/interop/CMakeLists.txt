@@ -6,11 +6,12 @@ endforeach()
 
 # These import PyTorch in several processes at once, on all cores.
 foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch numa_binding
-             own_master_port preloaded_programs ray results resumable store_clients store_tls tools torch_culprits torch_nccl
-             torch_state trainer_snapshots slow_ranks world)
+             own_master_port preloaded_programs ray results resumable store_clients store_tls tools torch_culprits torch_faults
+             torch_nccl torch_state trainer_snapshots slow_ranks world)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
-set_tests_properties(interop/comparison interop/doors interop/slow_ranks PROPERTIES TIMEOUT 3600) # all their rows, in --release
+set_tests_properties(interop/comparison interop/doors interop/slow_ranks interop/torch_faults
+  PROPERTIES TIMEOUT 3600) # all their rows, in --release
 set_tests_properties(interop/trainer_snapshots PROPERTIES TIMEOUT 3600) # 40 faults in --release
 set_tests_properties(interop/kubernetes PROPERTIES TIMEOUT 3600 COST 2000) # 40 faults in --release, so it starts first
 

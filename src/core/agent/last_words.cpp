@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/agent/error_texts.hpp"
 
 namespace ddl::core {
 namespace {
@@ -17,59 +18,6 @@ using namespace std::string_view_literals;
 
 constexpr std::string_view kTraceback = "Traceback (most recent call last)";
 constexpr std::size_t kMostMessageLines = 8;  // NCCL's errors take five
-
-// Lower case. Gloo, TCPStore and NCCL name the peer after these words, so they are looked for anywhere in an error.
-constexpr std::array kTimedOutWords = {
-    "timed out waiting"sv,             // Gloo: "... 1800000ms for recv operation to complete"
-    "application timeout caused"sv,    // Gloo: "... pair closure"
-    "read timeout ["sv,                // Gloo, with the peer's address
-    "write timeout ["sv,               //
-    "connect timeout ["sv,             //
-    "collective operation timeout"sv,  // c10d's watchdog
-    "collective operation timed out"sv,
-    "nccl operation timed out"sv,
-    "nccl timeout"sv,
-    "monitoredbarrier"sv,       // "Rank 2 failed to pass monitoredBarrier in 5000 ms"
-    "checktimeout"sv,           // where it throws
-    "barrier timeout after"sv,  // TCPStore
-    "store based barrier"sv,    // c10d until 2.1
-    "socket timeout"sv,         // TCPStore
-    "not made within"sv,        // ddlaunch's contexts, communicators and process groups
-    "not taken it within"sv,    // ddlaunch's communicators: call()
-    "not done within"sv,        // wait() and close()
-    "wait timeout"sv,
-    "timeout waiting for key"sv,
-    "waiting for clients"sv,  // "Timed out after 61 seconds ... 1/2 clients joined"
-    "client socket has timed out"sv,
-};
-constexpr std::array kPeerLostWords = {
-    "closed by peer"sv,                // Gloo, NCCL's RAS
-    "closed by remote peer"sv,         // NCCL
-    "closed by localrank"sv,           // NCCL's service thread
-    "remote peer closed"sv,            // TCPStore
-    "connection was likely closed"sv,  // TCPStore
-    "socket closed"sv,                 // Gloo
-    "socket unexpectedly closed"sv,    // Gloo
-    "reset by peer"sv,
-    "reset by remote peer"sv,  // UCX, below MPI
-    "endpoint timeout"sv,
-    "destination is unreachable"sv,
-    "communication error with rank"sv,  // MPICH
-    "ofi poll failed"sv,
-    "mpi_err_proc_failed"sv,  // Open MPI
-    "broken pipe"sv,
-    "connection refused"sv,
-    "ncclremoteerror"sv,
-    "remote process exited"sv,  // the same, as text
-    "remote process error"sv,
-    "communicator was aborted"sv,                   // c10d: by the watchdog, for one of the above
-    "eof: end of file"sv,                           // TensorPipe
-    "horovod has been shut down"sv,                 // "... by an exception on one of the ranks"
-    "distributed service detected fatal errors"sv,  // JAX: "... that another task died"
-    "the connection was lost before"sv,             // this launcher's worker library
-    "the server closed the connection"sv,
-    "the round is broken"sv,
-};
 
 // What C++ programs, shells and other run times say last.
 constexpr std::array kFatalWords = {
@@ -105,14 +53,20 @@ std::string plain(std::string_view line) {
     return text;
 }
 
-// "[rank1]:[W1224 15:03:06 ProcessGroupNCCL.cpp:1538] ...", "[E ProcessGroupNCCL.cpp:475] ..."
-bool is_library_log(std::string_view line) {
+// 'W' of "[rank1]:[W1224 15:03:06 ProcessGroupNCCL.cpp:1538] ...", 'E' of "[E NCCLUtils.hpp:475] ..."; 0: no such line.
+char log_level(std::string_view line) {
     if (line.starts_with("[rank")) {
         line.remove_prefix(std::min(line.find(':') + 1, line.size()));
     }
     constexpr std::string_view kLevels = "IWEF";
-    return line.size() > 2 && line[0] == '[' && kLevels.find(line[1]) != std::string_view::npos &&
-           (line[2] == ' ' || (line[2] >= '0' && line[2] <= '9')) && line.find(".cpp:") != std::string_view::npos;
+    const bool is_log = line.size() > 2 && line[0] == '[' && kLevels.find(line[1]) != std::string_view::npos &&
+                        (line[2] == ' ' || (line[2] >= '0' && line[2] <= '9')) &&
+                        line.find("pp:") != std::string_view::npos;
+    return is_log ? line[1] : '\0';
+}
+
+bool is_library_log(std::string_view line) {
+    return log_level(line) != '\0';
 }
 
 // Also within a box, as the library "rich" draws it.
@@ -139,20 +93,12 @@ bool is_exception(std::string_view line) {
     return is_name && (name.ends_with("Error") || name.ends_with("Exception"));
 }
 
-Words kind_of(std::string_view error) {
-    std::string text(error);
-    std::transform(text.begin(), text.end(), text.begin(),
-                   [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
-    return has_one_of(text, kTimedOutWords)   ? Words::kTimedOut
-           : has_one_of(text, kPeerLostWords) ? Words::kPeerLost
-                                              : Words::kOwnError;
-}
-
 // Of the lines that say it, `line` says it best.
 struct Error {
     std::size_t line = 0;
     std::size_t begin = 0;
     std::size_t end = 0;
+    std::optional<Words> kind{};  // unset: its text tells
 };
 
 // The line after the frames of a traceback whose header, or the rest of whose frames, is at `from`.
@@ -207,19 +153,23 @@ std::optional<Error> last_complaint(const std::vector<std::string>& lines) {
         }
     }
     const auto last = std::find_if_not(lines.rbegin(), lines.rend(), is_library_log);
-    if (last != lines.rend() && (is_exception(*last) || kind_of(*last) != Words::kOwnError)) {
+    if (last != lines.rend() && (is_exception(*last) || kind_of_error(*last) != Words::kOwnError)) {
         const auto at = static_cast<std::size_t>(lines.rend() - last) - 1;
         return Error{at, at, at + 1};
     }
     return std::nullopt;
 }
 
-std::string text_of(const std::vector<std::string>& lines, const Error& error) {
+Words kind_of(const std::vector<std::string>& lines, const Error& error) {
     std::string text;
     for (std::size_t i = error.begin; i < error.end; ++i) {
         text += lines[i] + "\n";
     }
-    return text;
+    std::size_t place = error.line;
+    while (place > 0 && is_indented(lines[place - 1]) && !trim(lines[place]).starts_with("File \"")) {
+        --place;
+    }
+    return error.kind.value_or(kind_of_error(text, lines[place]));
 }
 
 bool went_on(const std::vector<std::string>& lines, const Error& error) {
@@ -227,40 +177,73 @@ bool went_on(const std::vector<std::string>& lines, const Error& error) {
                        [](const std::string& line) { return has_one_of(line, kOfRunningPrograms); });
 }
 
-LastWords words_in(const std::vector<std::string>& lines) {
-    const std::string last = lines.empty() ? "" : lines.back();
+// A failed collective that is only logged: by a thread of PyTorch's NCCL backend, or by a kernel of DeepEP.
+std::optional<Error> first_logged_failure(const std::vector<std::string>& lines) {
+    for (std::size_t i = 0; i < lines.size(); ++i) {
+        const std::string_view line = lines[i];
+        const char level = log_level(line);
+        const bool is_of_nccl = (level == 'E' || level == 'F') && line.find("NCCL") < line.find("pp:");
+        const bool is_of_deepep = line.starts_with("DeepEP ") && line.find(" timeout") != std::string_view::npos;
+        const Error error{i, i, i + 1,
+                          is_of_deepep ? Words::kTimedOut
+                          : is_of_nccl ? kind_of_error(line)
+                                       : Words::kOwnError};
+        const bool is_fatal = level == 'F' || line.find("Aborting process on rank") != std::string_view::npos;
+        if (error.kind != Words::kOwnError && (is_fatal || !went_on(lines, error))) {
+            return error;
+        }
+    }
+    return std::nullopt;
+}
+
+// After a failed collective a program goes on with wrong numbers, so any later error is a result of it. And a rank that
+// waited until its timeout has caught what it raised before.
+std::optional<Error> error_in(const std::vector<std::string>& lines) {
     const std::optional<Error> traceback = last_traceback(lines);
     const std::optional<Error> error = traceback ? traceback : last_complaint(lines);
+    const std::optional<Error> logged = first_logged_failure(lines);
     if (!error || went_on(lines, *error)) {
-        return {Words::kNoError, last};
+        return logged;
     }
-    return {kind_of(text_of(lines, *error)), std::string(trim(lines[error->line]))};
+    const Words kind = kind_of(lines, *error);
+    if (!logged || (traceback && (kind == logged->kind || kind == Words::kTimedOut))) {
+        return error;
+    }
+    return logged->kind == Words::kTimedOut || logged->line < error->line ? logged : error;
+}
+
+std::vector<std::string> plain(const std::vector<std::string>& lines) {
+    std::vector<std::string> result;
+    std::ranges::transform(lines, std::back_inserter(result), [](const std::string& line) { return plain(line); });
+    return result;
 }
 
 }  // namespace
 
 LastWords last_words(std::string_view message, const std::vector<std::string>& lines) {
-    std::vector<std::string> plain_lines;
+    std::vector<std::string> of_file;
     for (const std::string_view line : split(trim(message), '\n')) {
         if (std::string text = plain(line); !trim(text).empty()) {
-            plain_lines.push_back(std::move(text));
+            of_file.push_back(std::move(text));
         }
     }
-    if (plain_lines.empty()) {
-        std::transform(lines.begin(), lines.end(), std::back_inserter(plain_lines), plain);
-        return words_in(plain_lines);
+    const std::vector<std::string> of_stderr = plain(lines);
+    const std::optional<Error> error = error_in(of_stderr);
+    if (of_file.empty() || (error && error->kind && (error->kind == Words::kTimedOut || last_traceback(of_stderr)))) {
+        return error ? LastWords{kind_of(of_stderr, *error), std::string(trim(of_stderr[error->line])),
+                                 error->kind.has_value()}
+                     : LastWords{Words::kNoError, lines.empty() ? "" : of_stderr.back()};
     }
-    if (const std::optional<Error> error = last_traceback(plain_lines)) {
-        return {kind_of(text_of(plain_lines, *error)), plain_lines[error->line]};
+    if (const std::optional<Error> raised = last_traceback(of_file)) {
+        return {kind_of(of_file, *raised), of_file[raised->line]};
     }
-    return {kind_of(message), plain_lines.front()};
+    return {kind_of_error(message), of_file.front()};
 }
 
 std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, std::size_t limit) {
-    std::vector<std::string> plain_lines;
-    std::transform(lines.begin(), lines.end(), std::back_inserter(plain_lines), plain);
-    const std::optional<Error> error = last_traceback(plain_lines);
-    if (!error || went_on(plain_lines, *error)) {
+    const std::vector<std::string> plain_lines = plain(lines);
+    const std::optional<Error> error = error_in(plain_lines);
+    if (!error || (!error->kind && !last_traceback(plain_lines))) {
         return {};
     }
     const std::size_t after = std::min(limit / 4, lines.size() - error->line);
@@ -284,12 +267,12 @@ LastWords last_words(const wire::Death& death) {
     return last_words(death.message, death.stderr_tail.empty() ? death.stdout_tail : death.stderr_tail);
 }
 
-// Gloo: "Timed out waiting 1800000ms for"; c10d's watchdog: "ran for 600060 milliseconds before timing out".
+// Gloo: "Timed out waiting 1800000ms for"; PyTorch: "ran for 600060 milliseconds", "timed out after 5813 ms".
 Duration time_spent_waiting(const wire::Death& death) {
     std::uint32_t milliseconds = 0;
     if (last_words(death).kind == Words::kTimedOut) {
         const std::string text = death.message + "\n" + join(death.stderr_tail, "\n");
-        for (const std::string_view lead : {"Timed out waiting "sv, ") ran for "sv}) {
+        for (const std::string_view lead : {"Timed out waiting "sv, ") ran for "sv, "Operation timed out after "sv}) {
             if (const std::size_t at = text.rfind(lead); at != std::string::npos) {
                 std::from_chars(text.data() + at + lead.size(), text.data() + text.size(), milliseconds);
             }

@@ -1,8 +1,8 @@
 // What a process said before it ended: an error of its own, or only that others were gone.
 //
-// The one place that knows how Python, C++ and the communication libraries (Gloo, NCCL, PyTorch's c10d and its store)
-// word their errors. Used by run::Workers for what a worker had said before it was signalled, by core for the first
-// cause, and by the report. Pure.
+// The one place that knows how Python and C++ print errors; the libraries' texts are in error_texts.hpp. Used by
+// run::Workers for what a worker had said before it was signalled, by core for the first cause, and by the report.
+// Pure.
 #pragma once
 
 #include <cstddef>
@@ -25,7 +25,8 @@ enum class Words : std::uint8_t {
 
 struct LastWords {
     Words kind = Words::kNoError;
-    std::string error;  // the line that says it; without an error the last line
+    std::string error;       // the line that says it; without an error the last line
+    bool is_logged = false;  // by a library, and not raised: a traceback after it shows only a result
 
     friend bool operator==(const LastWords&, const LastWords&) = default;
 };

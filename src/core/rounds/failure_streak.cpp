@@ -7,6 +7,7 @@
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/rounds/first_cause.hpp"
 
 namespace ddl::core {
 namespace {
@@ -91,8 +92,12 @@ wire::FailureStreak next_streak(const wire::FailureStreak& before, const std::ve
         has_ended && words.kind != Words::kNoError
             ? lasting_part(words.error)
             : std::to_string(static_cast<int>(first.kind)) + " " + std::to_string(first.status);
-    wire::FailureStreak streak{first.node,          first.rank, digest(signature),
-                               digest(words.error), round_age,  work.last_step};
+    wire::FailureStreak streak{first.undecided ? "" : first.node,
+                               first.rank,
+                               digest(signature),
+                               digest(words.error),
+                               round_age,
+                               work.last_step};
 
     const bool is_same = streak.signature == before.signature;
     const bool is_error = first.kind != wire::DeathKind::kNodeLost && !was_killed_from_outside(first);
@@ -101,10 +106,11 @@ wire::FailureStreak next_streak(const wire::FailureStreak& before, const std::ve
     }
     if (is_same && streak.rank == before.rank && !before.followed_from.empty()) {
         streak.followed_from = before.followed_from;
-    } else if (is_same && (is_error || before.on_this_node > 1) && follows_the_rank(before, streak)) {
+    } else if (is_same && !first.undecided && (is_error || before.on_this_node > 1) &&
+               follows_the_rank(before, streak)) {
         streak.followed_from = before.node;
     }
-    const bool is_victim = has_ended && (words.kind == Words::kPeerLost || words.kind == Words::kTimedOut);
+    const bool is_victim = only_survived(first);
     if (!streak.node.empty() && streak.followed_from.empty() && !is_victim && !is_shared_with_another_node(deaths)) {
         streak.on_this_node = streak.node == before.node ? before.on_this_node + 1 : 1;
     }

@@ -57,17 +57,17 @@ bool is_sudden(const wire::Death& death) {
             std::find(kSudden.begin(), kSudden.end(), death.status) != kSudden.end());
 }
 
-// Whoever was killed has its signal to show for it, whatever it had said before.
+// Whoever was killed has its signal to show for it, whatever it had said before. But PyTorch may crash while it tears
+// down a collective that it has logged as failed.
 Words answer_to_others(const wire::Death& death) {
-    const bool may_answer = death.kind == wire::DeathKind::kExited || (death.kind == wire::DeathKind::kSignalled &&
-                                                                       (death.told_to_end || death.status == SIGABRT));
-    return may_answer ? last_words(death).kind : Words::kOwnError;
-}
-
-// Another rank had gone before, or never came.
-bool only_survived(const wire::Death& death) {
-    const Words words = answer_to_others(death);
-    return words == Words::kPeerLost || words == Words::kTimedOut;
+    const bool is_signalled = death.kind == wire::DeathKind::kSignalled;
+    if (death.kind != wire::DeathKind::kExited && !is_signalled) {
+        return Words::kOwnError;
+    }
+    const LastWords words = last_words(death);
+    const bool may_answer = !is_signalled || death.told_to_end || death.status == SIGABRT ||
+                            (death.status != SIGKILL && (words.is_logged || words.kind == Words::kTimedOut));
+    return may_answer ? words.kind : Words::kOwnError;
 }
 
 // An error file is only written for an error that ends the process.
@@ -75,7 +75,7 @@ bool may_have_gone_on(const wire::Death& death) {
     return death.told_to_end && death.message.empty();
 }
 
-enum class Place : std::uint8_t { kCause, kOldTraceback, kLeftEarly, kSurvivor };
+enum class Place : std::uint8_t { kCause, kPeerMemory, kOldTraceback, kLeftEarly, kSurvivor };
 
 struct Placed {
     DatedDeath dated;
@@ -87,9 +87,10 @@ std::vector<Placed> placed(std::vector<DatedDeath> deaths) {
     std::optional<Instant> certain;  // the first death that nobody else explains
     for (DatedDeath& dated : deaths) {
         const bool said_nothing = dated.death.message.empty();  // else it had failed, whatever its code
-        const Place place = left_early(dated.death) && said_nothing ? Place::kLeftEarly
-                            : only_survived(dated.death)            ? Place::kSurvivor
-                                                                    : Place::kCause;
+        const Place place = left_early(dated.death) && said_nothing               ? Place::kLeftEarly
+                            : only_survived(dated.death)                          ? Place::kSurvivor
+                            : answer_to_others(dated.death) == Words::kPeerMemory ? Place::kPeerMemory
+                                                                                  : Place::kCause;
         if (place == Place::kCause && !hangs(dated.death) && !may_have_gone_on(dated.death)) {
             certain = std::min(certain.value_or(dated.at), dated.at);
         }
@@ -140,8 +141,14 @@ std::vector<wire::Death> in_causal_order(std::vector<DatedDeath> deaths) {
     return result;
 }
 
+bool only_survived(const wire::Death& death) {
+    const Words words = answer_to_others(death);
+    return words == Words::kPeerLost || words == Words::kTimedOut;
+}
+
 bool has_lost_a_peer(const wire::Death& death) {
-    return answer_to_others(death) == Words::kPeerLost;
+    const Words words = answer_to_others(death);
+    return words == Words::kPeerLost || words == Words::kPeerMemory;
 }
 
 bool left_early(const wire::Death& death) {

@@ -39,7 +39,10 @@ inline constexpr Duration kSlowestTidying = std::chrono::seconds(1);
 // Whether its exit status says anything: whoever was ended by the launcher before it could exit has none of its own.
 [[nodiscard]] bool has_own_status(const wire::Death& death);
 
-// It has only lost its connection to another rank, which may be about to say why.
+// Another rank had gone before, or never came.
+[[nodiscard]] bool only_survived(const wire::Death& death);
+
+// It has lost its connection to another rank, or that one's GPU memory. The other may be about to say why.
 [[nodiscard]] bool has_lost_a_peer(const wire::Death& death);
 
 // It exited with 0 before the others had finished: a failure only if they needed it.

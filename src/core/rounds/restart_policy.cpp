@@ -8,6 +8,7 @@
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
+#include "core/stacks/deadlock.hpp"
 
 namespace ddl::core {
 namespace {
@@ -127,7 +128,7 @@ std::string describe_end(const wire::Death& death) {
             return process + " was killed because memory ran out" + message;
         case wire::DeathKind::kHung:
             if (death.told_to_end) {
-                return who + " was stuck while the other ranks waited for it" + innermost_frame(death);
+                return who + " " + std::string(what_the_absent_rank_did(death)) + innermost_frame(death);
             }
             return (death.rank < 0 ? "the job" : process) + " hung" + message;
         case wire::DeathKind::kNodeLost:

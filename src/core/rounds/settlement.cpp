@@ -45,7 +45,7 @@ bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
 
 // The traceback of a rank that has only lost a peer tells nothing. Thousands of them make judging the round slow.
 void drop_survivors_traceback(wire::Death& death) {
-    const auto [kind, line] = last_words(death);
+    const auto [kind, line, is_logged] = last_words(death);
     if (kind == Words::kPeerLost && death.kind == wire::DeathKind::kExited &&
         last_words(death.message, {line}).kind == kind) {
         death.stderr_tail = std::vector{line};
@@ -93,6 +93,7 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
                       bool trace, int signal) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
     reason_ = std::exchange(cause_until_, std::nullopt) ? wire::StopReason::kFailure : reason;
+    const bool is_unexplained = std::exchange(is_unexplained_, false);
     stopped_at_ = job.now;
     // Ranks of a job that hangs have nothing more to say. Without a death (a lease was lost) another round follows,
     // whatever the budget.
@@ -101,7 +102,7 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
     if (may_be_last && !last_ && policy.cause_matters()) {
         first_cause_known_at_ = job.now + kEarlierDeathsAreTold;
     }
-    send_stop(job, {job.generation, reason_, why, trace, last_, signal});
+    send_stop(job, {job.generation, reason_, why, trace || is_unexplained, last_, signal});
 }
 
 std::vector<wire::Death> Settlement::deaths(Instant now) const {
@@ -115,12 +116,16 @@ std::vector<wire::Death> Settlement::deaths(Instant now) const {
 std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, RestartPolicy& policy,
                                                          const std::vector<FormerPlace>& places) {
     std::vector<wire::Death> ordered = deaths(job.now);
-    if (std::optional<wire::Death> stuck = stuck_rank(ordered, traces_)) {
+    std::vector<int> others;
+    if (std::optional<wire::Death> stuck = stuck_rank(ordered, traces_, &others)) {
         stuck->node = node_of_rank(job, places, stuck->rank);
+        stuck->undecided |= !others.empty() && node_of_rank(job, places, others.back()) != stuck->node;
         std::erase_if(ordered, [&stuck](const wire::Death& death) {
             return left_early(death) || (death.kind == wire::DeathKind::kHung && death.rank == stuck->rank);
         });
         ordered.insert(ordered.begin(), std::move(*stuck));
+    } else if (!ordered.empty()) {
+        ordered.front().undecided = is_undecided(ordered, traces_);
     }
     // What dies while a round changes its membership dies of that change.
     const bool failed = std::any_of(ordered.begin(), ordered.end(),
@@ -145,7 +150,8 @@ bool Settlement::on_time(Job& job, const RestartPolicy& policy) {
             send_stop(job, {job.generation, reason_, describe(ordered.front()), false, true});
         }
     }
-    return take_if_due(cause_until_, job.now);
+    is_unexplained_ = take_if_due(cause_until_, job.now);
+    return is_unexplained_;
 }
 
 std::optional<Instant> Settlement::next_deadline() const {
@@ -168,7 +174,8 @@ RestartPolicy::Decision judge_deaths(RestartPolicy& policy, const std::vector<wi
     }
     const wire::Death& first = deaths.front();
     const std::string log = first.log_file.empty() ? "" : " (" + first.node + ":" + first.log_file + ")";
-    decision.text = describe_with_error(first) + log + "; " + decision.text;
+    decision.text =
+        describe_with_error(first) + log + (first.undecided ? "; the evidence blames no node; " : "; ") + decision.text;
     wire::Death& cause = decision.cause.emplace();
     cause.kind = first.kind;
     cause.rank = first.rank;

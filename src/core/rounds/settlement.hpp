@@ -54,7 +54,8 @@ private:
     std::map<int, std::size_t> death_of_rank_;  // its place in deaths_
     std::vector<wire::Trace> traces_;
     wire::StopReason reason_ = wire::StopReason::kFailure;
-    bool last_ = false;  // no round follows, whatever the first cause turns out to be
+    bool last_ = false;            // no round follows, whatever the first cause turns out to be
+    bool is_unexplained_ = false;  // ranks have lost a peer, and none has said why: their stacks may show it
     std::optional<Instant> cause_until_;
     std::optional<Instant> first_cause_known_at_;
 };

@@ -8,6 +8,7 @@
 #include <string_view>
 
 #include "base/cpu_list.hpp"
+#include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "core/stacks/threads.hpp"
@@ -32,7 +33,8 @@ wire::Frame place_in_traceback(const wire::Frame& frame) {
     return {std::string(bare_function(frame)), "", frame.file.substr(frame.file.rfind('/') + 1)};
 }
 
-// Where its traceback ends: '  File "/x/ring.py", line 7, in reduce'.
+// Where its traceback ends: '  File "/x/ring.py", line 7, in reduce'. The line is kept if native code has raised the
+// error there, as in loss.item(). A `raise` may stand anywhere in the function that waits.
 wire::Frame where_it_gave_up(const wire::Death& death) {
     std::string lines = death.message;
     for (const std::string& line : death.stderr_tail) {
@@ -51,7 +53,15 @@ wire::Frame where_it_gave_up(const wire::Death& death) {
     if (function == std::string_view::npos) {
         return {};
     }
-    return place_in_traceback({std::string(line.substr(function + kFunction.size())), "", std::string(path)});
+    wire::Frame place =
+        place_in_traceback({std::string(line.substr(function + kFunction.size())), "", std::string(path)});
+    const std::string_view source = text.substr(begin + line.size());
+    if (source.starts_with("\n    ") &&
+        source.substr(0, source.find('\n', 1)).find("raise ") == std::string_view::npos) {
+        const std::string_view before = line.substr(0, function);
+        place.line = parse_integer(before.substr(before.rfind(' ') + 1)).value_or(0);
+    }
+    return place;
 }
 
 struct GivenUp {
@@ -64,7 +74,7 @@ GivenUp who_gave_up(const std::vector<wire::Death>& deaths) {
     for (const wire::Death& death : deaths) {
         if (gave_up(death)) {
             given_up.ranks.insert(death.rank);
-            given_up.places.insert(where_it_gave_up(death));
+            given_up.places.insert(last_words(death).is_logged ? wire::Frame() : where_it_gave_up(death));
         }
     }
     return given_up;
@@ -72,8 +82,11 @@ GivenUp who_gave_up(const std::vector<wire::Death>& deaths) {
 
 // Where others have given up, or in a call that is known to end only when all ranks have come.
 bool waits_for_others(const wire::Frames& frames, const std::set<wire::Frame>& places) {
-    const bool is_with_others = std::ranges::any_of(frames, [&places](const wire::Frame& frame) {
-        return !frame.file.empty() && places.contains(place_in_traceback(frame));
+    const bool is_with_others = std::ranges::any_of(frames, [&](const wire::Frame& frame) {
+        wire::Frame place = place_in_traceback(frame);
+        const bool is_in_function = places.contains(place) && (frame.function != "<module>" || &frame == frames.data());
+        place.line = frame.line;
+        return !frame.file.empty() && (is_in_function || places.contains(place));
     });
     return is_with_others || wait_in(frames) != Wait::kNone;
 }
@@ -164,13 +177,15 @@ bool fell_silent(const wire::Death& death) {
     return death.kind == wire::DeathKind::kHung && death.rank < 0;
 }
 
-std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
+std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces,
+                                      std::vector<int>* others) {
     // A rank that times out closes its connections first, so a peer may report their loss sooner.
-    const auto first = std::find_if(deaths.begin(), deaths.end(), [](const wire::Death& death) {
-        return !left_early(death) && !has_lost_a_peer(death);
+    const bool all_lost_a_peer = std::ranges::all_of(
+        deaths, [](const wire::Death& death) { return has_lost_a_peer(death) && only_survived(death); });
+    const auto first = std::ranges::find_if(deaths, [all_lost_a_peer](const wire::Death& death) {
+        return all_lost_a_peer || (!left_early(death) && !(has_lost_a_peer(death) && only_survived(death)));
     });
-    if (first == deaths.end() ||
-        (!fell_silent(*first) && !is_overdue(*first) && last_words(*first).kind != Words::kTimedOut)) {
+    if (first == deaths.end() || (!fell_silent(*first) && !is_overdue(*first) && !gave_up(*first))) {
         return std::nullopt;
     }
     const GivenUp given_up = who_gave_up(deaths);
@@ -179,12 +194,16 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     const std::optional<wire::Trace> behind = rank_behind(chosen, given_up);
     const wire::Trace* odd = odd_one(places, given_up.ranks.size());
     // That some library's frames wait says more than NCCL's counts; that one stack differs says less.
-    const bool goes_by_nccl = behind && (odd == nullptr || places.waiting == 0 || odd->ranks.size() > 1);
+    const bool goes_by_nccl =
+        behind && !all_lost_a_peer && (odd == nullptr || places.waiting == 0 || odd->ranks.size() > 1);
     odd = goes_by_nccl ? &*behind : odd;
     if (odd == nullptr || (!goes_by_nccl && fell_silent(*first) && !some_wait(places))) {
         return std::nullopt;
     }
     const int rank = odd->ranks.front();
+    if (others != nullptr) {
+        others->assign(odd->ranks.begin() + 1, odd->ranks.end());
+    }
     const auto known = std::find_if(deaths.begin(), deaths.end(), [rank](const wire::Death& death) {
         return is_overdue(death) && death.rank == rank;
     });
@@ -205,10 +224,25 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     stuck.rank = rank;
     stuck.status = SIGABRT;
     stuck.told_to_end = true;
+    stuck.ran_on = stuck.undecided = all_lost_a_peer;
     stuck.age = first->age;
     stuck.message = (odd->ranks.size() == 1 ? "" : "ranks " + cpu_list_text(odd->ranks) + " were in ") +
                     wire::stack_text({odd->stack.frames});
     return stuck;
+}
+
+// A rank that alone is over its limit, and not in a wait, is evidence enough.
+bool is_undecided(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
+    const wire::Death& first = deaths.front();
+    if (!is_overdue(first)) {
+        return fell_silent(first) || only_survived(first);
+    }
+    const auto shows_its_wait = [&first](const wire::Trace& trace) {
+        return std::ranges::binary_search(trace.ranks, first.rank) && wait_in(trace.stack.frames) != Wait::kNone;
+    };
+    return std::ranges::any_of(one_thread_per_rank(traces), shows_its_wait) ||
+           std::ranges::any_of(deaths,
+                               [&first](const auto& other) { return is_overdue(other) && other.node != first.node; });
 }
 
 }  // namespace ddl::core

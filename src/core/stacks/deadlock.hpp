@@ -6,6 +6,7 @@
 #pragma once
 
 #include <optional>
+#include <string_view>
 #include <vector>
 
 #include "wire/death.hpp"
@@ -16,8 +17,19 @@ namespace ddl::core {
 [[nodiscard]] bool fell_silent(const wire::Death& death);
 
 // `deaths`: the first cause first. One of them, if that rank was over its limit itself; else without the node's name.
-// Nothing, where the first cause is no hang, or where no rank stands out.
+// Nothing, where the first cause is no failed collective and no hang, or where no rank stands out. `others` gets the
+// ranks that were in the same place. If ranks have only lost a peer, the one that runs on outside the collectives may
+// have closed its connections: it has `ran_on`.
 [[nodiscard]] std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths,
-                                                    const std::vector<wire::Trace>& traces);
+                                                    const std::vector<wire::Trace>& traces,
+                                                    std::vector<int>* others = nullptr);
+
+[[nodiscard]] inline std::string_view what_the_absent_rank_did(const wire::Death& death) {
+    return death.ran_on ? "was running outside the collectives when other ranks lost their connections"
+                        : "was stuck while the other ranks waited for it";
+}
+
+// For a round in which no rank stands out: whether its first cause may only have waited for the real one.
+[[nodiscard]] bool is_undecided(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces);
 
 }  // namespace ddl::core

@@ -10,6 +10,7 @@
 
 #include "base/cpu_list.hpp"
 #include "base/text.hpp"
+#include "core/stacks/waits.hpp"
 
 namespace ddl::core {
 namespace {
@@ -130,6 +131,22 @@ Finding find_common_sleep(const RankList& ranks, Duration limit) {
         return std::nullopt;
     }
     return wire::Diagnosis{.text = "every rank sleeps in one place, and may be waiting for a lock, a file or a server"};
+}
+
+// The rank with a slow GPU waits for that, the others for its collectives, and both in the same call.
+Finding find_gpu_waits(const RankList& ranks) {
+    const auto waits_on_gpu = [](const wire::RankStatus* rank) {
+        const bool has_gpu = (rank->usage && rank->usage->gpu_memory_bytes) ||
+                             std::ranges::any_of(rank->profile->places, [](const wire::SampledPlace& place) {
+                                 return waits_for_device(place.stack.frames);
+                             });
+        return has_gpu && (mostly_waits(*rank) || spins_for_its_gpu(*rank));
+    };
+    if (ranks.size() < 2 || !std::ranges::all_of(ranks, waits_on_gpu)) {
+        return std::nullopt;
+    }
+    return wire::Diagnosis{.text =
+                               "every rank mostly waits for its GPU, so stacks cannot tell whether one GPU is slower"};
 }
 
 // A wait that no library's frame shows, such as a program's own barrier, is where all ranks but one stand.
@@ -405,6 +422,7 @@ wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {
     }
     found = found || !comparable ? found : find_odd_rank(with_stacks);
     found = found ? found : find_common_sleep(with_stacks, window * 3 / 4);
+    found = found ? found : find_gpu_waits(with_stacks);
     if (!found && comparable && !status.standstill) {
         found = {.pace = wire::Pace::kEven,
                  .text = "none of the " + std::to_string(with_stacks.size()) + " sampled ranks stands out"};

@@ -10,9 +10,31 @@
 namespace ddl::core {
 namespace {
 
+// The module of a file of Python's own library is its last part.
+bool is_thread_machinery(const wire::Frame& frame) {
+    return frame.file == "threading.py" || frame.file == "queue.py" ||
+           (frame.file == "thread.py" && (bare_function(frame) == "_worker" || bare_function(frame) == "run"));
+}
+
+// Also for a future.
+bool joins(const wire::Frames& frames) {
+    const auto caller =
+        std::ranges::find_if(frames, [](const wire::Frame& frame) { return frame.file != "threading.py"; });
+    return caller != frames.begin() &&
+           ((caller != frames.end() && caller->file == "_base.py") || bare_function(*std::prev(caller)) == "join" ||
+            bare_function(*std::prev(caller)) == "_shutdown");
+}
+
+bool is_working_python_main(const wire::Stack& stack) {
+    return stack.thread.empty() && is_python_stack(stack.frames) && !joins(stack.frames);
+}
+
 // For work or at a barrier. A lock is held only for a moment, so whoever waits for one may be in a deadlock.
 bool waits_for_threads(const wire::Stack& stack) {
     const wire::Frames& frames = stack.frames;
+    if (!frames.empty() && frames.front().is_python()) {
+        return is_thread_machinery(frames.front());
+    }
     const auto takes_lock = [](const wire::Frame& frame) {
         return frame.function.find("pthread_mutex_lock") != std::string::npos ||
                starts_with_any(frame.function, {"pthread_rwlock_", "GOMP_critical", "omp_set_"});
@@ -41,7 +63,52 @@ bool is_common(const wire::Trace& trace, std::size_t ranks) {
     return ranks > 1 && trace.ranks.size() == ranks && wait_in(trace.stack.frames) == Wait::kNone;
 }
 
+// A Python program has many threads that log, load or poll. They matter if one of their kind waits for other ranks,
+// or if the main thread has left the work to them.
+void drop_background_threads(std::vector<wire::Trace>& traces) {
+    std::set<std::string> training;
+    std::set<int> working;
+    for (const wire::Trace& trace : traces) {
+        if (wait_in(trace.stack.frames) != Wait::kNone) {
+            training.insert(trace.stack.thread);
+        }
+        if (is_working_python_main(trace.stack)) {
+            working.insert(trace.ranks.begin(), trace.ranks.end());
+        }
+    }
+    for (auto trace = traces.begin(); trace != traces.end();) {
+        const bool is_background = !trace->stack.thread.empty() && !training.contains(trace->stack.thread);
+        const std::size_t dropped =
+            std::erase_if(trace->ranks, [&](int rank) { return is_background && working.contains(rank); });
+        trace = dropped > 0 && trace->ranks.empty() ? traces.erase(trace) : trace + 1;
+    }
+}
+
 }  // namespace
+
+std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads) {
+    std::vector<wire::Stack> stacks;
+    for (wire::Frames& frames : threads) {
+        const auto start = std::find_if_not(frames.rbegin(), frames.rend(), is_thread_machinery);
+        if (stacks.empty()) {
+            stacks.push_back({std::move(frames), "Python stack"});
+        } else if (start != frames.rend()) {
+            const bool is_foreign = start == frames.rbegin();  // Python has not started it
+            const auto caller = std::ranges::find_if(
+                stacks, [](const wire::Stack& stack) { return wait_in(stack.frames) == Wait::kInBackward; });
+            if (is_foreign && caller != stacks.end()) {
+                caller->frames.insert(caller->frames.begin(), frames.begin(), frames.end());
+            } else {
+                stacks.push_back({frames, "Python stack", start->function});
+            }
+        }
+    }
+    return stacks;
+}
+
+bool leaves_work_to_threads(const wire::Frames& main) {
+    return joins(main) || wait_in(main) == Wait::kInBackward;
+}
 
 // A library that is linked statically shows only in the function's name.
 bool is_library_thread(const wire::Stack& stack) {
@@ -74,6 +141,9 @@ int ThreadChoice::priority(const wire::Stack& stack, bool is_rare) const {
     if (wait_in(stack.frames) != Wait::kNone) {
         return 3;
     }
+    if (is_working_python_main(stack)) {
+        return 4;
+    }
     if (kind == training_functions_.end()) {
         return waits_for_threads(stack) ? 0 : 1;
     }
@@ -95,6 +165,7 @@ void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count)
 }
 
 std::vector<wire::Trace> without_common_threads(std::vector<wire::Trace> traces) {
+    drop_background_threads(traces);
     const std::size_t ranks = count_ranks(traces);
     std::set<int> with_others;
     for (const wire::Trace& trace : traces) {

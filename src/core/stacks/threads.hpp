@@ -1,4 +1,4 @@
-// Picks, of a native program's threads, the one that tells what its rank is doing.
+// Picks, of a program's threads, the one that tells what its rank is doing.
 //
 // Training may run in any thread, or in one for each GPU, beside loaders, loggers and the threads of libraries. Threads
 // are of one kind if they began in the same function (wire::Stack::thread), and a kind trains if one of its threads is
@@ -19,6 +19,12 @@ inline constexpr std::string_view kFutexFrame = "futex";
 
 // Started by NCCL, CUDA, MPI, Gloo or the worker library for itself.
 [[nodiscard]] bool is_library_thread(const wire::Stack& stack);
+
+// Names the threads of a Python process, whose main thread comes first. On a GPU, backward() runs the program's code in
+// a thread of autograd: its frames go on top of the caller's, where they are on a CPU.
+[[nodiscard]] std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads);
+// Whether what a Python's main thread does is to be seen in another thread.
+[[nodiscard]] bool leaves_work_to_threads(const wire::Frames& main);
 
 class ThreadChoice {
 public:

@@ -25,6 +25,7 @@ void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
     if (trace.text.size() > same->text.size()) {  // each node describes the whole job, so the fullest one is enough
         same->text = std::move(trace.text);
     }
+    same->dump = std::max(same->dump, trace.dump);
     add_ranks(*same, trace.ranks);
     same->behind.insert(same->behind.end(), trace.behind.begin(), trace.behind.end());
 }
@@ -39,7 +40,9 @@ void put_odd_ones_first(std::vector<wire::Trace>& all) {
 
 std::string describe(const wire::Trace& trace) {
     if (trace.ranks.empty()) {
-        return trace.text;
+        const std::string dump = "PyTorch's flight recorder was dumped to " + trace.dump +
+                                 "RANK on each rank's node; torchfrtrace reads these files";
+        return trace.dump.empty() ? trace.text : trace.text + (trace.text.empty() ? "" : "\n") + dump;
     }
     const std::string ranks = (trace.ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(trace.ranks) + " ";
     return ranks + (trace.stack.source.empty()

@@ -73,6 +73,18 @@ bool is_collective(const wire::Frame& frame) {
            (frame.function.ends_with("barrier") && std::ranges::count(kWithBarriers, frame.module) > 0);
 }
 
+// A survivor whose function has failed waits in run_elastic itself, for the news of the cause.
+bool has_left_its_round(const wire::Frames& frames) {
+    const auto own = std::ranges::find_if(frames, [](const wire::Frame& frame) {
+        return frame.function != "futex" && !starts_with_any(frame.module, {"libc.", "libstdc++", "libpthread"}) &&
+               !starts_with_any(frame.function, {"std::", "__"});
+    });
+    return own != frames.end() &&
+           ((own->module == "ddlaunch._elastic" && own->function == "run_elastic") ||
+            (own != frames.begin() &&
+             starts_with_any(own->function, {"ddlaunch::ElasticRun::", "ddlaunch::run_elastic"})));
+}
+
 // PyTorch's functions that wait without a Python frame of a collective. They also call the user's code, which may be
 // what is stuck, so they count only as the innermost frame.
 Wait wait_inside_pytorch(const wire::Frame& innermost) {
@@ -123,6 +135,13 @@ bool is_in_communication_library(const wire::Frame& frame) {
                                           "libmpifort", "libgloo", "libcuda.", "libcudart", "libamdhip"});
 }
 
+bool waits_for_device(const wire::Frames& frames) {
+    return std::ranges::any_of(frames, [](const wire::Frame& frame) {
+        return is_device_wait(frame.function) ||
+               (frame.module.starts_with("torch.cuda") && bare_function(frame) == "synchronize");
+    });
+}
+
 bool drop_frames_inside_wait(wire::Frames& frames) {
     const auto outermost = std::find_if(frames.rbegin(), frames.rend(), is_native_wait);
     if (outermost == frames.rend()) {
@@ -142,7 +161,7 @@ bool is_python_stack(const wire::Frames& frames) {
 }
 
 Wait wait_in(const wire::Frames& frames) {
-    if (std::ranges::any_of(frames, is_collective)) {
+    if (std::ranges::any_of(frames, is_collective) || has_left_its_round(frames)) {
         return Wait::kForOthers;
     }
     // torch.ops adds frames between a function and the operator that it calls.

@@ -16,6 +16,7 @@ enum class Wait : std::uint8_t {
 
 [[nodiscard]] Wait wait_in(const wire::Frames& frames);
 [[nodiscard]] bool is_in_communication_library(const wire::Frame& frame);  // or in a GPU's
+[[nodiscard]] bool waits_for_device(const wire::Frames& frames);
 // Ranks that spin in the same call then have the same stack. False: it is no wait.
 bool drop_frames_inside_wait(wire::Frames& frames);
 [[nodiscard]] bool is_python_stack(const wire::Frames& frames);

@@ -140,6 +140,11 @@ Result<PreloadEnvironment> prepare_preload(const LaunchPlan& plan, const std::ve
     return environment;
 }
 
+bool may_customize_python(const LaunchPlan& plan, bool is_binary) {
+    return plan.preload.allowed && is_binary && !plan.mpi.served() &&
+           why_command_forbids(plan.program.argv, read_python_call(plan.program.argv)).empty();
+}
+
 bool arguments_vary(const LaunchPlan& plan) {
     return std::ranges::any_of(plan.program.argv, has_placeholder) ||
            worker_arguments(plan, 0) != worker_arguments(plan, plan.workers - 1);

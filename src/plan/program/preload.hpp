@@ -25,6 +25,9 @@ struct PreloadEnvironment {
 [[nodiscard]] Result<PreloadEnvironment> prepare_preload(const LaunchPlan& plan,
                                                          const std::vector<std::string>& inherited, bool is_binary);
 
+// Whether a sitecustomize of ours is sure to run in the workers, and allowed to.
+[[nodiscard]] bool may_customize_python(const LaunchPlan& plan, bool is_binary);
+
 // Whether a round after the first is to be expected.
 [[nodiscard]] bool may_restart(const LaunchPlan& plan);
 

@@ -5,6 +5,7 @@
     library    imports those, with a log of what each read and did, and refuses what a fork cannot share
     server     forks
     replay     in a fork: hands out a module when the program imports it, after checking its log
+    recorder   in any worker of a job with --hang-timeout: dumps PyTorch's flight recorder on request
 
 All begin in `sitecustomize`, under the workers' own command line. The server never returns from there, but each fork
 does. So it is Python itself that runs the program, with no frame of ours below it.

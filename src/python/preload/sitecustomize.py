@@ -67,6 +67,14 @@ def observe() -> None:
         return
 
 
+def serve_recorder() -> None:
+    try:
+        if SUPPORTED and os.path.exists(FOLDER + "/dumps"):
+            load("__init__", "recorder")["install"]()
+    except Exception:  # a hang then ends without a dump
+        return
+
+
 if __name__ == "__main__":
     if SUPPORTED:
         del sys.path[0]
@@ -75,16 +83,18 @@ if __name__ == "__main__":
 else:
     this = sys.modules.pop("sitecustomize")
     hide_variables()
-    if ROLE.isdigit():
+    if ROLE.isdigit() or ROLE == "recorder":
         try:
             __import__("sitecustomize")
         finally:
-            if SUPPORTED:
+            if SUPPORTED and ROLE.isdigit():
                 observe()
+            serve_recorder()
     else:
         try:  # Python would report an exception and go on to run the program
             load(*SERVER)["main"](FOLDER, ROLE)
         except BaseException:
             os._exit(1)
+        serve_recorder()
     if sys.modules.setdefault("sitecustomize", this) is this:
         raise ImportError(name="sitecustomize")

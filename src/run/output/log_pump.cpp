@@ -14,6 +14,7 @@
 #include "plan/template_text.hpp"
 #include "run/output/channels.hpp"
 #include "run/output/log_files.hpp"
+#include "run/workers/write_times.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::run {
@@ -35,6 +36,12 @@ std::string prefix_for(const plan::LaunchPlan& plan, const plan::RankPlace& plac
                      "\t\x1b");
 }
 
+enum Dated : std::uint8_t { kErrorFile, kStderrFile, kDatedFiles };
+
+int slot_of(int local_rank, Dated file) {
+    return kDatedFiles * local_rank + file;
+}
+
 struct WorkerLogs {
     std::array<Channel*, 2> channels{};  // stdout, stderr; null: none of its own
     WorkerFiles own_files;               // where a stream goes straight into a file
@@ -54,6 +61,7 @@ struct LogPump::Impl {
           consoles{ConsoleLines(the_outputs.out), ConsoleLines(the_outputs.err)},
           files(the_plan.logs.directory, the_plan.node_name),
           subject("log files below " + the_plan.logs.directory),
+          writes(loop),
           channels(loop, [this](std::string text) {
               consoles[1].end_line();
               warn(std::move(text));
@@ -254,6 +262,7 @@ struct LogPump::Impl {
     bool console_reported = false;
     std::array<std::shared_ptr<LineFilter>, 2> filters;
     std::map<int, WorkerLogs> workers;  // by local rank
+    WriteTimes writes;
     Channels channels;
 };
 
@@ -317,14 +326,20 @@ Result<WorkerStreams> LogPump::open(const plan::RankPlace& place) {
     }
     if (has_directory && !impl_->files_unusable) {
         streams.error_file = impl_->error_file_of(place);
-        return streams;
-    }
-    auto error_file = impl_->files.private_error_file(place);
-    if (!error_file) {
+    } else if (auto error_file = impl_->files.private_error_file(place)) {
+        streams.error_file = *error_file;
+    } else {
         impl_->report_files(error_file.error().message);
     }
-    streams.error_file = error_file.value_or("");
+    impl_->writes.watch(slot_of(place.local_rank, kErrorFile), streams.error_file);
+    impl_->writes.watch(slot_of(place.local_rank, kStderrFile), logs.own_files.stderr_file);
     return streams;
+}
+
+void LogPump::forget_tail(int local_rank) {
+    if (Channel* const channel = impl_->workers[local_rank].channels[1]) {
+        channel->stream.forget_tail();
+    }
 }
 
 void LogPump::drain(int local_rank) {
@@ -355,6 +370,8 @@ LeftInFiles LogPump::look(int local_rank, const std::string& error_file) {
                     (error_file.empty() ? files.stderr_file : error_file) +
                     "): the cause of its failure may be recorded there";
     }
+    left.message_age = impl_->writes.age(slot_of(local_rank, kErrorFile));
+    left.stderr_age = impl_->writes.age(slot_of(local_rank, kStderrFile));
     if (channel != nullptr) {
         left.stderr_tail = channel->stream.tail();
         left.stderr_age = os::now() - channel->stderr_read_at;

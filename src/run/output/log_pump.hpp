@@ -77,6 +77,9 @@ public:
     // half a second at most.
     [[nodiscard]] LeftInFiles look(int local_rank, const std::string& error_file);
 
+    // The worker stays for another round: what it has said so far explains no later failure.
+    void forget_tail(int local_rank);
+
     // Reads what a living worker has written to stderr by now, as far as the console takes it.
     void catch_up(int local_rank);
 

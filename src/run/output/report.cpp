@@ -61,7 +61,7 @@ std::string what_happened(const Death& death) {
         case DeathKind::kOutOfMemory:
             return "was killed by the kernel because the memory ran out";
         case DeathKind::kHung:
-            return death.told_to_end ? "was stuck while the other ranks waited for it"
+            return death.told_to_end ? std::string(core::what_the_absent_rank_did(death))
                                      : "made no progress and was stopped by ddlaunch";
     }
     return "ended";
@@ -190,10 +190,19 @@ std::string hint_for(const Death& death, std::string_view served_store) {
                "terminal; --stdin all lets every rank read it, and --stdin " +
                std::to_string(death.rank) + " this rank only";
     }
-    if (death.told_to_end) {
-        return "";
-    }
     const core::Words words = core::last_words(death).kind;
+    if (mentions(death, "connectFullMesh") && (mentions(death, "[127.") || mentions(death, "[::1]"))) {
+        return "Gloo offered its peers a loopback address, which it does where a host's name resolves to one "
+               "(/etc/hosts); on several nodes, set GLOO_SOCKET_IFNAME to the interface that leads to the others";
+    }
+    if (death.told_to_end) {
+        return death.kind == DeathKind::kHung && death.ran_on
+                   ? "it may have failed, and left its process group to tidy up; look for an error in its output"
+                   : "";
+    }
+    if (words == core::Words::kPeerMemory) {
+        return "no other rank failed, so suspect the program's own access to another GPU's memory, or the NVLink";
+    }
     if (words == core::Words::kPeerLost || words == core::Words::kTimedOut) {
         return words == core::Words::kPeerLost
                    ? "this rank lost its connection to another, but no other rank failed: one may have "
@@ -279,6 +288,10 @@ std::string first_cause(const Death& first, os::WallTime now, std::string_view s
     if (const std::string hint = hint_for(first, served_store); !hint.empty()) {
         report.append(kMargin).append("hint: ").append(hint).append("\n");
     }
+    if (first.undecided) {
+        report.append(kMargin).append(
+            "the evidence does not show which node is at fault, so this counts against none\n");
+    }
     return report;
 }
 
@@ -300,6 +313,20 @@ std::string further_failures(const std::vector<Death>& deaths, os::WallTime now)
         report.append(kMargin).append("and " + std::to_string(deaths.size() - kMaxFurther - 1) + " more\n");
     }
     return report;
+}
+
+// The program may have changed the variable, so only a worker could tell its value.
+std::string own_dumps(const wire::JobOver& over) {
+    const bool has_dumped = std::ranges::any_of(over.deaths, [](const Death& death) {
+        return mentions(death, "FlightRecorderHook: dumping") || mentions(death, "flight recorder dump before") ||
+               mentions(death, "dump debug info") || mentions(death, "Watchdog caught collective");
+    });
+    if (!has_dumped || std::ranges::any_of(over.traces, [](const wire::Trace& trace) { return !trace.dump.empty(); })) {
+        return "";
+    }
+    return std::string(kMargin) +
+           "PyTorch dumps its flight recorder to $TORCH_FR_DUMP_TEMP_FILE and the rank's number; "
+           "by default ~/.cache/torch/comm_lib_trace_rank_RANK, and before 2.9 /tmp/nccl_trace_rank_RANK\n";
 }
 
 const char* origin_name(wire::ExitOrigin origin) {
@@ -331,6 +358,7 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
             {"log_file", death.log_file},
             {"hardware", death.hardware},
             {"told_to_end", death.told_to_end},
+            {"undecided", death.undecided},
             {"stdout_tail", death.stdout_tail},
             {"stack", wire::stack_text({death.stack.frames})}};
 }
@@ -394,6 +422,7 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
             }
             add_block(report, "what the ranks were doing:", lines);
         }
+        report += own_dumps(over);
     }
     return report + account_report(over) + verdict(over, reported);
 }
@@ -411,7 +440,9 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
     }
     result["traces"] = nlohmann::ordered_json::array();
     for (const wire::Trace& trace : over.traces) {
-        result["traces"].push_back({{"ranks", trace.ranks}, {"what", trace.text + stack_text(trace.stack)}});
+        result["traces"].push_back(
+            {{"ranks", trace.ranks},
+             {"what", trace.ranks.empty() ? core::describe(trace) : trace.text + stack_text(trace.stack)}});
     }
     result["history"] = nlohmann::ordered_json::array();
     for (const wire::JobEvent& happening : past.history) {

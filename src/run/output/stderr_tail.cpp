@@ -3,12 +3,11 @@
 #include <algorithm>
 
 #include "base/text.hpp"
+#include "core/agent/last_words.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::run {
 namespace {
-
-constexpr std::size_t kKeptBytes = wire::kMaxStderrTailLines * wire::kMaxLineBytes;
 
 std::string_view last_state(std::string_view line) {
     while (!line.empty() && line.back() == '\r') {
@@ -38,18 +37,31 @@ std::vector<std::string> last_lines(std::string_view text, std::size_t limit, st
     return lines;
 }
 
+// faulthandler, which @record turns on, follows an abort with the stacks of all threads.
+std::vector<std::string> lines_looked_at(std::string_view text) {
+    if (const std::size_t dump = text.rfind("Fatal Python error: Aborted"); dump != std::string_view::npos) {
+        std::vector<std::string> before = last_lines(text.substr(0, dump), kLinesLookedAt, wire::kMaxLineBytes);
+        const std::vector<std::string> shown = core::without_frames(before);
+        const auto first = shown.end() - std::min<std::ptrdiff_t>(std::ssize(shown), wire::kMaxStderrTailLines);
+        if (core::last_words("", {first, shown.end()}).kind != core::Words::kNoError) {
+            return before;
+        }
+    }
+    return last_lines(text, kLinesLookedAt, wire::kMaxLineBytes);
+}
+
 void StderrTail::feed(std::string_view bytes) {
-    if (bytes.size() > kKeptBytes) {
-        bytes.remove_prefix(bytes.size() - kKeptBytes);
+    if (bytes.size() > kBytesLookedAt) {
+        bytes.remove_prefix(bytes.size() - kBytesLookedAt);
     }
     recent_ += bytes;
-    if (recent_.size() > 2 * kKeptBytes) {  // twice: so that it is not moved for every line
-        recent_.erase(0, recent_.size() - kKeptBytes);
+    if (recent_.size() > 2 * kBytesLookedAt) {  // twice: so that it is not moved for every line
+        recent_.erase(0, recent_.size() - kBytesLookedAt);
     }
 }
 
 std::vector<std::string> StderrTail::lines() const {
-    return last_lines(recent_, kLinesLookedAt, wire::kMaxLineBytes);
+    return lines_looked_at(recent_);
 }
 
 }  // namespace ddl::run

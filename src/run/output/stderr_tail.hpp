@@ -13,6 +13,10 @@ namespace ddl::run {
 
 // Exit handlers and stacks of C++ frames may have followed the error.
 inline constexpr std::size_t kLinesLookedAt = 200;
+inline constexpr std::size_t kBytesLookedAt = 64 * 1024;
+
+// Of the end of a worker's stderr, at most kLinesLookedAt.
+[[nodiscard]] std::vector<std::string> lines_looked_at(std::string_view text);
 
 class StderrTail {
 public:

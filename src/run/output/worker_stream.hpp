@@ -68,6 +68,9 @@ public:
     [[nodiscard]] std::vector<std::string> tail() const {
         return tail_.lines();
     }
+    void forget_tail() {
+        tail_ = {};
+    }
     [[nodiscard]] std::vector<std::string> stdout_tail() const {
         return stdout_tail_.lines();
     }

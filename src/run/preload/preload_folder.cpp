@@ -19,10 +19,11 @@ namespace ddl::run {
 // Names and texts of the files in python/preload/, each ended by a zero byte.
 extern const std::string_view kPreloaderFiles;
 
-PreloadFolder::PreloadFolder(net::Loop& loop, std::string parent, std::string settings, OnNews on_news)
+PreloadFolder::PreloadFolder(net::Loop& loop, std::string parent, std::string settings, bool dumps, OnNews on_news)
     : loop_(loop),
       parent_(std::move(parent)),
       settings_(std::move(settings)),
+      dumps_(dumps),
       on_news_(std::move(on_news)),
       path_(parent_ + "/preload") {
 }
@@ -51,6 +52,7 @@ Result<void> PreloadFolder::make() {
         error = write(parts[i], parts[i + 1]);
     }
     error = error != 0 ? error : write("settings", settings_);
+    error = error != 0 || !dumps_ ? error : write("dumps", "");
     error = error != 0 ? error : write("record", "");
     watch_.reset();
     news_.reset(error == 0 ? ::open(news.c_str(), O_RDWR | O_NONBLOCK | O_CLOEXEC) : -1);

@@ -21,7 +21,8 @@ public:
     using OnNews = std::function<void(char kind, const std::string& text)>;  // for each line in the pipe
 
     // `parent`: the agent's temporary directory, which need not exist. `settings`: as Python's Settings reads them.
-    PreloadFolder(net::Loop& loop, std::string parent, std::string settings, OnNews on_news);
+    // `dumps`: workers serve dumps of PyTorch's flight recorder.
+    PreloadFolder(net::Loop& loop, std::string parent, std::string settings, bool dumps, OnNews on_news);
     ~PreloadFolder();
     PreloadFolder(const PreloadFolder&) = delete;
     PreloadFolder& operator=(const PreloadFolder&) = delete;
@@ -39,6 +40,7 @@ private:
     net::Loop& loop_;
     std::string parent_;
     std::string settings_;
+    bool dumps_;
     OnNews on_news_;
     std::string path_;
     os::Fd news_;

@@ -119,15 +119,20 @@ Preloader::Preloader(Children& children, const plan::LaunchPlan& plan, Options o
       differs_(std::move(differs)),
       is_listed_(!plan.preload.modules.empty()),
       may_restart_(plan::may_restart(plan)),
+      dumps_(plan.job.hang_timeout > Duration::zero() || plan.job.auto_hang_timeout),
       import_limit_(children.loop()),
       fork_limit_(children.loop()),
       pause_(children.loop()) {
     auto environment = plan::prepare_preload(plan, os::environment(), is_elf_file(plan.program.argv.front()));
     if (!environment) {
         say_nothing(environment.error().message, false);
+        if (dumps_ && plan::may_customize_python(plan, is_elf_file(plan.program.argv.front()))) {
+            recorder_folder_.emplace(children.loop(), std::move(options.directory), "", true,
+                                     [](char, const std::string&) {});
+        }
         return;
     }
-    folder_.emplace(children.loop(), std::move(options.directory), settings_text(plan, *environment),
+    folder_.emplace(children.loop(), std::move(options.directory), settings_text(plan, *environment), dumps_,
                     [this](char kind, const std::string& text) { on_news(kind, text); });
     if (const Result<void> made = folder_->make(); !made) {
         folder_.reset();
@@ -363,12 +368,15 @@ bool Preloader::begin_round(const wire::Assignment& round) {
     return false;
 }
 
-os::SpawnRequest Preloader::observed(os::SpawnRequest request, int local_rank) const {
-    if (observing_ && local_rank < kObservers) {
+os::SpawnRequest Preloader::observed(os::SpawnRequest request, int local_rank) {
+    std::optional<PreloadFolder>& folder = folder_ ? folder_ : recorder_folder_;
+    const bool observes = observing_ && local_rank < kObservers;
+    if (observes || (dumps_ && folder && folder->make())) {
         const plan::Lookup found = plan::lookup(request.environment, "PYTHONPATH");
-        const std::string path = "PYTHONPATH=" + folder_->path() + (found.found ? ":" + std::string(found.value) : "");
+        const std::string path = "PYTHONPATH=" + folder->path() + (found.found ? ":" + std::string(found.value) : "");
         std::erase_if(request.environment, [](const std::string& entry) { return entry.starts_with("PYTHONPATH="); });
-        request.environment.push_back(std::string(kRoleVariable) + std::to_string(local_rank));
+        request.environment.push_back(std::string(kRoleVariable) +
+                                      (observes ? std::to_string(local_rank) : "recorder"));
         request.environment.push_back(path);
     }
     return request;

@@ -58,7 +58,7 @@ public:
     void cancel();
     void read_news();  // of the workers, at once
     // For a worker that starts as usual: the same request, or one that makes it write the record.
-    [[nodiscard]] os::SpawnRequest observed(os::SpawnRequest request, int local_rank) const;
+    [[nodiscard]] os::SpawnRequest observed(os::SpawnRequest request, int local_rank);
 
     [[nodiscard]] pid_t pid() const {  // -1: there is no process
         return process_ ? process_->pid() : -1;
@@ -99,7 +99,9 @@ private:
     Differs differs_;
     bool is_listed_;
     bool may_restart_;
-    std::optional<PreloadFolder> folder_;  // none: this job is not preloaded
+    bool dumps_;                                    // python/preload/recorder.py runs in the workers
+    std::optional<PreloadFolder> folder_;           // none: this job is not preloaded
+    std::optional<PreloadFolder> recorder_folder_;  // instead, if only that is needed
     os::SpawnRequest request_;
     std::unique_ptr<Child> process_;
     os::Fd socket_;

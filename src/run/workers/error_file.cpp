@@ -1,10 +1,6 @@
 #include "run/workers/error_file.hpp"
 
 #include <fcntl.h>
-#include <sys/stat.h>
-
-#include <algorithm>
-#include <chrono>
 
 #include <nlohmann/json.hpp>
 
@@ -80,16 +76,6 @@ std::string read_error_file(const std::string& path) {
         return message;
     }
     return presentable(text) + "\n(" + path + " is not in torchelastic's format, or longer than 64 KiB; shown as text)";
-}
-
-std::optional<Duration> time_since_written(const std::string& path) {
-    struct stat info {};
-    if (path.empty() || ::stat(path.c_str(), &info) != 0) {
-        return std::nullopt;
-    }
-    const auto written = std::chrono::seconds(info.st_mtim.tv_sec) + std::chrono::nanoseconds(info.st_mtim.tv_nsec);
-    const auto now = std::chrono::system_clock::now().time_since_epoch();
-    return std::max<Duration>(now - written, Duration::zero());
 }
 
 }  // namespace ddl::run

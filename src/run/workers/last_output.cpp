@@ -46,7 +46,15 @@ LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump
     const std::vector<std::string> lines = core::without_frames(std::move(left.stderr_tail));
     last.stderr_tail = last_of(lines);
     last.stdout_tail = last_of(std::span(left.stdout_tail).first(lines.empty() ? left.stdout_tail.size() : 0));
-    last.is_error = core::last_words(last.message, last.stderr_tail).kind != core::Words::kNoError;
+    const core::Words words = core::last_words(last.message, last.stderr_tail).kind;
+    last.is_error = words != core::Words::kNoError;
+    if (words == core::Words::kOwnError && core::last_words(last.message, lines).is_logged) {
+        // What led to this error is further up. The report is to show both.
+        const std::vector<std::string> cause = core::lines_of_error(lines, wire::kMaxStderrTailLines / 4);
+        last.stderr_tail.erase(last.stderr_tail.begin(),
+                               last.stderr_tail.begin() + std::min(std::ssize(cause), std::ssize(last.stderr_tail)));
+        last.stderr_tail.insert(last.stderr_tail.begin(), cause.begin(), cause.end());
+    }
     if (!last.is_error) {
         last.message = left.disk;
         last.earlier_error = core::lines_of_error(lines, wire::kMaxStderrTailLines);

@@ -11,6 +11,7 @@
 #include "base/text.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
+#include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/host.hpp"
@@ -27,12 +28,31 @@ constexpr auto kToolLimit = std::chrono::seconds(8);
 // before the first one's word ends the round everywhere.
 constexpr auto kTogether = std::chrono::milliseconds(800);
 
+constexpr std::size_t kMaxThreads = 6;
+
 // A tool that is installed in the environment that the program runs in, which may not be in PATH.
-std::string beside_program(const std::string& pid, const std::string& tool) {
-    std::ifstream arguments("/proc/" + pid + "/cmdline");
+std::string py_spy_beside(pid_t pid) {
+    std::ifstream arguments("/proc/" + std::to_string(pid) + "/cmdline");
     std::string program;
     std::getline(arguments, program, '\0');
-    return program.substr(0, program.rfind('/') + 1) + tool;
+    return program.substr(0, program.rfind('/') + 1) + "py-spy";
+}
+
+struct Look {
+    std::vector<std::string> state;
+    std::vector<wire::Stack> python;  // empty: it is no Python that is known
+};
+
+Look look_into(pid_t pid) {
+    const std::optional<stacks::PythonProcess> python = stacks::PythonProcess::open(pid);
+    constexpr std::size_t kToThreadStart = 200;
+    Look look{os::what_it_does(pid),
+              core::python_stacks(python ? python->all_stacks(kToThreadStart) : std::vector<wire::Frames>())};
+    core::keep_likeliest_threads(look.python, kMaxThreads);
+    for (wire::Stack& stack : look.python) {
+        stack.frames.resize(std::min(stack.frames.size(), stacks::kMostFrames));
+    }
+    return look;
 }
 
 }  // namespace
@@ -108,12 +128,28 @@ void Tracer::begin(Inquiry& inquiry) {
         inquiry.thread_name = os::read_thread(inquiry.pid, inquiry.thread).value_or(os::ProcessFacts()).command;
     }
     inquiry.stopped = os::is_stopped(inquiry.pid);
+    if (scope_ == Scope::kWorkersAndNccl && !inquiry.stopped) {
+        inquiry.dump = RecorderDump::ask(children_.loop(), inquiry.pid, [this] {
+            children_.loop().post([this] { conclude_if_all_told(); });  // not from within that object
+        });
+    }
+    std::optional<Look> look = os::bounded_read(inquiry.pid, look_into);
+    if (!look) {
+        inquiry.stacks = {
+            {{{os::doing(inquiry.pid)}}, "state from /proc; its memory is locked, as by a driver or a file system"}};
+        return;
+    }
     wire::Stack& state = inquiry.stacks.emplace_back(wire::Stack{.source = "state from /proc"});
-    for (std::string& line : os::what_it_does(inquiry.pid)) {
+    for (std::string& line : look->state) {
         state.frames.push_back({std::move(line)});
     }
-    inquiry.has_stacks = read_python(inquiry);
-    inquiry.needs_tool = inquiry.is_unknown_python;
+    const bool is_python = stacks::is_python_interpreter(inquiry.pid);
+    const bool runs_python = !look->python.empty() && !look->python.front().frames.empty();
+    inquiry.has_stacks = runs_python || (is_python && !look->python.empty());  // running nothing, it is about to end
+    inquiry.needs_tool = inquiry.is_unknown_python = is_python && look->python.empty();
+    if (runs_python) {
+        inquiry.stacks = std::move(look->python);
+    }
     if (inquiry.has_stacks) {
         ask_library(inquiry);
     } else if (!inquiry.needs_tool) {
@@ -134,7 +170,7 @@ void Tracer::start_tools() {
     for (const std::unique_ptr<Inquiry>& inquiry : inquiries_) {
         if (!ras_open_ && std::exchange(inquiry->needs_tool, false)) {
             if (!run_py_spy(*inquiry, "py-spy") &&
-                !run_py_spy(*inquiry, beside_program(std::to_string(inquiry->pid), "py-spy"))) {
+                !run_py_spy(*inquiry, os::bounded_read(inquiry->pid, py_spy_beside).value_or(""))) {
                 read_native(*inquiry);
             }
             limit_workers(kToolLimit);
@@ -144,7 +180,7 @@ void Tracer::start_tools() {
 
 // The address may come from --env or from a script.
 void Tracer::ask_nccl(pid_t worker) {
-    const std::string block = os::read_environment(worker).value_or("");
+    const std::string block = os::bounded_read(worker, os::settled_environment).value_or("");
     const std::vector<std::string_view> variables = split(block, '\0');
     const std::vector<std::string> environment =
         block.empty() ? os::environment() : std::vector<std::string>(variables.begin(), variables.end());
@@ -185,17 +221,6 @@ void Tracer::ask_library(Inquiry& inquiry) {
     }
 }
 
-bool Tracer::read_python(Inquiry& inquiry) {
-    const std::optional<wire::Frames> frames = stacks::python_stack(inquiry.pid);
-    const bool is_python = stacks::is_python_interpreter(inquiry.pid);
-    inquiry.is_unknown_python = !frames && is_python;
-    if (frames && !frames->empty()) {
-        inquiry.stacks = {{*frames, "Python stack"}};
-    }
-    // An interpreter that runs nothing is about to end.
-    return frames && (!frames->empty() || is_python);
-}
-
 void Tracer::read_native(Inquiry& inquiry) {
     using Kind = stacks::StackRequest::Kind;
     ask_reader(inquiry, {scope_ == Scope::kWorkers ? Kind::kRunning : Kind::kHung, inquiry.pid, inquiry.thread});
@@ -212,7 +237,6 @@ void Tracer::ask_reader(Inquiry& inquiry, const stacks::StackRequest& request) {
 
 // The handler is called even if it is not needed, because it calls the program's own.
 void Tracer::on_answer(Inquiry& inquiry, bool is_from_handler, const stacks::StackAnswer& answer) {
-    constexpr std::size_t kMaxThreads = 6;
     inquiry.has_stacks = !answer.threads.empty();
     if (inquiry.has_stacks) {
         inquiry.stacks.clear();
@@ -262,7 +286,9 @@ void Tracer::heard(int local_rank, const wire::StackTaken& stack) {
 void Tracer::conclude_if_all_told() {
     const bool awaits_workers = early_ || std::any_of(inquiries_.begin(), inquiries_.end(),
                                                       [](const auto& inquiry) { return inquiry->is_open(); });
-    if (!ras_open_ && (workers_timed_out_ || !awaits_workers)) {
+    const bool dumps =
+        std::ranges::any_of(inquiries_, [](const auto& one) { return one->dump && one->dump->is_open(); });
+    if (!ras_open_ && !dumps && (workers_timed_out_ || !awaits_workers)) {
         conclude();
     }
 }
@@ -305,6 +331,9 @@ std::vector<wire::Trace> Tracer::told() const {
         for (wire::Stack stack : inquiry->stacks) {
             stack.source += inquiry->is_unknown_python ? "; install py-spy for its Python stack" : "";
             core::merge(traces, {{inquiry->rank}, std::move(stack)});
+        }
+        if (const std::string path = inquiry->dump ? inquiry->dump->path() : ""; !path.empty()) {
+            core::merge(traces, {.dump = path});
         }
     }
     if (!ras_lines_.empty()) {

@@ -17,6 +17,7 @@
 #include "net/timer.hpp"
 #include "run/children/command.hpp"
 #include "run/workers/nccl_ras.hpp"
+#include "run/workers/recorder_dump.hpp"
 #include "run/workers/stack_reader.hpp"
 #include "run/workers/worker_channel.hpp"
 
@@ -59,6 +60,7 @@ private:
         std::string thread_name;  // as in wire::Stack
         StackReader::Pending request;
         std::unique_ptr<Command> command;
+        std::unique_ptr<RecorderDump> dump;
 
         [[nodiscard]] bool is_open() const {  // a better answer is under way
             return request || command || (awaits_handler && !has_stacks);
@@ -69,7 +71,6 @@ private:
     void ask_library(Inquiry& inquiry);
     void ask_reader(Inquiry& inquiry, const stacks::StackRequest& request);
     void on_answer(Inquiry& inquiry, bool is_from_handler, const stacks::StackAnswer& answer);
-    [[nodiscard]] bool read_python(Inquiry& inquiry);
     void read_native(Inquiry& inquiry);
     [[nodiscard]] bool run_py_spy(Inquiry& inquiry, const std::string& program);
     void limit_workers(Duration limit);

@@ -9,7 +9,6 @@
 #include "os/host.hpp"
 #include "run/output/stderr_tail.hpp"
 #include "run/workers/error_file.hpp"
-#include "wire/agent_message.hpp"
 
 namespace ddl::run {
 namespace {
@@ -20,10 +19,8 @@ std::vector<std::string> tail_since(const std::string& path, std::int64_t start)
     if (::stat(path.c_str(), &info) != 0 || info.st_size <= start) {
         return {};
     }
-    constexpr auto kMostBytes = static_cast<std::int64_t>(wire::kMaxStderrTailLines * wire::kMaxLineBytes);
-    const auto bytes = static_cast<int>(std::min(info.st_size - start, kMostBytes));
-    const std::string text = os::tail_of_file(path, bytes, bytes);
-    return last_lines(text, kLinesLookedAt, wire::kMaxLineBytes);
+    const auto bytes = static_cast<int>(std::min<std::int64_t>(info.st_size - start, kBytesLookedAt));
+    return lines_looked_at(os::tail_of_file(path, bytes, bytes));
 }
 
 // With --redirects a worker meets the full disk itself, and cannot write down that it died of it.
@@ -49,24 +46,13 @@ std::string beginning_of(const std::string& text) {
     return text.substr(0, end);
 }
 
-std::string word_of(std::optional<Duration> age) {
-    return age ? std::to_string(age->count()) : "";
-}
-
-std::optional<Duration> age_from(const std::string& word) {
-    const std::optional<std::int64_t> count = parse_integer(word);
-    return count ? std::optional(Duration(*count)) : std::nullopt;
-}
-
 }  // namespace
 
 LeftInFiles read_worker_files(const WorkerFiles& files) {
     LeftInFiles left;
     left.message = read_error_file(files.error_file);
-    left.message_age = time_since_written(files.error_file);
     if (!files.stderr_file.empty()) {
         left.stderr_tail = tail_since(files.stderr_file, files.stderr_start);
-        left.stderr_age = time_since_written(files.stderr_file);
     }
     if (left.stderr_tail.empty() && !files.stdout_file.empty()) {
         left.stdout_tail = tail_since(files.stdout_file, files.stdout_start);
@@ -86,19 +72,17 @@ WorkerFiles worker_files_from(const std::vector<std::string>& words) {
 }
 
 std::vector<std::string> words_of(const LeftInFiles& left) {
-    std::vector<std::string> words = {beginning_of(left.message), word_of(left.message_age), word_of(left.stderr_age),
-                                      left.disk, std::to_string(left.stdout_tail.size())};
+    std::vector<std::string> words = {beginning_of(left.message), left.disk, std::to_string(left.stdout_tail.size())};
     words.insert(words.end(), left.stdout_tail.begin(), left.stdout_tail.end());
     words.insert(words.end(), left.stderr_tail.begin(), left.stderr_tail.end());
     return words;
 }
 
 LeftInFiles left_in_files_from(const std::vector<std::string>& words) {
-    const std::int64_t stdout_lines = parse_integer(words.at(4)).value_or(0);
-    const auto of_stdout = words.begin() + 5;
+    const std::int64_t stdout_lines = parse_integer(words.at(2)).value_or(0);
+    const auto of_stdout = words.begin() + 3;
     const auto of_stderr = of_stdout + std::clamp<std::int64_t>(stdout_lines, 0, words.end() - of_stdout);
-    return {words.at(0), age_from(words.at(1)), {of_stderr, words.end()}, age_from(words.at(2)), words.at(3),
-            false,       {of_stdout, of_stderr}};
+    return {words.at(0), {}, {of_stderr, words.end()}, {}, words.at(1), false, {of_stdout, of_stderr}};
 }
 
 }  // namespace ddl::run

@@ -23,8 +23,8 @@ struct WorkerFiles {
 };
 
 struct LeftInFiles {
-    std::string message;  // of the error file
-    std::optional<Duration> message_age;
+    std::string message;                  // of the error file
+    std::optional<Duration> message_age;  // both ages are LogPump's to fill in
     std::vector<std::string> stderr_tail;
     std::optional<Duration> stderr_age;
     std::string disk;                        // why there may be no words; empty: no reason known

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "core/agent/last_words.hpp"
+#include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
 #include "os/route.hpp"
@@ -123,6 +124,7 @@ Workers::Workers(Children& children, const plan::LaunchPlan& plan, std::string n
       stacks_(stacks),
       sink_(std::move(sink)),
       count_kills_(children.loop()),
+      exit_look_(children.loop()),
       inherited_(os::environment()),
       descriptor_limit_(os::raise_descriptor_limit()),
       warn_([](const std::string& /*text*/) {}),
@@ -368,6 +370,18 @@ void Workers::call_off_starts() {
 
 void Workers::count_kills_soon() {
     count_kills_.start(kBeforeAnyKill, [this] { oom_.begin_round(); });
+    exit_look_.start(ExitWatch::kLookPause, [this] { look_for_exits(); });
+}
+
+void Workers::look_for_exits() {
+    for (Worker& worker : workers_) {
+        if (!worker.reaped && !worker.stopped) {
+            worker.exit.look(worker.child->pid());
+        }
+    }
+    if (!living().empty()) {
+        exit_look_.start(ExitWatch::kLookPause, [this] { look_for_exits(); });
+    }
 }
 
 void Workers::keep_one(const plan::RankPlace& place_without_files) {
@@ -381,6 +395,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
     place.error_file = worker->error_file;
     worker->stopped = worker->killed = worker->ran_on = false;
     worker->last_output = {};
+    pump_.forget_tail(place.local_rank);
     worker->kept_at = os::now();
     worker->head_start = {};
     wire::Place told;
@@ -516,7 +531,10 @@ void Workers::ended(int serial, os::ExitStatus status) {
         ended.out_of_memory = ended.out_of_memory || (!status.signalled && oom_.counted_a_kill());
         worker.last_output = last_output(worker);
         constexpr int kUncaught = 1;  // Python's code for an exception
-        if (!status.signalled && status.number == kUncaught) {
+        ended.dying = worker.exit.time_dying(status);
+        if (status.number == (status.signalled ? SIGABRT : kUncaught) &&
+            (!status.signalled ||
+             core::last_words("", worker.last_output.earlier_error).kind != core::Words::kOwnError)) {
             worker.last_output.take_earlier_error();
         }
         if (!status.signalled) {
@@ -594,7 +612,9 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
             worker.last_output = last_output(worker);
             LastOutput& last = worker.last_output;
             const bool may_be_caught = last.is_error ? last.message.empty() : !last.earlier_error.empty();
-            worker.ran_on = may_be_caught && stacks::is_in_main_module(os::program_of(worker.child->pid()));
+            worker.ran_on =
+                may_be_caught &&
+                os::bounded_read(os::program_of(worker.child->pid()), stacks::is_in_main_module).value_or(false);
             if (!worker.ran_on) {
                 last.take_earlier_error();
             }

@@ -25,6 +25,7 @@
 #include "run/output/event_log.hpp"
 #include "run/output/log_pump.hpp"
 #include "run/workers/crash_catcher.hpp"
+#include "run/workers/exit_watch.hpp"
 #include "run/workers/last_output.hpp"
 #include "run/workers/scratch_keeper.hpp"
 #include "run/workers/tracer.hpp"
@@ -111,6 +112,7 @@ private:
         Duration head_start{};   // see wire::Death
         std::optional<MpiFailure> mpi_failure;
         std::unique_ptr<CrashCatcher> crash;
+        ExitWatch exit;
     };
 
     struct Start {
@@ -134,6 +136,7 @@ private:
     void kill_group(const Worker& worker, int signal) const;
     void call_off_starts();
     void count_kills_soon();
+    void look_for_exits();
     void release_steps();
     void keep_one(const plan::RankPlace& place);
     void ended(int serial, os::ExitStatus status);
@@ -153,6 +156,7 @@ private:
     StackReader& stacks_;
     Sink sink_;
     net::Timer count_kills_;
+    net::Timer exit_look_;
     std::vector<std::string> inherited_;
     std::optional<std::size_t> descriptor_limit_;    // what the workers should get
     std::vector<Worker> workers_;                    // of the current or last round

@@ -177,6 +177,27 @@ TEST(CausalOrder, WhoLeftEarlyIsTheCauseOfWhatOnlySurvivorsSay) {
     EXPECT_THAT(order({survivor, first, reported, worker(2, "a", milliseconds(40))}), ElementsAre("4", "2", "0"));
 }
 
+TEST(CausalOrder, AFailedAccessToPeerMemoryIsTheCauseOnlyWithoutAnother) {
+    const auto saying = [](int rank, int at, const std::string& error) {
+        DatedDeath dated = worker(rank, "a", milliseconds(at));
+        dated.death.stderr_tail = {"RuntimeError: " + error};
+        return dated;
+    };
+    const DatedDeath access =
+        saying(0, 20, "CUDA error: Invalid access of peer GPU memory over nvlink or a hardware error");
+    const DatedDeath survivor = saying(2, 10, "Connection closed by peer");
+    EXPECT_THAT(order({access, survivor, saying(1, 900, "CUDA error: uncorrectable ECC error encountered")}),
+                ElementsAre("1", "0", "2"));
+    EXPECT_THAT(order({access, survivor}), ElementsAre("0", "2"));
+}
+
+TEST(CausalOrder, ACrashAfterATimeoutIsNoCause) {
+    DatedDeath crash{death(DeathKind::kSignalled, SIGSEGV), Instant(milliseconds(10))};
+    crash.death.rank = 0;
+    crash.death.stderr_tail = {"[rank0]:[E1230 05:27:29.1 WorkNCCL.cpp:379] [TC] Operation timed out after 2942 ms"};
+    EXPECT_THAT(order({crash, worker(1, "a", milliseconds(90))}), ElementsAre("1", "0"));
+}
+
 TEST(CausalOrder, OfTwoLossesIsByTime) {
     EXPECT_THAT(order({loss("b", milliseconds(200)), loss("a", milliseconds(100))}), ElementsAre("a", "b"));
 }

@@ -7,6 +7,7 @@
 
 #include <gmock/gmock.h>
 
+#include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
 
@@ -188,6 +189,8 @@ TEST(Deadlock, AWaitingRankIsAVictimWhoeversTimerRanOut) {
           "_wait_all_gather (torch/distributed/fsdp/_fsdp_collectives.py:1)",
           "_wait_batch_p2p (torch/distributed/pipelining/schedules.py:1)",
           "OpOverloadPacket.__call__ (torch/_ops.py:1) < wait_tensor (torch/distributed/_functional_collectives.py:1)",
+          "run_elastic (ddlaunch/_elastic.py:166) < <module> (train.py:9)",
+          "pthread_cond_clockwait (libc.so.6) < ddlaunch::run_elastic (libddlaunch_worker.so.1) < main (train)",
           "sched_yield (libc.so.6) < cudaStreamSynchronize (libcudart.so.12)"}) {
         for (const wire::Death& first : {silence(), late(0), late(1)}) {
             const auto stuck = stuck_rank(
@@ -195,6 +198,62 @@ TEST(Deadlock, AWaitingRankIsAVictimWhoeversTimerRanOut) {
             EXPECT_EQ(stuck ? stuck->rank : -1, 1) << waits;
         }
     }
+}
+
+TEST(Deadlock, AFunctionInWhichAnotherRankTimedOutIsNoWaitAsAWhole) {
+    wire::Death death = saying(0, "  File \"/x/train.py\", line 12, in main");
+    death.stderr_tail.insert(death.stderr_tail.end(), {"    print(loss.item())", kTimedOut});
+    EXPECT_TRUE(stuck_rank({death}, {{{1}, wire::parse_stack(kLoads)}}));
+    EXPECT_FALSE(stuck_rank({death}, {{{1}, wire::parse_stack("main (train.py:12)")}}));
+}
+
+TEST(Deadlock, IsUndecidedWhereTheFirstCauseMayOnlyHaveWaited) {
+    const std::vector<wire::Trace> all_wait = {{{0, 1}, wire::parse_stack(kReduces)}};
+    EXPECT_TRUE(is_undecided({saying(2, kTimedOut)}, all_wait));
+    EXPECT_TRUE(is_undecided({silence()}, all_wait));
+    EXPECT_TRUE(is_undecided({late(0)}, all_wait));
+    EXPECT_FALSE(is_undecided({late(0)}, {{{0}, wire::parse_stack(kLoads)}}));
+    EXPECT_FALSE(is_undecided({saying(2, "ValueError: bad")}, all_wait));
+}
+
+std::vector<wire::Trace> python_rank(int rank, std::initializer_list<std::string> threads) {
+    std::vector<wire::Frames> frames;
+    for (const std::string& thread : threads) {
+        frames.push_back(wire::parse_stack(thread).frames);
+    }
+    std::vector<wire::Trace> traces;
+    for (const wire::Stack& stack : python_stacks(frames)) {
+        traces.push_back({{rank}, stack});
+    }
+    return traces;
+}
+
+std::string blame_among(std::initializer_list<std::vector<wire::Trace>> ranks) {
+    std::vector<wire::Trace> all;
+    for (const std::vector<wire::Trace>& traces : ranks) {
+        for (const wire::Trace& trace : traces) {
+            merge(all, trace);
+        }
+    }
+    const std::optional<wire::Death> stuck = stuck_rank({silence()}, all);
+    return stuck ? std::to_string(stuck->rank) + " " + stuck->message.substr(0, stuck->message.find(' ')) : "nobody";
+}
+
+TEST(Deadlock, AllThreadsOfPythonCount) {
+    const std::string started = " < Thread.run (threading.py:1) < Thread._bootstrap (threading.py:2)";
+    const std::string backward = "_engine_run_backward (torch/autograd/graph.py:8) < main (train.py:9)";
+    const std::string joins = "Thread.join (threading.py:3) < main (train.py:9)";
+    const std::string reduces = "all_reduce (torch/distributed/distributed_c10d.py:2501) < train (train.py:8)";
+    const std::string logs = "flush (logger.py:4)" + started;
+    EXPECT_EQ(blame_among({python_rank(0, {backward, logs}), python_rank(1, {backward, "read (offload.py:5)"})}),
+              "1 read");
+    EXPECT_EQ(blame_among({python_rank(0, {joins, reduces + started, logs}),
+                           python_rank(1, {joins, "load (train.py:5) < train (train.py:7)" + started})}),
+              "1 load");
+    EXPECT_EQ(blame_among({python_rank(0, {kReduces, logs}), python_rank(1, {kReduces})}), "nobody");
+    EXPECT_EQ(
+        blame_among({python_rank(0, {kReduces}), python_rank(1, {"Queue.get (queue.py:1) < main (train.py:7)", logs})}),
+        "1 Queue.get");
 }
 
 TEST(Stacks, TheNamesOfAUsersCodeAreNoWait) {

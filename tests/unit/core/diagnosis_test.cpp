@@ -141,6 +141,13 @@ TEST(Diagnosis, ShowsThePlaceThatAllRanksShare) {
     EXPECT_EQ(diagnosis_of({loading(3), loading(3)}).stack, wire::Stack());
 }
 
+TEST(Diagnosis, StacksCannotTellASlowGpu) {
+    const wire::RankStatus rank = looping("synchronize (torch/cuda/__init__.py:1) < main (a.py:23)", State::kRunning);
+    const wire::Diagnosis found = diagnosis_of({rank, rank});
+    EXPECT_NE(found.pace, wire::Pace::kEven);
+    EXPECT_NE(found.text.find("cannot tell"), std::string::npos) << found.text;
+}
+
 TEST(Diagnosis, SectionsTellWorkingFromWaiting) {
     EXPECT_EQ(diagnosis_of({timed(50ms), timed(250ms)}).text,
               "section 'load' takes 250 ms on rank 1 and 50 ms on the other ranks");

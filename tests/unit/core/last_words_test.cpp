@@ -52,8 +52,7 @@ const std::vector<Row>& rows() {
          "ValueError: bad"},
         {"then the group's complaints",
          traceback("ValueError: bad") +
-             "\n[rank1]:[E1224 15:03:06.1 ProcessGroupNCCL.cpp:607] [Rank 1] Watchdog caught collective operation "
-             "timeout: WorkNCCL(SeqNum=7)",
+             "\n[rank1]:[E1224 15:03:06.1 ProcessGroupNCCL.cpp:607] [Rank 1] found async exception: ncclRemoteError",
          Words::kOwnError, "ValueError: bad"},
         {"caught", traceback("OSError: no cache") + "\nINFO building it anew", Words::kNoError,
          "INFO building it anew"},
@@ -131,7 +130,9 @@ const std::vector<Row>& rows() {
          "[rank0]:[E321 02:07:08.4 ProcessGroupNCCL.cpp:607] [Rank 0] Watchdog caught collective operation timeout: "
          "WorkNCCL(SeqNum=1580, OpType=ALLREDUCE) ran for 600060 milliseconds before timing out.\nterminate called "
          "after throwing an instance of 'c10::DistBackendError'",
-         Words::kTimedOut, "terminate called after throwing an instance of 'c10::DistBackendError'"},
+         Words::kTimedOut,
+         "[rank0]:[E321 02:07:08.4 ProcessGroupNCCL.cpp:607] [Rank 0] Watchdog caught collective operation timeout: "
+         "WorkNCCL(SeqNum=1580, OpType=ALLREDUCE) ran for 600060 milliseconds before timing out."},
         // The store
         {"the store, gone",
          traceback("torch.distributed.DistNetworkError: failed to recv, got 0 bytes. Connection was "
@@ -160,12 +161,70 @@ TEST(LastWords, OfStderr) {
     }
 }
 
+std::string logged(const std::string& file, const std::string& text, char level = 'E') {
+    return std::string("[rank0]:[") + level + "1230 04:59:20.038 " + file + ":379] " + text;
+}
+
+Words kind_of(const std::string& text, const std::string& error_file = "") {
+    return last_words(error_file, lines_of(text)).kind;
+}
+
+TEST(LastWords, AFailedCollectiveMayOnlyBeLogged) {
+    const std::string timed_out = logged("WorkNCCL.cpp", "[TC][rank=0][name=0] Operation timed out after 5813 ms");
+    const std::string aborts = "[TC][rank=0][name=0] Aborting process on rank 0 due to ";
+    const std::string ends = "Terminating the process after attempting to dump debug info, due to ";
+    const std::string cpp = "ProcessGroupNCCL.cpp";
+    EXPECT_EQ(kind_of(timed_out + "\nstep 4: loss 0.25"), Words::kTimedOut);
+    EXPECT_EQ(kind_of(timed_out + "\nINFO next round"), Words::kNoError) << "the program has caught it";
+    EXPECT_EQ(kind_of(logged(cpp, aborts + "timeout - timeout watchdog detected operation timeout") + "\nINFO step 4"),
+              Words::kTimedOut);
+    EXPECT_EQ(kind_of(logged(cpp, aborts + "error - nccl hit async error: remote process exited or there was a")),
+              Words::kPeerLost);
+    EXPECT_EQ(kind_of(logged("NCCLUtils.hpp", "NCCL timeout in: x")), Words::kTimedOut);
+    EXPECT_EQ(kind_of(logged(cpp, ends + "collective timeout or exception.", 'F')), Words::kTimedOut);
+    EXPECT_EQ(kind_of(logged(cpp, ends + "ProcessGroupNCCL watchdog hang.", 'F')), Words::kTimedOut);
+    EXPECT_EQ(kind_of(logged(cpp, "Received a dump signal due to a collective timeout from  rank 0")), Words::kNoError)
+        << "the absent rank says that too";
+    EXPECT_EQ(kind_of(logged("socket.cpp", "[c10d] connect failed: Connection refused", 'W')), Words::kNoError);
+
+    wire::Death death;
+    death.stderr_tail = {timed_out};
+    EXPECT_EQ(time_spent_waiting(death), std::chrono::milliseconds(5813));
+}
+
+TEST(LastWords, AnErrorAfterAFailedCollectiveIsItsResult) {
+    const std::string timed_out = logged("WorkNCCL.cpp", "[TC][rank=0][name=0] Operation timed out after 5813 ms");
+    const std::string raised = traceback("ValueError: the loss is nan");
+    EXPECT_EQ(kind_of(timed_out + "\n" + raised), Words::kTimedOut);
+    EXPECT_EQ(kind_of(timed_out + "\n" + raised, raised), Words::kTimedOut);
+    EXPECT_EQ(kind_of(raised + "\n" + timed_out), Words::kTimedOut) << "it had caught that error";
+    EXPECT_EQ(kind_of(timed_out, raised), Words::kTimedOut);
+    EXPECT_EQ(kind_of("DeepEP timeout for dispatch receivers, rank 1\n" +
+                      traceback("RuntimeError: CUDA error: launch failure")),
+              Words::kTimedOut);
+    EXPECT_EQ(kind_of(traceback("RuntimeError: DeepEP error: CPU recv timeout")), Words::kTimedOut);
+}
+
+TEST(LastWords, TheSystemsTextsMeanAPeerOnlyFromACommunicationLibrary) {
+    for (const std::string error :
+         {"ConnectionRefusedError: [Errno 111] Connection refused", "BrokenPipeError: [Errno 32] Broken pipe",
+          "RuntimeError: Connection reset by peer", "TimeoutError: Timed out waiting for the lock"}) {
+        EXPECT_EQ(kind_of(traceback(error)), Words::kOwnError) << error;
+        const std::string in_library =
+            "Traceback (most recent call last):\n  File \"/x/torch/distributed/distributed_c10d.py\", line 7, in "
+            "barrier\n    f()\n";
+        EXPECT_NE(kind_of(in_library + error), Words::kOwnError) << error;
+        EXPECT_EQ(kind_of(in_library + "  File \"/x/hook.py\", line 1, in upload\n    g()\n" + error),
+                  Words::kOwnError);
+    }
+}
+
 TEST(LastWords, AnErrorFileHoldsAnErrorInAnyWords) {
     const std::vector<std::string> tail = {"RuntimeError: Connection closed by peer"};
     EXPECT_EQ(last_words("shard 17 is missing\nsee the manual", tail),
               (LastWords{Words::kOwnError, "shard 17 is missing"}));
     EXPECT_EQ(last_words(traceback("KeyError: 'lr'"), tail), (LastWords{Words::kOwnError, "KeyError: 'lr'"}));
-    EXPECT_EQ(last_words("Socket Timeout", {}), (LastWords{Words::kTimedOut, "Socket Timeout"}));
+    EXPECT_EQ(last_words("c10d: Socket Timeout", {}), (LastWords{Words::kTimedOut, "c10d: Socket Timeout"}));
     EXPECT_EQ(last_words("\x1b[31m\nno data", tail).error, "no data") << "a colour is no line";
     EXPECT_EQ(last_words("\n", tail).kind, Words::kPeerLost) << "an empty one says nothing";
 }

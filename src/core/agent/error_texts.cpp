@@ -1,0 +1,119 @@
+#include "core/agent/error_texts.hpp"
+
+#include <algorithm>
+#include <array>
+#include <string>
+
+namespace ddl::core {
+namespace {
+
+struct ErrorText {
+    std::string_view library;  // empty: the system's text, which counts only in an error of a communication library
+    std::string_view versions;
+    Words kind;
+    std::string_view text;  // in lower case; it may be anywhere in the error
+};
+
+constexpr Words kLost = Words::kPeerLost;
+constexpr Words kTimeout = Words::kTimedOut;
+
+// The first row that fits counts, so timeouts come first: their texts often go on to a closed connection.
+constexpr auto kErrorTexts = std::to_array<ErrorText>({
+    {"Gloo", "all", kTimeout, "ms for recv operation"},
+    {"Gloo", "all", kTimeout, "ms for send operation"},
+    {"Gloo", "all", kTimeout, "application timeout caused"},
+    {"Gloo", "all", kTimeout, "read timeout ["},
+    {"Gloo", "all", kTimeout, "write timeout ["},
+    {"Gloo", "all", kTimeout, "connect timeout ["},
+    {"PyTorch", "all", kTimeout, "collective operation timeout"},  // the watchdog of the older NCCL backend
+    {"PyTorch", "all", kTimeout, "nccl operation timed out"},
+    {"PyTorch", "all", kTimeout, "nccl timeout"},
+    {"PyTorch", "all", kTimeout, "monitoredbarrier"},
+    {"PyTorch", "2.9", kTimeout, "checktimeout"},  // where it throws
+    {"PyTorch", "2.9", kTimeout, "timed out in blocking wait"},
+    // The heartbeat monitor. Its watchdog is mostly stuck behind a kernel that waits for a peer.
+    {"PyTorch", "2.9", kTimeout, "due to collective timeout or exception"},
+    {"PyTorch", "2.9", kTimeout, "due to processgroupnccl watchdog hang"},
+    {"PyTorch", "2.16", kTimeout, "] operation timed out after"},
+    {"PyTorch", "2.16", kTimeout, "collective operation timed out"},
+    {"PyTorch", "2.16", kTimeout, "watchdog detected operation timeout"},
+    {"PyTorch", "2.16", kTimeout, "work timed out during finalize"},
+    {"PyTorch", "to 2.1", kTimeout, "store based barrier"},
+    {"TCPStore", "all", kTimeout, "runtimeerror: socket timeout"},
+    {"TCPStore", "2.9, 2.16", kTimeout, "wait timeout after"},
+    {"TCPStore", "2.16", kTimeout, "barrier timeout after"},
+    {"TCPStore", "all", kTimeout, "timeout waiting for key"},
+    {"TCPStore", "all", kTimeout, "seconds waiting for clients"},
+    {"TCPStore", "all", kTimeout, "client socket has timed out"},
+    {"DeepEP", "1", kTimeout, "deepep error: cpu recv timeout"},
+    {"DeepEP", "1", kTimeout, "deepep error: timeout"},
+    {"ddlaunch", "all", kTimeout, "not made within"},  // contexts, communicators and process groups
+    {"ddlaunch", "all", kTimeout, "not taken it within"},
+    {"ddlaunch", "all", kTimeout, "not done within"},
+    {"", "", kTimeout, "timed out waiting"},
+    {"", "", kTimeout, "socket timeout"},
+    {"", "", kTimeout, "wait timeout"},
+    {"", "", kTimeout, "waiting for clients"},
+    {"CUDA", "13", Words::kPeerMemory, "invalid access of peer gpu memory"},  // cudaErrorContained
+    {"Gloo", "all", kLost, "connection closed by peer"},
+    {"Gloo", "all", kLost, "read error ["},
+    {"Gloo", "all", kLost, "writev ["},
+    {"Gloo", "all", kLost, "socket closed ["},
+    {"Gloo", "all", kLost, "socket unexpectedly closed"},
+    {"NCCL", "2.18 to 2.32", kLost, "closed by remote peer"},
+    {"NCCL", "2.18 to 2.32", kLost, "closed by localrank"},
+    {"NCCL", "2.18 to 2.32", kLost, "ncclremoteerror"},
+    {"NCCL", "2.18 to 2.32", kLost, "remote process exited"},
+    {"NCCL", "2.18 to 2.32", kLost, "remote process error"},
+    {"PyTorch", "all", kLost, "communicator was aborted"},  // by the watchdog, for one of the above
+    {"PyTorch", "2.16", kLost, "watchdog detected operation error"},
+    {"TCPStore", "2.9, 2.16", kLost, "connection was likely closed"},
+    {"TensorPipe", "all", kLost, "eof: end of file"},
+    {"UCX", "all", kLost, "reset by remote peer"},
+    {"MPICH", "all", kLost, "communication error with rank"},
+    {"MPICH", "all", kLost, "ofi poll failed"},
+    {"Open MPI", "all", kLost, "mpi_err_proc_failed"},
+    {"Horovod", "all", kLost, "horovod has been shut down"},
+    {"JAX", "all", kLost, "distributed service detected fatal errors"},
+    {"ddlaunch", "all", kLost, "the connection was lost before"},
+    {"ddlaunch", "all", kLost, "the server closed the connection"},
+    {"ddlaunch", "all", kLost, "the round is broken"},
+    {"", "", kLost, "closed by peer"},
+    {"", "", kLost, "remote peer closed"},
+    {"", "", kLost, "socket closed"},
+    {"", "", kLost, "reset by peer"},
+    {"", "", kLost, "broken pipe"},
+    {"", "", kLost, "connection refused"},
+    {"", "", kLost, "endpoint timeout"},
+    {"", "", kLost, "destination is unreachable"},
+});
+
+// What shows that an error is a communication library's: in its text, or in the path of the code that raised it.
+constexpr auto kLibraryNames = std::to_array<std::string_view>(
+    {"gloo", "nccl", "c10d", "tcpstore", "torch.distributed.dist", "tensorpipe", "ucx", "mpi_", "mpich", "mpi4py",
+     "mca_btl", "horovod", "ddlaunch.", "ddlaunch::", "the store at "});
+constexpr auto kLibraryPaths = std::to_array<std::string_view>(
+    {"/torch/distributed/distributed_c10d", "/torch/distributed/rendezvous", "/torch/distributed/rpc/",
+     "/torch/distributed/utils", "/torch/distributed/elastic/utils/", "/torch/nn/parallel/", "/horovod/",
+     "/ddlaunch/_"});
+
+}  // namespace
+
+Words kind_of_error(std::string_view error, std::string_view place) {
+    std::string text(error);
+    std::ranges::transform(text, text.begin(),
+                           [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c - 'A' + 'a') : c; });
+    const auto is_in = [](std::string_view whole) {
+        return [whole](std::string_view part) {
+            return whole.find(part) != std::string_view::npos;
+        };
+    };
+    const bool is_of_library =
+        std::ranges::any_of(kLibraryNames, is_in(text)) || std::ranges::any_of(kLibraryPaths, is_in(place));
+    const auto* const row = std::ranges::find_if(kErrorTexts, [&](const ErrorText& one) {
+        return (is_of_library || !one.library.empty()) && is_in(text)(one.text);
+    });
+    return row == kErrorTexts.end() ? Words::kOwnError : row->kind;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,16 @@
+// The texts by which communication libraries say that another rank is gone or never came: one table.
+//
+// Each text was read in that library's source or binary, in the versions that its row names. Used by last_words(),
+// which finds the error among a worker's lines. Pure.
+#pragma once
+
+#include <string_view>
+
+#include "core/agent/last_words.hpp"
+
+namespace ddl::core {
+
+// Never kNoError. `place`: the innermost line of its traceback that names a file, if there is one.
+[[nodiscard]] Words kind_of_error(std::string_view error, std::string_view place = {});
+
+}  // namespace ddl::core

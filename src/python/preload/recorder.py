@@ -1,0 +1,107 @@
+"""With --hang-timeout: a thread that dumps PyTorch's flight recorder when the agent asks (recorder_dump.cpp).
+
+PyTorch dumps only when a collective fails, and in 2.16 nothing outside the process can make it. The thread starts when
+the program imports torch, takes no signal, and is unknown to the module `threading`.
+"""
+from __future__ import annotations
+
+import _signal  # type: ignore[import-not-found]
+import _thread
+import os
+import sys
+from _io import FileIO
+
+from . import TYPE_CHECKING, machinery, namespace, version_of
+
+if TYPE_CHECKING:
+    from typing import Any
+
+
+def setting(*names: str) -> str:
+    return next(filter(None, map(os.environ.get, names)), "")
+
+
+def prefix() -> str:
+    """As DebugInfoWriter in PyTorch's FlightRecorder.cpp chooses it."""
+    cache = setting("XDG_CACHE_HOME") or (setting("HOME") or "/tmp") + "/.cache"
+    named = setting("TORCH_FR_DUMP_TEMP_FILE", "TORCH_NCCL_DEBUG_INFO_TEMP_FILE")
+    return os.path.abspath(named or cache + "/torch/comm_lib_trace_rank_")
+
+
+def nccl_trace() -> bytes:
+    """Empty if nothing is recorded. Each backend has its own recorder."""
+    c10d = namespace(sys.modules.get("torch._C._distributed_c10d"))
+    traces = []
+    if "FlightRecorderHook" in c10d:
+        traces += [c10d["_dump_fr_trace"](backend=backend) for backend in ("nccl2", "nccl-lazy")]
+    if "_dump_nccl_trace" in c10d:
+        traces.append(c10d["_dump_nccl_trace"]())
+    return next((trace for trace in traces if b"profiling_name" in trace), b"")
+
+
+def dump(versions: dict[str, object]) -> str:
+    """A file that PyTorch has written since the start is left alone: it is from the moment of the failure."""
+    is_off = setting("TORCH_FR_DUMP_ON_TIMEOUT", "TORCH_NCCL_DUMP_ON_TIMEOUT").lower() in ("0", "n", "no", "f", "false")
+    trace = b"" if is_off else nccl_trace()
+    path = prefix() + setting("RANK")
+    if trace and version_of(path) in (None, versions.get(path, version_of(path))):
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with FileIO(path, "w") as file:
+            file.write(trace)
+    versions[path] = version_of(path)
+    return prefix() if trace else ""
+
+
+def serve(sockets: Any, listener: Any) -> None:
+    first = prefix() + setting("RANK")
+    versions: dict[str, object] = {first: version_of(first)}
+    while True:
+        connection = sockets.socket(fileno=listener._accept()[0])
+        try:
+            user = connection.getsockopt(sockets.SOL_SOCKET, sockets.SO_PEERCRED, 12)[4:8]
+            if int.from_bytes(user, sys.byteorder) in (0, os.getuid()):
+                connection.send(b"+")
+                connection.send(os.fsencode(dump(versions)))
+        except Exception:  # the report then names no dump
+            continue
+        finally:
+            connection.close()
+
+
+def serve_quietly(*arguments: Any) -> None:
+    try:
+        serve(*arguments)
+    except OSError:  # the program has closed our descriptor
+        return
+
+
+def start() -> None:
+    mask = _signal.pthread_sigmask(_signal.SIG_BLOCK, _signal.valid_signals())
+    try:
+        sockets = __import__("_socket")
+        listener = sockets.socket(sockets.AF_UNIX)
+        listener.setblocking(True)
+        listener.bind(f"\0ddlaunch-recorder-{os.getpid()}")
+        listener.listen()
+        _thread.start_new_thread(serve_quietly, (sockets, listener))
+    except (OSError, RuntimeError):
+        return
+    finally:
+        _signal.pthread_sigmask(_signal.SIG_SETMASK, mask)
+
+
+def install() -> None:
+    original, waiting = machinery["_find_and_load"], [os.getpid()]
+
+    def find_and_load(name: str, import_: Any) -> Any:
+        if name == "torch" and waiting == [os.getpid()]:
+            waiting.clear()
+            if machinery["_find_and_load"] is find_and_load:
+                machinery["_find_and_load"] = original
+            start()
+        return original(name, import_)
+
+    if "torch" in sys.modules:
+        start()
+    else:
+        machinery["_find_and_load"] = find_and_load
