@@ -5,13 +5,19 @@ PyTorch cannot abort an operation of its Gloo backend (in 2.13 abort() does noth
 TCPStore. Both fail at once when their connections end, so these are shut down. Gloo's have no name to find them by:
 they are taken to be those that are younger than the round and that some epoll set watches, as Gloo's thread does.
 """
+from __future__ import annotations
+
+import contextlib
 import os
 import re
 import socket
 import sys
 import threading
+import traceback
+from collections.abc import Iterator
+from typing import Any
 
-_leaving = threading.Lock()
+_leaving = threading.RLock()
 
 
 def _descriptors(kind):
@@ -94,17 +100,46 @@ def forget_rank_prefix() -> None:
             sys.excepthook = cells["old_hook"].cell_contents
 
 
+def _is_destroying_elsewhere() -> bool:
+    return any(frame.f_code.co_name == "destroy_process_group"
+               for thread, innermost in sys._current_frames().items() if thread != threading.get_ident()
+               for frame, _ in traceback.walk_stack(innermost))
+
+
+@contextlib.contextmanager
+def _holding_back_shutdowns(c10d: Any) -> Iterator[None]:
+    """An abort releases the program, which may then call destroy_process_group(). Both free the same communicator."""
+    owner, name = (c10d, "_shutdown_backend") if hasattr(c10d, "_shutdown_backend") else (c10d.ProcessGroup, "shutdown")
+    shut_down = vars(owner).get(name)
+
+    def after_the_abort(group: Any) -> None:
+        with _leaving:
+            if shut_down:
+                shut_down(group)
+
+    if shut_down:
+        setattr(owner, name, after_the_abort)
+    try:
+        yield
+    finally:
+        if shut_down:
+            setattr(owner, name, shut_down)
+
+
 def leave():
     """Ends all process groups, so that init_process_group() can be called again."""
     with _leaving:
         if distributed := _distributed():
             # It does not wait for the peers of NCCL groups; PyTorch before 2.6 has only the other one.
             end = getattr(distributed.distributed_c10d, "_abort_process_group", distributed.destroy_process_group)
-            try:
-                end()
-            except RuntimeError:
-                # The abort queues the collectives that another thread calls meanwhile, and then fails to run them.
-                end()
+            with _holding_back_shutdowns(distributed.distributed_c10d):
+                if _is_destroying_elsewhere():
+                    return
+                try:
+                    end()
+                except RuntimeError:
+                    # The abort queues the collectives that another thread calls meanwhile, and then fails to run them.
+                    end()
         elif c10d := sys.modules.get("torch.distributed.distributed_c10d"):
             # An init_process_group() that was broken off has counted its group, whose number is in the names of its
             # keys: fresh processes would look for others.
