@@ -63,9 +63,10 @@ def descriptors() -> set[str]:
     return {name for name in os.listdir("/proc/self/fd") if os.access(f"/proc/self/fd/{name}", os.F_OK)}
 
 
-def children() -> bytes:
+def read_if_there(path: str) -> bytes:
+    """gVisor's /proc lacks some files."""
     try:
-        return read("/proc/thread-self/children")
+        return read(path)
     except OSError:
         return b""
 
@@ -199,12 +200,12 @@ class ProcessState:
     def current_facts(self) -> dict[str, Any]:
         facts = {
             CUDA: self.driver.state(),
-            "starts a process": children(),
+            "starts a process": read_if_there("/proc/thread-self/children"),
             "reads the standard input": os.lseek(0, 0, os.SEEK_CUR),
             "sets a timer": [bool(_signal.getitimer(timer)[0]) for timer in range(3)],
             "changes the working directory": directory(),
             "changes sys.argv": list.copy(sys.argv) if isinstance(sys.argv, list) else None,
-            LIMITS: read("/proc/self/limits"),
+            LIMITS: read_if_there("/proc/self/limits"),
             SIGNALS: list(map(_signal.getsignal, range(1, 32))),
             LOGGING: (0, 30),
             **generator_states(self.package),

@@ -7,7 +7,7 @@ import os
 import sys
 import time
 
-from . import PADDING, TYPE_CHECKING, Refusal, inputs, packages, read, variables
+from . import PADDING, ROLE, TYPE_CHECKING, Refusal, inputs, packages, read, variables
 
 if TYPE_CHECKING:
     from typing import Any
@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 PR_SET_PDEATHSIG = 1
 PR_SET_NAME = 15
+PR_SET_PTRACER = 0x59616D61
 MPOL_BIND = 2
 LONGEST_MESSAGE = 1 << 20
 
@@ -73,6 +74,14 @@ class Origin:
     def ctypes(self) -> Any:
         return self.library.tools["ctypes"]
 
+    def find_areas(self) -> None:
+        """gVisor's /proc does not tell. The C library knows the first argument, and the variables follow the last."""
+        arguments, environment = read("/proc/self/cmdline"), read("/proc/self/environ")
+        start = self.ctypes.c_void_p.in_dll(self.ctypes.CDLL(None), "program_invocation_name").value
+        if self.ctypes.string_at(start, len(arguments + environment)) == arguments + environment:
+            middle = start + len(arguments)
+            self.argument_area, self.environment_area = (start, middle), (middle, middle + len(environment))
+
     def overwrite(self, start: int, end: int, content: bytes) -> None:
         if start <= 0 or len(content) > end - start:
             raise Refusal("/proc cannot show the worker's arguments and variables")
@@ -80,6 +89,8 @@ class Origin:
 
     def show(self, name: bytes, arguments: bytes) -> None:
         self.ctypes.CDLL(None).prctl(PR_SET_NAME, name)
+        if not self.argument_area[0]:
+            self.find_areas()
         self.overwrite(*self.argument_area, arguments + b"\0")
 
     def place(self, cpus: list[int], memory: list[int], cgroup: int | None) -> None:
@@ -109,7 +120,7 @@ class Origin:
     def take_environment(self, block: bytes) -> None:
         """Common variables keep their addresses, and the values that listed imports gave them."""
         wanted = variables(block)
-        replaced = {*self.settings.varying, "PYTHONPATH", PADDING}
+        replaced = {*self.settings.varying, "PYTHONPATH", PADDING, ROLE}
         common = {name: value for name, value in self.environment.items() if name not in replaced}
         for name in {*wanted, *common} - replaced:
             if wanted.get(name) != common.get(name):
@@ -146,5 +157,6 @@ class Origin:
         kill = self.ctypes.c_ulong(_signal.SIGKILL)
         if self.ctypes.CDLL(None).prctl(PR_SET_PDEATHSIG, kill) or os.getppid() != self.agent:
             raise Refusal("the agent did not become the worker's parent")
+        self.ctypes.CDLL(None).prctl(PR_SET_PTRACER, self.ctypes.c_ulong(self.agent))  # fails without Yama
         channel.send(str(os.getpid()))
         return int(channel.receive()[0])
