@@ -114,6 +114,13 @@ Result<void> choose_mpi(LaunchPlan& plan, const HostFacts& host, const MpiFacts&
     const Libraries linked = plan.program.python_source.empty() ? facts.libraries(program) : Libraries();
     if (const LinkedLibrary* library = mpi_among(linked); mpi.detect && library != nullptr) {
         choose_protocols(*library, linked, mpi);
+        if (first_named(linked, {"libpals.so", "libalpsutil.so"}) != nullptr) {  // it ignores PMI's wire protocol
+            mpi.pmi = mpi.pmix = false;
+            plan.notes.push_back(mpi.reason +
+                                 ", which takes its MPI world only from srun or Cray's mpiexec; start the "
+                                 "program with one of those, or link it with MPICH or Open MPI");
+            return {};
+        }
     } else if (mpi.detect) {
         return {};
     }

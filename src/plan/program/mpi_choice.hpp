@@ -37,7 +37,10 @@ struct MpiFacts {
 
 // `name`: of a file, without its folder.
 [[nodiscard]] inline bool is_mpi_library(std::string_view name) {
-    constexpr std::array kBeginnings{"libmpi.so", "libmpich.so", "libmpi_abi.so", "libmpi_ibm.so", "libmpi_mt.so"};
+    // Cray's are named after a compiler, as in libmpi_gnu_123.so.12, and began with libmpich_ before release 8.
+    constexpr std::array kBeginnings{"libmpi.so",   "libmpich.so",  "libmpi_abi.so", "libmpi_ibm.so", "libmpi_mt.so",
+                                     "libmpi_gnu",  "libmpi_cray",  "libmpi_intel",  "libmpi_nvidia", "libmpi_amd",
+                                     "libmpi_aocc", "libmpich_gnu", "libmpich_cray", "libmpich_intel"};
     return std::ranges::any_of(kBeginnings, [name](const char* beginning) { return name.starts_with(beginning); });
 }
 

@@ -48,6 +48,14 @@ TEST(MpiChoice, FollowsTheLibraries) {
     EXPECT_EQ(MpiCase({{"libopen-pal.so.40", ""}, {"libmpfr.so.6", ""}}).choice(), "watch");  // mpirun itself
 }
 
+TEST(MpiChoice, KnowsCraysNamesAndLeavesItsOwnPmiAlone) {
+    for (const char* name : {"libmpi_gnu_123.so.12", "libmpi_cray.so.12", "libmpich_intel.so.3"}) {
+        EXPECT_EQ(MpiCase({LinkedLibrary{name, ""}}).choice(), "pmi;");
+        EXPECT_EQ(MpiCase({{name, ""}, {"libpals.so.0", ""}}).choice(), "note");
+    }
+    EXPECT_EQ(MpiCase({{"libmpi_gtl_cuda.so.0", ""}, {"libmpi_cxx.so.40", ""}}).choice(), "watch");
+}
+
 TEST(MpiChoice, LoneWorkerIsServedOnlyUnderAnotherLauncher) {
     MpiCase lone({LinkedLibrary{"libmpich.so.12", ""}});
     lone.plan.workers = 1;
