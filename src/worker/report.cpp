@@ -11,6 +11,7 @@
 #include <string>
 
 #include "ddlaunch/worker.hpp"
+#include "os/renaming.hpp"
 #include "wire/error_report.hpp"
 #include "worker/agent_link.hpp"
 
@@ -30,15 +31,16 @@ bool write_all(int fd, std::string_view bytes) {
     return true;
 }
 
-// Whole or not at all: half a report ends torchrun's agent.
+// Whole or not at all, where files can be renamed: half a report ends torchrun's agent.
 bool replace_file(const std::string& path, const std::string& text) {
     const std::string fresh = path + "." + std::to_string(::getpid());
-    const ddl::os::Fd file(::open(fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
-    const bool whole = file && write_all(file.get(), text) && ::rename(fresh.c_str(), path.c_str()) == 0;
-    if (file && !whole) {
-        ::unlink(fresh.c_str());
-    }
-    return whole;
+    const auto write_to = [&text](const std::string& name) {
+        const ddl::os::Fd file(::open(name.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
+        return file && write_all(file.get(), text);
+    };
+    const bool is_whole = write_to(fresh);
+    return (is_whole && ::rename(fresh.c_str(), path.c_str()) == 0) ||
+           (!ddl::os::discard_and_probe_rename(fresh) && is_whole && write_to(path));
 }
 
 // The agent says it back once it has acted on it, and hangs up on whoever it doesn't know.

@@ -42,7 +42,7 @@ LAYERS = {
     "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
     # Of net the store's server alone, which rank 0 serves where no launcher does.
     "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
-                                                    "os/unix_socket.hpp", "net/socket.hpp",
+                                                    "os/renaming.hpp", "os/unix_socket.hpp", "net/socket.hpp",
                                                     "net/store_server.hpp", "net/tls.hpp"}, posix=True),
     "modules": Layer(headers={"net/http_abi.hpp", "os/topology_abi.hpp",
                               "plan/config/yaml_abi.hpp", "stacks/unwind_abi.hpp", "stacks/crash_record.hpp",

@@ -66,7 +66,12 @@ class Record:
             os.makedirs(folder, exist_ok=True)
             with open(f"{path}.new", "w") as file:
                 json.dump(asdict(self), file)
-            os.replace(f"{path}.new", path)
+            try:
+                os.replace(f"{path}.new", path)
+            except OSError:  # a mount of S3; a record that is cut short is ignored
+                with open(path, "w") as file:
+                    json.dump(asdict(self), file)
+                os.remove(f"{path}.new")
         except OSError as error:
             say(f"cannot write {path}: {error.strerror}; a restart may overlook this training's state")
 

@@ -88,7 +88,12 @@ FileText own_error_text(const std::string& path, const wire::JobOver& over) {
 
 Result<void> replace_file(const FileText& target) {
     const os::Fd file(::open(target.path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC | O_NONBLOCK, 0666));
-    const int error = file ? overwrite(file, target) : errno;
+    int error = file ? overwrite(file, target) : errno;
+    if (error == EPERM) {  // a mount of S3 replaces an object, but changes none
+        ::unlink(target.path.c_str());
+        const os::Fd fresh(::open(target.path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666));
+        error = fresh ? os::write_all(fresh.get(), target.text) : errno;
+    }
     if (error != 0) {
         return fail("cannot write " + target.what + " " + target.path + ": " + std::strerror(error));
     }

@@ -12,6 +12,7 @@
 #include <thread>
 
 #include "os/fd.hpp"
+#include "os/renaming.hpp"
 #include "os/write_all.hpp"
 
 namespace ddl::run {
@@ -87,8 +88,10 @@ Result<void> write_part(const std::string& path, int part, bool takes_over, cons
         error = errno;
     }
     if (error != 0) {
-        ::unlink(unfinished.c_str());
-        return cannot_write(error);
+        file.reset();
+        return os::discard_and_probe_rename(unfinished)
+                   ? cannot_write(error)
+                   : fail("its file system cannot rename files; choose a directory on a disk or a file server");
     }
     return {};
 }

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "base/concat.hpp"
+#include "os/renaming.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -52,8 +53,43 @@ void make_directories(const std::string& path) {
     }
 }
 
+// An empty file with this behind a checkpoint's name says that the checkpoint was written in place.
+constexpr std::string_view kInPlace = ".begun.partial";
+
+// Only the mark tells the remains of a save from a file that was damaged later.
+bool is_cut_short(const std::string& path) {
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+    std::array<char, kCheckpointHeaderBytes> start{};
+    const ssize_t count = file ? ::read(file.get(), start.data(), start.size()) : -1;
+    const auto header = decode_header({start.data(), start.size()});
+    return count >= 0 &&
+           (!header || ::lseek(file.get(), 0, SEEK_END) < static_cast<off_t>(start.size() + header->size));
+}
+
+// A mark stays for as long as the file that it disowns.
+void remove_leftover(const std::string& path) {
+    const std::string marked = path.ends_with(kInPlace) ? path.substr(0, path.size() - kInPlace.size()) : "";
+    if (marked.empty() || !is_cut_short(marked) || ::unlink(marked.c_str()) == 0) {
+        ::unlink(path.c_str());
+    }
+}
+
+void write_in_place(const std::string& path, const Stamp& stamp, Parts parts, std::uint64_t format) {
+    const std::string mark = concat({path, kInPlace});
+    os::Fd(::open(mark.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666)).reset();
+    os::Fd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666));
+    if (file) {
+        write_checkpoint_in_order(file.get(), path, stamp, parts, format);
+    }
+    if (!file || ::fsync(file.get()) != 0 || ::close(file.release()) != 0) {
+        throw_with_errno("cannot write " + path);
+    }
+    ::unlink(mark.c_str());
+}
+
 // A broken round does not end it: the step is complete, and the disk may soon have its only copy.
-void write_atomically(const std::string& path, const Stamp& stamp, Parts parts, std::uint64_t format) {
+// False: the file system has no rename.
+bool write_and_rename(const std::string& path, const Stamp& stamp, Parts parts, std::uint64_t format) {
     const std::string unfinished = path + "." + std::to_string(random_word()) + kUnfinished;
     os::Fd file(::open(unfinished.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
     if (!file) {
@@ -66,12 +102,23 @@ void write_atomically(const std::string& path, const Stamp& stamp, Parts parts, 
             throw_with_errno("cannot write " + path);
         }
     } catch (...) {
-        ::unlink(unfinished.c_str());
-        throw;
+        file.reset();
+        if (os::discard_and_probe_rename(unfinished)) {
+            throw;
+        }
+        return false;
     }
+    return true;
 }
 
 }  // namespace
+
+void CheckpointDirectory::write_file(const std::string& path, const Stamp& stamp, Parts parts,
+                                     std::uint64_t format) const {
+    if (can_rename_ = can_rename_ && write_and_rename(path, stamp, parts, format); !can_rename_) {
+        write_in_place(path, stamp, parts, format);
+    }
+}
 
 std::string CheckpointDirectory::path_of(const Stamp& stamp) const {
     return path_of(file_name_of(stamp));
@@ -79,9 +126,11 @@ std::string CheckpointDirectory::path_of(const Stamp& stamp) const {
 
 std::set<Stamp> CheckpointDirectory::complete() const {
     std::set<Stamp> stamps;
-    for (const std::string& name : names_in(path_)) {
+    const std::vector<std::string> names = names_in(path_);
+    for (const std::string& name : names) {
         const auto stamp = stamp_in_name(name);
-        if (stamp && name == file_name_of(*stamp) && !damaged_.contains(*stamp)) {
+        if (stamp && name == file_name_of(*stamp) && !damaged_.contains(*stamp) &&
+            (std::ranges::count(names, concat({name, kInPlace})) == 0 || !is_cut_short(path_of(name)))) {
             stamps.insert(*stamp);
         }
     }
@@ -183,7 +232,7 @@ Stamp CheckpointDirectory::write(const Stamp& stamp, Parts parts, std::uint64_t 
     refuse_if_foreign(stamp);
     make_directories(path_);
     remove_unfinished(stamp);
-    write_atomically(path_of(stamp), stamp, parts, format);
+    write_file(path_of(stamp), stamp, parts, format);
     write_label();
     sync_directory(path_);
     return tidy_up(stamp);
@@ -192,7 +241,7 @@ Stamp CheckpointDirectory::write(const Stamp& stamp, Parts parts, std::uint64_t 
 void CheckpointDirectory::write_shard(const Stamp& stamp, const Shard& shard, Parts parts) const {
     refuse_if_foreign(stamp);
     make_directories(path_);
-    write_atomically(path_of(file_name_of(stamp, shard)), stamp, parts, kCheckpointFormat);
+    write_file(path_of(file_name_of(stamp, shard)), stamp, parts, kCheckpointFormat);
     sync_directory(path_);
 }
 
@@ -215,7 +264,7 @@ void CheckpointDirectory::remove_unfinished(const Stamp& up_to) const {
         const auto stamp = stamp_in_name(name);
         if (stamp && name.ends_with(kUnfinished) && !is_shard_name(name) &&
             Stamp{stamp->run, stamp->generation, 0} <= up_to) {
-            ::unlink(path_of(name).c_str());
+            remove_leftover(path_of(name));
         }
     }
 }
@@ -258,7 +307,7 @@ void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) 
     }
     const Stamp anywhere = std::max(elsewhere, newest_with_damaged());
     for (const std::string& name : find_leftovers(names, listed, anywhere, files_ + damaged_.size())) {
-        ::unlink(path_of(name).c_str());
+        remove_leftover(path_of(name));
     }
 }
 

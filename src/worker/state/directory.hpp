@@ -54,6 +54,7 @@ private:
     [[nodiscard]] std::set<Stamp> complete() const;
     [[nodiscard]] std::string path_of(std::string_view name) const;
     [[nodiscard]] bool has_files() const;  // checkpoints or shards
+    void write_file(const std::string& path, const Stamp& stamp, Parts parts, std::uint64_t format) const;
     void refuse_if_overtaken(const Stamp& stamp, const Stamp& found) const;
     void refuse_if_foreign(const Stamp& stamp) const;
     void remove_unfinished(const Stamp& up_to) const;
@@ -65,6 +66,7 @@ private:
     std::size_t files_;
     std::uint64_t training_ = 0;  // of the writer
     bool has_agent_ = false;
+    mutable bool can_rename_ = true;  // until it has failed
     std::set<Stamp> damaged_;
     std::optional<std::vector<std::string>> earlier_files_;
 };

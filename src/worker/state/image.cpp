@@ -49,6 +49,20 @@ void write_checkpoint(int fd, const std::string& name, const Stamp& stamp, Parts
     write_at(fd, name, 0, encode_header({format, stamp, size, checksum.value()}));
 }
 
+void write_checkpoint_in_order(int fd, const std::string& name, const Stamp& stamp, Parts parts, std::uint64_t format) {
+    Checksum checksum;
+    std::uint64_t size = 0;
+    for (const std::string_view part : parts) {
+        checksum.add(part);
+        size += part.size();
+    }
+    write_at(fd, name, 0, encode_header({format, stamp, size, checksum.value()}));
+    std::uint64_t offset = kCheckpointHeaderBytes;
+    for (const std::string_view part : parts) {
+        write_at(fd, name, std::exchange(offset, offset + part.size()), part);
+    }
+}
+
 Image::Image(os::Fd file) : fd_(std::move(file)) {
     freeze_state_file(fd());
     struct stat facts {};
