@@ -51,6 +51,21 @@ User identify_user(std::int64_t uid, std::string_view passwd, std::string_view c
     return {claimed == kAnyUser ? "" : escape_invalid_bytes(claimed.substr(0, kMaxUserNameBytes)), uid};
 }
 
+std::int64_t outer_uid(std::int64_t uid, std::string_view uid_map) {
+    for (const std::string_view line : split(uid_map, '\n')) {
+        std::vector<std::int64_t> range;  // inside, outside, length
+        for (const std::string_view word : split(line, ' ')) {
+            if (const auto number = parse_integer(word)) {
+                range.push_back(*number);
+            }
+        }
+        if (range.size() == 3 && uid >= range[0] && uid - range[0] < range[2]) {
+            return range[1] + uid - range[0];
+        }
+    }
+    return uid;
+}
+
 bool is_subordinate_uid(std::int64_t uid, const User& owner, std::string_view subuid) {
     const std::vector<std::string_view> lines = split(subuid, '\n');
     return std::any_of(lines.begin(), lines.end(), [uid, &owner](std::string_view line) {

@@ -37,6 +37,10 @@ inline constexpr std::string_view kAnyUser = "*";  // as a name: --allow-users=a
 // `passwd`: the text of /etc/passwd. `claimed`: $USER, which counts for a uid that only a directory service knows.
 [[nodiscard]] User identify_user(std::int64_t uid, std::string_view passwd, std::string_view claimed = {});
 
+// What `uid` is outside its user namespace, by the text of /proc/self/uid_map. With root remapped everybody is 0
+// inside, so this one goes into the names of files in shared folders.
+[[nodiscard]] std::int64_t outer_uid(std::int64_t uid, std::string_view uid_map);
+
 // Whether the text of /etc/subuid gives `uid` to `owner`, for rootless containers.
 [[nodiscard]] bool is_subordinate_uid(std::int64_t uid, const User& owner, std::string_view subuid);
 

@@ -155,6 +155,11 @@ std::string random_hex(int bytes) {
     return hex_digits(drawn);
 }
 
+std::string uid_in_file_names() {
+    static const std::int64_t uid = outer_uid(::getuid(), read_whole("/proc/self/uid_map").value_or(""));
+    return std::to_string(uid);
+}
+
 std::string scratch_base() {
     return ::access("/dev/shm", W_OK | X_OK) == 0 ? "/dev/shm" : "/tmp";
 }

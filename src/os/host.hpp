@@ -33,6 +33,7 @@ struct Interface {
 // Where small files lie that last as long as a launch: in memory (/dev/shm) where that can be written, since a journal
 // that is busy delays every launch; else /tmp.
 [[nodiscard]] std::string scratch_base();
+[[nodiscard]] std::string uid_in_file_names();  // see outer_uid()
 [[nodiscard]] std::string tail_of_file(const std::string& path, int lines, int max_bytes);
 
 }  // namespace ddl::os

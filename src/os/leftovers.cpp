@@ -14,6 +14,7 @@
 #include <system_error>
 
 #include "os/fd.hpp"
+#include "os/host.hpp"
 #include "os/unix_socket.hpp"
 
 namespace ddl::os {
@@ -100,7 +101,7 @@ void remove_socket(const std::string& path) {
 }
 
 std::string default_log_directory_name() {
-    return "ddlaunch-logs-" + std::to_string(::getuid());
+    return "ddlaunch-logs-" + uid_in_file_names();
 }
 
 std::error_code make_directories(const std::string& path) {

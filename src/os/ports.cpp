@@ -101,7 +101,7 @@ std::string lock_directory() {
             return path;
         }
     }
-    std::string path = scratch_base() + "/ddlaunch-ports-" + std::to_string(::getuid());
+    std::string path = scratch_base() + "/ddlaunch-ports-" + uid_in_file_names();
     return usable_directory(path) ? path : "";
 }
 

@@ -129,7 +129,8 @@ void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
         }
         plan.logs.directory = "/dev/shm";
     }
-    plan.logs.directory += "/ddlaunch-logs-" + std::to_string(host.user_id);
+    plan.logs.directory +=
+        "/ddlaunch-logs-" + std::to_string(outer_uid(host.user_id, host.read_file("/proc/self/uid_map").value_or("")));
     const RendezvousPlan& rendezvous = plan.rendezvous;
     const bool id_is_known = rendezvous.job_id_typed || rendezvous.kind == Rendezvous::kLocal;
     plan.notes.push_back(

@@ -49,5 +49,14 @@ TEST(User, HasTheRangesOfSubuid) {
     EXPECT_FALSE(is_subordinate_uid(5, {"", 1000}, kSubuid));
 }
 
+TEST(User, HasAnotherUidOutsideItsNamespace) {
+    constexpr std::string_view kMap = "         0       1000          1\n         1     100000      65536\n";
+    EXPECT_EQ(outer_uid(0, kMap), 1000);
+    EXPECT_EQ(outer_uid(7, kMap), 100'006);
+    EXPECT_EQ(outer_uid(65'537, kMap), 65'537);
+    EXPECT_EQ(outer_uid(7, "         0          0 4294967295\n"), 7);
+    EXPECT_EQ(outer_uid(7, ""), 7);
+}
+
 }  // namespace
 }  // namespace ddl
