@@ -1,6 +1,5 @@
 #include "os/family.hpp"
 
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
@@ -15,16 +14,11 @@
 #include "os/family_members.hpp"
 #include "os/fd.hpp"
 #include "os/kernel.hpp"
+#include "os/process.hpp"
 #include "os/procfs.hpp"
 
 namespace ddl::os {
 namespace {
-
-// No descendant of a subreaper can leave its tree, so that one needs not look at the rest of the machine.
-bool is_subreaper() {
-    int answer = 0;
-    return ::getpid() == 1 || (::prctl(PR_GET_CHILD_SUBREAPER, &answer) == 0 && answer != 0);
-}
 
 rlim_t own_mark() {
     return (rlim_t{1} << 62U) + static_cast<rlim_t>(::getpid());
@@ -35,6 +29,7 @@ bool is_marked(pid_t pid) {
     return ::prlimit(pid, RLIMIT_LOCKS, nullptr, &locks) == 0 && locks.rlim_cur == own_mark();
 }
 
+// No descendant of a subreaper can leave its tree, so that one needs not look at the rest of the machine.
 std::vector<Candidate> look_around(const FamilyQuery& query) {
     const pid_t self = ::getpid();
     std::vector<Candidate> candidates;
@@ -94,14 +89,16 @@ std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Memb
     const std::vector<ProcessFacts> family = select_family(seen, query, self);
     // A look is always behind a family that goes on forking; no fork escapes a signal to its process group. Only a look
     // at the whole machine shows that a group has no stranger in it.
-    const std::set<pid_t> groups =
-        signal == SIGKILL && !is_subreaper() ? groups_of_members(seen, family, ::getpgrp()) : std::set<pid_t>();
+    const std::set<pid_t> groups = signal == SIGKILL && !query.spares_dumps && !is_subreaper()
+                                       ? groups_of_members(seen, family, ::getpgrp())
+                                       : std::set<pid_t>();
     for (const ProcessFacts& facts : family) {
         if (facts.ended) {
             continue;
         }
-        const Reach reach = signal_pinned(facts, signal != SIGKILL && has_been_told(facts, query.told) ? 0 : signal,
-                                          groups.contains(facts.group));
+        const bool is_spared =
+            signal == SIGKILL ? query.spares_dumps && dumps_core(facts.pid) : has_been_told(facts, query.told);
+        const Reach reach = signal_pinned(facts, is_spared ? 0 : signal, groups.contains(facts.group));
         if (reach == Reach::kSignalled) {
             members.push_back(Member{facts.pid, facts.command});
         } else if (reach == Reach::kForbidden && out_of_reach != nullptr) {
@@ -109,6 +106,18 @@ std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Memb
         }
     }
     return members;
+}
+
+bool any_descendant_dumps_core() {
+    return std::ranges::any_of(descendants_of(::getpid(), {}), dumps_core, &ProcessFacts::pid);
+}
+
+void kill_group_but_dumps(pid_t group) {
+    for (const ProcessFacts& facts : descendants_of(::getpid(), {})) {
+        if (facts.group == group && !dumps_core(facts.pid)) {
+            signal_pinned(facts, SIGKILL, false);
+        }
+    }
 }
 
 // Of a pipeline such as `./train | tee log`, the largest process.

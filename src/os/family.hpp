@@ -27,6 +27,7 @@ struct FamilyQuery {
     bool adopted_strangers = true;       // also direct children of this process that are not spared
     std::vector<Told> told;              // get none but SIGKILL, unless they ignore the signal that they had
     bool only_marked_strangers = false;  // see mark_descendants()
+    bool spares_dumps = false;           // a member that dumps core is found, but not killed
 };
 
 // Marks all processes that descend from this one from now on, whatever they do to their session and environment. The
@@ -43,6 +44,9 @@ struct Member {
 // neither returned nor reaped. Empty twice in a row: the families are gone. Members of another user that cannot be
 // signalled (after sudo) go into `out_of_reach`.
 std::vector<Member> sweep(const FamilyQuery& query, int signal, std::vector<Member>* out_of_reach = nullptr);
+
+[[nodiscard]] bool any_descendant_dumps_core();
+void kill_group_but_dumps(pid_t group);  // of this process's descendants, one by one
 
 // What a process that does not end does, for messages: "python3, state D in nfs_wait". Of several threads one that is
 // in uninterruptible sleep (D) is shown; what it waits for only where this process may see it.

@@ -100,7 +100,11 @@ inline constexpr const char* kStackReaderName = "ddl-stacks";  // it stops threa
 // it had before, which workers should get back.
 [[nodiscard]] std::optional<std::size_t> raise_descriptor_limit();
 
-// Makes this process the one that orphans of its descendants are given to.
-[[nodiscard]] Result<void> become_subreaper();
+// Makes this process the one that orphans of its descendants are given to. Older releases of gVisor cannot.
+void become_subreaper();
+[[nodiscard]] bool is_subreaper();
+
+// SIGKILL would cut the dump short; no other signal reaches it. False before Linux 4.15.
+[[nodiscard]] bool dumps_core(pid_t pid);
 
 }  // namespace ddl::os

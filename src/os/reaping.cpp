@@ -85,11 +85,18 @@ int reap_strangers(const std::vector<pid_t>& spared) {
     return alive;
 }
 
-Result<void> become_subreaper() {
-    if (::prctl(PR_SET_CHILD_SUBREAPER, 1) != 0) {
-        return fail(std::string("cannot become the reaper of orphaned workers: ") + std::strerror(errno));
-    }
-    return {};
+void become_subreaper() {
+    ::prctl(PR_SET_CHILD_SUBREAPER, 1);
+}
+
+bool is_subreaper() {
+    int answer = 0;
+    return ::getpid() == 1 || (::prctl(PR_GET_CHILD_SUBREAPER, &answer) == 0 && answer != 0);
+}
+
+bool dumps_core(pid_t pid) {
+    const std::string status = read_small_bytes("/proc/" + std::to_string(pid) + "/status").value_or("");
+    return status.find("\nCoreDumping:\t1") != std::string::npos;
 }
 
 }  // namespace ddl::os

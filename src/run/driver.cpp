@@ -336,7 +336,9 @@ void Driver::alarm() {
         progress_.tick();
     }
     if (due(silence_.next_deadline())) {
-        if (const auto silent = silence_.look(workers_.awaits_preloader() ? now : pump_.last_output(), now)) {
+        const auto silent = silence_.look(workers_.awaits_preloader() ? now : pump_.last_output(), now);
+        if (silent &&
+            (*silent > plan_.job.hang_timeout + plan_.supervision.teardown_timeout || !workers_.all_are_dying())) {
             put(core::AgentEvent(core::WorkersSilent{*silent}));
         }
     }
@@ -525,7 +527,7 @@ void Driver::perform(const core::OrderSteps& effect) {
 
 void Driver::perform(const core::SignalWorkers& effect) {
     tracer_.conclude();
-    workers_.signal(effect.local_ranks, effect.signal, effect.forwarded);
+    workers_.signal(effect.local_ranks, effect.signal, effect.forwarded, effect.ends_dumps);
 }
 
 void Driver::perform(const core::PauseWorkers& effect) {
@@ -548,7 +550,7 @@ void Driver::perform(const core::LookAtStore& /*effect*/) {
 }
 
 void Driver::perform(const core::SweepFamilies& effect) {
-    workers_.sweep(effect.signal, effect.at_once);
+    workers_.sweep(effect.signal, effect.at_once, effect.ends_dumps);
 }
 
 void Driver::perform(const core::Say& effect) {

@@ -192,9 +192,7 @@ Result<DriverParts> prepare(const plan::LaunchPlan& plan, Children& children, Ou
     if (!guard) {
         return unexpected(guard.error());
     }
-    if (auto subreaper = os::become_subreaper(); !subreaper) {
-        return unexpected(subreaper.error());
-    }
+    os::become_subreaper();
     return DriverParts{std::move(cgroup),
                        std::move(*signals),
                        std::move(*guard),

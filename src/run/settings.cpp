@@ -152,6 +152,7 @@ core::NodeSettings node_settings(const plan::LaunchPlan& plan, const std::string
     core::NodeSettings settings{agent_settings(plan, nonce), coordinator_settings(plan, nonce), endpoint_contacts(plan),
                                 plan.rendezvous.endpoint.second_port != 0};
     settings.agent.node.program = program;
+    settings.coordinator.own_addresses = settings.agent.node.addresses;
     if (by_starter) {  // nobody has typed the endpoint, and all nodes' output comes together
         settings.agent.one_console = true;
         settings.agent.line_for_seekers.clear();

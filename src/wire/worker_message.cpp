@@ -74,7 +74,7 @@ void fields(Archive& /*archive*/, PassOn& /*m*/) {
 template <class Archive>
 void fields(Archive& archive, StateInDoubt& m) {
     archive(m.generation);
-    archive(m.remedy);
+    archive(m.why);
 }
 
 class Writer {

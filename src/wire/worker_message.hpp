@@ -113,11 +113,11 @@ struct PassOn {
     friend bool operator==(const PassOn&, const PassOn&) = default;
 };
 
-// In place of Released: an aborted NCCL collective may have touched this process's state, so it is to be restarted. An
-// older agent hangs up on it.
+// In place of Released: this process's state may be damaged or out of reach, so it is to be restarted. An older agent
+// hangs up on it.
 struct StateInDoubt {
     std::uint64_t generation = 0;
-    std::string remedy;  // what the program should do to keep its process
+    std::string why;  // with what the program could do to keep its process
 
     friend bool operator==(const StateInDoubt&, const StateInDoubt&) = default;
 };

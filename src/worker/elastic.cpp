@@ -17,6 +17,7 @@
 
 #include "worker/agent_link.hpp"
 #include "worker/collectives/process_channel.hpp"
+#include "worker/dead_context.hpp"
 #include "worker/nccl/result_watch.hpp"
 #include "worker/quiet_thread.hpp"
 #include "worker/round_alarm.hpp"
@@ -249,18 +250,27 @@ public:
     }
 
 private:
-    void release(std::uint64_t generation) {
+    // Empty: this process can take part in another round.
+    std::string why_not_kept() {
+        if (ddl::worker::has_dead_cuda_context(std::exchange(last_error_, {}))) {
+            return "its CUDA context has failed, which only a new process cures";
+        }
         const std::string remedy = ResultWatch()->doubt();
-        if (remedy.empty()) {
+        return remedy.empty() ? ""
+                              : "an aborted NCCL collective may have touched its state; to keep the process, " + remedy;
+    }
+
+    void release(std::uint64_t generation) {
+        const std::string why = why_not_kept();
+        if (why.empty()) {
             agent_.send(ddl::wire::Released{generation});
             return;
         }
         std::fflush(stdout);  // the agent answers with SIGKILL
-        agent_.send(ddl::wire::StateInDoubt{generation, remedy});
+        agent_.send(ddl::wire::StateInDoubt{generation, why});
         std::unique_lock<std::mutex> lock(mutex_);
         told_.wait(lock, [this] { return gone_; });
-        throw RoundBroken("an aborted NCCL collective may have touched this process's state; to keep the process, " +
-                          remedy);
+        throw RoundBroken("this process cannot go on: " + why);
     }
 
     std::shared_ptr<Round::State> begin() {
@@ -299,9 +309,11 @@ private:
             }
             // They may hold connections, whose end the peers are not to see before the agent has heard of the cause.
             const auto aborts = leave(*state);
-            if (is_own(current_error(), *state)) {
+            const ddl::wire::Raised raised = current_error();
+            if (is_own(raised, *state)) {
                 throw;
             }
+            last_error_ = raised.error;
         }
         return false;
     }
@@ -386,7 +398,8 @@ private:
     AgentLink& agent_;
     ElasticOptions options_;
     ddl::os::Fd wake_;
-    World world_;  // the training function's thread only
+    World world_;             // the training function's thread only
+    std::string last_error_;  // likewise
     std::thread watcher_;
 
     std::mutex mutex_;  // for all below

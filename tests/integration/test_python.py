@@ -183,3 +183,25 @@ while True:
     process.expect(66, 30)
     lines = re.findall("write before .*", process.out)
     assert len(lines) == 2 and len(set(lines)) == 1 and lines[0].endswith("True"), process.describe()
+
+
+def test_a_survivor_whose_cuda_context_has_failed_is_replaced_in_the_same_restart(script):
+    launcher = script("""
+errors = {0: "CUDA error: unspecified launch failure", 2: "CUDA error: out of memory"}
+def train(current):
+    rank = current.world.rank
+    store = current.store()
+    if current.world.restart_count:
+        return print(rank, "kept" if rank not in errors else "new")
+    error = errors.pop(rank, None)
+    store.barrier("all", 3)
+    time.sleep(0.3)
+    if rank == 1:
+        os.kill(os.getpid(), 9)
+    while not current.broken:
+        time.sleep(0.01)
+    raise RuntimeError(error)
+ddlaunch.run_elastic(train)
+""", "--max-restarts=1", "--restart-grace=10", ranks=3).expect(0)
+    assert "0 new" in launcher.out and "2 kept" in launcher.out, launcher.describe()
+    assert "CUDA context" in launcher.err

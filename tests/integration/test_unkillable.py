@@ -32,7 +32,7 @@ def test_a_stuck_process_is_named_and_the_job_ends(run, ddlaunch, mark, frozen, 
     """A worker, and at the same time in another job a child of one: each hangs in a write when its job should restart."""
     fails = f"while [ ! -e {tmp_path}/fail ]; do sleep 0.05; done; exit 3"
     write = f"exec /bin/dd if=/dev/zero of={frozen.path}/file.$$ count=1"
-    flags = ["--max-restarts=3", "--shutdown-timeout=2"]
+    flags = ["--max-restarts=3", "--shutdown-timeout=1", "--teardown-timeout=3"]
     worker = run(frozen.inside(agent(ddlaunch, [
         "--no-python", "/bin/sh", "-c", f'[ "$RANK" = 1 ] && {write}; {fails}'], *flags)))
     child = run(frozen.inside(agent(ddlaunch, [
@@ -43,7 +43,7 @@ def test_a_stuck_process_is_named_and_the_job_ends(run, ddlaunch, mark, frozen, 
     for process in (worker, child):
         process.expect(68, 30)
         assert "restart 1" not in process.err, process.describe()
-    assert time.monotonic() - begin > 9, "they had their 10 s"
+    assert time.monotonic() - begin > 3, "they had their time"
     doing = rf"dd, state D in \w+\) [a-z1 ]*{messages.UNKILLABLE}"
     named = re.findall(rf"rank 1 \(pid (\d+), {doing}", worker.err) + re.findall(
         rf"process (\d+) \({doing}", child.err)

@@ -168,6 +168,7 @@ void Starter::job_is_over(bool all_have_left) {
         rest_timer_.start(wait, [this] { look_for_lost_ones(); });
     }
     over_ = true;
+    all_have_left_ = all_have_left_ || all_have_left;
 }
 
 void Starter::look_for_lost_ones() {
@@ -178,7 +179,7 @@ void Starter::look_for_lost_ones() {
     for (const auto& session : sessions_) {
         if (!session->over() && !session->farewell()) {
             silent.push_back(session.get());
-            look_at = std::max<Instant>(look_at, session->last_heard() + kLastWords);
+            look_at = std::max<Instant>(look_at, session->last_heard() + (all_have_left_ ? kLastWords : kPatience));
         }
     }
     if (silent.empty()) {
@@ -244,7 +245,14 @@ void Starter::kill_beginners() {
     }
 }
 
+// An agent that waits for a dying worker says so more often than kPatience.
 void Starter::give_up() {
+    for (const auto& session : sessions_) {
+        if (!session->over() && os::now() < session->last_heard() + kPatience) {
+            loop_.set_alarm(session->last_heard() + kPatience, [this] { give_up(); });
+            return;
+        }
+    }
     std::vector<std::string> names;
     for (const auto& session : sessions_) {
         if (!session->over()) {

@@ -68,6 +68,7 @@ private:
     net::Timer rest_timer_;       // once it is over: for those that are silent
     net::Timer start_timer_;      // for those that are still being reached
     bool over_ = false;
+    bool all_have_left_ = false;
     bool told_ = false;  // they have been told
     core::PlatformSignals platform_signals_{plan_.stop};
     core::StopSignals stop_signals_;

@@ -86,6 +86,10 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
     if (state_ != State::kOver) {
         check_interruption();
     }
+    // Killed workers do nothing any more, and only beats tell a new coordinator to wait for them.
+    if (ending_ && ending_->next() == Next::kSeek && ending_->is_slow() && session_ == Session::kUp) {
+        greet();
+    }
     return std::exchange(context_.effects, {});
 }
 
@@ -166,13 +170,15 @@ void Agent::seek() {
     state_ = State::kSeeking;
     ledger_.end_round(context_.now);
     search_.begin(context_);
-    if (session_ != Session::kDown) {
+    if (session_ == Session::kUp) {
         greet();
+    } else if (session_ == Session::kGreeted) {
+        state_ = State::kJoining;
     }
 }
 
 void Agent::greet() {
-    state_ = State::kJoining;
+    state_ = ending_ ? state_ : State::kJoining;
     session_ = Session::kGreeted;
     if (context_.leased() && !local_) {
         lease_.expect_answer(context_);
@@ -225,6 +231,10 @@ void Agent::on_welcome(const wire::Welcome& welcome) {
         search_.end();
         lease_.start_beats(context_);
         context_.emit(PrepareStore{});
+    } else if (ending_ && ending_->next() == Next::kSeek && session_ == Session::kGreeted) {
+        job_.id = welcome.job_id;
+        ending_->get_ready_instead();
+        lease_.start_beats(context_);
     }
 }
 
@@ -347,6 +357,9 @@ void Agent::fence_workers() {
 
 // What the workers have left may still write. Once the job is over nobody goes on without this node.
 bool Agent::needs_lease() const {
+    if (ending_ && ending_->is_slow()) {
+        return false;
+    }
     const bool job_is_over = outcome_ && !outcome_->over.without_quorum;
     const bool families = ending_ && ending_->families_have_grace() && !job_is_over;
     const bool starting = state_ == State::kInRound && round_.workers().any_not_started();  // a preloader takes seconds
@@ -610,7 +623,7 @@ void Agent::on_worker_released(const WorkerReleased& event) {
 
 void Agent::on_worker_seen(const WorkerSeen& event) {
     if (ending_) {
-        give_up_on(ending_->on_worker_seen(round_, event));
+        give_up_on(ending_->on_worker_seen(view(), event));
     }
 }
 
@@ -680,8 +693,10 @@ void Agent::on_signal(const SignalCame& event) {
     const Duration grace = grace_after(event.signal);
     const StopSignals::Meaning meaning = stop_signals_.next(event.signal, context_.now);
     if (meaning == StopSignals::Meaning::kKill) {
-        if (resume_leaving() || ending_) {
+        if (resume_leaving()) {
             kill_workers();
+        } else if (ending_) {
+            ending_->hurry(view());
         } else {
             leave_by_signal(event.signal, Duration::zero());
         }
@@ -805,7 +820,9 @@ void Agent::finish_with(wire::JobOver over) {
 // A process that outlives SIGKILL sits in the kernel: nothing can be done about it from here.
 void Agent::give_up_on(const std::optional<std::string>& unkillable) {
     if (unkillable) {
-        const std::string why = *unkillable + " is still running after SIGKILL (uninterruptible sleep?)";
+        const std::string why = *unkillable +
+                                " is still running after SIGKILL (uninterruptible sleep?); "
+                                "--teardown-timeout sets how long it is waited for";
         outcome_ = Outcome{own_verdict(kExitInternal, why), context_.now};
         ending_.reset();
         finish();

@@ -27,8 +27,8 @@
 //     grace once a new coordinator is known to wait for this node (RoundAwaited). The workers of a final round
 //     keep their grace, since no other round can follow.
 //  3. It closes the round's store and seeks. It elects nobody: core::Node finds the successor and reports SessionUp.
-//  4. When nothing of the round runs any more it says Hello, with its last round, its place and the restarts so far.
-//     From these the successor carries the job on.
+//  4. When nothing of the round runs any more, or its killed workers are slow to go, it says Hello, with its last
+//     round, its place and the restarts so far. From these the successor carries the job on.
 //  5. If nobody welcomes it within the rejoin timeout, it finishes with kExitTooFewNodes.
 //
 // When a signal stops this node

@@ -75,7 +75,7 @@ struct WorkerRegistered {  // it has linked the library and called its agent; st
 struct WorkerReleased {  // nothing of that round is left in it
     int local_rank = 0;
     std::uint64_t generation = 0;
-    std::string doubt{};  // not empty: its state may be damaged, and this would have spared it
+    std::string doubt{};  // not empty: why its process is not to be kept
 };
 struct WorkerWroteCheckpoint {
     std::uint64_t generation = 0;
@@ -117,6 +117,7 @@ struct WorkerSeen {
     int local_rank = 0;
     std::string doing;  // "python3, state D in nfs_wait"
     bool dumps_core = false;
+    bool is_exiting = false;  // in the kernel, where no signal matters any more
 };
 struct SavesSeen {               // answers LookForSaves
     bool may_save = false;       // any process of any of these workers
@@ -195,7 +196,7 @@ struct SignalWorkers {
 struct PauseWorkers {    // with all their descendants; the time does not count against their limits
     bool paused = true;  // false: they continue
 };
-struct LookAtWorker {  // it outlives its SIGKILL: what holds it? Answered by WorkerSeen
+struct LookAtWorker {  // it takes long to end: what holds it? Answered by WorkerSeen
     int local_rank = 0;
 };
 struct EndingWorker {

@@ -7,8 +7,7 @@
 namespace ddl::core {
 namespace {
 
-// From KILL until a process that still exists is called unkillable (uninterruptible sleep).
-constexpr auto kUnkillable = std::chrono::seconds(10);
+constexpr auto kTeardownNotice = std::chrono::seconds(10);  // between two lines; commands::Starter listens for them
 constexpr auto kLookPause = std::chrono::milliseconds(500);
 constexpr auto kFirstSweepPause = std::chrono::milliseconds(2);
 constexpr auto kLongestSweepPause = std::chrono::milliseconds(100);
@@ -66,7 +65,8 @@ WorkerEnding::WorkerEnding(const View& view, const Order& order)
       force_(order.grace > Duration::zero() ? Force::kGrace : Force::kNoGrace),
       began_at_(view.context.now),
       deadline_(began_at_ + order.grace),
-      waiters_deadline_(began_at_ + order.grace_of_waiters.value_or(order.grace)) {
+      waiters_deadline_(began_at_ + order.grace_of_waiters.value_or(order.grace)),
+      has_told_of_grace_(order.announced) {
     if (order.grace_of_waiters) {
         look_at_ = began_at_ + kLookPause;
     }
@@ -77,9 +77,7 @@ WorkerEnding::WorkerEnding(const View& view, const Order& order)
     } else if (force_ == Force::kNoGrace) {
         kill(view);
     } else {
-        if (!order.announced) {
-            say_at_ = view.context.now + kUnexplained + (look_at_ ? 2 * kLookPause : Duration());
-        }
+        say_at_ = view.context.now + kUnexplained + (look_at_ ? 2 * kLookPause : Duration());
         view.context.emit(SignalWorkers{still_to_end(view), order.signal});
     }
 }
@@ -106,17 +104,27 @@ void WorkerEnding::kill(const View& view) {
     }
     force_ = Force::kKilled;
     look_at_.reset();
-    deadline_ = view.context.now + kUnkillable;
-    if (next_ ==
-        Next::kReadyAgain) {  // giving up costs the job: torchrun waits this long for SIGTERM, then for SIGKILL
-        deadline_ = std::max(deadline_, began_at_ + 2 * view.context.settings.shutdown_timeout);
-    }
+    send_kill(view);
+}
+
+void WorkerEnding::send_kill(const View& view) {
+    deadline_ = view.context.now + view.context.settings.teardown_timeout;
+    say_at_ = view.context.now + kUnexplained;
     if (awaited_ == Awaited::kWorkers) {
         signal_workers(view.context, still_to_end(view));
     } else {
         sweeps_.next_at.reset();
         sweep(view, SIGKILL);
     }
+}
+
+void WorkerEnding::hurry(const View& view) {
+    if (is_slow()) {
+        ends_dumps_ = true;
+        send_kill(view);
+        deadline_ = view.context.now + kLookPause;
+    }
+    kill(view);
 }
 
 void WorkerEnding::signal_workers(AgentContext& context, std::vector<int> local_ranks) {
@@ -127,7 +135,7 @@ void WorkerEnding::signal_workers(AgentContext& context, std::vector<int> local_
 
 void WorkerEnding::send_signal(AgentContext& context, std::vector<int> local_ranks, int signal) {
     std::erase_if(survivors_, [&local_ranks](int rank) { return std::ranges::count(local_ranks, rank) > 0; });
-    context.emit(SignalWorkers{std::move(local_ranks), signal});
+    context.emit(SignalWorkers{std::move(local_ranks), signal, false, ends_dumps_});
 }
 
 void WorkerEnding::finish_instead(const View& view) {
@@ -187,11 +195,10 @@ void WorkerEnding::on_worker_gone(const View& view) {
 
 // SIGKILL, because a handler of SIGTERM would save that state.
 void WorkerEnding::on_state_in_doubt(const View& view, const WorkerReleased& event) {
-    if (!std::exchange(has_told_of_doubt_, true)) {
-        view.context.say(Severity::kWarning,
-                         "an aborted NCCL collective may have touched the state of rank " +
-                             std::to_string(view.round.rank_of(event.local_rank)) +
-                             ", so it is restarted, like any other such rank; to keep the processes, " + event.doubt);
+    if (std::ranges::count(told_doubts_, event.doubt) == 0) {
+        told_doubts_.push_back(event.doubt);
+        view.context.say(Severity::kWarning, "restarting " + ranks_text(view.round, {event.local_rank}) +
+                                                 ", like any other such rank: " + event.doubt);
     }
     send_signal(view.context, {event.local_rank}, SIGKILL);
 }
@@ -199,14 +206,15 @@ void WorkerEnding::on_state_in_doubt(const View& view, const WorkerReleased& eve
 // A worker may be a shell around the program, which dies of the signal at once while the program saves its work.
 void WorkerEnding::turn_to_families(const View& view) {
     awaited_ = Awaited::kFamilies;
+    is_dying_ = false;
     sweeps_.empty_in_a_row = 0;
     sweeps_.pause = kFirstSweepPause;
-    say_at_.reset();
     const bool kept =
         view.context.settings.keep_children && next_ == Next::kFinish && view.round.workers().all_succeeded();
     if (view.round.clean() || kept) {
         awaited_ = Awaited::kNobody;
     } else if (killed()) {
+        say_at_ = view.context.now + kUnexplained;
         sweep(view, SIGKILL);
     } else if (force_ == Force::kGrace && leftovers(view, is_last(next_)).others) {
         say_at_ = view.context.now + kUnexplained;
@@ -217,7 +225,8 @@ void WorkerEnding::turn_to_families(const View& view) {
 }
 
 void WorkerEnding::sweep(const View& view, int signal) const {
-    view.context.emit(SweepFamilies{signal, killed() ? std::vector<int>{} : leftovers(view, is_last(next_)).at_once});
+    view.context.emit(
+        SweepFamilies{signal, killed() ? std::vector<int>{} : leftovers(view, is_last(next_)).at_once, ends_dumps_});
 }
 
 void WorkerEnding::look_for_saves(const View& view) {
@@ -268,6 +277,7 @@ void WorkerEnding::on_swept(const Swept& event, Instant now) {
         return;
     }
     sweeps_.example = event.example;
+    sweeps_.example_dumps = event.dumps_core;
     sweeps_.next_at = now + sweeps_.pause;
     sweeps_.pause = std::min<Duration>(2 * sweeps_.pause, kLongestSweepPause);
 }
@@ -277,7 +287,7 @@ std::optional<std::string> WorkerEnding::on_time(const View& view) {
     if (deadline_ <= context.now && !killed()) {
         const std::string who =
             awaited_ == Awaited::kWorkers ? ranks_text(view.round, still_to_end(view)) : sweeps_.example;
-        if (!who.empty()) {
+        if (!who.empty() && !is_dying_) {
             say_who_is_killed(view, who, why_killed(still_to_end(view), "the time is up"));
         }
         kill(view);
@@ -288,8 +298,8 @@ std::optional<std::string> WorkerEnding::on_time(const View& view) {
     if (context.due(sweeps_.next_at)) {
         sweep(view, killed() ? SIGKILL : 0);
     }
-    if (context.due(say_at_) && !killed()) {
-        say_who_is_waited_for(view);
+    if (context.due(say_at_)) {
+        look_at_the_rest(view);
     }
     if (context.now < deadline_) {
         return std::nullopt;
@@ -298,19 +308,65 @@ std::optional<std::string> WorkerEnding::on_time(const View& view) {
     if (std::exchange(deadline_, context.now + kLate) + kLate <= context.now) {
         return std::nullopt;  // this process was stopped itself: it has yet to hear what has ended meanwhile
     }
-    if (const std::vector<int> running = still_to_end(view); !running.empty()) {
-        context.emit(LookAtWorker{running.front()});
+    is_overdue_ = true;
+    say_at_.reset();
+    if (awaited_ == Awaited::kWorkers) {
+        look_at_the_rest(view);
         return std::nullopt;
     }
-    return sweeps_.example;
+    return give_up(view, sweeps_.example, sweeps_.example_dumps);
 }
 
-std::optional<std::string> WorkerEnding::on_worker_seen(const LocalRound& round, const WorkerSeen& event) const {
-    if (!killed() || !round.workers().runs(event.local_rank)) {
+void WorkerEnding::look_at_the_rest(const View& view) {
+    if (const std::vector<int> running = still_to_end(view); !running.empty()) {
+        view.context.emit(LookAtWorker{running.front()});
+    } else if (killed()) {
+        say_who_is_dying(view, sweeps_.example, sweeps_.example_dumps);
+    } else {
+        say_who_is_waited_for(view);
+    }
+}
+
+std::optional<std::string> WorkerEnding::on_worker_seen(const View& view, const WorkerSeen& event) {
+    if (!view.round.workers().runs(event.local_rank)) {
         return std::nullopt;
     }
-    return "rank " + std::to_string(round.rank_of(event.local_rank)) + " (pid " +
-           std::to_string(round.workers().pid(event.local_rank)) + ", " + event.doing + ")";
+    const std::string who = ranks_text(view.round, {event.local_rank}) + " (pid " +
+                            std::to_string(view.round.workers().pid(event.local_rank)) + ", " + event.doing + ")";
+    if (is_overdue_) {
+        return give_up(view, who, event.dumps_core);
+    }
+    is_dying_ = (event.dumps_core || event.is_exiting) && still_to_end(view).size() == 1;
+    if (killed() || event.dumps_core || event.is_exiting) {
+        say_who_is_dying(view, who, event.dumps_core);
+    } else if (!std::exchange(has_told_of_grace_, true)) {
+        say_who_is_waited_for(view);
+    }
+    return std::nullopt;
+}
+
+std::optional<std::string> WorkerEnding::give_up(const View& view, const std::string& who, bool dumps_core) {
+    if (!dumps_core || std::exchange(ends_dumps_, true)) {
+        return who;
+    }
+    view.context.say(Severity::kWarning,
+                     "cutting short the core dump of " + who + "; raise --teardown-timeout to keep it");
+    is_overdue_ = false;
+    send_kill(view);
+    return std::nullopt;
+}
+
+// Within the grace the time has yet to begin.
+void WorkerEnding::say_who_is_dying(const View& view, const std::string& who, bool dumps_core) {
+    AgentContext& context = view.context;
+    const Instant limit = deadline_ + (killed() ? Duration() : context.settings.teardown_timeout);
+    const auto left = std::chrono::ceil<std::chrono::seconds>(limit - context.now);
+    context.say(Severity::kWarning, "waiting for " + who +
+                                        (dumps_core ? " to dump core" : " to release its memory and devices") + "; " +
+                                        std::to_string(left.count()) + " s left (--teardown-timeout)" +
+                                        (view.signalled && killed() ? "; send another signal to stop waiting" : ""));
+    has_told_of_teardown_ = killed();
+    say_at_ = context.now + kTeardownNotice;
 }
 
 void WorkerEnding::say_who_is_waited_for(const View& view) const {

@@ -1,5 +1,7 @@
 // One ending of this node's workers: a signal, the grace, SIGKILL. The processes that they leave behind, their
-// families, have the rest of the grace. Whoever outlives SIGKILL for long is named, and the agent gives up.
+// families, have the rest of the grace. After SIGKILL they have the teardown timeout to be gone, since
+// freeing a GPU and pinned memory takes minutes. Then the agent gives up. A core dump is spared for that time, and is
+// then cut short.
 //
 // A part of core::Agent, which makes one for each ending and does what next() says once it is done().
 //
@@ -44,10 +46,14 @@ public:
     WorkerEnding(const View& view, const Order& order);
 
     void kill(const View& view);
-    void finish_instead(const View& view);                      // also workers that would have stayed end
+    void hurry(const View& view);           // at a further signal: kills, or ends a wait that the user has been told of
+    void finish_instead(const View& view);  // also workers that would have stayed end
     void seek_instead(const View& view, bool may_be_replaced);  // if so, the grace is cut short
     void restore_grace(const AgentContext& context);            // they wait for it after all
     void extend_for_last_round(Instant until, GraceFlag flag);
+    void get_ready_instead() {
+        next_ = Next::kReadyAgain;
+    }
     void note_others_save(bool others_save) {
         others_save_ = others_save;
     }
@@ -60,7 +66,7 @@ public:
     void on_swept(const Swept& event, Instant now);
     // Each of these two returns the process that cannot be killed, if there is one.
     [[nodiscard]] std::optional<std::string> on_time(const View& view);
-    [[nodiscard]] std::optional<std::string> on_worker_seen(const LocalRound& round, const WorkerSeen& event) const;
+    [[nodiscard]] std::optional<std::string> on_worker_seen(const View& view, const WorkerSeen& event);
 
     [[nodiscard]] Next next() const {
         return next_;
@@ -73,6 +79,9 @@ public:
     }
     [[nodiscard]] bool is_tearing_down() const {
         return killed();
+    }
+    [[nodiscard]] bool is_slow() const {  // after SIGKILL, and the user has been told
+        return has_told_of_teardown_;
     }
     [[nodiscard]] bool awaits_release() const {
         return may_stay_ && awaited_ == Awaited::kWorkers && !killed();
@@ -92,6 +101,7 @@ private:
         int empty_in_a_row = 0;
         std::optional<Instant> next_at;
         std::string example;  // of what the last one found
+        bool example_dumps = false;
     };
 
     void break_round(const View& view, const Order& order);
@@ -100,7 +110,11 @@ private:
     void turn_to_families(const View& view);
     void sweep(const View& view, int signal) const;
     void look_for_saves(const View& view);
+    void send_kill(const View& view);
+    void look_at_the_rest(const View& view);
+    [[nodiscard]] std::optional<std::string> give_up(const View& view, const std::string& who, bool dumps_core);
     void say_who_is_waited_for(const View& view) const;
+    void say_who_is_dying(const View& view, const std::string& who, bool dumps_core);
     void say_who_is_killed(const View& view, const std::string& who, const std::string& why) const;
     [[nodiscard]] std::string why_killed(const std::vector<int>& local_ranks, const char* otherwise) const;
     [[nodiscard]] std::vector<int> still_to_end(const View& view) const;  // local ranks
@@ -123,7 +137,12 @@ private:
     bool others_save_ = false;
     std::vector<int> killed_waiters_;  // local ranks
     std::vector<int> survivors_;       // local ranks that were told to leave the round, and got no signal
-    bool has_told_of_doubt_ = false;
+    std::vector<std::string> told_doubts_;
+    bool has_told_of_grace_;
+    bool has_told_of_teardown_ = false;
+    bool is_dying_ = false;  // the one worker that is left, so SIGKILL is no news
+    bool ends_dumps_ = false;
+    bool is_overdue_ = false;  // the teardown timeout has passed
 };
 
 }  // namespace ddl::core

@@ -16,7 +16,7 @@ bool has_new_agent(const Job& job, const wire::Contact& voter, const wire::Round
     const std::set<PeerId>& ids = job.roster.named(voter.name);
     return std::any_of(ids.begin(), ids.end(), [&](PeerId id) {
         const Peer& peer = job.roster.at(id);
-        const std::string& address = id == PeerId::kLocal ? job.settings.self.address : peer.address;
+        const std::string& address = id == PeerId::kLocal ? job.settings.self.address : job.address_of(peer);
         return namesakes == 1 || address == voter.address || peer.node().announced_address == voter.address;
     });
 }

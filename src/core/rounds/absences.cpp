@@ -158,7 +158,7 @@ std::string peers_text(const Job& job, bool (Peer::*property)() const, bool mark
     for (const auto& [id, peer] : job.roster) {
         if ((peer.*property)()) {
             ids.push_back(id);
-            texts.push_back(peer.node().name + (peer.address.empty() ? "" : " (" + peer.address + ")") +
+            texts.push_back(peer.node().name + (peer.address.empty() ? "" : " (" + job.address_of(peer) + ")") +
                             (mark_unready && !peer.ready ? " not ready" : ""));
         }
     }

@@ -273,8 +273,8 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     admission_.correct_settings(job_, id, hello.terms);
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
-        job_.say(Severity::kInfo,
-                 "node " + hello.node.name + " (" + job_.roster.at(id).address + ") joined: " + count_text(job_));
+        job_.say(Severity::kInfo, "node " + hello.node.name + " (" + job_.address_of(job_.roster.at(id)) +
+                                      ") joined: " + count_text(job_));
     }
     end_if_too_few_can_come();
 }
@@ -324,6 +324,9 @@ void Coordinator::on_beat(PeerId id, const wire::Beat& beat) {
     }
     const bool leaves = job_.roster.contains(PeerId::kLocal) && job_.roster.at(PeerId::kLocal).leaving;
     note_saving(id, beat.saving);
+    if (beat.tearing_down) {
+        wait_for_teardown(id);
+    }
     const bool others_save = saving_.size() > saving_.count(id);
     job_.send(id, wire::Lease{beat.number, leases_.grant(id, mandate_->until(), job_.now), leaves, others_save});
 }
@@ -337,6 +340,23 @@ void Coordinator::note_saving(PeerId id, bool saving) {
     saving_.insert(id);
     if (auto* stopping = in<Stopping>()) {
         stopping->limit = job_.now + job_.settings.farewell_timeout;
+    } else if (auto* farewell = in<Farewell>()) {
+        farewell->extend(job_);
+    }
+}
+
+// The node limits this wait itself. After a failure, a job that has enough other nodes goes on at the usual limit, and
+// the node can join it later.
+void Coordinator::wait_for_teardown(PeerId id) {
+    const wire::JobConfig& terms = job_.settings.terms;
+    teardown_heard_until_ = job_.now + job_.settings.farewell_timeout;
+    if (auto* stopping = in<Stopping>()) {
+        const int needed =
+            terms.scale_up == ScaleUp::kNever ? static_cast<int>(history_.places().size()) : terms.min_nodes;
+        if (id == PeerId::kLocal || !settlement_.is_failure() || settlement_.ends_the_job() ||
+            job_.roster.counts().ready_and_healthy < needed) {
+            stopping->limit = teardown_heard_until_;
+        }
     } else if (auto* farewell = in<Farewell>()) {
         farewell->extend(job_);
     }
@@ -686,6 +706,7 @@ void Coordinator::gather(Duration pause) {
     if (pause > Duration::zero()) {
         gathering.hold(job_.now + pause);
     }
+    teardown_heard_until_ = {};
     settlement_ = Settlement();
     const bool has_hint = !settings.line_for_others.empty() || !settings.inference.empty();
     notice_at_ = job_.now + (!begun && has_hint ? kAloneNotice : kNoticeInterval);
@@ -860,6 +881,10 @@ void Coordinator::give_up_gathering() {
         }
         return;
     }
+    if (job_.now < teardown_heard_until_) {
+        std::get<Gathering>(phase_).extend(teardown_heard_until_);
+        return;
+    }
     const std::string lack = mandate_->lack_text(job_.now);
     const std::string where =
         " at " + settings.endpoint_text + ": " + roster_text() + (lack.empty() ? "" : "; " + lack);
@@ -928,7 +953,8 @@ std::string Coordinator::progress_text() const {
     if (const auto* stopping = std::get_if<Stopping>(&phase_)) {
         const auto left = std::chrono::ceil<std::chrono::seconds>(stopping->limit.value_or(job_.now) - job_.now);
         return "waiting for the workers to end on " + peers_text(job_, &Peer::is_ending_workers) +
-               (saving_.empty() ? "; giving up in " + whole_seconds(left) : "");
+               (saving_.empty() && stopping->limit != teardown_heard_until_ ? "; giving up in " + whole_seconds(left)
+                                                                            : "");
     }
     const CoordinatorSettings& settings = job_.settings;
     const int present = job_.roster.counts().present;

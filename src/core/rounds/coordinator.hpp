@@ -99,6 +99,7 @@ private:
     void on_hello(PeerId id, const wire::Hello& hello);
     void on_ready(PeerId id, const wire::Ready& ready);
     void note_saving(PeerId id, bool saving);
+    void wait_for_teardown(PeerId id);
     void on_beat(PeerId id, const wire::Beat& beat);
     void on_failed(PeerId id, const wire::Failed& failed);
     void on_progress(PeerId id, const wire::RoundProgress& progress);
@@ -157,12 +158,13 @@ private:
     JobUsers users_;
     std::unordered_map<std::string, PeerId> members_by_address_;
     Absences absences_;
-    std::set<std::string> greeted_;  // names of all nodes that have ever said hello
-    std::set<PeerId> saving_;        // by their last beats
-    Instant notice_at_{};            // all nodes are told what they wait for
-    bool first_gathering_ = false;   // it has join_timeout, even if the hellos tell of earlier rounds
-    bool final_round_ = false;       // the last one that was opened
-    bool retiring_ = false;          // the local node leaves: hand over instead of opening a round
+    std::set<std::string> greeted_;   // names of all nodes that have ever said hello
+    std::set<PeerId> saving_;         // by their last beats
+    Instant notice_at_{};             // all nodes are told what they wait for
+    Instant teardown_heard_until_{};  // the last beat that told of one counts until then
+    bool first_gathering_ = false;    // it has join_timeout, even if the hellos tell of earlier rounds
+    bool final_round_ = false;        // the last one that was opened
+    bool retiring_ = false;           // the local node leaves: hand over instead of opening a round
 };
 
 }  // namespace ddl::core

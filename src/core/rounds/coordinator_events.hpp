@@ -29,6 +29,7 @@ struct CoordinatorSettings {
     bool is_authenticated = false;          // agents prove a token, or MUNGE their user: their own word is not asked
     std::string inference{};                // see plan::RendezvousPlan
     Duration teardown_timeout{};            // see plan::Supervision
+    std::vector<std::string> own_addresses{};  // of this host's interfaces
 };
 
 struct PeerArrived {

@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "base/loopback.hpp"
 #include "base/node_list.hpp"
 #include "base/text.hpp"
 
@@ -42,6 +43,16 @@ void Job::send_to_all(const wire::Message& message) {
     }
 }
 
+// A service mesh's sidecar passes connections on from a loopback address, or from this host's own.
+const std::string& Job::address_of(const Peer& peer) const {
+    if (!peer.hello || peer.address.empty() || is_loopback(peer.node().connection_address)) {
+        return peer.address;
+    }
+    const bool is_of_this_host =
+        is_loopback(peer.address) || std::ranges::count(settings.own_addresses, peer.address) > 0;
+    return is_of_this_host && !peer.node().connection_address.empty() ? peer.node().connection_address : peer.address;
+}
+
 // Containers and cloned machines may all be called the same.
 std::string Job::name_of(const Peer& peer) const {
     const wire::NodeFacts& node = peer.node();
@@ -49,7 +60,7 @@ std::string Job::name_of(const Peer& peer) const {
     const bool unique = std::all_of(namesakes.begin(), namesakes.end(), [this, &node](PeerId other) {
         return roster.at(other).node().incarnation == node.incarnation;
     });
-    const std::string& address = peer.address.empty() ? settings.self.address : peer.address;
+    const std::string& address = peer.address.empty() ? settings.self.address : address_of(peer);
     return unique || address.empty() ? node.name : node.name + " (" + address + ")";
 }
 

@@ -41,6 +41,8 @@ struct Job {
     void notify_all(const wire::Notice& notice);
     void note(wire::EventKind event, const Peer& about, const std::string& what);
 
+    // Where its connection comes from, also through a proxy on this host. Empty for the local agent.
+    [[nodiscard]] const std::string& address_of(const Peer& peer) const;
     [[nodiscard]] std::string name_of(const Peer& peer) const;  // with its address where others have the same name
     [[nodiscard]] std::string names_of(const std::vector<PeerId>& ids) const;
 };

@@ -39,7 +39,7 @@ Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wir
         const Peer& peer = job.roster.at(id);
         view.peers.push_back(id);
         view.status.nodes.push_back({.name = peer.node().name,
-                                     .address = id == PeerId::kLocal ? job.settings.self.address : peer.address,
+                                     .address = id == PeerId::kLocal ? job.settings.self.address : job.address_of(peer),
                                      .state = state_of_peer(peer, state == wire::JobState::kRunning),
                                      .answered = false,
                                      .coordinator = id == PeerId::kLocal,

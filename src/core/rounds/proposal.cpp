@@ -15,6 +15,14 @@ std::string seen_by_all(const Job& job, const std::string& address) {
     return is_loopback(address) && !is_loopback(own) && !own.empty() ? own : address;
 }
 
+// It has dialled its own loopback address, but is on another host: a port is forwarded from there, as by ssh -L.
+bool is_forwarded(const Job& job, const wire::NodeFacts& node) {
+    const std::vector<std::string>& own = job.settings.own_addresses;
+    return is_loopback(node.connection_address) && !own.empty() &&
+           std::ranges::any_of(node.addresses,
+                               [&own](const std::string& one) { return std::ranges::count(own, one) == 0; });
+}
+
 std::string master_address(const Job& job, const Candidate& first) {
     if (!first.facts.announced_address.empty()) {
         return first.facts.announced_address;
@@ -47,7 +55,8 @@ std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& 
         }
         const bool local = id == PeerId::kLocal;
         const wire::NodeFacts& node = peer.node();
-        const bool reachable = local || !node.announced_address.empty() || node.connection_address == peer.address;
+        const bool reachable = local || !node.announced_address.empty() ||
+                               (node.connection_address == job.address_of(peer) && !is_forwarded(job, node));
         all.push_back({id, node, local, reachable, peer.survivor_of,
                        survivors && peer.survivor_of < 0 ? std::nullopt : peer.kept, peer.kept_rounds});
         if (job.settings.terms.backend == "static" && (local || node.requested_rank == 0)) {
@@ -111,7 +120,8 @@ wire::Contact contact_of(const Job& job, PeerId id) {
     const Peer& peer = job.roster.at(id);
     const wire::NodeFacts& node = peer.node();
     return {node.name, node.incarnation,
-            node.announced_address.empty() ? seen_by_all(job, peer.address) : node.announced_address, node.hub_port};
+            node.announced_address.empty() ? seen_by_all(job, job.address_of(peer)) : node.announced_address,
+            node.hub_port};
 }
 
 }  // namespace ddl::core

@@ -105,7 +105,7 @@ constexpr std::array<LeftOut, 15> kLeftOut = {{
     {"torchrun", "TORCHELASTIC_ENABLE_FILE_TIMER, TORCHELASTIC_TIMER_FILE",
      "a note appears; use --hang-timeout or the worker library's sections"},
     {"torchrun", "TORCHELASTIC_UNINTERRUPTIBLE_STATE_TIMEOUT",
-     "a worker that survives SIGKILL is reported, and the job exits with 68"},
+     "use --teardown-timeout; a worker that outlasts it is reported, and its node exits with 68"},
     {"torchrun", "TORCHELASTIC_HEALTH_CHECK_PORT", "there is no health check server, as in PyTorch's public releases"},
     {"torchrun", "TORCHELASTIC_ETCD_BINARY_PATH", "ddlaunch does not start etcd"},
     {"torchrun", "USE_LIBUV", "ddlaunch has only one store server"},

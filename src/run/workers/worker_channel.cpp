@@ -266,7 +266,7 @@ void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
     } else if (const auto* released = std::get_if<wire::Released>(&message)) {
         sink_(core::WorkerReleased{worker.local_rank, released->generation});
     } else if (const auto* doubt = std::get_if<wire::StateInDoubt>(&message)) {
-        sink_(core::WorkerReleased{worker.local_rank, doubt->generation, printable(doubt->remedy)});
+        sink_(core::WorkerReleased{worker.local_rank, doubt->generation, printable(doubt->why)});
     } else if (const auto* raised = std::get_if<wire::Raised>(&message)) {
         raised_.on_raised(worker.local_rank, *raised, os::now());
         answer_raised();

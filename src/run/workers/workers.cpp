@@ -40,6 +40,10 @@ bool contains(const std::vector<int>& numbers, int number) {
     return std::find(numbers.begin(), numbers.end(), number) != numbers.end();
 }
 
+bool is_dying(pid_t pid) {
+    return os::is_ending(pid) || os::dumps_core(pid);
+}
+
 // Empty if it was removed.
 std::string current_directory() {
     std::error_code error;
@@ -338,7 +342,7 @@ void Workers::fail_by_mpi(const core::MpiRankFailed& rank) {
 }
 
 void Workers::kill_group(const Worker& worker, int signal) const {
-    if (!worker.reaped) {
+    if (!worker.reaped && !os::dumps_core(os::program_of(worker.child->pid()))) {
         const bool has_group = plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank;
         ::kill(has_group ? -worker.child->pid() : worker.child->pid(), signal);
     }
@@ -415,7 +419,7 @@ void Workers::break_round(const std::vector<int>& local_ranks, const std::string
     call_off_starts();
     release_steps();
     for (Worker& worker : workers_) {
-        if (contains(local_ranks, worker.local_rank) && !worker.reaped && !os::is_ending(worker.child->pid())) {
+        if (contains(local_ranks, worker.local_rank) && !worker.reaped && !is_dying(worker.child->pid())) {
             worker.stopped = true;
             if (mpi_ && mpi_->has_joined(worker.local_rank)) {  // a process can join one MPI world only
                 worker.killed = true;
@@ -597,7 +601,8 @@ void Workers::release_steps() {
     order_steps(withdraw);
 }
 
-void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded) {
+void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded, bool ends_dumps) {
+    const bool spares_dumps = signal == SIGKILL && !ends_dumps && os::any_descendant_dumps_core();
     if (!forwarded) {
         channel_.stop_round();
         call_off_starts();
@@ -605,6 +610,13 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
     }
     for (Worker& worker : workers_) {
         if (!contains(local_ranks, worker.local_rank) || worker.reaped || os::is_ending(worker.child->pid())) {
+            continue;
+        }
+        if (spares_dumps && plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank) {
+            os::kill_group_but_dumps(worker.child->pid());
+        }
+        if (os::dumps_core(worker.child->pid())) {  // its death is its own
+            ::kill(worker.child->pid(), ends_dumps ? signal : 0);
             continue;
         }
         if (!worker.stopped && !forwarded && signal != SIGKILL) {  // no file may hold up a kill
@@ -624,7 +636,7 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         if (signal == group_signal_ && ::getpgid(worker.child->pid()) == ::getpgrp()) {
             continue;  // it has it already; twice would interrupt what it does because of the first
         }
-        const bool whole_group = plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank &&
+        const bool whole_group = plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank && !spares_dumps &&
                                  (signal == SIGKILL || !plan_.supervision.signal_ranks_only);
         ::kill(whole_group ? -worker.child->pid() : worker.child->pid(), signal);
         if (whole_group && !forwarded) {
@@ -647,7 +659,8 @@ wire::StepReport Workers::order_steps(const wire::StepOrder& order) {
 void Workers::look_at(int local_rank) {
     for (const Worker& worker : workers_) {
         if (worker.local_rank == local_rank && !worker.reaped) {
-            sink_(core::WorkerSeen{local_rank, os::doing(worker.child->pid())});
+            const pid_t program = os::program_of(worker.child->pid());
+            sink_(core::WorkerSeen{local_rank, os::doing(program), os::dumps_core(program), os::is_ending(program)});
             return;
         }
     }
@@ -691,17 +704,19 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
     return query;
 }
 
-void Workers::sweep(int signal, const std::vector<int>& at_once) {
+void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps) {
     call_off_starts();
-    const os::FamilyQuery all = families(nullptr);
-    if (children_.reap_orphans() == 0) {
+    os::FamilyQuery all = families(nullptr);
+    if (children_.reap_orphans() == 0 && os::is_subreaper()) {
         sink_(core::Swept{0, true, ""});
         return;
     }
-    if (cgroup_ && signal == SIGKILL && living().empty()) {
+    all.spares_dumps = !ends_dumps && os::any_descendant_dumps_core();
+    if (cgroup_ && signal == SIGKILL && living().empty() && !all.spares_dumps) {
         cgroup_->kill_round();
     }
-    if (const os::FamilyQuery some = families(&at_once); !some.serials.empty()) {  // none would mean all
+    if (os::FamilyQuery some = families(&at_once); !some.serials.empty()) {  // none would mean all
+        some.spares_dumps = all.spares_dumps;
         os::sweep(some, SIGKILL);
     }
     std::vector<os::Member> out_of_reach;
@@ -716,6 +731,7 @@ void Workers::sweep(int signal, const std::vector<int>& at_once) {
     if (!found.empty()) {
         const pid_t session = ::getsid(found.front().pid);
         const auto owner = std::ranges::find(workers_, session, [](const Worker& one) { return one.child->pid(); });
+        swept.dumps_core = os::dumps_core(found.front().pid);
         swept.example = text_of(found.front()) +
                         (owner == workers_.end() ? "" : " of rank " + std::to_string(base_rank_ + owner->local_rank));
     }
@@ -753,6 +769,11 @@ std::vector<int> Workers::ranks_that_catch(int signal) const {
         }
     }
     return ranks;
+}
+
+bool Workers::all_are_dying() const {
+    const std::vector<pid_t> pids = living();
+    return !pids.empty() && std::ranges::all_of(pids, is_dying, os::program_of);
 }
 
 std::vector<int> Workers::living_ranks() const {

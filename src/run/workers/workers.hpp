@@ -68,7 +68,7 @@ public:
     // What they do from now on is what they were asked for, as after a signal.
     void break_round(const std::vector<int>& local_ranks, const std::string& why);
     // A worker that has ended by itself but was not reaped yet is left alone, so that its death stays its own.
-    void signal(const std::vector<int>& local_ranks, int signal, bool forwarded = false);
+    void signal(const std::vector<int>& local_ranks, int signal, bool forwarded = false, bool ends_dumps = false);
     // Stops or continues the workers and all their descendants.
     void pause(bool paused);
     // This signal is being handled, and was sent to our whole process group, too (0: none is): a worker that shares it
@@ -81,8 +81,9 @@ public:
     void look_at(int local_rank);
     [[nodiscard]] std::vector<TraceTarget> targets() const;  // all that run
     // As core::SweepFamilies says.
-    void sweep(int signal, const std::vector<int>& at_once = {});
+    void sweep(int signal, const std::vector<int>& at_once = {}, bool ends_dumps = false);
     [[nodiscard]] std::vector<int> living_ranks() const;
+    [[nodiscard]] bool all_are_dying() const;  // there are some, and each is exiting or dumps core
     [[nodiscard]] bool awaits_preloader() const {
         return !awaited_.empty() && !mpi_;
     }

@@ -13,7 +13,6 @@ using std::chrono::seconds;
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
 using ::testing::IsEmpty;
-using ::testing::Not;
 
 const Swept kOneLeft{1, false, "process 9 (python3, state S)"};
 
@@ -193,12 +192,13 @@ TEST(Families, AreNamedOnceAfterTwoSeconds) {
                                   "state S); SIGKILL in 28 s (--shutdown-timeout)"));
 }
 
-TEST(Families, AreNotNamedWhereTheyAreBeingKilled) {
+TEST(Families, AreNamedWhenTheyOutlastTheirKill) {
     AgentHarness agent;
     agent.kill_families();
     agent.step(kOneLeft);
     agent.advance(seconds(3));
-    EXPECT_THAT(agent.text(AgentTime{}), Not(HasSubstr("say")));
+    agent.step(AgentTime{});
+    EXPECT_THAT(agent.last<Say>().text, HasSubstr("waiting for process 9"));
 }
 
 TEST(KeptChildren, ASecondSignalWhileACheckpointIsAwaitedFinishesOnce) {

@@ -102,5 +102,71 @@ TEST(AgentSaves, AnotherNodeMayGetTheWarningFirst) {
     EXPECT_EQ(grace_with(seconds(300), FromCoordinator{stop}), seconds(290));
 }
 
+AgentSettings with_ten_minutes() {
+    AgentSettings settings = agent_settings();
+    settings.teardown_timeout = seconds(600);
+    return settings;
+}
+
+// Answers every look with `seen`, until the agent does something else than look and talk.
+std::string next_deed(AgentHarness& agent, const WorkerSeen& seen, std::vector<std::string>* lines = nullptr) {
+    for (;;) {
+        std::string done = agent.time();
+        done = done == "look at 0" ? agent.text(seen) : done;
+        if (done != "say") {
+            return done;
+        }
+        if (lines != nullptr) {
+            lines->push_back(agent.last<Say>().text);
+        }
+    }
+}
+
+TEST(AgentTeardown, SaysWhatItWaitsForUntilTheLimit) {
+    AgentHarness agent(with_ten_minutes());
+    agent.stop();
+    const WorkerSeen seen{0, "sh, state D"};
+    EXPECT_EQ(next_deed(agent, seen), "say, KILL to 0+1");
+    std::vector<std::string> lines;
+    EXPECT_EQ(next_deed(agent, seen, &lines), "report, finish 68");
+    EXPECT_EQ(agent.now(), Instant(seconds(602)));
+    EXPECT_EQ(lines.size(), 60U);
+    EXPECT_EQ(lines.front(),
+              "waiting for rank 2 (pid 100, sh, state D) to release its memory and devices; 598 s left "
+              "(--teardown-timeout)");
+}
+
+TEST(AgentTeardown, GreetsANewCoordinatorOnceWhileItWaits) {
+    for (const bool is_welcomed_first : {true, false}) {
+        AgentHarness agent(with_ten_minutes());
+        agent.run();
+        agent.step(SessionDown{"reset"});
+        const WorkerSeen seen{0, "sh, state D"};
+        EXPECT_EQ(next_deed(agent, seen), "say, KILL to 0+1");
+        EXPECT_EQ(agent.text(SessionUp{"10.0.0.2"}), "-");
+        EXPECT_EQ(next_deed(agent, seen), "say, hello");
+        if (is_welcomed_first) {
+            EXPECT_EQ(agent.hear(wire::Welcome{"job", 0, {}}), "-");
+        }
+        agent.step(AgentHarness::ended(0, 0, true));
+        agent.step(AgentHarness::ended(1, 0, true));
+        EXPECT_EQ(agent.text(Swept{0, true, ""}), is_welcomed_first ? "close, prepare" : "close");
+        EXPECT_EQ(agent.hear(wire::Welcome{"job", 0, {}}), is_welcomed_first ? "-" : "prepare");
+    }
+}
+
+TEST(AgentTeardown, CutsADumpShortAtTheLimitAndWaitsOnceMore) {
+    AgentHarness agent(with_ten_minutes());
+    agent.stop();
+    const WorkerSeen seen{0, "sh, state D", true};
+    next_deed(agent, seen);
+    EXPECT_FALSE(agent.last<SignalWorkers>().ends_dumps);
+    EXPECT_EQ(next_deed(agent, seen), "say, KILL to 0+1");
+    EXPECT_TRUE(agent.last<SignalWorkers>().ends_dumps);
+    EXPECT_EQ(agent.now(), Instant(seconds(602)));
+    EXPECT_EQ(next_deed(agent, seen), "report, finish 68");
+    EXPECT_EQ(agent.now(), Instant(seconds(1202)));
+}
+
 }  // namespace
 }  // namespace ddl::core

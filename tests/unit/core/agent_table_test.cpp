@@ -197,6 +197,7 @@ const std::vector<State>& states() {
           {"system failed", "unable 68"},
           {"steps", "step report 1"},
           {"started", "TERM to 0"},
+          {"seen", "say"},
           {"judged unfit", "leaving 15, say"},
           {"judged vain", "in vain 3"},
           {"signal", "leaving 15, say"},
@@ -222,7 +223,7 @@ const std::vector<State>& states() {
           {"judged unfit", "leaving 15, say"},
           {"judged vain", "in vain 3"},
           {"signal", "leaving 15, say"},
-          {"time", "report, finish 68"}}},
+          {"time", "say"}}},
         {"waiting again",
          [](AgentHarness& a) { a.wait_again(); },
          {{"down", "say, close"},
@@ -254,7 +255,7 @@ const std::vector<State>& states() {
           {"steps", "step report 1"},
           {"started", "TERM to 0"},
           {"signal", "KILL to 0+1"},
-          {"time", "say, KILL to 0+1"}}},
+          {"time", "look at 0"}}},
         {"over", [](AgentHarness& a) { a.be_over(); }, {}},
     };
     return kStates;

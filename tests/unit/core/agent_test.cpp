@@ -199,7 +199,8 @@ TEST(Agent, HasTheShortGraceAfterAFailureAndTheLongOneOtherwise) {
         agent.hear(wire::Stop{{0, 1}, reason, ""});
         const Duration grace = reason == wire::StopReason::kFailure ? seconds(2) : seconds(30);
         agent.advance(grace - milliseconds(1));
-        EXPECT_EQ(agent.text(AgentTime{}), reason == wire::StopReason::kFailure ? "-" : "say") << "who is waited for";
+        EXPECT_EQ(agent.text(AgentTime{}), reason == wire::StopReason::kFailure ? "-" : "look at 0")
+            << "who is waited for";
         agent.advance(milliseconds(1));
         EXPECT_EQ(agent.text(AgentTime{}), "say, KILL to 0+1");
     }
@@ -212,11 +213,12 @@ TEST(Agent, KillsOnlyWhoStillRuns) {
     EXPECT_EQ(agent.time(), "say, KILL to 1");
 }
 
-TEST(Agent, GivesUpARestartAfterTwiceTheShutdownTimeout) {
+TEST(Agent, GivesUpAfterTheTeardownTimeout) {
     AgentHarness agent;
     agent.stop();
     agent.time();
-    EXPECT_EQ(agent.next_deadline(), Instant(seconds(60)));
+    agent.time();
+    EXPECT_EQ(agent.next_deadline(), Instant(seconds(12)));
     EXPECT_EQ(agent.time(), "look at 0");
     EXPECT_EQ(agent.text(WorkerSeen{0, "sh, state D in nfs_wait"}), "report, finish 68");
     EXPECT_THAT(agent.last<Report>().over.why,
@@ -367,7 +369,7 @@ TEST(Agent, NamesAFamilyMemberThatDoesNotEnd) {
     AgentHarness agent;
     agent.kill_families();
     agent.step(Swept{1, false, "helper (pid 9) in nfs_wait"});
-    agent.advance(milliseconds(60500));
+    agent.advance(milliseconds(10500));
     EXPECT_THAT(agent.text(AgentTime{}), HasSubstr("report, finish 68"));
     EXPECT_THAT(agent.last<Report>().over.why, HasSubstr("helper (pid 9) in nfs_wait is still running"));
 }
@@ -377,7 +379,7 @@ TEST(Agent, LooksOnceMoreWhenItWasStoppedItself) {
     agent.kill_families();
     agent.step(Swept{1, false, "helper (pid 9)"});
     agent.advance(seconds(90));
-    EXPECT_EQ(agent.text(AgentTime{}), "sweep KILL") << "what ended meanwhile has not been heard of yet";
+    EXPECT_EQ(agent.text(AgentTime{}), "sweep KILL, say") << "what ended meanwhile has not been heard of yet";
     EXPECT_EQ(agent.text(Swept{0, true, ""}), "close, prepare");
 }
 

@@ -115,6 +115,7 @@ TEST(Preemption, TheAgentWaitsForTheCheckpoint) {
     agent.advance(seconds(4));
     const Instant signalled = agent.now() - seconds(4);
     EXPECT_EQ(agent.hear(order(StepAction::kDone)), "leaving 15, say, TERM to 0+1");
+    EXPECT_EQ(agent.time(), "look at 0");
     EXPECT_EQ(agent.time(), "say, KILL to 0+1");
     EXPECT_EQ(agent.now() - signalled, seconds(30)) << "the limit counts from the signal";
 }
@@ -124,6 +125,7 @@ TEST(Preemption, EndsWithoutACheckpointInTime) {
     agent.run();
     agent.step(kPreempted);
     EXPECT_EQ(agent.time(), "leaving 15, say, TERM to 0+1");
+    EXPECT_EQ(agent.time(), "look at 0");
     EXPECT_EQ(agent.time(), "say, KILL to 0+1");
 }
 

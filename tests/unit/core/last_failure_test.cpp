@@ -79,6 +79,80 @@ TEST(LongSaves, TheCoordinatorWaitsAsLongAsANodeHasGraceLeft) {
     }
 }
 
+// Whether n1 is still waited for after five minutes of such beats.
+bool outlasts_teardown(CoordinatorHarness& coordinator) {
+    for (std::uint64_t beat = 1; beat <= 10; ++beat) {
+        coordinator.say(1, wire::Beat{beat, false, true});
+        coordinator.advance(seconds(30));
+        if (coordinator.text(TimePassed{}).find("drop") != std::string::npos) {
+            return false;
+        }
+    }
+    return true;
+}
+
+TEST(Teardown, IsWaitedForUnlessAFailedJobCanGoOnWithoutTheNode) {
+    CoordinatorHarness needed;
+    needed.stop_with_one_ready();
+    EXPECT_TRUE(outlasts_teardown(needed));
+
+    CoordinatorHarness over;
+    over.be_over();
+    EXPECT_TRUE(outlasts_teardown(over));
+
+    CoordinatorHarness with_spare;
+    with_spare.stop_with_one_ready();
+    with_spare.join(2);
+    EXPECT_FALSE(outlasts_teardown(with_spare));
+
+    CoordinatorHarness growing;
+    growing.grow();
+    growing.time();
+    growing.say(0, CoordinatorHarness::ready(0, 1));
+    EXPECT_TRUE(outlasts_teardown(growing)) << "a lost node would cost a restart";
+}
+
+TEST(Teardown, HoldsTheRejoinTimeout) {
+    CoordinatorSettings settings = coordinator_settings();
+    CoordinatorHarness coordinator(settings);
+    coordinator.gather_again();
+    coordinator.greet(2);
+    coordinator.advance(settings.terms.rejoin_timeout);
+    coordinator.say(2, wire::Beat{1, false, true});
+    coordinator.step(TimePassed{});
+    EXPECT_EQ(coordinator.count_sent<wire::JobOver>(0), 0);
+    coordinator.advance(settings.farewell_timeout);
+    coordinator.step(TimePassed{});
+    EXPECT_EQ(coordinator.count_sent<wire::JobOver>(0), 1) << "no further beat has come";
+}
+
+TEST(Addresses, AProxyOnTheCoordinatorsHostHidesNoNode) {
+    const auto voter = [](const std::string& seen, const std::string& own) {
+        CoordinatorSettings settings = coordinator_settings();
+        settings.own_addresses = {"10.0.0.1"};
+        settings.terms.max_nodes = 2;
+        settings.terms.takeover = true;
+        settings.terms.lease = seconds(10);
+        CoordinatorHarness coordinator(settings);
+        coordinator.join(0);
+        wire::Hello hello = coordinator.hello(1);
+        hello.node.connection_address = own;
+        hello.node.addresses = {"10.0.0.2"};
+        hello.node.hub_port = 7;
+        coordinator.step(PeerArrived{CoordinatorHarness::id(1), seen});
+        coordinator.say(1, hello);
+        coordinator.say(1, CoordinatorHarness::ready(1));
+        const std::vector<wire::Contact> voters = coordinator.count_sent<wire::Propose>(1) > 0
+                                                      ? coordinator.sent<wire::Propose>(1).config.voters
+                                                      : coordinator.sent<wire::Assignment>(1).config.voters;
+        return voters.size() > 1 ? voters.back().address : "no voter";
+    };
+    EXPECT_EQ(voter("127.0.0.6", "10.0.0.2"), "10.0.0.2");
+    EXPECT_EQ(voter("10.0.0.1", "10.0.0.2"), "10.0.0.2");
+    EXPECT_EQ(voter("192.168.0.9", "10.0.0.2"), "no voter") << "behind NAT";
+    EXPECT_EQ(voter("127.0.0.1", "127.0.0.1"), "no voter") << "through a forwarded port";
+}
+
 TEST(LongSaves, EachNodeHearsWhetherAnotherSaves) {
     CoordinatorHarness coordinator;
     coordinator.stop();

@@ -286,7 +286,8 @@ TEST(Spawn, WorkerDiesWithItsParent) {
 }
 
 TEST(ReapStrangers, ReapsAdoptedOnesAndCountsTheLiving) {
-    ASSERT_TRUE(become_subreaper());
+    become_subreaper();
+    ASSERT_TRUE(is_subreaper());
     Pipe pipe;
     SpawnRequest request = shell("sleep 60 & echo $!; true");
     request.standard_out = pipe.write_end.get();
