@@ -50,8 +50,11 @@ def test_check_fails_after_the_watchdog_has_aborted_a_group(second_round):
 
 
 @pytest.mark.parametrize("way, rounds_of_rank_0", [("dead", 1), ("destroy", 2)])
-def test_one_restart_is_enough(gpus, torch_python, cluster, ddlaunch, way, rounds_of_rank_0):
-    command = agent(ddlaunch, [SCRIPT.with_name("broken_contexts.py"), way], f"--python={torch_python}",
+@pytest.mark.parametrize("fixture", ["torch_python", pytest.param("older_python", marks=pytest.mark.tier("release"))])
+@pytest.mark.usefixtures("torch_python")
+def test_one_restart_is_enough(request, gpus, cluster, ddlaunch, fixture, way, rounds_of_rank_0):
+    python = request.getfixturevalue(fixture)
+    command = agent(ddlaunch, [SCRIPT.with_name("broken_contexts.py"), way], f"--python={python}",
                     "--preload=torch", "--max-restarts=1", "--restart-grace=60", workers_here=3)
     job = cluster(1)[0].run(command, env=gpus.torch_environment(python_package())).expect(0, 180)
     assert f"rank 0 rounds {rounds_of_rank_0}\n" in job.out and "rank 2 rounds 2\n" in job.out, job.describe()

@@ -126,6 +126,15 @@ def _holding_back_shutdowns(c10d: Any) -> Iterator[None]:
             setattr(owner, name, shut_down)
 
 
+def _select_a_device_in_use() -> None:
+    """A new thread has device 0 selected, and PyTorch's abort would make a context there in every survivor."""
+    torch = sys.modules["torch"]
+    with contextlib.suppress(AttributeError, RuntimeError):  # an older release, or a failed device
+        if torch.cuda.is_initialized() and not torch._C._cuda_hasPrimaryContext(torch.cuda.current_device()):
+            for device in filter(torch._C._cuda_hasPrimaryContext, range(torch.cuda.device_count())):
+                torch.cuda.set_device(device)
+
+
 def leave():
     """Ends all process groups, so that init_process_group() can be called again."""
     with _leaving:
@@ -135,6 +144,7 @@ def leave():
             with _holding_back_shutdowns(distributed.distributed_c10d):
                 if _is_destroying_elsewhere():
                     return
+                _select_a_device_in_use()
                 try:
                     end()
                 except RuntimeError:

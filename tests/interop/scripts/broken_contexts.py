@@ -29,6 +29,7 @@ def train(current):
             assert summed.cpu().item() == world.world_size or current.broken
             current.check()
         if world.restart_count > 0:
+            assert [device for device in range(3) if torch._C._cuda_hasPrimaryContext(device)] == [world.local_rank]
             print(f"rank {world.rank} rounds {rounds}")
         elif world.rank == 1:
             store.wait(["ready"])
