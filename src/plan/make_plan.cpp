@@ -129,8 +129,8 @@ void choose_log_directory(const HostFacts& host, LaunchPlan& plan) {
         }
         plan.logs.directory = "/dev/shm";
     }
-    plan.logs.directory +=
-        "/ddlaunch-logs-" + std::to_string(outer_uid(host.user_id, host.read_file("/proc/self/uid_map").value_or("")));
+    const std::string uid_map = host.read_file ? host.read_file("/proc/self/uid_map").value_or("") : "";
+    plan.logs.directory += "/ddlaunch-logs-" + std::to_string(outer_uid(host.user_id, uid_map));
     const RendezvousPlan& rendezvous = plan.rendezvous;
     const bool id_is_known = rendezvous.job_id_typed || rendezvous.kind == Rendezvous::kLocal;
     plan.notes.push_back(

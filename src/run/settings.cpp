@@ -138,7 +138,6 @@ core::CoordinatorSettings coordinator_settings(const plan::LaunchPlan& plan, con
         settings.farewell_timeout += plan.supervision.hook_timeout;
     }
     settings.restart_grace = plan.supervision.restart_grace;
-    settings.teardown_timeout = plan.supervision.teardown_timeout;
     settings.line_for_others = plan::line_for_others(plan);
     settings.inference = plan.rendezvous.inference;
     settings.self = own_contact(plan, nonce);

@@ -1,8 +1,10 @@
 """One command for many hosts, some of which are cut off: it ends with the job's own code, soon after the job."""
 import re
+import signal
 
 import pytest
 
+from harness.fuse import SlowDevice
 from harness.launching import wait_for_workers
 from harness.procfs import command, read
 from harness.waiting import TIME_SCALE, wait_until
@@ -59,3 +61,17 @@ def test_the_only_host_is_cut_off(hosts, mark):
     assert starter.wait(40) == 255, starter.describe()
     assert "warning: host h1: the remote session ended with exit code 255" in starter.err, starter.describe()
     two.cluster[1].link("up")
+
+
+@pytest.mark.tier("release")
+@pytest.mark.parametrize("ending, status", [("signal", 66), ("failure", 3)])
+def test_the_command_waits_for_a_worker_that_dies_slowly(hosts, tmp_path, ending, status):
+    with SlowDevice(tmp_path / "devices") as slow:
+        script = (f"cd {tmp_path}; [ $RANK = 3 ] && exec 9<{slow.device} && : >up; "
+                  "until [ $RANK = 0 ] && [ -e fail ]; do sleep 0.1 9<&-; done; exit 3")
+        starter = hosts().start("--shutdown-timeout=0", "--restart-grace=0", "--no-python", "/bin/sh", "-c", script)
+        wait_until((tmp_path / "up").exists, "the workers run", 30)
+        starter.signal(signal.SIGTERM) if ending == "signal" else (tmp_path / "fail").touch()
+        wait_until(lambda: starter.err.count("(--teardown-timeout)") >= 4, starter.describe, 45)
+        slow.release()
+        starter.expect(status)

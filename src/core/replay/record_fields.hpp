@@ -25,7 +25,7 @@ DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, o
            uses_early_warning, ends_at, end_notice, inference, checks_hardware, is_replaceable_pod)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
            farewell_timeout, restart_grace, announced_nodes, node_names, self, is_authenticated, inference,
-           teardown_timeout, own_addresses)
+           own_addresses)
 DDL_FIELDS(NodeSettings, agent, coordinator, endpoints, shares_ports)
 
 // ---- events ---------------------------------------------------------------------------------------------------------

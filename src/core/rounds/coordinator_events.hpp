@@ -28,7 +28,6 @@ struct CoordinatorSettings {
     wire::Contact self;                     // this agent, as other agents reach it
     bool is_authenticated = false;          // agents prove a token, or MUNGE their user: their own word is not asked
     std::string inference{};                // see plan::RendezvousPlan
-    Duration teardown_timeout{};            // see plan::Supervision
     std::vector<std::string> own_addresses{};  // of this host's interfaces
 };
 

@@ -152,6 +152,27 @@ TEST_F(RunElastic, AProcessInDoubtFailsIfAnOlderAgentHangsUp) {
     agent.join();
 }
 
+TEST_F(RunElastic, AProcessThatLeavesWithAStickyCudaErrorIsNotKept) {
+    std::promise<void> entered;
+    std::thread agent([&] {
+        agent_.accept();
+        agent_.expect<wire::WorkerHello>();
+        entered.get_future().wait();
+        agent_.say(wire::RoundBroken{5, "rank 3 died"});
+        EXPECT_THAT(agent_.expect<wire::StateInDoubt>().why, ::testing::HasSubstr("CUDA context"));
+        agent_.hang_up();
+    });
+    const auto train = [&](const Round& round) {
+        entered.set_value();
+        while (!round.broken()) {
+            std::this_thread::yield();
+        }
+        throw std::runtime_error("cudaMemcpy: uncorrectable ECC error encountered");
+    };
+    EXPECT_THROW(run_elastic(train), RoundBroken);
+    agent.join();
+}
+
 TEST_F(RunElastic, ARoundIsBrokenOnceTheAgentHasMarkedItAndItsAbortsAreStillCalled) {
     std::promise<void> checked;
     std::thread agent([&] {
