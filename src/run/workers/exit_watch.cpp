@@ -11,7 +11,7 @@ namespace ddl::run {
 // A script that goes on to another command had not been dying.
 void ExitWatch::look(pid_t worker) {
     const pid_t program = os::program_of(worker);
-    if (!os::is_ending(program)) {
+    if (!os::is_ending(program) && !os::dumps_core(program)) {
         alive_at_ = os::now();
         dying_at_.reset();
     } else if (!dying_at_ || (program != program_ && program != worker)) {
