@@ -50,6 +50,22 @@ until("go"); raise RuntimeError("CUDA error: unspecified launch failure")""")
     assert first_cause(tmp_path)["rank"] == 1
 
 
+def test_a_slow_death_behind_a_script_is_the_cause(run, ddlaunch, tmp_path):
+    script = """
+[ $RANK = 0 ] || { /usr/bin/python3 -c 'import os; os.open("devices/gpu", 0); os.kill(os.getpid(), 9)'; exit; }
+until [ -e go ]; do sleep 0.05; done; exit 4"""
+    with SlowDevice(tmp_path / "devices") as slow:
+        job = run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", script], "--result-file=result.json"))
+        wait_until(lambda: slow.closing, "rank 1 dies", 30)
+        time.sleep(1)
+        (tmp_path / "go").touch()
+        job.wait_for_text("stopping round", 30)
+        time.sleep(0.2)
+        slow.release()
+        job.expect(137)
+    assert first_cause(tmp_path)["rank"] == 1
+
+
 @pytest.mark.parametrize("file", ["/proc/self/fd/2", "error_file"])
 def test_no_date_comes_from_a_files_time(start, tmp_path, file):
     """The victim's file looks five seconds older than it is."""

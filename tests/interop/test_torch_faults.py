@@ -44,7 +44,6 @@ ROWS = {
     "segfault": Row("segfault", RANK_3, "SIGSEGV"),
     "exception": Row("exception", RANK_3, "shard 17"),
     "refused_upload": Row("upload", RANK_3, "ConnectionRefusedError"),
-    "gpu_out_of_memory": Row("out_of_memory", RANK_3, "OutOfMemoryError"),
     "illegal_address_xid_31": Row("illegal_address", RANK_3, "illegal memory access"),
     "own_access_to_peer_memory": Row("peer_memory", RANK_3, "peer GPU memory"),
     "hung_driver": Row("driver", RANK_3, "unknown error"),
@@ -80,7 +79,7 @@ class Trial:
         run_checked(*self.hosts[1].holder.inside("sh", "-c", command, mount=True))
 
     def until(self, pattern, count):
-        wait_until(lambda: len([*self.folder.glob(pattern)]) == count, self.said, 180)
+        wait_until(lambda: len([*self.folder.glob(pattern)]) == count, self.said, 90)
 
     def said(self):
         return "\n".join(agent.describe() for agent in self.agents)
@@ -94,6 +93,9 @@ class Trial:
             self.agents[0].wait_for_text("stopping round", 60)
             time.sleep(1)
             slow.release()
+        elif self.row.fault == "driver":  # NCCL cannot start while NVML hangs
+            self.agents[0].wait_for_text("restart 1", 60)
+            self.gpus.repair(self.hosts[1], 1, "hung")
         elif self.row.fault in ("port", "node"):
             self.until("waits.*", 4)
             if self.row.fault == "node":

@@ -401,9 +401,12 @@ void Agent::on_hardware_checked(const wire::HardwareFault& fault) {
     }
 }
 
+// The program may run in spite of a fault that it began with, so it gets a second try.
 bool Agent::leaves_for(const wire::HardwareFault& fault) const {
-    return context_.settings.is_replaceable_pod && !fault.text.empty() && idle() &&
-           (stopped_for_failure_ || round_.has_failed());
+    const JobSettings& terms = context_.settings.terms;
+    const bool has_had_its_try = round_.has_failed() && (job_.round > 1 || terms.max_restarts == 0);
+    return context_.settings.is_replaceable_pod && terms.node_failure_limit > 0 && !fault.text.empty() && idle() &&
+           ((fault.is_new && (stopped_for_failure_ || round_.has_failed())) || has_had_its_try);
 }
 
 void Agent::on_assignment(const wire::Assignment& assignment) {

@@ -197,8 +197,9 @@ std::optional<Error> first_logged_failure(const std::vector<std::string>& lines)
 }
 
 // After a failed collective a program goes on with wrong numbers, so any later error is a result of it. And a rank that
-// waited until its timeout has caught what it raised before.
-std::optional<Error> error_in(const std::vector<std::string>& lines) {
+// waited until its timeout has caught what it raised before, unless PyTorch has put the rank before that traceback: it
+// does so only for one that ends the program. `printed`: the lines as they came.
+std::optional<Error> error_in(const std::vector<std::string>& lines, const std::vector<std::string>& printed) {
     const std::optional<Error> traceback = last_traceback(lines);
     const std::optional<Error> error = traceback ? traceback : last_complaint(lines);
     const std::optional<Error> logged = first_logged_failure(lines);
@@ -209,7 +210,8 @@ std::optional<Error> error_in(const std::vector<std::string>& lines) {
     if (!logged || (traceback && (kind == logged->kind || kind == Words::kTimedOut))) {
         return error;
     }
-    return logged->kind == Words::kTimedOut || logged->line < error->line ? logged : error;
+    const bool was_uncaught = traceback && printed[error->line].starts_with("[rank");
+    return (logged->kind == Words::kTimedOut && !was_uncaught) || logged->line < error->line ? logged : error;
 }
 
 std::vector<std::string> plain(const std::vector<std::string>& lines) {
@@ -228,7 +230,7 @@ LastWords last_words(std::string_view message, const std::vector<std::string>& l
         }
     }
     const std::vector<std::string> of_stderr = plain(lines);
-    const std::optional<Error> error = error_in(of_stderr);
+    const std::optional<Error> error = error_in(of_stderr, lines);
     if (of_file.empty() || (error && error->kind && (error->kind == Words::kTimedOut || last_traceback(of_stderr)))) {
         return error ? LastWords{kind_of(of_stderr, *error), std::string(trim(of_stderr[error->line])),
                                  error->kind.has_value()}
@@ -242,7 +244,7 @@ LastWords last_words(std::string_view message, const std::vector<std::string>& l
 
 std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, std::size_t limit) {
     const std::vector<std::string> plain_lines = plain(lines);
-    const std::optional<Error> error = error_in(plain_lines);
+    const std::optional<Error> error = error_in(plain_lines, lines);
     if (!error || (!error->kind && !last_traceback(plain_lines))) {
         return {};
     }

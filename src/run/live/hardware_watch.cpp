@@ -25,6 +25,7 @@ using RequestKind = HardwareWatch::Request::Kind;
 constexpr auto kDriverAnswerLimit = std::chrono::seconds(2);
 constexpr auto kMemoryPollInterval = std::chrono::milliseconds(100);
 constexpr auto kUnsaidMemoryWait = std::chrono::seconds(1);
+constexpr auto kUnchangedMemoryLimit = std::chrono::seconds(60);  // it is then taken for another container's
 constexpr int kHardwareReadingIntervalMs = 5000;
 
 struct HardwareAnswer {
@@ -136,6 +137,7 @@ void HardwareWatch::check(std::function<void()> ready) {
     }
     checks_since_ = os::now();
     has_said_wait_ = false;
+    late_memory_.clear();
     if (helper_.socket && unanswered_ == 0) {  // a driver that hangs is waited for only once
         ask();
     } else {
@@ -182,6 +184,7 @@ void HardwareWatch::read() {
     unanswered_ -= answer.was_asked ? 1 : 0;
     const wire::HardwareFault fault{answer.fault.data(), answer.is_new, answer.local_rank};
     if (!checks_since_) {
+        late_fault_ = answer.was_asked && fault.is_new ? fault : late_fault_;
         sink_(core::HardwareChecked{fault});
         return;
     }
@@ -191,7 +194,10 @@ void HardwareWatch::read() {
     const std::string memory = ready_ && fault.text.empty() ? answer.late_memory.data() : "";
     const Duration waited = os::now() - *checks_since_;
     const Duration limit = plan_.supervision.teardown_timeout;
-    if (!memory.empty() && waited < limit) {
+    if (std::exchange(late_memory_, memory) != memory) {
+        memory_moved_at_ = os::now();
+    }
+    if (!memory.empty() && waited < limit && os::now() - memory_moved_at_ < kUnchangedMemoryLimit) {
         if (waited >= kUnsaidMemoryWait && !std::exchange(has_said_wait_, true)) {
             warn_("the driver has not yet freed " + memory + " that the ended workers held; waiting up to " +
                   decimal(seconds(limit)) + " s (--teardown-timeout)");
@@ -210,7 +216,8 @@ void HardwareWatch::conclude(const wire::HardwareFault& fault) {
     checks_since_.reset();
     has_run_ = false;
     const std::function<void()> ready = std::exchange(ready_, nullptr);
-    sink_(core::HardwareChecked{fault});
+    const wire::HardwareFault late = std::exchange(late_fault_, {});
+    sink_(core::HardwareChecked{fault.is_new || late.text.empty() ? fault : late});
     if (ready) {
         ready();
     }

@@ -58,6 +58,9 @@ private:
     bool has_run_ = false;  // a round, since the last check
     std::optional<Instant> checks_since_;
     bool has_said_wait_ = false;
+    std::string late_memory_;
+    Instant memory_moved_at_{};
+    wire::HardwareFault late_fault_;  // found after the driver's time was up: it counts at the next check
     std::function<void()> ready_;
 };
 

@@ -11,6 +11,7 @@
 #include "base/text.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
+#include "os/procfs.hpp"
 #include "plan/template_text.hpp"
 #include "run/output/channels.hpp"
 #include "run/output/log_files.hpp"
@@ -336,10 +337,17 @@ Result<WorkerStreams> LogPump::open(const plan::RankPlace& place) {
     return streams;
 }
 
-void LogPump::forget_tail(int local_rank) {
-    if (Channel* const channel = impl_->workers[local_rank].channels[1]) {
-        channel->stream.forget_tail();
+// The worker's position in its file is known without asking the file's server.
+void LogPump::forget_tail(int local_rank, int pid) {
+    WorkerLogs& logs = impl_->workers[local_rank];
+    if (logs.channels[1] != nullptr) {
+        logs.channels[1]->stream.forget_tail();
+        return;
     }
+    const std::string info = os::read_whole("/proc/" + std::to_string(pid) + "/fdinfo/2").value_or("");
+    const std::string_view line = std::string_view(info).substr(0, info.find('\n'));  // "pos:\t4711"
+    const std::int64_t position = parse_integer(line.substr(line.find('\t') + 1)).value_or(0);
+    logs.own_files.stderr_start = std::max(logs.own_files.stderr_start, position);
 }
 
 void LogPump::drain(int local_rank) {

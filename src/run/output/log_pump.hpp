@@ -78,7 +78,7 @@ public:
     [[nodiscard]] LeftInFiles look(int local_rank, const std::string& error_file);
 
     // The worker stays for another round: what it has said so far explains no later failure.
-    void forget_tail(int local_rank);
+    void forget_tail(int local_rank, int pid);
 
     // Reads what a living worker has written to stderr by now, as far as the console takes it.
     void catch_up(int local_rank);

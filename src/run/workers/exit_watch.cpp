@@ -1,10 +1,14 @@
 #include "run/workers/exit_watch.hpp"
 
+#include <sys/wait.h>
+
 #include <algorithm>
 #include <csignal>
 
+#include "base/text.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
+#include "os/procfs.hpp"
 
 namespace ddl::run {
 
@@ -18,6 +22,19 @@ void ExitWatch::look(pid_t worker) {
         dying_at_ = os::now();
     }
     program_ = program;
+}
+
+// proc(5): field 52 of stat, its last, is the status as waitpid() will give it.
+std::optional<os::ExitStatus> ExitWatch::failure_of_wrapped(pid_t worker) const {
+    if (!dying_at_ || program_ == worker || os::program_of(worker) != program_) {
+        return std::nullopt;
+    }
+    const std::string stat = os::read_whole("/proc/" + std::to_string(program_) + "/stat").value_or("");
+    const auto status = static_cast<int>(parse_integer(trim(stat.substr(stat.rfind(' ') + 1))).value_or(0));
+    if (status == 0) {
+        return std::nullopt;
+    }
+    return WIFSIGNALED(status) ? os::ExitStatus{true, WTERMSIG(status)} : os::ExitStatus{false, WEXITSTATUS(status)};
 }
 
 // It began between two looks. A crash or a kill is seldom the result of another death, so it gets the earlier time,

@@ -18,6 +18,8 @@ public:
     static constexpr auto kLookPause = std::chrono::milliseconds(300);
 
     void look(pid_t worker);
+    // Before the worker is signalled: how the program that it wraps is ending, if that has been dying of a failure.
+    [[nodiscard]] std::optional<os::ExitStatus> failure_of_wrapped(pid_t worker) const;
     // For a worker that has just been reaped.
     [[nodiscard]] Duration time_dying(os::ExitStatus status) const;
 

@@ -48,7 +48,7 @@ LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump
     last.stdout_tail = last_of(std::span(left.stdout_tail).first(lines.empty() ? left.stdout_tail.size() : 0));
     const core::Words words = core::last_words(last.message, last.stderr_tail).kind;
     last.is_error = words != core::Words::kNoError;
-    if (words == core::Words::kOwnError && core::last_words(last.message, lines).is_logged) {
+    if (last.is_error && core::last_words(last.message, lines).kind != words) {
         // What led to this error is further up. The report is to show both.
         const std::vector<std::string> cause = core::lines_of_error(lines, wire::kMaxStderrTailLines / 4);
         last.stderr_tail.erase(last.stderr_tail.begin(),

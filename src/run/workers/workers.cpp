@@ -399,7 +399,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
     place.error_file = worker->error_file;
     worker->stopped = worker->killed = worker->ran_on = false;
     worker->last_output = {};
-    pump_.forget_tail(place.local_rank);
+    pump_.forget_tail(place.local_rank, worker->child->pid());
     worker->kept_at = os::now();
     worker->head_start = {};
     wire::Place told;
@@ -507,7 +507,8 @@ void Workers::ended(int serial, os::ExitStatus status) {
         preloader_->read_news();  // it may say why
     }
     Worker& worker = *std::ranges::find(workers_, serial, &Worker::serial);
-    status = status_by_mpi(worker, status);
+    worker.stopped = worker.stopped && !worker.wrapped_failure;
+    status = status_by_mpi(worker, worker.wrapped_failure.value_or(status));
     worker.reaped = true;
     pump_.drain(worker.local_rank);
     core::WorkerEnded ended;
@@ -630,6 +631,9 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
             if (!worker.ran_on) {
                 last.take_earlier_error();
             }
+        }
+        if (!worker.stopped && !forwarded) {
+            worker.wrapped_failure = worker.exit.failure_of_wrapped(worker.child->pid());
         }
         worker.stopped = worker.stopped || !forwarded;
         worker.killed = worker.killed || signal == SIGKILL;

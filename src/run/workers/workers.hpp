@@ -114,6 +114,7 @@ private:
         std::optional<MpiFailure> mpi_failure;
         std::unique_ptr<CrashCatcher> crash;
         ExitWatch exit;
+        std::optional<os::ExitStatus> wrapped_failure;  // under way when the wrapper was stopped
     };
 
     struct Start {

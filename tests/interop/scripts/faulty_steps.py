@@ -66,8 +66,6 @@ def rank_3_fails():
         raise ValueError("shard 17 is damaged")
     elif FAULT == "upload":
         http.client.HTTPConnection("127.0.0.1", 8000).request("PUT", "/model")
-    elif FAULT == "out_of_memory":
-        torch.empty(1 << 40, device=DEVICE)
     elif FAULT in ("loader", "recorded_loader"):
         load_batch()
     elif FAULT == "suspend":

@@ -198,6 +198,8 @@ TEST(LastWords, AnErrorAfterAFailedCollectiveIsItsResult) {
     EXPECT_EQ(kind_of(timed_out + "\n" + raised), Words::kTimedOut);
     EXPECT_EQ(kind_of(timed_out + "\n" + raised, raised), Words::kTimedOut);
     EXPECT_EQ(kind_of(raised + "\n" + timed_out), Words::kTimedOut) << "it had caught that error";
+    EXPECT_EQ(kind_of("[rank1]: Traceback (most recent call last):\n[rank1]:   f()\n[rank1]: KeyError\n" + timed_out),
+              Words::kOwnError);
     EXPECT_EQ(kind_of(timed_out, raised), Words::kTimedOut);
     EXPECT_EQ(kind_of("DeepEP timeout for dispatch receivers, rank 1\n" +
                       traceback("RuntimeError: CUDA error: launch failure")),
