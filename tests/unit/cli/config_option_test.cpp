@@ -100,7 +100,7 @@ TEST(SubCommands, TestIsALaunchOfOurselves) {
     EXPECT_EQ(launch.requested.command_line, "ddlaunch test --nproc_per_node=2");
     ASSERT_THAT(launch.requested.program, ElementsAre("/proc/self/exe", "work-for-test"));
     EXPECT_NE(subcommand_of<plan::SelfTestWorker>(command_of({"work-for-test"})), nullptr);
-    EXPECT_THAT(std::get<Launch>(command_of({"test", "x.py", "--lr=1"})).requested.program,
+    EXPECT_THAT(std::get<Launch>(*command_of({"test", "x.py", "--lr=1"})).requested.program,
                 ElementsAre("/proc/self/exe", "work-for-test", "x.py"));
     EXPECT_THAT(error_of({"test", "--module"}), HasSubstr("test: --module: "));
 }

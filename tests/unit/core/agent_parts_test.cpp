@@ -138,7 +138,7 @@ TEST_F(LocalRoundTest, KeepsDeathsAfterTheStopForItsReady) {
     context.now += 3s;
     round.on_worker_ended(context, AgentHarness::ended(0, 7));
     EXPECT_EQ(effects(), "failed 3");
-    round.say_ready(context, 1);
+    round.say_ready(context, 1, {});
     ASSERT_EQ(sent<wire::Ready>().deaths.size(), 2U);
     EXPECT_EQ(sent<wire::Ready>().deaths[0].age, 3s);
 }
@@ -150,7 +150,7 @@ TEST_F(LocalRoundTest, FailsIfAPromisedWorkerHasDied) {
         round.workers().registered(rank, true);
         round.workers().released(rank);
     }
-    round.say_ready(context, 1);
+    round.say_ready(context, 1, {});
     EXPECT_THAT(sent<wire::Ready>().kept, ElementsAre(0, 1));
     round.on_worker_ended(context, AgentHarness::ended(0, 1));
     round.begin(context, AgentHarness::assignment(2), "job");
@@ -224,10 +224,10 @@ TEST_F(WorkerEndingTest, WorkersThatStayHaveTheGraceOnlyWhileTheNodeIsAwaited) {
 
 TEST_F(WorkerEndingTest, NamesWhoOutlivesSigkill) {
     WorkerEnding ending(view, {WorkerEnding::Next::kFinish, 0s});
-    context.now += 10s;
+    context.now += context.settings.teardown_timeout;
     EXPECT_EQ(ending.on_time(view), std::nullopt);
     EXPECT_EQ(effects(), "KILL to 0+1, look at 0");
-    EXPECT_EQ(ending.on_worker_seen(round, {0, "state D"}), "rank 2 (pid 100, state D)");
+    EXPECT_EQ(ending.on_worker_seen(view, {0, "state D"}), "rank 2 (pid 100, state D)");
 }
 
 }  // namespace

@@ -133,7 +133,7 @@ TEST(LargeJob, ANodeTellsOneLostPeerAndOneFailureOfItsOwn) {
         round.on_worker_ended(context, ended);
         EXPECT_THAT(context.effects, SizeIs(worker % 2 == 0 ? 1 : 0)) << worker;
     }
-    round.say_ready(context, 1);
+    round.say_ready(context, 1, {});
     EXPECT_THAT(std::get<wire::Ready>(std::get<ToCoordinator>(context.effects.back()).message).deaths,
                 ElementsAre(Field(&wire::Death::local_rank, 2)));
 }
