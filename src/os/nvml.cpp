@@ -1,7 +1,10 @@
 #include "os/nvml.hpp"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <array>
+#include <cstdlib>
 #include <memory>
 #include <string>
 
@@ -287,7 +290,15 @@ std::optional<GpuInventory> gpus_by_nvml() {
     return Nvml().gpus();
 }
 
+// A search that fails takes the loader 80 system calls, so it needs a driver, or a path that the user has set.
 bool has_nvml() {
+    const auto exists = [](const char* path) {
+        return ::access(path, F_OK) == 0;
+    };
+    if (!exists("/dev/nvidiactl") && !exists("/proc/driver/nvidia") && !exists("/dev/dxg") &&
+        std::getenv("LD_LIBRARY_PATH") == nullptr && std::getenv("LD_PRELOAD") == nullptr) {
+        return false;
+    }
     Result<SharedLibrary> library = SharedLibrary::open(kNvmlFile);
     if (library) {
         library->unload();
