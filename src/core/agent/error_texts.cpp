@@ -11,7 +11,7 @@ struct ErrorText {
     std::string_view library;  // empty: the system's text, which counts only in an error of a communication library
     std::string_view versions;
     Words kind;
-    std::string_view text;  // in lower case; it may be anywhere in the error
+    std::string_view text;  // in lower case, with 0 for any digit; it may be anywhere in the error
 };
 
 constexpr Words kLost = Words::kPeerLost;
@@ -19,8 +19,7 @@ constexpr Words kTimeout = Words::kTimedOut;
 
 // The first row that fits counts, so timeouts come first: their texts often go on to a closed connection.
 constexpr auto kErrorTexts = std::to_array<ErrorText>({
-    {"Gloo", "all", kTimeout, "ms for recv operation"},
-    {"Gloo", "all", kTimeout, "ms for send operation"},
+    {"Gloo", "all", kTimeout, "timed out waiting 0"},
     {"Gloo", "all", kTimeout, "application timeout caused"},
     {"Gloo", "all", kTimeout, "read timeout ["},
     {"Gloo", "all", kTimeout, "write timeout ["},
@@ -110,6 +109,8 @@ Words kind_of_error(std::string_view error, std::string_view place) {
     };
     const bool is_of_library =
         std::ranges::any_of(kLibraryNames, is_in(text)) || std::ranges::any_of(kLibraryPaths, is_in(place));
+    std::ranges::replace_if(
+        text, [](char c) { return c >= '0' && c <= '9'; }, '0');
     const auto* const row = std::ranges::find_if(kErrorTexts, [&](const ErrorText& one) {
         return (is_of_library || !one.library.empty()) && is_in(text)(one.text);
     });

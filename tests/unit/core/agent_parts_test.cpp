@@ -223,10 +223,14 @@ TEST_F(WorkerEndingTest, WorkersThatStayHaveTheGraceOnlyWhileTheNodeIsAwaited) {
 }
 
 TEST_F(WorkerEndingTest, NamesWhoOutlivesSigkill) {
+    context.settings.teardown_timeout = 600s;
     WorkerEnding ending(view, {WorkerEnding::Next::kFinish, 0s});
-    context.now += context.settings.teardown_timeout;
+    context.now += 10s;
     EXPECT_EQ(ending.on_time(view), std::nullopt);
     EXPECT_EQ(effects(), "KILL to 0+1, look at 0");
+    EXPECT_EQ(ending.on_worker_seen(view, {0, "state D"}), std::nullopt);
+    context.now += context.settings.teardown_timeout - 10s;
+    EXPECT_EQ(ending.on_time(view), std::nullopt);
     EXPECT_EQ(ending.on_worker_seen(view, {0, "state D"}), "rank 2 (pid 100, state D)");
 }
 

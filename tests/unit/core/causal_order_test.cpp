@@ -184,7 +184,7 @@ TEST(CausalOrder, AFailedAccessToPeerMemoryIsTheCauseOnlyWithoutAnother) {
         return dated;
     };
     const DatedDeath access =
-        saying(0, 20, "CUDA error: Invalid access of peer GPU memory over nvlink or a hardware error");
+        saying(0, 20, "CUDA error: invalid access of peer GPU memory over nvlink or a hardware error");
     const DatedDeath survivor = saying(2, 10, "Connection closed by peer");
     EXPECT_THAT(order({access, survivor, saying(1, 900, "CUDA error: uncorrectable ECC error encountered")}),
                 ElementsAre("1", "0", "2"));

@@ -123,7 +123,7 @@ TEST(Diagnosis, AnUnchangingStackIsNotYetAHang) {
     EXPECT_EQ(verdict({standing(kInBackward, State::kAsleep, 50), standing(kInLoader, State::kAsleep, 50)}), "");
     wire::RankStatus drives_its_gpu = standing("cudaStreamSynchronize (a.out) < main (a.cpp:3)", State::kRunning);
     drives_its_gpu.silent_for = 1s;
-    EXPECT_EQ(verdict({drives_its_gpu, drives_its_gpu}), "even");
+    EXPECT_EQ(verdict({drives_its_gpu, drives_its_gpu}), "");
     wire::RankStatus joins_a_thread = standing(kInItem);
     joins_a_thread.usage = {.cpu_percent = 90};
     EXPECT_EQ(verdict({joins_a_thread}), "");

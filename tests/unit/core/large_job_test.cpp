@@ -143,13 +143,13 @@ TEST(LargeJob, ACauseThatIsToldLastKeepsItsTraceback) {
     for (int rank = 0; rank <= 300; ++rank) {
         wire::Death death = CoordinatorHarness::failed(rank, 1).death;
         death.stderr_tail = {"Traceback (most recent call last):", "  step()",
-                             rank < 300 ? "OSError: Broken pipe" : "KeyError"};
+                             rank < 300 ? "RuntimeError: Connection closed by peer" : "KeyError"};
         settlement.note(death, second(rank));
     }
     const std::vector<wire::Death> deaths = settlement.deaths(second(300));
     EXPECT_EQ(deaths.front().rank, 300);
     EXPECT_THAT(deaths.front().stderr_tail, SizeIs(3));
-    EXPECT_THAT(deaths.back().stderr_tail, ElementsAre("OSError: Broken pipe"));
+    EXPECT_THAT(deaths.back().stderr_tail, ElementsAre("RuntimeError: Connection closed by peer"));
 }
 
 TEST(LargeJob, OnlyVotersBeatOften) {

@@ -69,11 +69,11 @@ TEST_F(RaisedErrorsTest, OnlyWhatWasPassedOnCanHaveBeenCaught) {
 
 TEST_F(RaisedErrorsTest, ALostPeerThatNothingExplainedIsReported) {
     for (const auto waited : {10ms, 3000ms}) {
-        errors_.on_raised(0, {"data server: Connection refused"}, start_);
+        errors_.on_raised(0, {"gloo: Connection refused"}, start_);
         WorkerEnded ended;
         ended.stopped = true;
         errors_.on_worker_ended(ended, start_ + waited);
-        EXPECT_EQ(ended.message, waited == 10ms ? "" : "data server: Connection refused");
+        EXPECT_EQ(ended.message, waited == 10ms ? "" : "gloo: Connection refused");
     }
 }
 
