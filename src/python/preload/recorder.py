@@ -29,13 +29,16 @@ def prefix() -> str:
 
 
 def nccl_trace() -> bytes:
-    """Empty if nothing is recorded. Each backend has its own recorder."""
+    """Empty if nothing is recorded. Each backend has its own recorder.
+
+    Stack traces take seconds, since PyTorch imports its compiler for them, so they need asking for."""
+    stacks = setting("TORCH_INCLUDE_STACK_TRACE") == "1"
     c10d = namespace(sys.modules.get("torch._C._distributed_c10d"))
     traces = []
     if "FlightRecorderHook" in c10d:
-        traces += [c10d["_dump_fr_trace"](backend=backend) for backend in ("nccl2", "nccl-lazy")]
+        traces += [c10d["_dump_fr_trace"](True, stacks, False, backend) for backend in ("nccl2", "nccl-lazy")]
     if "_dump_nccl_trace" in c10d:
-        traces.append(c10d["_dump_nccl_trace"]())
+        traces.append(c10d["_dump_nccl_trace"](True, stacks, False))
     return next((trace for trace in traces if b"profiling_name" in trace), b"")
 
 
