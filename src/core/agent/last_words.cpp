@@ -286,7 +286,8 @@ Duration time_spent_waiting(const wire::Death& death) {
 bool has_lost_a_loader(const std::vector<std::string>& stderr_tail) {
     return std::ranges::any_of(stderr_tail, [](const std::string& line) {
         // A loader that dies while it hands over a batch causes a connection error in that module instead.
-        return line.find("RuntimeError: DataLoader worker (pid") != std::string::npos ||
+        // And PyTorch's handler of SIGCHLD raises while Python prints that error, which Python takes for a lost stderr.
+        return line == "lost sys.stderr" || line.find("RuntimeError: DataLoader worker (pid") != std::string::npos ||
                line.find("/multiprocessing/resource_sharer.py\", line") != std::string::npos;
     });
 }

@@ -261,6 +261,7 @@ TEST(LastWords, ShowALostLoaderWheneverItDied) {
     EXPECT_TRUE(has_lost_a_loader(
         {"  File \"/usr/lib/python3.11/multiprocessing/resource_sharer.py\", line 86, in get_connection",
          "ConnectionResetError: [Errno 104] Connection reset by peer"}));
+    EXPECT_TRUE(has_lost_a_loader({"object type name: ConnectionResetError", "lost sys.stderr"}));
     EXPECT_FALSE(has_lost_a_loader(lines_of(traceback("ConnectionResetError: [Errno 104] Connection reset by peer"))));
 }
 
