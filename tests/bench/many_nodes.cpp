@@ -53,6 +53,7 @@ core::NodeSettings settings_of(int node, const wire::JobConfig& terms) {
     agent.node.incarnation = std::to_string(os::now().time_since_epoch().count()) + agent.node.name;
     agent.node.workers = kWorkers;
     agent.node.addresses = {address_of(1, node), address_of(2, node)};
+    agent.node.announced_address = "127.0.0.1";  // with those addresses it would be taken for a forwarded port
     agent.join_timeout = agent.terms.rejoin_timeout = agent.restart_grace = agent.shutdown_timeout = 60s;
     settings.coordinator.self = {agent.node.name, agent.node.incarnation, address_of(1, node), 1};
     return settings;

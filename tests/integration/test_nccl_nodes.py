@@ -83,11 +83,11 @@ def test_one_command_checks_a_machine(job):
 
 
 @on_nccl("installed")
-def test_the_bus_bandwidth_is_that_of_nccl_tests(job, gpus):
+def test_one_slow_gpu_limits_the_bus_bandwidth(job, gpus):
     one = job(1, 4)
     inject(gpus, one.hosts[0], 0, slow=1000, from_ranks=2)
     one.run(0, "--no-python", one.ddlaunch, "work-for-test", "devices=all", "bytes=8000000")
-    assert re.search(r"within a node: (9|10|11) MB/s", one.err), one.err  # 8 MB in over 1 s, times 2 * 3 / 4
+    assert int(re.search(r"within a node: (\d+) MB/s", one.err)[1]) < 12  # 8 MB in over 1 s, times 2 * 3 / 4
 
 
 @pytest.mark.parametrize(("faults", "expected"), [

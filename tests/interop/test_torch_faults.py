@@ -27,7 +27,7 @@ pytestmark = [on_nccl("installed"), pytest.mark.parametrize("torch_python", ["ne
 @dataclass(frozen=True)
 class Row:
     fault: str
-    blamed: str  # how each restart's line begins; empty: the line must say that it is undecided
+    blamed: str | tuple  # how each restart's line begins; empty: the line must say that it is undecided
     sign: str  # in that line
     rounds: int = 1  # that fail; the second one on a node excludes it
     replaced: bool = False  # h1, by the spare
@@ -56,7 +56,7 @@ ROWS = {
     "double_bit_ecc": Row("ecc", RANK_3, "ECC", replaced=True, tier="full"),
     "gpu_fallen_off_the_bus": Row("lost", RANK_3, "is lost", replaced=True),
     "gpu_asks_for_reset": Row("reset", RANK_3, "reset", replaced=True),
-    "infiniband_port_down": Row("port", "rank", "mlx5_0:1", replaced=True, times_out=True),
+    "infiniband_port_down": Row("port", ("rank 2 on h1", RANK_3), "mlx5_0:1", replaced=True, times_out=True),
     "node_lost": Row("node", "node h1 was lost", "", replaced=True),
 }
 

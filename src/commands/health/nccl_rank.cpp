@@ -48,9 +48,8 @@ public:
             connect();
             const bool first_is_right = reduce(1);  // which also sets up connections and loads kernels
             const bool is_right = reduce(kTimedRuns) && first_is_right;
-            // nccl-tests' bus bandwidth. Alone, NCCL only copies.
             const std::int64_t bytes = std::ssize(values_) * std::int64_t{sizeof(float)};
-            result_.megabytes = (ranks_ == 1 ? bytes : bytes * 2 * (ranks_ - 1) / ranks_) / result_.best_us;
+            result_.megabytes = bus_bytes(bytes, ranks_) / result_.best_us;
             tell(is_right ? Outcome::kRight : Outcome::kWrong, "");
             function<void*>(RTLD_DEFAULT, "ncclCommDestroy")(communicator_);  // peers may still need our proxy thread
             ::_exit(0);

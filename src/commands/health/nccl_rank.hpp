@@ -14,4 +14,9 @@ inline constexpr char kIdMark = '#';  // in front of NCCL's unique id, which ran
 // identifies the GPU, and creates no context.
 [[noreturn]] void run_nccl_rank(const Settings& settings);
 
+// What nccl-tests counts for an all-reduce's bus bandwidth. Alone, NCCL only copies.
+[[nodiscard]] constexpr std::int64_t bus_bytes(std::int64_t bytes, int ranks) {
+    return ranks == 1 ? bytes : bytes * 2 * (ranks - 1) / ranks;
+}
+
 }  // namespace ddl::commands::health

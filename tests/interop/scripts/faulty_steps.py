@@ -6,6 +6,7 @@ import http.client
 import os
 import signal
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -103,7 +104,14 @@ def strike():
         Path("peer_failed").touch()
 
 
+def log():
+    """Only the fault silences the job, however slowly NCCL starts."""
+    while not SILENT.wait(0.5):
+        print("alive", flush=True)
+
+
 def main():
+    threading.Thread(target=log).start()
     torch.cuda.set_device(DEVICE)
     dist.init_process_group("nccl", device_id=DEVICE)
     GROUPS.extend(dist.new_group() for _ in range(2 if FAULT == "deadlock" else 0))
@@ -117,6 +125,7 @@ def main():
         for group in [None, *GROUPS] if "COLLECTIVE_TIMEOUT" in os.environ else []:
             limit = datetime.timedelta(seconds=float(os.environ["COLLECTIVE_TIMEOUT"]))
             dist.distributed_c10d._set_pg_timeout(limit, group)
+        SILENT.set()
         strike()
         if FAULT in ("port", "node"):
             Path(f"waits.{RANK}").touch()
@@ -126,5 +135,8 @@ def main():
     dist.destroy_process_group()
 
 
-GROUPS = []
-(record(main) if FAULT == "recorded_loader" else main)()
+GROUPS, SILENT = [], threading.Event()
+try:
+    (record(main) if FAULT == "recorded_loader" else main)()
+finally:
+    SILENT.set()

@@ -6,6 +6,7 @@
 
 #include "commands/health/choices.hpp"
 #include "commands/health/judge.hpp"
+#include "commands/health/nccl_rank.hpp"
 
 namespace ddl::commands::health {
 namespace {
@@ -320,6 +321,11 @@ TEST(NcclSummary, NamesEachLibraryAndTheBandwidths) {
               "NCCL was not tried on h2: why\n"
               "NCCL's bus bandwidth within a node: 180.5 GB/s to 200.0 GB/s\n"
               "NCCL's bus bandwidth between partners: 40.0 GB/s\n");
+}
+
+TEST(NcclRank, CountsTheBusBandwidthAsNcclTestsDoes) {
+    EXPECT_EQ(ddl::commands::health::bus_bytes(8000, 1), 8000);
+    EXPECT_EQ(ddl::commands::health::bus_bytes(8000, 4), 12000);
 }
 
 }  // namespace
