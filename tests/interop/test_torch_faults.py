@@ -115,6 +115,8 @@ def test_the_blame_and_the_action(row, run_number, gpus, torch_python, cluster, 
     python = request.getfixturevalue("older_python") if row.older else torch_python
     with SlowDevice(tmp_path / "devices") if row.fault == "slow_kill" else contextlib.nullcontext() as slow:
         trial = Trial(row, cluster(3), gpus, tmp_path)
+        for host in trial.hosts:
+            host.mount_own_shm()  # NCCL's files outlive a rank that is killed
         if row.fault == "port":
             trial.inside_h1(f"mount -t tmpfs none /sys/class && mkdir -p $(dirname {PORT_STATE}) && "
                             f"echo 4: ACTIVE > {PORT_STATE}")
