@@ -33,6 +33,10 @@
 
 namespace ddlaunch {
 
+namespace detail {
+struct StoreAccess;
+}  // namespace detail
+
 enum class StoreErrc {
     kTimeout,      // the deadline passed; the text names the keys waited for
     kConnection,   // no connection could be made, or it was lost
@@ -70,11 +74,13 @@ public:
     // Stands for StoreOptions::timeout. Other negative values are the same.
     static constexpr Timeout kDefault{-1};
 
-    // What a missed deadline may cost on top, to keep the connection usable.
+    // How long a call that [waits] may take beyond its deadline, for answers that depend on no other client.
     static constexpr Timeout kResyncLimit = std::chrono::seconds(5);
 
     // Connects, trying all addresses of `host` (a name or a numeric address, IPv6 without brackets) again and again
-    // until one answers or connect_timeout has passed. Throws kTimeout with the last failure of each address.
+    // until one answers or connect_timeout has passed. Throws kTimeout with the last failure of each address. A server
+    // that hangs up without a word is tried again too. One that refuses the client, has another TLS key or is no store
+    // is reported at once.
     DDLAUNCH_STRINGS Store(const std::string& host, std::uint16_t port, const StoreOptions& options = {});
 
     // A view on the same connection whose keys are `prefix` + "/" + key; nested views put the outer prefix last, like
@@ -159,6 +165,7 @@ public:
     std::int64_t join(Timeout timeout = kDefault);
 
 private:
+    friend struct detail::StoreAccess;
     struct Connection;
     class Call;
 

@@ -1,12 +1,16 @@
 #include "worker/store_connection.hpp"
 
+#include <poll.h>
 #include <sys/socket.h>
 
+#include <optional>
 #include <utility>
 
+#include "base/concat.hpp"
 #include "base/text.hpp"
 #include "net/tls.hpp"
 #include "wire/first_bytes.hpp"
+#include "wire/store_refusal.hpp"
 #include "worker/stream.hpp"
 #include "worker/tls_keys.hpp"
 
@@ -17,6 +21,32 @@ using ddl::worker::Deadline;
 using ddl::worker::Transfer;
 
 namespace {
+
+using Shape = wire::ReplyParser::Shape;
+
+constexpr Store::Timeout kAbortSlice(250);
+constexpr Store::Timeout kSilenceSlice(2000);
+// A server stops reading while its replies are not read.
+constexpr std::size_t kMaxOwedReplies = 1024;
+
+template <class... Kinds>
+bool is_one_of(const wire::Request& request) {
+    return (std::holds_alternative<Kinds>(request) || ...);
+}
+
+std::optional<Shape> shape_of_reply(const wire::Request& request) {
+    namespace op = wire::op;
+    if (is_one_of<op::Set, op::Append, op::MultiSet, op::QueuePush>(request)) {
+        return std::nullopt;
+    }
+    return is_one_of<op::Check, op::Wait>(request)       ? Shape::kByte
+           : is_one_of<op::Get, op::CompareSet>(request) ? Shape::kBlob
+           : is_one_of<op::MultiGet>(request)            ? Shape::kBlobs
+           : is_one_of<op::Ping>(request)                ? Shape::kNonce
+           : is_one_of<op::QueuePop>(request)            ? Shape::kPopped
+           : is_one_of<op::ListKeys>(request)            ? Shape::kKeys
+                                                         : Shape::kInteger;
+}
 
 // As many as fit a line; a wait may be for thousands.
 std::string some_of(const std::vector<std::string>& keys) {
@@ -44,11 +74,22 @@ Store::Connection::Connection(std::string host_name, std::uint16_t port_number, 
 
 void Store::Connection::connect() {
     const Deadline end = deadline(std::max(options.connect_timeout, Timeout::zero()));
-    if (const std::string key = ddl::worker::store_key(); !key.empty()) {
-        cipher = ddl::net::open_tls(wire::Cipher::End::kClient, key, ddl::net::kStoreIdentity);
-    }
-    for (dial(end); !greet(end); dial(end)) {
-        cipher.reset();
+    std::string key = ddl::worker::store_key();
+    for (ddl::worker::Pauses pauses;;) {
+        cipher = key.empty() ? nullptr : ddl::net::open_tls(wire::Cipher::End::kClient, key, ddl::net::kStoreIdentity);
+        dial(end);
+        if (greet(end)) {
+            return;
+        }
+        fd.reset();
+        if (cipher && cipher->is_server_plain()) {
+            key.clear();
+        } else if (!pauses.sleep(end) || end.passed()) {
+            throw StoreError(
+                StoreErrc::kConnection,
+                ddl::concat({name(), ": ", lost, ", at each try for ", std::to_string(options.connect_timeout.count()),
+                             " ms; the server is not a store, or it refuses this client; check its log"}));
+        }
     }
 }
 
@@ -74,24 +115,34 @@ bool Store::Connection::greet(const Deadline& end) {
     std::string bytes;
     wire::append_handshake(bytes);
     wire::append_request(bytes, wire::op::Check{{"/\r\n\r\n"}});
-    const auto sent = send(bytes, end);  // in one piece: some servers hang up otherwise
-    if (!sent) {
-        throw StoreError(StoreErrc::kConnection, name() + ": handshake: " + sent.error().message);
-    }
+    // In one piece: some servers hang up otherwise. If that fails, the server's reason may still be there to read.
+    static_cast<void>(send(bytes, end));
     std::string answer;
-    const auto got = ddl::worker::receive_some(fd.get(), cipher.get(), answer, end);
-    if (!got && cipher && cipher->is_server_plain() && !ddl::worker::is_store_tls_required()) {
-        return false;
-    }
-    if (!got) {
-        throw StoreError(StoreErrc::kConnection,
-                         name() + ": " + got.error().message +
-                             "; the server is not a store, or it refuses this client; check its log");
-    }
-    if (*got == Transfer::kTimeout) {
-        throw StoreError(StoreErrc::kTimeout, name() + ": connected, but got no answer within " +
-                                                  std::to_string(options.connect_timeout.count()) +
-                                                  " ms: check that the server at this address is a store");
+    while (answer.empty()) {
+        bytes.clear();
+        auto got = ddl::worker::receive_some(fd.get(), bytes, end);
+        if (!got) {
+            lost = got.error().message;
+            return false;
+        }
+        if (*got == Transfer::kTimeout) {
+            throw StoreError(StoreErrc::kTimeout, name() + ": connected, but got no answer within " +
+                                                      std::to_string(options.connect_timeout.count()) +
+                                                      " ms: check that the server at this address is a store");
+        }
+        if (bytes.starts_with(wire::kStoreRefusal)) {
+            throw StoreError(StoreErrc::kConnection,
+                             ddl::concat({name(), ": ", ddl::printable(bytes.substr(0, bytes.find('\n')))}));
+        }
+        if (!cipher) {
+            answer = bytes;
+        } else if (got = ddl::worker::decrypt(fd.get(), *cipher, bytes, answer, end); !got) {
+            if (cipher->is_server_plain() && !ddl::worker::is_store_tls_required()) {
+                return false;
+            }
+            throw StoreError(StoreErrc::kConnection,
+                             ddl::concat({name(), ": ", got.error().message, "; check the server's log"}));
+        }
     }
     const auto first = static_cast<std::uint8_t>(answer.front());
     if (answer.size() != 1 || (first != wire::reply::kReady && first != wire::reply::kNotReady)) {
@@ -110,6 +161,12 @@ void Store::Connection::interrupt() noexcept {
     }
 }
 
+bool Store::Connection::seems_lost() {
+    const std::lock_guard<std::mutex> lock(closing);
+    pollfd entry{fd.get(), POLLRDHUP, 0};
+    return !fd || ::poll(&entry, 1, 0) > 0 || round_is_broken();
+}
+
 void Store::Connection::close(const std::string& why) {
     const std::lock_guard<std::mutex> lock(closing);
     fd.reset();
@@ -125,18 +182,32 @@ Deadline Store::Connection::deadline(Timeout timeout) const {
 }
 
 Store::Call::Call(Connection& connection, Timeout timeout, std::string what, std::string_view since)
-    : connection_(connection), deadline_(connection.deadline(timeout)), what_(std::move(what)), since_(since) {
+    : Call(connection, timeout, std::move(what), since, nullptr) {
+}
+
+Store::Call::Call(Connection& connection, Timeout timeout, std::string what, std::string_view since,
+                  std::function<void()> check_abort)
+    : connection_(connection),
+      deadline_(connection.deadline(timeout)),
+      what_(std::move(what)),
+      since_(since),
+      check_abort_(std::move(check_abort)) {
     if (connection_.process != ::getpid()) {
         throw StoreError(
             StoreErrc::kInvalid,
             connection_.name() + ": " + what_ +
                 ": this connection was made before fork() and belongs to the parent; connect again in the child");
     }
-    if (!connection_.turn.take(deadline_)) {
-        throw StoreError(
-            StoreErrc::kTimeout,
-            connection_.name() + ": " + what_ +
-                ": another thread's call held the connection until the deadline; give each thread its own clone()");
+    while (!connection_.turn.take(check_abort_ ? slice() : deadline_)) {
+        if (check_abort_) {
+            check_abort_();
+        }
+        if (deadline_.passed()) {
+            throw StoreError(
+                StoreErrc::kTimeout,
+                connection_.name() + ": " + what_ +
+                    ": another thread's call held the connection until the deadline; give each thread its own clone()");
+        }
     }
     if (!connection_.fd) {
         const std::string lost = connection_.lost;
@@ -147,23 +218,91 @@ Store::Call::Call(Connection& connection, Timeout timeout, std::string what, std
     }
 }
 
-void Store::Call::send(const wire::Request& request) {
-    if (connection_.replies.unread() > 0) {
-        give_up(StoreErrc::kProtocol, "the server had sent more than was asked for");
+Store::Call::~Call() {
+    for (Connection::Owed& each : connection_.owed) {
+        each.use = each.use == Use::kRead ? Use::kSkip : each.use;
     }
-    std::string bytes;
-    wire::append_request(bytes, request);
-    const auto sent = connection_.send(bytes, deadline_);
-    if (!sent) {
-        connection_lost(sent.error().message);
+    connection_.turn.give_back();
+}
+
+Deadline Store::Call::slice() const {
+    return connection_.deadline(std::min(deadline_.left(), check_abort_ ? kAbortSlice : kSilenceSlice));
+}
+
+bool Store::Call::goes_on() {
+    if (check_abort_) {
+        check_abort_();
     }
-    if (*sent == Transfer::kTimeout) {
-        give_up(StoreErrc::kTimeout, "the server did not read the request before the deadline");
+    connection_.is_hastened = connection_.is_hastened || ddl::worker::hasten_retransmissions(connection_.fd.get());
+    return !deadline_.passed();
+}
+
+// PyTorch's servers would answer the wait later, among other replies.
+void Store::Call::post_cancel() {
+    if (!connection_.owed.empty() && connection_.owed.back().use == Use::kWait) {
+        connection_.owed.back().use = Use::kCancelled;
+        wire::append_request(connection_.posted, wire::op::CancelWait{});
     }
 }
 
-bool Store::Call::try_receive(Shape shape, std::size_t count, wire::Reply& reply) {
-    connection_.replies.expect(shape, count);
+void Store::Call::post(const wire::Request& request) {
+    if (connection_.owed.empty() && connection_.replies.unread() > 0) {
+        give_up(StoreErrc::kProtocol, "the server had sent more than was asked for");
+    }
+    post_cancel();
+    wire::append_request(connection_.posted, request);
+    if (const auto shape = shape_of_reply(request)) {
+        const auto* const many = std::get_if<wire::op::MultiGet>(&request);
+        connection_.owed.push_back({is_one_of<wire::op::Wait>(request) ? Use::kWait : Use::kRead, *shape,
+                                    many != nullptr ? many->keys.size() : 0});
+    }
+}
+
+void Store::Call::post_and_skip(const wire::Request& request) {
+    post(request);
+    if (shape_of_reply(request)) {
+        connection_.owed.back().use = Use::kSkip;
+    }
+    if (connection_.owed.size() >= kMaxOwedReplies) {
+        settle();
+    }
+}
+
+void Store::Call::send(const wire::Request& request) {
+    post(request);
+    flush();
+}
+
+void Store::Call::flush() {
+    std::string& unsent = connection_.unsent;
+    if (std::string text = std::exchange(connection_.posted, {}); !text.empty()) {
+        text = connection_.cipher ? connection_.cipher->encrypt(text) : std::move(text);
+        unsent = unsent.empty() ? std::move(text) : unsent + text;
+    }
+    while (!unsent.empty()) {
+        std::string_view rest = unsent;
+        if (const auto sent = ddl::worker::send_from(connection_.fd.get(), rest, slice()); !sent) {
+            connection_lost(sent.error().message);
+        }
+        std::string(rest).swap(unsent);  // frees a large request
+        if (!unsent.empty() && !goes_on()) {
+            give_up(StoreErrc::kTimeout, "the server did not read the request before the deadline");
+        }
+    }
+}
+
+void Store::Call::settle() {
+    flush();
+    if (!skip_unwanted()) {
+        give_up(StoreErrc::kTimeout, "no answer from the server before the deadline");
+    }
+}
+
+bool Store::Call::read_first(wire::Reply& reply) {
+    Connection::Owed& first = connection_.owed.front();
+    if (!std::exchange(first.is_begun, true)) {
+        connection_.replies.expect(first.shape, first.count);
+    }
     while (true) {
         auto next = connection_.replies.next();
         if (!next) {
@@ -171,18 +310,60 @@ bool Store::Call::try_receive(Shape shape, std::size_t count, wire::Reply& reply
         }
         if (*next) {
             reply = std::move(**next);
+            first.is_begun = false;
             return true;
         }
         std::string bytes;
-        const auto got = ddl::worker::receive_some(connection_.fd.get(), connection_.cipher.get(), bytes, deadline_);
+        const auto got = ddl::worker::receive_some(connection_.fd.get(), connection_.cipher.get(), bytes, slice());
         if (!got) {
             connection_lost(got.error().message);
         }
-        if (*got == Transfer::kTimeout) {
+        if (*got == Transfer::kTimeout && !goes_on()) {
             return false;
+        }
+        if (*got == Transfer::kDone && std::exchange(connection_.is_hastened, false)) {
+            ddl::worker::restore_retransmissions(connection_.fd.get());
         }
         connection_.replies.feed(bytes);
     }
+}
+
+bool Store::Call::skip_unwanted() {
+    auto& owed = connection_.owed;
+    while (!owed.empty() && (owed.front().use == Use::kSkip || owed.front().use == Use::kCancelled)) {
+        wire::Reply reply;
+        if (!read_first(reply)) {
+            return false;
+        }
+        if (Connection::Owed& first = owed.front(); first.use == Use::kCancelled) {
+            const std::uint8_t value = std::get<wire::reply::Byte>(reply).value;
+            if (value == wire::reply::kStopWaiting && !std::exchange(first.is_released, true)) {
+                continue;
+            }
+            if (value != wire::reply::kWaitCancelled) {
+                give_up(StoreErrc::kProtocol, "the server did not confirm that a wait was cancelled");
+            }
+            was_released_ = first.is_released;
+        }
+        owed.pop_front();
+    }
+    return true;
+}
+
+bool Store::Call::try_receive(Shape shape, std::size_t count, wire::Reply& reply) {
+    flush();
+    if (!skip_unwanted()) {
+        return false;
+    }
+    auto& owed = connection_.owed;
+    if (owed.empty() || owed.front().shape != shape || owed.front().count != count) {
+        give_up(StoreErrc::kProtocol, "no such reply is due");
+    }
+    if (!read_first(reply)) {
+        return false;
+    }
+    owed.pop_front();
+    return true;
 }
 
 wire::Reply Store::Call::receive(Shape shape, std::size_t count) {
@@ -240,10 +421,21 @@ void Store::Call::wait(std::vector<std::string> keys) {
 }
 
 bool Store::Call::try_wait(std::vector<std::string> keys) {
-    send(wire::op::Wait{std::move(keys)});
-    deadline_ = wait_deadline_;
+    post(wire::op::Wait{std::move(keys)});
+    return await();
+}
+
+bool Store::Call::await(Timeout limit) {
+    wait_deadline_ = connection_.deadline(limit);
+    return await();
+}
+
+bool Store::Call::await() {
+    flush();
+    const Deadline for_replies = std::exchange(deadline_, wait_deadline_);
     wire::Reply reply;
     const bool answered = try_receive(Shape::kByte, 0, reply);
+    deadline_ = for_replies;
     allow_for_replies();  // what was waited for must not be taken and then lost
     if (answered && std::get<wire::reply::Byte>(reply).value != wire::reply::kStopWaiting) {
         give_up(StoreErrc::kProtocol, "the server sent an invalid reply to a wait");
@@ -258,19 +450,15 @@ void Store::Call::allow_for_replies() {
 }
 
 bool Store::Call::cancel_wait() {
-    send(wire::op::CancelWait{});
-    const std::uint8_t first = byte();
-    if (first == wire::reply::kWaitCancelled) {
-        return false;
-    }
-    if (first != wire::reply::kStopWaiting || byte() != wire::reply::kWaitCancelled) {
-        give_up(StoreErrc::kProtocol, "the server did not confirm that a wait was cancelled");
-    }
-    return true;
+    post_cancel();
+    flush();
+    return skip_unwanted() && was_released_;
 }
 
 void Store::Call::give_up(StoreErrc code, const std::string& why) {
-    connection_.close(what_ + ": " + why);
+    if (code != StoreErrc::kTimeout || closes_on_timeout_) {
+        connection_.close(what_ + ": " + why);
+    }
     throw StoreError(code, connection_.name() + ": " + what_ + ": " + why);
 }
 

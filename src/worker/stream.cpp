@@ -13,6 +13,7 @@
 #include <chrono>
 #include <cstring>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "base/host_text.hpp"
@@ -25,7 +26,6 @@ using std::chrono::milliseconds;
 
 // A host that drops packets must not use up the time of the next address, nor miss its own coming up for long.
 constexpr milliseconds kPerAddress = std::chrono::seconds(10);
-constexpr milliseconds kFirstPause{50};
 constexpr milliseconds kLongestPause{1000};
 constexpr std::size_t kReadBytes = std::size_t{64} << 10U;
 
@@ -108,6 +108,14 @@ Result<os::Fd> connect_to(const Address& address, const Deadline& deadline) {
     return fd;
 }
 
+void limit_retransmissions(int fd, milliseconds longest_pause, milliseconds in_all) {
+    constexpr int kTcpRtoMaxMs = 44;  // older headers lack TCP_RTO_MAX_MS, and older kernels refuse it
+    for (const auto& [option, time] : {std::pair(TCP_USER_TIMEOUT, in_all), std::pair(kTcpRtoMaxMs, longest_pause)}) {
+        const auto value = static_cast<int>(time.count());
+        ::setsockopt(fd, IPPROTO_TCP, option, &value, sizeof value);
+    }
+}
+
 // One try of every address.
 Result<os::Fd> try_all(const std::string& host, std::uint16_t port, const Deadline& deadline) {
     const auto addresses = look_up(host, port);
@@ -127,21 +135,41 @@ Result<os::Fd> try_all(const std::string& host, std::uint16_t port, const Deadli
 
 }  // namespace
 
+bool Pauses::sleep(const Deadline& deadline) {
+    const milliseconds pause = std::exchange(next_, std::min(2 * next_, kLongestPause));
+    return !deadline.passed() && !wait_ready(deadline.alarm(), POLLIN, Deadline(std::min(pause, deadline.left())));
+}
+
 Result<os::Fd> dial(const std::string& host, std::uint16_t port, const Deadline& deadline) {
-    milliseconds pause = kFirstPause;
-    while (true) {
+    for (Pauses pauses;;) {
         auto fd = try_all(host, port, deadline);
-        if (fd || deadline.passed()) {
+        if (fd || !pauses.sleep(deadline)) {
             return fd;
         }
-        if (wait_ready(deadline.alarm(), POLLIN, Deadline(std::min(pause, deadline.left())))) {
-            return fd;
-        }
-        pause = std::min(2 * pause, kLongestPause);
     }
 }
 
+// Not for the socket's whole life: a socket that has lost its route sends probes instead, and Linux ends it after
+// tcp_retries2 of them, whatever TCP_USER_TIMEOUT says.
+bool hasten_retransmissions(int fd) {
+    tcp_info info{};
+    socklen_t size = sizeof info;
+    if (::getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0 || info.tcpi_retransmits == 0) {
+        return false;
+    }
+    limit_retransmissions(fd, std::chrono::seconds(2), std::chrono::minutes(30));
+    return true;
+}
+
+void restore_retransmissions(int fd) {
+    limit_retransmissions(fd, std::chrono::seconds(120), milliseconds::zero());
+}
+
 Result<Transfer> send_all(int fd, std::string_view bytes, const Deadline& deadline) {
+    return send_from(fd, bytes, deadline);
+}
+
+Result<Transfer> send_from(int fd, std::string_view& bytes, const Deadline& deadline) {
     while (!bytes.empty()) {
         const ssize_t sent = ::send(fd, bytes.data(), bytes.size(), MSG_NOSIGNAL);
         if (sent >= 0) {
@@ -187,18 +215,23 @@ Result<Transfer> receive_some(int fd, wire::Cipher* cipher, std::string& into, c
         if (Result<Transfer> got = receive_some(fd, bytes, deadline); !got || *got == Transfer::kTimeout) {
             return got;
         }
-        std::string reply;
-        const bool is_intact = cipher->decrypt(bytes, into, reply);
-        if (!is_intact && into.size() == before) {
-            static_cast<void>(send_all(fd, reply, Deadline(milliseconds::zero())));
-            return fail(cipher->is_server_plain() ? "the server does not speak TLS"
-                                                  : "the TLS session has ended, or the two ends have different keys");
-        }
-        if (Result<Transfer> sent = send_all(fd, reply, deadline); !sent || *sent == Transfer::kTimeout) {
+        if (Result<Transfer> sent = decrypt(fd, *cipher, bytes, into, deadline); !sent || *sent == Transfer::kTimeout) {
             return sent;
         }
     }
     return Transfer::kDone;
+}
+
+Result<Transfer> decrypt(int fd, wire::Cipher& cipher, std::string_view bytes, std::string& into,
+                         const Deadline& deadline) {
+    const std::size_t before = into.size();
+    std::string reply;
+    if (!cipher.decrypt(bytes, into, reply) && into.size() == before) {
+        static_cast<void>(send_all(fd, reply, Deadline(milliseconds::zero())));
+        return fail(cipher.is_server_plain() ? "the server does not speak TLS"
+                                             : "the TLS session has ended, or the two ends have different keys");
+    }
+    return send_all(fd, reply, deadline).value_or(Transfer::kDone);  // the next read reports a lost connection
 }
 
 }  // namespace ddl::worker

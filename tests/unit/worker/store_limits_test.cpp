@@ -9,6 +9,7 @@
 #include "support/time_scale.hpp"
 #include "unit/worker/loopback.hpp"
 #include "wire/tcpstore.hpp"
+#include "worker/store_connection.hpp"
 
 namespace ddlaunch {
 namespace {
@@ -108,6 +109,28 @@ TEST(Resync, BytesThatNobodyAskedForAreFoundBeforeTheNextRequest) {
     const StoreError error = error_of([&] { static_cast<void>(store.num_keys()); });
     EXPECT_EQ(error.code(), StoreErrc::kProtocol);
     EXPECT_THAT(error.what(), HasSubstr("the server had sent more than was asked for"));
+}
+
+TEST(Resync, AnAbortLeavesASilentServerAndTheNextCallSkipsItsAnswers) {
+    for (const std::string& answer : {std::string("\1"), std::string("\0\1", 2)}) {
+        const std::string asked = bytes_of(wire::op::Add{"/n", 1}) + bytes_of(wire::op::Wait{{"/k"}}) +
+                                  bytes_of(wire::op::CancelWait{}) + bytes_of(wire::op::NumKeys{});
+        test::ScriptedServer server([&](int fd) {
+            const std::string first = test::read_exactly(fd, 1);
+            test::write_all(fd, std::string(3, '\0'));  // a part of the sum
+            EXPECT_EQ(first + test::read_exactly(fd, asked.size() - 1), asked);
+            test::write_all(fd, std::string(5, '\0') + answer + std::string("\x07\0\0\0\0\0\0\0", 8));
+        });
+        Store store("127.0.0.1", server.port(), kPatient);
+        {
+            detail::StoreAccess::Call call(detail::StoreAccess::connection(store), 60s, "meet", {},
+                                           [] { throw std::domain_error("aborted"); });
+            call.post(wire::op::Add{"/n", 1});
+            call.post(wire::op::Wait{{"/k"}});
+            EXPECT_THROW(static_cast<void>(call.integer()), std::domain_error);
+        }
+        EXPECT_EQ(store.num_keys(), 7);
+    }
 }
 
 // ---- words --------------------------------------------------------------------------------------------------------

@@ -330,11 +330,39 @@ TEST(StoreConnect, ASilentServerIsNoStore) {
     EXPECT_THAT(error.what(), HasSubstr("check that the server at this address is a store"));
 }
 
-TEST(StoreConnect, WhoHangsUpAtOnceServesOthers) {
-    test::ScriptedServer server([](int) {}, "");
+// Closes the first connections, with the greeting read or unread, and answers the next one.
+void hang_up_then_answer(const test::Listener& listener, int hang_ups) {
+    for (int i = 0; i <= hang_ups; ++i) {
+        const ddl::os::Fd client = listener.accept();
+        if (!client) {
+            return;
+        }
+        test::read_exactly(client.get(), i % 2 == 0 ? test::greeting().size() : 1);
+        test::write_all(client.get(), i == hang_ups ? "\1" : "");
+    }
+}
+
+TEST(StoreConnect, AServerThatHangsUpIsTriedAgain) {
+    const test::Listener listener;
+    const std::jthread server([&listener] { hang_up_then_answer(listener, 2); });
+    EXPECT_NO_THROW(Store("127.0.0.1", listener.port(), kPatient));
+    listener.shut_down();
+}
+
+TEST(StoreConnect, AServerThatAlwaysHangsUpIsReportedAtTheLimit) {
+    const test::Listener listener;
+    const std::jthread server([&listener] { hang_up_then_answer(listener, 1000); });
+    const StoreError error = error_of([&] { Store("127.0.0.1", listener.port(), {500ms, 1s, false}); });
+    listener.shut_down();
+    EXPECT_EQ(error.code(), StoreErrc::kConnection);
+    EXPECT_THAT(error.what(), HasSubstr("at each try for 500 ms; the server is not a store, or it refuses"));
+}
+
+TEST(StoreConnect, ARefusalWithAReasonIsFinal) {
+    test::ScriptedServer server([](int) {}, "refused: of another user\n");
     const StoreError error = error_of([&] { Store("127.0.0.1", server.port(), kPatient); });
     EXPECT_EQ(error.code(), StoreErrc::kConnection);
-    EXPECT_THAT(error.what(), HasSubstr("it refuses this client"));
+    EXPECT_THAT(error.what(), ::testing::EndsWith(": refused: of another user"));
 }
 
 TEST(StoreConnect, ASilentServerMissesTheDeadline) {
