@@ -1,4 +1,4 @@
-// Bytes that several hold at once and nobody changes: a stored value, and every reply with it that is still to be sent.
+// Bytes that several hold at once: a stored value, and every reply with it that is still to be sent.
 //
 // A store of 8 MiB values that 300 clients read at once would otherwise need a copy for each. The meter counts what is
 // still held by anybody, so that a store knows what it costs. Pure; one thread for all that share a meter.
@@ -19,7 +19,7 @@ class SharedBytes {
 public:
     SharedBytes() = default;
     SharedBytes(std::string bytes, MemoryMeter meter = nullptr)  // implicit: a text is what most have
-        : block_(bytes.empty() ? nullptr : std::make_shared<const Block>(std::move(bytes), std::move(meter))) {
+        : block_(bytes.empty() ? nullptr : std::make_shared<Block>(std::move(bytes), std::move(meter))) {
     }
     SharedBytes(const char* text) : SharedBytes(std::string(text)) {
     }
@@ -35,6 +35,16 @@ public:
     }
     [[nodiscard]] bool empty() const {
         return block_ == nullptr;
+    }
+
+    // In place, unless another holder would see it. `meter` is the one that these bytes were made with.
+    void append(std::string_view suffix, const MemoryMeter& meter) {
+        if (block_.use_count() == 1) {
+            block_->bytes += suffix;
+            *meter += suffix.size();
+        } else {
+            *this = SharedBytes(copy().append(suffix), meter);
+        }
     }
 
     friend bool operator==(const SharedBytes& a, const SharedBytes& b) {
@@ -60,7 +70,7 @@ private:
         MemoryMeter meter;
     };
 
-    std::shared_ptr<const Block> block_;
+    std::shared_ptr<Block> block_;
 };
 
 // A stream to be sent, in pieces: large values are shared, the rest is copied together.

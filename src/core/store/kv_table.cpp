@@ -171,9 +171,11 @@ struct KvTable::Apply {
         if (!has_room(entry_cost(request.key.size(), size))) {  // for a moment there are two
             return;
         }
-        std::string value = it == table.values_.end() ? std::string() : it->second.copy();
-        value += request.suffix;
-        table.store(request.key, std::move(value), result);
+        if (it == table.values_.end() || table.watchers_.contains(request.key)) {  // a watcher gets both values
+            table.store(request.key, (it == table.values_.end() ? "" : it->second.copy()) + request.suffix, result);
+        } else {
+            it->second.append(request.suffix, table.meter_);
+        }
         table.wake(request.key, result);
     }
 
@@ -327,6 +329,21 @@ std::string KvTable::full() const {
 
 void KvTable::clear() {
     *this = KvTable(limits_);
+}
+
+bool KvTable::drop_some() {
+    constexpr int kAtOnce = 1024;
+    for (int i = 0; i < kAtOnce && !values_.empty(); ++i) {
+        values_.erase(values_.begin());
+    }
+    for (int i = 0; i < kAtOnce && !queues_.empty(); ++i) {
+        auto& items = queues_.begin()->second;
+        items.pop_back();
+        if (items.empty()) {
+            queues_.erase(queues_.begin());
+        }
+    }
+    return !values_.empty() || !queues_.empty();
 }
 
 void KvTable::begin_wait(ConnectionId connection, std::unordered_set<std::string> keys, bool barrier) {

@@ -68,6 +68,8 @@ public:
     void connection_closed(ConnectionId connection);
 
     void clear();
+    // Frees a bounded part of a table that is of no further use. False: its destruction now takes no time.
+    [[nodiscard]] bool drop_some();
 
     [[nodiscard]] std::size_t keys() const {
         return values_.size();

@@ -177,6 +177,40 @@ TEST_F(Table, AppendCreatesAndGrows) {
     EXPECT_EQ(value("/k"), "abcd");
 }
 
+TEST_F(Table, AppendDoesNotCopyTheValueEachTime) {
+    constexpr int kAppends = 10'000;
+    const char* place = nullptr;
+    int moves = 0;
+    for (int i = 0; i < kAppends; ++i) {
+        tell(op::Append{"/k", "abc"});
+        const char* const now = std::get<reply::Blob>(ask(op::Get{"/k"})).value.view().data();
+        moves += std::exchange(place, now) == now ? 0 : 1;
+    }
+    EXPECT_LT(moves, 30);
+    EXPECT_EQ(table_.bytes(), 2 + 3 * kAppends + kEntryCost);
+    static_cast<void>(ask(op::DeleteKey{"/k"}));
+    EXPECT_EQ(table_.bytes(), 0U);
+}
+
+TEST_F(Table, AppendLeavesAReplyThatIsStillToBeSent) {
+    tell(op::Append{"/k", "ab"});
+    const wire::Reply unsent = ask(op::Get{"/k"});
+    tell(op::Append{"/k", "cd"});
+    EXPECT_EQ(unsent, wire::Reply(reply::Blob{"ab"}));
+    EXPECT_EQ(value("/k"), "abcd");
+}
+
+TEST_F(Table, IsFreedInParts) {
+    for (int i = 0; i < 3000; ++i) {
+        tell(op::Set{std::to_string(i), "v"});
+        tell(op::QueuePush{"/queue", "item"});
+    }
+    EXPECT_TRUE(table_.drop_some());
+    EXPECT_TRUE(table_.drop_some());
+    EXPECT_FALSE(table_.drop_some());
+    EXPECT_EQ(*table_.meter(), 0U);
+}
+
 TEST_F(Table, AppendMayPassTheLimitOfRequestsButNotItsOwn) {
     const std::string part(wire::kMaxValueBytes, 'x');
     for (std::size_t size = 0; size < kMaxGrownValueBytes; size += part.size()) {
