@@ -77,6 +77,7 @@ struct AgentHub::Impl {
     Impl& operator=(const Impl&) = delete;
 
     void accept(os::Fd fd, const std::string& address);
+    [[nodiscard]] bool pass_on_rank(os::Fd& fd, const std::string& address);
     void drop_silent(const std::string& address);
     void sniff(std::uint64_t id, std::string_view bytes);
     void forget(std::uint64_t id);
@@ -102,6 +103,9 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
             return;
         }
     }
+    if (pass_on_rank(fd, address)) {
+        return;
+    }
     const std::uint64_t id = ++last_newcomer;
     auto connection = Connection::open(loop, std::move(fd), kMaxUnsentBytes);
     newcomers.emplace(id, Newcomer{connection, address, {}, nullptr, nullptr, PeerId{++last_peer}});
@@ -113,6 +117,23 @@ void AgentHub::Impl::accept(os::Fd fd, const std::string& address) {
     connection->count_among(strangers, address);
     silent.add(address, id);
     drop_silent(address);
+}
+
+// When many ranks connect together, most have spoken before they are accepted. They need no Connection.
+bool AgentHub::Impl::pass_on_rank(os::Fd& fd, const std::string& address) {
+    std::array<char, 512> bytes{};
+    const ssize_t seen = ::recv(fd.get(), bytes.data(), bytes.size(), MSG_PEEK | MSG_DONTWAIT);
+    const std::string_view first(bytes.data(), static_cast<std::size_t>(std::max<ssize_t>(seen, 0)));
+    const wire::FirstBytes kind = wire::classify_first_bytes(first);
+    const auto keep = callbacks;
+    if ((kind != wire::FirstBytes::kStore && kind != wire::FirstBytes::kTls) ||
+        (keep->is_outside_job && keep->is_outside_job(address))) {
+        return false;
+    }
+    if (::recv(fd.get(), bytes.data(), first.size(), MSG_DONTWAIT) == seen) {
+        keep->store_client(fd.release(), std::string(first));
+    }
+    return true;
 }
 
 void AgentHub::Impl::drop_silent(const std::string& address) {

@@ -1,5 +1,6 @@
 #include "net/listener.hpp"
 
+#include <fcntl.h>
 #include <sys/socket.h>
 
 #include <cerrno>
@@ -33,6 +34,12 @@ std::string failure_text(Reach reach, std::uint16_t port, bool port_is_agreed, i
 
 }  // namespace
 
+std::string accept_failure(std::uint16_t port, int error) {
+    return "port " + std::to_string(port) +
+           ": cannot accept connections for the moment: " + std::generic_category().message(error) +
+           "; raise the limit of open files (ulimit -n)";
+}
+
 Result<std::unique_ptr<Listener>> Listener::bind(Loop& loop, Reach reach, std::uint16_t port, bool port_is_agreed) {
     os::Fd fd = bound_socket(reach, port);
     if (!fd) {
@@ -54,8 +61,8 @@ Listener::Listener(Loop& loop, Reach reach, std::uint16_t port, os::Fd fd)
     : loop_(loop), reach_(reach), port_(port), fd_(std::move(fd)), pause_(loop) {
 }
 
-Result<void> Listener::open(ListenerCallbacks callbacks) {
-    tune_socket(fd_.get());  // accepted sockets inherit it
+Result<void> Listener::open(ListenerCallbacks callbacks, std::chrono::seconds silence_limit) {
+    tune_socket(fd_.get(), silence_limit);  // accepted sockets inherit it
     if (::listen(fd_.get(), kBacklog) != 0) {
         return fail(failure_text(reach_, port_, false, errno));
     }
@@ -82,7 +89,7 @@ void Listener::accept_waiting() {
     const std::weak_ptr<const ListenerCallbacks> still_open = callbacks_;
     for (int turn = 0; turn < kAcceptsPerTurn; ++turn) {
         SocketEnd peer;
-        os::Fd fd = accept_next(fd_.get(), peer);
+        os::Fd fd = accept_below_ceiling(peer);
         if (fd) {
             const auto callbacks = still_open.lock();
             callbacks->accepted(std::move(fd), std::move(peer.address));
@@ -100,6 +107,18 @@ void Listener::accept_waiting() {
     }
 }
 
+// Each new descriptor is the lowest that is free: open(2).
+os::Fd Listener::accept_below_ceiling(SocketEnd& peer) {
+    const int ceiling = callbacks_->descriptor_ceiling;
+    if (has_neared_ceiling_ && os::Fd(::fcntl(fd_.get(), F_DUPFD_CLOEXEC, 0)).get() >= ceiling) {
+        errno = EMFILE;
+        return {};
+    }
+    os::Fd fd = accept_next(fd_.get(), peer);
+    has_neared_ceiling_ = has_neared_ceiling_ || fd.get() >= ceiling - 1;
+    return fd;
+}
+
 void Listener::watch_after(Duration wait) {
     watch_.reset();
     pause_.start(wait, [this] { watch(); });
@@ -109,8 +128,7 @@ void Listener::pause(int error) {
     watch_after(kAcceptPause);
     if (!warned_ && callbacks_->warn) {
         warned_ = true;
-        callbacks_->warn("port " + std::to_string(port_) + ": cannot accept connections for the moment: " +
-                         std::generic_category().message(error) + "; raise the limit of open files (ulimit -n)");
+        callbacks_->warn(accept_failure(port_, error));
     }
 }
 

@@ -4,6 +4,8 @@
 // is what clients retry on. Accepted descriptors are non-blocking, close-on-exec and tuned. Never reads from them.
 #pragma once
 
+#include <chrono>
+#include <climits>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -20,7 +22,11 @@ namespace ddl::net {
 struct ListenerCallbacks {
     std::function<void(os::Fd fd, std::string address)> accepted;  // numeric address, normalised
     std::function<void(std::string)> warn;                         // optional: out of descriptors
+    int descriptor_ceiling = INT_MAX;                              // connections wait while no lower descriptor is free
 };
+
+// The warning for a connection that cannot be accepted because of this errno.
+[[nodiscard]] std::string accept_failure(std::uint16_t port, int error);
 
 class Listener {
 public:
@@ -34,7 +40,8 @@ public:
     [[nodiscard]] std::uint16_t port() const {
         return port_;
     }
-    [[nodiscard]] Result<void> open(ListenerCallbacks callbacks);
+    [[nodiscard]] Result<void> open(ListenerCallbacks callbacks,
+                                    std::chrono::seconds silence_limit = kUsualSilenceLimit);
     void accept_waiting();  // now, without waiting for the loop's next turn; at most so many
     void close();           // waiting connections are reset; the port stays taken
     // For `accepted`: once no connection waits, those of the next 0.1 s are taken together. Waking for each would
@@ -47,6 +54,7 @@ private:
     void watch();
     void watch_after(Duration wait);
     void pause(int error);
+    [[nodiscard]] os::Fd accept_below_ceiling(SocketEnd& peer);
 
     Loop& loop_;
     Reach reach_;
@@ -57,6 +65,7 @@ private:
     Timer pause_;
     bool expects_flood_ = false;
     bool warned_ = false;
+    bool has_neared_ceiling_ = false;
 };
 
 }  // namespace ddl::net

@@ -48,6 +48,16 @@ bool SendQueue::flush(int fd) {
     return true;
 }
 
+std::string SendQueue::take(std::size_t most) {
+    std::string taken;
+    while (!empty() && taken.size() < most) {
+        const std::string_view next = pieces_[front_].view().substr(front_sent_, most - taken.size());
+        taken += next;
+        forget(next.size());
+    }
+    return taken;
+}
+
 void SendQueue::forget(std::size_t sent) {
     bytes_ -= sent;
     front_sent_ += sent;

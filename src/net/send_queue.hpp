@@ -1,9 +1,10 @@
 // What a socket has not taken yet, in order.
 //
-// One for each Connection and each client of a StoreServer; the owner sets the limit. Never blocks, never copies bytes.
+// One for each Connection and each client of a StoreServer; the owner sets the limit. Never blocks.
 #pragma once
 
 #include <cstddef>
+#include <string>
 #include <vector>
 
 #include "wire/shared_bytes.hpp"
@@ -16,6 +17,9 @@ public:
 
     // Sends as much as `fd` takes, up to IOV_MAX pieces by one call. False: the socket is in error, errno says which.
     [[nodiscard]] bool flush(int fd);
+
+    // Removes the first bytes, up to `most`, and returns a copy of them.
+    [[nodiscard]] std::string take(std::size_t most);
 
     [[nodiscard]] std::size_t bytes() const {
         return bytes_;

@@ -146,7 +146,13 @@ void tune_socket(int fd, std::chrono::seconds silence_limit) {
     set(IPPROTO_TCP, TCP_KEEPIDLE, std::clamp(limit - 1, 1, 15));
     set(IPPROTO_TCP, TCP_KEEPINTVL, std::clamp(limit / 12, 1, 5));
     set(IPPROTO_TCP, TCP_KEEPCNT, 6);
-    set(IPPROTO_TCP, TCP_USER_TIMEOUT, limit * 1000);  // it overrides the count of probes: tcp(7)
+    limit_silence(fd, silence_limit);
+}
+
+// It overrides the count of probes: tcp(7).
+void limit_silence(int fd, std::chrono::seconds limit) {
+    const auto milliseconds = static_cast<int>(std::chrono::milliseconds(limit).count());
+    ::setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &milliseconds, sizeof milliseconds);
 }
 
 }  // namespace ddl::net

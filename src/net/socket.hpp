@@ -16,7 +16,7 @@
 
 namespace ddl::net {
 
-inline constexpr int kBacklog = 4096;
+inline constexpr int kBacklog = 65535;  // the kernel lowers it to net.core.somaxconn
 // With descriptors or memory used up, accepting again at once would only burn the processor.
 inline constexpr auto kAcceptPause = std::chrono::milliseconds(200);
 // Closing with unread input resets a connection and takes what was sent last away from the peer: it is given this long
@@ -59,5 +59,7 @@ void reset_on_close(int fd);
 
 // Sets what all connections of an agent have: no delay, keep-alive probes, and that limit.
 void tune_socket(int fd, std::chrono::seconds silence_limit = kUsualSilenceLimit);
+// Raises the limit of a socket that has the usual one.
+void limit_silence(int fd, std::chrono::seconds limit);
 
 }  // namespace ddl::net

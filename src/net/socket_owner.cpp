@@ -52,8 +52,10 @@ bool is_client(const inet_diag_msg& socket, const DiagRequest& request, const st
 }
 
 // The kernel answers within the calls, so none of them waits.
-SocketOwner ask_kernel(const DiagRequest& request, const std::string& address) {
-    const os::Fd fd(::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
+SocketOwner ask_kernel(os::Fd& fd, const DiagRequest& request, const std::string& address) {
+    if (!fd) {
+        fd.reset(::socket(AF_NETLINK, SOCK_DGRAM | SOCK_CLOEXEC, NETLINK_SOCK_DIAG));
+    }
     if (!fd || ::send(fd.get(), &request, sizeof request, 0) < 0) {
         return {};
     }
@@ -84,7 +86,7 @@ SocketOwner ask_kernel(const DiagRequest& request, const std::string& address) {
 
 }  // namespace
 
-SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server) {
+SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server, os::Fd& kept) {
     DiagRequest request{};
     request.header = {sizeof request, SOCK_DIAG_BY_FAMILY, NLM_F_REQUEST, 0, 0};
     request.body.sdiag_family = copy_address(client.address, request.body.id.idiag_src);
@@ -94,13 +96,14 @@ SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server) {
     request.body.id.idiag_sport = htons(client.port);
     request.body.id.idiag_dport = htons(server.port);
     request.body.id.idiag_cookie[0] = request.body.id.idiag_cookie[1] = INET_DIAG_NOCOOKIE;
-    SocketOwner owner = ask_kernel(request, client.address);
+    SocketOwner owner = ask_kernel(kept, request, client.address);
     // The exact lookup misses a socket that is bound to an interface, or whose target address was translated.
     request.header.nlmsg_flags |= NLM_F_DUMP;
     for (const int family : {AF_INET, AF_INET6}) {
         if (owner.state == SocketOwner::State::kUnknown) {
             request.body.sdiag_family = static_cast<std::uint8_t>(family);
-            owner = ask_kernel(request, client.address);
+            os::Fd once;  // the rest of a dump may stay unread
+            owner = ask_kernel(once, request, client.address);
         }
     }
     return owner;

@@ -23,6 +23,7 @@ struct SocketOwner {
     uid_t uid = 0;
 };
 
-[[nodiscard]] SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server);
+// `kept`: the caller's socket for these questions, opened here if it is not yet. That costs more than a question.
+[[nodiscard]] SocketOwner owner_of_client(const SocketEnd& client, const SocketEnd& server, os::Fd& kept);
 
 }  // namespace ddl::net

@@ -2,12 +2,16 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <system_error>
+#include <climits>
 #include <utility>
 
+#include "base/concat.hpp"
 #include "net/address.hpp"
 #include "net/listener.hpp"
 #include "net/store_server.hpp"
+#include "net/timer.hpp"
+#include "os/clock.hpp"
+#include "wire/store_refusal.hpp"
 
 namespace ddl::net {
 
@@ -15,15 +19,42 @@ namespace {
 
 constexpr std::size_t kMaxOtherClients = 256;
 constexpr std::size_t kMaxStoreBytesForOthers = 32U << 20U;
+// One request can take longer, such as a list of millions of keys. The store then pauses for as long, since an
+// election or a status needs several turns of the loop.
+constexpr auto kLongTurn = std::chrono::milliseconds(100);
+
+// Clients get no descriptor from this number on. The rest is for nodes that connect again, elections and `status`.
+int first_reserved_descriptor() {
+    constexpr std::size_t kMostReserved = 64;
+    const std::size_t limit = std::min<std::size_t>(descriptor_limit(), INT_MAX);
+    return static_cast<int>(limit - std::min(limit / 16, kMostReserved));
+}
+
+// The worker library connects again unless it hears that the refusal is final.
+void say_refused(int socket, std::string_view why) {
+    const std::string line = concat({wire::kStoreRefusal, why, "\n"});
+    static_cast<void>(::send(socket, line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT));
+}
+
+// Closing 100,000 sockets, or freeing millions of keys, takes seconds.
+void shed(Loop& loop, const std::shared_ptr<StoreServer>& server) {
+    if (server->shed()) {
+        loop.post([&loop, server] { shed(loop, server); });
+    }
+}
 
 }  // namespace
 
 struct StorePort::Service {
+    Service(Loop& loop, int ranks) : pause(loop), ranks_per_address(ranks) {
+    }
+
+    Timer pause;
     int ranks_per_address = 0;
+    int descriptor_ceiling = first_reserved_descriptor();
     bool any = false;
     bool limits_others = false;
     AddressSet members{};
-    std::size_t held = 0;                   // clients that wait for their check
     std::vector<StoreServer::Id> others{};  // some may have left
     std::set<std::string> visitors{};
     std::unique_ptr<StoreServer> server{};  // from the first client on: many a launch has none
@@ -53,17 +84,19 @@ Result<std::unique_ptr<StorePort>> StorePort::shared(Loop& loop, StoreOptions op
 StorePort::StorePort(Loop& loop, StoreOptions options) : loop_(loop), options_(std::move(options)) {
 }
 
-StorePort::~StorePort() = default;
+StorePort::~StorePort() {
+    reset();
+}
 
 Result<void> StorePort::serve(const AllowList& list, int ranks_per_address) {
     reset();
-    service_ = std::make_shared<Service>(Service{ranks_per_address});
+    service_ = std::make_shared<Service>(loop_, ranks_per_address);
     const auto accepted = [this](os::Fd fd, const std::string& address) {
         admit(std::move(fd), address, {});
     };
     Result<void> opened = allow(list);
     if (opened.has_value() && listener_) {
-        opened = listener_->open({accepted, options_.warn});
+        opened = listener_->open({accepted, options_.warn, service_->descriptor_ceiling}, kWorkersSilenceLimit);
     }
     if (!opened.has_value()) {
         service_.reset();
@@ -88,11 +121,20 @@ void StorePort::reset() {
     if (listener_) {
         listener_->close();
     }
-    service_.reset();
+    if (const auto ended = std::exchange(service_, nullptr); ended && ended->server) {
+        ended->watch.reset();
+        shed(loop_, std::move(ended->server));
+    }
 }
 
 void StorePort::adopt(int fd, std::string_view first_bytes) {
-    admit(os::Fd(fd), peer_address(fd), first_bytes);
+    os::Fd owned(fd);
+    if (service_ && fd >= service_->descriptor_ceiling) {  // a shared port cannot pause; ranks connect again
+        tell_once(accept_failure(port(), EMFILE));
+        return;
+    }
+    limit_silence(fd, kWorkersSilenceLimit);
+    admit(std::move(owned), peer_address(fd), first_bytes);
 }
 
 std::vector<std::string> StorePort::visitors() const {
@@ -108,6 +150,7 @@ void StorePort::admit(os::Fd fd, const std::string& address, std::string_view fi
         if (listener_) {
             listener_->expect_flood();
         }
+        say_refused(fd.get(), "this address is not one of the job's; see --store-allow");
         warn(refusals_.count(address, port()));
     } else if (service_->server || start_server()) {
         member ? admit_member(std::move(fd), address, first_bytes) : admit_other(std::move(fd), address, first_bytes);
@@ -115,7 +158,6 @@ void StorePort::admit(os::Fd fd, const std::string& address, std::string_view fi
 }
 
 void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_view first_bytes) {
-    tune_socket(fd.get(), kWorkersSilenceLimit);
     if (!options_.check_client) {
         service_->visitors.insert(address);
         service_->server->adopt(std::move(fd), {address}, first_bytes);
@@ -126,11 +168,6 @@ void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_
     if (client.address.empty()) {
         return;  // it has been reset
     }
-    if (service_->held >= descriptor_limit() / 4) {
-        warn(refusals_.count_client(address, port(), "because too many clients wait for their user to be checked"));
-        return;
-    }
-    ++service_->held;
     const StoreServer::Id id = service_->server->hold(std::move(fd), {address}, {});
     const auto on_verdict = [this, weak = std::weak_ptr(service_), socket, id, address,
                              bytes = std::string(first_bytes)](const std::string& objection) {
@@ -138,7 +175,6 @@ void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_
         if (!service) {
             return;
         }
-        --service->held;
         // A client that has reset its connection is found by no check, but what it has sent can still be read.
         if (objection.empty() && !peer_address(socket).empty()) {
             service->visitors.insert(address);
@@ -147,6 +183,9 @@ void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_
         }
         char byte = 0;
         const bool is_probe = bytes.empty() && ::recv(socket, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
+        if (!objection.empty()) {
+            say_refused(socket, objection);
+        }
         service->server->close(id);
         if (!objection.empty() && !is_probe) {
             warn(refusals_.count_client(address, port(), objection));
@@ -169,7 +208,6 @@ void StorePort::admit_other(os::Fd fd, const std::string& address, std::string_v
         }
         limits.store_bytes = kMaxStoreBytesForOthers;
     }
-    tune_socket(fd.get(), kWorkersSilenceLimit);
     const StoreServer::Id id = server.hold(std::move(fd), {address}, limits);
     if (service_->limits_others) {
         service_->others.push_back(id);
@@ -202,13 +240,22 @@ bool StorePort::start_server() {
     }
     service_->server = StoreServer::open(std::move(options));
     if (!service_->server) {
-        const std::string why = std::generic_category().message(errno);
-        tell_once("port " + std::to_string(port()) + ": cannot accept connections for the moment: " + why +
-                  "; raise the limit of open files (ulimit -n)");
+        tell_once(accept_failure(port(), errno));
         return false;
     }
-    service_->watch = loop_.watch_readable(service_->server->fd(), [this] { service_->server->serve(); });
+    watch_server();
     return true;
+}
+
+void StorePort::watch_server() {
+    service_->watch = loop_.watch_readable(service_->server->fd(), [this] {
+        const Instant begin = os::now();
+        service_->server->serve();
+        if (os::now() - begin > kLongTurn) {
+            service_->pause.start(kLongTurn, [this] { watch_server(); });
+            service_->watch.reset();
+        }
+    });
 }
 
 // The same may be true for a thousand clients, or something else each time.

@@ -3,7 +3,8 @@
 // Life: bind() takes the port without listening (so nobody can connect and the port is known), serve() opens it for
 // the given clients, destruction closes the listener and every connection. One instance per generation; with a fixed
 // port, one instance whose key space is replaced by reset(). Used by run::StoreHost and by `ddlaunch store`.
-// Everything runs on the loop's thread.
+// Everything runs on the loop's thread, in short turns: the end of a large store goes on after reset() has returned.
+// The last descriptors are left to the rest of the process; clients wait at the port until others have gone.
 #pragma once
 
 #include <chrono>
@@ -87,6 +88,7 @@ private:
     void admit_other(os::Fd fd, const std::string& address, std::string_view first_bytes);
     void warn(const std::optional<std::string>& line) const;
     [[nodiscard]] bool start_server();
+    void watch_server();
     void tell_once(const std::string& line);
 
     Loop& loop_;

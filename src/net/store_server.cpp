@@ -1,6 +1,7 @@
 #include "net/store_server.hpp"
 
-#include <sys/epoll.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <sys/timerfd.h>
 
 #include <algorithm>
@@ -17,7 +18,6 @@ namespace ddl::net {
 namespace {
 
 constexpr core::ConnectionId kTimerId{0};
-constexpr int kClientsPerTurn = 64;
 constexpr std::chrono::milliseconds kRunGap{1};
 constexpr std::chrono::milliseconds kLongestServing{2};
 constexpr int kNoWait = 0;
@@ -25,6 +25,9 @@ constexpr int kWait = -1;
 constexpr int kLongRun = 64;
 // The watch of a client with nothing queued. Level-triggered, the kernel would poll its socket twice for each request.
 constexpr std::uint32_t kNextRequest = EPOLLIN | EPOLLRDHUP | EPOLLET;
+constexpr std::size_t kEncryptedAtOnce = 16U << 10U;  // one TLS record
+// The kernel would copy megabytes of a value for each reader, until all of the machine's TCP runs short of memory.
+constexpr int kMaxUnsentInSocket = 64 << 10;
 
 std::uint64_t number(core::ConnectionId id) {
     return static_cast<std::uint64_t>(id);
@@ -50,7 +53,7 @@ StoreServer::StoreServer(StoreServerOptions options, os::Fd epoll, os::Fd timer)
     : options_(std::move(options)),
       epoll_(std::move(epoll)),
       timer_(std::move(timer)),
-      sessions_(options_.compat, options_.limits),
+      sessions_(options_.compat, options_.limits, [this] { return is_out_of_time(); }),
       silent_(options_.silent_per_address) {
 }
 
@@ -64,14 +67,13 @@ StoreServer::Id StoreServer::hold(os::Fd fd, const SocketEnd& peer, ClientLimits
 
 void StoreServer::admit(Id id, std::string_view first_bytes) {
     Client& client = clients_.at(id);
-    if (!change_watch(epoll_, EPOLL_CTL_ADD, client.fd, id, kNextRequest)) {
+    client.first_bytes = first_bytes;
+    client.events |= first_bytes.empty() ? 0U : std::uint32_t{EPOLLOUT};  // which gives it a place in the next turn
+    if (!change_watch(epoll_, EPOLL_CTL_ADD, client.fd, id, client.events)) {
         close(id);
         return;
     }
     if (!first_bytes.empty()) {
-        note_speech(id, client);
-        received(id, client, first_bytes);
-        flush_answered();
         return;
     }
     const std::string address = client.peer.address;
@@ -87,13 +89,30 @@ void StoreServer::admit(Id id, std::string_view first_bytes) {
 
 void StoreServer::serve() {
     const Instant begin = os::now();
+    call_ends_at_ = begin + options_.longest_call;
     run_length_ = begin - served_at_ < kRunGap ? std::min(run_length_ + 1, kLongRun) : 0;
     bool busy = turn(kNoWait);
-    while (busy && run_length_ == kLongRun && os::now() < begin + kLongestServing) {
+    while (busy && run_length_ == kLongRun &&
+           os::now() < begin + std::min<Duration>(kLongestServing, options_.longest_call)) {
         busy = turn(kNoWait) || serve_until(os::now() + kRunGap);
     }
     run_length_ = busy ? run_length_ : 0;
     served_at_ = os::now();
+    if (has_steps_left()) {
+        set_timer(served_at_);
+    }
+}
+
+bool StoreServer::shed() {
+    call_ends_at_ = os::now() + options_.longest_call;
+    do {
+        if (!clients_.empty()) {
+            close(clients_.begin()->first);
+        } else if (!sessions_.drop_some_keys()) {
+            return false;
+        }
+    } while (!is_out_of_time());
+    return true;
 }
 
 // The timer ends the waiting: a timeout of epoll_wait() would start and cancel a kernel timer for each request.
@@ -116,33 +135,54 @@ bool StoreServer::has_active_client(const std::set<SocketEnd>& except) const {
     return static_cast<std::size_t>(others) > sessions_.table().waiting();
 }
 
-// All are read, then all are answered, then all are written to: each stage finds its code in the processor's caches.
 bool StoreServer::turn(int timeout) {
-    std::array<epoll_event, kClientsPerTurn> events;
-    const int ready = ::epoll_wait(epoll_.get(), events.data(), kClientsPerTurn, timeout);
-    const auto arrived = std::span(events).first(static_cast<std::size_t>(std::max(ready, 0)));
+    const bool busy = has_steps_left() || poll(timeout);
+    while (has_steps_left()) {
+        step();
+        if (is_out_of_time()) {
+            break;
+        }
+    }
+    return busy;
+}
+
+bool StoreServer::poll(int timeout) {
+    const int ready = ::epoll_wait(epoll_.get(), events_.data(), static_cast<int>(events_.size()), timeout);
+    events_left_ = std::span(events_).first(static_cast<std::size_t>(std::max(ready, 0)));
     // With many clients their state is not in the cache. Fetched together, the waits for it overlap.
-    for (const epoll_event& event : arrived) {
+    for (const epoll_event& event : events_left_) {
         prefetch(clients_, Id{event.data.u64});
         sessions_.expect(Id{event.data.u64});
     }
-    for (const epoll_event& event : arrived) {
-        const Id id{event.data.u64};
-        if (id == kTimerId) {
-            on_timer();
+    return std::ranges::any_of(events_left_, [](const epoll_event& event) { return Id{event.data.u64} != kTimerId; });
+}
+
+bool StoreServer::has_steps_left() const {
+    return !events_left_.empty() || !tasks_.empty() || !answered_.empty();
+}
+
+bool StoreServer::is_out_of_time() const {
+    return os::now() >= call_ends_at_;
+}
+
+// All are read, then all are answered, then all are written to: each stage finds its code in the processor's caches.
+void StoreServer::step() {
+    if (!events_left_.empty() && input_.size() - input_used_ >= kBytesPerRead) {
+        on_event(std::exchange(events_left_, events_left_.subspan(1)).front());
+    } else if (!tasks_.empty()) {
+        if (!answer(tasks_[tasks_done_])) {
+            tasks_[tasks_done_].kind = Task::Kind::kUnfinished;
+        } else if (++tasks_done_ == tasks_.size()) {
+            tasks_.clear();
+            tasks_done_ = input_used_ = 0;
         }
-        if ((event.events & (EPOLLIN | EPOLLERR | EPOLLHUP)) != 0) {
-            on_readable(id, (event.events & (EPOLLRDHUP | EPOLLERR | EPOLLHUP)) != 0);
-        }
-        if ((event.events & (EPOLLOUT | EPOLLERR | EPOLLHUP)) != 0) {
-            answer_arrivals();
-            on_writable(id);
+    } else {
+        flush(answered_[flushed_]);
+        if (++flushed_ == answered_.size()) {
+            answered_.clear();
+            flushed_ = 0;
         }
     }
-    answer_arrivals();
-    flush_answered();
-    return std::any_of(arrived.begin(), arrived.end(),
-                       [](const epoll_event& event) { return Id{event.data.u64} != kTimerId; });
 }
 
 // Serving one client may end any other, so ids are passed and looked up again.
@@ -151,10 +191,24 @@ bool StoreServer::turn(int timeout) {
     return found == clients_.end() ? nullptr : &found->second;
 }
 
-void StoreServer::on_readable(Id id, bool ended) {
-    if (input_.size() - input_used_ < kBytesPerRead) {
-        answer_arrivals();
+void StoreServer::on_event(const epoll_event& event) {
+    const Id id{event.data.u64};
+    const Client* client = find(id);
+    if (id == kTimerId) {
+        on_timer();
+    } else if (client != nullptr && !client->first_bytes.empty()) {
+        tasks_.push_back({id, Task::Kind::kFirstBytes});  // flush() renews its watch, and so announces any more
+    } else {
+        if ((event.events & (EPOLLIN | EPOLLERR | EPOLLHUP)) != 0) {
+            on_readable(id, (event.events & (EPOLLRDHUP | EPOLLERR | EPOLLHUP)) != 0);
+        }
+        if ((event.events & (EPOLLOUT | EPOLLERR | EPOLLHUP)) != 0) {
+            tasks_.push_back({id, Task::Kind::kWritable});
+        }
     }
+}
+
+void StoreServer::on_readable(Id id, bool ended) {
     Client* client = find(id);
     if (client == nullptr || (client->events & EPOLLIN) == 0) {
         return;
@@ -167,63 +221,63 @@ void StoreServer::on_readable(Id id, bool ended) {
         (more && !change_watch(epoll_, EPOLL_CTL_MOD, client->fd, id, client->events))) {
         close(id);
     } else if (got > 0 && !client->lingering) {
-        arrivals_.emplace_back(id, std::string_view(room.data(), static_cast<std::size_t>(got)));
-        input_used_ += static_cast<std::size_t>(got);
-        note_speech(id, *client);
-    }
-}
-
-void StoreServer::answer_arrivals() {
-    for (const auto& [id, bytes] : arrivals_) {
-        if (Client* client = find(id)) {
-            received(id, *client, bytes);
-        }
-    }
-    arrivals_.clear();
-    input_used_ = 0;
-}
-
-void StoreServer::flush_answered() {
-    for (const Id id : answered_) {
-        flush(id);
-    }
-    answered_.clear();
-}
-
-void StoreServer::on_writable(Id id) {
-    flush(id);
-    if (const Client* client = find(id); client != nullptr && client->unsent.empty() && sessions_.stalled(id)) {
-        sessions_.set_ceiling(client->limits.store_bytes);
-        answer(id, [this, id] { return sessions_.drained(id); });
+        const std::string_view bytes(room.data(), static_cast<std::size_t>(got));
+        tasks_.push_back({id, Task::Kind::kInput, bytes});
+        input_used_ += bytes.size();
+        note_speech(id, *client, bytes);
     }
 }
 
 void StoreServer::on_timer() {
-    while (!deadlines_.empty() && deadlines_.begin()->first <= os::now()) {
+    for (bool has_time = true; has_time && !deadlines_.empty() && deadlines_.begin()->first <= os::now();) {
         close(deadlines_.begin()->second);
+        has_time = !is_out_of_time();
     }
     arm_timer();
 }
 
-void StoreServer::note_speech(Id id, Client& client) {
+void StoreServer::note_speech(Id id, Client& client, std::string_view bytes) {
     if (!std::exchange(client.spoke, true)) {
         silent_.spoke(client.peer.address, number(id));
-        options_.adopt_waiting();
+        if (const auto kind = wire::classify_first_bytes(bytes);
+            kind == wire::FirstBytes::kOldStore || kind == wire::FirstBytes::kNeedMore) {
+            options_.adopt_waiting();
+        }
     }
 }
 
-void StoreServer::received(Id id, Client& client, std::string_view bytes) {
-    sessions_.set_ceiling(client.limits.store_bytes);
-    answer(id, [this, id, &client, bytes] {
-        core::StoreReaction reaction = react_to(id, client, bytes);
-        if (client.limits.handshake && !sessions_.in_handshake(id)) {
-            client.limits.handshake.reset();
-            set_deadline(id, client, std::nullopt);
-        } else if (client.limits.handshake && !client.deadline) {
-            set_deadline(id, client, os::now() + *client.limits.handshake);
+core::StoreReaction StoreServer::perform(const Task& task) {
+    Client* client = find(task.id);
+    if (client == nullptr) {
+        return {};
+    }
+    sessions_.set_ceiling(client->limits.store_bytes);
+    switch (task.kind) {
+        case Task::Kind::kFirstBytes: {
+            const std::string bytes = std::exchange(client->first_bytes, {});
+            note_speech(task.id, *client, bytes);
+            return received(task.id, *client, bytes);
         }
-        return reaction;
-    });
+        case Task::Kind::kInput:
+            return received(task.id, *client, task.bytes);
+        case Task::Kind::kUnfinished:
+            return sessions_.resume(task.id);
+        case Task::Kind::kWritable:
+            break;
+    }
+    // Otherwise the flush that follows every task finds out what is wrong.
+    return send_queued(*client) && client->queued() == 0 ? sessions_.drained(task.id) : core::StoreReaction();
+}
+
+core::StoreReaction StoreServer::received(Id id, Client& client, std::string_view bytes) {
+    core::StoreReaction reaction = react_to(id, client, bytes);
+    if (client.limits.handshake && !sessions_.in_handshake(id)) {
+        client.limits.handshake.reset();
+        set_deadline(id, client, std::nullopt);
+    } else if (client.limits.handshake && !client.deadline) {
+        set_deadline(id, client, os::now() + *client.limits.handshake);
+    }
+    return reaction;
 }
 
 core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_view bytes) {
@@ -250,6 +304,7 @@ core::StoreReaction StoreServer::react_to(Id id, Client& client, std::string_vie
         return sessions_.received(id, text);
     }
     client.cipher.reset();
+    client.unencrypted = {};
     return send_away(id, {}, sessions_.in_handshake(id) ? "its TLS key is wrong or missing" : nullptr);
 }
 
@@ -262,12 +317,12 @@ core::StoreReaction StoreServer::send_away(Id id, std::string_view last_bytes, c
     return reaction;
 }
 
-// Only queues, so that each client gets one write.
-template <class React>
-void StoreServer::answer(Id id, const React& react) {
+// Only queues, so that each client gets one write. False: time ran out before the task's end.
+bool StoreServer::answer(const Task& task) {
+    const Id id = task.id;
     core::StoreReaction reaction;
     try {
-        reaction = react();
+        reaction = perform(task);
         for (core::StoreOutput& output : reaction.outputs) {
             enqueue(output);
         }
@@ -285,6 +340,7 @@ void StoreServer::answer(Id id, const React& react) {
     for (const std::string& note : reaction.notes) {
         options_.tell(note);
     }
+    return !reaction.is_unfinished;
 }
 
 void StoreServer::enqueue(core::StoreOutput& output) {
@@ -293,14 +349,15 @@ void StoreServer::enqueue(core::StoreOutput& output) {
         tell_end(id, output.why);
     }
     Client* client = find(id);
-    if (client == nullptr || client->unsent.bytes() > core::kMaxUnsentBytes) {
+    if (client == nullptr || client->queued() > core::kMaxUnsentBytes) {
         close(id);
         return;
     }
     for (wire::SharedBytes& piece : output.bytes.take()) {
-        client->unsent.push(client->cipher
-                                ? wire::SharedBytes(client->cipher->encrypt(piece.view()), sessions_.table().meter())
-                                : std::move(piece));
+        (client->cipher ? client->unencrypted : client->unsent).push(std::move(piece));
+    }
+    if (client->queued() > kMaxUnsentInSocket && !std::exchange(client->has_small_socket_queue, true)) {
+        ::setsockopt(client->fd.get(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kMaxUnsentInSocket, sizeof kMaxUnsentInSocket);
     }
     if (output.close) {
         client->lingering = true;
@@ -311,14 +368,14 @@ void StoreServer::enqueue(core::StoreOutput& output) {
 // A client whose output piles up is not read from until it has taken it.
 void StoreServer::flush(Id id) {
     Client* client = find(id);
-    if (client == nullptr || !client->unsent.flush(client->fd.get())) {
+    if (client == nullptr || !send_queued(*client)) {
         close(id);
         return;
     }
-    if (client->lingering && client->unsent.empty()) {
+    if (client->lingering && client->queued() == 0) {
         ::shutdown(client->fd.get(), SHUT_WR);
     }
-    std::uint32_t events = client->unsent.empty() ? kNextRequest : EPOLLIN | EPOLLOUT;
+    std::uint32_t events = client->queued() == 0 ? kNextRequest : EPOLLIN | EPOLLOUT;
     if (sessions_.stalled(id)) {
         events = EPOLLOUT;
     }
@@ -326,6 +383,17 @@ void StoreServer::flush(Id id) {
         !change_watch(epoll_, EPOLL_CTL_MOD, client->fd, id, events)) {
         close(id);
     }
+}
+
+// Encrypts only what the socket is about to take. False: the socket is in error.
+bool StoreServer::send_queued(Client& client) {
+    bool is_intact = client.unsent.flush(client.fd.get());
+    for (bool has_time = true; is_intact && has_time && client.unsent.empty() && !client.unencrypted.empty();) {
+        client.unsent.push(client.cipher->encrypt(client.unencrypted.take(kEncryptedAtOnce)));
+        is_intact = client.unsent.flush(client.fd.get());
+        has_time = !is_out_of_time();
+    }
+    return is_intact;
 }
 
 void StoreServer::set_deadline(Id id, Client& client, std::optional<Instant> when) {
@@ -338,9 +406,12 @@ void StoreServer::set_deadline(Id id, Client& client, std::optional<Instant> whe
     }
 }
 
-// Setting it also takes back an expiry that was not read.
 void StoreServer::arm_timer() {
-    const Instant when = serving_until_.value_or(deadlines_.empty() ? Instant{} : deadlines_.begin()->first);
+    set_timer(serving_until_.value_or(deadlines_.empty() ? Instant{} : deadlines_.begin()->first));
+}
+
+// Setting it also takes back an expiry that was not read.
+void StoreServer::set_timer(Instant when) {
     const std::int64_t nanoseconds = when.time_since_epoch().count();
     const itimerspec expiry{.it_interval = {},
                             .it_value = {nanoseconds / std::nano::den, nanoseconds % std::nano::den}};

@@ -163,6 +163,12 @@ private:
             openssl.clear_errors();
             finish_call(openssl.write(ssl_, record.data(), static_cast<int>(record.size())), bytes);
         }
+        // Nor may each of a store's clients keep a record's worth. SSL_set_bio(3) frees only the buffer it replaces.
+        constexpr std::size_t kWorthFreeing = 2048;
+        if (BIO* const fresh = text.size() > kWorthFreeing ? openssl.new_buffer(openssl.memory_buffer()) : nullptr) {
+            output_ = fresh;
+            openssl.set_buffers(ssl_, input_, output_);
+        }
     }
 
     // The thread's error queue is also the program's, so it is left empty.

@@ -73,7 +73,7 @@ Neighbours::Neighbours(std::function<Users()> job_users) : job_users_(std::move(
 }
 
 std::string Neighbours::objection(const net::SocketEnd& client, const net::SocketEnd& server) {
-    const net::SocketOwner owner = net::owner_of_client(client, server);
+    const net::SocketOwner owner = net::owner_of_client(client, server, diagnostics_);
     if (owner.state == net::SocketOwner::State::kClosed) {
         return has_other_users() ? "which was closed before its user could be checked" : "";
     }

@@ -37,6 +37,7 @@ private:
     [[nodiscard]] std::string objection_to(uid_t uid) const;
 
     std::function<Users()> job_users_;
+    os::Fd diagnostics_;
     std::map<uid_t, Verdict> verdicts_;
     std::optional<Instant> other_user_seen_at_;
 };

@@ -40,7 +40,8 @@ std::string answer_http_store(KvTable& table, ConnectionId connection, wire::Htt
 
 }  // namespace
 
-StoreSessions::StoreSessions(OldRelease compat, KvLimits limits) : compat_(compat), table_(std::move(limits)) {
+StoreSessions::StoreSessions(OldRelease compat, KvLimits limits, std::function<bool()> is_out_of_time)
+    : compat_(compat), table_(std::move(limits)), is_out_of_time_(std::move(is_out_of_time)) {
 }
 
 void StoreSessions::opened(ConnectionId connection, std::string_view address, Instant now) {
@@ -87,10 +88,13 @@ bool StoreSessions::stalled(ConnectionId connection) const {
 }
 
 StoreReaction StoreSessions::drained(ConnectionId connection) {
-    StoreReaction reaction;
     const auto it = sessions_.find(connection);
-    if (it != sessions_.end() && it->second.stalled) {
-        it->second.stalled = false;
+    return it != sessions_.end() && std::exchange(it->second.stalled, false) ? resume(connection) : StoreReaction();
+}
+
+StoreReaction StoreSessions::resume(ConnectionId connection) {
+    StoreReaction reaction;
+    if (sessions_.contains(connection)) {
         run(connection, reaction);
     }
     return reaction;
@@ -145,8 +149,7 @@ void StoreSessions::run(ConnectionId connection, StoreReaction& reaction) {
         answer_http(connection, session, reaction);
         return;
     }
-    std::size_t own_output = 0;
-    while (own_output < kReplyBudgetBytes) {
+    while (session.own_output < kReplyBudgetBytes) {
         if (session.undecided && session.parser.peek_opcode().value_or(0) >= kFirstAmbiguousOpcode) {
             decide(connection, session, reaction);
         }
@@ -157,18 +160,24 @@ void StoreSessions::run(ConnectionId connection, StoreReaction& reaction) {
             return;
         }
         if (!*request) {
+            session.own_output = 0;
             if (session.metered > kReplyBudgetBytes && !table_.fits(0)) {
                 close(connection, table_.full(), reaction);
             }
             return;
         }
         KvResult result = table_.apply(connection, std::move(**request));
-        own_output += append_replies(connection, result, reaction);
+        session.own_output += append_replies(connection, result, reaction);
         if (result.close) {
             close(connection, std::move(*result.close), reaction);
             return;
         }
+        if (session.metered > 0 && is_out_of_time_ && is_out_of_time_()) {
+            reaction.is_unfinished = true;
+            return;
+        }
     }
+    session.own_output = 0;
     session.stalled = true;
 }
 

@@ -11,11 +11,13 @@
 //    its closed(), which would do no harm);
 //  - close a connection whose unsent output exceeds kMaxUnsentBytes (one that registered watches but never reads) and
 //    report it closed;
-//  - while stalled(connection): not read from it; call drained(connection) when all its output has been sent.
+//  - while stalled(connection): not read from it; call drained(connection) when all its output has been sent;
+//  - after a reaction that is_unfinished: call resume(connection) before it reports the connection's end.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -47,12 +49,14 @@ struct StoreOutput {
 struct StoreReaction {
     std::vector<StoreOutput> outputs;  // in order; a connection may appear more than once
     std::vector<std::string> notes;    // lines for the log at info level: which old release was recognised, and why
+    bool is_unfinished = false;        // time ran out between two requests
 };
 
 class StoreSessions {
 public:
-    // `compat` is one of auto, 1.13, 2.1.
-    explicit StoreSessions(OldRelease compat = OldRelease::kAuto, KvLimits limits = {});
+    // `compat` is one of auto, 1.13, 2.1. `is_out_of_time` is asked between requests; without it there is no limit.
+    explicit StoreSessions(OldRelease compat = OldRelease::kAuto, KvLimits limits = {},
+                           std::function<bool()> is_out_of_time = {});
 
     // A connection was accepted. Ids are the caller's, never reused. `address` is numeric, normalised, without port.
     void opened(ConnectionId connection, std::string_view address, Instant now);
@@ -72,11 +76,17 @@ public:
     // All output of the connection has been sent; goes on with what was held back.
     [[nodiscard]] StoreReaction drained(ConnectionId connection);
 
+    // Goes on with the requests that there was no time for.
+    [[nodiscard]] StoreReaction resume(ConnectionId connection);
+
     // The connection ended: its waits, watches and half a request are forgotten.
     void closed(ConnectionId connection);
 
     void set_ceiling(std::size_t bytes) {
         table_.set_ceiling(bytes);
+    }
+    [[nodiscard]] bool drop_some_keys() {
+        return table_.drop_some();
     }
     [[nodiscard]] const KvTable& table() const {
         return table_;
@@ -92,7 +102,8 @@ private:
         std::string first_bytes;
         wire::RequestParser parser;
         wire::HttpStoreParser http;
-        std::size_t metered = 0;  // of the parser's bytes
+        std::size_t metered = 0;     // of the parser's bytes
+        std::size_t own_output = 0;  // bytes, for the requests that were received together
     };
 
     [[nodiscard]] bool start(ConnectionId connection, Session& session, StoreReaction& reaction);
@@ -105,6 +116,7 @@ private:
 
     OldRelease compat_;
     KvTable table_;
+    std::function<bool()> is_out_of_time_;
     OldReleaseDetector detector_;
     std::unordered_map<ConnectionId, Session> sessions_;
 };

@@ -10,6 +10,7 @@ namespace ddl::run {
 namespace {
 
 constexpr auto kClientCheckLimit = std::chrono::seconds(5);
+constexpr std::size_t kMostOpenQuestions = 1024;
 
 }  // namespace
 
@@ -18,12 +19,20 @@ ClientChecks::ClientChecks(net::Loop& loop, const core::Node& node, Neighbours& 
 }
 
 void ClientChecks::ask(const net::SocketEnd& client, const net::SocketEnd& server, net::ClientVerdict done) {
-    if (open_.empty()) {
-        timer_.start(kClientCheckLimit, [this] { on_time(); });
+    waiting_.push_back({std::move(done), {client.address, client.port, server.address, server.port}});
+    send_waiting();
+}
+
+void ClientChecks::send_waiting() {
+    while (!waiting_.empty() && open_.size() < kMostOpenQuestions) {
+        if (!std::exchange(is_timed_, true)) {
+            timer_.start(kClientCheckLimit, [this] { on_time(); });
+        }
+        Question& question = open_[++last_id_] = std::move(waiting_.front());
+        waiting_.pop_front();
+        question.until = os::now() + kClientCheckLimit;
+        send_(node_.coordinates() ? core::kThisNode : core::kRemoteCoordinator, {question.message, last_id_});
     }
-    open_[++last_id_] = {std::move(done), os::now() + kClientCheckLimit};
-    send_(node_.coordinates() ? core::kThisNode : core::kRemoteCoordinator,
-          {control::CheckClient{client.address, client.port, server.address, server.port}, last_id_});
 }
 
 void ClientChecks::on_question(core::Party from, std::uint64_t id, control::CheckClient question) {
@@ -46,6 +55,7 @@ void ClientChecks::on_answer(core::Party from, std::uint64_t id, const control::
         send_({core::Party::Way::kPort, answer.asker}, {answer, id});
     } else if (const auto question = open_.extract(id)) {
         question.mapped().done(printable(answer.objection));
+        send_waiting();
     }
 }
 
@@ -53,9 +63,11 @@ void ClientChecks::on_time() {
     while (!open_.empty() && open_.begin()->second.until <= os::now()) {
         open_.extract(open_.begin()).mapped().done("");
     }
-    if (!open_.empty()) {
+    is_timed_ = !open_.empty();
+    if (is_timed_) {
         timer_.start(open_.begin()->second.until - os::now(), [this] { on_time(); });
     }
+    send_waiting();
 }
 
 }  // namespace ddl::run

@@ -2,9 +2,11 @@
 //
 // Owned by LiveJob. Question and answer travel through the coordinator, which knows the nodes' addresses and keeps
 // nothing. A client is admitted if no node has its address, or if the agent there does not answer in time.
+// Heartbeats queue behind these messages, so only a limited number is under way; further clients wait for their turn.
 #pragma once
 
 #include <cstdint>
+#include <deque>
 #include <functional>
 #include <map>
 #include <string>
@@ -32,16 +34,20 @@ public:
 private:
     struct Question {
         net::ClientVerdict done;
-        Instant until;
+        control::CheckClient message;
+        Instant until{};
     };
 
+    void send_waiting();
     void on_time();
 
     const core::Node& node_;
     Neighbours& neighbours_;
     Send send_;
     net::Timer timer_;
+    bool is_timed_ = false;
     std::map<std::uint64_t, Question> open_;  // oldest first
+    std::deque<Question> waiting_;
     std::uint64_t last_id_ = 0;
 };
 

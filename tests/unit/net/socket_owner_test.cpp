@@ -32,12 +32,13 @@ protected:
         return true;
     }
     [[nodiscard]] bool is_open_and_ours() const {
-        const SocketOwner owner = owner_of_client(client_end_, server_end_);
+        const SocketOwner owner = owner_of_client(client_end_, server_end_, kept_);
         return owner.state == State::kOpen && owner.uid == ::geteuid();
     }
 
     os::Fd listener_ = bound_socket(Reach::kLoopback, 0);
     os::Fd client_;
+    mutable os::Fd kept_;
     SocketEnd client_end_;
     SocketEnd server_end_;
 };
@@ -55,14 +56,14 @@ TEST_F(ClientOfAListener, IsFoundInEachFamilyAndOnAnInterface) {
 TEST_F(ClientOfAListener, IsNotTakenForRootsOnceItIsClosed) {
     ASSERT_TRUE(connect("127.0.0.1"));
     client_.reset();
-    EXPECT_EQ(owner_of_client(client_end_, server_end_).state, State::kClosed);
+    EXPECT_EQ(owner_of_client(client_end_, server_end_, kept_).state, State::kClosed);
 }
 
 TEST_F(ClientOfAListener, IsNeitherAListenerNorAnotherHostsSocket) {
     ASSERT_TRUE(connect("127.0.0.1"));
-    EXPECT_EQ(owner_of_client(server_end_, {"127.0.0.1", 1}).state, State::kUnknown);
-    EXPECT_EQ(owner_of_client({"192.0.2.1", client_end_.port}, server_end_).state, State::kUnknown);
-    EXPECT_EQ(owner_of_client({"no address", 1}, server_end_).state, State::kUnknown);
+    EXPECT_EQ(owner_of_client(server_end_, {"127.0.0.1", 1}, kept_).state, State::kUnknown);
+    EXPECT_EQ(owner_of_client({"192.0.2.1", client_end_.port}, server_end_, kept_).state, State::kUnknown);
+    EXPECT_EQ(owner_of_client({"no address", 1}, server_end_, kept_).state, State::kUnknown);
 }
 
 }  // namespace

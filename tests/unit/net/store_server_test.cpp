@@ -55,6 +55,7 @@ protected:
         EXPECT_EQ(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0, ends), 0);
         servers_end = ends[0];
         server->adopt(os::Fd(ends[0]), {"127.0.0.1"}, handshake() + first_requests);
+        server->serve();
         return os::Fd(ends[1]);
     }
     // One whose reply is more than its socket and its budget take.
@@ -79,7 +80,7 @@ protected:
         return ::poll(&ready, 1, within_ms) == 1;
     }
 
-    std::unique_ptr<StoreServer> server = StoreServer::open({});
+    std::unique_ptr<StoreServer> server = StoreServer::open({.longest_call = std::chrono::hours(1)});
     int servers_end = -1;
     const std::string large = std::string(4 * core::kReplyBudgetBytes, 'v');
 };
@@ -189,6 +190,63 @@ TEST_F(ServerTurns, AClientThatIsSentAwayGetsItsRepliesAndALimitedTimeToLeave) {
     EXPECT_GE(os::now() - before, kLingerTime);
     EXPECT_EQ(::send(client.get(), "x", 1, MSG_NOSIGNAL), -1);
     EXPECT_FALSE(has_work());
+}
+
+// Time runs out at once, so each call of serve() is one step.
+class ServerWithoutTime : public ServerTurns {
+protected:
+    ServerWithoutTime() {
+        server = StoreServer::open({.longest_call = Duration::zero()});
+    }
+    // Returns the number of calls.
+    int serve_all() {
+        int calls = 0;
+        for (; has_work(50); ++calls) {
+            system_calls = {};
+            server->serve();
+            EXPECT_LE(system_calls.reads + system_calls.writes, 1);
+        }
+        return calls;
+    }
+};
+
+TEST_F(ServerWithoutTime, WakesAllWaitersOneInEachCall) {
+    std::vector<os::Fd> waiters(100);
+    std::ranges::generate(waiters, [this] { return join(request(wire::op::Wait{{"/go"}})); });
+    serve_all();
+    const os::Fd client = join(request(wire::op::Set{"/go", ""}));
+    EXPECT_GE(serve_all(), std::ssize(waiters));
+    for (const os::Fd& waiter : waiters) {
+        EXPECT_EQ(take(waiter), reply(wire::reply::Byte{wire::reply::kStopWaiting}));
+    }
+}
+
+TEST_F(ServerWithoutTime, AppliesOneRequestInEachCallAlsoOfAClientThatHasLeft) {
+    constexpr int kRequests = 200;
+    std::string batch;
+    for (int i = 0; i < kRequests; ++i) {
+        batch += request(wire::op::Append{"/k", "x"});
+    }
+    ask(join(), batch);
+    EXPECT_GE(serve_all(), kRequests);
+    const os::Fd reader = join(request(wire::op::Get{"/k"}));
+    serve_all();
+    EXPECT_EQ(take(reader), reply(wire::reply::Blob{std::string(kRequests, 'x')}));
+}
+
+TEST_F(ServerWithoutTime, ShedsOneConnectionInEachCall) {
+    std::vector<os::Fd> clients(10);
+    std::ranges::generate(clients, [this] { return join(request(wire::op::Set{"/k", "v"})); });
+    serve_all();
+    int calls = 0;
+    while (server->shed()) {
+        ++calls;
+    }
+    EXPECT_EQ(calls, std::ssize(clients));
+    for (const os::Fd& client : clients) {
+        char byte = 0;
+        EXPECT_EQ(::read(client.get(), &byte, 1), 0);
+    }
 }
 
 }  // namespace
