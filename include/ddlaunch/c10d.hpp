@@ -32,7 +32,6 @@
 
 #include <ddlaunch/detail/foreign_nccl.h>
 #include <ddlaunch/detail/c10d_nccl.hpp>
-#include <ddlaunch/detail/nccl_stall.hpp>
 #include <ddlaunch/nccl.hpp>
 #endif
 
@@ -130,6 +129,10 @@ c10::intrusive_ptr<Backend> connect(Meeting& meeting, c10::intrusive_ptr<typenam
         *made = c10::make_intrusive<Backend>(store, group.rank, group.size(), settings);
         (*made)->setBoundDeviceId(device);  // this is where NCCL connects
     });
+    ddlaunch::detail::Leftovers leftovers;
+    leftovers.own_keys.push_back(ddlaunch::detail::address_key(group.members[static_cast<std::size_t>(group.rank)]));
+    leftovers.is_space_in_use = true;  // the backend keeps its store
+    meeting.leave(leftovers);
     return *made;
 }
 
@@ -190,8 +193,8 @@ using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
         if (error.code() != StoreErrc::kTimeout) {
             throw;
         }
-        ddlaunch::detail::sign_if_possible(meeting, ddlaunch::detail::kTimedOutList);
-        meeting.give_up(ddlaunch::detail::find_stalled_ranks(meeting));
+        meeting.sign_if_possible(ddlaunch::detail::kTimedOutList);
+        meeting.give_up(meeting.find_stalled_ranks());
     }
 }
 #endif

@@ -52,6 +52,8 @@ public:
 
     void set(const std::string& key, const std::vector<char>& data) override {
         store_.set(key, std::string_view(data.data(), data.size()), timeout_);
+        const std::lock_guard<std::mutex> lock(mutex_);
+        keys_.push_back(key);
     }
     std::vector<char> get(const std::string& key) override {
         const std::string value = store_.get(key, timeout_);
@@ -64,9 +66,17 @@ public:
         store_.wait(keys, timeout.count() > 0 ? timeout : timeout_);
     }
 
+    // Those that were set through this object.
+    [[nodiscard]] std::vector<std::string> keys() const {
+        const std::lock_guard<std::mutex> lock(mutex_);
+        return keys_;
+    }
+
 private:
     ddlaunch::Store store_;
     std::chrono::milliseconds timeout_;
+    mutable std::mutex mutex_;
+    std::vector<std::string> keys_;
 };
 
 namespace detail {
@@ -297,6 +307,12 @@ private:
     context->setTimeout(options.timeout);
     const auto keys = std::make_shared<RendezvousStore>(meeting.space().prefixed("gloo"), options.timeout);
     ddlaunch::detail::connect_together(meeting, [context, keys, device]() mutable { context->connect(keys, device); });
+    ddlaunch::detail::Leftovers leftovers;
+    leftovers.own_keys.push_back(ddlaunch::detail::address_key(world.rank));
+    for (const std::string& key : keys->keys()) {  // the device is not a lazy one, so all pairs are connected
+        leftovers.own_keys.push_back("gloo/" + key);
+    }
+    meeting.leave(leftovers);
     return context;
 }
 

@@ -1,11 +1,12 @@
 // ddlaunch::Group: which ranks of the world form a communicator, and as which rank this process takes part in it.
 //
-// Used by <ddlaunch/gloo.hpp> and <ddlaunch/nccl.hpp>; header only. A group is the whole world, or the ranks that share
-// a colour, ordered by (key, world rank). The colours come from a function that all ranks can compute, which costs
-// nothing, or are told to each other over the store, which costs every rank two round trips whatever the world's size.
+// Used by <ddlaunch/gloo.hpp> and <ddlaunch/nccl.hpp>. A group is the whole world, or the ranks that share a colour,
+// ordered by (key, world rank). The colours come from a function that all ranks can compute, which costs nothing, or
+// are told over the store. Then one rank combines them, and each other rank reads only its own group, in three round
+// trips whatever the world's size.
 //
-// Blocks in exchange only, at most the timeout; errors are StoreError, std::invalid_argument for options that
-// contradict themselves. No thread, no state besides the keys it writes.
+// Blocks only where colours are told, at most the timeout; errors are StoreError, std::invalid_argument for options
+// that contradict themselves. No thread, and no state afterwards.
 #pragma once
 
 #include <algorithm>
@@ -18,6 +19,7 @@
 #include <utility>
 #include <vector>
 
+#include <ddlaunch/export.hpp>
 #include <ddlaunch/store.hpp>
 #include <ddlaunch/worker.hpp>
 
@@ -67,13 +69,8 @@ inline Store round_space(const Store& store, const World& world, const std::stri
                           std::to_string(world.restart_count));
 }
 
-// Lists of ranks that grow by one append from each rank: one request, one value to read, whatever the world's size.
-inline void sign_list(Store& store, const std::string& list, int rank, std::chrono::milliseconds timeout) {
-    store.append(list, std::to_string(rank) + " ", timeout);
-}
-
-// The ranks of `members` that are not on the list; of any other text in it, nothing is believed.
-inline std::vector<int> not_listed(const std::string& list, const std::vector<int>& members) {
+// A list of ranks has a space after each; of any other text in it, nothing is believed.
+inline std::vector<int> listed_ranks(const std::string& list) {
     std::vector<int> listed;
     int rank = -1;
     for (const char letter : list) {
@@ -83,6 +80,12 @@ inline std::vector<int> not_listed(const std::string& list, const std::vector<in
             listed.push_back(std::exchange(rank, -1));
         }
     }
+    return listed;
+}
+
+// The ranks of `members` that are not on the list.
+inline std::vector<int> not_listed(const std::string& list, const std::vector<int>& members) {
+    std::vector<int> listed = listed_ranks(list);
     std::sort(listed.begin(), listed.end());
     std::vector<int> missing;
     for (const int member : members) {
@@ -120,45 +123,39 @@ inline Colour read_colour(int rank, const std::string& text) {
                      "colour of rank " + std::to_string(rank) + ": expected a colour and a key, but found: " + text);
 }
 
+inline void sort_by_key(std::vector<int>& ranks, const std::vector<Colour>& colours) {
+    const auto place = [&colours](int rank) {
+        return std::pair(colours[static_cast<std::size_t>(rank)].key, rank);
+    };
+    std::sort(ranks.begin(), ranks.end(), [&place](int a, int b) { return place(a) < place(b); });
+}
+
 inline Group group_of(const World& world, const std::string& name, const std::vector<Colour>& colours) {
     const Colour own = colours.at(static_cast<std::size_t>(world.rank));
     Group group{name + "/" + std::to_string(own.colour), {}, -1};
     if (own.colour == Colour::kNoColour) {
         return group;
     }
-    const auto key_of = [&colours](int rank) {
-        return colours[static_cast<std::size_t>(rank)].key;
-    };
     for (int rank = 0; rank < world.world_size; ++rank) {
         if (colours[static_cast<std::size_t>(rank)].colour == own.colour) {
             group.members.push_back(rank);
         }
     }
-    std::stable_sort(group.members.begin(), group.members.end(),
-                     [&key_of](int a, int b) { return key_of(a) < key_of(b); });
+    sort_by_key(group.members, colours);
     const auto place = std::find(group.members.begin(), group.members.end(), world.rank);
     group.rank = static_cast<int>(place - group.members.begin());
     return group;
 }
 
-inline std::vector<Colour> exchange_colours(const World& world, Store store, const Colour& own,
-                                            std::chrono::milliseconds timeout) {
-    std::vector<std::string> keys;
-    for (int rank = 0; rank < world.world_size; ++rank) {
-        keys.push_back("colour/" + std::to_string(rank));
-    }
-    store.set(keys.at(static_cast<std::size_t>(world.rank)), colour_text(own), timeout);
-    std::vector<Colour> colours;
-    for (const std::string& text : store.multi_get(keys, timeout)) {
-        colours.push_back(read_colour(static_cast<int>(colours.size()), text));
-    }
-    return colours;
-}
+[[nodiscard]] DDLAUNCH_API DDLAUNCH_VECTORS Group split_by_colour(const World& world, const Store& store,
+                                                                  const std::string& name, const Colour& own,
+                                                                  std::chrono::milliseconds timeout);
 
 }  // namespace detail
 
 // The group of this process. `store` is the key space of the communicator; nullptr will do where nothing is told over
-// it. With Colouring::own every rank of the world has to call it, also one without colour.
+// it. With Colouring::own every rank of the world has to call it, also one without colour; it may be repeated
+// after a timeout, but a key space is good for one split.
 [[nodiscard]] inline Group find_group(const World& world, const Store* store, const std::string& name,
                                       const Colouring& colouring, std::chrono::milliseconds timeout) {
     if (colouring.own && colouring.rule) {
@@ -171,14 +168,14 @@ inline std::vector<Colour> exchange_colours(const World& world, Store store, con
         }
         return group;
     }
-    std::vector<Colour> colours;
     if (colouring.own && world.world_size > 1) {
         if (store == nullptr) {
             throw std::invalid_argument("group " + name + ": splitting by colour needs a store, and there is none");
         }
-        colours = detail::exchange_colours(world, *store, *colouring.own, timeout);
+        return detail::split_by_colour(world, *store, name, *colouring.own, timeout);
     }
-    for (int rank = static_cast<int>(colours.size()); rank < world.world_size; ++rank) {
+    std::vector<Colour> colours;
+    for (int rank = 0; rank < world.world_size; ++rank) {
         colours.push_back(colouring.rule ? colouring.rule(rank) : *colouring.own);
     }
     return detail::group_of(world, name, colours);

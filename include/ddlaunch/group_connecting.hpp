@@ -6,6 +6,7 @@
 // that resets connections, and a peer that accepts a reset connection terminates.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <condition_variable>
 #include <csignal>
@@ -30,6 +31,10 @@ inline void survive_broken_pipes() {
     }
 }
 
+inline std::string address_key(int rank) {
+    return "address/" + std::to_string(rank);
+}
+
 // Where this rank listens, unless an address is `given`. On the host of the store its name may mean a loopback address
 // (Debian's 127.0.1.1), which is of no use to other nodes; then the route to the first rank that has a real one
 // decides.
@@ -41,12 +46,12 @@ inline std::string listen_address(const World& world, Meeting& meeting, const st
     if (world.nodes == 1) {
         return own;
     }
-    meeting.space().set("address/" + std::to_string(world.rank), own, meeting.timeout());
+    meeting.space().set(address_key(world.rank), own, meeting.timeout());
     if (!given.empty() || !is_loopback_address(own)) {
         return own;
     }
     for (const int rank : meeting.group().members) {
-        const std::string other = meeting.space().get("address/" + std::to_string(rank), meeting.timeout());
+        const std::string other = meeting.space().get(address_key(rank), meeting.timeout());
         if (!is_loopback_address(other)) {
             return local_address_towards(other, world.master_port);
         }
@@ -114,15 +119,12 @@ inline void connect_together(Meeting& meeting, std::function<void()> connect) {
     // Well within the 0.15 s that a worker has to leave a round whose coordinator is lost.
     constexpr milliseconds kPollInterval(25);
     BackgroundCall call(std::move(connect));
-    const bool connected = in_time([&] {
-        while (!call.ends_within(kPollInterval)) {
-            static_cast<void>(meeting.space().check({"full"}, left() + kStorePatience));  // throws once interrupted
+    bool connected = false;
+    in_time([&] {
+        while (!call.ends_within(std::min(left(), kPollInterval))) {
+            meeting.throw_if_store_is_lost();
         }
-        meeting.say_ready();
-        if (meeting.space().add("ready ranks", 1, left() + kStorePatience) == meeting.group().size()) {
-            meeting.space().set("all ready", "", kStorePatience);
-        }
-        meeting.space().wait({"all ready"}, left());
+        connected = meeting.wait_until_ready(left());
     });
     if (!connected) {
         meeting.give_up(meeting.blame());

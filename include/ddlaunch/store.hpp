@@ -146,7 +146,7 @@ public:
 
     // [waits] Until all ranks below `world_size` have come to the barrier of this name. kTimeout names the ranks
     // that are missing, and it may then be tried again. Once it is passed, the name stands for a new barrier; each
-    // connection counts that for itself.
+    // connection counts that for itself. Two round trips; the last rank to leave removes the barrier's keys.
     // (A template, so that barrier(key, world_size, {}) means the form below.)
     template <class Integer, std::enable_if_t<std::is_integral_v<Integer>, int> = 0>
     void barrier(std::string_view key, int rank, Integer world_size, Timeout timeout = kDefault) {
@@ -154,7 +154,8 @@ public:
     }
 
     // [waits] The same for callers without ranks, who are only counted: it may be tried again on the same connection.
-    // It meets PyTorch's store barrier, but not the form above. A name is good for one barrier.
+    // It meets PyTorch's store barrier, but not the form above. A name is good for one barrier. Its keys are
+    // removed too, unless one of the callers was PyTorch.
     void barrier(std::string_view key, std::int64_t world_size, Timeout timeout = kDefault);
 
     // Ends the connection at once, from any thread: the call under way and all later ones throw kConnection. For a

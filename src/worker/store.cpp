@@ -5,11 +5,13 @@
 #include "base/text.hpp"
 #include "wire/tcpstore.hpp"
 #include "worker/store_connection.hpp"
+#include "worker/store_steps.hpp"
 
 namespace ddlaunch {
 
 namespace wire = ddl::wire;
 namespace op = ddl::wire::op;
+using ddl::worker::StoreSteps;
 
 namespace {
 
@@ -20,6 +22,9 @@ constexpr std::string_view kQueues = "2.8";
 constexpr std::string_view kListKeys = "2.10";
 constexpr std::size_t kBlobHeader = 8;
 constexpr std::int64_t kMostBarrierRanks = 1'000'000;  // their list is one value
+// A caller may find the keys of a barrier that is over. They vanish when the last caller has left it, and then the name
+// stands for a new barrier. If they are still there after this time, the caller passes.
+constexpr Store::Timeout kRemovalLimit = std::chrono::seconds(2);
 
 [[noreturn]] void refuse(const std::string& why) {
     throw StoreError(StoreErrc::kInvalid, "store: " + why);
@@ -70,6 +75,20 @@ std::string absent_ranks(std::string_view arrived, std::int64_t world_size) {
     }
     const std::string more = absent > kNamed ? " and " + std::to_string(absent - kNamed) + " more" : "";
     return absent == 0 ? "" : (absent == 1 ? "rank " : "ranks ") + ddl::join(named, ", ") + more;
+}
+
+// Callers of earlier releases and of PyTorch do not count themselves out, so their keys stay.
+void leave_barrier(StoreSteps& steps, const std::string& base, std::int64_t callers,
+                   std::initializer_list<const char*> keys) {
+    steps.tidy([&] {
+        if (steps.add(base + "/left", 1) == callers) {
+            steps.remove(base + "/left");
+            steps.forget_diagnosis(base + "/absent", callers);
+            for (const char* key : keys) {
+                steps.remove(base + key);
+            }
+        }
+    });
 }
 
 }  // namespace
@@ -271,18 +290,37 @@ void Store::barrier(std::string_view key, std::int64_t world_size, Timeout timeo
         refuse("cannot make a barrier of " + std::to_string(world_size) + " callers");
     }
     const std::string base(key);
-    std::string members = wire_key(base + "/num_members");
-    std::string last = wire_key(base + "/last_member");
-    Call call(*connection_, timeout, call_text("barrier", key));
-    call.allow_for_replies();
-    if (connection_->unfinished_barriers.insert(last).second) {
-        call.send(op::Add{std::move(members), 1});
-        if (call.integer() == world_size) {
-            call.send(op::Set{last, "1"});
+    const std::string last = base + "/last_member";
+    const std::string id = wire_key(last);
+    StoreSteps steps(*this, timeout, call_text("barrier", key));
+    if (connection_->passed_barriers.contains(id)) {
+        return;
+    }
+    if (connection_->unfinished_barriers.insert(id).second) {
+        std::int64_t members = 0;
+        const bool is_counted = StoreSteps::retry(connection_->deadline(kRemovalLimit), [&] {
+            steps.post_add(base + "/num_members", 1);
+            steps.post_wait(last);
+            members = steps.integer();
+            return members <= world_size;
+        });
+        if (!is_counted) {
+            connection_->unfinished_barriers.erase(id);
+            ++connection_->passed_barriers[id];
+            steps.tidy([&] { static_cast<void>(steps.has(last)); });  // ends the wait
+            return;
+        }
+        if (members == world_size) {
+            steps.set(last, "1");
         }
     }
-    call.wait({last});
-    connection_->unfinished_barriers.erase(last);
+    if (!steps.wait_for(last)) {
+        throw StoreError(StoreErrc::kTimeout, connection_->name() + ": " + call_text("barrier", key) +
+                                                  ": timed out waiting for some of " + std::to_string(world_size) +
+                                                  " callers");
+    }
+    connection_->unfinished_barriers.erase(id);
+    leave_barrier(steps, base, world_size, {"/last_member", "/num_members"});
 }
 
 // The list of ranks decides, so coming twice does no harm. The counter only spares the early ones reading it.
@@ -293,34 +331,47 @@ void Store::barrier_of_rank(std::string_view key, int rank, std::int64_t world_s
                std::to_string(kMostBarrierRanks));
     }
     const std::string entry = std::to_string(rank) + ",";
-    Call call(*connection_, timeout, call_text("barrier", key));
+    StoreSteps steps(*this, timeout, call_text("barrier", key));
     std::uint64_t& passed = connection_->passed_barriers[entry + wire_key(key)];
     const std::string base = std::string(key) + "/" + std::to_string(passed);
-    const std::string ranks = wire_key(base + "/ranks");
-    const std::string arrivals = wire_key(base + "/arrivals");
-    const std::string complete = wire_key(base + "/complete");
+    const std::string complete = base + "/complete";
+    const std::string id = entry + wire_key(base + "/absent/readers");  // refuses a long name before anything is sent
     const auto open_or_name_absent = [&] {
-        call.send(op::Get{ranks});
-        std::string absent = absent_ranks(call.blob(), world_size);
+        std::string absent = absent_ranks(steps.peek(base + "/ranks"), world_size);
         if (absent.empty()) {
-            call.send(op::Set{complete, "1"});
+            steps.set(complete, "1");
         }
         return absent;
     };
-    call.allow_for_replies();
-    if (connection_->unfinished_barriers.insert(ranks + entry).second) {
-        call.send(op::Append{ranks, entry});
-        call.send(op::Add{arrivals, 1});
-        if (call.integer() >= world_size) {
+    const auto arrive = [&] {  // false: the barrier was over before
+        steps.post_check(complete);
+        steps.append(base + "/ranks", entry);
+        steps.forget_diagnosis(base + "/absent", world_size);
+        steps.post_add(base + "/arrivals", 1);
+        steps.post_wait(complete);
+        const bool is_new = steps.byte() != wire::reply::kReady;
+        if (steps.integer() >= world_size && is_new) {
             open_or_name_absent();
         }
+        return is_new;
+    };
+    bool is_counted = true;
+    if (connection_->unfinished_barriers.insert(id).second && !arrive()) {
+        is_counted =
+            StoreSteps::retry(connection_->deadline(kRemovalLimit), [&] { return !steps.has(complete); }) && arrive();
     }
-    if (const std::string absent = call.try_wait({complete}) ? "" : open_or_name_absent(); !absent.empty()) {
-        throw StoreError(StoreErrc::kTimeout,
-                         connection_->name() + ": " + call_text("barrier", key) + ": timed out waiting for " + absent);
+    if (is_counted && !steps.wait_for(complete)) {
+        const std::string absent = steps.diagnose(base + "/absent", world_size, "some ranks", open_or_name_absent);
+        if (!absent.empty()) {
+            throw StoreError(StoreErrc::kTimeout, connection_->name() + ": " + call_text("barrier", key) +
+                                                      ": timed out waiting for " + absent);
+        }
     }
-    connection_->unfinished_barriers.erase(ranks + entry);
+    connection_->unfinished_barriers.erase(id);
     ++passed;
+    if (is_counted) {
+        leave_barrier(steps, base, world_size, {"/ranks", "/arrivals", "/complete"});
+    }
 }
 
 void Store::interrupt() noexcept {

@@ -239,7 +239,7 @@ bool Store::Call::goes_on() {
 
 // PyTorch's servers would answer the wait later, among other replies.
 void Store::Call::post_cancel() {
-    if (!connection_.owed.empty() && connection_.owed.back().use == Use::kWait) {
+    if (is_waiting()) {
         connection_.owed.back().use = Use::kCancelled;
         wire::append_request(connection_.posted, wire::op::CancelWait{});
     }

@@ -162,6 +162,9 @@ public:
     DDL_INTERNAL void spare_connection() {
         closes_on_timeout_ = false;
     }
+    [[nodiscard]] DDL_INTERNAL bool is_waiting() const {
+        return !connection_.owed.empty() && connection_.owed.back().use == Use::kWait;
+    }
     [[nodiscard]] DDL_INTERNAL const ddl::worker::Deadline& deadline() const {
         return deadline_;
     }

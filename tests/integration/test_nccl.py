@@ -1,7 +1,6 @@
 """<ddlaunch/nccl.hpp> and <ddlaunch/nccl.h> on NVIDIA's real libnccl, with simulated GPUs."""
 import os
 import re
-import time
 
 import pytest
 from harness.counting import CountingProxy
@@ -115,12 +114,11 @@ def test_bootstrap_costs_a_few_round_trips(run, ddlaunch, members, roots):
     store = run([ddlaunch, "store", "--port", "0"])
     store.wait_for_text("listening on port", stream="out")
     proxy = CountingProxy(int(store.out.split()[-1]))
-    start = time.monotonic()
     process = run([build_folder() / "tests/integration/nccl_members", "127.0.0.1", proxy.port, members]).expect(0, 60)
     assert process.out == f"answers 1 roots {roots}\n", process.describe()
     trips = proxy.trips()
-    # A rank that waits for slower ones asks again four times a second.
-    assert len(trips) == members and max(trips) <= 10 + 8 * (time.monotonic() - start)
+    # More are for a root, the rank that combines the ids, and the last rank of each step.
+    assert len(trips) == members and sorted(trips)[members // 2] <= 6 and max(trips) <= 16
 
 
 # ---- devices ----

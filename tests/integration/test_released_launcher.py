@@ -1,4 +1,4 @@
-"""The last release's launcher beside this one, as after an upgrade under a job. RELEASED_BIN saves its build."""
+"""The last release's launcher and library beside these, as in an upgrade. RELEASED_BIN saves the launcher's build."""
 import json
 import os
 import subprocess
@@ -6,6 +6,7 @@ import subprocess
 import pytest
 from harness.fixtures import ROOT
 from harness.launching import PORT, agent
+from harness.simulated_gpu import build_folder
 from harness.snapshots import JUST_RUNS
 from harness.waiting import wait_until
 
@@ -18,15 +19,23 @@ LINE = ["--nnodes=1:3", f"--rdzv-endpoint=h0:{PORT}", "--rdzv-conf=last_call_tim
 
 
 @pytest.fixture(scope="module")
-def released(tmp_path_factory):
-    if path := os.environ.get("RELEASED_BIN"):
-        return path
+def released_tree(tmp_path_factory):
     tree = tmp_path_factory.mktemp("released")
     if subprocess.run(["git", "archive", "-o", tree / "old.tar", RELEASE], cwd=ROOT, check=False).returncode != 0:
         pytest.skip(f"needs a git clone with the commit {RELEASE}")
     subprocess.run("tar -xf old.tar && cmake -GNinja -B build -DCMAKE_BUILD_TYPE=Release -DDDLAUNCH_TESTS=OFF "
-                   "-DDDLAUNCH_EXAMPLES=OFF && ninja -C build -j $(nproc) ddlaunch", shell=True, cwd=tree, check=True)
-    return tree / "build/ddlaunch"
+                   "-DDDLAUNCH_EXAMPLES=OFF", shell=True, cwd=tree, check=True)
+    return tree
+
+
+def built(tree, target):
+    subprocess.run(f"ninja -C build -j $(nproc) {target}", shell=True, cwd=tree, check=True)
+    return tree / "build" / target
+
+
+@pytest.fixture(scope="module")
+def released(request):
+    return os.environ.get("RELEASED_BIN") or built(request.getfixturevalue("released_tree"), "ddlaunch")
 
 
 @pytest.mark.parametrize("caller", [1, 2], ids=["on a node", "from outside"])
@@ -55,3 +64,21 @@ def test_commands_work_and_agents_are_refused(cluster, ddlaunch, released, job_i
 
 def test_a_program_with_snapshots_just_runs(run, released, probes):
     run(agent(released, probes.program(JUST_RUNS))).expect(0)
+
+
+def test_ranks_of_both_libraries_meet(run, ddlaunch, released_tree, tmp_path):
+    library = build_folder().absolute() / "src/worker"
+    shared = [f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"]
+    kinds = {"old": (released_tree, [built(released_tree, "src/worker/libddlaunch_worker.a")]),
+             "new": (ROOT, shared), "relinked": (released_tree, shared)}
+    for kind, (tree, link) in kinds.items():
+        subprocess.run(["c++", "-std=c++20", f"-I{tree}/include", f"-I{ROOT}", "-o", tmp_path / kind,
+                        ROOT / "tests/integration/workers/mixed_ranks.cpp", *link], check=True)
+    colours = [" id 4 id 0 of 4, 2 and 0;", " id 5 id 1 of 5, 3 and 1;"]
+    rows = [" id 0 id 2 of 0, 1 and 2;", " id 3 id 5 of 3, 4 and 5;"]
+    lines = [f"{rank}:" + 2 * f" id 0 id 2 id 4 of 0, 1, 2, 3, 4 and 5;{colours[rank % 2]}{rows[rank // 3]}"
+             for rank in range(6)]
+    for ranks in ("old new new new new new", "new new new new new old", "old old old new old old",
+                  "new old relinked new relinked new", "relinked relinked relinked relinked relinked relinked"):
+        line = ["--standalone", "--nproc-per-node=6", "--no-python", "sh", "-c", 'shift $RANK; exec "$0/$1"', tmp_path]
+        assert sorted(run([ddlaunch, *line, *ranks.split()]).expect(0, 60).out.splitlines()) == lines, ranks

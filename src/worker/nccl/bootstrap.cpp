@@ -9,13 +9,13 @@
 #include <utility>
 
 #include "ddlaunch/detail/nccl_library.hpp"
-#include "ddlaunch/detail/nccl_stall.hpp"
 #include "ddlaunch/group_meeting.hpp"
 #include "worker/nccl/device.hpp"
 #include "worker/nccl/root_listener.hpp"
 #include "worker/nccl/roots.hpp"
 #include "worker/nccl/supervised_comm.hpp"
 #include "worker/rounds.hpp"
+#include "worker/store_steps.hpp"
 
 namespace ddl::worker::nccl {
 namespace {
@@ -23,6 +23,8 @@ namespace {
 namespace shared = ddlaunch::detail;
 using ddlaunch::nccl::detail::Made;
 using ddlaunch::nccl::detail::Request;
+
+constexpr char kAllEntered[] = "all entered";
 
 // NCCL keeps the pointer for the life of a communicator, which the program may own.
 const char* permanent_copy(const std::string& name) {
@@ -34,6 +36,7 @@ const char* permanent_copy(const std::string& name) {
 // The group in which each process of `group` is `count` ranks, as its rank number `index` sees it.
 ddlaunch::Group widened(const ddlaunch::Group& group, int count, int index) {
     ddlaunch::Group wide{group.name, {}, group.rank * count + index};
+    wide.members.reserve(group.members.size() * static_cast<std::size_t>(count));
     for (const int member : group.members) {
         wide.members.insert(wide.members.end(), static_cast<std::size_t>(count), member);
     }
@@ -46,13 +49,18 @@ class Bootstrap {
 public:
     Bootstrap(const ddl_nccl_calls& calls, const Request& request, DeviceRequest devices, const ddlaunch::World& world,
               const ddlaunch::Store* store)
-        : calls_(calls), request_(request), devices_(devices), world_(world), store_(store) {
-        if (store != nullptr) {
-            meeting_.emplace(world, *store, "communicator", request.name, request.colouring, request.timeout);
-        }
-        group_ = meeting_ ? meeting_->group()
-                          : ddlaunch::find_group(world, nullptr, request.name, request.colouring, request.timeout);
-        who_ = shared::label("communicator", group_);
+        : calls_(calls),
+          request_(request),
+          devices_(devices),
+          world_(world),
+          store_(store),
+          meeting_(store == nullptr ? std::nullopt
+                                    : std::make_optional<shared::Meeting>(world, *store, "communicator", request.name,
+                                                                          request.colouring, request.timeout)),
+          alone_(meeting_ ? ddlaunch::Group()
+                          : ddlaunch::find_group(world, nullptr, request.name, request.colouring, request.timeout)),
+          group_(meeting_ ? meeting_->group() : alone_),
+          who_(shared::label("communicator", group_)) {
     }
 
     std::vector<Made> run(ddlaunch::Round* round) {
@@ -87,7 +95,7 @@ public:
             }
             std::ranges::for_each(own_ids_, stop_root_listener);
             if (meeting_) {
-                shared::sign_if_possible(*meeting_, shared::kFailedList);
+                meeting_->sign_if_possible(shared::kFailedList);
             }
             throw;
         }
@@ -100,10 +108,10 @@ private:
     }
 
     void initialise() {
-        comms_.front()->refuse_aborted("initialisation");
+        check_abort_();
         const Deadline deadline(request_.timeout);
         const auto init = [start = calls_.init, ranks = ranks(), first = group_.rank * devices_.count, roots = roots_,
-                           ids = exchange_ids(deadline), config = request_.config,
+                           ids = find_ids(), config = request_.config,
                            name = permanent_copy(group_.name)](int index, ncclComm** comm) {
             return start(comm, ranks, first + index, roots, std::string(ids).data(), config.data(), name);
         };
@@ -111,71 +119,73 @@ private:
             give_up(std::ranges::all_of(comms_, &SupervisedComm::has_handle));
         }
         if (meeting_) {
-            meeting_->say_ready();
+            meeting_->leave({{}, [this] { return shared_keys(); }, check_abort_});
         }
     }
 
-    // NCCL would wait until the deadline for ranks that disagree on their number.
-    void refuse_unequal_counts(std::chrono::milliseconds patience) {
-        if (meeting_->space().add("devices", 0, patience) != ranks()) {
-            throw Error(Errc::kInvalid, who_ + ": this process has " + std::to_string(devices_.count) +
-                                            " devices, and another has a different number");
-        }
+    [[nodiscard]] std::vector<std::string> shared_keys() const {
+        std::vector<std::string> keys = StoredIds(roots_, group_.rank).all_keys();
+        keys.insert(keys.end(), {"devices", "entered ranks", kAllEntered});
+        return keys;
     }
 
-    std::string exchange_ids(const Deadline& deadline) {
+    std::string find_ids() {
         if (!meeting_) {
             while (std::ssize(own_ids_) < roots_) {
                 own_ids_.push_back(make_id(calls_, who_));
             }
             return join_ids(own_ids_, who_);
         }
-        ddlaunch::Store& space = meeting_->space();
-        const auto patience = std::max(request_.timeout, shared::kStorePatience);
-        const std::vector<std::string> keys = id_keys(roots_);
-        meeting_->sign(shared::kEnteredList);
-        if (devices_.count > 1) {
-            space.add("devices", devices_.count, patience);
+        std::optional<std::string> ids = exchange_ids(meeting_->space());
+        if (!ids) {
+            give_up(true);
         }
-        if (space.add("entered ranks", 1, patience) == group_.size()) {
-            if (space.check({shared::kFailedList}, patience)) {
+        return *std::move(ids);
+    }
+
+    // Two round trips for most ranks. Nullopt: the deadline has passed.
+    std::optional<std::string> exchange_ids(const ddlaunch::Store& space) {
+        StoreSteps steps(space, request_.timeout, who_, check_abort_);
+        steps.spare_connection();  // a later attempt has other keys
+        StoredIds stored(roots_, group_.rank);
+        const bool needs_all = devices_.count > 1 || root_of(group_.rank, ranks(), roots_) >= 0;
+        steps.append(shared::kEnteredList, std::to_string(world_.rank) + " ");
+        if (devices_.count > 1) {
+            steps.add("devices", devices_.count);
+        }
+        stored.post_offer(steps);
+        steps.post_add("entered ranks", 1);
+        steps.post_wait(needs_all ? kAllEntered : stored.awaited_key());
+        stored.read_answer(steps);
+        if (steps.integer() == group_.size()) {
+            if (steps.has(shared::kFailedList)) {
                 meeting_->give_up("the other ranks had given up before this one entered NCCL");
             }
-            space.set("all entered", "", patience);
+            steps.set(kAllEntered, "");
         }
-        if (devices_.count > 1) {
-            await_keys({"all entered"}, deadline);
-            refuse_unequal_counts(patience);
+        if (needs_all && !steps.wait_for(kAllEntered)) {
+            return std::nullopt;
+        }
+        // NCCL would wait until the deadline for ranks that disagree on their number.
+        if (devices_.count > 1 && steps.add("devices", 0) != ranks()) {
+            throw Error(Errc::kInvalid, who_ + ": this process has " + std::to_string(devices_.count) +
+                                            " devices, and another has a different number");
         }
         for (int index = 0; index < devices_.count; ++index) {
             if (const int root = root_of(group_.rank * devices_.count + index, ranks(), roots_); root >= 0) {
-                await_keys({"all entered"}, deadline);
-                space.set(keys[static_cast<std::size_t>(root)], own_ids_.emplace_back(make_id(calls_, who_)), patience);
+                steps.set(stored.key_of(root), own_ids_.emplace_back(make_id(calls_, who_)));
             }
         }
-        await_keys(keys, deadline);
-        return join_ids(space.multi_get(keys, patience), who_);
-    }
-
-    // Waits in slices, because an abort must not end the program's connection to the store.
-    void await_keys(const std::vector<std::string>& keys, const Deadline& deadline) {
-        constexpr std::chrono::milliseconds kSlice(250);
-        while (!shared::in_time([&] { meeting_->space().wait(keys, std::min(deadline.left(), kSlice)); })) {
-            comms_.front()->refuse_aborted("initialisation");
-            if (deadline.passed()) {
-                give_up(true);
-            }
-        }
+        return stored.collect(steps, who_);
     }
 
     // A rank that does not wait for others is itself the one that is stuck.
     [[noreturn]] void give_up(bool waits_for_others) {
         if (meeting_ && waits_for_others) {
-            shared::sign_if_possible(*meeting_, shared::kTimedOutList);
+            meeting_->sign_if_possible(shared::kTimedOutList);
         }
-        throw Error(Errc::kTimeout,
-                    who_ + ": not made within " + std::to_string(request_.timeout.count()) +
-                        " ms: " + (meeting_ ? shared::find_stalled_ranks(*meeting_) : "there are no other ranks"));
+        throw Error(Errc::kTimeout, who_ + ": not made within " + std::to_string(request_.timeout.count()) + " ms: " +
+                                        (meeting_ ? meeting_->find_stalled_ranks() : "there are no other ranks"));
     }
 
     const ddl_nccl_calls& calls_;
@@ -184,11 +194,15 @@ private:
     const ddlaunch::World& world_;
     const ddlaunch::Store* store_;
     std::optional<shared::Meeting> meeting_;
-    ddlaunch::Group group_;
+    ddlaunch::Group alone_;  // without a meeting
+    const ddlaunch::Group& group_;
     std::string who_;
     int roots_ = 1;
     std::vector<std::string> own_ids_;  // of the roots that this process has started
     SupervisedComm::Set comms_;
+    const std::function<void()> check_abort_ = [this] {
+        comms_.front()->refuse_aborted("initialisation");
+    };
 };
 
 }  // namespace

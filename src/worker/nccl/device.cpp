@@ -5,8 +5,6 @@
 
 #include <algorithm>
 #include <array>
-#include <iterator>
-#include <numeric>
 #include <vector>
 
 #include "ddlaunch/group_meeting.hpp"
@@ -42,13 +40,10 @@ std::string visible_devices_key(const ddl_nccl_calls& calls, const ddlaunch::Wor
            std::string(first.data(), first.size());
 }
 
-void refuse_sharing(const std::string& list, const ddlaunch::World& world, int count, int visible,
-                    const std::string& who) {
-    std::vector<int> all(static_cast<std::size_t>(world.world_size));
-    std::iota(all.begin(), all.end(), 0);
-    std::vector<int> sharing;
-    const std::vector<int> others = ddlaunch::detail::not_listed(list, all);
-    std::set_difference(all.begin(), all.end(), others.begin(), others.end(), std::back_inserter(sharing));
+void refuse_sharing(const std::string& list, int count, int visible, const std::string& who) {
+    std::vector<int> sharing = ddlaunch::detail::listed_ranks(list);
+    std::sort(sharing.begin(), sharing.end());
+    sharing.erase(std::unique(sharing.begin(), sharing.end()), sharing.end());
     if (std::ssize(sharing) * count > visible) {
         throw Error(Errc::kInvalid, who + ": " + std::to_string(sharing.size()) + " ranks on this node" +
                                         (count > 1 ? " with " + std::to_string(count) + " devices each" : "") +
@@ -91,9 +86,13 @@ std::vector<int> claim_devices(const ddl_nccl_calls& calls, const ddlaunch::nccl
     // One list for the whole round, so that ranks of different groups find each other too.
     ddlaunch::Store users = ddlaunch::detail::round_space(*store, world, "devices", "users");
     const std::string key = visible_devices_key(calls, world, visible, who);
-    ddlaunch::detail::sign_list(users, key, world.rank, request.timeout);
+    const std::string entry = std::to_string(world.rank) + " ";
+    const auto limit = std::max(request.timeout, ddlaunch::Store::kResyncLimit);
+    if (!ddlaunch::detail::not_listed(users.compare_set(key, "", entry, limit), {world.rank}).empty()) {
+        users.append(key, entry, limit);
+    }
     meet();
-    refuse_sharing(users.get(key, request.timeout), world, wanted.count, visible, who);
+    refuse_sharing(users.get(key, limit), wanted.count, visible, who);
     return devices;
 }
 

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 
+#include "base/concat.hpp"
 #include "ddlaunch/group_meeting.hpp"
 #include "worker/nccl/results.hpp"
 
@@ -36,14 +37,6 @@ int root_of(int rank, int ranks, int roots) {
     return (rank - in_longer) % least == 0 ? longer + (rank - in_longer) / least : -1;
 }
 
-std::vector<std::string> id_keys(int roots) {
-    std::vector<std::string> keys;
-    for (int root = 0; root < roots; ++root) {
-        keys.push_back("id/" + std::to_string(root) + "." + std::to_string(roots));
-    }
-    return keys;
-}
-
 std::string make_id(const ddl_nccl_calls& calls, const std::string& who) {
     std::string id(kIdBytes, '\0');
     if (const int result = calls.unique_id(id.data()); result != kSuccess) {
@@ -64,6 +57,60 @@ std::string join_ids(const std::vector<std::string>& values, const std::string& 
     return ids;
 }
 
+bool StoredIds::are_combined() const {
+    return roots_ > 1 && static_cast<std::size_t>(roots_) * kIdBytes <= wire::kMaxValueBytes;
+}
+
+void StoredIds::post_offer(StoreSteps& steps) const {
+    if (are_combined()) {
+        steps.post_compare_set("ids/combiner", "", rank_);
+    }
+}
+
+void StoredIds::read_answer(StoreSteps& steps) {
+    is_combiner_ = are_combined() && steps.blob() == rank_;
+}
+
+std::string StoredIds::key_of(int root) const {
+    return concat({"id/", std::to_string(root), ".", std::to_string(roots_)});
+}
+
+std::string StoredIds::awaited_key() const {
+    return are_combined() ? concat({"ids/", std::to_string(roots_)}) : key_of(0);
+}
+
+std::vector<std::string> StoredIds::root_keys() const {
+    std::vector<std::string> keys;
+    for (int root = 0; root < roots_; ++root) {
+        keys.push_back(key_of(root));
+    }
+    return keys;
+}
+
+std::vector<std::string> StoredIds::all_keys() const {
+    std::vector<std::string> keys = root_keys();
+    keys.push_back(awaited_key());
+    keys.emplace_back("ids/combiner");
+    return keys;
+}
+
+std::optional<std::string> StoredIds::collect(StoreSteps& steps, const std::string& who) const {
+    const bool reads_roots = is_combiner_ || !are_combined();
+    auto values = steps.read_all(reads_roots ? root_keys() : std::vector{awaited_key()});
+    if (!values) {
+        return std::nullopt;
+    }
+    std::string ids = reads_roots ? join_ids(*values, who) : std::move(values->front());
+    if (ids.size() != static_cast<std::size_t>(roots_) * kIdBytes) {
+        throw Error(Errc::kInvalid, who + ": the store has no unique ids");
+    }
+    if (is_combiner_) {
+        steps.set(awaited_key(), ids);
+        steps.flush();
+    }
+    return ids;
+}
+
 }  // namespace ddl::worker::nccl
 
 namespace ddlaunch::nccl::detail {
@@ -76,12 +123,28 @@ std::string exchange_id_bytes(const ddl_nccl_calls& calls, const Group& group, S
         throw Error(Errc::kInvalid, who + ": exchange_ids needs a member of the group, and from 1 to " +
                                         std::to_string(group.size()) + " roots");
     }
-    Store ids = space.prefixed(group.name);
-    const std::vector<std::string> keys = own::id_keys(roots);
+    space = space.prefixed(group.name);
+    ddl::worker::StoreSteps steps(space, timeout, who);
+    own::StoredIds stored(roots, group.rank);
     if (const int root = own::root_of(group.rank, group.size(), roots); root >= 0) {
-        ids.set(keys[static_cast<std::size_t>(root)], own::make_id(calls, who), timeout);
+        steps.set(stored.key_of(root), own::make_id(calls, who));
     }
-    return own::join_ids(ids.multi_get(keys, timeout), who);
+    stored.post_offer(steps);
+    steps.post_wait(stored.awaited_key());
+    stored.read_answer(steps);
+    auto ids = stored.collect(steps, who);
+    if (!ids) {
+        throw StoreError(StoreErrc::kTimeout, who + ": timed out waiting for the unique ids of the roots");
+    }
+    steps.tidy([&] {
+        if (steps.add("ids/readers", 1) == group.size()) {
+            steps.remove("ids/readers");
+            for (const std::string& key : stored.all_keys()) {
+                steps.remove(key);
+            }
+        }
+    });
+    return *std::move(ids);
 }
 
 }  // namespace ddlaunch::nccl::detail

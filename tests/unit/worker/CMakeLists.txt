@@ -13,6 +13,8 @@ ddl_unit_test(collectives_test SOURCES collectives_test.cpp LINKS ddlaunch::work
 ddl_unit_test(group_test SOURCES group_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(nccl_test ALONE SOURCES nccl_test.cpp root_listener_test.cpp LINKS ddlaunch::worker_static Threads::Threads)
 target_include_directories(nccl_test PRIVATE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
+ddl_unit_test(meeting_test ALONE SOURCES meeting_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
+target_include_directories(meeting_test PRIVATE ${PROJECT_SOURCE_DIR})
 ddl_unit_test(store_host_test
   SOURCES store_host_test.cpp store_service_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads)

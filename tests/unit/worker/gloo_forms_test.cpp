@@ -30,10 +30,11 @@ protected:
 TEST_F(GlooForms, ConnectThroughTheJobsStore) {
     const auto context = connected();
     ASSERT_NE(context, nullptr);
-    EXPECT_THAT(store_.list_keys(), testing::Contains(testing::EndsWith("/gloo/connected")));
+    EXPECT_THAT(store_.list_keys(), testing::IsEmpty());
 #ifdef STAND_IN_GLOO_KEEPS_STORE
     ASSERT_NE(context->kept, nullptr);
-    EXPECT_EQ(context->kept->get("connected"), std::vector<char>{'y'}) << "Gloo may use the store later on";
+    context->kept->set("later", {'y'});
+    EXPECT_EQ(context->kept->get("later"), std::vector<char>{'y'}) << "Gloo may use the store later on";
 #endif
 }
 

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -9,6 +10,7 @@
 #include <array>
 #include <functional>
 #include <map>
+#include <mutex>
 #include <stdexcept>
 #include <string>
 #include <thread>
@@ -81,6 +83,13 @@ inline std::string read_exactly(int fd, std::size_t count) {
 // A real store: core::StoreSessions over poll().
 class LoopbackStore {
 public:
+    // Of one connection, as the server sees it.
+    struct Traffic {
+        std::size_t reads = 0;
+        std::size_t received = 0;
+        std::size_t sent = 0;
+    };
+
     LoopbackStore() {
         std::array<int, 2> ends{};
         if (::pipe(ends.data()) != 0) {
@@ -98,6 +107,19 @@ public:
     [[nodiscard]] std::uint16_t port() const {
         return listener_.port();
     }
+    // Of the connections that were used since the last call.
+    [[nodiscard]] std::vector<Traffic> take_traffic() {
+        const std::lock_guard<std::mutex> lock(serving_);
+        std::vector<Traffic> all;
+        for (const auto& each : std::exchange(traffic_, {})) {
+            all.push_back(each.second);
+        }
+        return all;
+    }
+    // It reads and answers nothing while this is held.
+    [[nodiscard]] std::unique_lock<std::mutex> silence() {
+        return std::unique_lock<std::mutex>(serving_);
+    }
 
 private:
     void serve() {
@@ -112,9 +134,12 @@ private:
             if (entries[0].revents != 0) {
                 return;
             }
+            const std::lock_guard<std::mutex> lock(serving_);
             if (entries[1].revents != 0) {
                 const core::ConnectionId id{++last_id_};
                 connections_[id] = listener_.accept();
+                const int on = 1;
+                ::setsockopt(connections_[id].get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
                 sessions_.opened(id, "127.0.0.1", Instant{});
             }
             for (std::size_t i = 2; i < entries.size(); ++i) {
@@ -133,6 +158,8 @@ private:
             connections_.erase(id);
             return;
         }
+        ++traffic_[id].reads;
+        traffic_[id].received += static_cast<std::size_t>(got);
         perform(sessions_.received(id, std::string_view(buffer.data(), static_cast<std::size_t>(got))));
         while (sessions_.stalled(id)) {
             perform(sessions_.drained(id));
@@ -141,7 +168,9 @@ private:
 
     void perform(const core::StoreReaction& reaction) {
         for (const core::StoreOutput& output : reaction.outputs) {
-            write_all(connections_[output.connection].get(), output.bytes.text());
+            const std::string bytes = output.bytes.text();
+            traffic_[output.connection].sent += bytes.size();
+            write_all(connections_[output.connection].get(), bytes);
             if (output.close) {
                 connections_.erase(output.connection);
             }
@@ -154,6 +183,8 @@ private:
     core::StoreSessions sessions_;
     std::map<core::ConnectionId, os::Fd> connections_;
     std::uint64_t last_id_ = 0;
+    std::mutex serving_;
+    std::map<core::ConnectionId, Traffic> traffic_;
     std::thread thread_;
 };
 

@@ -203,7 +203,7 @@ TEST_F(StoreWords, CopiesAndViewsShareTheFateOfTheirConnection) {
 TEST_F(StoreWords, ABarrierIsForOneUse) {
     Store store = connect();
     store.barrier("b", 1);
-    store.barrier("b", 1);  // everybody has come: passes at once
+    store.barrier("b", 1);  // passes at once
     EXPECT_EQ(error_of([&] { store.barrier("other", 2, 5ms); }).code(), StoreErrc::kTimeout);
     connect().barrier("other", 2);  // the one that gave up had come, though
 }

@@ -94,7 +94,6 @@ const std::map<std::string, Call>& calls() {
         {"queue_pop_blocking_arrives", {[](Store& s) { return s.queue_pop("q"); }, "late"}},
         {"queue_pop_blocking_timeout", {[](Store& s) { return s.queue_pop("q", 20ms); }, "timeout"}},
         {"list_keys", {[](Store& s) { return joined(s.list_keys()); }, "only;"}},
-        {"prefix_store_barrier", {[](Store& s) { return s.prefixed("pfx").barrier("pb", 2), ""; }, ""}},
     };
     return all;
 }

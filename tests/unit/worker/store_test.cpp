@@ -185,6 +185,14 @@ TEST_F(StoreClient, ACountingBarrierCountsACallerOnce) {
     store.barrier("bar", 2);
 }
 
+TEST_F(StoreClient, ACountingBarrierMeetsPyTorchsAndLeavesItsKeys) {
+    Store pytorch = connect();
+    pytorch.add("pb/num_members", 1);
+    connect().barrier("pb", 2);
+    EXPECT_EQ(pytorch.get("pb/last_member", 0ms), "1");
+    EXPECT_EQ(pytorch.get("pb/num_members", 0ms), "2");
+}
+
 TEST_F(StoreClient, AMissedDeadlineLeavesTheConnectionUsable) {
     Store store = connect();
     for (int i = 0; i < 5; ++i) {

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <linux/filter.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -223,6 +224,31 @@ TEST(Dialling, ANameThatIsNoneIsALookUpThatFailed) {
     const auto empty = dial("a host with blanks", 1, Deadline(0ms));
     ASSERT_FALSE(empty);
     EXPECT_THAT(empty.error().message, HasSubstr("look-up: "));
+}
+
+TEST(Retransmissions, AreHastenedOnlyWhileTheyGoOn) {
+    const test::Listener listener;
+    const auto own = dial("127.0.0.1", listener.port(), Deadline(5s));
+    const os::Fd other = listener.accept();
+    const auto limit = [&own] {
+        int milliseconds = 0;
+        socklen_t size = sizeof milliseconds;
+        ::getsockopt(own->get(), IPPROTO_TCP, TCP_USER_TIMEOUT, &milliseconds, &size);
+        return std::chrono::milliseconds(milliseconds);
+    };
+    EXPECT_FALSE(hasten_retransmissions(own->get()));
+    sock_filter drop_all{BPF_RET | BPF_K, 0, 0, 0};
+    const sock_fprog filter{1, &drop_all};
+    if (::setsockopt(other.get(), SOL_SOCKET, SO_ATTACH_FILTER, &filter, sizeof filter) != 0) {
+        GTEST_SKIP() << "needs a socket filter";
+    }
+    ASSERT_TRUE(send_all(own->get(), "x", Deadline(5s)));
+    const Deadline deadline(20s);
+    for (Pauses pauses; !hasten_retransmissions(own->get()) && pauses.sleep(deadline);) {
+    }
+    EXPECT_EQ(limit(), 30min);
+    restore_retransmissions(own->get());
+    EXPECT_EQ(limit(), 0min);
 }
 
 }  // namespace

@@ -1,0 +1,142 @@
+#include "worker/store_steps.hpp"
+
+#include <utility>
+
+namespace ddl::worker {
+namespace {
+
+namespace op = wire::op;
+using ddlaunch::Store;
+using ddlaunch::detail::StoreAccess;
+
+constexpr std::size_t kKeysPerRead = 4096;  // a request holds up the server's other clients
+constexpr std::int64_t kSmallGroup = 128;
+constexpr std::string_view kAbsent = "?";
+
+}  // namespace
+
+StoreSteps::StoreSteps(const Store& store, Store::Timeout timeout, std::string what, std::function<void()> check_abort)
+    : StoreAccess::Call(StoreAccess::connection(store), timeout, std::move(what), {}, std::move(check_abort)),
+      store_(store) {
+    allow_for_replies();
+}
+
+std::string StoreSteps::wire_key(std::string_view key) const {
+    return StoreAccess::wire_key(store_, key);
+}
+
+void StoreSteps::set(std::string_view key, std::string_view value) {
+    post(op::Set{wire_key(key), std::string(value)});
+}
+
+void StoreSteps::append(std::string_view key, std::string_view suffix) {
+    post(op::Append{wire_key(key), std::string(suffix)});
+}
+
+void StoreSteps::remove(std::string_view key) {
+    post_and_skip(op::DeleteKey{wire_key(key)});
+}
+
+void StoreSteps::post_add(std::string_view key, std::int64_t delta) {
+    post(op::Add{wire_key(key), delta});
+}
+
+void StoreSteps::post_check(std::string_view key) {
+    post(op::Check{{wire_key(key)}});
+}
+
+void StoreSteps::post_compare_set(std::string_view key, std::string_view expected, std::string_view desired) {
+    post(op::CompareSet{wire_key(key), std::string(expected), std::string(desired)});
+}
+
+void StoreSteps::post_wait(std::string_view key) {
+    awaited_ = key;
+    post(op::Wait{{wire_key(key)}});
+}
+
+std::int64_t StoreSteps::add(std::string_view key, std::int64_t delta) {
+    post_add(key, delta);
+    return integer();
+}
+
+bool StoreSteps::has(std::string_view key) {
+    post_check(key);
+    return byte() == wire::reply::kReady;
+}
+
+// GET of an absent key makes PyTorch's old server close the connection. COMPARE_SET echoes what was expected.
+std::string StoreSteps::peek(std::string_view key) {
+    post_compare_set(key, kAbsent, kAbsent);
+    std::string value = blob();
+    return value == kAbsent ? std::string() : std::move(value);
+}
+
+bool StoreSteps::wait_for(std::string_view key) {
+    if (awaited_ != key || !is_waiting()) {
+        post_wait(key);
+    }
+    return await();
+}
+
+std::optional<std::vector<std::string>> StoreSteps::read_all(const std::vector<std::string>& keys) {
+    std::vector<std::string> values;
+    while (values.size() < keys.size()) {
+        std::vector<std::string> some;
+        for (std::size_t i = values.size(); i < keys.size() && some.size() < kKeysPerRead; ++i) {
+            some.push_back(wire_key(keys[i]));
+        }
+        if (!(keys.size() == 1 ? wait_for(keys.front()) : try_wait(some))) {
+            return std::nullopt;
+        }
+        const std::size_t count = some.size();
+        post(op::MultiGet{std::move(some)});
+        for (std::string& value : blobs(count)) {
+            values.push_back(std::move(value));
+        }
+    }
+    return values;
+}
+
+bool StoreSteps::retry(const Deadline& deadline, const std::function<bool()>& is_done) {
+    for (Pauses pauses(Store::Timeout(1)); !is_done();) {
+        if (!pauses.sleep(deadline)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void StoreSteps::tidy(const std::function<void()>& steps) {
+    spare_connection();
+    try {
+        steps();
+        settle();
+    } catch (const ddlaunch::StoreError&) {  // the next call reports a lost connection
+    }
+}
+
+std::string StoreSteps::diagnose(const std::string& key, std::int64_t ranks, const char* fallback,
+                                 const std::function<std::string()>& find) {
+    spare_connection();
+    if (ranks <= kSmallGroup) {
+        return find();
+    }
+    if (add(key + "/readers", 1) == 1) {
+        std::string text = find();
+        set(key, ":" + text);
+        flush();
+        return text;
+    }
+    post_wait(key);
+    const std::string text = await(deadline().left()) ? peek(key) : "";
+    return text.empty() ? fallback : text.substr(1);
+}
+
+void StoreSteps::forget_diagnosis(const std::string& key, std::int64_t ranks) {
+    if (ranks > kSmallGroup) {
+        remove(key);
+        remove(key + "/readers");
+    }
+}
+
+}  // namespace ddl::worker
