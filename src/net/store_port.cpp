@@ -1,6 +1,7 @@
 #include "net/store_port.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cerrno>
 #include <climits>
 #include <utility>
@@ -28,12 +29,6 @@ int first_reserved_descriptor() {
     constexpr std::size_t kMostReserved = 64;
     const std::size_t limit = std::min<std::size_t>(descriptor_limit(), INT_MAX);
     return static_cast<int>(limit - std::min(limit / 16, kMostReserved));
-}
-
-// The worker library connects again unless it hears that the refusal is final.
-void say_refused(int socket, std::string_view why) {
-    const std::string line = concat({wire::kStoreRefusal, why, "\n"});
-    static_cast<void>(::send(socket, line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT));
 }
 
 // Closing 100,000 sockets, or freeing millions of keys, takes seconds.
@@ -147,10 +142,7 @@ void StorePort::admit(os::Fd fd, const std::string& address, std::string_view fi
     }
     const bool member = service_->members.contains(address) || (options_.is_own && options_.is_own(address));
     if (!member && !service_->any) {
-        if (listener_) {
-            listener_->expect_flood();
-        }
-        say_refused(fd.get(), "this address is not one of the job's; see --store-allow");
+        say_refused(fd.get(), first_bytes, "this address is not one of the job's; see --store-allow");
         warn(refusals_.count(address, port()));
     } else if (service_->server || start_server()) {
         member ? admit_member(std::move(fd), address, first_bytes) : admit_other(std::move(fd), address, first_bytes);
@@ -183,13 +175,11 @@ void StorePort::admit_member(os::Fd fd, const std::string& address, std::string_
         }
         char byte = 0;
         const bool is_probe = bytes.empty() && ::recv(socket, &byte, 1, MSG_PEEK | MSG_DONTWAIT) == 0;
-        if (!objection.empty()) {
-            say_refused(socket, objection);
-        }
-        service->server->close(id);
         if (!objection.empty() && !is_probe) {
             warn(refusals_.count_client(address, port(), objection));
+            say_refused(socket, bytes, objection);
         }
+        service->server->close(id);
     };
     options_.check_client(client, own_end(socket), on_verdict);
 }
@@ -215,6 +205,22 @@ void StorePort::admit_other(os::Fd fd, const std::string& address, std::string_v
         service_->visitors.insert(address);
     }
     server.admit(id, first_bytes);
+}
+
+// The worker library connects again unless it hears that the refusal is final. If it has not spoken yet, its next
+// attempt falls into the listener's pause, and so has.
+void StorePort::say_refused(int socket, std::string_view first_bytes, std::string_view why) {
+    std::array<char, 64> unread{};
+    const auto seen = std::max<ssize_t>(::recv(socket, unread.data(), unread.size(), MSG_PEEK | MSG_DONTWAIT), 0);
+    const std::string bytes = concat({first_bytes, {unread.data(), static_cast<std::size_t>(seen)}});
+    if (bytes.find(wire::kGreetingKey) != std::string::npos ||
+        wire::classify_first_bytes(bytes) == wire::FirstBytes::kTls) {
+        const std::string line = concat({wire::kStoreRefusal, why, "\n"});
+        static_cast<void>(::send(socket, line.data(), line.size(), MSG_NOSIGNAL | MSG_DONTWAIT));
+    }
+    if (listener_) {
+        listener_->expect_flood();
+    }
 }
 
 void StorePort::warn(const std::optional<std::string>& line) const {

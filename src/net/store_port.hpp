@@ -86,6 +86,7 @@ private:
     void admit(os::Fd fd, const std::string& address, std::string_view first_bytes);
     void admit_member(os::Fd fd, const std::string& address, std::string_view first_bytes);
     void admit_other(os::Fd fd, const std::string& address, std::string_view first_bytes);
+    void say_refused(int socket, std::string_view first_bytes, std::string_view why);
     void warn(const std::optional<std::string>& line) const;
     [[nodiscard]] bool start_server();
     void watch_server();

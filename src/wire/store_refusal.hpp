@@ -10,4 +10,8 @@ namespace ddl::wire {
 
 inline constexpr std::string_view kStoreRefusal = "refused: ";  // the reason and a newline follow
 
+// The worker library's first request asks for this key. Other plain clients get no line: they would take it for a
+// reply.
+inline constexpr std::string_view kGreetingKey = "/\r\n\r\n";
+
 }  // namespace ddl::wire

@@ -114,7 +114,7 @@ ddl::Result<Transfer> Store::Connection::send(std::string_view bytes, const Dead
 bool Store::Connection::greet(const Deadline& end) {
     std::string bytes;
     wire::append_handshake(bytes);
-    wire::append_request(bytes, wire::op::Check{{"/\r\n\r\n"}});
+    wire::append_request(bytes, wire::op::Check{{std::string(wire::kGreetingKey)}});
     // In one piece: some servers hang up otherwise. If that fails, the server's reason may still be there to read.
     static_cast<void>(send(bytes, end));
     std::string answer;

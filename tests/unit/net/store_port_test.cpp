@@ -5,6 +5,7 @@
 
 #include "net/silence.hpp"
 #include "support.hpp"
+#include "wire/store_refusal.hpp"
 
 namespace ddl::net {
 namespace {
@@ -222,6 +223,17 @@ TEST_F(Store, StrangersAreRefusedAndNamed) {
     EXPECT_NE(warnings.at(0).find("127.0.0.5"), std::string::npos) << warnings.at(0);
     EXPECT_NE(warnings.at(0).find("--store-allow"), std::string::npos) << warnings.at(0);
     EXPECT_TRUE(works(*join()));
+}
+
+TEST_F(Store, OnlyTheWorkerLibraryIsToldThatItIsRefused) {
+    serve();
+    const auto library = connect("127.0.0.5");
+    const auto other = connect("127.0.0.5");
+    library->send(handshake() + request(wire::op::Check{{std::string(wire::kGreetingKey)}}));
+    other->send(handshake() + request(wire::op::Add{"/n", 1}));
+    ASSERT_TRUE(run_until(loop, [&] { return library->ended() && other->ended(); }));
+    EXPECT_TRUE(library->received().starts_with(wire::kStoreRefusal));
+    EXPECT_EQ(other->received(), "");
 }
 
 TEST_F(Store, ManyRefusalsMakeFewLines) {
