@@ -7,6 +7,8 @@
 //   join     start the nodes                 cascade  a worker fails, and one on every other node loses its peer
 //   fail     a worker fails                  hang     a worker hangs, and all others wait for it
 //   lose     a node dies and is replaced     wait     nothing happens here
+//
+// `missing` is answered at once, by a line of text: the state of the nodes that the last command still waits for.
 #include <netinet/in.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
@@ -16,6 +18,7 @@
 #include <deque>
 #include <functional>
 #include <iostream>
+#include <map>
 #include <set>
 
 #include "core/node.hpp"
@@ -55,6 +58,7 @@ core::NodeSettings settings_of(int node, const wire::JobConfig& terms) {
     agent.node.addresses = {address_of(1, node), address_of(2, node)};
     agent.node.announced_address = "127.0.0.1";  // with those addresses it would be taken for a forwarded port
     agent.join_timeout = agent.terms.rejoin_timeout = agent.restart_grace = agent.shutdown_timeout = 60s;
+    agent.teardown_timeout = 600s;  // imagined workers end only when this process gets to them
     settings.coordinator.self = {agent.node.name, agent.node.incarnation, address_of(1, node), 1};
     return settings;
 }
@@ -91,7 +95,14 @@ struct Member {
     std::optional<Instant> dial_at;
     Instant wake_at{};
     int base_rank = 0;
-    Generation stopped;  // a stop may be sent twice
+    Generation stopped;        // a stop may be sent twice
+    bool has_started = false;  // since the last command
+    std::string last_line;     // that its agent has logged, or has ended with
+
+    [[nodiscard]] std::string state() const {
+        const char* connection = link.handshake ? "in the handshake" : link.connected ? "connected" : "not connected";
+        return connection + (", " + last_line);
+    }
 };
 
 // Of one command.
@@ -145,8 +156,15 @@ private:
         if (!std::getline(std::cin, command)) {
             std::_Exit(0);
         }
+        if (command == "missing") {
+            list_missing();
+            return;
+        }
         tally_ = {};
         asked_ = true;
+        for (Member& member : members_) {
+            member.has_started = false;
+        }
         Member& victim = members_.back();
         const int nodes = terms_.max_nodes - 1;
         if (command == "join") {
@@ -177,6 +195,19 @@ private:
                   << seconds(tally_.last_stop) << R"(,"round":)" << tally_.round << R"(,"exit_code":)"
                   << tally_.exit_code << R"(,"links_lost":)" << tally_.links_lost << R"(,"bytes":)" << tally_.bytes
                   << R"(,"largest":)" << tally_.largest << "}" << std::endl;
+    }
+
+    void list_missing() const {
+        std::map<std::string, std::vector<int>> by_state;
+        for (const Member& member : members_) {
+            if (member.node && !member.has_started) {
+                by_state[member.state()].push_back(member.number);
+            }
+        }
+        for (const auto& [state, numbers] : by_state) {
+            std::cout << "[" << numbers.size() << " like node" << numbers.front() << ": " << state << "] ";
+        }
+        std::cout << std::endl;
     }
 
     // ---- connections ----
@@ -338,6 +369,7 @@ private:
             reply(core::WorkersHung{{}, {waiting}});
         } else if (const auto* round = std::get_if<core::StartWorkers>(&effect)) {
             ++tally_.started;
+            member.has_started = true;
             tally_.round = round->assignment.generation.counter;
             member.base_rank = round->assignment.base_rank;
             for (int worker = 0; worker < kWorkers; ++worker) {
@@ -345,6 +377,10 @@ private:
             }
         } else if (const auto* signal = std::get_if<core::SignalWorkers>(&effect)) {
             later_.emplace_back([this, &member, workers = signal->local_ranks] { end_workers(member, workers); });
+        } else if (const auto* line = std::get_if<core::Say>(&effect)) {
+            member.last_line = line->text;
+        } else if (const auto* report = std::get_if<core::Report>(&effect)) {
+            member.last_line = "ended: " + report->over.why;
         } else if (const auto* finish = std::get_if<core::Finish>(&effect)) {
             ++tally_.ended;
             tally_.exit_code = finish->exit_code;

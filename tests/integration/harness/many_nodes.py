@@ -37,9 +37,19 @@ class LargeJob:
         print(command, file=self._others.stdin, flush=True)
 
     def answer(self):
-        answer = select.select([self._others.stdout], [], [], 90 * TIME_SCALE)[0] and self._others.stdout.readline()
-        assert answer, f"no round has begun\n{self.coordinator.err[-3000:]}"
+        answer = self._line(90)
+        assert answer, f"no round has begun: {self.missing()}\n{self.coordinator.err[-3000:]}"
         return json.loads(answer)
+
+    def missing(self):
+        """The state of the nodes that the last command still waits for."""
+        if self._others.poll() is not None:
+            return f"many_nodes has exited with {self._others.returncode}"
+        self.ask("missing")
+        return self._line(10)
+
+    def _line(self, limit):
+        return select.select([self._others.stdout], [], [], limit * TIME_SCALE)[0] and self._others.stdout.readline()
 
     def kill_coordinator(self):
         self.coordinator.signal(9)
