@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdint>
 #include <cstdio>
 #include <cstdlib>
@@ -95,6 +96,14 @@ itimerspec expiry_of(std::optional<Instant> when) {
     return spec;
 }
 
+// Without a loop nothing can go on, and nothing has been started that would have to be ended.
+[[noreturn]] void exit_without_loop(const std::error_code& error) {
+    constexpr int kExitInternal = 68;
+    std::fprintf(stderr, "ddlaunch: cannot create an event loop: %s; raise the limit on open files (ulimit -n)\n",
+                 error.message().c_str());
+    std::_Exit(kExitInternal);
+}
+
 }  // namespace
 
 struct Loop::Impl {
@@ -103,8 +112,7 @@ struct Loop::Impl {
           work(context.get_executor()),
           timer(::timerfd_create(CLOCK_BOOTTIME, TFD_NONBLOCK | TFD_CLOEXEC)) {
         if (!timer) {
-            std::perror("ddlaunch: timerfd_create");  // no descriptors left at the very start: nothing can go on
-            std::abort();
+            exit_without_loop({errno, std::generic_category()});
         }
     }
 
@@ -128,7 +136,11 @@ struct Loop::Impl {
 };
 
 Loop::Loop() : impl_(std::make_unique<Impl>()) {
-    impl_->timer_watch = watch_readable(impl_->timer.get(), [impl = impl_.get()] { impl->on_timer(); });
+    try {  // asio opens its own descriptors for the first watch
+        impl_->timer_watch = watch_readable(impl_->timer.get(), [impl = impl_.get()] { impl->on_timer(); });
+    } catch (const std::system_error& error) {
+        exit_without_loop(error.code());
+    }
 }
 
 Loop::~Loop() = default;

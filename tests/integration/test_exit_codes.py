@@ -128,6 +128,19 @@ def test_program_that_cannot_be_started(run, ddlaunch, tmp_path):
     no_trace(process)
 
 
+@pytest.mark.release_only
+def test_a_lack_of_descriptors_is_worth_a_retry_wherever_it_strikes(run, ddlaunch):
+    texts = []
+    for limit in range(4, 64):
+        process = run(["sh", "-c", f'ulimit -n {limit}; exec "$@"', "sh", ddlaunch, "--nproc-per-node=2", *shell(":")])
+        if process.wait() == 0:
+            break
+        assert "open files" in process.expect(68).err, process.describe()
+        texts.append(process.err)
+    process.expect(0)
+    assert "event loop" in texts[0] and "rank 1" in texts[-1]
+
+
 def test_output_is_complete(run, ddlaunch):
     """A burst of a megabyte before the end of each worker arrives whole, on both streams."""
     process = run(agent(ddlaunch, ["--no-python", "/usr/bin/python3", WORKERS / "burst.py"], workers_here=3))

@@ -44,6 +44,12 @@ const FailureClass& class_of(const wire::Death& death) {
                          [&death](const FailureClass& row) { return row.kind == death.kind; });
 }
 
+// The node's limits were reached. The program is not to blame, so another try may succeed.
+bool lacked_resources(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kStartFailed &&
+           std::ranges::count(std::array{EAGAIN, EMFILE, ENFILE, ENOMEM}, death.status) > 0;
+}
+
 bool may_loop(const wire::Death& death) {
     if (death.told_to_end && death.kind != wire::DeathKind::kHung) {
         return true;  // it had failed before
@@ -104,7 +110,9 @@ wire::JobOver over_by_launcher(int exit_code, std::string why) {
 
 wire::JobOver over_by_death(const wire::Death& first, int exit_code, const std::string& because) {
     wire::JobOver over = over_by_launcher(exit_code, describe(first) + "; " + because);
-    over.origin = class_of(first).of_worker ? wire::ExitOrigin::kWorker : wire::ExitOrigin::kLauncher;
+    if (class_of(first).of_worker && !lacked_resources(first)) {
+        over.origin = wire::ExitOrigin::kWorker;
+    }
     return over;
 }
 
@@ -171,6 +179,9 @@ int exit_code_of(const wire::Death& death) {
         case ExitRule::kSignal:
             return kExitSignalBase + death.status;
         case ExitRule::kShell:
+            if (lacked_resources(death)) {
+                return kExitInternal;
+            }
             return death.status == ENOENT ? kExitNotFound : kExitNotExecutable;
         case ExitRule::kTooFewNodes:
             break;

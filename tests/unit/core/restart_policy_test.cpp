@@ -51,6 +51,8 @@ const std::vector<Row>& rows() {
          "rank 3 on n1 could not be started: exec ./train: Permission denied", true},
         {death(DeathKind::kStartFailed, ENOEXEC, "exec ./train: Exec format error"), 126, ExitOrigin::kWorker,
          "rank 3 on n1 could not be started: exec ./train: Exec format error", true},
+        {death(DeathKind::kStartFailed, EAGAIN, "clone"), 68, ExitOrigin::kLauncher,
+         "rank 3 on n1 could not be started: clone", true},
         {death(DeathKind::kOutOfMemory, SIGKILL), 137, ExitOrigin::kWorker,
          "rank 3 on n1 (pid 411) was killed because memory ran out", false},
         {death(DeathKind::kOutOfMemory, SIGKILL, "memory.max is 1 GiB"), 137, ExitOrigin::kWorker,
