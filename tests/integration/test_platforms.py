@@ -159,6 +159,12 @@ def test_the_termination_message_names_the_cause_until_a_run_succeeds(in_contain
     assert message.read_text() == ""
 
 
+def test_the_termination_message_is_utf8(in_container, tmp_path):
+    fails = r"import os; os.write(2, b'ValueError: caf\xe9 \xc3\xa9\n'); os._exit(1)"
+    in_container("--no-python", PYTHON, "-c", fails).expect(1)
+    assert "caf\\xe9 \u00e9" in (tmp_path / "message").read_text(encoding="utf-8")
+
+
 def test_a_termination_message_of_the_program_stays(in_container, tmp_path):
     in_container("--no-python", "/bin/sh", "-c", "echo mine > /dev/termination-log; kill -SEGV $$").expect(67)
     assert (tmp_path / "message").read_text() == "mine\n"

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "base/text.hpp"
+#include "base/unicode.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "os/fd.hpp"
 #include "run/output/report.hpp"
@@ -16,7 +17,9 @@ namespace {
 
 constexpr std::string_view kOurMessage = "ddlaunch: ";
 
-void cut_at_character(std::string& text, std::size_t most) {
+// Platforms pass the message on as JSON or protobuf, whose strings are UTF-8.
+void fit_as_utf8(std::string& text, std::size_t most) {
+    text = escape_invalid_bytes(text);
     if (text.size() <= most) {
         return;
     }
@@ -38,7 +41,7 @@ std::string termination_message(const wire::JobOver& over, int reported) {
     std::string cause;
     if (!over.deaths.empty()) {
         cause = std::string(kOurMessage) + printable(core::describe_with_error(over.deaths.front())) + "\n";
-        cut_at_character(cause, kLongestCause);
+        fit_as_utf8(cause, kLongestCause);
     }
     return cause + verdict(over, reported);
 }
@@ -53,7 +56,7 @@ void write_termination_message(const std::string& path, std::string text) {
                   std::string_view(start.data(), start.size()) != kOurMessage)) {
         return;
     }
-    cut_at_character(text, kLongestMessage);
+    fit_as_utf8(text, kLongestMessage);
     if (::ftruncate(file.get(), 0) == 0) {
         [[maybe_unused]] const ssize_t written = ::write(file.get(), text.data(), text.size());
     }
