@@ -89,10 +89,13 @@ struct Launch {
     Outcome* outcome = nullptr;
 };
 
-// The shared page with the outcome, and below it the child's stack.
+// The outcome, and below it the child's stack. Only a child with a copy of the memory needs a shared mapping, for
+// which the kernel has to make a file.
 class ChildArea {
 public:
-    ChildArea() : base_(::mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0)) {
+    explicit ChildArea(bool is_shared)
+        : base_(::mmap(nullptr, kStackBytes, PROT_READ | PROT_WRITE,
+                       (is_shared ? MAP_SHARED : MAP_PRIVATE) | MAP_ANONYMOUS, -1, 0)) {
     }
     ChildArea(const ChildArea&) = delete;
     ChildArea& operator=(const ChildArea&) = delete;
@@ -369,7 +372,7 @@ Expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
             return failure("open /dev/null", errno);
         }
     }
-    const ChildArea area;
+    const ChildArea area(kMemory != CLONE_VM || request.cgroup >= 0);
     if (!area.ok()) {
         return failure("map a stack", errno);
     }

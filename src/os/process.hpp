@@ -107,4 +107,10 @@ void become_subreaper();
 // SIGKILL would cut the dump short; no other signal reaches it. False before Linux 4.15.
 [[nodiscard]] bool dumps_core(pid_t pid);
 
+// True if it is ending or dumps core: it runs none of its own code any more.
+[[nodiscard]] bool is_dying(pid_t pid);
+
+// How a process that is on its way out will have ended, unless that is a success. It need not be a child.
+[[nodiscard]] std::optional<ExitStatus> pending_failure(pid_t pid);
+
 }  // namespace ddl::os

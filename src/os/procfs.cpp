@@ -156,6 +156,8 @@ std::optional<ProcessFacts> parse_stat(std::string_view text) {
     }
     constexpr std::size_t kResident = 21;  // field 24
     facts.resident_pages = fields.size() > kResident ? parse_integer(fields[kResident]).value_or(0) : 0;
+    constexpr std::size_t kExitCode = 49;  // field 52
+    facts.wait_status = fields.size() > kExitCode ? number_in<int>(fields[kExitCode]).value_or(0) : 0;
     facts.ended = facts.state == 'X' || (facts.state == 'Z' && *threads <= 1);
     return facts;
 }

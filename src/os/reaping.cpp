@@ -13,6 +13,14 @@
 #include "os/procfs.hpp"
 
 namespace ddl::os {
+namespace {
+
+ExitStatus decode_wait_status(int status) {
+    return WIFSIGNALED(status) ? ExitStatus{true, WTERMSIG(status), WCOREDUMP(status) != 0}
+                               : ExitStatus{false, WEXITSTATUS(status), false};
+}
+
+}  // namespace
 
 std::optional<ExitStatus> reap(pid_t pid) {
     int status = 0;
@@ -20,13 +28,7 @@ std::optional<ExitStatus> reap(pid_t pid) {
     do {
         result = ::waitpid(pid, &status, WNOHANG);
     } while (result < 0 && errno == EINTR);
-    if (result != pid) {
-        return std::nullopt;
-    }
-    if (WIFSIGNALED(status)) {
-        return ExitStatus{true, WTERMSIG(status), WCOREDUMP(status) != 0};
-    }
-    return ExitStatus{false, WEXITSTATUS(status), false};
+    return result == pid ? std::optional(decode_wait_status(status)) : std::nullopt;
 }
 
 bool has_ended(pid_t pid) {
@@ -97,6 +99,15 @@ bool is_subreaper() {
 bool dumps_core(pid_t pid) {
     const std::string status = read_small_bytes("/proc/" + std::to_string(pid) + "/status").value_or("");
     return status.find("\nCoreDumping:\t1") != std::string::npos;
+}
+
+bool is_dying(pid_t pid) {
+    return is_ending(pid) || dumps_core(pid);
+}
+
+std::optional<ExitStatus> pending_failure(pid_t pid) {
+    const int status = read_process(pid).value_or(ProcessFacts()).wait_status;
+    return status == 0 ? std::nullopt : std::optional(decode_wait_status(status));
 }
 
 }  // namespace ddl::os

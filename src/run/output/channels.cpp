@@ -36,7 +36,7 @@ std::size_t unread_in(Channel& channel) {
         return channel.spool->unread();
     }
     int bytes = 0;
-    return ::ioctl(channel.pipe.get(), FIONREAD, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
+    return channel.pipe && ::ioctl(channel.pipe.get(), FIONREAD, &bytes) == 0 ? static_cast<std::size_t>(bytes) : 0;
 }
 
 void close_pipe(Channel& channel) {

@@ -24,9 +24,8 @@ std::string shim_path() {
     return "";
 }
 
-void preload_shim(os::SpawnRequest& request, int record) {
+void preload_shim(os::SpawnRequest& request, const std::string& shim, int record) {
     constexpr std::string_view kPreload = "LD_PRELOAD=";
-    const std::string shim = shim_path();
     auto list =
         std::ranges::find_if(request.environment, [&](const auto& entry) { return entry.starts_with(kPreload); });
     if (shim.empty()) {
@@ -48,12 +47,6 @@ void preload_shim(os::SpawnRequest& request, int record) {
                 std::to_string(info.st_ino), " ", std::to_string(wants_lines ? out.st_ino : 0)}));
 }
 
-stacks::ShimTarget target_of(const std::vector<std::string>& arguments, const std::vector<std::string>& environment) {
-    const std::string folders(plan::lookup(environment, "PATH").value);
-    return arguments.empty() ? stacks::ShimTarget::kOther
-                             : stacks::shim_target_in_path(arguments.front().c_str(), folders.c_str());
-}
-
 // Python's libraries say why they abort.
 std::string advice_for(stacks::ShimTarget target, int signal) {
     if (target == stacks::ShimTarget::kPython) {
@@ -66,20 +59,37 @@ std::string advice_for(stacks::ShimTarget target, int signal) {
 
 }  // namespace
 
-bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment) {
-    return plan.supervision.crash_stacks != plan::CrashStacks::kOff &&
-           target_of(plan.program.argv, environment) == stacks::ShimTarget::kStaticGlibc;
+const std::string& ShimLookup::path() {
+    return path_ ? *path_ : path_.emplace(shim_path());
 }
 
-CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, plan::CrashStacks mode, os::SpawnRequest& request)
-    : reader_(reader), mode_(mode), target_(target_of(request.arguments, request.environment)), limit_(loop) {
+stacks::ShimTarget ShimLookup::target_of(const std::vector<std::string>& arguments,
+                                         const std::vector<std::string>& environment) {
+    const std::string program = arguments.empty() ? "" : arguments.front();
+    const std::string folders(plan::lookup(environment, "PATH").value);
+    const auto [found, is_new] = targets_.try_emplace({program, folders});
+    if (is_new) {
+        found->second = stacks::shim_target_in_path(program.c_str(), folders.c_str());
+    }
+    return found->second;
+}
+
+bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
+                              ShimLookup& shim) {
+    return plan.supervision.crash_stacks != plan::CrashStacks::kOff &&
+           shim.target_of(plan.program.argv, environment) == stacks::ShimTarget::kStaticGlibc;
+}
+
+CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shim, plan::CrashStacks mode,
+                           os::SpawnRequest& request)
+    : reader_(reader), mode_(mode), target_(shim.target_of(request.arguments, request.environment)), limit_(loop) {
     const bool is_traced = mode == plan::CrashStacks::kTrace;
     const bool loads_shim = mode != plan::CrashStacks::kOff && target_ == stacks::ShimTarget::kLoadsIt;
     if (loads_shim || is_traced) {
         record_.reset(::memfd_create("ddlaunch-crash", MFD_CLOEXEC));
     }
     if (loads_shim) {
-        preload_shim(request, is_traced ? -1 : record_.get());
+        preload_shim(request, shim.path(), is_traced ? -1 : record_.get());
     }
     if (is_traced && record_) {
         request.tracer = reader.spawn_socket();

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <functional>
+#include <map>
 
 #include "core/agent/agent.hpp"
 #include "plan/launch_plan.hpp"
@@ -13,13 +14,27 @@
 
 namespace ddl::run {
 
+// Where the shim is, and which programs can load it. Each file is read once, so a round needs a new object.
+class ShimLookup {
+public:
+    [[nodiscard]] const std::string& path();  // empty if there is none that the loader could take
+    [[nodiscard]] stacks::ShimTarget target_of(const std::vector<std::string>& arguments,
+                                               const std::vector<std::string>& environment);
+
+private:
+    std::optional<std::string> path_;
+    std::map<std::pair<std::string, std::string>, stacks::ShimTarget> targets_;  // by program and PATH
+};
+
 // A static program cannot load the shim, and its stdio writes whole lines at once only to a terminal.
-[[nodiscard]] bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment);
+[[nodiscard]] bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
+                                            ShimLookup& shim);
 
 class CrashCatcher {
 public:
     // Changes `request`, which must be spawned next.
-    CrashCatcher(net::Loop& loop, StackReader& reader, plan::CrashStacks mode, os::SpawnRequest& request);
+    CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shim, plan::CrashStacks mode,
+                 os::SpawnRequest& request);
 
     // Passes on the end of a worker that has failed: at once, or within 3 s if it has left a record. `sink` may destroy
     // this object.

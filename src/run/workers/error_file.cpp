@@ -19,9 +19,9 @@ constexpr std::size_t kMaxBytes = 64 * 1024;
 // Non-blocking, since a worker may have put anything under that name.
 std::string read_start(const std::string& path) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
-    std::string text(kMaxBytes, '\0');
+    std::string text(file ? kMaxBytes : 0, '\0');
     std::size_t size = 0;
-    while (file && size < text.size()) {
+    while (size < text.size()) {
         const ssize_t count = ::read(file.get(), text.data() + size, text.size() - size);
         if (count <= 0) {
             break;

@@ -95,13 +95,14 @@ void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hun
     }
     early_ = !hung_.empty();
     for (const TraceTarget& target : targets) {
-        if (os::is_ending(target.pid) || os::dumps_core(os::program_of(target.pid))) {
+        const pid_t program = os::program_of(target.pid);
+        if (os::is_dying(program)) {
             continue;  // it has said what it had to say, and ptrace could cut its dump short
         }
         Inquiry& inquiry = *inquiries_.emplace_back(std::make_unique<Inquiry>());
         inquiry.local_rank = target.local_rank;
         inquiry.rank = target.rank;
-        inquiry.pid = os::program_of(target.pid);
+        inquiry.pid = program;
         begin(inquiry);
     }
     if (scope_ == Scope::kWorkersAndNccl && !inquiries_.empty()) {

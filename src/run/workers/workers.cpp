@@ -40,10 +40,6 @@ bool contains(const std::vector<int>& numbers, int number) {
     return std::find(numbers.begin(), numbers.end(), number) != numbers.end();
 }
 
-bool is_dying(pid_t pid) {
-    return os::is_ending(pid) || os::dumps_core(pid);
-}
-
 // Empty if it was removed.
 std::string current_directory() {
     std::error_code error;
@@ -185,6 +181,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
     call_off_starts();
     told_.clear();
     interfaces_.clear();
+    shim_ = {};
     generation_ = assignment.generation;
     base_rank_ = assignment.base_rank;
     testing_ = plan_.test.when == plan::NodeTest::kOnly ||
@@ -199,7 +196,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
             fresh.push_back(place_of(assignment, job_id, local_rank));
         }
     }
-    pump_.set_stdout_terminal(!testing_ && needs_terminal_for_lines(plan_, inherited_));
+    pump_.set_stdout_terminal(!testing_ && needs_terminal_for_lines(plan_, inherited_, shim_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
     const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment);
@@ -419,7 +416,7 @@ void Workers::break_round(const std::vector<int>& local_ranks, const std::string
     call_off_starts();
     release_steps();
     for (Worker& worker : workers_) {
-        if (contains(local_ranks, worker.local_rank) && !worker.reaped && !is_dying(worker.child->pid())) {
+        if (contains(local_ranks, worker.local_rank) && !worker.reaped && !os::is_dying(worker.child->pid())) {
             worker.stopped = true;
             if (mpi_ && mpi_->has_joined(worker.local_rank)) {  // a process can join one MPI world only
                 worker.killed = true;
@@ -434,7 +431,7 @@ void Workers::break_round(const std::vector<int>& local_ranks, const std::string
 std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
     Result<WorkerStreams> streams = pump_.open(place);
     if (!streams) {
-        sink_(core::StartFailed{place.local_rank, streams.error().message, EIO});
+        sink_(core::StartFailed{place.local_rank, streams.error().message, EMFILE});
         return std::nullopt;
     }
     place.error_file = streams->error_file;
@@ -473,7 +470,7 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     os::SpawnRequest request =
         preloader_ && !is_fork ? preloader_->observed(start.request, start.local_rank) : start.request;
     auto crash = std::make_unique<CrashCatcher>(
-        children_.loop(), stacks_, testing_ ? plan::CrashStacks::kOff : plan_.supervision.crash_stacks, request);
+        children_.loop(), stacks_, shim_, testing_ ? plan::CrashStacks::kOff : plan_.supervision.crash_stacks, request);
     auto child = is_fork ? children_.adopt(std::move(forked), on_exit) : children_.spawn(request, on_exit);
     if (!child) {
         sink_(core::StartFailed{start.local_rank, child.error().text(), child.error().error});
@@ -777,7 +774,7 @@ std::vector<int> Workers::ranks_that_catch(int signal) const {
 
 bool Workers::all_are_dying() const {
     const std::vector<pid_t> pids = living();
-    return !pids.empty() && std::ranges::all_of(pids, is_dying, os::program_of);
+    return !pids.empty() && std::ranges::all_of(pids, os::is_dying, os::program_of);
 }
 
 std::vector<int> Workers::living_ranks() const {

@@ -163,6 +163,7 @@ private:
     std::optional<std::size_t> descriptor_limit_;    // what the workers should get
     std::vector<Worker> workers_;                    // of the current or last round
     std::map<std::string, std::string> interfaces_;  // likewise: towards which address
+    ShimLookup shim_;                                // likewise
     std::vector<os::Told> told_;                     // likewise: who has been asked to end
     std::vector<pid_t> left_alone_;                  // of other users: said once
     Generation generation_;

@@ -29,11 +29,14 @@ void WriteTimes::watch(int slot, const std::string& path) {
         std::ranges::none_of(files_, [former](const auto& entry) { return entry.second.id == former; })) {
         ::inotify_rm_watch(inotify_.get(), former);
     }
-    begin_.start(kBeforeWatching, [this] { begin(); });
+    if (!std::exchange(will_begin_, true)) {
+        begin_.start(kBeforeWatching, [this] { begin(); });
+    }
 }
 
 // Looking up a directory blocks if its file server hangs. What was written before counts as written now.
 void WriteTimes::begin() {
+    will_begin_ = false;
     if (!inotify_) {
         inotify_.reset(::inotify_init1(IN_NONBLOCK | IN_CLOEXEC));
         listen();

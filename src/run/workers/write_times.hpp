@@ -39,6 +39,7 @@ private:
     os::Fd inotify_;
     std::unique_ptr<net::Watch> watch_;
     net::Timer begin_;
+    bool will_begin_ = false;
     net::Timer pause_;
     std::optional<Instant> paused_at_;
     std::map<int, File> files_;
