@@ -129,10 +129,8 @@ c10::intrusive_ptr<Backend> connect(Meeting& meeting, c10::intrusive_ptr<typenam
         *made = c10::make_intrusive<Backend>(store, group.rank, group.size(), settings);
         (*made)->setBoundDeviceId(device);  // this is where NCCL connects
     });
-    ddlaunch::detail::Leftovers leftovers;
-    leftovers.own_keys.push_back(ddlaunch::detail::address_key(group.members[static_cast<std::size_t>(group.rank)]));
-    leftovers.is_space_in_use = true;  // the backend keeps its store
-    meeting.leave(leftovers);
+    const int rank = group.members[static_cast<std::size_t>(group.rank)];
+    meeting.leave({ddlaunch::detail::address_key(rank)}, true);  // the backend keeps its store
     return *made;
 }
 

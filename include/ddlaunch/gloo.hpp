@@ -307,12 +307,11 @@ private:
     context->setTimeout(options.timeout);
     const auto keys = std::make_shared<RendezvousStore>(meeting.space().prefixed("gloo"), options.timeout);
     ddlaunch::detail::connect_together(meeting, [context, keys, device]() mutable { context->connect(keys, device); });
-    ddlaunch::detail::Leftovers leftovers;
-    leftovers.own_keys.push_back(ddlaunch::detail::address_key(world.rank));
+    std::vector<std::string> own_keys{ddlaunch::detail::address_key(world.rank)};
     for (const std::string& key : keys->keys()) {  // the device is not a lazy one, so all pairs are connected
-        leftovers.own_keys.push_back("gloo/" + key);
+        own_keys.push_back("gloo/" + key);
     }
-    meeting.leave(leftovers);
+    meeting.leave(own_keys);
     return context;
 }
 

@@ -26,6 +26,7 @@ namespace ddlaunch::detail {
 // list when it enters NCCL, and another when it gives up. The ranks' deadlines pass together, so a rank that is neither
 // ready nor on one of these soon afterwards is frozen or dead.
 inline constexpr char kEnteredList[] = "entered";
+inline constexpr char kReadyList[] = "ready";
 inline constexpr char kTimedOutList[] = "timed out";
 inline constexpr char kFailedList[] = "failed";
 
@@ -60,14 +61,6 @@ bool in_time(const Wait& wait) {
     }
 }
 
-// What a library has put into a meeting's space.
-struct Leftovers {
-    std::vector<std::string> own_keys;                      // no rank reads them any more
-    std::function<std::vector<std::string>()> shared_keys;  // removed by the last rank
-    std::function<void()> check_abort;                      // throws to end the leaving
-    bool is_space_in_use = false;                           // no later meeting may get the same space
-};
-
 // Programs that were compiled with earlier headers define a Meeting of their own.
 inline namespace in_library {
 
@@ -101,8 +94,12 @@ public:
     DDLAUNCH_API void throw_if_store_is_lost();
     // Says that this rank is ready, and waits for the others. False at the deadline.
     [[nodiscard]] DDLAUNCH_API bool wait_until_ready(std::chrono::milliseconds timeout);
-    // This rank is ready and has no more use for the meeting. One round trip. Throws only what check_abort throws.
-    DDLAUNCH_API void leave(const Leftovers& leftovers);
+    // After that. Removes `own_keys`; the last rank removes the meeting's. One round trip, whose failure is ignored.
+    // With `is_space_in_use`, no later meeting gets the same space.
+    DDLAUNCH_API void leave(const std::vector<std::string>& own_keys, bool is_space_in_use = false);
+    // Instead of leave(), where the other ranks only sign kReadyList and go on. One rank calls it. It waits while that
+    // list grows, and removes `keys` and the meeting's once it is complete. Throws only what `check_abort` throws.
+    void remove_when_ready(const std::vector<std::string>& keys, const std::function<void()>& check_abort);
 
     // For the text of a failure after wait_for_all(). The second is for NCCL, and takes up to a second more.
     [[nodiscard]] DDLAUNCH_API std::string blame();
@@ -112,7 +109,7 @@ public:
 
 private:
     [[nodiscard]] std::string key(std::string_view name) const;  // of space_, as counter_ sees it
-    void remove_keys(int size, const Leftovers& leftovers);
+    void remove_keys(int size, const std::vector<std::string>& keys, bool is_space_in_use);
 
     std::string kind_;
     int rank_;  // in the world

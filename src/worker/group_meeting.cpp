@@ -5,6 +5,7 @@
 #include <cstdlib>
 #include <map>
 #include <optional>
+#include <utility>
 
 #include "base/concat.hpp"
 #include "worker/store_steps.hpp"
@@ -18,7 +19,6 @@ using std::chrono::milliseconds;
 
 constexpr char kArrivals[] = "arrivals";
 constexpr char kAbsent[] = "absent";
-constexpr char kReadyList[] = "ready";
 constexpr char kUnreadable[] = "cannot read from the store which ranks are ready";
 constexpr char kNotReady[] = "all ranks arrived, but these are not ready: ";
 // The count of arrivals just before its key is removed. What is added to it then is lost.
@@ -217,7 +217,7 @@ Meeting::Meeting(const World& world, const Store& store, const std::string& kind
     bool was_last = false;
     group_ = split(world, space_, name, *colouring.own, timeout, was_last);
     if (was_last) {
-        remove_keys(world.world_size, {});
+        remove_keys(world.world_size, {}, false);
     }
 }
 
@@ -290,36 +290,47 @@ bool Meeting::wait_until_ready(milliseconds timeout) {
     return steps.wait_for("all ready");
 }
 
-void Meeting::leave(const Leftovers& leftovers) {
+void Meeting::leave(const std::vector<std::string>& own_keys, bool is_space_in_use) {
     bool is_last = false;
-    try {
-        StoreSteps steps(space_, timeout_, label(kind_, group_), leftovers.check_abort);
-        steps.tidy([&] {
-            for (const std::string& each : leftovers.own_keys) {
-                steps.remove(each);
-            }
-            steps.append(kReadyList, entry_of(rank_));
-            is_last = steps.add("left", 1) == group_.size();
-        });
-    } catch (const StoreError&) {  // the next call reports a lost connection
-    }
+    StoreSteps::tidy(space_, timeout_, nullptr, [&](StoreSteps& steps) {
+        for (const std::string& each : own_keys) {
+            steps.remove(each);
+        }
+        is_last = steps.add("left", 1) == group_.size();
+    });
     if (is_last) {
-        remove_keys(group_.size(), leftovers);
+        remove_keys(group_.size(), {}, is_space_in_use);
+    }
+}
+
+void Meeting::remove_when_ready(const std::vector<std::string>& keys, const std::function<void()>& check_abort) {
+    std::size_t ready = 0;
+    StoreSteps::tidy(space_, timeout_, check_abort, [&](StoreSteps& steps) {
+        ddl::worker::Deadline standstill(Store::kResyncLimit);
+        static_cast<void>(StoreSteps::retry(steps.deadline(), [&] {
+            check_abort();
+            if (const std::size_t now = listed_ranks(steps.peek(kReadyList)).size(); std::exchange(ready, now) != now) {
+                standstill = ddl::worker::Deadline(Store::kResyncLimit);
+            }
+            return ready == group_.members.size() || standstill.passed();
+        }));
+    });
+    if (ready == group_.members.size()) {
+        remove_keys(group_.size(), keys, false);
     }
 }
 
 // Without the count of arrivals the numbering begins anew, so it stays while any meeting has keys.
-void Meeting::remove_keys(int size, const Leftovers& leftovers) try {
-    StoreSteps steps(counter_, timeout_, label(kind_, group_));
-    steps.tidy([&] {
-        for (const std::string& each : leftovers.shared_keys ? leftovers.shared_keys() : std::vector<std::string>()) {
+void Meeting::remove_keys(int size, const std::vector<std::string>& keys, bool is_space_in_use) {
+    StoreSteps::tidy(counter_, timeout_, nullptr, [&](StoreSteps& steps) {
+        for (const std::string& each : keys) {
             steps.remove(key(each));
         }
         for (const char* each : {"came", "full", kEnteredList, kReadyList, "ready ranks", "all ready", "left"}) {
             steps.remove(key(each));
         }
         steps.forget_diagnosis(kAbsent, size);
-        if (leftovers.is_space_in_use || steps.add("removed", size) != full_) {
+        if (is_space_in_use || steps.add("removed", size) != full_) {
             return;
         }
         steps.post_compare_set(kArrivals, std::to_string(full_), kRetired);
@@ -328,7 +339,6 @@ void Meeting::remove_keys(int size, const Leftovers& leftovers) try {
             steps.remove(kArrivals);
         }
     });
-} catch (const StoreError&) {  // as in leave()
 }
 
 std::string Meeting::blame() try {

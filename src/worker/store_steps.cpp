@@ -115,6 +115,15 @@ void StoreSteps::tidy(const std::function<void()>& steps) {
     }
 }
 
+void StoreSteps::tidy(const Store& store, Store::Timeout timeout, std::function<void()> check_abort,
+                      const std::function<void(StoreSteps&)>& steps) {
+    try {
+        StoreSteps own(store, timeout, "removing keys", std::move(check_abort));
+        own.tidy([&] { steps(own); });
+    } catch (const ddlaunch::StoreError&) {  // it did not get the connection
+    }
+}
+
 std::string StoreSteps::diagnose(const std::string& key, std::int64_t ranks, const char* fallback,
                                  const std::function<std::string()>& find) {
     spare_connection();

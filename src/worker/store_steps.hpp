@@ -42,6 +42,8 @@ public:
 
     // Runs `steps`, which may fail: they only remove keys, and the caller has its result.
     void tidy(const std::function<void()>& steps);
+    static void tidy(const ddlaunch::Store& store, ddlaunch::Store::Timeout timeout, std::function<void()> check_abort,
+                     const std::function<void(StoreSteps&)>& steps);
 
     // What `find` says about a timeout, for which it reads lists of all `ranks`. In a large group one rank reads them,
     // and the others take its text from `key`, or `fallback` if that is late.

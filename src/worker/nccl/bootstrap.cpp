@@ -119,14 +119,13 @@ private:
             give_up(std::ranges::all_of(comms_, &SupervisedComm::has_handle));
         }
         if (meeting_) {
-            meeting_->leave({{}, [this] { return shared_keys(); }, check_abort_});
+            meeting_->sign_if_possible(shared::kReadyList);
         }
-    }
-
-    [[nodiscard]] std::vector<std::string> shared_keys() const {
-        std::vector<std::string> keys = StoredIds(roots_, group_.rank).all_keys();
-        keys.insert(keys.end(), {"devices", "entered ranks", kAllEntered});
-        return keys;
+        if (removes_keys_) {
+            std::vector<std::string> keys = StoredIds(roots_, group_.rank).all_keys();
+            keys.insert(keys.end(), {"devices", "entered ranks", "removers", kAllEntered});
+            meeting_->remove_when_ready(keys, check_abort_);
+        }
     }
 
     std::string find_ids() {
@@ -154,9 +153,11 @@ private:
             steps.add("devices", devices_.count);
         }
         stored.post_offer(steps);
+        steps.post_add("removers", 1);
         steps.post_add("entered ranks", 1);
         steps.post_wait(needs_all ? kAllEntered : stored.awaited_key());
         stored.read_answer(steps);
+        removes_keys_ = steps.integer() == group_.size();
         if (steps.integer() == group_.size()) {
             if (steps.has(shared::kFailedList)) {
                 meeting_->give_up("the other ranks had given up before this one entered NCCL");
@@ -198,6 +199,7 @@ private:
     const ddlaunch::Group& group_;
     std::string who_;
     int roots_ = 1;
+    bool removes_keys_ = false;         // it was the last to enter, and no rank has a released library
     std::vector<std::string> own_ids_;  // of the roots that this process has started
     SupervisedComm::Set comms_;
     const std::function<void()> check_abort_ = [this] {

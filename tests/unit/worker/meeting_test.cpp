@@ -232,6 +232,31 @@ TEST_F(Ranks, ManyRanksLearnWhoIsMissingWithoutReadingTheList) {
     }
 }
 
+TEST_F(Ranks, AtMostOneRankWaitsForTheStoreOnceNcclHasStarted) {
+    constexpr int kRanks = 4;
+    std::atomic<int> inside = 0;
+    std::atomic<int> started = 0;
+    std::atomic<bool> is_silent = false;
+    script_.in_init = [&](ncclComm*, const std::string&) {
+        ++inside;
+        scripted_nccl::spin_until([&] { return is_silent.load(); });
+        return 0;
+    };
+    const std::jthread silencer([&] {
+        scripted_nccl::spin_until([&] { return inside == kRanks; });
+        const auto silence = server_.silence();
+        is_silent = true;
+        const auto end = std::chrono::steady_clock::now() + 20s;
+        scripted_nccl::spin_until([&] { return started >= kRanks - 1 || std::chrono::steady_clock::now() > end; });
+        EXPECT_EQ(started, kRanks - 1);
+    });
+    run(kRanks, [&](const World& world, Store& store) {
+        start(request(), world, store);
+        ++started;
+    });
+    EXPECT_THAT(keys(), IsEmpty());
+}
+
 TEST_F(Ranks, AStartOutlastsASilentStore) {
     run(2, [this](const World& world, Store& store) {
         Request wanted = request();
