@@ -1,5 +1,6 @@
 #include "worker/store_steps.hpp"
 
+#include <algorithm>
 #include <utility>
 
 namespace ddl::worker {
@@ -29,6 +30,14 @@ void StoreSteps::set(std::string_view key, std::string_view value) {
     post(op::Set{wire_key(key), std::string(value)});
 }
 
+void StoreSteps::multi_set(const std::vector<std::string>& keys, std::span<const std::string> values) {
+    op::MultiSet request;
+    for (std::size_t i = 0; i < keys.size(); ++i) {
+        request.pairs.emplace_back(wire_key(keys[i]), values[i]);
+    }
+    send(std::move(request));
+}
+
 void StoreSteps::append(std::string_view key, std::string_view suffix) {
     post(op::Append{wire_key(key), std::string(suffix)});
 }
@@ -39,6 +48,10 @@ void StoreSteps::remove(std::string_view key) {
 
 void StoreSteps::post_add(std::string_view key, std::int64_t delta) {
     post(op::Add{wire_key(key), delta});
+}
+
+void StoreSteps::post_get(std::string_view key) {
+    post(op::Get{wire_key(key)});
 }
 
 void StoreSteps::post_check(std::string_view key) {
@@ -95,6 +108,27 @@ std::optional<std::vector<std::string>> StoreSteps::read_all(const std::vector<s
         }
     }
     return values;
+}
+
+// The store only tells whether all of some keys exist. So a range grows while they do, and shrinks while not.
+std::vector<std::size_t> StoreSteps::find_absent(const std::vector<std::string>& keys, std::size_t most) {
+    std::vector<std::size_t> absent;
+    for (std::size_t first = 0, size = 1; first < keys.size() && absent.size() < most;) {
+        op::Check range;
+        for (size = std::min({size, kKeysPerRead, keys.size() - first}); range.keys.size() < size;) {
+            range.keys.push_back(wire_key(keys[first + range.keys.size()]));
+        }
+        post(std::move(range));
+        if (byte() == wire::reply::kReady) {
+            first += size;
+            size *= 2;
+        } else if (size > 1) {
+            size = (size + 3) / 4;
+        } else {
+            absent.push_back(first++);
+        }
+    }
+    return absent;
 }
 
 bool StoreSteps::retry(const Deadline& deadline, const std::function<bool()>& is_done) {

@@ -1,4 +1,4 @@
-// The steps that meetings, splits and barriers are made of: a Store::Call on the keys of one Store.
+// The steps that the protocols between ranks are made of: a Store::Call on the keys of one Store.
 //
 // Functions that return nothing only queue their request; see store_connection.hpp. Only waits are held to a deadline
 // below Store::kResyncLimit. It holds the connection's turn while it lives, and throws StoreError.
@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,10 +23,12 @@ public:
                std::function<void()> check_abort = {});
 
     void set(std::string_view key, std::string_view value);
+    void multi_set(const std::vector<std::string>& keys, std::span<const std::string> values);  // is sent at once
     void append(std::string_view key, std::string_view suffix);
     void remove(std::string_view key);
-    void post_add(std::string_view key, std::int64_t delta);                                           // then integer()
-    void post_check(std::string_view key);                                                             // then byte()
+    void post_add(std::string_view key, std::int64_t delta);  // then integer()
+    void post_get(std::string_view key);                      // it exists; then blob()
+    void post_check(std::string_view key);                    // then byte()
     void post_compare_set(std::string_view key, std::string_view expected, std::string_view desired);  // then blob()
     // Lets the wait that will probably follow travel with the requests before it.
     void post_wait(std::string_view key);
@@ -36,6 +39,8 @@ public:
     // False or nullopt: the deadline has passed.
     [[nodiscard]] bool wait_for(std::string_view key);
     [[nodiscard]] std::optional<std::vector<std::string>> read_all(const std::vector<std::string>& keys);
+    // The indexes of the first `most` keys that are absent. It sends the keys several times.
+    [[nodiscard]] std::vector<std::size_t> find_absent(const std::vector<std::string>& keys, std::size_t most);
 
     // Repeats `is_done` with pauses. For the short time in which another rank removes keys.
     [[nodiscard]] static bool retry(const Deadline& deadline, const std::function<bool()>& is_done);

@@ -64,7 +64,7 @@ for step, values in enumerate([parts, [lambda file: file.writelines(parts)]], 1)
 def test_a_load_can_be_repeated_also_after_a_timeout(passes):
     passes("""
 store = world.connect_store()
-for early, awaited in ((1, "all ranks"), (0, "rank 1"), (2, "rank 0")):
+for early, awaited in ((1, "rank 0"), (0, "rank 1"), (2, "rank 0")):
     if world.rank == early:
         raises(ddlaunch.Timeout, f"waiting for {awaited} to call load", checkpoints.load, TIME_SCALE)
     store.barrier(f"after {early}", 3)
@@ -225,3 +225,39 @@ assert list(batches) == [[8, 5, 3, 9], [1, 0, 6, 2], [4, 7]] and sampler.positio
 assert not sampler.advance() and len(batches) == 2 and next(iter(batches)) == sampler.indices(world) == [1, 0, 6, 2]
 assert not sampler.advance() and sampler.batch_size == 2 and sampler.advance() and sampler.epoch == 2
 """)
+
+
+# Each rank reaches the store through a relay of its own, which passes nothing on for 8 s after silence().
+SILENT_STORE = """
+import socket, threading, time
+listener, port, until = socket.create_server(("127.0.0.1", 0)), world.master_port, 0
+def relay(source, target):
+    while data := source.recv(65536):
+        time.sleep(max(0, until - time.monotonic()))
+        target.sendall(data)
+def accept():
+    while ends := (listener.accept()[0], socket.create_connection((world.master_addr, port))):
+        for pair in (ends, ends[::-1]):
+            threading.Thread(target=relay, args=pair, daemon=True).start()
+def silence():
+    global until
+    until = time.monotonic() + 8
+threading.Thread(target=accept, daemon=True).start()
+os.environ.update(MASTER_ADDR="127.0.0.1", MASTER_PORT=str(listener.getsockname()[1]))
+checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "saved")
+"""
+
+
+@pytest.mark.tier("release")
+def test_a_store_that_is_silent_for_a_while_changes_no_result(passes):
+    job = passes(SILENT_STORE + """
+checkpoints.load()
+ddlaunch.barrier()
+silence()
+checkpoints.keep(1, b"%d" % world.rank)
+silence()
+assert ddlaunch.all_gather(world.rank) == [0, 1]
+silence()
+assert checkpoints.load().step == 1
+""", ranks=2)
+    assert job.err.count(DIFFERENT) == 2, job.describe()

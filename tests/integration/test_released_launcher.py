@@ -4,7 +4,7 @@ import os
 import subprocess
 
 import pytest
-from harness.fixtures import ROOT
+from harness.fixtures import PYTHON, ROOT, python_package
 from harness.launching import PORT, agent
 from harness.simulated_gpu import build_folder
 from harness.snapshots import JUST_RUNS
@@ -82,3 +82,36 @@ def test_ranks_of_both_libraries_meet(run, ddlaunch, released_tree, tmp_path):
                   "new old relinked new relinked new", "relinked relinked relinked relinked relinked relinked"):
         line = ["--standalone", "--nproc-per-node=6", "--no-python", "sh", "-c", 'shift $RANK; exec "$0/$1"', tmp_path]
         assert sorted(run([ddlaunch, *line, *ranks.split()]).expect(0, 60).out.splitlines()) == lines, ranks
+
+
+MIXED = """
+import ddlaunch, os, random, sys, time
+world, program = ddlaunch.World.from_environment(), int(sys.argv[1])
+ranks = range(world.world_size)
+for step in range(3 * program, 3 * program + 3):
+    time.sleep(random.random() / 50)
+    assert ddlaunch.all_gather([step, world.rank]) == [[step, rank] for rank in ranks]
+    assert ddlaunch.broadcast(step + world.rank, 1) == step + 1
+    assert ddlaunch.all_reduce(step, "sum") == step * len(ranks)
+    whole, shards = ddlaunch.Checkpoints(world, "whole"), ddlaunch.Checkpoints(world, "shards")
+    for checkpoints, owner in ((whole, 0), (shards, world.rank)):
+        time.sleep(random.random() / 50)
+        found = checkpoints.load()
+        assert (found and found.data) == (b"%d of %d" % (step - 1, owner) if step else None)
+    (whole.keep if step % 2 else whole.save)(step, b"%d of 0" % step)
+    for _ in range(2):
+        shards.save_shard(step, b"%d of %d" % (step, world.rank))
+"""
+
+
+def test_ranks_with_the_released_library_work_with_this_one(run, ddlaunch, released_tree, tmp_path):
+    """One store sees every mixture of three ranks, in programs that follow each other."""
+    old = built(released_tree, "ddlaunch_python").parent / "python"
+    (tmp_path / "mixed.py").write_text(MIXED)
+    line = f"""program=0
+for mixture in 0 1 0 2 3 7 0 0 4 5 6 7 0; do
+    [ $((mixture >> RANK & 1)) = 1 ] && package={old} || package={python_package()}
+    PYTHONPATH=$package {PYTHON} -B mixed.py $program || exit
+    program=$((program + 1))
+done"""
+    run(agent(ddlaunch, ["--no-python", "sh", "-c", line], workers_here=3)).expect(0, 120)

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <cstring>
@@ -96,7 +97,33 @@ Result<void> write_part(const std::string& path, int part, bool takes_over, cons
     return {};
 }
 
+// The part of `keep` just below this node's own was written by another node, which lists this directory or leaves that
+// to one before it. A mistake costs only time, since the next job asks again. After kRemove there is none, so the
+// parts must then be of this round, whose nodes are all there.
+bool is_listed_by_another(const DiskJob& job) {
+    std::uint64_t lowest = job.keep.world_size;
+    for (const wire::PartName& name : job.earlier) {
+        lowest = name.snapshot == job.keep ? std::min(lowest, name.index) : lowest;
+    }
+    for (const DiskJob::Part& part : job.parts) {
+        lowest = std::min(lowest, part.name.index);
+    }
+    const bool is_known = job.kind != DiskJob::Kind::kRemove || job.keep.run == job.subject.run;
+    return is_known && lowest > 0 && lowest < job.keep.world_size &&
+           size_of_file(job.directory + "/" + wire::to_text(wire::PartName{job.keep, lowest - 1})) >= 0;
+}
+
 void clear_directory(const DiskJob& job, const std::filesystem::path& rejected) {
+    const bool has_old_files = job.keep || job.kind == DiskJob::Kind::kRemove;
+    const bool lists = job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
+    for (const wire::PartName& name : job.earlier) {
+        if (is_obsolete(job, name.snapshot)) {
+            ::unlink((job.directory + "/" + wire::to_text(name)).c_str());
+        }
+    }
+    if (!lists) {
+        return;
+    }
     std::vector<std::filesystem::path> files;
     std::error_code ignored;  // what stays is tried again with the next snapshot
     for (std::filesystem::directory_iterator file(job.directory, ignored); file != decltype(file)();

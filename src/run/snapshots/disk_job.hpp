@@ -3,6 +3,9 @@
 // Blocks; HeldParts runs it in a helper process. A part has several holders, which may share the directory or not, so
 // the first to create its unfinished file writes it. A file gets its name only when it is durable. Files of other
 // trainings, and those with other names, are left alone.
+//
+// A node removes the old parts that it has written by name. It lists the directory for all else only if it does not
+// find a part of the nodes before it there, so only the first two of the nodes that share a directory do.
 #pragma once
 
 #include <cstdint>
@@ -33,7 +36,8 @@ struct DiskJob {
     wire::SnapshotId subject{};
     wire::SnapshotId keep{};  // complete on disk; without one nothing is old
     std::vector<Part> parts{};
-    std::vector<std::string> marks{};  // names of empty files to create: wire::failed_loads_name()
+    std::vector<std::string> marks{};       // names of empty files to create: wire::failed_loads_name()
+    std::vector<wire::PartName> earlier{};  // what this node's earlier jobs were to write, and may still be there
 };
 
 [[nodiscard]] bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file);  // pure

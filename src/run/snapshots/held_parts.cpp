@@ -248,6 +248,11 @@ void HeldParts::start_task() {
             job.marks.push_back(wire::failed_loads_name(id, std::min(loads.failed_rounds, wire::kMaxFailedLoads)));
         }
     }
+    job.earlier = series->on_disk;
+    std::erase_if(series->on_disk, [&job = job](const auto& name) { return is_obsolete(job, name.snapshot); });
+    for (const DiskJob::Part& part : job.parts) {
+        series->on_disk.push_back(part.name);
+    }
     progress_at_ = started_at_ = os::now();
     auto helper = children_.fork(
         "ddl-snapshots", [&job = job](const os::Fd& socket) { run_in_helper(job, socket); },
@@ -331,7 +336,7 @@ std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::fu
     for (auto& [key, series] : series_) {
         series.is_retiring = false;
         if (has_job_succeeded && series.finished) {
-            add_task(series, {DiskJob::Kind::kRemove, key.first, series.finished});
+            add_task(series, {DiskJob::Kind::kRemove, key.first, series.finished, series.keep});
         } else if (!(has_job_succeeded && was_round_cut_short_)) {
             write_all(key.first, series);
         }

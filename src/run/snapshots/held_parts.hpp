@@ -47,6 +47,7 @@ private:
     struct Series {
         std::map<wire::PartName, os::Fd> parts;
         std::map<wire::SnapshotId, Loads> loads;
+        std::vector<wire::PartName> on_disk;  // as far as this node was to write them
         wire::SnapshotId keep;
         wire::SnapshotId written;
         wire::SnapshotId finished;

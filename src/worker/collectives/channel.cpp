@@ -1,9 +1,12 @@
 #include "worker/collectives/channel.hpp"
 
 #include <algorithm>
+#include <bit>
+#include <utility>
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "worker/store_steps.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -13,7 +16,12 @@ using ddlaunch::StoreError;
 
 constexpr std::string_view kSessionClosed = "x";  // no result begins with it
 constexpr std::string_view kLastSession = "last";
-constexpr std::size_t kMaxNamedRanks = 16;
+// Behind the records of step 0, where release 0.2.0 does not look.
+constexpr char kCurrentRelease = '+';
+constexpr std::uint64_t kFirstSafeStep = 2;  // closing a session touches only those before it
+constexpr std::int64_t kMaxNamedRanks = 16;
+constexpr std::int64_t kMaxExactCount = 64;
+constexpr char kCollective[] = "collective";
 
 }  // namespace
 
@@ -25,8 +33,13 @@ std::string request_or_throw(const CollectiveCall& call, std::string_view data, 
     return *std::move(request);
 }
 
-CollectiveChannel::CollectiveChannel(const std::optional<ddlaunch::Store>& store, int rank, int world_size)
-    : rank_(rank), world_size_(world_size) {
+CollectiveChannel::CollectiveChannel(const std::optional<ddlaunch::Store>& store, int rank, int world_size,
+                                     bool is_private)
+    : rank_(rank),
+      world_size_(world_size),
+      step_(is_private ? kFirstSafeStep : 0),
+      claimed_(is_private),
+      are_all_current_(is_private) {
     if (store) {
         store_ = store->prefixed(std::to_string(world_size));
     }
@@ -34,14 +47,8 @@ CollectiveChannel::CollectiveChannel(const std::optional<ddlaunch::Store>& store
 
 std::vector<std::string> CollectiveChannel::run(const CollectiveCall& call, const std::string& request,
                                                 const Deadline& deadline) {
-    if (!unfinished_.empty() && unfinished_ != request) {
-        throw StoreError(StoreErrc::kInvalid,
-                         describe(call) + ": the previous collective failed; repeat that call before making another");
-    }
-    unfinished_ = request;
-    reply_limit_ = std::max(deadline.left(), ddlaunch::Store::kResyncLimit);
-    const std::string bytes = store_ ? result_of(call, request, deadline) : encode_result(combine_requests({request}));
-    unfinished_.clear();
+    const std::string bytes =
+        store_ ? result_of(describe(call) + ": ", request, {}, deadline) : encode_result(combine_requests({request}));
     auto result = decode_result(bytes, call, world_size_);
     if (!result) {
         throw StoreError(StoreErrc::kInvalid, result.error().message);
@@ -49,23 +56,34 @@ std::vector<std::string> CollectiveChannel::run(const CollectiveCall& call, cons
     return *std::move(result);
 }
 
-std::string CollectiveChannel::result_of(const CollectiveCall& call, const std::string& request,
+std::string CollectiveChannel::decide(const std::string& own, const Decider& decider, const Deadline& deadline) {
+    static_cast<void>(request_or_throw({}, {}, rank_, world_size_));  // refuses too many ranks
+    return store_ ? result_of("", own, decider, deadline) : decider({own});
+}
+
+std::string CollectiveChannel::result_of(const std::string& name, const std::string& request, const Decider& decider,
                                          const Deadline& deadline) {
+    if (unfinished_ && unfinished_ != request) {
+        throw StoreError(StoreErrc::kInvalid,
+                         name + "the previous collective failed; repeat that call before making another");
+    }
+    unfinished_ = request;
+    reply_limit_ = std::max(deadline.left(), ddlaunch::Store::kResyncLimit);
     for (;;) {
         if (!claimed_) {
             claim_rank();
         }
-        auto result =
-            posted_ ? std::nullopt : post(step_ == 0 ? request_or_throw({}, {}, rank_, world_size_) : request);
-        posted_ = true;
-        if (!result) {
-            result = await_result(call, deadline);
-        }
+        const std::string own = step_ == 0 ? request_or_throw({}, {}, rank_, world_size_) + kCurrentRelease : request;
+        const std::vector<std::string> requests = post_and_wait(name, own, decider != nullptr, deadline);
+        std::string result = finish_step(combines_ ? std::optional(combine(requests, decider)) : std::nullopt);
         posted_ = false;
-        if (result->starts_with(kSessionClosed)) {
+        if (step_ < kFirstSafeStep && result.starts_with(kSessionClosed)) {
             claimed_ = false;
-        } else if (step_++ > 0) {
-            return *std::move(result);
+        } else if (step_++ == 0) {
+            are_all_current_ = result.find(kCurrentRelease) == 1;
+        } else {
+            unfinished_.reset();
+            return result;
         }
     }
 }
@@ -82,75 +100,113 @@ void CollectiveChannel::claim_rank() {
     claimed_ = true;
 }
 
-// The result, if this rank is the last.
-std::optional<std::string> CollectiveChannel::post(const std::string& request) {
-    std::optional<std::string> result;
-    store_->set(key(step_, std::to_string(rank_)), request, reply_limit_);
-    if (store_->add(key(step_, "count"), 1, reply_limit_) == world_size_) {
-        result = encode_result(combine_requests(store_->multi_get(request_keys(0, world_size_), reply_limit_)));
-        store_->set(key(step_, "result"), *result, reply_limit_);
-        if (step_ == 0) {
-            store_->set(kLastSession, std::to_string(session_), reply_limit_);
-        } else {
-            store_->delete_key(key(step_ - 1, "count"), reply_limit_);
-            store_->delete_key(key(step_ - 1, "result"), reply_limit_);
+// Returns all requests if this rank combines them. Any other waits until the result is there.
+std::vector<std::string> CollectiveChannel::post_and_wait(const std::string& name, const std::string& request,
+                                                          bool is_decided, const Deadline& deadline) {
+    const std::string result = key(step_, "result");
+    for (std::string missing;; missing = missing_ranks()) {  // the step may end during the search
+        StoreSteps steps(*store_, deadline.left(), kCollective);
+        if (!std::exchange(posted_, true)) {
+            steps.set(key(step_, std::to_string(rank_)), request);
+            steps.post_add(key(step_, "count"), 1);
+            steps.post_wait(result);
+            const bool is_last = steps.integer() == world_size_;
+            combines_ = is_decided ? rank_ == 0 : is_last;
+        }
+        if (!combines_ && steps.wait_for(result)) {
+            return {};
+        }
+        if (auto requests = combines_ ? steps.read_all(request_keys()) : std::nullopt) {
+            return *std::move(requests);
+        }
+        if (!missing.empty()) {
+            throw StoreError(StoreErrc::kTimeout, concat({name, "timed out waiting for ", missing}));
         }
     }
-    if (step_ > 0) {
-        store_->delete_key(key(step_ - 1, std::to_string(rank_)), reply_limit_);
+}
+
+// The result leaves with this rank's next requests.
+std::string CollectiveChannel::combine(const std::vector<std::string>& requests, const Decider& decider) {
+    std::string result =
+        decider ? decider(requests) : encode_result(combine_requests(requests), step_ > 0 && are_all_current_);
+    StoreSteps steps(*store_, reply_limit_, kCollective);
+    if (step_ == 0) {
+        if (std::ranges::all_of(requests, [](const std::string& one) { return one.ends_with(kCurrentRelease); })) {
+            result += kCurrentRelease;
+        }
+        steps.set(kLastSession, std::to_string(session_));
+    } else {
+        steps.remove(key(step_ - 1, "count"));
+        steps.remove(key(step_ - 1, "result"));
     }
+    steps.set(key(step_, "result"), result);
     return result;
 }
 
-std::string CollectiveChannel::await_result(const CollectiveCall& call, const Deadline& deadline) {
-    const std::string result_key = key(step_, "result");
-    try {
-        return store_->get(result_key, deadline.left());
-    } catch (const StoreError& error) {
-        if (error.code() != StoreErrc::kTimeout) {
-            throw;
+// Reads the result, unless this rank has made it. A closed session keeps its keys, which a rank may yet combine.
+std::string CollectiveChannel::finish_step(std::optional<std::string> result) {
+    StoreSteps steps(*store_, reply_limit_, kCollective);
+    if (!result) {
+        steps.post_get(key(step_, "result"));
+    }
+    const std::string rank = std::to_string(rank_);
+    if (step_ < kFirstSafeStep) {
+        if (!result) {
+            result = steps.blob();
         }
+        if (step_ == 0 || result->starts_with(kSessionClosed)) {
+            return *std::move(result);
+        }
+        steps.post_compare_set(kLastSession, std::to_string(session_), std::to_string(session_ + 1));
+        steps.remove(key(0, "claim" + rank));
+        steps.remove(key(0, rank));
     }
-    reply_limit_ = ddlaunch::Store::kResyncLimit;
-    const std::string missing = missing_ranks();
-    if (auto late = store_->try_get(result_key, reply_limit_)) {
-        return *std::move(late);
+    steps.remove(key(step_, rank));
+    for (const std::string& diagnosis : std::exchange(diagnoses_, {})) {
+        steps.forget_diagnosis(diagnosis, world_size_);
     }
-    throw StoreError(StoreErrc::kTimeout, concat({describe(call), ": timed out waiting for ", missing}));
+    steps.post_add(key(step_, "count"), 1);
+    if (step_ < kFirstSafeStep) {
+        static_cast<void>(steps.blob());
+    } else if (!result) {
+        result = steps.blob();
+    }
+    if (steps.integer() == std::int64_t{2} * world_size_) {
+        steps.remove(key(step_, "count"));
+        steps.remove(key(step_, "result"));
+        steps.settle();
+    }
+    return *std::move(result);
 }
 
+// Ranks that miss the same number of others share one search. Of very many, about the same number will do.
 std::string CollectiveChannel::missing_ranks() {
-    const std::int64_t absent = world_size_ - store_->add(key(step_, "count"), 0, reply_limit_);
-    std::vector<std::string> named;
-    find_missing(0, world_size_, named);
-    if (named.empty()) {
-        return "a rank that has made the call, but has not finished it";
-    }
-    const std::int64_t more = named.size() == kMaxNamedRanks ? absent - std::ssize(named) : 0;
-    return concat({named.size() == 1 ? "rank " : "ranks ", join(named, ", "),
-                   more > 0 ? concat({" and ", std::to_string(more), " more"}) : ""});
-}
-
-// By halving, since the store only tells whether all of some keys exist.
-void CollectiveChannel::find_missing(int first, int end, std::vector<std::string>& found) {
-    if (found.size() == kMaxNamedRanks || store_->check(request_keys(first, end), reply_limit_)) {
-        return;
-    }
-    if (end - first == 1) {
-        found.push_back(std::to_string(first));
-        return;
-    }
-    find_missing(first, (first + end) / 2, found);
-    find_missing((first + end) / 2, end, found);
+    StoreSteps steps(*store_, {}, kCollective);
+    const std::int64_t absent = world_size_ - steps.add(key(step_, "count"), 0);
+    const auto digits = static_cast<std::int64_t>(std::bit_width(static_cast<std::uint64_t>(absent)));
+    const std::int64_t kind = std::min(absent, kMaxExactCount + digits);
+    const std::string& diagnosis = *diagnoses_.insert(key(step_, "missing" + std::to_string(kind))).first;
+    return steps.diagnose(diagnosis, world_size_, "some ranks", [&]() -> std::string {
+        std::vector<std::string> named;
+        for (const std::size_t rank : steps.find_absent(request_keys(), absent > 0 ? kMaxNamedRanks : 0)) {
+            named.push_back(std::to_string(rank));
+        }
+        if (named.empty()) {
+            return "a rank that has made the call, but has not finished it";
+        }
+        const std::int64_t more = std::ssize(named) == kMaxNamedRanks ? absent - kMaxNamedRanks : 0;
+        return concat({named.size() == 1 ? "rank " : "ranks ", join(named, ", "),
+                       more > 0 ? concat({" and ", std::to_string(more), " more"}) : ""});
+    });
 }
 
 std::string CollectiveChannel::key(std::uint64_t step, std::string_view name) const {
     return concat({std::to_string(session_), "/", std::to_string(step), "/", name});
 }
 
-std::vector<std::string> CollectiveChannel::request_keys(int first, int end) const {
+std::vector<std::string> CollectiveChannel::request_keys() const {
     std::vector<std::string> keys;
-    for (int rank = first; rank < end; ++rank) {
+    for (int rank = 0; rank < world_size_; ++rank) {
         keys.push_back(key(step_, std::to_string(rank)));
     }
     return keys;

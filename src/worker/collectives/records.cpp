@@ -16,6 +16,7 @@ namespace {
 
 constexpr std::size_t kCallBytes = 5 * wire::kWordBytes;
 constexpr char kValuesTag = 'v';
+constexpr char kPackedTag = 'p';
 constexpr char kErrorTag = 'e';
 
 // Integers are added and multiplied without a sign, which wraps around.
@@ -140,14 +141,23 @@ std::string disagreement_in(const std::vector<std::string>& requests) {
     return {};
 }
 
+// `bytes` begin with their tag.
 std::optional<std::vector<std::string>> decode_values(std::string_view bytes, std::size_t count) {
+    const bool is_packed = bytes.starts_with(kPackedTag);
+    bytes.remove_prefix(1);
     std::vector<std::string> values;
-    while (values.size() < count) {
-        if (bytes.size() < wire::kWordBytes || bytes.size() - wire::kWordBytes < wire::word_at(bytes, 0)) {
+    for (std::size_t size = 0; values.size() < count; bytes.remove_prefix(size)) {
+        if (!is_packed || values.empty()) {
+            if (bytes.size() < wire::kWordBytes) {
+                return std::nullopt;
+            }
+            size = wire::word_at(bytes, 0);
+            bytes.remove_prefix(wire::kWordBytes);
+        }
+        if (bytes.size() < size) {
             return std::nullopt;
         }
-        values.emplace_back(bytes.substr(wire::kWordBytes, wire::word_at(bytes, 0)));
-        bytes.remove_prefix(wire::kWordBytes + values.back().size());
+        values.emplace_back(bytes.substr(0, size));
     }
     return values;
 }
@@ -209,30 +219,32 @@ CollectiveResult combine_requests(const std::vector<std::string>& requests) {
     return values;
 }
 
-std::string encode_result(const CollectiveResult& result) {
-    std::string bytes(1, result ? kValuesTag : kErrorTag);
-    const auto add = [&bytes](const std::string& value) {
-        bytes.append(wire::encode_words({value.size()})).append(value);
-    };
+std::string encode_result(const CollectiveResult& result, bool may_pack) {
     if (!result) {
-        add(result.error().message);
-        return bytes;
+        return kErrorTag + wire::encode_words({result.error().message.size()}) + result.error().message;
     }
+    const bool is_packed = may_pack && std::ranges::all_of(*result, [&result](const std::string& value) {
+                               return value.size() == result->front().size();
+                           });
+    std::string bytes(1, is_packed ? kPackedTag : kValuesTag);
     for (const std::string& value : *result) {
-        add(value);
+        if (!is_packed || bytes.size() == 1) {
+            bytes += wire::encode_words({value.size()});
+        }
+        bytes += value;
     }
     return bytes;
 }
 
 CollectiveResult decode_result(std::string_view bytes, const CollectiveCall& call, int world_size) {
     if (bytes.starts_with(kErrorTag)) {
-        if (const auto message = decode_values(bytes.substr(1), 1)) {
+        if (const auto message = decode_values(bytes, 1)) {
             return fail(printable(message->front()));
         }
     }
     const int count = is_gather(call) ? world_size : call.kind == CollectiveKind::kBarrier ? 0 : 1;
-    auto values =
-        bytes.starts_with(kValuesTag) ? decode_values(bytes.substr(1), static_cast<std::size_t>(count)) : std::nullopt;
+    const bool has_values = bytes.starts_with(kValuesTag) || bytes.starts_with(kPackedTag);
+    auto values = has_values ? decode_values(bytes, static_cast<std::size_t>(count)) : std::nullopt;
     const auto fits = [&call](const std::string& value) {
         return fits_call(call, value.size());
     };

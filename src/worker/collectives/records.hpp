@@ -28,7 +28,8 @@ using CollectiveResult = Result<std::vector<std::string>>;
 // The requests are in rank order. Error: they disagree, or one is damaged.
 [[nodiscard]] CollectiveResult combine_requests(const std::vector<std::string>& requests);
 
-[[nodiscard]] std::string encode_result(const CollectiveResult& result);
+// `may_pack`: values of one size go without a size each, which release 0.2.0 cannot read.
+[[nodiscard]] std::string encode_result(const CollectiveResult& result, bool may_pack = false);
 // Ignores what follows the record. Error also if the values do not fit the call, so they are safe to copy.
 [[nodiscard]] CollectiveResult decode_result(std::string_view bytes, const CollectiveCall& call, int world_size);
 

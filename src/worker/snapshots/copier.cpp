@@ -79,6 +79,7 @@ Copier::~Copier() {
     changed_.notify_all();
     exchange_.interrupt();
     thread_.join();
+    exchange_.retire();
 }
 
 void Copier::submit(SnapshotDraft draft) {

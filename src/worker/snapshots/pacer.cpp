@@ -11,7 +11,9 @@ namespace {
 
 constexpr std::chrono::milliseconds kLookAtTime(20);
 constexpr std::chrono::microseconds kLookAtVotes(50);
-constexpr std::chrono::seconds kVoteTimeout(2);
+// A vote that takes longer is held again on a later step, since the training may be waiting for it.
+constexpr std::chrono::milliseconds kVoteTimeout(2000);
+constexpr int kVotesPerMillisecond = 10;
 constexpr std::uint64_t kMaxDistance = std::uint64_t{1} << 30U;
 // After that, a disk that is slow or hangs costs the memory of one more snapshot.
 constexpr std::chrono::seconds kLongestPin(60);
@@ -30,6 +32,7 @@ Pacer::~Pacer() {
     session_.is_closing = true;
     exchange_.interrupt();
     thread_.join();
+    exchange_.retire();
 }
 
 bool Pacer::is_due(std::uint64_t step) noexcept {
@@ -82,9 +85,10 @@ bool Pacer::is_time() {
 
 // The first exchange also waits until it is time for every rank.
 void Pacer::agree() {
+    const auto limit = kVoteTimeout + std::chrono::milliseconds(session_.world.world_size / kVotesPerMillisecond);
     for (distance_ = std::max<std::uint64_t>(distance_ / 2, 1);; distance_ = std::min(2 * distance_, kMaxDistance)) {
         const std::uint64_t step = exchange_.greatest({words_.asked - 1}).front() + distance_;
-        const auto refusals = exchange_.greatest_within({!wire::propose_step(words_, step)}, kVoteTimeout);
+        const auto refusals = exchange_.greatest_within({!wire::propose_step(words_, step)}, limit);
         if (refusals && refusals->front() == 0) {
             wire::agree_on_step(words_, step, 0);
             return;

@@ -19,7 +19,8 @@ enum class PartCall : char { kCopy = 'c', kFromMemory = 'm', kFromDisk = 'd' };
 constexpr std::size_t kPartTextBytes = 256;
 constexpr std::uint64_t kCallersAtOnce = 64;
 constexpr std::string_view kHasIt = "=";
-constexpr std::chrono::seconds kDialTimeout(10);
+// No caller waits for a copy, but the next snapshot does. The copier tries again later.
+constexpr std::chrono::seconds kCopyDialTimeout(10);
 constexpr int kFetchRetries = 3;
 constexpr std::chrono::milliseconds kFetchPause(250);
 
@@ -38,9 +39,7 @@ std::string receive_text(ByteStream& from, const WaitLimit& limit) {
 
 ByteStream call_server(const SnapshotSession& session, const Contact& contact, std::uint64_t rank, PartCall call,
                        const wire::PartName& name, const WaitLimit& limit) {
-    WaitLimit dialling = limit;
-    dialling.timeout = kDialTimeout;
-    ByteStream server = call_rank(session.world, session.key, contact, rank, "rank " + std::to_string(rank), dialling);
+    ByteStream server = call_rank(session.world, session.key, contact, rank, "rank " + std::to_string(rank), limit);
     send_text(server, static_cast<char>(call) + wire::to_text(name), limit);
     return server;
 }
@@ -169,7 +168,8 @@ void PartServer::take_copy(ByteStream& caller, const wire::PartName& name) {
 std::string copy_to_holder(const SnapshotSession& session, const ResumeTask& task, const wire::PartName& name,
                            int file) try {
     const WaitLimit limit = session.in_background();
-    ByteStream holder = call_server(session, task.holder_contact, task.holder, PartCall::kCopy, name, limit);
+    ByteStream holder = call_server(session, task.holder_contact, task.holder, PartCall::kCopy, name,
+                                    session.in_background(kCopyDialTimeout));
     if (receive_text(holder, limit) == kHasIt) {
         return {};
     }
@@ -185,9 +185,11 @@ Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetc
     const PartSource& source = fetch.source;
     const auto first_on_node = static_cast<std::uint64_t>(session.world.rank - session.world.local_rank);
     const bool is_local = source.rank == first_on_node;
+    const Deadline deadline(limit.timeout);
     Result<Image> image = fetch_once(session, fetch, is_local, limit);
     // A copy that is given up may have been the only one, and the snapshot's other parts are dropped with it.
-    for (int pause = 1; !image && image.error().is_missing && !is_local && pause <= kFetchRetries; ++pause) {
+    for (int pause = 1; !image && image.error().is_missing && !is_local && pause <= kFetchRetries && !deadline.passed();
+         ++pause) {
         std::this_thread::sleep_for(pause * kFetchPause);
         image = fetch_once(session, fetch, is_local, limit);
     }

@@ -139,6 +139,9 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         if (!task.error.empty()) {
             throw_checkpoint_error(task.error);
         }
+        if (store) {
+            Exchange::remove_retired(*store);
+        }
         // That makes room for what is fetched.
         session.pool.drop([&task](const auto& part) { return std::ranges::count(task.incomplete, part.snapshot) > 0; });
         // From here on, so that no rank has gone on before another has begun.
@@ -147,7 +150,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             session.agent.ask(PartAction::kLoading, chosen, -1, failed[task.chosen]);
         }
         const bool has_parts = fetch_parts(session, resumed, offer, limit);
-        Exchange exchange(prefixed(store, task.next, "resume"), world.world_size);
+        Exchange exchange(prefixed(store, task.next, "resume"), world.rank, world.world_size);
         const Exchange::Values worst = exchange.greatest({!has_parts, !resumed.is_from_memory});
         if (worst.front() == 0) {
             resumed.is_from_memory = worst.back() == 0;

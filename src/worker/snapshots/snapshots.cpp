@@ -198,16 +198,15 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
     const worker::Contact contact =
         state.server ? state.server->contact() : worker::Contact{worker::random_word(), 0, 0, {}};
     worker::Resumed resumed = resume_snapshot(session, contact, store, at_least, limit);
-    const auto exchange = [&](const char* thread) {
-        return worker::Exchange(worker::prefixed(state.connect(limit.timeout), resumed.task.next, thread),
-                                world.world_size);
+    const auto exchange = [&](const std::optional<Store>& own, const char* thread) {
+        return worker::Exchange(worker::prefixed(own, resumed.task.next, thread), world.rank, world.world_size);
     };
     state.has_resumed = true;
     state.next = resumed.task.next;
     state.loading = resumed.task.chosen;
     state.planned_stop = worker::planned_stop_reached();
-    worker::Exchange for_pacer = exchange("pacer");
-    state.copier.emplace(session, resumed.task, exchange("copier"));
+    worker::Exchange for_pacer = exchange(state.connect(limit.timeout), "pacer");
+    state.copier.emplace(session, resumed.task, exchange(state.round ? state.connect(limit.timeout) : store, "copier"));
     state.pacer.emplace(session, *state.copier, std::move(for_pacer));
     ++running_snapshots;
     if (!state.loading) {

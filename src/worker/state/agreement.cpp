@@ -1,11 +1,17 @@
 #include "worker/state/agreement.hpp"
 
+#include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "base/concat.hpp"
+#include "worker/store_steps.hpp"
 
 namespace ddl::worker {
 namespace {
+
+constexpr std::size_t kRanksPerRequest = 4096;   // a request holds up the server's other clients
+constexpr std::int64_t kMaxClearedAttempts = 4;  // more than one is due only after a timeout
 
 std::string load_key(std::int64_t attempt, const char* what, int rank = 0) {
     return std::to_string(attempt) + "/" + what + "/" + std::to_string(rank);
@@ -25,38 +31,96 @@ std::string LoadAgreement::agree(const std::string& offer, const Planner& planne
     if (!store_) {
         return planner({offer}).front();
     }
-    attempt_ = store_->add("attempts", world_.rank == 0 ? 1 : 0, limit_.timeout);
-    return world_.rank == 0 ? lead(offer, planner) : follow(offer, is_answer);
+    try {
+        {
+            StoreSteps steps(*store_, limit_.timeout, call_);
+            steps.post_add("attempts", world_.rank == 0 ? 1 : 0);
+            steps.post_add("idle", 0);
+            attempt_ = steps.integer();
+            idle_ = steps.integer();
+        }
+        return world_.rank == 0 ? lead(offer, planner) : follow(offer, is_answer);
+    } catch (const ddlaunch::StoreError&) {
+        limit_.check_round();
+        throw;
+    }
 }
 
+void LoadAgreement::wake_early_ranks() {
+    StoreSteps steps(*store_, limit_.timeout, call_);
+    steps.set(load_key(attempt_, "open"), "-");
+    steps.flush();
+    for (std::size_t rank = 1; std::cmp_less(rank, world_.world_size); rank += kRanksPerRequest) {
+        const std::vector<std::string> keys = keys_from(rank, attempt_ - 1, "task");
+        if (idle_ == attempt_ - 1) {
+            steps.multi_set(keys, std::vector<std::string>(keys.size(), "-"));
+            continue;
+        }
+        for (const std::string& key : keys) {
+            steps.append(key, "-");  // spares a task that the rank has yet to read
+        }
+    }
+}
+
+std::vector<std::string> LoadAgreement::await_offers(const std::string& own) {
+    std::vector<std::string> offers{own};
+    while (std::cmp_less(offers.size(), world_.world_size)) {
+        const std::vector<std::string> keys = keys_from(offers.size(), attempt_, "offer");
+        const Deadline deadline(limit_.timeout);
+        StoreSteps steps(*store_, limit_.timeout, call_);
+        if (auto some = steps.read_all(keys)) {
+            std::ranges::move(*some, std::back_inserter(offers));
+            continue;
+        }
+        for (const std::size_t index : steps.find_absent(keys, 1)) {
+            limit_.check(deadline, concat({"rank ", std::to_string(offers.size() + index), " to call ", call_, "()"}));
+        }
+    }
+    return offers;
+}
+
+// With all offers in, no rank needs a key of an earlier attempt. The idle attempt begins before any rank has its task.
 std::string LoadAgreement::lead(const std::string& offer, const Planner& planner) {
-    store_->set(load_key(attempt_, "open"), "-", limit_.timeout);
-    for (int rank = 1; rank < world_.world_size; ++rank) {
-        // Wakes a rank that waits in the attempt before, and spares a task that it has yet to read.
-        store_->append(load_key(attempt_ - 1, "task", rank), "-", limit_.timeout);
+    wake_early_ranks();
+    const std::vector<std::string> tasks = planner(await_offers(offer));
+    StoreSteps steps(*store_, limit_.timeout, call_);
+    for (std::int64_t attempt = oldest_to_clear() - 1; attempt <= attempt_; ++attempt) {
+        steps.remove(load_key(attempt, "open"));
+        steps.remove(load_key(attempt, "damage"));
     }
-    std::vector<std::string> offers{offer};
-    for (int rank = 1; rank < world_.world_size; ++rank) {
-        const std::string awaited = concat({"rank ", std::to_string(rank), " to call ", call_, "()"});
-        offers.push_back(await(load_key(attempt_, "offer", rank), awaited));
+    steps.set(load_key(attempt_ + 1, "open"), "-");
+    steps.post_add("attempts", 1);
+    steps.set("idle", std::to_string(attempt_ + 1));
+    for (std::size_t rank = 1; rank < tasks.size(); rank += kRanksPerRequest) {
+        steps.multi_set(keys_from(rank, attempt_, "task"), std::span(tasks).subspan(rank));
     }
-    const std::vector<std::string> tasks = planner(offers);
-    for (std::size_t rank = 1; rank < tasks.size(); ++rank) {
-        store_->set(load_key(attempt_, "task", static_cast<int>(rank)), tasks[rank], limit_.timeout);
-    }
-    // A set() has no answer. Without one, the next attempt could overtake these on another connection.
-    store_->add("attempts", 0, limit_.timeout);
+    // Without an answer, the next attempt could overtake the tasks on another connection.
+    steps.remove(load_key(attempt_, "task"));
+    static_cast<void>(steps.integer());
+    steps.settle();
     return tasks.front();
 }
 
 std::string LoadAgreement::follow(const std::string& offer, const IsAnswer& is_answer) {
-    for (;;) {
-        store_->set(load_key(attempt_, "offer", world_.rank), offer, limit_.timeout);
-        std::string task = await(load_key(attempt_, "task", world_.rank), "all ranks to call " + call_ + "()");
+    for (bool is_over = attempt_ == idle_;; is_over = true) {
+        if (is_over) {
+            StoreSteps steps(*store_, limit_.timeout, call_);
+            await(steps, load_key(++attempt_, "open"), "rank 0 to call " + call_ + "()");
+        }
+        StoreSteps steps(*store_, limit_.timeout, call_);
+        const std::string key = load_key(attempt_, "task", world_.rank);
+        steps.set(load_key(attempt_, "offer", world_.rank), offer);
+        await(steps, key, "all ranks to call " + call_ + "()");
+        steps.post_get(key);
+        for (std::int64_t attempt = oldest_to_clear(); attempt <= attempt_; ++attempt) {
+            steps.remove(load_key(attempt, "offer", world_.rank));
+            steps.remove(load_key(attempt, "task", world_.rank));
+        }
+        std::string task = steps.blob();
+        steps.settle();
         if (is_answer(task)) {
             return task;
         }
-        static_cast<void>(await(load_key(++attempt_, "open"), "rank 0 to call " + call_ + "()"));
     }
 }
 
@@ -66,18 +130,34 @@ void LoadAgreement::tell_damage(const std::string& damage) {
     }
 }
 
-std::string LoadAgreement::await_damage() {
-    return await(load_key(attempt_, "damage"), "another rank to read the file");
+std::string LoadAgreement::await_damage() try {
+    StoreSteps steps(*store_, limit_.timeout, call_);
+    await(steps, load_key(attempt_, "damage"), "another rank to read the file");
+    steps.post_get(load_key(attempt_, "damage"));
+    return steps.blob();
+} catch (const ddlaunch::StoreError&) {
+    limit_.check_round();
+    throw;
 }
 
-std::string LoadAgreement::await(const std::string& key, const std::string& awaited) {
+void LoadAgreement::await(StoreSteps& steps, const std::string& key, const std::string& awaited) {
     const Deadline deadline(limit_.timeout);
-    try {
-        return store_->get(key, limit_.timeout);
-    } catch (const ddlaunch::StoreError&) {
-        limit_.check(deadline, awaited);  // has better words than a key's name
-        throw;
+    for (steps.post_wait(key); !steps.await(deadline.left()); steps.post_wait(key)) {
+        limit_.check(deadline, awaited);
     }
+}
+
+// As many as one request takes.
+std::vector<std::string> LoadAgreement::keys_from(std::size_t rank, std::int64_t attempt, const char* what) const {
+    std::vector<std::string> keys;
+    for (; keys.size() < kRanksPerRequest && std::cmp_less(rank, world_.world_size); ++rank) {
+        keys.push_back(load_key(attempt, what, static_cast<int>(rank)));
+    }
+    return keys;
+}
+
+std::int64_t LoadAgreement::oldest_to_clear() const {
+    return std::max(idle_, attempt_ - kMaxClearedAttempts);
 }
 
 }  // namespace ddl::worker

@@ -2,7 +2,11 @@
 //
 // Rank 0 numbers the attempts. The store may hold any remains of earlier ones: a call can be repeated after a timeout,
 // and torchrun keeps its store across restarts. So a task names the offer it answers, and a rank that is given
-// anything else moves on to the next attempt.
+// anything else moves on to the next attempt. A rank that comes before rank 0 may be waiting in the attempt before, as
+// those of release 0.2.0 always are, so rank 0 first gives all ranks an empty task there.
+//
+// Each finished attempt is followed by an idle one without tasks, in which a rank knows to wait for rank 0. A rank
+// deletes its own keys. Four stay: the numbers of the last and the idle attempt, its `open`, and the last `damage`.
 #pragma once
 
 #include <cstdint>
@@ -15,6 +19,8 @@
 #include "worker/state/io.hpp"
 
 namespace ddl::worker {
+
+class StoreSteps;
 
 class LoadAgreement {
 public:
@@ -39,15 +45,20 @@ public:
     [[nodiscard]] std::string await_damage();
 
 private:
+    void wake_early_ranks();
+    [[nodiscard]] std::vector<std::string> await_offers(const std::string& own);
     [[nodiscard]] std::string lead(const std::string& offer, const Planner& planner);
     [[nodiscard]] std::string follow(const std::string& offer, const IsAnswer& is_answer);
-    [[nodiscard]] std::string await(const std::string& key, const std::string& awaited);
+    void await(StoreSteps& steps, const std::string& key, const std::string& awaited);
+    [[nodiscard]] std::vector<std::string> keys_from(std::size_t rank, std::int64_t attempt, const char* what) const;
+    [[nodiscard]] std::int64_t oldest_to_clear() const;
 
     const ddlaunch::World& world_;
     std::optional<ddlaunch::Store> store_;
     WaitLimit limit_;
     std::string call_;
     std::int64_t attempt_ = 0;
+    std::int64_t idle_ = 0;
 };
 
 // For a planner. Throws if an offer cannot be decoded.

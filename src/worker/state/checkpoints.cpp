@@ -78,7 +78,7 @@ struct LoadAttempt {
     std::string damage;  // what is wrong with the file that the task names
 };
 
-LoadAttempt try_to_load(const ddlaunch::World& world, const CheckpointDirectory& directory, AgentMemory& memory,
+LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& directory, AgentMemory& memory,
                         LoadAgreement& agreement, const LoadRules& rules, const WaitLimit& limit) {
     const bool first_on_node = is_first_on_node(world);
     std::optional<Image> image = first_on_node ? intact_copy(memory, limit) : std::nullopt;
@@ -86,7 +86,7 @@ LoadAttempt try_to_load(const ddlaunch::World& world, const CheckpointDirectory&
     Offer offer{node_key(world), {}, server.contact()};
     if (first_on_node) {
         const auto mark = memory.get_mark(limit);  // first: a file is there before its mark
-        const Stamp on_disk = directory.newest();
+        const Stamp on_disk = directory.note_earlier_files();
         offer.holdings = {image ? image->stamp() : Stamp(), on_disk, on_disk.run > 0 ? directory.training() : 0, mark};
     }
     const LoadTask task = agree_on_load(agreement, offer, rules);
@@ -175,8 +175,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         bool came_from_memory = false;
         bool has_copy_in_memory = false;
         bool is_sharded = false;  // load() has to give each rank its own state
-        worker::StateComparison of_saves{""};
-        worker::StateComparison of_keeps{""};
+        worker::StateComparison of_saves{"", {}};
+        worker::StateComparison of_keeps{"", {}};
     };
     SinceLoad since_load{};
 
@@ -220,13 +220,19 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         }
     }
 
-    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
-    std::string compare(worker::StateComparison& comparison, const char* call, worker::Parts parts, bool writes) const {
-        const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
-        if (is_possible || writes) {
+    void inspect(worker::StateComparison& comparison, worker::Parts parts, bool writes) const {
+        const bool compares = world.world_size > 1 && world.store_is_served && memory.available();
+        if (compares || writes) {
             worker::refuse_unreadable(parts);
         }
-        const auto difference = is_possible ? comparison.compare(world, last.step, parts) : std::nullopt;
+        if (compares) {
+            comparison.note(parts);
+        }
+    }
+
+    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
+    std::string compare(worker::StateComparison& comparison, const char* call) const {
+        const auto difference = comparison.compare(world, last.step);
         if (!difference) {
             return {};
         }
@@ -309,9 +315,6 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         last = {};
         kept.forget();
         opened.reset();
-        if (worker::is_first_on_node(world)) {
-            directory.note_earlier_files();
-        }
         worker::LoadAgreement agreement(world, connect(wait.timeout), wait, "load");
         std::uint64_t run = 0;  // above the damaged files, too
         std::string last_damage;
@@ -329,12 +332,12 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
                     ddl::concat({last_damage, "; trying step ", std::to_string(task.newest.step)}));
             }
             run = std::max(run, task.mark.run);
-            shards.emplace(world, agreement.attempt(), wait.timeout);
+            shards.emplace(world, agreement.attempt(), task, wait.timeout);
             const std::string name =
                 ddl::concat({std::to_string(world.generation), "/", std::to_string(agreement.attempt())});
             since_load = {.wanted = wanted,
-                          .of_saves = worker::StateComparison(name + "/save"),
-                          .of_keeps = worker::StateComparison(name + "/keep")};
+                          .of_saves = worker::StateComparison(name + "/save", wait.timeout),
+                          .of_keeps = worker::StateComparison(name + "/keep", wait.timeout)};
             if (image && image->is_shard_list()) {
                 since_load.is_sharded = wanted == Wanted::kOwnState && world.world_size > 1;
                 damage = check_shards(*image, wanted, wait);
@@ -405,12 +408,13 @@ void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& 
     State& state = *state_;
     state.prepare_save(step);
     worker::refuse_aborted_results(step, state.world.rank == 0);
-    state.compare(state.since_load.of_saves, "save()", parts, state.world.rank == 0);
+    state.inspect(state.since_load.of_saves, parts, state.world.rank == 0);
     if (state.world.rank == 0) {
         state.directory.make_room(state.last, state.since_load.loaded);
         state.directory.write(state.last, parts);
     }
     state.note_progress(ddl::wire::Durability::kDisk);
+    state.compare(state.since_load.of_saves, "save()");
 }
 
 void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_view>& parts) {
@@ -432,12 +436,9 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
         }
         return;
     }
-    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts,
-                                                  state.world.local_rank == 0 && state.memory.available());
-        !warning.empty()) {
-        worker::leave_warning_for_load(state.world.generation, warning);
-    }
-    if (state.world.local_rank == 0 && state.memory.available()) {
+    const bool writes = state.world.local_rank == 0 && state.memory.available();
+    state.inspect(state.since_load.of_keeps, parts, writes);
+    if (writes) {
         state.since_load.has_copy_in_memory = true;
         if (const std::string why = state.kept.keep(state.memory, state.last, parts, state.limit()); why.empty()) {
             state.note_progress(ddl::wire::Durability::kMemory);
@@ -445,6 +446,9 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
             state.warn_once(
                 ddl::concat({"step ", std::to_string(step), " is not kept, and later ones may not be: ", why}));
         }
+    }
+    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()"); !warning.empty()) {
+        worker::leave_warning_for_load(state.world.generation, warning, state.limit());
     }
     // Without a launcher nothing restarts this process, so nothing is lost.
     if (state.world.local_rank == 0 && state.world.launched && !state.memory.available()) {

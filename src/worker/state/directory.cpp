@@ -34,6 +34,10 @@ std::vector<std::string> names_in(const std::string& path) {
     return names;
 }
 
+Stamp newest_in(const std::set<Stamp>& stamps) {
+    return stamps.empty() ? Stamp() : *stamps.rbegin();
+}
+
 void sync_directory(const std::string& path) {
     const os::Fd directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     if (!directory || (::fsync(directory.get()) != 0 && errno != EINVAL)) {  // some file systems have no such call
@@ -124,9 +128,8 @@ std::string CheckpointDirectory::path_of(const Stamp& stamp) const {
     return path_of(file_name_of(stamp));
 }
 
-std::set<Stamp> CheckpointDirectory::complete() const {
+std::set<Stamp> CheckpointDirectory::complete(const std::vector<std::string>& names) const {
     std::set<Stamp> stamps;
-    const std::vector<std::string> names = names_in(path_);
     for (const std::string& name : names) {
         const auto stamp = stamp_in_name(name);
         if (stamp && name == file_name_of(*stamp) && !damaged_.contains(*stamp) &&
@@ -138,12 +141,11 @@ std::set<Stamp> CheckpointDirectory::complete() const {
 }
 
 Stamp CheckpointDirectory::newest() const {
-    const std::set<Stamp> stamps = complete();
-    return stamps.empty() ? Stamp() : *stamps.rbegin();
+    return newest_in(complete(names_in(path_)));
 }
 
 Stamp CheckpointDirectory::newest_with_damaged() const {
-    return std::max(newest(), damaged_.empty() ? Stamp() : *damaged_.rbegin());
+    return std::max(newest(), newest_in(damaged_));
 }
 
 Result<Image> CheckpointDirectory::read(const Stamp& stamp, const WaitLimit& limit,
@@ -238,8 +240,10 @@ Stamp CheckpointDirectory::write(const Stamp& stamp, Parts parts, std::uint64_t 
     return tidy_up(stamp);
 }
 
-void CheckpointDirectory::write_shard(const Stamp& stamp, const Shard& shard, Parts parts) const {
-    refuse_if_foreign(stamp);
+void CheckpointDirectory::write_shard(const Stamp& stamp, const Shard& shard, Parts parts, bool may_list) const {
+    if (may_list || training() != 0) {
+        refuse_if_foreign(stamp);
+    }
     make_directories(path_);
     write_file(path_of(file_name_of(stamp, shard)), stamp, parts, kCheckpointFormat);
     sync_directory(path_);
@@ -269,8 +273,19 @@ void CheckpointDirectory::remove_unfinished(const Stamp& up_to) const {
     }
 }
 
-void CheckpointDirectory::note_earlier_files() {
-    earlier_files_ = names_in(path_);
+Stamp CheckpointDirectory::note_earlier_files() {
+    return newest_in(complete(earlier_files_.emplace(names_in(path_))));
+}
+
+// The file's name makes it a leftover, should its maker die.
+bool CheckpointDirectory::elect_cleaner(const Stamp& election) const {
+    make_directories(path_);
+    const os::Fd file(::open((path_of(election) + kUnfinished).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    return file || errno != EEXIST;
+}
+
+void CheckpointDirectory::end_election(const Stamp& election) const {
+    ::unlink((path_of(election) + kUnfinished).c_str());
 }
 
 std::optional<std::set<std::string>> CheckpointDirectory::shards_of(const Stamp& stamp) const {
@@ -298,7 +313,7 @@ void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) 
     }
     // There is one too many if a writer has died between its file and the removal of the oldest.
     static_cast<void>(keep_newest(stamp, files_));
-    const std::set<Stamp> checkpoints = complete();
+    const std::set<Stamp> checkpoints = complete(names_in(path_));
     for (const std::string& name : names) {
         const auto one = is_shard_name(name) ? stamp_in_name(name) : std::nullopt;
         if (one && checkpoints.contains(*one) && !listed.contains(*one)) {
@@ -313,7 +328,7 @@ void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) 
 
 // Of the checkpoints before that one. Returns those that stay.
 std::set<Stamp> CheckpointDirectory::keep_newest(const Stamp& before, std::size_t count) const {
-    std::set<Stamp> older = complete();
+    std::set<Stamp> older = complete(names_in(path_));
     older.erase(older.lower_bound(before), older.end());
     for (; older.size() > count; older.erase(older.begin())) {
         ::unlink(path_of(*older.begin()).c_str());

@@ -39,19 +39,25 @@ public:
         damaged_ = damaged;
     }
     // For make_room(). Called before the ranks agree on a load, it cannot see a file of this round or a later one.
-    void note_earlier_files();
+    // Returns newest().
+    [[nodiscard]] Stamp note_earlier_files();
+    // Of the nodes that share the directory and name the same `election`, one gets true. It removes the vote's file
+    // once all have asked. Where that file cannot be made, all get true.
+    [[nodiscard]] bool elect_cleaner(const Stamp& election) const;
+    void end_election(const Stamp& election) const;
     // Removes what interrupted saves had left by then. `elsewhere`: no other node has a later checkpoint.
     void make_room(const Stamp& stamp, const Stamp& elsewhere);
     // Returns the oldest checkpoint that stays.
     Stamp write(const Stamp& stamp, Parts parts, std::uint64_t format = kCheckpointFormat);
-    void write_shard(const Stamp& stamp, const Shard& shard, Parts parts) const;
+    // Only a rank that `may_list` looks for another writer's files in a directory without a label.
+    void write_shard(const Stamp& stamp, const Shard& shard, Parts parts, bool may_list) const;
     void write_label() const;  // once the shards count
     void remove_shard(const Stamp& stamp, const Shard& shard) const;
     void remove_shards(const Stamp& older_than) const;
 
 private:
     [[nodiscard]] std::string path_of(const Stamp& stamp) const;
-    [[nodiscard]] std::set<Stamp> complete() const;
+    [[nodiscard]] std::set<Stamp> complete(const std::vector<std::string>& names) const;
     [[nodiscard]] std::string path_of(std::string_view name) const;
     [[nodiscard]] bool has_files() const;  // checkpoints or shards
     void write_file(const std::string& path, const Stamp& stamp, Parts parts, std::uint64_t format) const;

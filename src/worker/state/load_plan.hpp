@@ -26,6 +26,7 @@ struct Offer {
     std::uint64_t node = 0;
     Holdings holdings;
     Contact contact;
+    bool is_current = true;  // false: from release 0.2.0
 };
 
 struct LoadTask {
@@ -38,6 +39,7 @@ struct LoadTask {
     wire::CheckpointMark mark;
     std::string error;    // why the load fails
     std::string warning;  // only for rank 0
+    bool are_all_current = true;
 };
 
 // Both by rank.

@@ -2,6 +2,8 @@
 //
 // Each rank writes a shard under a new name. Rank 0 then writes the list of those names as the checkpoint's own file.
 // So shards count only when all are durable, and the checkpoint is found, ordered and removed like any other.
+// Only rank 0 gets the ranks' records, and of the nodes that share a directory one is elected to clean it. With a rank
+// of release 0.2.0 in the job, all do as that did: each rank gets all records, and each node cleans.
 // Owned by Checkpoints, from one load to the next. All ranks make each call, and all get the same outcome.
 #pragma once
 
@@ -12,13 +14,14 @@
 
 #include "worker/collectives/channel.hpp"
 #include "worker/state/directory.hpp"
+#include "worker/state/load_plan.hpp"
 
 namespace ddl::worker {
 
 class ShardExchange {
 public:
-    // `attempt` is the number on which the ranks have agreed in the load.
-    ShardExchange(ddlaunch::World world, std::int64_t attempt, std::chrono::milliseconds timeout);
+    // `attempt` and `task` are what the ranks have agreed on in the load.
+    ShardExchange(ddlaunch::World world, std::int64_t attempt, const LoadTask& task, std::chrono::milliseconds timeout);
 
     void save(CheckpointDirectory& directory, const Stamp& stamp, Parts parts);
     // The ranks read every shard once between them. Returns the one with this rank's number, if there is one.
@@ -28,12 +31,18 @@ public:
 
 private:
     void make_room(CheckpointDirectory& directory, const Stamp& stamp);
+    [[nodiscard]] Stamp commit(CheckpointDirectory& directory, const Stamp& stamp, const std::string& own);
+    [[nodiscard]] std::string decide(const std::string& own, const CollectiveChannel::Decider& decider);
     [[nodiscard]] std::vector<std::string> exchange(const CollectiveCall& call, std::string_view data);
+    [[nodiscard]] CollectiveChannel& channel();
 
     ddlaunch::World world_;
     std::int64_t attempt_;
+    Stamp election_;  // names this load among all jobs that use the directory
+    bool are_all_current_;
     std::chrono::milliseconds timeout_;
     std::optional<CollectiveChannel> channel_;  // with a connection of its own, made at the first call
+    bool is_cleaner_;                           // of this node's directory
     bool has_made_room_ = false;
     std::optional<std::pair<Stamp, Shard>> last_saved_;
 };

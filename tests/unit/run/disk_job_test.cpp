@@ -63,6 +63,43 @@ TEST_F(DiskJobFiles, TakesOverFromADeadWriterAtTheEnd) {
     EXPECT_EQ(testing::content_of(path), "state");
 }
 
+// Each node holds its own part and that of the node before it. Only a listing finds the part that no node has written.
+TEST_F(DiskJobFiles, TwoOfTheNodesThatShareADirectoryListIt) {
+    for (const std::uint64_t nodes : {4U, 16U}) {
+        for (const bool is_shared : {true, false}) {
+            const auto id = [nodes](std::uint64_t step) {
+                return wire::SnapshotId{2, 1, step, 0, nodes, 1, 0, 7};
+            };
+            std::uint64_t listings = 0;
+            std::vector<DiskJob> jobs;
+            for (std::uint64_t node = 0; node < nodes; ++node) {
+                DiskJob& job = jobs.emplace_back();
+                job = {Kind::kFlush,
+                       directory / (std::to_string(nodes) + (is_shared ? "" : "-" + std::to_string(node))), id(30),
+                       id(20)};
+                std::filesystem::create_directory(job.directory);
+                for (const std::uint64_t index : {node, (node + nodes - 1) % nodes}) {
+                    job.parts.push_back({{id(30), index}, part.get()});
+                    for (const std::uint64_t step : {10U, 20U}) {
+                        std::ofstream(job.directory + "/" +
+                                      wire::to_text(job.earlier.emplace_back(wire::PartName{id(step), index})))
+                            << "old";
+                    }
+                }
+            }
+            for (const DiskJob& job : jobs) {
+                const std::string stray = job.directory + "/" + wire::to_text(wire::PartName{stored(1, 5), 0});
+                std::ofstream(stray) << "old";
+                ASSERT_TRUE(run_disk_job(job, [] {}));
+                listings += std::filesystem::exists(stray) ? 0U : 1U;
+                EXPECT_FALSE(std::filesystem::exists(job.directory + "/" + wire::to_text(job.earlier.front())));
+                EXPECT_TRUE(std::filesystem::exists(job.directory + "/" + wire::to_text(job.earlier.back())));
+            }
+            EXPECT_EQ(listings, is_shared ? 2 : nodes);
+        }
+    }
+}
+
 TEST_F(DiskJobFiles, MovesARejectedSnapshotAndRemovesNothingElse) {
     std::ofstream(directory / "notes") << "mine";
     ASSERT_TRUE(runs(Kind::kFlush) && runs(Kind::kReject) && runs(Kind::kRemove));

@@ -10,6 +10,8 @@ ddl_unit_test(elastic_test SOURCES elastic_test.cpp LINKS ddlaunch::worker_stati
 ddl_unit_test(progress_calls_test SOURCES progress_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
 ddl_unit_test(c_api_test ALONE SOURCES c_api_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
 ddl_unit_test(collectives_test SOURCES collectives_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
+ddl_unit_test(traffic_test SOURCES traffic_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
+target_link_options(traffic_test PRIVATE LINKER:--wrap=opendir,--wrap=unlink)
 ddl_unit_test(group_test SOURCES group_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(nccl_test ALONE SOURCES nccl_test.cpp root_listener_test.cpp LINKS ddlaunch::worker_static Threads::Threads)
 target_include_directories(nccl_test PRIVATE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)

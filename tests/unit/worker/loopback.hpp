@@ -90,7 +90,10 @@ public:
         std::size_t sent = 0;
     };
 
-    LoopbackStore() {
+    // Is told, in the server's thread, what a connection has sent and how many bytes it gets.
+    using Observer = std::function<void(core::ConnectionId, std::string_view sent, std::size_t received)>;
+
+    explicit LoopbackStore(Observer observer = [](auto&&...) {}) : observer_(std::move(observer)) {
         std::array<int, 2> ends{};
         if (::pipe(ends.data()) != 0) {
             throw std::runtime_error("no pipe");
@@ -138,7 +141,7 @@ private:
             if (entries[1].revents != 0) {
                 const core::ConnectionId id{++last_id_};
                 connections_[id] = listener_.accept();
-                const int on = 1;
+                const int on = 1;  // or a second reply waits until the first is acknowledged
                 ::setsockopt(connections_[id].get(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
                 sessions_.opened(id, "127.0.0.1", Instant{});
             }
@@ -160,7 +163,9 @@ private:
         }
         ++traffic_[id].reads;
         traffic_[id].received += static_cast<std::size_t>(got);
-        perform(sessions_.received(id, std::string_view(buffer.data(), static_cast<std::size_t>(got))));
+        const std::string_view bytes(buffer.data(), static_cast<std::size_t>(got));
+        observer_(id, bytes, 0);
+        perform(sessions_.received(id, bytes));
         while (sessions_.stalled(id)) {
             perform(sessions_.drained(id));
         }
@@ -168,6 +173,7 @@ private:
 
     void perform(const core::StoreReaction& reaction) {
         for (const core::StoreOutput& output : reaction.outputs) {
+            observer_(output.connection, {}, output.bytes.size());
             const std::string bytes = output.bytes.text();
             traffic_[output.connection].sent += bytes.size();
             write_all(connections_[output.connection].get(), bytes);
@@ -177,6 +183,7 @@ private:
         }
     }
 
+    Observer observer_;
     Listener listener_;
     os::Fd stop_read_;
     os::Fd stop_write_;
