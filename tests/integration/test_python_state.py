@@ -227,12 +227,15 @@ assert not sampler.advance() and sampler.batch_size == 2 and sampler.advance() a
 """)
 
 
-# Each rank reaches the store through a relay of its own, which passes nothing on for 8 s after silence().
+# Each rank reaches the store through a relay of its own, which passes nothing on for 8 s after silence(), and
+# from the first vote on a snapshot's step.
 SILENT_STORE = """
 import socket, threading, time
 listener, port, until = socket.create_server(("127.0.0.1", 0)), world.master_port, 0
 def relay(source, target):
     while data := source.recv(65536):
+        if b"pacer/2/result" in data and not until:
+            silence()
         time.sleep(max(0, until - time.monotonic()))
         target.sendall(data)
 def accept():
@@ -261,3 +264,39 @@ silence()
 assert checkpoints.load().step == 1
 """, ranks=2)
     assert job.err.count(DIFFERENT) == 2, job.describe()
+
+
+@pytest.mark.tier("release")
+def test_snapshots_go_on_after_the_store_was_silent_during_a_vote(passes):
+    passes(SILENT_STORE + """
+snapshots = ddlaunch.Snapshots("snapshots")
+snapshots.resume()
+step, end = 0, time.monotonic() + 20 * TIME_SCALE
+while not snapshots.due(step := step + 1):
+    assert time.monotonic() < end
+    time.sleep(0.01)
+snapshots.take(step, b"state")
+assert until and snapshots.wait()
+""", ranks=2)
+
+
+def test_new_objects_do_not_grow_the_store(passes):
+    passes("""
+import socket, struct
+def count_keys():
+    ddlaunch.barrier()
+    with socket.create_connection((world.master_addr, world.master_port)) as store:
+        store.sendall(struct.pack("<BIB", 0, 0x3C85F7CE, 7))
+        return struct.unpack("<q", store.recv(8))[0]
+for step in range(1, 21):
+    for name in ("keep", "save", "save_shard"):
+        checkpoints = ddlaunch.Checkpoints(world, name)
+        checkpoints.load()
+        getattr(checkpoints, name)(step, b"state")
+    snapshots = ddlaunch.Snapshots("snapshots")
+    snapshots.resume()
+    snapshots.take(step, b"state")
+    assert snapshots.wait()
+    del snapshots
+    assert count_keys() < 16
+""", ranks=3)
