@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::size_t kMaxOtherClients = 256;
 constexpr std::size_t kMaxStoreBytesForOthers = 32U << 20U;
-// One request can take longer, such as a list of millions of keys. The store then pauses for as long, since an
+// One request can take longer, such as one with 100,000 keys. The store then pauses for as long, since an
 // election or a status needs several turns of the loop.
 constexpr auto kLongTurn = std::chrono::milliseconds(100);
 

@@ -249,7 +249,7 @@ void StoreServer::note_speech(Id id, Client& client, std::string_view bytes) {
 core::StoreReaction StoreServer::perform(const Task& task) {
     Client* client = find(task.id);
     if (client == nullptr) {
-        return {};
+        return sessions_.resume(task.id);  // its last request may have others to wake
     }
     sessions_.set_ceiling(client->limits.store_bytes);
     switch (task.kind) {

@@ -157,9 +157,11 @@ struct Popped {
     SharedBytes item;
     friend bool operator==(const Popped&, const Popped&) = default;
 };
-// LIST_KEYS.
+// LIST_KEYS. A server may make a long reply in parts, of which the first has the count of all.
 struct Keys {
     std::vector<std::string> keys;
+    bool is_later_part = false;
+    std::size_t in_later_parts = 0;
     friend bool operator==(const Keys&, const Keys&) = default;
 };
 // A watched key changed (1.13 and 2.0).

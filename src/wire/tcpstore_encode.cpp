@@ -12,8 +12,10 @@ struct Overloaded : Ts... {
 template <class... Ts>
 Overloaded(Ts...) -> Overloaded<Ts...>;
 
-void append_keys(std::string& out, const std::vector<std::string>& keys) {
-    append_u64(out, keys.size());
+void append_keys(std::string& out, const std::vector<std::string>& keys, bool with_count = true, std::size_t more = 0) {
+    if (with_count) {
+        append_u64(out, keys.size() + more);
+    }
     for (const std::string& key : keys) {
         append_blob(out, key);
     }
@@ -89,25 +91,26 @@ void append_reply(Pieces& out, const Reply& reply) {
         append_u64(out.tail(), bytes.size());
         out.append(bytes);
     };
-    std::visit(Overloaded{[&](const reply::Byte& r) { out.tail().push_back(static_cast<char>(r.value)); },
-                          [&](const reply::Integer& r) { append_i64(out.tail(), r.value); },
-                          [&](const reply::Nonce& r) { append_u32(out.tail(), r.value); },
-                          [&](const reply::Blob& r) { shared(r.value); },
-                          [&](const reply::Blobs& r) { std::for_each(r.values.begin(), r.values.end(), shared); },
-                          [&](const reply::Popped& r) {
-                              append_i64(out.tail(), r.before);
-                              if (r.before > 0) {
-                                  shared(r.item);
-                              }
-                          },
-                          [&](const reply::Keys& r) { append_keys(out.tail(), r.keys); },
-                          [&](const reply::Change& r) {
-                              out.tail().push_back(static_cast<char>(r.kind));
-                              append_blob(out.tail(), r.key);
-                              shared(r.before);
-                              shared(r.after);
-                          }},
-               reply);
+    std::visit(
+        Overloaded{[&](const reply::Byte& r) { out.tail().push_back(static_cast<char>(r.value)); },
+                   [&](const reply::Integer& r) { append_i64(out.tail(), r.value); },
+                   [&](const reply::Nonce& r) { append_u32(out.tail(), r.value); },
+                   [&](const reply::Blob& r) { shared(r.value); },
+                   [&](const reply::Blobs& r) { std::for_each(r.values.begin(), r.values.end(), shared); },
+                   [&](const reply::Popped& r) {
+                       append_i64(out.tail(), r.before);
+                       if (r.before > 0) {
+                           shared(r.item);
+                       }
+                   },
+                   [&](const reply::Keys& r) { append_keys(out.tail(), r.keys, !r.is_later_part, r.in_later_parts); },
+                   [&](const reply::Change& r) {
+                       out.tail().push_back(static_cast<char>(r.kind));
+                       append_blob(out.tail(), r.key);
+                       shared(r.before);
+                       shared(r.after);
+                   }},
+        reply);
 }
 
 void append_reply(std::string& out, const Reply& reply) {

@@ -70,11 +70,11 @@ struct KvTable::Apply {
 
     // The counter at `key`, 0 if absent; nullopt after refusing.
     [[nodiscard]] std::optional<std::int64_t> counter(const std::string& key) const {
-        const auto it = table.values_.find(key);
-        if (it == table.values_.end()) {
+        auto* const found = table.values_.find(key);
+        if (found == nullptr) {
             return 0;
         }
-        const auto number = counter_value(it->second.view());
+        const auto number = counter_value(found->view());
         if (!number) {
             refuse("the value of \"" + printable(key) + "\" is not a 64-bit number");
         }
@@ -90,17 +90,17 @@ struct KvTable::Apply {
 
     // An absent key with a non-empty expected value stores nothing and echoes what was expected, as the originals do.
     void operator()(op::CompareSet& request) const {
-        const auto it = table.values_.find(request.key);
-        const bool absent = it == table.values_.end();
-        if (absent ? !request.expected.empty() : it->second.view() != request.expected) {
-            answer(reply::Blob{absent ? wire::SharedBytes(std::move(request.expected)) : it->second});
+        auto* const found = table.values_.find(request.key);
+        const bool absent = found == nullptr;
+        if (absent ? !request.expected.empty() : found->view() != request.expected) {
+            answer(reply::Blob{absent ? wire::SharedBytes(std::move(request.expected)) : *found});
             return;
         }
         if (!has_room(entry_cost(request.key.size(), request.desired.size()))) {
             return;
         }
         table.store(request.key, std::move(request.desired), result);
-        answer(reply::Blob{table.values_.at(request.key)});
+        answer(reply::Blob{*table.values_.find(request.key)});
         if (absent) {
             table.wake(request.key, result);
         }
@@ -108,8 +108,8 @@ struct KvTable::Apply {
 
     // An absent key is answered with an empty value: it may have been deleted between a client's WAIT and its GET.
     void operator()(op::Get& request) const {
-        const auto it = table.values_.find(request.key);
-        answer(reply::Blob{it == table.values_.end() ? wire::SharedBytes() : it->second});
+        auto* const found = table.values_.find(request.key);
+        answer(reply::Blob{found == nullptr ? wire::SharedBytes() : *found});
     }
 
     void operator()(op::Add& request) const {
@@ -148,12 +148,14 @@ struct KvTable::Apply {
     }
 
     void operator()(op::NumKeys&) const {
-        answer(reply::Integer{static_cast<std::int64_t>(table.values_.size())});
+        answer(reply::Integer{static_cast<std::int64_t>(table.keys_)});
     }
 
     void operator()(op::DeleteKey& request) const {
-        const auto node = table.values_.extract(request.key);
+        const auto node = table.values_.part_of(request.key).extract(request.key);
         if (!node.empty()) {
+            --table.keys_;
+            table.key_bytes_ -= request.key.size();
             table.bytes_ -= entry_cost(node.key().size(), 0);
             table.notify(request.key, reply::ChangeKind::kDeleted, node.mapped(), {}, result);
         }
@@ -161,8 +163,8 @@ struct KvTable::Apply {
     }
 
     void operator()(op::Append& request) const {
-        const auto it = table.values_.find(request.key);
-        const std::size_t size = request.suffix.size() + (it == table.values_.end() ? 0 : it->second.size());
+        auto* const found = table.values_.find(request.key);
+        const std::size_t size = request.suffix.size() + (found == nullptr ? 0 : found->size());
         if (size > kMaxGrownValueBytes) {
             refuse("APPEND would grow \"" + printable(request.key) + "\" beyond " +
                    std::to_string(kMaxGrownValueBytes) + " bytes");
@@ -171,10 +173,10 @@ struct KvTable::Apply {
         if (!has_room(entry_cost(request.key.size(), size))) {  // for a moment there are two
             return;
         }
-        if (it == table.values_.end() || table.watchers_.contains(request.key)) {  // a watcher gets both values
-            table.store(request.key, (it == table.values_.end() ? "" : it->second.copy()) + request.suffix, result);
+        if (found == nullptr || table.watchers_.contains(request.key)) {  // a watcher gets both values
+            table.store(request.key, (found == nullptr ? "" : found->copy()) + request.suffix, result);
         } else {
-            it->second.append(request.suffix, table.meter_);
+            found->append(request.suffix, table.meter_);
         }
         table.wake(request.key, result);
     }
@@ -183,13 +185,13 @@ struct KvTable::Apply {
         reply::Blobs blobs;
         std::size_t bytes = 0;
         for (const std::string& key : request.keys) {
-            const auto it = table.values_.find(key);
-            bytes += kBlobHeader + (it == table.values_.end() ? 0 : it->second.size());
+            auto* const found = table.values_.find(key);
+            bytes += kBlobHeader + (found == nullptr ? 0 : found->size());
             if (bytes > wire::kMaxReplyBytes) {
                 refuse("MULTI_GET's reply would be over " + std::to_string(wire::kMaxReplyBytes) + " bytes");
                 return;
             }
-            blobs.values.push_back(it == table.values_.end() ? wire::SharedBytes() : it->second);
+            blobs.values.push_back(found == nullptr ? wire::SharedBytes() : *found);
         }
         answer(std::move(blobs));
     }
@@ -205,9 +207,10 @@ struct KvTable::Apply {
         for (auto& [key, value] : request.pairs) {
             table.store(key, std::move(value), result);
         }
-        for (const auto& pair : request.pairs) {
-            table.wake(pair.first, result);
+        for (auto pair = request.pairs.rbegin(); pair != request.pairs.rend(); ++pair) {
+            table.keys_to_wake_.push_back(std::move(pair->first));
         }
+        table.do_part(result);
     }
 
     // The wait, if there was one, has been ended by apply().
@@ -222,46 +225,39 @@ struct KvTable::Apply {
     void operator()(op::QueuePush& request) const {
         if (has_room(entry_cost(request.key.size(), request.item.size()))) {
             table.bytes_ += entry_cost(request.key.size(), 0);
-            table.queues_[request.key].emplace_back(std::move(request.item), table.meter_);
+            table.queues_.part_of(request.key)[request.key].emplace_back(std::move(request.item), table.meter_);
             table.wake_one_for_item(request.key, result);
         }
     }
 
     void operator()(op::QueuePop& request) const {
-        const auto it = table.queues_.find(request.key);
-        if (it == table.queues_.end()) {
+        auto* const found = table.queues_.find(request.key);
+        if (found == nullptr) {
             answer(reply::Popped{});
             return;
         }
-        auto& items = it->second;
+        auto& items = *found;
         reply::Popped popped{static_cast<std::int64_t>(items.size()), std::move(items.front())};
         table.bytes_ -= entry_cost(request.key.size(), 0);
         items.pop_front();
         if (items.empty()) {
-            table.queues_.erase(it);
+            table.queues_.part_of(request.key).erase(request.key);
         }
         answer(std::move(popped));
     }
 
     void operator()(op::QueueLen& request) const {
-        const auto it = table.queues_.find(request.key);
-        answer(reply::Integer{it == table.queues_.end() ? 0 : static_cast<std::int64_t>(it->second.size())});
+        auto* const found = table.queues_.find(request.key);
+        answer(reply::Integer{found == nullptr ? 0 : static_cast<std::int64_t>(found->size())});
     }
 
     void operator()(op::ListKeys&) const {
-        reply::Keys list;
-        std::size_t bytes = kBlobHeader;
-        list.keys.reserve(table.values_.size());
-        for (const auto& entry : table.values_) {
-            bytes += kBlobHeader + entry.first.size();
-            if (bytes > wire::kMaxReplyBytes) {
-                refuse("LIST_KEYS' reply would be over " + std::to_string(wire::kMaxReplyBytes) + " bytes");
-                return;
-            }
-            list.keys.push_back(entry.first);
-        }
-        if (has_room(bytes)) {
-            answer(std::move(list));
+        const std::size_t bytes = kBlobHeader * (1 + table.keys_) + table.key_bytes_;
+        if (bytes > wire::kMaxReplyBytes) {
+            refuse("LIST_KEYS' reply would be over " + std::to_string(wire::kMaxReplyBytes) + " bytes");
+        } else if (has_room(bytes)) {
+            table.listing_ = {connection};
+            table.do_part(result);
         }
     }
 
@@ -302,15 +298,43 @@ KvResult KvTable::apply(ConnectionId connection, wire::Request request) {
     return result;
 }
 
+KvResult KvTable::go_on() {
+    KvResult result;
+    do_part(result);
+    return result;
+}
+
+void KvTable::do_part(KvResult& result) {
+    constexpr std::size_t kAtOnce = 16'384;  // waiters or keys
+    for (std::size_t woken = 0; woken < kAtOnce && !keys_to_wake_.empty(); keys_to_wake_.pop_back()) {
+        woken += wake(keys_to_wake_.back(), result);
+    }
+    if (listing_) {
+        reply::Keys list{{}, listing_->parts_done > 0};
+        while (listing_->parts_done < values_.kParts && list.keys.size() < kAtOnce) {
+            for (const auto& entry : values_.parts()[listing_->parts_done++]) {
+                list.keys.push_back(entry.first);
+            }
+        }
+        list.in_later_parts = list.is_later_part ? 0 : keys_ - list.keys.size();
+        result.replies.push_back({listing_->connection, std::move(list)});
+        listing_ = listing_->parts_done < values_.kParts ? listing_ : std::nullopt;
+    }
+}
+
 void KvTable::store(const std::string& key, std::string value, KvResult& result) {
-    const auto [it, created] = values_.try_emplace(key);
-    bytes_ += created ? entry_cost(key.size(), 0) : 0;
+    const auto [it, created] = values_.part_of(key).try_emplace(key);
+    if (created) {
+        ++keys_;
+        key_bytes_ += key.size();
+        bytes_ += entry_cost(key.size(), 0);
+    }
     const wire::SharedBytes before = std::exchange(it->second, wire::SharedBytes(std::move(value), meter_));
     notify(key, created ? reply::ChangeKind::kCreated : reply::ChangeKind::kUpdated, before, it->second, result);
 }
 
-bool KvTable::present(const std::string& key) const {
-    return values_.contains(key) || queues_.contains(key);
+bool KvTable::present(const std::string& key) {
+    return values_.find(key) != nullptr || queues_.find(key) != nullptr;
 }
 
 bool KvTable::fits(std::size_t more) {
@@ -332,24 +356,28 @@ void KvTable::clear() {
 }
 
 bool KvTable::drop_some() {
-    constexpr int kAtOnce = 1024;
-    for (int i = 0; i < kAtOnce && !values_.empty(); ++i) {
-        values_.erase(values_.begin());
-    }
-    for (int i = 0; i < kAtOnce && !queues_.empty(); ++i) {
-        auto& items = queues_.begin()->second;
-        items.pop_back();
-        if (items.empty()) {
-            queues_.erase(queues_.begin());
+    int allowance = 1024;
+    for (auto& part : values_.parts()) {
+        for (; allowance > 0 && !part.empty(); --allowance) {
+            part.erase(part.begin());
         }
     }
-    return !values_.empty() || !queues_.empty();
+    for (auto& part : queues_.parts()) {
+        for (; allowance > 0 && !part.empty(); --allowance) {
+            auto& items = part.begin()->second;
+            items.pop_back();
+            if (items.empty()) {
+                part.erase(part.begin());
+            }
+        }
+    }
+    return allowance == 0;
 }
 
 void KvTable::begin_wait(ConnectionId connection, std::unordered_set<std::string> keys, bool barrier) {
     const std::uint64_t order = next_order_++;
     for (const std::string& key : keys) {
-        waiters_[key].emplace(order, connection);
+        waiters_.part_of(key)[key].emplace(order, connection);
         bytes_ += registration_cost(key);
     }
     waits_.insert_or_assign(connection, Wait{order, barrier, std::move(keys)});
@@ -361,10 +389,11 @@ void KvTable::end_wait(ConnectionId connection) {
         return;
     }
     for (const std::string& key : wait->second.keys) {
-        const auto waiters = waiters_.find(key);
+        auto& part = waiters_.part_of(key);
+        const auto waiters = part.find(key);
         waiters->second.erase(wait->second.order);
         if (waiters->second.empty()) {
-            waiters_.erase(waiters);
+            part.erase(waiters);
         }
         bytes_ -= registration_cost(key);
     }
@@ -384,21 +413,26 @@ bool KvTable::arrived(ConnectionId connection, const std::string& key, KvResult&
     return true;
 }
 
-void KvTable::wake(const std::string& key, KvResult& result) {
-    const auto waiters = waiters_.extract(key);
+std::size_t KvTable::wake(const std::string& key, KvResult& result) {
+    if (waits_.empty()) {
+        return 0;
+    }
+    const auto waiters = waiters_.part_of(key).extract(key);
     if (waiters.empty()) {
-        return;
+        return 0;
     }
     for (const auto& [order, connection] : waiters.mapped()) {
         static_cast<void>(arrived(connection, key, result));
     }
+    return waiters.mapped().size();
 }
 
 // One item releases one wait, the oldest that lacks nothing else. Waits that still lack other keys have seen the item
 // as well, so that it never counts as somebody's wake-up without being one. Barriers aren't about items.
 void KvTable::wake_one_for_item(const std::string& key, KvResult& result) {
-    const auto found = waiters_.find(key);
-    if (found == waiters_.end()) {
+    auto& part = waiters_.part_of(key);
+    const auto found = part.find(key);
+    if (found == part.end()) {
         return;
     }
     Waiters& waiters = found->second;
@@ -412,7 +446,7 @@ void KvTable::wake_one_for_item(const std::string& key, KvResult& result) {
         it = waiters.erase(it);
     }
     if (waiters.empty()) {
-        waiters_.erase(found);
+        part.erase(found);
     }
 }
 

@@ -23,6 +23,7 @@
 #include <unordered_set>
 #include <vector>
 
+#include "core/store/key_map.hpp"
 #include "wire/tcpstore.hpp"
 
 namespace ddl::core {
@@ -64,6 +65,13 @@ public:
 
     [[nodiscard]] KvResult apply(ConnectionId connection, wire::Request request);
 
+    // LIST_KEYS and MULTI_SET can have work for seconds, so they do it in parts. While one is unfinished, call go_on()
+    // and apply nothing.
+    [[nodiscard]] bool is_unfinished() const {
+        return listing_ || !keys_to_wake_.empty();
+    }
+    [[nodiscard]] KvResult go_on();
+
     // Forgets the connection's wait and watches. Values, counters and queues stay.
     void connection_closed(ConnectionId connection);
 
@@ -72,7 +80,7 @@ public:
     [[nodiscard]] bool drop_some();
 
     [[nodiscard]] std::size_t keys() const {
-        return values_.size();
+        return keys_;
     }
     [[nodiscard]] std::size_t waiting() const {
         return waits_.size();
@@ -100,11 +108,18 @@ private:
     };
     using Waiters = std::map<std::uint64_t, ConnectionId>;  // by Wait::order
 
+    struct Listing {
+        ConnectionId connection{};
+        std::size_t parts_done = 0;
+    };
+
     struct Apply;  // one request under way
+
+    void do_part(KvResult& result);
 
     void begin_wait(ConnectionId connection, std::unordered_set<std::string> keys, bool barrier);
     void end_wait(ConnectionId connection);
-    void wake(const std::string& key, KvResult& result);
+    std::size_t wake(const std::string& key, KvResult& result);  // returns how many awaited it
     void wake_one_for_item(const std::string& key, KvResult& result);
     [[nodiscard]] bool arrived(ConnectionId connection, const std::string& key, KvResult& result);
     void watch(ConnectionId connection, const std::string& key);
@@ -112,17 +127,21 @@ private:
                 const wire::SharedBytes& after, KvResult& result);
 
     void store(const std::string& key, std::string value, KvResult& result);
-    [[nodiscard]] bool present(const std::string& key) const;
+    [[nodiscard]] bool present(const std::string& key);
 
     KvLimits limits_;
     std::size_t ceiling_ = SIZE_MAX;
     std::size_t bytes_ = 0;                                       // without values and items
     wire::MemoryMeter meter_ = std::make_shared<std::size_t>(0);  // of those, also where only a reply still has them
     std::uint64_t next_order_ = 0;
-    std::unordered_map<std::string, wire::SharedBytes> values_;
-    std::unordered_map<std::string, std::deque<wire::SharedBytes>> queues_;
+    std::size_t keys_ = 0;       // of values_
+    std::size_t key_bytes_ = 0;  // of their names
+    std::optional<Listing> listing_;
+    std::vector<std::string> keys_to_wake_;  // the next is last
+    KeyMap<wire::SharedBytes> values_;
+    KeyMap<std::deque<wire::SharedBytes>> queues_;
     std::unordered_map<ConnectionId, Wait> waits_;
-    std::unordered_map<std::string, Waiters> waiters_;
+    KeyMap<Waiters> waiters_;
     std::unordered_map<ConnectionId, std::unordered_set<std::string>> watches_;
     std::unordered_map<std::string, std::unordered_set<ConnectionId>> watchers_;
 };

@@ -94,10 +94,22 @@ StoreReaction StoreSessions::drained(ConnectionId connection) {
 
 StoreReaction StoreSessions::resume(ConnectionId connection) {
     StoreReaction reaction;
-    if (sessions_.contains(connection)) {
+    const auto it = sessions_.find(connection);
+    std::size_t own_output = 0;
+    if (finish_request(connection, it == sessions_.end() ? own_output : it->second.own_output, reaction) &&
+        it != sessions_.end()) {
         run(connection, reaction);
     }
     return reaction;
+}
+
+// False: time has run out first.
+bool StoreSessions::finish_request(ConnectionId connection, std::size_t& own_output, StoreReaction& reaction) {
+    while (table_.is_unfinished() && !reaction.is_unfinished) {
+        own_output += append_replies(connection, table_.go_on(), reaction);
+        reaction.is_unfinished = is_out_of_time_ && is_out_of_time_();
+    }
+    return !reaction.is_unfinished;
 }
 
 void StoreSessions::closed(ConnectionId connection) {
@@ -170,6 +182,9 @@ void StoreSessions::run(ConnectionId connection, StoreReaction& reaction) {
         session.own_output += append_replies(connection, result, reaction);
         if (result.close) {
             close(connection, std::move(*result.close), reaction);
+            return;
+        }
+        if (!finish_request(connection, session.own_output, reaction)) {
             return;
         }
         if (session.metered > 0 && is_out_of_time_ && is_out_of_time_()) {

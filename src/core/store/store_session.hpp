@@ -12,7 +12,7 @@
 //  - close a connection whose unsent output exceeds kMaxUnsentBytes (one that registered watches but never reads) and
 //    report it closed;
 //  - while stalled(connection): not read from it; call drained(connection) when all its output has been sent;
-//  - after a reaction that is_unfinished: call resume(connection) before it reports the connection's end.
+//  - after a reaction that is_unfinished: call resume(connection) before it reports any more bytes, of any connection.
 #pragma once
 
 #include <cstddef>
@@ -49,7 +49,7 @@ struct StoreOutput {
 struct StoreReaction {
     std::vector<StoreOutput> outputs;  // in order; a connection may appear more than once
     std::vector<std::string> notes;    // lines for the log at info level: which old release was recognised, and why
-    bool is_unfinished = false;        // time ran out between two requests
+    bool is_unfinished = false;        // time has run out
 };
 
 class StoreSessions {
@@ -108,6 +108,7 @@ private:
 
     [[nodiscard]] bool start(ConnectionId connection, Session& session, StoreReaction& reaction);
     void run(ConnectionId connection, StoreReaction& reaction);
+    [[nodiscard]] bool finish_request(ConnectionId connection, std::size_t& own_output, StoreReaction& reaction);
     void answer_http(ConnectionId connection, Session& session, StoreReaction& reaction);
     void meter_input(Session& session);
     void decide(ConnectionId connection, Session& session, StoreReaction& reaction);

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <set>
 #include <string>
 
 namespace ddl::core {
@@ -200,14 +201,53 @@ TEST_F(Table, AppendLeavesAReplyThatIsStillToBeSent) {
     EXPECT_EQ(value("/k"), "abcd");
 }
 
+TEST_F(Table, ListsManyKeysInPartsThatMakeOneReply) {
+    constexpr int kKeys = 40'000;
+    for (int i = 0; i < kKeys; ++i) {
+        tell(op::Set{std::to_string(i), ""});
+    }
+    std::string bytes;
+    wire::append_reply(bytes, ask(op::ListKeys{}));
+    ASSERT_TRUE(table_.is_unfinished());
+    while (table_.is_unfinished()) {
+        wire::append_reply(bytes, table_.go_on().replies.at(0).reply);
+    }
+    wire::ReplyParser parser;
+    parser.expect(wire::ReplyParser::Shape::kKeys);
+    parser.feed(bytes);
+    const auto keys = std::get<reply::Keys>(parser.next().value().value_or(reply::Keys())).keys;
+    EXPECT_EQ(std::set(keys.begin(), keys.end()).size(), kKeys);
+    EXPECT_EQ(parser.unread(), 0U);
+}
+
+TEST_F(Table, MultiSetWakesManyWaitersInParts) {
+    constexpr std::uint64_t kRanks = 200;
+    op::Wait all;
+    op::MultiSet set;
+    for (std::uint64_t i = 0; i < kRanks; ++i) {
+        set.pairs.emplace_back(all.keys.emplace_back(std::to_string(i)), "");
+    }
+    for (std::uint64_t i = 0; i < kRanks; ++i) {
+        tell(all, ConnectionId{100 + i});
+    }
+    std::size_t released = tell(set).size();
+    ASSERT_TRUE(table_.is_unfinished());
+    while (table_.is_unfinished()) {
+        released += woken(table_.go_on()).size();
+    }
+    EXPECT_EQ(released, kRanks);
+}
+
 TEST_F(Table, IsFreedInParts) {
     for (int i = 0; i < 3000; ++i) {
         tell(op::Set{std::to_string(i), "v"});
         tell(op::QueuePush{"/queue", "item"});
     }
-    EXPECT_TRUE(table_.drop_some());
-    EXPECT_TRUE(table_.drop_some());
-    EXPECT_FALSE(table_.drop_some());
+    int parts = 1;
+    while (table_.drop_some()) {
+        ++parts;
+    }
+    EXPECT_EQ(parts, 6);
     EXPECT_EQ(*table_.meter(), 0U);
 }
 
