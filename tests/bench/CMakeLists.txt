@@ -25,3 +25,8 @@ endif()
 add_executable(many_nodes many_nodes.cpp)
 target_link_libraries(many_nodes PRIVATE ddl_net)
 ddl_product_code(many_nodes)
+
+# Also for tests/integration/test_many_ranks.py.
+add_executable(many_ranks many_ranks.cpp)
+target_link_libraries(many_ranks PRIVATE ddlaunch::worker_static ddl_options)
+target_include_directories(many_ranks PRIVATE ${PROJECT_SOURCE_DIR}/src)

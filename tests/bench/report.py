@@ -20,6 +20,7 @@ LAYOUTS = {
     "restart": r"(?!.*percentile)(?P<line>.*)",
     "preload": r"(?P<column>[^,]*), (?P<line>[^/]*)",
     "store": r"(?P<line>`.*?)(: (?P<column>.*PyTorch.*)|(?<=connection)|(?<=connections))",
+    "many_ranks": r"(?P<column>[^:]* ranks): (?!against)(?P<line>.*)",
     "scale": r"(?P<column>.* nodes): (?P<line>all join|CPU.*|most memory|a (worker fails|node's agent dies),.*)",
     "flood": r"(?P<line>.*), (?P<column>with.*)",
 }

@@ -128,7 +128,8 @@ set_tests_properties(integration/package integration/foreign_builds PROPERTIES
   ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${cmake_folder})
 
 ddl_computing_tests(integration/foreign_builds)
-ddl_computing_tests(integration/abi integration/package integration/chaos integration/many_nodes)
+ddl_computing_tests(integration/abi integration/package integration/chaos integration/many_nodes
+                    integration/many_ranks)
 # The longest start first.
 set_tests_properties(integration/abi integration/package integration/live integration/preload integration/rendezvous
                      integration/preload_results integration/sick_nodes integration/told_differently
