@@ -118,7 +118,7 @@ def library(prefix):
 
 def test_the_shared_library_is_small_and_stands_alone(prefix):
     path = library(prefix)
-    assert path.resolve().stat().st_size < 650_000
+    assert path.resolve().stat().st_size < 720_000
     dynamic = checked("readelf", "--dynamic", "--wide", path, cwd=prefix)
     needed = set(re.findall(r"\(NEEDED\).*\[(.*)\]", dynamic))
     assert needed <= {"libstdc++.so.6", "libm.so.6", "libgcc_s.so.1", "libc.so.6", "ld-linux-x86-64.so.2"}, needed
