@@ -141,6 +141,9 @@ private:
                 running_ = fiber;
                 ::swapcontext(&home_, &fiber->context);
             }
+            for (const auto& [fiber, sending] : burst) {
+                resume(fiber);  // or the replies of all would pile up in the kernel
+            }
         }
     }
 
