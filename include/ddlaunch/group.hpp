@@ -155,7 +155,7 @@ inline Group group_of(const World& world, const std::string& name, const std::ve
 
 // The group of this process. `store` is the key space of the communicator; nullptr will do where nothing is told over
 // it. With Colouring::own every rank of the world has to call it, also one without colour; it may be repeated
-// after a timeout, but a key space is good for one split.
+// with the same colours. Other colours need another key space.
 [[nodiscard]] inline Group find_group(const World& world, const Store* store, const std::string& name,
                                       const Colouring& colouring, std::chrono::milliseconds timeout) {
     if (colouring.own && colouring.rule) {

@@ -140,9 +140,33 @@ std::optional<std::map<int, std::string>> combine_colours(StoreSteps& steps, int
     throw StoreError(StoreErrc::kTimeout, concat({"group ", name, ": timed out waiting for ", why}));
 }
 
-// The first rank to come combines the colours. The last to leave removes the keys, and is told by `was_last`.
-Group split(const World& world, const Store& store, const std::string& name, const Colour& own, milliseconds timeout,
-            bool& was_last) {
+// Only in a key space that no later split uses. True: this rank was the last to leave, and has removed the keys.
+bool leave_split(const Store& store, int ranks, milliseconds timeout) {
+    bool was_last = false;
+    StoreSteps::tidy(store, timeout, nullptr, [&](StoreSteps& steps) {
+        if (steps.add("left", 1) != ranks) {
+            return;
+        }
+        for (const auto& each : combine_colours(steps, ranks).value_or(std::map<int, std::string>())) {
+            steps.remove(group_key(each.first));
+        }
+        for (int each = 0; each < ranks; ++each) {
+            steps.remove(colour_key(each));
+        }
+        steps.forget_diagnosis(kAbsent, ranks);
+        steps.remove("combiner");
+        steps.remove("left");
+        steps.settle();
+        was_last = true;
+    });
+    return was_last;
+}
+
+}  // namespace
+
+// The first rank to come combines the colours.
+Group split_by_colour(const World& world, const Store& store, const std::string& name, const Colour& own,
+                      milliseconds timeout) {
     const std::string rank = std::to_string(world.rank);
     const bool has_colour = own.colour != Colour::kNoColour;
     StoreSteps steps(store, timeout, concat({"group ", name}));
@@ -171,31 +195,11 @@ Group split(const World& world, const Store& store, const std::string& name, con
         group.members = listed_ranks(list->front());
         group.rank = static_cast<int>(std::ranges::find(group.members, world.rank) - group.members.begin());
     }
-    steps.tidy([&] {
-        if (steps.add("left", 1) != world.world_size) {
-            return;
-        }
-        for (const auto& each : combine_colours(steps, world.world_size).value_or(std::map<int, std::string>())) {
-            steps.remove(group_key(each.first));
-        }
-        for (int each = 0; each < world.world_size; ++each) {
-            steps.remove(colour_key(each));
-        }
-        steps.forget_diagnosis(kAbsent, world.world_size);
-        steps.remove("combiner");
-        steps.remove("left");
-        steps.settle();
-        was_last = true;
-    });
+    if (group.rank == group.size()) {
+        throw StoreError(StoreErrc::kInvalid, concat({"group ", name, ": an earlier split has used this key space"}));
+    }
+    steps.settle();
     return group;
-}
-
-}  // namespace
-
-Group split_by_colour(const World& world, const Store& store, const std::string& name, const Colour& own,
-                      milliseconds timeout) {
-    bool was_last = false;
-    return split(world, store, name, own, timeout, was_last);
 }
 
 // ---- meetings ---------------------------------------------------------------------------------------------------
@@ -214,9 +218,8 @@ Meeting::Meeting(const World& world, const Store& store, const std::string& kind
     group_ = find_group(world, nullptr, name, {}, timeout);
     wait_for_all();  // or the colours of an earlier call would be read
     group_ = {};
-    bool was_last = false;
-    group_ = split(world, space_, name, *colouring.own, timeout, was_last);
-    if (was_last) {
+    group_ = split_by_colour(world, space_, name, *colouring.own, timeout);
+    if (leave_split(space_, world.world_size, timeout)) {
         remove_keys(world.world_size, {}, false);
     }
 }
@@ -244,7 +247,12 @@ void Meeting::wait_for_all() {
     if (steps.wait_for(key("full"))) {
         return;
     }
-    if (!withdraw(steps, full_, rank_)) {
+    bool has_left = withdraw(steps, full_, rank_);
+    if (has_left && steps.has(key("full"))) {  // another rank's withdrawal had lowered a full count for a moment
+        steps.add(kArrivals, 1);
+        has_left = false;
+    }
+    if (!has_left) {
         steps.post_wait(key("full"));
         if (steps.await(timeout_)) {
             return;

@@ -172,9 +172,10 @@ std::string CollectiveChannel::finish_step(std::optional<std::string> result) {
         result = steps.blob();
     }
     if (steps.integer() == std::int64_t{2} * world_size_) {
-        steps.remove(key(step_, "count"));
-        steps.remove(key(step_, "result"));
-        steps.settle();
+        steps.tidy([&] {
+            steps.remove(key(step_, "count"));
+            steps.remove(key(step_, "result"));
+        });
     }
     return *std::move(result);
 }

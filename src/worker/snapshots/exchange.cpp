@@ -78,9 +78,10 @@ std::optional<Exchange::Values> Exchange::greatest_within(const Values& own, std
     steps.post_add(ranks, kOneReader);
     const std::string result = steps.blob();
     if (steps.integer() / kOneReader == ranks_) {
-        steps.remove(ranks);
-        steps.remove(key);
-        steps.settle();
+        steps.tidy([&] {
+            steps.remove(ranks);
+            steps.remove(key);
+        });
     }
     return result == kGivenUp ? std::nullopt : std::optional(greatest_in(result, own.size()));
 }

@@ -117,7 +117,7 @@ std::string LoadAgreement::follow(const std::string& offer, const IsAnswer& is_a
             steps.remove(load_key(attempt, "task", world_.rank));
         }
         std::string task = steps.blob();
-        steps.settle();
+        steps.tidy([] {});  // awaits the removals, which may fail
         if (is_answer(task)) {
             return task;
         }

@@ -175,8 +175,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         bool came_from_memory = false;
         bool has_copy_in_memory = false;
         bool is_sharded = false;  // load() has to give each rank its own state
-        worker::StateComparison of_saves{"", {}};
-        worker::StateComparison of_keeps{"", {}};
+        worker::StateComparison of_saves{""};
+        worker::StateComparison of_keeps{""};
     };
     SinceLoad since_load{};
 
@@ -336,8 +336,8 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
             const std::string name =
                 ddl::concat({std::to_string(world.generation), "/", std::to_string(agreement.attempt())});
             since_load = {.wanted = wanted,
-                          .of_saves = worker::StateComparison(name + "/save", wait.timeout),
-                          .of_keeps = worker::StateComparison(name + "/keep", wait.timeout)};
+                          .of_saves = worker::StateComparison(name + "/save"),
+                          .of_keeps = worker::StateComparison(name + "/keep")};
             if (image && image->is_shard_list()) {
                 since_load.is_sharded = wanted == Wanted::kOwnState && world.world_size > 1;
                 damage = check_shards(*image, wanted, wait);

@@ -16,6 +16,8 @@ constexpr std::string_view kEntriesKey = "ddlaunch/compare2";
 constexpr std::size_t kEntryBytes = 3 * wire::kWordBytes;
 constexpr std::size_t kMaxEntries = 64;
 constexpr int kMaxTries = 4;
+// A warning is not worth holding up the training, or the save that follows a keep.
+constexpr std::chrono::seconds kComparisonTimeout(2);
 
 // Returns the first entry on the topic of `own`. Among ranks that all have other topics, that may not get in.
 std::string first_entry(ddlaunch::Store& store, const std::string& own) {
@@ -51,7 +53,7 @@ std::optional<StateComparison::Difference> StateComparison::compare(const ddlaun
         return std::nullopt;
     }
     const auto rank = static_cast<std::uint64_t>(world.rank);
-    ddlaunch::Store store = world.connect_store({timeout_, timeout_});
+    ddlaunch::Store store = world.connect_store({kComparisonTimeout, kComparisonTimeout});
     // With the number of the call, because a step may be stored again with other data.
     const std::uint64_t topic = checksum_of(name_ + wire::encode_words({calls_, step}));
     const std::string first = first_entry(store, wire::encode_words({topic, *checksum, rank}));

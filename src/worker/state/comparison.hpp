@@ -6,7 +6,6 @@
 // Owned by Checkpoints, from one load to the next.
 #pragma once
 
-#include <chrono>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -24,8 +23,8 @@ public:
         bool is_first = false;  // no other rank has found one since the load
     };
 
-    // `name` is the same on all ranks, and is never used again in this store. `timeout` limits each wait for the store.
-    StateComparison(std::string name, std::chrono::milliseconds timeout) : name_(std::move(name)), timeout_(timeout) {
+    // `name` is the same on all ranks, and is never used again in this store.
+    explicit StateComparison(std::string name) : name_(std::move(name)) {
     }
 
     // Before the state is stored. A rank without bytes takes no part.
@@ -35,7 +34,6 @@ public:
 
 private:
     std::string name_;
-    std::chrono::milliseconds timeout_;
     std::uint64_t calls_ = 0;
     std::optional<std::uint64_t> checksum_;  // that is yet to be compared
     bool is_over_ = false;

@@ -228,8 +228,17 @@ TEST_F(Ranks, ManyRanksLearnWhoIsMissingWithoutReadingTheList) {
         const std::size_t list_bytes = 530;
         EXPECT_LT(rank.sent, list_bytes / 2 + (&each == &calls.back() ? list_bytes : 0)) << each.second;
         EXPECT_LT(rank.reads, 20U) << each.second;
-        EXPECT_THAT(keys(), IsEmpty());
+        EXPECT_EQ(keys().empty(), &each != &calls.back());
     }
+}
+
+TEST_F(Ranks, AProgramsOwnSplitMayBeRepeatedWithTheSameColours) {
+    run(4, [](const World& world, Store& store) {
+        for (int call = 0; call < 20; ++call) {
+            EXPECT_THAT(find_group(world, &store, "grid", {Colour{world.rank % 2, 0}, {}}, 60s).members,
+                        testing::ElementsAre(world.rank % 2, 2 + world.rank % 2));
+        }
+    });
 }
 
 TEST_F(Ranks, AtMostOneRankWaitsForTheStoreOnceNcclHasStarted) {

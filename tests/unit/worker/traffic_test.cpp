@@ -251,7 +251,7 @@ TEST_P(Ranks, ComparisonsShareOneKeyAndOneRankIsFirstToFindADifference) {
     for (int load = 0; load < 20; ++load) {
         std::atomic<int> firsts = 0;
         on_all([&](int rank) {
-            StateComparison comparison(std::to_string(load), 60s);
+            StateComparison comparison(std::to_string(load));
             for (std::uint64_t step = 1; step <= 8; ++step) {
                 const std::string_view state = step == 8 && rank % 2 == 0 ? "other" : "equal";
                 comparison.note({&state, 1});
