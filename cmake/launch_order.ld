@@ -63,6 +63,7 @@ SECTIONS { .text.launch : { *(
   .text._ZN3ddl2os12is_subreaper*
   .text._ZN3ddl2os12scratch_base*
   .text._ZN3ddl2os13SharedLibrary4open*
+  .text._ZN3ddl2os13remove_socket*
   .text._ZN3ddl2os14has_infiniband*
   .text._ZN3ddl2os14module_folders*
   .text._ZN3ddl2os14reap_strangers*
@@ -78,6 +79,7 @@ SECTIONS { .text.launch : { *(
   .text._ZN3ddl2os17restore_directory*
   .text._ZN3ddl2os17uid_in_file_names*
   .text._ZN3ddl2os18milliseconds_until*
+  .text._ZN3ddl2os20remove_mpi_directory*
   .text._ZN3ddl2os20staging_directory_of*
   .text._ZN3ddl2os22raise_descriptor_limit*
   .text._ZN3ddl2os22repair_inherited_state*
@@ -112,7 +114,9 @@ SECTIONS { .text.launch : { *(
   .text._ZN3ddl3net12_GLOBAL__N_18bound_on*
   .text._ZN3ddl3net12_GLOBAL__N_18wildcard*
   .text._ZN3ddl3net12bound_socketE*
+  .text._ZN3ddl3net13limit_silence*
   .text._ZN3ddl3net14socket_address*
+  .text._ZN3ddl3net16descriptor_limit*
   .text._ZN3ddl3net4Loop*
   .text._ZN3ddl3net5Timer*
   .text._ZN3ddl3net8Listener*
@@ -121,7 +125,6 @@ SECTIONS { .text.launch : { *(
   .text._ZN3ddl3net9StorePort5reset*
   .text._ZN3ddl3net9StorePort5serve*
   .text._ZN3ddl3net9StorePort6shared*
-  .text._ZN3ddl3net9StorePort7Service*
   .text._ZN3ddl3net9StorePortC*
   .text._ZN3ddl3net9StorePortD*
   .text._ZN3ddl3run10LastOutput*
@@ -746,7 +749,7 @@ SECTIONS { .text.launch : { *(
   .text._ZNSt12_Destroy_auxILb0EE9__destroyIP*
   .text._ZNSt12_Vector_baseI*
   .text._ZNSt12__shared_ptrIKN3ddl4wire11Credentials*
-  .text._ZNSt12__shared_ptrIN3ddl*
+  .text._ZNSt12__shared_ptrIN3ddl3run*
   .text._ZNSt12__weak_countILN9__gnu_cxx12_Lock_policyE2EE*
   .text._ZNSt13_Bvector_baseISaIbEE*
   .text._ZNSt13__atomic_baseIlEppEv.isra.0*
@@ -837,7 +840,8 @@ SECTIONS { .text.launch : { *(
   .text._ZNSt3setIN3ddl6PeerIdESt4lessIS1_ESaIS1_EE6insertERKS1_*
   .text._ZNSt3setINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESt4lessIS5_ESaIS5_EE6insertER*
   .text._ZNSt4pairI*
-  .text._ZNSt5arrayI*
+  .text._ZNSt5arrayIN3ddl*
+  .text._ZNSt5arrayISt10shared_ptr*
   .text._ZNSt5ctypeI*
   .text._ZNSt5dequeIN3ddl2os15PortReservationESaIS2_EE*
   .text._ZNSt5dequeIN3ddl3run12_GLOBAL__N_17ElfFileESaIS3_EE*
@@ -900,7 +904,8 @@ SECTIONS { .text.launch : { *(
   .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EED2*
   .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEaSEOS7_.isra.0*
   .text._ZNSt6vectorINSt7__cxx1112basic_stringIcSt11char_traitsIcESaIcEEESaIS5_EEaSERKS7_.isra.0*
-  .text._ZNSt6vectorIPKcSaIS1_EE*
+  .text._ZNSt6vectorIPKcSaIS1_EEC4ESt16initializer_listIS1_ERKS2_.constprop.0*
+  .text._ZNSt6vectorIPKcSaIS1_EED*
   .text._ZNSt6vectorIPcSaIS0_EE12emplace_backIJS0_EEERS0_DpOT_.isra.0*
   .text._ZNSt6vectorISt10shared_ptrIN6spdlog5sinks4sinkEESaIS4_EED*
   .text._ZNSt6vectorISt10unique_ptrIN3ddl3net12ResumingLinkESt14default_deleteIS3_EESaIS6_EED2E*
@@ -1039,7 +1044,6 @@ SECTIONS { .text.launch : { *(
   .text._ZThn40_N4asio6detail13epoll_reactor3runElRNS0_*
   .text._ZZN3ddl16for_each_settingIZNS_4plan12_GLOBAL__N_117plan_job_settingsERNS1_5AskedERKNS1_14RendezvousPlanERNS_11JobSettingsEEUlMS8_T_RKNS_11SettingInfoEE_EEvRKSA_ENKUlSA_SE_E_clIMS*
   .text._ZZN3ddl3cli16take_assignments*
-  .text._ZZN3ddl3net11tune_socket*
   .text._ZZN3ddl3run6Driver*
   .text._ZZN3ddl3run7LogPump*
   .text._ZZN3ddl4core11Coordinator*

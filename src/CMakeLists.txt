@@ -20,7 +20,7 @@ ddl_product_code(ddl_common)
 target_link_libraries(ddl_common PUBLIC ${CMAKE_DL_LIBS})
 set(store_request_sources
   core/store/kv_table.cpp core/store/store_session.cpp net/send_queue.cpp net/store_server.cpp
-  wire/byte_queue.cpp wire/tcpstore_opcodes.cpp wire/tcpstore_requests.cpp)
+  wire/byte_queue.cpp wire/tcpstore_encode.cpp wire/tcpstore_opcodes.cpp wire/tcpstore_requests.cpp)
 list(TRANSFORM store_request_sources PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
 ddl_fast_batch(ddl_common store_requests ${store_request_sources})
 

@@ -19,12 +19,13 @@ namespace {
 
 constexpr core::ConnectionId kTimerId{0};
 constexpr std::chrono::milliseconds kRunGap{1};
-constexpr std::chrono::milliseconds kLongestServing{2};
+constexpr std::chrono::milliseconds kLongestWaiting{4};
 constexpr int kNoWait = 0;
 constexpr int kWait = -1;
 constexpr int kLongRun = 64;
 // The watch of a client with nothing queued. Level-triggered, the kernel would poll its socket twice for each request.
 constexpr std::uint32_t kNextRequest = EPOLLIN | EPOLLRDHUP | EPOLLET;
+constexpr std::size_t kShortReplyBytes = 128;         // far below what wire::Pieces shares
 constexpr std::size_t kEncryptedAtOnce = 16U << 10U;  // one TLS record
 // The kernel would copy megabytes of a value for each reader, until all of the machine's TCP runs short of memory.
 constexpr int kMaxUnsentInSocket = 64 << 10;
@@ -92,9 +93,8 @@ void StoreServer::serve() {
     call_ends_at_ = begin + options_.longest_call;
     run_length_ = begin - served_at_ < kRunGap ? std::min(run_length_ + 1, kLongRun) : 0;
     bool busy = turn(kNoWait);
-    while (busy && run_length_ == kLongRun &&
-           os::now() < begin + std::min<Duration>(kLongestServing, options_.longest_call)) {
-        busy = turn(kNoWait) || serve_until(os::now() + kRunGap);
+    if (busy && run_length_ == kLongRun && !is_out_of_time()) {
+        busy = serve_until(std::min(call_ends_at_, begin + kLongestWaiting));
     }
     run_length_ = busy ? run_length_ : 0;
     served_at_ = os::now();
@@ -353,8 +353,13 @@ void StoreServer::enqueue(core::StoreOutput& output) {
         close(id);
         return;
     }
-    for (wire::SharedBytes& piece : output.bytes.take()) {
-        (client->cipher ? client->unencrypted : client->unsent).push(std::move(piece));
+    if (!client->cipher && client->queued() == 0 && output.bytes.size() <= kShortReplyBytes) {
+        client->short_replies = output.bytes.tail();
+    } else {
+        client->unsent.push(std::exchange(client->short_replies, {}));
+        for (wire::SharedBytes& piece : output.bytes.take()) {
+            (client->cipher ? client->unencrypted : client->unsent).push(std::move(piece));
+        }
     }
     if (client->queued() > kMaxUnsentInSocket && !std::exchange(client->has_small_socket_queue, true)) {
         ::setsockopt(client->fd.get(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kMaxUnsentInSocket, sizeof kMaxUnsentInSocket);
@@ -387,6 +392,13 @@ void StoreServer::flush(Id id) {
 
 // Encrypts only what the socket is about to take. False: the socket is in error.
 bool StoreServer::send_queued(Client& client) {
+    if (std::string& bytes = client.short_replies; !bytes.empty()) {
+        const ssize_t sent = ::send(client.fd.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+        if (sent != std::ssize(bytes)) {  // the queue's attempt reports an error
+            client.unsent.push(bytes.substr(static_cast<std::size_t>(std::max<ssize_t>(sent, 0))));
+        }
+        bytes.clear();
+    }
     bool is_intact = client.unsent.flush(client.fd.get());
     for (bool has_time = true; is_intact && has_time && client.unsent.empty() && !client.unencrypted.empty();) {
         client.unsent.push(client.cipher->encrypt(client.unencrypted.take(kEncryptedAtOnce)));

@@ -77,7 +77,7 @@ public:
         return epoll_.get();
     }
 
-    // Does what there is to do. In a long run of requests it also waits for the next ones, for 3 ms at the most: the
+    // Does what there is to do. In a long run of requests it also waits for the next ones, for 4 ms at the most: the
     // way through the owner's loop costs more calls than a request does.
     void serve();
 
@@ -96,7 +96,8 @@ private:
         bool spoke = false;
         bool lingering = false;  // its session is over; what is queued is still sent
         std::optional<Instant> deadline{};
-        std::string first_bytes{};  // until its first event
+        std::string first_bytes{};    // until its first event
+        std::string short_replies{};  // of this turn, if nothing else is queued: they need no allocation
         SendQueue unsent{};
         SendQueue unencrypted{};  // behind `unsent`; shares values with their other readers
         std::unique_ptr<wire::Cipher> cipher{};
@@ -104,7 +105,7 @@ private:
         bool has_small_socket_queue = false;
 
         [[nodiscard]] std::size_t queued() const {
-            return unsent.bytes() + unencrypted.bytes();
+            return short_replies.size() + unsent.bytes() + unencrypted.bytes();
         }
     };
 
@@ -144,7 +145,7 @@ private:
 
     StoreServerOptions options_;
     os::Fd epoll_;
-    os::Fd timer_;  // expires at once if steps are left, at serving_until_, or no later than the first of deadlines_
+    os::Fd timer_;  // expires at once if steps are left, at serving_until_, or no later than the first deadline
     core::StoreSessions sessions_;
     SilentConnections silent_;
     std::unordered_map<Id, Client> clients_;

@@ -47,6 +47,15 @@ public:
         }
     }
 
+    void assign(std::string bytes, const MemoryMeter& meter) {  // likewise
+        if (block_.use_count() == 1 && !bytes.empty()) {
+            *meter += bytes.size() - block_->bytes.size();  // wraps to the right result where it is less
+            block_->bytes.swap(bytes);
+        } else {
+            *this = SharedBytes(std::move(bytes), meter);
+        }
+    }
+
     friend bool operator==(const SharedBytes& a, const SharedBytes& b) {
         return a.view() == b.view();
     }

@@ -68,9 +68,8 @@ struct KvTable::Apply {
         return false;
     }
 
-    // The counter at `key`, 0 if absent; nullopt after refusing.
-    [[nodiscard]] std::optional<std::int64_t> counter(const std::string& key) const {
-        auto* const found = table.values_.find(key);
+    // The counter that was found at `key`, 0 if absent; nullopt after refusing.
+    [[nodiscard]] std::optional<std::int64_t> counter(const std::string& key, const wire::SharedBytes* found) const {
         if (found == nullptr) {
             return 0;
         }
@@ -113,12 +112,17 @@ struct KvTable::Apply {
     }
 
     void operator()(op::Add& request) const {
-        const auto before = counter(request.key);
+        auto* const found = table.values_.find(request.key);
+        const auto before = counter(request.key, found);
         if (!before || !has_room(entry_cost(request.key.size(), 20))) {
             return;
         }
         const std::int64_t after = wrapping_sum(*before, request.delta);
-        table.store(request.key, std::to_string(after), result);
+        if (found != nullptr && table.watchers_.empty()) {
+            found->assign(std::to_string(after), table.meter_);
+        } else {
+            table.store(request.key, std::to_string(after), result);
+        }
         answer(reply::Integer{after});
         table.wake(request.key, result);
     }
@@ -263,7 +267,7 @@ struct KvTable::Apply {
 
     // The counter stays, so a key is good for one barrier. An arrival that doesn't complete it wakes nobody.
     void operator()(op::Barrier& request) const {
-        const auto before = counter(request.key);
+        const auto before = counter(request.key, table.values_.find(request.key));
         if (!before || !has_room(2 * entry_cost(request.key.size(), request.key.size() + 20))) {
             return;
         }
@@ -328,6 +332,10 @@ void KvTable::store(const std::string& key, std::string value, KvResult& result)
         ++keys_;
         key_bytes_ += key.size();
         bytes_ += entry_cost(key.size(), 0);
+    }
+    if (watchers_.empty()) {
+        it->second.assign(std::move(value), meter_);
+        return;
     }
     const wire::SharedBytes before = std::exchange(it->second, wire::SharedBytes(std::move(value), meter_));
     notify(key, created ? reply::ChangeKind::kCreated : reply::ChangeKind::kUpdated, before, it->second, result);
