@@ -18,7 +18,7 @@ LARGEST = min(resource.getrlimit(resource.RLIMIT_NOFILE)[1] - 256, 60_000) // 10
 SIZES = (256, 1024) if QUICK else (1024, 4096, GOAL_SIZE, LARGEST)
 RUNS = 1 if QUICK else 3
 START = "NCCL start, with connecting"
-STEPS = {"start": START, "split": "split by colour", "barrier": "barrier", "reduce": "all-reduce",
+STEPS = {"start": START, "split": "split by colour", "barrier": "barrier", "reduce": "first all-reduce",
          "gather": "all-gather of 8 bytes", "leave": "disconnecting", "load": "`load` of nothing, with connecting"}
 OURS, ALONE, TLS, THEIRS = "ddlaunch", "`ddlaunch store`", "ddlaunch with `--store-tls`", "PyTorch"
 SERVER_CORE, CLIENT_CORE = max(os.sched_getaffinity(0)), min(os.sched_getaffinity(0))
@@ -31,8 +31,9 @@ signal.pause()"""
 METHOD = """One thread plays all ranks, each with the real library, a connection of its own and an NCCL that does
 nothing. The store is on another host (a network namespace) and has a core of its own. Figures are the CPU time of its
 process, with the kernel's work of delivering its packets. "ddlaunch" is the agent of a running job, which has each
-connection's user checked by the ranks' node; no other server here checks anybody. Memory is the growth of the peak,
-without the kernel's socket buffers. Bytes include TCP's and IP's headers."""
+connection's user checked by the ranks' node; no other server here checks anybody. "PyTorch" is its libuv server. Memory
+is the growth of the peak, without the kernel's socket buffers. Bytes include the packets' headers. The largest job is
+run once, and only starts."""
 
 
 def cpu_seconds(pid):
@@ -55,7 +56,7 @@ def connect_directly(server, ranks):
     """The bridge's work, and its firewall's, would count as the sender's."""
     for host in (server, ranks):
         host.run(["ip", "link", "delete", "eth0"]).expect(0)
-    server.run(["ip", "link", "add", "eth0", "type", "veth", "peer", "name", "eth0", "netns", ranks.holder.pid]).expect(0)
+    server.run(f"ip link add eth0 type veth peer name eth0 netns {ranks.holder.pid}".split()).expect(0)
     for host in (server, ranks):
         host.run(["sh", "-ec", f"ip addr add {host.ipv4}/16 dev eth0; ip link set eth0 up; "
                                "echo 1024 65535 > /proc/sys/net/ipv4/ip_local_port_range"]).expect(0)
@@ -79,6 +80,14 @@ def start_server(name, cluster):
     return server.pid, None
 
 
+def steps_of(size, name=OURS):
+    """The one thread's work grows with the square of the ranks, so some runs only start."""
+    if name not in (OURS, THEIRS) or size > GOAL_SIZE:
+        return {"start": START}
+    # A rank that loads needs several descriptors.
+    return {command: step for command, step in STEPS.items() if command != "load" or size <= LARGEST // 4}
+
+
 def measure(name, size):
     """Yields (what, value)."""
     with sandbox() as (folder, environment), hosts(2, folder, environment) as cluster:
@@ -88,7 +97,7 @@ def measure(name, size):
         memory = status_value(pid, "VmRSS")
         with ManyRanks(launcher(), cluster[1], PORT, size, job and job.variables(TLS_VARIABLES)) as ranks:
             pin(ranks.pid, CLIENT_CORE)
-            for command, step in STEPS.items():
+            for command, step in steps_of(size, name).items():
                 before = counters(pid)
                 done = job.asking_for_status(lambda c=command: ranks.do(c)) if job else ranks.do(command)
                 cpu, bytes_in, bytes_out = (now - then for now, then in zip(counters(pid), before, strict=True))
@@ -107,7 +116,7 @@ def rows_of(size, samples):
     column = f"{size:,} ranks: "
     is_judged = size == GOAL_SIZE
     rows = [median(f"{column}{step}", of(OURS, step), "s", at_most=2 if is_judged and step == START else None)
-            for step in STEPS.values()]
+            for step in steps_of(size).values()]
     rows[1:1] = [median(f"{column}the same on {name}", of(name, START), "s") for name in servers() if name != OURS]
     rows += [median(f"{column}the start: {text}", of(name, what), unit) for text, name, what, unit in (
         ("received from each rank", OURS, "in", "bytes"), ("sent to each rank", OURS, "out", "bytes"),
@@ -118,11 +127,12 @@ def rows_of(size, samples):
                  median(f"{column}the start: until all are played on PyTorch", of(THEIRS, "seconds"), "s"),
                  ratio(f"{column}`ddlaunch store` / PyTorch, the start", of(ALONE, START), of(THEIRS, START))]
         rows += [ratio(f"{column}ddlaunch / PyTorch, {step}", of(OURS, step), of(THEIRS, step),
-                       at_most=(0.5 if step == START else 1) if is_judged else None) for step in STEPS.values()]
+                       at_most=(0.5 if step == START else 1) if is_judged else None)
+                 for step in steps_of(size).values()]
     if size // 4 in SIZES:
         rows += [ratio(f"{column}against a quarter of the ranks, {step}", of(OURS, step),
                        samples[size // 4, OURS, step], at_most=5)
-                 for command, step in STEPS.items() if command != "gather"]  # whose result grows with the ranks
+                 for command, step in steps_of(size).items() if command != "gather"]  # its result grows with the ranks
     return rows
 
 
@@ -134,10 +144,11 @@ def main():
     if LARGEST < GOAL_SIZE and not QUICK:
         sys.exit(f"this needs a hard limit of {GOAL_SIZE + 256} open files (ulimit -Hn)")
     sizes, samples = sorted(set(SIZES)), {}
-    for size in sizes * RUNS:
+    for size in sizes + [size for size in sizes if size <= GOAL_SIZE] * (RUNS - 1):
         for name in servers():
             for what, value in measure(name, size):
                 samples.setdefault((size, name, what), []).append(value)
+            print(f"{size:,} ranks, {name}: {number(samples[size, name, START][-1])} s", flush=True)
     bars = {f"{name}, {size:,} ranks": samples[size, name, START]
             for size in sizes for name in servers() if name in (OURS, THEIRS)}
     per_rank = statistics.median(samples[sizes[-1], OURS, START]) / sizes[-1]

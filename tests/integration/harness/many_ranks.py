@@ -29,8 +29,8 @@ class WatchedJob:
     def __init__(self, ddlaunch, hosts, *flags, env=None, prefix=()):
         self._ddlaunch, self._hosts, self._env = ddlaunch, hosts, env
         self._folder = Path(hosts[0].cluster.folder)
-        self.agents = [host.run([*prefix, ddlaunch, "--nnodes=2", f"--node-rank={host.index}", f"--rdzv-endpoint=h0:{PORT}",
-                                 *flags, "--no-python", "sh", "-c", WORKER], env)
+        self.agents = [host.run([*prefix, ddlaunch, "--nnodes=2", f"--node-rank={host.index}",
+                                 f"--rdzv-endpoint=h0:{PORT}", *flags, "--no-python", "sh", "-c", WORKER], env)
                        for host in hosts]
         self.pid = self.agents[0].pid
         wait_until(lambda: all((self._folder / f"env.{rank}").exists() for rank in (0, 1)), "the workers run")
