@@ -88,6 +88,10 @@ add_executable(nccl_members workers/nccl_members.cpp)
 target_include_directories(nccl_members PRIVATE ${PROJECT_SOURCE_DIR})
 target_link_libraries(nccl_members PRIVATE ddlaunch::worker Threads::Threads)
 ddl_test_code(nccl_members)
+# For the static checks. test_released_launcher.py compiles it with each release's headers.
+add_library(mixed_ranks OBJECT EXCLUDE_FROM_ALL workers/mixed_ranks.cpp)
+target_include_directories(mixed_ranks PRIVATE ${PROJECT_SOURCE_DIR})
+target_link_libraries(mixed_ranks PRIVATE ddlaunch::worker ddl_options)
 # Programs on the real NCCL, about which LeakSanitizer has much to say.
 if(TARGET ddlaunch::nccl AND NOT DDLAUNCH_SANITIZE)
   add_executable(nccl_probe_real workers/nccl_probe.cpp)
