@@ -85,6 +85,7 @@ def test_the_owner_comes_back_at_once(job):
     number, _ = running.wait_for_round(4)
     for moment in MOMENTS:
         kill(running, 0)
+        running.agents[0].wait()  # as whoever restarts it does: until then it has its port
         time.sleep(moment)
         running.start(0)
         number, _ = running.wait_for_round(4, number)

@@ -288,7 +288,7 @@ def count_keys():
     with socket.create_connection((world.master_addr, world.master_port)) as store:
         store.sendall(struct.pack("<BIB", 0, 0x3C85F7CE, 7))
         return struct.unpack("<q", store.recv(8))[0]
-for step in range(1, 21):
+for step in range(1, 31):
     for name in ("keep", "save", "save_shard"):
         checkpoints = ddlaunch.Checkpoints(world, name)
         checkpoints.load()
@@ -298,5 +298,6 @@ for step in range(1, 21):
     snapshots.take(step, b"state")
     assert snapshots.wait()
     del snapshots
-    assert count_keys() < 16
+assert count_keys() < 25  # with the barriers' own keys
+ddlaunch.barrier()
 """, ranks=3)
