@@ -255,9 +255,8 @@ checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "saved")
 def test_a_store_that_is_silent_for_a_while_changes_no_result(passes):
     job = passes(SILENT_STORE + """
 checkpoints.load()
-ddlaunch.barrier()
-silence()
 checkpoints.keep(1, b"%d" % world.rank)
+ddlaunch.barrier()
 silence()
 assert ddlaunch.all_gather(world.rank) == [0, 1]
 silence()

@@ -220,19 +220,13 @@ struct __attribute__((visibility("hidden"))) Checkpoints::State {
         }
     }
 
-    void inspect(worker::StateComparison& comparison, worker::Parts parts, bool writes) const {
-        const bool compares = world.world_size > 1 && world.store_is_served && memory.available();
-        if (compares || writes) {
+    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
+    std::string compare(worker::StateComparison& comparison, const char* call, worker::Parts parts, bool writes) const {
+        const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
+        if (is_possible || writes) {
             worker::refuse_unreadable(parts);
         }
-        if (compares) {
-            comparison.note(parts);
-        }
-    }
-
-    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
-    std::string compare(worker::StateComparison& comparison, const char* call) const {
-        const auto difference = comparison.compare(world, last.step);
+        const auto difference = is_possible ? comparison.compare(world, last.step, parts) : std::nullopt;
         if (!difference) {
             return {};
         }
@@ -408,13 +402,12 @@ void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& 
     State& state = *state_;
     state.prepare_save(step);
     worker::refuse_aborted_results(step, state.world.rank == 0);
-    state.inspect(state.since_load.of_saves, parts, state.world.rank == 0);
+    state.compare(state.since_load.of_saves, "save()", parts, state.world.rank == 0);
     if (state.world.rank == 0) {
         state.directory.make_room(state.last, state.since_load.loaded);
         state.directory.write(state.last, parts);
     }
     state.note_progress(ddl::wire::Durability::kDisk);
-    state.compare(state.since_load.of_saves, "save()");
 }
 
 void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_view>& parts) {
@@ -437,7 +430,11 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
         return;
     }
     const bool writes = state.world.local_rank == 0 && state.memory.available();
-    state.inspect(state.since_load.of_keeps, parts, writes);
+    // First: after a load all ranks have the same state, so a difference that is stored unseen may never be found.
+    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts, writes);
+        !warning.empty()) {
+        worker::leave_warning_for_load(state.world.generation, warning, state.limit());
+    }
     if (writes) {
         state.since_load.has_copy_in_memory = true;
         if (const std::string why = state.kept.keep(state.memory, state.last, parts, state.limit()); why.empty()) {
@@ -446,9 +443,6 @@ void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& 
             state.warn_once(
                 ddl::concat({"step ", std::to_string(step), " is not kept, and later ones may not be: ", why}));
         }
-    }
-    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()"); !warning.empty()) {
-        worker::leave_warning_for_load(state.world.generation, warning, state.limit());
     }
     // Without a launcher nothing restarts this process, so nothing is lost.
     if (state.world.local_rank == 0 && state.world.launched && !state.memory.available()) {

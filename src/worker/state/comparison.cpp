@@ -35,29 +35,21 @@ std::string first_entry(ddlaunch::Store& store, const std::string& own) {
 
 }  // namespace
 
-void StateComparison::note(Parts parts) {
-    checksum_.reset();
-    if (std::has_single_bit(++calls_) && !is_over_ && !std::ranges::all_of(parts, &std::string_view::empty)) {
-        Checksum checksum;
-        for (const std::string_view part : parts) {
-            checksum.add(part);
-        }
-        checksum_ = checksum.value();
-    }
-}
-
-std::optional<StateComparison::Difference> StateComparison::compare(const ddlaunch::World& world,
-                                                                    std::uint64_t step) try {
-    const std::optional<std::uint64_t> checksum = std::exchange(checksum_, std::nullopt);
-    if (!checksum) {
+std::optional<StateComparison::Difference> StateComparison::compare(const ddlaunch::World& world, std::uint64_t step,
+                                                                    Parts parts) try {
+    if (!std::has_single_bit(++calls_) || is_over_ || std::ranges::all_of(parts, &std::string_view::empty)) {
         return std::nullopt;
+    }
+    Checksum checksum;
+    for (const std::string_view part : parts) {
+        checksum.add(part);
     }
     const auto rank = static_cast<std::uint64_t>(world.rank);
     ddlaunch::Store store = world.connect_store({kComparisonTimeout, kComparisonTimeout});
     // With the number of the call, because a step may be stored again with other data.
     const std::uint64_t topic = checksum_of(name_ + wire::encode_words({calls_, step}));
-    const std::string first = first_entry(store, wire::encode_words({topic, *checksum, rank}));
-    if (wire::word_at(first, 1) == *checksum) {
+    const std::string first = first_entry(store, wire::encode_words({topic, checksum.value(), rank}));
+    if (wire::word_at(first, 1) == checksum.value()) {
         return std::nullopt;
     }
     is_over_ = true;

@@ -27,15 +27,12 @@ public:
     explicit StateComparison(std::string name) : name_(std::move(name)) {
     }
 
-    // Before the state is stored. A rank without bytes takes no part.
-    void note(Parts parts);
-    // Afterwards, so that a silent store costs no state. Reports at most one difference.
-    [[nodiscard]] std::optional<Difference> compare(const ddlaunch::World& world, std::uint64_t step);
+    // Reports at most one difference. A rank without bytes takes no part.
+    [[nodiscard]] std::optional<Difference> compare(const ddlaunch::World& world, std::uint64_t step, Parts parts);
 
 private:
     std::string name_;
     std::uint64_t calls_ = 0;
-    std::optional<std::uint64_t> checksum_;  // that is yet to be compared
     bool is_over_ = false;
 };
 

@@ -254,8 +254,7 @@ TEST_P(Ranks, ComparisonsShareOneKeyAndOneRankIsFirstToFindADifference) {
             StateComparison comparison(std::to_string(load));
             for (std::uint64_t step = 1; step <= 8; ++step) {
                 const std::string_view state = step == 8 && rank % 2 == 0 ? "other" : "equal";
-                comparison.note({&state, 1});
-                const auto difference = comparison.compare(world(rank), step);
+                const auto difference = comparison.compare(world(rank), step, {&state, 1});
                 EXPECT_TRUE(!difference || step == 8);
                 firsts += difference && difference->is_first ? 1 : 0;
             }
