@@ -6,7 +6,7 @@ import statistics
 import sys
 from pathlib import Path
 
-from measuring import QUICK, chart, finish, hosts, launcher, median, number, ratio, sandbox
+from measuring import QUICK, chart, cpu_seconds, finish, hosts, launcher, median, number, ratio, sandbox
 
 # isort: split
 from harness.many_ranks import PORT, TLS_VARIABLES, ManyRanks, WatchedJob, traffic
@@ -28,17 +28,13 @@ store = torch.distributed.TCPStore("h0", {PORT}, is_master=True, wait_for_worker
 print("listening", torch.__version__.split("+")[0], flush=True)
 signal.pause()"""
 
-METHOD = """One thread plays all ranks, each with the real library, a connection of its own and an NCCL that does
-nothing. The store is on another host (a network namespace) and has a core of its own. Figures are the CPU time of its
-process, with the kernel's work of delivering its packets. "ddlaunch" is the agent of a running job, which has each
-connection's user checked by the ranks' node; no other server here checks anybody. "PyTorch" is its libuv server. Memory
-is the growth of the peak, without the kernel's socket buffers. Bytes include the packets' headers. The largest job is
-run once, and only starts."""
-
-
-def cpu_seconds(pid):
-    return sum(int(path.read_text(encoding="ascii").split()[0]) for path in Path(f"/proc/{pid}").glob(
-        "task/*/schedstat")) / 1e9
+METHOD = """One thread plays all ranks. Each has the real library, a connection of its own and an NCCL that does
+nothing. The store is on another host (a network namespace) and has a core of its own. The figures are the CPU time of
+its process, with the kernel's work of delivering its packets. The largest job is run once, and only starts."""
+SERVERS_NOTE = """The server "ddlaunch" is the agent of a running job. It has the ranks' node check the user of each
+connection; `ddlaunch store` and PyTorch check nobody. "PyTorch" is its libuv server."""
+UNITS_NOTE = """Memory is the growth of the peak, without the kernel's socket buffers. Bytes include the packets'
+headers."""
 
 
 def counters(pid):
@@ -152,7 +148,8 @@ def main():
     bars = {f"{name}, {size:,} ranks": samples[size, name, START]
             for size in sizes for name in servers() if name in (OURS, THEIRS)}
     per_rank = statistics.median(samples[sizes[-1], OURS, START]) / sizes[-1]
-    notes = ["No worker of the job was paused, and both nodes answered each `ddlaunch status`, asked once a second."]
+    notes = [SERVERS_NOTE, UNITS_NOTE,
+             "No worker of the job was paused, and both nodes answered each `ddlaunch status`, asked once a second."]
     finish("Many ranks", METHOD, [row for size in sizes for row in rows_of(size, samples)],
            [chart("CPU time of the store for an NCCL start", "s", bars)], notes,
            [f"In proportion, the start of 100,000 ranks would take {number(per_rank * 100_000)} s of CPU."])

@@ -60,6 +60,12 @@ def hosts(count, folder, environment):
     return contextlib.closing(namespaces.Cluster(count, folder, environment, lambda process: process))
 
 
+def cpu_seconds(pid):
+    """Of the threads that the process has now."""
+    threads = Path(f"/proc/{pid}").glob("task/*/schedstat")
+    return sum(int(path.read_text(encoding="ascii").split()[0]) for path in threads) / 1e9
+
+
 def quantile(values, q):
     ordered = sorted(values)
     return ordered[min(len(ordered) - 1, int(q * len(ordered)))]

@@ -4,9 +4,8 @@ import statistics
 import sys
 import tempfile
 import time
-from pathlib import Path
 
-from measuring import QUICK, clean_environment, finish, launcher, median, number
+from measuring import QUICK, clean_environment, cpu_seconds, finish, launcher, median, number
 
 # isort: split
 from harness.many_nodes import LargeJob
@@ -22,10 +21,6 @@ METHOD = """One process plays all nodes but the coordinator's, on the same machi
 loopback address, a connection with a token, and eight imagined workers that end at once. All dial at the same moment.
 Timeouts are the defaults, so 10,000 nodes have a lease of 20 s. CPU and memory are the coordinator's, without the
 kernel's socket buffers."""
-
-
-def cpu_seconds(pid):
-    return int(Path(f"/proc/{pid}/schedstat").read_text(encoding="ascii").split()[0]) / 1e9
 
 
 def measure(job, nodes):
