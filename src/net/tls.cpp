@@ -29,13 +29,14 @@ struct OpenSsl {
     SSL_CTX* server_context = nullptr;
 
     template <class Function>
-    constexpr Function* find(const char* name) {
-        auto* const function = library == nullptr ? nullptr : reinterpret_cast<Function*>(::dlsym(library, name));
+    Function* find(const char* name) {
+        auto* const function = reinterpret_cast<Function*>(::dlsym(library, name));
         is_complete = is_complete && function != nullptr;
         return function;
     }
+    // The constant initializer must not call find(): clang 14 instantiates it too late for that.
 #define DDL_OPENSSL(member, function) \
-    std::add_pointer_t<decltype(function)> member = find<decltype(function)>(#function)
+    std::add_pointer_t<decltype(function)> member = library == nullptr ? nullptr : find<decltype(function)>(#function)
     DDL_OPENSSL(init, OPENSSL_init_ssl);
     DDL_OPENSSL(method, TLS_method);
     DDL_OPENSSL(new_context, SSL_CTX_new);
