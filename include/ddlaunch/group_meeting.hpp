@@ -97,8 +97,10 @@ public:
     // After that. Removes `own_keys`; the last rank removes the meeting's. One round trip, whose failure is ignored.
     // With `is_space_in_use`, no later meeting gets the same space.
     DDLAUNCH_API void leave(const std::vector<std::string>& own_keys, bool is_space_in_use = false);
-    // Instead of leave(), where the other ranks only sign kReadyList and go on. One rank calls it. It waits while that
-    // list grows, and removes `keys` and the meeting's once it is complete. Throws only what `check_abort` throws.
+    // Instead of these two: says that this rank is ready, awaits no reply, and ignores a failure.
+    void sign_ready();
+    // After that, in one rank. It waits while further ranks get ready, and removes `keys` and the meeting's once all
+    // are. Throws only what `check_abort` throws.
     void remove_when_ready(const std::vector<std::string>& keys, const std::function<void()>& check_abort);
 
     // For the text of a failure after wait_for_all(). The second is for NCCL, and takes up to a second more.

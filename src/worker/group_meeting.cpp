@@ -3,8 +3,10 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <iterator>
 #include <map>
 #include <optional>
+#include <span>
 #include <utility>
 
 #include "base/concat.hpp"
@@ -83,6 +85,27 @@ std::string stalled_ranks(StoreSteps& steps, const std::vector<int>& members, mi
             return named(silent, "stopped responding inside NCCL");
         }
     }
+}
+
+std::string ready_key(int rank) {
+    return concat({"ready/", std::to_string(rank)});
+}
+
+// The caller has its communicator, so it gives up within kResyncLimit once no further rank gets ready.
+bool await_ready_keys(StoreSteps& steps, std::span<const std::string> keys) {
+    const ddl::worker::Deadline deadline = steps.deadline();
+    for (std::size_t list_size = 0; !keys.empty();) {
+        const std::size_t count = steps.post_wait_for_some(keys);
+        if (steps.await(std::min(deadline.left(), Store::kResyncLimit / 2))) {
+            keys = keys.subspan(count);
+            continue;
+        }
+        const std::size_t before = std::exchange(list_size, steps.peek(kReadyList).size());
+        if (list_size == before || deadline.passed()) {
+            return false;
+        }
+    }
+    return true;
 }
 
 // ---- splits -----------------------------------------------------------------------------------------------------
@@ -311,20 +334,23 @@ void Meeting::leave(const std::vector<std::string>& own_keys, bool is_space_in_u
     }
 }
 
-void Meeting::remove_when_ready(const std::vector<std::string>& keys, const std::function<void()>& check_abort) {
-    std::size_t ready = 0;
-    StoreSteps::tidy(space_, timeout_, check_abort, [&](StoreSteps& steps) {
-        ddl::worker::Deadline standstill(Store::kResyncLimit);
-        static_cast<void>(StoreSteps::retry(steps.deadline(), [&] {
-            check_abort();
-            if (const std::size_t now = listed_ranks(steps.peek(kReadyList)).size(); std::exchange(ready, now) != now) {
-                standstill = ddl::worker::Deadline(Store::kResyncLimit);
-            }
-            return ready == group_.members.size() || standstill.passed();
-        }));
+// The list serves the diagnosis of a failure. The store can wait for keys, but not for the length of a list.
+void Meeting::sign_ready() {
+    StoreSteps::tidy(space_, Store::kResyncLimit, nullptr, [&](StoreSteps& steps) {
+        steps.append(kReadyList, entry_of(rank_));
+        steps.set(ready_key(rank_), "");
     });
-    if (ready == group_.members.size()) {
-        remove_keys(group_.size(), keys, false);
+}
+
+void Meeting::remove_when_ready(const std::vector<std::string>& keys, const std::function<void()>& check_abort) {
+    std::vector<std::string> removed;
+    std::ranges::transform(group_.members, std::back_inserter(removed), ready_key);
+    bool are_ready = false;
+    StoreSteps::tidy(space_, timeout_, check_abort,
+                     [&](StoreSteps& steps) { are_ready = await_ready_keys(steps, removed); });
+    if (are_ready) {
+        removed.insert(removed.end(), keys.begin(), keys.end());
+        remove_keys(group_.size(), removed, false);
     }
 }
 

@@ -67,6 +67,17 @@ void StoreSteps::post_wait(std::string_view key) {
     post(op::Wait{{wire_key(key)}});
 }
 
+std::size_t StoreSteps::post_wait_for_some(std::span<const std::string> keys) {
+    const std::size_t count = std::min(keys.size(), kKeysPerRead);
+    op::Wait request;
+    for (const std::string& key : keys.first(count)) {
+        request.keys.push_back(wire_key(key));
+    }
+    awaited_.clear();
+    post(std::move(request));
+    return count;
+}
+
 std::int64_t StoreSteps::add(std::string_view key, std::int64_t delta) {
     post_add(key, delta);
     return integer();

@@ -32,6 +32,8 @@ public:
     void post_compare_set(std::string_view key, std::string_view expected, std::string_view desired);  // then blob()
     // Lets the wait that will probably follow travel with the requests before it.
     void post_wait(std::string_view key);
+    // For as many of the first keys as one request should hold. Returns their number; then await().
+    [[nodiscard]] std::size_t post_wait_for_some(std::span<const std::string> keys);
 
     std::int64_t add(std::string_view key, std::int64_t delta);
     [[nodiscard]] bool has(std::string_view key);

@@ -119,7 +119,7 @@ private:
             give_up(std::ranges::all_of(comms_, &SupervisedComm::has_handle));
         }
         if (meeting_) {
-            meeting_->sign_if_possible(shared::kReadyList);
+            meeting_->sign_ready();
         }
         if (removes_keys_) {
             std::vector<std::string> keys = StoredIds(roots_, group_.rank).all_keys();

@@ -17,6 +17,7 @@
 struct ncclComm {
     std::atomic<bool> interrupted{false};
     std::atomic<int> state{0};
+    int rank = 0;
 };
 
 namespace scripted_nccl {
@@ -49,9 +50,10 @@ inline int free_handle(ncclComm* comm, std::atomic<int>& count) {
     return 0;
 }
 
-inline int init(ncclComm** comm, int /*ranks*/, int /*rank*/, int roots, void* ids, const void* /*config*/,
+inline int init(ncclComm** comm, int /*ranks*/, int rank, int roots, void* ids, const void* /*config*/,
                 const char* /*name*/) {
     auto* const made = new ncclComm;
+    made->rank = rank;
     __atomic_store_n(comm, made, __ATOMIC_RELEASE);
     const std::string bytes(static_cast<const char*>(ids), static_cast<std::size_t>(roots) * 128);
     return script->in_init ? script->in_init(made, bytes) : 0;

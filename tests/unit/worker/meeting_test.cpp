@@ -266,6 +266,35 @@ TEST_F(Ranks, AtMostOneRankWaitsForTheStoreOnceNcclHasStarted) {
     EXPECT_THAT(keys(), IsEmpty());
 }
 
+TEST_F(Ranks, TheRemoverOfKeysNeitherPollsForAStuckRankNorStaysWithIt) {
+    std::atomic<int> inside = 0;
+    std::atomic<bool> has_remover_started = false;
+    script_.in_init = [&](ncclComm* comm, const std::string&) {
+        ++inside;
+        scripted_nccl::spin_until([&] { return comm->rank == 1 ? inside == 2 : has_remover_started.load(); });
+        static_cast<void>(server_.take_traffic());
+        return 0;
+    };
+    run(2, [&](const World& world, Store& store) {
+        if (world.rank == 0) {
+            EXPECT_EQ(start(request(), world, store).size(), 2);
+            EXPECT_GT(store.num_keys(), 0);
+            return;
+        }
+        Request last = request();
+        last.on_start = [this](const auto&) {
+            scripted_nccl::spin_until([this] { return Value(keys(), Contains(EndsWith("/removers"))); });
+        };
+        start(last, world, store);
+        std::size_t writes = 0;
+        for (const Traffic& each : server_.take_traffic()) {
+            writes += each.reads;
+        }
+        EXPECT_LE(writes, 7U);  // its signature; then twice a wait, its cancellation and a look at the list
+        has_remover_started = true;
+    });
+}
+
 TEST_F(Ranks, AStartOutlastsASilentStore) {
     run(2, [this](const World& world, Store& store) {
         Request wanted = request();
