@@ -106,6 +106,7 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     browser.open("http://127.0.0.1:9401/")
     browser.wait_for(".fact", "7991 of 8000")
     browser.save_picture(tmp_path / "thousand.png")
+    assert browser.value("new Set([...document.querySelector('.ranks').children].map(one => one.offsetTop)).size") == 1
     assert browser.texts("h1, code") == [f"Job {MARKUP}", MARKUP]
     assert len(browser.texts("#map button")) == 1000
     assert browser.texts(".node > div > b") == ["n777", MARKUP, "n123"]
