@@ -96,6 +96,7 @@ def test_a_packagers_flags_are_the_last_word(tmp_path):
 
 
 @pytest.mark.tier("release")
+@pytest.mark.alone
 def test_a_packagers_folders_and_a_static_library(tmp_path, run):
     top, stage = tmp_path / "top", tmp_path / "stage"
     configure(tmp_path, "-DCMAKE_BUILD_TYPE=None", "-DBUILD_SHARED_LIBS=OFF", f"-DCMAKE_INSTALL_PREFIX={top}/usr",

@@ -10,7 +10,7 @@ from harness.simulated_gpu import build_folder
 from harness.snapshots import JUST_RUNS
 from harness.waiting import wait_until
 
-pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only]
+pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only, pytest.mark.alone]
 
 RELEASE = "df2c6aa"
 LINE = ["--nnodes=1:3", f"--rdzv-endpoint=h0:{PORT}", "--rdzv-conf=last_call_timeout=1", "--no-python",
