@@ -31,9 +31,9 @@ def _lines_of(name: Path, patch: str) -> set[int]:
     return lines
 
 
-def changed_lines(top: Path) -> dict[Path, set[int]]:
+def changed_lines(top: Path, since: str = LAST_RELEASE) -> dict[Path, set[int]]:
     """By file. A move is no change; in C and C++, neither is another comment or include."""
-    base = os.environ.get("DDLAUNCH_LINT_BASE", LAST_RELEASE)
+    base = os.environ.get("DDLAUNCH_LINT_BASE", since)
     try:
         diff = _git(top, "diff", "--find-renames", "-l0", "--unified=0", "--no-prefix", "--no-color", "--no-ext-diff",
                     base, "--")

@@ -4,7 +4,7 @@
 
 Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for, and an
 unused using-declaration. tests/run --full leaves those two to --release and reads whole batches, because most of the
-time goes into the libraries' headers.
+time goes into the libraries' headers. It also leaves out the lines that have passed it before.
 """
 
 import json
@@ -21,6 +21,8 @@ import tree
 
 VERSION = 22
 IN_BATCHES = os.environ.get("DDLAUNCH_TEST_TIER") == "full"
+# The check of batches has passed on this commit. Name a later one that CI has passed when the check takes long.
+PASSED_IN_BATCHES = "6e22e0478a2fdccc81ab022bcc25ec5c7b59f8e3"
 DIAGNOSTIC = re.compile(r"^(\S.*?):(\d+):\d+: (warning|error): (.*)$", re.MULTILINE)
 
 
@@ -77,7 +79,7 @@ def main() -> None:
     top = tree.root()
     if not shutil.which(f"clang-tidy-{VERSION}"):
         tree.skip(f"clang-tidy-{VERSION} is not installed (Debian's package of that name)")
-    changed = changes.changed_lines(top)
+    changed = changes.changed_lines(top, PASSED_IN_BATCHES if IN_BATCHES else changes.LAST_RELEASE)
     if named := {Path(word).resolve(strict=True) for word in sys.argv[1:]} - {top}:
         changed = {name: lines for name, lines in changed.items() if top / name in named}
     names = [name for name in tree.code_files(top, "src", "include", "tests", "examples")
