@@ -134,6 +134,7 @@ def test_an_error_of_one_worker_fails_the_job_and_is_described(apply):
 
 
 @pytest.mark.tier("release")
+@pytest.mark.alone
 @newest_torch
 @usual_dns_cache
 def test_pytorch_on_8_pods_survives_20_evictions_and_20_kills(apply):
