@@ -13,6 +13,7 @@ endforeach()
 set_tests_properties(interop/comparison interop/doors interop/slow_ranks interop/torch_faults
   PROPERTIES TIMEOUT 3600) # all their rows, in --release
 set_tests_properties(interop/trainer_snapshots PROPERTIES TIMEOUT 3600) # 40 faults in --release
+set_tests_properties(interop/resumable PROPERTIES TIMEOUT 7200) # in --release, over an hour on one slow core
 set_tests_properties(interop/kubernetes PROPERTIES TIMEOUT 3600 COST 2000) # 40 faults in --release, so it starts first
 
 add_executable(store_client store_client.cpp)
