@@ -209,7 +209,8 @@ def test_every_bundled_library_has_its_licence(wheel, tarball):
     for prefix in (wheel / "root/venv", tarball / "root/.local"):
         licences = prefix / "share/doc/ddlaunch/licenses"
         contents = (licences / "CONTENTS").read_text()
-        assert {file.name for file in prefix.glob("lib/ddlaunch/lib*")} == set(re.findall(r"\S+\.so\.\d+", contents))
+        listed = set(re.findall(r"\S+\.so\.[\d.]+", contents))
+        assert {file.name for file in prefix.glob("lib/ddlaunch/lib*")} == listed
         for line in contents.splitlines():
             assert any((licences / line.split()[0]).iterdir()), line
 
@@ -225,7 +226,7 @@ def test_the_oldest_system_names_the_function_that_crashed(oldest, run, tmp_path
     (tmp_path / "crash.c").write_text("void reduce(int* p) { *p = 1; }\nint main(void) { reduce(0); }\n")
     checked(compiler, "-g", "crash.c", "-o", oldest / "crash", cwd=tmp_path)
     report = run(on_oldest(oldest, "--standalone", "/crash")).expect(139).err
-    assert "reduce" in report and "crash.c:1" in report, report
+    assert 'File "crash.c", line 1, in reduce' in report, report
 
 
 def test_the_oldest_system_reads_yaml(oldest, run):
