@@ -78,8 +78,9 @@ def test_before_a_restart(launch, probe):
 
 
 def test_it_needs_no_ptrace(run, ddlaunch, probe, without_ptrace):
-    assert DECODE in run([without_ptrace, ddlaunch, probe, "segfault"]).expect(SEGFAULT).err
-    launcher = run([without_ptrace, ddlaunch, TRACE, probe, "segfault"])
+    env = {"LSAN_OPTIONS": "detect_leaks=0"}  # LeakSanitizer does need it
+    assert DECODE in run([without_ptrace, ddlaunch, probe, "segfault"], env=env).expect(SEGFAULT).err
+    launcher = run([without_ptrace, ddlaunch, TRACE, probe, "segfault"], env=env)
     assert launcher.expect(SEGFAULT).err.count("ptrace is forbidden") == 1
 
 

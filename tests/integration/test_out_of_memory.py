@@ -4,7 +4,8 @@ import json
 from harness import messages
 from harness.launching import agent
 
-GREEDY = "b'x' * (1 << 30)"
+# The kernel kills the group's largest process, which may be a sanitized launcher unless another offers itself.
+GREEDY = "os.write(os.open('/proc/self/oom_score_adj', os.O_WRONLY), b'1000'); b'x' * (1 << 30)"
 
 
 def python(text):

@@ -6,7 +6,7 @@ import pytest
 
 from .procfs import read
 
-LIMIT = 256 << 20  # for launcher and workers together; sanitized launchers are large
+LIMIT = 256 << 20  # for launcher and workers together
 
 
 def memory_hierarchy():
