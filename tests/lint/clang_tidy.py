@@ -22,7 +22,7 @@ import tree
 VERSION = 22
 IN_BATCHES = os.environ.get("DDLAUNCH_TEST_TIER") == "full"
 # The check of batches has passed on this commit. Name a later one that CI has passed when the check takes long.
-PASSED_IN_BATCHES = "6e22e0478a2fdccc81ab022bcc25ec5c7b59f8e3"
+PASSED_IN_BATCHES = "7a20d3da8661166592d60dc6fb20087ca58d4665"
 DIAGNOSTIC = re.compile(r"^(\S.*?):(\d+):\d+: (warning|error): (.*)$", re.MULTILINE)
 
 
