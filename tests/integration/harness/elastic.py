@@ -125,5 +125,6 @@ class Job:
     def end(self):
         for process in self.agents.values():
             process.signal(signal.SIGTERM)
+            process.signal(signal.SIGCONT)  # a test that failed may have left it paused
         for process in self.agents.values():
             process.wait(20)
