@@ -1,21 +1,22 @@
 """Jobs with --rdzv-backend=etcd in namespaces, beside a real etcd of three members: what a fault costs, and that
 nothing stays in etcd. Times run from the fault to the last exec of the next round's workers.
 """
+import contextlib
 import signal
 
 import pytest
-
 from harness.elastic import Job, now
-from harness.etcd import LONG_TTL, TTL, Certificates, Etcd
+from harness.etcd import EXPIRY_CHECK, LONG_TTL, TTL, Certificates, Etcd
 from harness.fixtures import need
 from harness.launching import agent, no_trace
 from harness.procfs import assert_nothing_left
 from harness.waiting import TIME_SCALE
 
 ENDED = 0.3
-CUT = TTL + 0.5
+CUT = TTL + EXPIRY_CHECK + ENDED  # etcd alone takes the first two, if the lease was renewed just before the fault
 HALF_LEFT = TTL + 1  # no majority can end the coordinator's lease: it has to run out, which etcd looks for twice a second
 WITH_ETCD = 2 * TTL + 1
+LEADER = "/ddlaunch/job/leader"
 AT_ONCE = f"lease_timeout={LONG_TTL},last_call_timeout=0"
 
 
@@ -30,8 +31,18 @@ class EtcdJob(Job):
 
     def leader(self):
         """The index of the coordinator's host, as etcd names it."""
-        record = self.etcd.keys("/ddlaunch/job/leader")["/ddlaunch/job/leader"]
+        record = self.etcd.keys(LEADER)[LEADER]
         return next(index for index in self.agents if f'"node":"h{index}"' in record)
+
+    @contextlib.contextmanager
+    def goes_on_when_the_lease_ends(self, nodes, after):
+        """Around a fault that silences the coordinator: once etcd has deleted its key, it costs no more than a kill."""
+        watch = self.etcd.watch_deletion(LEADER)
+        try:
+            yield
+            self.recovers("lease ended", int(watch.expect(0).out), nodes, after, ENDED)
+        finally:
+            watch.signal(signal.SIGKILL)
 
 
 @pytest.fixture
@@ -76,9 +87,10 @@ def test_coordinators_that_die(job):
     number, _ = running.wait_for_round(4, number)
 
     victim = running.leader()
-    fault = now()
-    running.agents[victim].signal(signal.SIGSTOP)
-    running.recovers(f"coordinator h{victim} paused", fault, 3, number, CUT)
+    with running.goes_on_when_the_lease_ends(3, number):
+        fault = now()
+        running.agents[victim].signal(signal.SIGSTOP)
+        running.recovers(f"coordinator h{victim} paused", fault, 3, number, CUT)
     number, _ = running.wait_for_round(3, number)
     running.agents[victim].signal(signal.SIGCONT)
     number, _ = running.wait_for_round(4, number)
@@ -106,7 +118,8 @@ def test_coordinators_host_is_cut(job):
     running = job(3, "2:3")
     first, _ = running.wait_for_round(3)
     victim = running.leader()
-    running.outlives_a_cut(victim, 3, first, CUT)
+    with running.goes_on_when_the_lease_ends(2, first):
+        running.outlives_a_cut(victim, 3, first, CUT)
 
 
 def on_one_machine(ddlaunch, etcd, *flags, program=("--no-python", "/bin/true"), nodes="1:2"):

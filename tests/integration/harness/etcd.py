@@ -16,6 +16,17 @@ from .waiting import TIME_SCALE, wait_until
 HEARTBEAT, ELECTION = 50, round(250 * TIME_SCALE)  # of etcd itself, in milliseconds
 TTL = round(2 * TIME_SCALE)  # seconds: a lease for tests that let it run out. etcd grants none below 2
 LONG_TTL = 30 * TTL          # for the others
+EXPIRY_CHECK = 0.5           # seconds between etcd's checks for expired leases: runLoop in its lessor.go
+
+WATCH = """
+import sys, time, urllib.request
+for line in urllib.request.urlopen(sys.argv[1], sys.argv[2].encode()):
+    if b'"created":true' in line:
+        print("watching", file=sys.stderr, flush=True)
+    if b'"type":"DELETE"' in line:
+        print(time.clock_gettime_ns(time.CLOCK_BOOTTIME))
+        break
+"""
 
 
 def encoded(text):
@@ -131,6 +142,13 @@ class Etcd:
 
     def delete(self, key):
         self.post("/v3/kv/deleterange", key=encoded(key))
+
+    def watch_deletion(self, key):
+        """A process on the first member's host that prints when the key is deleted (CLOCK_BOOTTIME, ns) and exits."""
+        request = json.dumps({"create_request": {"key": encoded(key)}})
+        watch = self.hosts[0].run([sys.executable, "-c", WATCH, f"http://{self.clients[0]}/v3/watch", request])
+        watch.wait_for_text("watching")
+        return watch
 
     def leading_member(self):
         def leaders():
