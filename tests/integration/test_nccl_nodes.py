@@ -111,7 +111,7 @@ def test_a_gpu_is_named(job, gpus, faults, expected):
 @pytest.mark.parametrize(("faults", "expected"), [
     pytest.param({"wrong": 1}, "error on h1: .* 2 partners gives .*", id="wrong"),
     pytest.param({"slow": FOREVER}, "error on h1: .* 2 partners hangs: .*", id="hangs"),
-    pytest.param({"slow": 500}, r"warning on h1: .* its partners reaches .*", id="lags"),
+    pytest.param({"slow": 500}, r"warning on h1: .* its partners reaches .*", id="lags", marks=pytest.mark.alone),
 ])
 def test_a_node_is_named_and_not_its_partners(job, gpus, faults, expected):
     three = job(3, 1)
@@ -128,6 +128,7 @@ def test_a_node_whose_nccl_has_no_network_is_named(job):
     only(errors(three.quickly(1)), r"error on h2: .* fails: ncclCommInitRank: .*NCCL error \d.")
 
 
+@pytest.mark.alone
 @on_nccl("installed")
 def test_a_slow_gpu_is_named_as_the_job_knows_it(job, gpus):
     one = job(1, 2, count=4)
