@@ -56,13 +56,6 @@ target_link_options(ddlaunch PRIVATE -pie)
 set_target_properties(ddlaunch PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
 if(NOT DDLAUNCH_SANITIZE)
   target_link_options(ddlaunch PRIVATE -static-libstdc++ -static-libgcc LINKER:--as-needed,--gc-sections)
-  # A launch has fewer page faults if its code lies together. Not every linker reads such a script.
-  set(launch_order ${PROJECT_SOURCE_DIR}/cmake/launch_order.ld)
-  ddl_probe(DDLAUNCH_ORDERS_CODE "-T \"${launch_order}\"" 1)
-  if(DDLAUNCH_ORDERS_CODE AND NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
-    target_link_options(ddlaunch PRIVATE -T${launch_order})
-    set_target_properties(ddlaunch PROPERTIES LINK_DEPENDS ${launch_order})
-  endif()
   # A portable build's libm.a is only for static programs. So is any libm.a's ceil(), which unoptimised code calls.
   # A user's flags may need other default libraries.
   if(CMAKE_CXX_COMPILER_ID STREQUAL "GNU" AND CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT DDLAUNCH_PORTABLE

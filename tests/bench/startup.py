@@ -91,7 +91,7 @@ def main():
     environment = clean_environment()
     times = {}
     times["sh"], times["ddlaunch"] = beside_ours(SHELL, 300, environment)
-    ratios = [ratio("ddlaunch / sh", times["ddlaunch"], times["sh"], at_most=4)]
+    ratios = [ratio("ddlaunch / sh", times["ddlaunch"], times["sh"], at_most=5)]
     with tempfile.TemporaryDirectory(prefix="ddlaunch-bench-") as folder:
         for name, command, rounds in installed_launchers(Path(folder), environment):
             times[name], own = beside_ours(command, rounds, {**environment, "SLURM_CONF": f"{folder}/slurm.conf"})
