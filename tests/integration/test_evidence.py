@@ -7,7 +7,7 @@ import pytest
 from harness.fixtures import need
 from harness.fuse import SlowDevice
 from harness.launching import agent
-from harness.waiting import wait_until
+from harness.waiting import TIME_SCALE, wait_until
 
 PYTHON = "/usr/bin/python3"
 PRELUDE = """
@@ -132,7 +132,8 @@ if os.environ["TORCHELASTIC_RESTART_COUNT"] == "0":
         subprocess.run(["mount", "--bind", "locked", f"/proc/{os.getpid()}/{name}"], check=True)
     touch(f"up{rank}")
     while not os.path.exists("silence"): print("step", flush=True); time.sleep(0.1)
-    time.sleep(60)""", "--max-restarts=1", "--hang-timeout=2", "--rdzv-id=locked-job", prefix=["unshare", "-m"])
+    time.sleep(60)""", "--max-restarts=1", f"--hang-timeout={2 * TIME_SCALE:g}", "--rdzv-id=locked-job",
+                prefix=["unshare", "-m"])
     wait_until(lambda: len([*tmp_path.glob("up?")]) == 2, "both workers run", 30)
     status = run([ddlaunch, "status", "--stacks", "locked-job"]).expect(0)
     assert "its memory is locked" in status.out and "train.py" in status.out

@@ -11,6 +11,7 @@ FAILS_ON_REQUEST = ["--no-python", "sh", "-c", "until [ -e fail ]; do sleep 0.05
 RULE = "--no-restart-exit-codes"
 
 
+@pytest.mark.alone  # a delayed message shifts the start time
 @pytest.mark.parametrize("successor", ["elected", "handed over", "restarted host"])
 def test_the_first_rules_and_the_start_time_outlive_the_coordinator(cluster, ddlaunch, tmp_path, successor):
     hosts = cluster(3)

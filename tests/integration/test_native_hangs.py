@@ -68,6 +68,7 @@ def test_nccls_counts_decide_where_stacks_do_not(address, start):
     assert "Rank 2 has launched up to operation 3" in report_of(launchers[0])
 
 
+@pytest.mark.alone  # the launcher compares the ranks' speeds
 @on_nccl("installed")
 @pytest.mark.parametrize("layout", ["main", "thread"])
 def test_samples(layout, start, ddlaunch, tmp_path, mark):

@@ -111,6 +111,7 @@ def test_a_restart_neither_kills_the_gpu_meter_nor_waits_for_it(start, status, n
     assert "gpu-meter" in command(meter)
 
 
+@pytest.mark.alone  # the launcher compares the ranks' speeds
 def test_sections_name_the_slow_one_of_two(start, status):
     agent = start(SECTIONS, PYTHONPATH=python_package())
     job = wait_until(lambda: (now := status())["diagnosis"]["pace"] and now, status, 30, 0.3)
@@ -136,6 +137,7 @@ def test_stacks_are_sampled_only_for_who_looks(start, status):
     assert "barrier" not in page, "anybody may read the page, but not the stacks"
 
 
+@pytest.mark.alone  # the samples must span three quarters of the second
 def test_ranks_that_all_poll_a_lock_are_shown_there(start, run, ddlaunch, mark):
     start(POLLS)
     assert "in await_lock" in run([ddlaunch, "status", "--sample=1", mark]).expect(0).out

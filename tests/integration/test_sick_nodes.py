@@ -171,7 +171,7 @@ def slow_link(job):
 @pytest.mark.parametrize("seed", [
     stale_name, own_name_on_loopback, blocked_inwards, blocked_outwards, missing_interface, other_interface, other_mtu,
     switch_port_without_jumbo_frames, clock_ahead, tiny_shm, few_descriptors, other_driver, other_nccl, other_torch,
-    leftover_on_a_gpu, slow_link, read_only_shm])
+    leftover_on_a_gpu, pytest.param(slow_link, marks=pytest.mark.alone), read_only_shm])
 def test_a_fault_is_found_on_its_node(four, seed):
     expected = seed(four)
     severity, _, sick = expected.partition(":")[0].split()

@@ -9,7 +9,7 @@ from harness import messages
 from harness.frozen import Frozen, why_not
 from harness.fuse import SlowDevice
 from harness.launching import agent
-from harness.waiting import wait_until
+from harness.waiting import TIME_SCALE, wait_until
 
 FLAG = "--teardown-timeout"
 NO_GRACE = ("--restart-grace=0", "--shutdown-timeout=0")
@@ -40,9 +40,9 @@ def test_a_restart_waits(run, ddlaunch, slow):
 
 
 def test_a_slow_exit_is_no_hang(run, ddlaunch, slow):
-    launcher = run(agent(ddlaunch, holding(slow, then="exit"), "--hang-timeout=1", workers_here=1))
+    launcher = run(agent(ddlaunch, holding(slow, then="exit"), f"--hang-timeout={TIME_SCALE:g}", workers_here=1))
     wait_until(lambda: slow.closing, "the worker exits")
-    time.sleep(2)
+    time.sleep(2 * TIME_SCALE)
     slow.release()
     launcher.expect(0)
 

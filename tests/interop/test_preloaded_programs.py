@@ -25,6 +25,7 @@ def results_of(folder, restart, launcher):
     return [json.loads(read(file)) for file in files]
 
 
+@pytest.mark.alone  # compares two import times
 @pytest.mark.parametrize("framework", ["trainer", "lightning", "hydra", "compile"])
 def test_a_fork_trains_as_a_fresh_worker_does(framework, run, ddlaunch, trainer_python, tmp_path, mark):
     command = agent(ddlaunch, [SCRIPTS / f"same_{framework}.py"], "--max-restarts=1", "--events=events")

@@ -24,6 +24,7 @@ def cases(rows, in_full):
     return [pytest.param(*row, marks=[] if row in in_full else pytest.mark.tier("release")) for row in rows]
 
 
+@pytest.mark.alone  # the launcher compares the ranks' speeds
 @pytest.mark.parametrize(("kind", "ranks"), cases([(kind, ranks) for kind in ("ddp", "fsdp") for ranks in (2, 4, 8)],
                                                   [("ddp", 2)]))
 def test_sampling_names_the_rank(kind, ranks, torch_python, run, ddlaunch, tmp_path, mark):
