@@ -16,6 +16,10 @@ except ImportError:
 
 from tiers import Selection
 
+CLONE_NEWNS = 0x20000
+MS_BIND, MS_REC, MS_SLAVE = 0x1000, 0x4000, 0x80000
+libc = ctypes.CDLL(None, use_errno=True)
+
 
 class Outcomes:
     def __init__(self):
@@ -35,11 +39,37 @@ def leave_session():
     with contextlib.suppress(PermissionError):  # started by a shell
         os.setsid()
         pr_set_pdeathsig = 1
-        ctypes.CDLL(None).prctl(pr_set_pdeathsig, signal.SIGINT)  # Ctrl-C now reaches only CTest
+        libc.prctl(pr_set_pdeathsig, signal.SIGINT)  # Ctrl-C now reaches only CTest
+
+
+def mount(source, target, kind="", flags=0):
+    if libc.mount(source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), None) != 0:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()), target)
+
+
+def mount_own_shm():
+    """Killed agents and NCCL ranks leave files in /dev/shm. This one vanishes with the last process that uses it.
+
+    Without the privilege, the machine's stays in use, and the fixture `track` lets the guards clean it."""
+    try:
+        if libc.unshare(CLONE_NEWNS) != 0:
+            return
+        mount("none", "/", flags=MS_REC | MS_SLAVE)  # or the mounts below would appear outside, too
+    except OSError:
+        return
+    # Tests that run side by side share the machine's ports, so their launchers must share the locks on them.
+    locks = f"/dev/shm/ddlaunch-ports-{os.getuid()}"
+    os.makedirs(locks, 0o700, exist_ok=True)
+    shared_locks = os.open(locks, os.O_DIRECTORY | os.O_NOFOLLOW)
+    mount("tmpfs", "/dev/shm", "tmpfs")
+    os.mkdir(locks)
+    mount(f"/proc/self/fd/{shared_locks}", locks, flags=MS_BIND)
+    os.close(shared_locks)
 
 
 def main():
     leave_session()
+    mount_own_shm()
     outcomes, selection = Outcomes(), Selection()
     code = int(pytest.main(["-q", "-rs", "-p", "no:cacheprovider", *sys.argv[1:]], plugins=[outcomes, selection]))
     if code == pytest.ExitCode.NO_TESTS_COLLECTED and selection.collected:

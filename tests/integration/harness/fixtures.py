@@ -108,7 +108,7 @@ def track(mark, request):
         return process
 
     yield remember
-    procfs.kill_marked(mark)
+    procfs.kill_marked_guards_last(mark)
     for process in processes:
         process.popen.wait()
 

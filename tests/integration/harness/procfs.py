@@ -1,4 +1,5 @@
 """Finding processes by what is in their environment: no process of a test can hide by leaving its session."""
+import contextlib
 import os
 import signal
 
@@ -105,6 +106,19 @@ def kill_marked(mark, variable=MARK_VARIABLE):
         return not found
 
     wait_until(swept, f"processes marked {mark} are killed")
+
+
+def kill_marked_guards_last(mark):
+    """The same, but each ddl-guard first gets time to remove its agent's files from /dev/shm."""
+
+    def guards_have_ended():
+        found = marked(mark)
+        kill_all(pid for pid in found if read(f"/proc/{pid}/comm") != b"ddl-guard\n")
+        return not found
+
+    with contextlib.suppress(AssertionError):  # a guard may be stopped, or wait for a worker that cannot die
+        wait_until(guards_have_ended, "", 2)
+    kill_marked(mark)
 
 
 def assert_nothing_left(mark, seconds=2.0):
