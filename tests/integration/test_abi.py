@@ -6,8 +6,9 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from harness.builds import cached, checked, compiled, released_sources  # noqa: F401
 from harness.fixtures import ROOT, need
-from test_package import checked
+from harness.snapshots import in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -21,7 +22,7 @@ extern "C" void thrown(ddlaunch::StoreError, ddlaunch::EnvironmentError error, d
 # or standard templates that hold such a type.
 OPAQUE = """
 [suppress_type]
-name_regexp = ^(ddl_round|ddl_store|ddl_checkpoints?|ddlaunch::.*::(State|Connection)|ddl::.*|std::.*<ddl::.*)$
+name_regexp = ^(ddl_(round|store|checkpoints?|snapshots?)|ddlaunch::.*::(State|Connection)|ddl::.*|std::.*<ddl::.*)$
 """
 
 # Exported, but members of private classes that no installed header defines.
@@ -38,7 +39,8 @@ def sources(tree):
 
 def build(tree, files):
     def compile_one(path):
-        checked("c++", "-std=c++20", "-g", "-fPIC", "-Iinclude", "-Isrc", "-c", path, cwd=tree)
+        compiled("c++", path, "-std=c++20", "-g", f"-fdebug-prefix-map={tree}=.", "-fPIC", "-Iinclude", "-Isrc",
+                 cwd=tree)
 
     (tree / "thrown.cpp").write_text(THROWN)
     with ThreadPoolExecutor(2) as pool:
@@ -57,16 +59,11 @@ def compare(old, new):
                           capture_output=True, text=True, check=False)
 
 
-@pytest.fixture(scope="module", params=[pytest.param("9aafad0", marks=pytest.mark.tier("release")),
-                                        pytest.param("717f2db", marks=pytest.mark.tier("release")), "df2c6aa"])
+@pytest.fixture(scope="module", params=[*map(in_release, ["9aafad0", "717f2db", "df2c6aa"]), "bfd39ef9"])
 def released(request, tmp_path_factory):
     """The sources of 9aafad0 need libexpected-dev."""
     need("abidiff")
-    tree = tmp_path_factory.mktemp("released")
-    archive = ["git", "archive", "-o", tree / "old.tar", request.param, "include", "src"]
-    if subprocess.run(archive, cwd=ROOT, check=False).returncode != 0:
-        pytest.skip(f"needs a git clone with the commit {request.param}")
-    checked("tar", "-xf", "old.tar", cwd=tree)
+    tree = released_sources(request.param, tmp_path_factory.mktemp("released"), "include", "src")
     return build(tree, sources(tree))
 
 

@@ -4,9 +4,11 @@ import shutil
 from pathlib import Path
 
 import pytest
+from harness.builds import cached, checked, current_sources  # noqa: F401
 from harness.fixtures import ROOT, program
 from harness.launching import agent
-from test_package import checked
+from harness.snapshots import in_release
+from test_package import build_by_pkg_config, plain_c
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -38,9 +40,11 @@ def prefix(tmp_path_factory):
 
 
 @pytest.mark.parametrize("way, order, target", [
-    *(("installed", order, target) for order in ("before", "after")
-      for target in ("", "my_{name}", "{package}::{name}")),
-    ("subproject", "before", ""), ("subproject", "after", "{package}::{name}")])
+    in_release("installed", "before", ""), in_release("installed", "before", "my_{name}"),
+    ("installed", "before", "{package}::{name}"),
+    ("installed", "after", ""), in_release("installed", "after", "my_{name}"),
+    in_release("installed", "after", "{package}::{name}"),
+    in_release("subproject", "before", ""), ("subproject", "after", "{package}::{name}")])
 def test_a_project_and_ddlaunch_use_the_projects_libraries(prefix, tmp_path, way, order, target):
     (tmp_path / "own/gloo").mkdir(parents=True)
     for package, header in OWN.items():
@@ -77,8 +81,8 @@ def test_a_parent_in_c_that_wants_static_libraries(tmp_path):
 
 def configure(folder, *options, **environment):
     """Returns the commands of a build."""
-    checked("cmake", "-S", ROOT, "-B", "build", "-G", "Ninja", "-DBUILD_TESTING=OFF", "-DDDLAUNCH_EXAMPLES=OFF",
-            *options, cwd=folder, **environment)
+    checked("cmake", "-S", current_sources(folder), "-B", "build", "-G", "Ninja", "-DBUILD_TESTING=OFF",
+            "-DDDLAUNCH_EXAMPLES=OFF", *options, cwd=folder, **environment)
     return checked("ninja", "-C", "build", "-t", "commands", "all", cwd=folder).splitlines()
 
 
@@ -114,14 +118,12 @@ def test_a_packagers_folders_and_a_static_library(tmp_path, run):
         facts = checked("readelf", "--sections", "--dynamic", file, cwd=top)
         assert ".symtab" in facts and "[/chosen]" in facts, file
 
-    source = ROOT / "examples/plain_c/plain.c"
-    flags = checked("pkg-config", "--cflags", "--libs", "ddlaunch", cwd=top, PKG_CONFIG_PATH=f"{top}/libs/pkgconfig")
-    checked("cc", source, "-o", "by_pkg_config", *flags.split(), cwd=tmp_path)
+    by_pkg_config = build_by_pkg_config(top / "libs/pkgconfig", tmp_path)
     (tmp_path / "CMakeLists.txt").write_text(
         "cmake_minimum_required(VERSION 3.16)\nproject(user C)\nfind_package(ddlaunch REQUIRED)\n"
-        f"add_executable(by_cmake {source})\ntarget_link_libraries(by_cmake ddlaunch::worker)\n")
+        f"add_executable(by_cmake {plain_c(tmp_path)})\ntarget_link_libraries(by_cmake ddlaunch::worker)\n")
     checked("cmake", "-B", "user", "-G", "Ninja", f"-Dddlaunch_DIR={top}/libs/cmake/ddlaunch", cwd=tmp_path)
     checked("cmake", "--build", "user", cwd=tmp_path)
-    for name in ("by_pkg_config", "user/by_cmake"):  # --bind needs a module
-        done = run(agent(launcher, ["--no-python", tmp_path / name], "--bind=numa")).expect(0, 30)
+    for path in (by_pkg_config, tmp_path / "user/by_cmake"):  # --bind needs a module
+        done = run(agent(launcher, ["--no-python", path], "--bind=numa")).expect(0, 30)
         assert done.out.count("all squares are there") == 2, done.describe()

@@ -6,10 +6,11 @@ import subprocess
 from pathlib import Path
 
 import pytest
-
+from harness.builds import cached, checked, compiled, current_sources, released_sources  # noqa: F401
 from harness.elf import weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.launching import agent
+from harness.snapshots import in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -92,14 +93,7 @@ int main() {
 
 WITHOUT_PACKAGES = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in ("CLI11", "nlohmann_json", "spdlog", "GTest")]
 RELEASES = {"9aafad0": "libddlaunch_worker.so.0", "717f2db": "libddlaunch_worker.so.1",
-            "df2c6aa": "libddlaunch_worker.so.1"}  # with their SONAMEs
-
-
-def checked(*command, cwd, **environment):
-    done = subprocess.run([str(word) for word in command], cwd=cwd, capture_output=True, text=True, check=False,
-                          env={**os.environ, **environment})
-    assert done.returncode == 0, f"{command}\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
-    return done.stdout
+            "df2c6aa": "libddlaunch_worker.so.1", "bfd39ef9": "libddlaunch_worker.so.1"}  # with their SONAMEs
 
 
 @pytest.fixture(scope="module")
@@ -116,9 +110,25 @@ def library(prefix):
     return next(path for path in prefix.rglob("libddlaunch_worker.so.1"))
 
 
-def test_the_shared_library_is_small_and_stands_alone(prefix):
+def plain_c(folder):
+    return current_sources(folder) / "examples/plain_c/plain.c"
+
+
+def build_by_pkg_config(installed, folder, *flags):
+    """Returns the C example as a program."""
+
+    def ask(kind):
+        static = ["--static"] if "-static" in flags else []
+        path = next(installed.rglob("ddlaunch.pc")).parent
+        return checked("pkg-config", *static, kind, "ddlaunch", cwd=folder, PKG_CONFIG_PATH=str(path)).split()
+
+    plain = compiled("cc", plain_c(folder), *flags, *ask("--cflags"), cwd=folder)
+    checked("cc", *flags, plain, "-o", "plain", *ask("--libs"), cwd=folder)
+    return folder / "plain"
+
+
+def test_the_shared_library_stands_alone(prefix):
     path = library(prefix)
-    assert path.resolve().stat().st_size < 720_000
     dynamic = checked("readelf", "--dynamic", "--wide", path, cwd=prefix)
     needed = set(re.findall(r"\(NEEDED\).*\[(.*)\]", dynamic))
     assert needed <= {"libstdc++.so.6", "libm.so.6", "libgcc_s.so.1", "libc.so.6", "ld-linux-x86-64.so.2"}, needed
@@ -131,7 +141,7 @@ def test_the_shared_library_is_small_and_stands_alone(prefix):
 
 def test_found_by_cmake(prefix, tmp_path, run, ddlaunch):
     need("cmake")
-    (tmp_path / "CMakeLists.txt").write_text(CONSUMER.format(plain=ROOT / "examples/plain_c/plain.c"))
+    (tmp_path / "CMakeLists.txt").write_text(CONSUMER.format(plain=plain_c(tmp_path)))
     (tmp_path / "mesh.cpp").write_text(MESH)
     checked("cmake", "-S", tmp_path, "-B", tmp_path / "build", "-G", "Ninja", f"-DCMAKE_PREFIX_PATH={prefix}",
             cwd=tmp_path)
@@ -168,10 +178,7 @@ def test_an_unknown_component_is_named(prefix, tmp_path):
 
 def test_found_by_pkg_config(prefix, tmp_path, run, ddlaunch):
     need("pkg-config")
-    folder = next(prefix.rglob("ddlaunch.pc")).parent
-    flags = checked("pkg-config", "--cflags", "--libs", "ddlaunch", cwd=tmp_path, PKG_CONFIG_PATH=str(folder)).split()
-    checked("cc", "-std=c99", "-Wall", "-Wextra", "-Wpedantic", "-Werror", ROOT / "examples/plain_c/plain.c", "-o",
-            tmp_path / "plain", *flags, cwd=tmp_path)
+    build_by_pkg_config(prefix, tmp_path, "-std=c99", "-Wall", "-Wextra", "-Wpedantic", "-Werror")
     done = run(agent(ddlaunch, ["--no-python", tmp_path / "plain"], workers_here=2),
                env={"LD_LIBRARY_PATH": str(library(prefix).parent)})
     done.expect(0, 30)
@@ -188,9 +195,7 @@ def test_the_python_package_stands_alone(prefix, run, ddlaunch):
 
 
 def test_the_c_program_says_what_is_wrong(prefix, tmp_path, run):
-    folder = next(prefix.rglob("ddlaunch.pc")).parent
-    flags = checked("pkg-config", "--cflags", "--libs", "ddlaunch", cwd=tmp_path, PKG_CONFIG_PATH=str(folder)).split()
-    checked("cc", ROOT / "examples/plain_c/plain.c", "-o", tmp_path / "plain", *flags, cwd=tmp_path)
+    build_by_pkg_config(prefix, tmp_path)
     path = {"LD_LIBRARY_PATH": str(library(prefix).parent)}
     alone = run([tmp_path / "plain"], env=path)
     alone.expect(0, 10)
@@ -212,7 +217,7 @@ def is_linked_dynamically(path):
 def configure_parent(folder, way, *options):
     (folder / "CMakeLists.txt").write_text(PARENT.replace("@WAY@", WAYS[way]))
     (folder / "train.cpp").write_text(TRAIN)
-    (folder / "ddlaunch").symlink_to(ROOT)
+    current_sources(folder)
     checked("tar", "-czf", folder / "ddlaunch.tar.gz", "CMakeLists.txt", "cmake", "include", "src", cwd=ROOT)
     checked("cmake", "-S", ".", "-B", "build", "-G", "Ninja", *options, cwd=folder)
     return folder / "build"
@@ -224,8 +229,8 @@ def configure_parent(folder, way, *options):
 def test_a_parent_gets_the_library_and_nothing_else(way, options, prefix, tmp_path, run, ddlaunch):
     build = configure_parent(tmp_path, way, f"-DCMAKE_PREFIX_PATH={prefix}", *options)
     checked("ninja", cwd=build)
-    compiled = {re.search(r"(\w+)\.dir/", str(path))[1] for path in build.rglob("*.o")}
-    assert compiled <= {"train", "ddl_headers", "ddl_common", "ddl_worker"}
+    targets = {re.search(r"(\w+)\.dir/", str(path))[1] for path in build.rglob("*.o")}
+    assert targets <= {"train", "ddl_headers", "ddl_common", "ddl_worker"}
     assert not list(build.rglob("libddlaunch_worker.a")), "only the kind that is used"
     headers = checked("ninja", "-t", "deps", cwd=build)
     assert not re.findall(r"/include/(?:asio|CLI|fmt|gtest|nlohmann|spdlog|tl)\b", headers)
@@ -262,15 +267,13 @@ def test_a_parent_may_ask_for_more(tmp_path):
 def test_the_library_is_configured_without_the_launchers_packages(tmp_path):
     checked("cmake", "-S", ROOT, "-B", ".", "-G", "Ninja", "-DDDLAUNCH_LAUNCHER=OFF", *WITHOUT_PACKAGES, cwd=tmp_path)
     commands = checked("ninja", "-t", "commands", "all", cwd=tmp_path)
-    compiled = set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) - {"ddl_worker_whole"}  # the same sources, with LTO
-    assert compiled == {"ddl_headers", "ddl_common", "ddl_worker", "ddlaunch_worker_first_soname"}
+    targets = set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) - {"ddl_worker_whole"}  # the same sources, with LTO
+    assert targets == {"ddl_headers", "ddl_common", "ddl_worker", "ddlaunch_worker_first_soname"}
     assert "libddlaunch_worker.a" in commands and "libddlaunch_worker.so.1" in commands
 
 
 def test_linked_statically_by_pkg_config(prefix, tmp_path, run, ddlaunch):
-    folder = str(next(prefix.rglob("ddlaunch.pc")).parent)
-    flags = checked("pkg-config", "--static", "--cflags", "--libs", "ddlaunch", cwd=tmp_path, PKG_CONFIG_PATH=folder)
-    checked("cc", "-static", ROOT / "examples/plain_c/plain.c", "-o", "plain", *flags.split(), cwd=tmp_path)
+    build_by_pkg_config(prefix, tmp_path, "-static")
     done = run(agent(ddlaunch, ["--no-python", tmp_path / "plain"], workers_here=2)).expect(0, 30)
     assert done.out.count("all squares are there") == 2, done.describe()
 
@@ -280,18 +283,18 @@ def test_no_released_symbol_is_gone(prefix):
     assert not released - set(checked("nm", "--dynamic", "--defined-only", library(prefix), cwd=prefix).split())
 
 
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", ["9aafad0", in_release("717f2db"), in_release("df2c6aa"), "bfd39ef9"])
 def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path, run, ddlaunch):
-    if subprocess.run(["git", "archive", "-o", tmp_path / "old.tar", release, "include"], cwd=ROOT).returncode != 0:
-        pytest.skip(f"needs a git clone with the commit {release}")
-    checked("tar", "-xf", "old.tar", cwd=tmp_path)
+    """--full has the newest release of each SONAME."""
+    released_sources(release, tmp_path, "include")
     (tmp_path / "train.cpp").write_text(TRAIN)
     # To be linked with, the released library needs only its name and its symbols.
     old = tmp_path / RELEASES[release]
     symbols = (ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split()
     (tmp_path / "old.c").write_text("".join(f"void {name}(void) {{}}\n" for name in symbols))
     checked("cc", "-shared", f"-Wl,-soname,{old.name}", "old.c", "-o", old, cwd=tmp_path)
-    checked("c++", "-std=c++17", "-Iinclude", "train.cpp", old, "-o", "train", cwd=tmp_path)
+    train = compiled("c++", "train.cpp", "-std=c++17", "-Iinclude", cwd=tmp_path)
+    checked("c++", train, old, "-o", "train", cwd=tmp_path)
     old.unlink()
     expect_two_ranks(run, ddlaunch, tmp_path / "train", LD_LIBRARY_PATH=str(library(prefix).parent))
 

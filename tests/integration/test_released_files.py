@@ -6,6 +6,7 @@ tests/data/releases/COMMIT holds what that release's own programs wrote. To add 
 
 The release's Python package must be in the folder "python" beside DDLAUNCH, as it is in a build. The files name the
 host, so call it h0 (unshare --uts). The token protects nothing.
+tests/interop/test_released_snapshots.py records the folder "snapshots".
 """
 import json
 import shutil

@@ -1,10 +1,11 @@
-"""The last release's launcher and library beside these, as in an upgrade. RELEASED_BIN saves the launcher's build."""
+"""Released launchers and libraries beside these, as in an upgrade. RELEASED_BIN saves the last launcher's build."""
+import functools
 import json
 import os
-import subprocess
 
 import pytest
-from harness.fixtures import PYTHON, ROOT, python_package
+from harness.builds import cached, checked, compiled, current_sources, released_sources  # noqa: F401
+from harness.fixtures import PYTHON, python_package
 from harness.launching import PORT, agent
 from harness.simulated_gpu import build_folder
 from harness.snapshots import JUST_RUNS
@@ -12,35 +13,48 @@ from harness.waiting import wait_until
 
 pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only, pytest.mark.alone]
 
-RELEASE = "df2c6aa"
+RELEASES = ["df2c6aa", "bfd39ef9"]
+WITH_THIS_PROTOCOL = ["bfd39ef9"]
+WITH_SNAPSHOTS = ["bfd39ef9"]
 LINE = ["--nnodes=1:3", f"--rdzv-endpoint=h0:{PORT}", "--rdzv-conf=last_call_timeout=1", "--no-python",
         "/usr/bin/python3", "-uc",
         "import os, time\ndef load(): time.sleep(600)\nprint(os.environ['WORLD_SIZE'])\nload()"]
 
 
 @pytest.fixture(scope="module")
-def released_tree(tmp_path_factory):
-    tree = tmp_path_factory.mktemp("released")
-    if subprocess.run(["git", "archive", "-o", tree / "old.tar", RELEASE], cwd=ROOT, check=False).returncode != 0:
-        pytest.skip(f"needs a git clone with the commit {RELEASE}")
-    subprocess.run("tar -xf old.tar && cmake -GNinja -B build -DCMAKE_BUILD_TYPE=Release -DDDLAUNCH_TESTS=OFF "
-                   "-DDDLAUNCH_EXAMPLES=OFF", shell=True, cwd=tree, check=True)
-    return tree
+def tree_of(tmp_path_factory):
+    """tree_of(release): its sources, with a configured folder "build"."""
+
+    @functools.cache
+    def configured(release):
+        tree = released_sources(release, tmp_path_factory.mktemp(release))
+        checked("cmake", "-GNinja", "-B", "build", "-DCMAKE_BUILD_TYPE=Release", "-DDDLAUNCH_TESTS=OFF",
+                "-DDDLAUNCH_EXAMPLES=OFF", cwd=tree)
+        return tree
+
+    return configured
 
 
 def built(tree, target):
-    subprocess.run(f"ninja -C build -j $(nproc) {target}", shell=True, cwd=tree, check=True)
+    checked("ninja", "-C", "build", "-j", len(os.sched_getaffinity(0)), target, cwd=tree)
     return tree / "build" / target
 
 
-@pytest.fixture(scope="module")
-def released(request):
-    return os.environ.get("RELEASED_BIN") or built(request.getfixturevalue("released_tree"), "ddlaunch")
+@pytest.fixture
+def released_tree(release, tree_of):
+    return tree_of(release)
 
 
+@pytest.fixture
+def released(release, tree_of):
+    given = os.environ.get("RELEASED_BIN") if release == RELEASES[-1] else None
+    return given or built(tree_of(release), "ddlaunch")
+
+
+@pytest.mark.parametrize("release", RELEASES)
 @pytest.mark.parametrize("caller", [1, 2], ids=["on a node", "from outside"])
 @pytest.mark.parametrize("job_is_old", [True, False], ids=["old job", "old command"])
-def test_commands_work_and_agents_are_refused(cluster, ddlaunch, released, job_is_old, caller):
+def test_commands_work_and_other_protocols_are_refused(cluster, ddlaunch, release, released, job_is_old, caller):
     of_job, other = (released, ddlaunch) if job_is_old else (ddlaunch, released)
     hosts = cluster(3)
     for host in hosts:  # so that each finds only its own agent
@@ -54,7 +68,8 @@ def test_commands_work_and_agents_are_refused(cluster, ddlaunch, released, job_i
     ranks = [node["ranks"][0] for node in json.loads(ask("status", "--json", "--stacks").out)["nodes"]]
     assert [(rank["usage"]["memory_bytes"] > 0, "load (" in rank["stack"]) for rank in ranks] == [(True, True)] * 2
     assert "line 2, in load" in ask("status", "--sample=1", "--stacks").out
-    assert "protocol" in hosts[2].run([other, *LINE]).expect(2).err
+    if release not in WITH_THIS_PROTOCOL:
+        assert "protocol" in hosts[2].run([other, *LINE]).expect(2).err
     assert "h9" in ask("drain", "h9", code=1).err
     assert "2 nodes" in ask("resize", "2").out
     ask("stop")
@@ -62,18 +77,43 @@ def test_commands_work_and_agents_are_refused(cluster, ddlaunch, released, job_i
         one.expect(66)
 
 
+# Rank 1 fails in the first round, once a snapshot counts.
+FAILS_ONCE = """
+world, snapshots = ddlaunch.World.from_environment(), ddlaunch.Snapshots("snapshots")
+if newest := snapshots.resume():
+    print(ddlaunch.all_gather(bytes(newest.own.data).decode()), world.restart_count)
+else:
+    snapshots.take(1, b"rank %d" % world.rank)
+    assert snapshots.wait() and world.rank == 0
+    time.sleep(600)
+"""
+
+
+@pytest.mark.parametrize("release", WITH_THIS_PROTOCOL)
+@pytest.mark.parametrize("coordinator_is_old", [True, False], ids=["old coordinator", "new coordinator"])
+def test_agents_of_both_versions_recover_in_one_job(cluster, ddlaunch, released, probes, coordinator_is_old):
+    launchers = (released, ddlaunch) if coordinator_is_old else (ddlaunch, released)
+    agents = [host.run(agent(launcher, probes.program(FAILS_ONCE), "--max-restarts=1", nodes=2, workers_here=1,
+                             endpoint=f"h0:{PORT}")) for host, launcher in zip(cluster(2), launchers, strict=True)]
+    assert [one.expect(0, 60).out for one in agents] == ["['rank 0', 'rank 1'] 1\n"] * 2
+
+
+@pytest.mark.parametrize("release", [release for release in RELEASES if release not in WITH_SNAPSHOTS])
 def test_a_program_with_snapshots_just_runs(run, released, probes):
     run(agent(released, probes.program(JUST_RUNS))).expect(0)
 
 
+@pytest.mark.parametrize("release", RELEASES)
 def test_ranks_of_both_libraries_meet(run, ddlaunch, released_tree, tmp_path):
     library = build_folder().absolute() / "src/worker"
     shared = [f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"]
+    current = current_sources(tmp_path)
     kinds = {"old": (released_tree, [built(released_tree, "src/worker/libddlaunch_worker.a")]),
-             "new": (ROOT, shared), "relinked": (released_tree, shared)}
+             "new": (current, shared), "relinked": (released_tree, shared)}
     for kind, (tree, link) in kinds.items():
-        subprocess.run(["c++", "-std=c++20", f"-I{tree}/include", f"-I{ROOT}", "-o", tmp_path / kind,
-                        ROOT / "tests/integration/workers/mixed_ranks.cpp", *link], check=True)
+        code = compiled("c++", current / "tests/integration/workers/mixed_ranks.cpp", "-std=c++20",
+                        f"-I{tree}/include", f"-I{current}", cwd=tmp_path)
+        checked("c++", code, "-o", kind, *link, cwd=tmp_path)
     colours = [" id 4 id 0 of 4, 2 and 0;", " id 5 id 1 of 5, 3 and 1;"]
     rows = [" id 0 id 2 of 0, 1 and 2;", " id 3 id 5 of 3, 4 and 5;"]
     lines = [f"{rank}:" + 2 * f" id 0 id 2 id 4 of 0, 1, 2, 3, 4 and 5;{colours[rank % 2]}{rows[rank // 3]}"
@@ -104,6 +144,7 @@ for step in range(3 * program, 3 * program + 3):
 """
 
 
+@pytest.mark.parametrize("release", RELEASES)
 def test_ranks_with_the_released_library_work_with_this_one(run, ddlaunch, released_tree, tmp_path):
     """One store sees every mixture of three ranks, in programs that follow each other."""
     old = built(released_tree, "ddlaunch_python").parent / "python"

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import tree
 
-LAST_RELEASE = "df2c6aa7f1910d2e50a8ed199d24114cfe872f44"
+LAST_RELEASE = "bfd39ef96d1ecf67bbc267b9072403a468c9155a"
 
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)\S* @@.*\n((?:[-+\\].*\n)*)", re.MULTILINE)
 
@@ -31,9 +31,9 @@ def _lines_of(name: Path, patch: str) -> set[int]:
     return lines
 
 
-def changed_lines(top: Path, since: str = LAST_RELEASE) -> dict[Path, set[int]]:
+def changed_lines(top: Path) -> dict[Path, set[int]]:
     """By file. A move is no change; in C and C++, neither is another comment or include."""
-    base = os.environ.get("DDLAUNCH_LINT_BASE", since)
+    base = os.environ.get("DDLAUNCH_LINT_BASE", LAST_RELEASE)
     try:
         diff = _git(top, "diff", "--find-renames", "-l0", "--unified=0", "--no-prefix", "--no-color", "--no-ext-diff",
                     base, "--")

@@ -4,7 +4,7 @@
 
 Every file is read by itself, so this also finds an include that a neighbour in its unity batch makes up for, and an
 unused using-declaration. tests/run --full leaves those two to --release and reads whole batches, because most of the
-time goes into the libraries' headers. It also leaves out the lines that have passed it before.
+time goes into the libraries' headers.
 """
 
 import json
@@ -21,8 +21,6 @@ import tree
 
 VERSION = 22
 IN_BATCHES = os.environ.get("DDLAUNCH_TEST_TIER") == "full"
-# The check of batches has passed on this commit. Name a later one that CI has passed when the check takes long.
-PASSED_IN_BATCHES = "7a20d3da8661166592d60dc6fb20087ca58d4665"
 DIAGNOSTIC = re.compile(r"^(\S.*?):(\d+):\d+: (warning|error): (.*)$", re.MULTILINE)
 
 
@@ -79,11 +77,12 @@ def main() -> None:
     top = tree.root()
     if not shutil.which(f"clang-tidy-{VERSION}"):
         tree.skip(f"clang-tidy-{VERSION} is not installed (Debian's package of that name)")
-    changed = changes.changed_lines(top, PASSED_IN_BATCHES if IN_BATCHES else changes.LAST_RELEASE)
+    changed = changes.changed_lines(top)
     if named := {Path(word).resolve(strict=True) for word in sys.argv[1:]} - {top}:
         changed = {name: lines for name, lines in changed.items() if top / name in named}
     names = [name for name in tree.code_files(top, "src", "include", "tests", "examples")
-             if name in changed and name.suffix in {".cpp", ".hpp"} and not tree.needs_libtorch(name)]
+             if name in changed and name.suffix in {".cpp", ".hpp"} and not tree.needs_libtorch(name)
+             and not name.is_relative_to("tests/data")]  # no build has a command for a release's frozen programs
     print(f"{len(names)} changed files", flush=True)
     os.environ["GLIBC_TUNABLES"] = "glibc.malloc.hugetlb=1"  # huge pages save a fifth of the time
     build = prepare(top)

@@ -1,0 +1,55 @@
+"""Sources and compilations in a test's folder, arranged so that ccache finds them again in another run or clone.
+
+ccache ignores where files lie only below one folder, CCACHE_BASEDIR. So a test reaches all sources through pytest's
+temporary folder. Without the variables of tests/run, nothing is cached.
+"""
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from .fixtures import ROOT
+
+LAUNCHER_VARIABLES = {"cc": "CMAKE_C_COMPILER_LAUNCHER", "c++": "CMAKE_CXX_COMPILER_LAUNCHER"}
+
+
+@pytest.fixture(scope="module", autouse=True)
+def cached(tmp_path_factory):
+    """Applies to each test file that imports it."""
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("CCACHE_BASEDIR", str(tmp_path_factory.getbasetemp()))
+        yield
+
+
+def checked(*command, cwd, **environment):
+    done = subprocess.run([str(word) for word in command], cwd=cwd, capture_output=True, text=True, check=False,
+                          env={**os.environ, **environment})
+    assert done.returncode == 0, f"{command}\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
+    return done.stdout
+
+
+def released_sources(commit, folder, *paths):
+    """Unpacks these paths of a release, or all of it, and returns the folder."""
+    archive = folder / "release.tar"
+    if subprocess.run(["git", "archive", "-o", archive, commit, *paths], cwd=ROOT, check=False).returncode != 0:
+        pytest.skip(f"needs a git clone with the commit {commit}")
+    checked("tar", "-xf", archive, cwd=folder)
+    archive.unlink()
+    return folder
+
+
+def current_sources(folder):
+    """This clone, as the symbolic link "ddlaunch" in the folder."""
+    link = folder / "ddlaunch"
+    if not link.is_symlink():
+        link.symlink_to(ROOT)
+    return link
+
+
+def compiled(compiler, source, *flags, cwd):
+    """Returns the object file. Link it with another command, because ccache keeps nothing of one that does both."""
+    launcher = os.environ.get(LAUNCHER_VARIABLES[compiler])
+    output = f"{Path(source).stem}.o"
+    checked(*(launcher.split(";") if launcher else []), compiler, *flags, "-c", source, "-o", output, cwd=cwd)
+    return cwd / output
