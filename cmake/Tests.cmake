@@ -27,9 +27,16 @@ add_library(ddl_optimised_test_options INTERFACE)
 target_compile_options(ddl_optimised_test_options INTERFACE $<$<CONFIG:Release>:-O1>)
 foreach(kind test optimised_test)
   target_link_libraries(ddl_${kind}_options INTERFACE ddl_options)
+  # Unity batches include files by absolute paths, and every assertion holds __FILE__. Without the clone's folder in it,
+  # ccache serves other clones too.
+  target_compile_options(ddl_${kind}_options INTERFACE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
   ddl_precompile(ddl_${kind}_headers test_headers.hpp ddl_${kind}_options GTest::gmock)
   set_target_properties(ddl_${kind}_headers PROPERTIES EXCLUDE_FROM_ALL ON)
 endforeach()
+
+add_library(ddl_source_path STATIC ${PROJECT_SOURCE_DIR}/tests/support/source_path.cpp)
+target_link_libraries(ddl_source_path PRIVATE ddl_test_options)
+target_compile_definitions(ddl_source_path PRIVATE DDLAUNCH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
 # ddl_test_code(<target> [OPTIMISED]): flags, precompiled header and unity batches. OPTIMISED is for simulations.
 function(ddl_test_code target)
@@ -48,7 +55,7 @@ function(ddl_unit_test name)
   cmake_parse_arguments(ARG ALONE "" "SOURCES;LINKS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
   target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR}/tests)
-  target_link_libraries(${name} PRIVATE ${ARG_LINKS} GTest::gtest_main)
+  target_link_libraries(${name} PRIVATE ${ARG_LINKS} ddl_source_path GTest::gtest_main)
   ddl_test_code(${name})
   add_test(NAME unit/${name} COMMAND ${name})
   set_tests_properties(unit/${name} PROPERTIES LABELS unit TIMEOUT ${ddl_unit_timeout} RUN_SERIAL ${ARG_ALONE})

@@ -1,7 +1,8 @@
 # Sourced by tests/run: the Debian packages of each tier, and their installation.
 
 packages_of() { # TIER
-    echo g++ cmake ninja-build pkg-config iproute2 python3 python3-pytest python3-numpy python3-prometheus-client python3-pyte
+    echo g++ cmake ninja-build ccache pkg-config iproute2
+    echo python3 python3-pytest python3-numpy python3-prometheus-client python3-pyte
     echo libcli11-dev libasio-dev nlohmann-json3-dev libspdlog-dev libgtest-dev libgmock-dev libgloo-dev
     echo libcurl4-openssl-dev libssl-dev openssl libhwloc-dev libyaml-cpp-dev libdw-dev
     [ "$1" = default ] && return

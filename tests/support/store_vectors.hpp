@@ -11,6 +11,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "support/source_path.hpp"
 #include "wire/tcpstore.hpp"
 
 namespace ddl::test {
@@ -86,7 +87,8 @@ inline StoreStep step_of(const nlohmann::json& entry) {
 }  // namespace detail
 
 inline std::vector<StoreVector> load_store_vectors() {
-    std::ifstream file(DDLAUNCH_TEST_DATA "/tcpstore_vectors.json");
+    const std::string path = source_path("tests/data/tcpstore_vectors.json");
+    std::ifstream file(path);
     const nlohmann::json all = nlohmann::json::parse(file);
     std::vector<StoreVector> vectors;
     for (const auto& entry : all["vectors"]) {
@@ -109,7 +111,7 @@ inline std::vector<StoreVector> load_store_vectors() {
         vectors.push_back(std::move(vector));
     }
     if (vectors.empty()) {
-        throw std::runtime_error("no vectors in " DDLAUNCH_TEST_DATA);
+        throw std::runtime_error("no vectors in " + path);
     }
     return vectors;
 }

@@ -14,6 +14,7 @@
 #include "plan/flags/grammar.hpp"
 #include "plan/subcommand_table.hpp"
 #include "support/messages.hpp"
+#include "support/source_path.hpp"
 #include "unit/cli/cli_fixture.hpp"
 
 namespace ddl::cli::testing {
@@ -138,7 +139,8 @@ TEST(Texts, HelpOfSubcommandsFitsAWindow) {
 }
 
 TEST(Texts, TheReferenceIsUpToDate) {
-    EXPECT_EQ(read_small_file(DDLAUNCH_CLI_REFERENCE).value_or("missing"), text_of({"help", "--markdown"}))
+    const std::string reference = source_path("docs/reference/cli.md");
+    EXPECT_EQ(read_small_file(reference).value_or("missing"), text_of({"help", "--markdown"}))
         << "run: build/ddlaunch help --markdown > docs/reference/cli.md";
 }
 

@@ -13,7 +13,6 @@ ddl_unit_test(kv_table_test SOURCES kv_table_test.cpp kv_waits_test.cpp kv_rando
 ddl_unit_test(store_session_test
   SOURCES http_store_test.cpp store_dialect_test.cpp store_recorded_test.cpp store_session_test.cpp
   LINKS ddl_core nlohmann_json::nlohmann_json)
-target_compile_definitions(store_session_test PRIVATE DDLAUNCH_TEST_DATA="${PROJECT_SOURCE_DIR}/tests/data")
 
 ddl_unit_test(decisions_test
   SOURCES coordinator_test.cpp coordinator_hangs_test.cpp coordinator_table_test.cpp placement_test.cpp

@@ -3,6 +3,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
+#include "support/source_path.hpp"
 #include "wire/control/message.hpp"
 #include "wire/json_text.hpp"
 
@@ -88,7 +89,7 @@ TEST(ControlVersion1, EveryRequestBeginsWithItsReleasedForm) {
 
 // The file has a reply in which every field is set, and its JSON, both written by that release.
 TEST(ControlVersion1, AReleasedStatusIsReadAndWrittenAsItWas) {
-    std::ifstream file(DDLAUNCH_TEST_DATA "/releases/df2c6aa/status_reply.txt");
+    std::ifstream file(source_path("tests/data/releases/df2c6aa/status_reply.txt"));
     std::string reply;
     std::string json;
     ASSERT_TRUE(std::getline(file, reply) && std::getline(file, json));

@@ -3,7 +3,6 @@ find_package(nlohmann_json REQUIRED)
 ddl_unit_test(store_client_test
   SOURCES store_limits_test.cpp store_recorded_test.cpp store_test.cpp stream_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads nlohmann_json::nlohmann_json)
-target_compile_definitions(store_client_test PRIVATE DDLAUNCH_TEST_DATA="${PROJECT_SOURCE_DIR}/tests/data")
 ddl_unit_test(world_test SOURCES world_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(route_test SOURCES route_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(elastic_test SOURCES elastic_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
