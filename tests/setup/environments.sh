@@ -1,7 +1,14 @@
 # Sourced by tests/run and tests/bench/run: the Python environments in .venvs. Each has a file `packages` that says what
 # was installed.
+#
+# .venvs is a link into the user's cache, so all clones share one installation. To keep the environments inside a clone,
+# make the folder .venvs before the first run.
 
-venvs=$PWD/.venvs
+if [ -d .venvs ]; then
+    venvs=$(readlink -f .venvs)
+else
+    venvs=${XDG_CACHE_HOME:-$HOME/.cache}/ddlaunch-tests
+fi
 
 pip_into() { # NAME ARGUMENT…
     "$venvs/$1/bin/pip" install --disable-pip-version-check --no-input "${@:2}"
@@ -121,8 +128,10 @@ recipe_of() { # NAME
 }
 
 # provide NAME…: makes each environment that is missing or whose recipe has changed.
-provide() {
-    local name log
+provide() (
+    mkdir -p "$venvs"
+    [ -d .venvs ] || ln -sfn "$venvs" .venvs
+    exec {lock}>"$venvs/.lock" && flock "$lock" # another clone may be installing
     for name; do
         [ "$(cat "$venvs/$name/packages" 2>/dev/null)" = "$(recipe_of "$name")" ] && continue
         log=$results/pip-$name.log
@@ -134,7 +143,7 @@ provide() {
             note "failed install .venvs/$name"
         fi
     done
-}
+)
 
 provide_nccl() {
     local folder
