@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 from harness import ssh
+from harness.builds import ccache_variables
 from harness.etcd import Etcd
 from harness.fixtures import need, python_package
 from harness.hosts import AS_ROOT
@@ -68,7 +69,7 @@ def on_hosts(block, ddlaunch, tmp_path):
         for host in hosts:
             run_checked(*host.holder.inside("mount", "--bind", programs, "/usr/local/bin", mount=True))
         variables = {"PATH": "/usr/local/bin:/usr/bin:/usr/sbin", "HOME": str(tmp_path), "DDLAUNCH_BIN": ddlaunch,
-                     "XDG_CONFIG_HOME": "", "PYTHONDONTWRITEBYTECODE": "1", **variables}
+                     "XDG_CONFIG_HOME": "", "PYTHONDONTWRITEBYTECODE": "1", **ccache_variables(tmp_path), **variables}
         return lambda command: [host.run(command, {**variables, "NODE_RANK": str(host.index), "OWN_ADDRESS": host.ipv4})
                                 for host in hosts[:nodes(block)]]
 

@@ -22,11 +22,11 @@ STAND_INS = "tests/support/stand_in_nccl/include"
 
 def compile_alone(top: Path, name: Path, language: str, standard: str) -> str | None:
     compiler = os.environ.get("CC" if language == "c" else "CXX") or ("gcc" if language == "c" else "g++")
-    include = name.relative_to(name.parts[0])
-    run = subprocess.run([compiler, "-x", language, f"-std={standard}", *WARNINGS, "-fsyntax-only",
-                          f"-I{top / 'include'}", f"-I{top / 'src'}", "-idirafter", str(top / STAND_INS), "-"],
-                         input=f'#include "{include}"\n#include "{include}"\n', capture_output=True, text=True,
-                         check=False)
+    launcher = os.environ.get("CMAKE_CXX_COMPILER_LAUNCHER")  # ccache, which caches no source that comes from stdin
+    run = subprocess.run([*([launcher] if launcher else []), compiler, "-x", language, f"-std={standard}", *WARNINGS,
+                          "-fsyntax-only", "-Iinclude", "-Isrc", "-idirafter", STAND_INS,
+                          "-include", name, "-include", name, os.devnull],
+                         cwd=top, capture_output=True, text=True, check=False)
     if run.returncode == 0:
         return None
     errors = re.findall(r"^.*error:.*$", run.stderr, re.MULTILINE) or run.stderr.splitlines() or ["failed"]

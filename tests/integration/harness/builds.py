@@ -22,6 +22,16 @@ def cached(tmp_path_factory):
         yield
 
 
+def ccache_variables(folder):
+    """For a clean environment with another HOME, in which sources below the folder are compiled."""
+    if os.environ.get(LAUNCHER_VARIABLES["c++"]) != "ccache":
+        return {}
+    settings = {name: value for name, value in os.environ.items()
+                if name.startswith("CCACHE_") or name in LAUNCHER_VARIABLES.values()}
+    cache = checked("ccache", "--get-config", "cache_dir", cwd=folder).strip()
+    return {**settings, "CCACHE_DIR": cache, "CCACHE_BASEDIR": str(folder)}
+
+
 def checked(*command, cwd, **environment):
     done = subprocess.run([str(word) for word in command], cwd=cwd, capture_output=True, text=True, check=False,
                           env={**os.environ, **environment})
