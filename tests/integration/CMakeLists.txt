@@ -131,6 +131,7 @@ get_filename_component(cmake_folder "${CMAKE_COMMAND}" DIRECTORY)
 set_tests_properties(integration/package integration/foreign_builds PROPERTIES
   ENVIRONMENT_MODIFICATION PATH=path_list_prepend:${cmake_folder})
 
+set_tests_properties(integration/released_launcher PROPERTIES TIMEOUT 3600) # without a cache, it compiles two launchers
 ddl_computing_tests(integration/foreign_builds)
 ddl_computing_tests(integration/abi integration/package integration/chaos integration/many_nodes
                     integration/many_ranks)

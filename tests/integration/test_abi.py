@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.builds import cached, checked, compiled, released_sources  # noqa: F401
 from harness.fixtures import ROOT, need
-from harness.snapshots import in_release
+from harness.repeats import in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 

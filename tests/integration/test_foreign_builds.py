@@ -7,7 +7,7 @@ import pytest
 from harness.builds import cached, checked, current_sources  # noqa: F401
 from harness.fixtures import ROOT, program
 from harness.launching import agent
-from harness.snapshots import in_release
+from harness.repeats import in_release
 from test_package import build_by_pkg_config, plain_c
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]

@@ -5,6 +5,7 @@ import signal
 import pytest
 from harness.elastic import Job
 from harness.launching import PORT
+from harness.repeats import in_release
 from harness.waiting import wait_until
 
 FAILS_ON_REQUEST = ["--no-python", "sh", "-c", "until [ -e fail ]; do sleep 0.05; done; exit 3"]
@@ -12,7 +13,7 @@ RULE = "--no-restart-exit-codes"
 
 
 @pytest.mark.alone  # a delayed message shifts the start time
-@pytest.mark.parametrize("successor", ["elected", "handed over", "restarted host"])
+@pytest.mark.parametrize("successor", ["elected", in_release("handed over"), in_release("restarted host")])
 def test_the_first_rules_and_the_start_time_outlive_the_coordinator(cluster, ddlaunch, tmp_path, successor):
     hosts = cluster(3)
     for host in hosts:  # so that each finds only its own agent

@@ -1,6 +1,7 @@
 """A real coordinator with up to 2,000 nodes. Nothing is timed here: tests/bench/scale.py does that."""
 import pytest
 from harness.many_nodes import LargeJob
+from harness.repeats import in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]  # only that build has tests/bench
 
@@ -8,7 +9,8 @@ PATIENT = "--rdzv-conf=lease_timeout=120"
 
 
 # `slack`, in bytes: numbers get longer, and the stack of the one real worker may or may not be taken in time.
-@pytest.mark.parametrize(("last", "said", "slack"), [("cascade", "exited with", 100), ("hang", "made no", 1000)])
+@pytest.mark.parametrize(("last", "said", "slack"), [("cascade", "exited with", 100),
+                                                     in_release("hang", "made no", 1000)])
 def test_no_message_grows_with_the_job(ddlaunch, tmp_path, environment, last, said, slack):
     sizes = {}
     for nodes in (300, 2000):

@@ -8,6 +8,7 @@ import pytest
 from harness.culprits import RUNS
 from harness.launching import launch_on
 from harness.native import place
+from harness.repeats import in_release, mostly_in_release
 from harness.simulated_gpu import on_nccl
 from harness.waiting import TIME_SCALE, wait_until
 
@@ -42,7 +43,7 @@ def hang_timeout():
 
 
 @on_nccl("installed")
-@pytest.mark.parametrize("layout", ["main", "thread", "polling_main", "memcpy"])
+@pytest.mark.parametrize("layout", mostly_in_release(["main", "thread", "polling_main", "memcpy"], in_full=["thread"]))
 def test_the_report_names_rank_and_place(layout, start, tmp_path):
     _, launchers = start(layout, hang_timeout())
     (tmp_path / "stuck").touch()
@@ -62,7 +63,7 @@ def test_stripped(start, tmp_path):
 
 
 @on_nccl("installed", "newest")
-@pytest.mark.parametrize("address", ["[::1]:28028", "localhost:28028"])
+@pytest.mark.parametrize("address", ["[::1]:28028", in_release("localhost:28028")])
 def test_nccls_counts_decide_where_stacks_do_not(address, start):
     _, launchers = start("behind", hang_timeout(), f"--env=NCCL_RAS_ADDR={address}")
     assert "Rank 2 has launched up to operation 3" in report_of(launchers[0])
@@ -70,7 +71,7 @@ def test_nccls_counts_decide_where_stacks_do_not(address, start):
 
 @pytest.mark.alone  # the launcher compares the ranks' speeds
 @on_nccl("installed")
-@pytest.mark.parametrize("layout", ["main", "thread"])
+@pytest.mark.parametrize("layout", ["main", in_release("thread")])
 def test_samples(layout, start, ddlaunch, tmp_path, mark):
     hosts, _ = start(layout)
 

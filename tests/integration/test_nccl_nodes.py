@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 from harness.fixtures import ROOT
 from harness.namespaces import run_checked
-from harness.simulated_gpu import VERSIONS, on_nccl, wheel_folder
+from harness.repeats import in_release
+from harness.simulated_gpu import on_nccl, wheel_folder
 from harness.waiting import TIME_SCALE
 
 FINDING = re.compile(r"^((?:error|warning) on .+)\n  why: .+\n  fix: .+$", re.MULTILINE)
@@ -62,6 +63,7 @@ def errors(findings):
     return [finding for finding in findings if not (finding.startswith("warning") and " reach " in finding)]
 
 
+@pytest.mark.tier("release")
 def test_healthy_nodes(job, gpus):
     two = job(2, 2, count=3)
     two.env[0].update(NCCL_COMM_ID="h0:1", NCCL_COMM_BLOCKING="0")  # meant for the job
@@ -82,6 +84,7 @@ def test_one_command_checks_a_machine(job):
     assert LIBRARY.search(said)[2] == "2" and "B/s" in said, said
 
 
+@pytest.mark.tier("release")
 @on_nccl("installed")
 def test_one_slow_gpu_limits_the_bus_bandwidth(job, gpus):
     one = job(1, 4)
@@ -110,7 +113,7 @@ def test_a_gpu_is_named(job, gpus, faults, expected):
 
 @pytest.mark.parametrize(("faults", "expected"), [
     pytest.param({"wrong": 1}, "error on h1: .* 2 partners gives .*", id="wrong"),
-    pytest.param({"slow": FOREVER}, "error on h1: .* 2 partners hangs: .*", id="hangs"),
+    in_release({"slow": FOREVER}, "error on h1: .* 2 partners hangs: .*", id="hangs"),
     pytest.param({"slow": 500}, r"warning on h1: .* its partners reaches .*", id="lags", marks=pytest.mark.alone),
 ])
 def test_a_node_is_named_and_not_its_partners(job, gpus, faults, expected):
@@ -121,7 +124,6 @@ def test_a_node_is_named_and_not_its_partners(job, gpus, faults, expected):
     only([finding for finding in findings if " alone " not in finding], expected)
 
 
-@on_nccl(full=VERSIONS)
 def test_a_node_whose_nccl_has_no_network_is_named(job):
     three = job(3, 1)
     three.env[2]["NCCL_NET"] = "IB"

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 from harness.fixtures import ROOT
 from harness.launching import agent
+from harness.repeats import in_release
 from harness.simulated_gpu import build_folder, on_nccl
 
 sys.path.append(str(ROOT / "tests/docs"))
@@ -101,7 +102,7 @@ def programs(tmp_path_factory):
             "c": build("cc", c, folder / "loading.c", simulation)}
 
 
-@pytest.mark.parametrize("pattern, devices", [("group", 4), ("threads", 4), ("adopt", 2), ("state", 2),
+@pytest.mark.parametrize("pattern, devices", [in_release("group", 4), ("threads", 4), ("adopt", 2), ("state", 2),
                                               ("c-devices", 4), ("c-adopt", 2)])
 @on_nccl("installed", "newest")
 def test_survivor_keeps_its_process(gpus, programs, cluster, ddlaunch, tmp_path, pattern, devices):

@@ -10,9 +10,10 @@ import re
 from concurrent.futures import ThreadPoolExecutor
 from typing import NamedTuple
 
+import pytest
 from harness.launching import agent
 from harness.procfs import assert_nothing_left
-from harness.simulated_gpu import VERSIONS, on_nccl
+from harness.repeats import in_release
 from harness.waiting import TIME_SCALE
 
 FIRST = int(os.environ.get("DDLAUNCH_FAULT_FIRST", "0"))
@@ -32,12 +33,6 @@ class Fault(NamedTuple):
     victim: int
     moment: str
     delay_us: int
-
-
-def seeds(version):
-    is_release = os.environ.get("DDLAUNCH_TEST_TIER") == "release"
-    usual = 20 if is_release else 4 if version == "installed" else 1
-    return range(FIRST, FIRST + int(os.environ.get("DDLAUNCH_NCCL_FAULT_RUNS", usual)))
 
 
 def draw(seed, version):
@@ -90,8 +85,8 @@ def judge(fault, launchers, folder, version):
         assert replaced == {fault.victim}, "a survivor has crashed, or has not left its round"
 
 
-@on_nccl(full=VERSIONS)
-def test_a_fault_at_a_random_moment(gpus, cluster, ddlaunch, tmp_path, mark):
+@pytest.mark.parametrize("count", [4, in_release(20)])
+def test_a_fault_at_a_random_moment(count, gpus, cluster, ddlaunch, tmp_path, mark):
     hosts = cluster(2)
 
     def what_is_wrong(seed):
@@ -104,7 +99,7 @@ def test_a_fault_at_a_random_moment(gpus, cluster, ddlaunch, tmp_path, mark):
             return "\n".join([f"{fault}: {error}", *(launcher.describe() for launcher in launchers)])
         return None
 
-    runs = seeds(gpus.version)
+    runs = range(FIRST, FIRST + int(os.environ.get("DDLAUNCH_NCCL_FAULT_RUNS", count)))
     with ThreadPoolExecutor(6) as pool:
         wrong = list(filter(None, pool.map(what_is_wrong, runs)))
     print(f"{len(runs) - len(wrong)} of {len(runs)} right", *(one.splitlines()[0] for one in wrong), sep="\n")

@@ -14,8 +14,9 @@ import pytest
 from harness import procfs
 from harness.launching import agent
 from harness.namespaces import run_checked
+from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
-from harness.snapshots import children, coordinator, in_release, new_job, parts_on_disk, stop_writer
+from harness.snapshots import children, coordinator, new_job, parts_on_disk, stop_writer
 from harness.waiting import wait_until
 
 NODES = 3

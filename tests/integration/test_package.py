@@ -10,7 +10,7 @@ from harness.builds import cached, checked, compiled, current_sources, released_
 from harness.elf import weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.launching import agent
-from harness.snapshots import in_release
+from harness.repeats import in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -267,7 +267,7 @@ def test_a_parent_may_ask_for_more(tmp_path):
 def test_the_library_is_configured_without_the_launchers_packages(tmp_path):
     checked("cmake", "-S", ROOT, "-B", ".", "-G", "Ninja", "-DDDLAUNCH_LAUNCHER=OFF", *WITHOUT_PACKAGES, cwd=tmp_path)
     commands = checked("ninja", "-t", "commands", "all", cwd=tmp_path)
-    targets = set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands)) - {"ddl_worker_whole"}  # the same sources, with LTO
+    targets = set(re.findall(r"(\w+)\.dir/\S+\.o\b", commands))
     assert targets == {"ddl_headers", "ddl_common", "ddl_worker", "ddlaunch_worker_first_soname"}
     assert "libddlaunch_worker.a" in commands and "libddlaunch_worker.so.1" in commands
 

@@ -11,6 +11,7 @@ from harness import raw_store
 from harness.fixtures import WORKERS, Training, assert_same_curve, result_of
 from harness.launching import agent, launch_on, until_killed, wait_for_workers
 from harness.procfs import environment, workers
+from harness.repeats import in_release
 from harness.waiting import TIME_SCALE, wait_until
 
 EPOCHS = 12
@@ -71,7 +72,7 @@ def test_killed_worker_is_the_cause_and_not_those_that_noticed_first(run, ddlaun
     assert str(victim) in process.err, process.describe()
 
 
-@pytest.mark.parametrize("rank", [0, 5])
+@pytest.mark.parametrize("rank", [in_release(0), 5])
 def test_two_nodes_use_exactly_one_restart(cluster, ddlaunch, digits, reference, tmp_path, mark, rank):
     """Budget 1 for the whole job: a second restart, or one counted on each node, would end it with an error."""
     training = Training(tmp_path, digits, epochs=EPOCHS, step_delay_ms=5)

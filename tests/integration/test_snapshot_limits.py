@@ -4,7 +4,8 @@ import signal
 
 import pytest
 from harness.launching import no_trace
-from harness.snapshots import found, holding, in_release, mount, parts_on_disk
+from harness.repeats import in_release
+from harness.snapshots import found, holding, mount, parts_on_disk
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers

@@ -7,13 +7,13 @@ import pytest
 from harness import procfs
 from harness.fixtures import PYTHON
 from harness.process import Process
+from harness.repeats import in_release
 from harness.snapshots import (
     ONE_MORE,
     coordinator,
     damage,
     found,
     holding,
-    in_release,
     memory_files,
     mount,
     parts_on_disk,
@@ -126,15 +126,24 @@ def test_a_damaged_part_is_replaced_by_its_copy(probes, cluster):
 
 
 def test_a_connection_that_breaks_does_not_cost_the_only_copy(probes, cluster):
-    """The spare ends the first connection on which much data arrives."""
+    """The spare ends the first connection on which much data arrives.
+
+    SO_LINGER makes that a reset. Without one, a sender that waits for a full window notices only after 100 s."""
     probes.launch_on(cluster(3), """
-import contextlib, socket, threading
+import contextlib, socket, struct, threading
+def holds_much_data(one):
+    is_tcp = one.getsockopt(socket.SOL_SOCKET, socket.SO_DOMAIN) != socket.AF_UNIX
+    return is_tcp and len(one.recv(1 << 14, socket.MSG_PEEK | socket.MSG_DONTWAIT)) == 1 << 14
 def break_one():
     while True:
         for fd in os.listdir("/proc/self/fd"):
-            with contextlib.suppress(OSError, ValueError), socket.fromfd(int(fd), socket.AF_INET, 1) as one:
-                if one.getsockopt(socket.SOL_SOCKET, socket.SO_DOMAIN) != socket.AF_UNIX and len(
-                        one.recv(1 << 14, socket.MSG_PEEK | socket.MSG_DONTWAIT)) == 1 << 14:
+            with contextlib.suppress(OSError, ValueError), contextlib.ExitStack() as cleanup:
+                copy = os.dup(int(fd))  # socket.fromfd() would leak its copy of a descriptor that is no socket
+                cleanup.callback(os.close, copy)
+                one = socket.socket(fileno=copy)
+                cleanup.callback(one.detach)
+                if holds_much_data(one):
+                    one.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
                     one.shutdown(socket.SHUT_RDWR)
                     return probe.note("broken")
 probe = Probe(own=64 << 20)
@@ -170,7 +179,7 @@ probe.snapshots.wait()
     assert probes.lines_with("replicated", "17")
 
 
-@pytest.mark.parametrize("disks", ["shared", "own"])
+@pytest.mark.parametrize("disks", [in_release("shared"), "own"])
 def test_a_new_launch_resumes_with_other_ranks_on_each_node(probes, cluster, disks):
     hosts = cluster(4) if disks == "shared" else probes.with_own_disks(cluster(4))
     probes.launch_on(hosts, holding(BOTH), "--shutdown-timeout=1", workers=[2, 2, 2])

@@ -5,7 +5,8 @@ import time
 
 import pytest
 from harness.launching import PORT
-from harness.snapshots import found, in_release, parts_on_disk
+from harness.repeats import in_release
+from harness.snapshots import found, parts_on_disk
 from harness.waiting import TIME_SCALE, wait_until
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers

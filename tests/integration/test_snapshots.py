@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 from harness.launching import agent, no_trace
-from harness.snapshots import JUST_RUNS, ONE_MORE, damage, found, holding, in_release, memory_files, parts_on_disk
+from harness.repeats import in_release
+from harness.snapshots import JUST_RUNS, ONE_MORE, damage, found, holding, memory_files, parts_on_disk
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers

@@ -3,6 +3,7 @@ import pytest
 
 from harness.fixtures import Training, assert_same_curve, result_of
 from harness.launching import PORT, launch_on
+from harness.repeats import in_release
 from harness.waiting import stays_true
 
 EPOCHS = 30
@@ -16,7 +17,7 @@ def train(cluster, ddlaunch, training, workers, endpoint=None):
     return result_of("".join(process.out for process in agents))
 
 
-@pytest.mark.parametrize("workers", [(4, 4), (3, 1)], ids=["4+4", "3+1"])
+@pytest.mark.parametrize("workers", [in_release((4, 4)), (3, 1)], ids=["4+4", "3+1"])
 def test_loss_curve_is_that_of_one_process(cluster, ddlaunch, digits, reference, tmp_path, workers):
     hosts = cluster(2)
     training = Training(tmp_path, digits, epochs=EPOCHS)

@@ -6,15 +6,18 @@ endforeach()
 
 # These import PyTorch in several processes at once, on all cores.
 foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch numa_binding
-             own_master_port preloaded_programs ray results resumable store_clients store_tls tools torch_culprits torch_faults
-             torch_nccl torch_state trainer_snapshots slow_ranks world)
+             own_master_port preloaded_programs ray released_snapshots results resumable resumable_faults
+             store_clients store_tls tools torch_culprits torch_faults torch_nccl torch_state trainer_snapshots
+             slow_ranks world)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
-set_tests_properties(interop/comparison interop/doors interop/slow_ranks interop/torch_faults
-  PROPERTIES TIMEOUT 3600) # all their rows, in --release
-set_tests_properties(interop/trainer_snapshots PROPERTIES TIMEOUT 3600) # 40 faults in --release
-set_tests_properties(interop/resumable PROPERTIES TIMEOUT 7200) # in --release, over an hour on one slow core
-set_tests_properties(interop/kubernetes PROPERTIES TIMEOUT 3600 COST 2000) # 40 faults in --release, so it starts first
+# In --release, these may take most of their stage's time.
+foreach(name comparison doors kubernetes resumable resumable_faults slow_ranks torch_faults trainer_snapshots)
+  set_tests_properties(interop/${name} PROPERTIES TIMEOUT 3600)
+endforeach()
+# The longest start first.
+set_tests_properties(interop/kubernetes interop/resumable interop/resumable_faults PROPERTIES COST 2000)
+set_tests_properties(interop/comparison interop/frameworks interop/libtorch interop/trainer_snapshots PROPERTIES COST 50)
 
 add_executable(store_client store_client.cpp)
 target_link_libraries(store_client PRIVATE ddlaunch::worker Threads::Threads)

@@ -71,7 +71,7 @@ DISTURBANCES = [
     disturbed("elastic", comparison.link_cut, 10),
     disturbed("static", comparison.tcp_rejected, 2),
     disturbed("static", comparison.tcp_rejected, 45),
-    disturbed("static, restarts", comparison.tcp_rejected, 2, quick=True),
+    disturbed("static, restarts", comparison.tcp_rejected, 2),
     disturbed("static, restarts", comparison.tcp_rejected, 20),
     disturbed("c10d", comparison.tcp_rejected, 2, torchrun_may_fail=True),
     disturbed("c10d, restarts", comparison.tcp_rejected, 20, torchrun_may_fail=True),
@@ -96,7 +96,7 @@ DISTURBANCES = [
     row("three nodes, restarts: coordinator frozen for 10 s",
         f"launch --nnodes 3 --rdzv_backend c10d --rdzv_endpoint h0:29400 --max_restarts 3 {WORK}",
         hosts=3, workers=3, disturbance=comparison.coordinator_frozen, seconds=10),
-    disturbed("static", comparison.link_cut, 2, DDP, quick=True),
+    disturbed("static", comparison.link_cut, 2, DDP),
     disturbed("c10d, restarts", comparison.link_cut, 10, DDP),
     disturbed("static, restarts", comparison.link_cut, 25, DDP),
     disturbed("static", comparison.link_cut, 120, DDP),
@@ -116,7 +116,7 @@ ADDRESSES = [
     row("node rank 0 on the second host", f"launch --nnodes 2 --node_rank $((1 - NODE)) --master_addr h1 {WORK}"),
     row("master address through one open port",
         f"{ONLY_PORT_12345}\nlaunch --nnodes 2 --node_rank $NODE --master_addr h0 --master_port 12345 {SEES_PORT}"),
-    row("endpoint and node rank through one open port", f"{ONLY_PORT_12345}\n{ENDPOINT} {SEES_PORT}", quick=True),
+    row("endpoint and node rank through one open port", f"{ONLY_PORT_12345}\n{ENDPOINT} {SEES_PORT}"),
     row("endpoint and node rank, published address",
         f"{PUBLISHED_ADDRESS}\n{ENDPOINT.replace('h0', '10.99.0.1')} {SEES_PORT}"),
     row("c10d with a node rank beyond the job", f"{C10D} --node_rank $((NODE * 2)) {WORK}"),
@@ -131,8 +131,7 @@ ARGUMENTS = [
 ]
 
 INPUT = [
-    one_host("input piped to one worker", f"echo y | launch --nproc_per_node 1 {seeing('$(cat)')}", workers=1,
-             quick=True),
+    one_host("input piped to one worker", f"echo y | launch --nproc_per_node 1 {seeing('$(cat)')}", workers=1),
     one_host("input from a file", f"echo y > answer; launch {seeing('$(cat)')} < answer", workers=1),
     one_host("yes piped to two workers", f"yes | launch --nproc_per_node 2 {seeing('$(head -n1)')}"),
     row("yes piped to each node", f"yes | {STATIC} {seeing('$(head -n1)')}"),

@@ -40,6 +40,7 @@ def test_one_node(run, ddlaunch, script, ddp_reference, tmp_path, mark):
     assert_nothing_left(mark)
 
 
+@RELEASE
 def test_through_the_launchers_choice_of_python(run, ddlaunch, torch_python, ddp_reference, tmp_path):
     """`ddlaunch train.py`: the interpreter comes from PYTHON_EXEC, as with torchrun."""
     training = Training(tmp_path, [DDP_SCRIPT], epochs=EPOCHS)
@@ -47,7 +48,8 @@ def test_through_the_launchers_choice_of_python(run, ddlaunch, torch_python, ddp
     check(training, process.out, ddp_reference, 2)
 
 
-@pytest.mark.parametrize("counts", [pytest.param((2, 2), marks=RELEASE), (3, 1)], ids=["2+2", "3+1"])
+@RELEASE
+@pytest.mark.parametrize("counts", [(2, 2), (3, 1)], ids=["2+2", "3+1"])
 def test_two_hosts(cluster, ddlaunch, script, ddp_reference, tmp_path, counts):
     training = Training(tmp_path, script, epochs=EPOCHS)
     agents = launch_on(cluster(2), ddlaunch, training.command, workers_per_host=counts)
@@ -56,9 +58,9 @@ def test_two_hosts(cluster, ddlaunch, script, ddp_reference, tmp_path, counts):
     check(training, "".join(process.out for process in agents), ddp_reference, 4)
 
 
+@RELEASE
 @pytest.mark.parametrize("endpoint, variables", [
-    pytest.param("10.77.0.1", {}, marks=RELEASE), ("[fd77::1]", {}),
-    pytest.param("h0-ib", {"GLOO_SOCKET_IFNAME": "eth1"}, marks=RELEASE)], ids=["IPv4", "IPv6", "second"])
+    ("10.77.0.1", {}), ("[fd77::1]", {}), ("h0-ib", {"GLOO_SOCKET_IFNAME": "eth1"})], ids=["IPv4", "IPv6", "second"])
 def test_endpoint(cluster, ddlaunch, script, tmp_path, endpoint, variables):
     training = Training(tmp_path, script, epochs=2)
     agents = launch_on(cluster(2), ddlaunch, training.command, workers_per_host=(1, 1), endpoint=f"{endpoint}:{PORT}",
@@ -67,7 +69,8 @@ def test_endpoint(cluster, ddlaunch, script, tmp_path, endpoint, variables):
         process.expect(0, 120)
 
 
-@pytest.mark.parametrize("rank", [0, pytest.param(1, marks=RELEASE)])
+@RELEASE
+@pytest.mark.parametrize("rank", [0, 1])
 def test_crash_takes_one_restart_and_finds_no_stale_key(run, ddlaunch, script, ddp_reference, tmp_path, mark, hold,
                                                         rank):
     """After kill -9 of one rank all ranks form a new group in an empty key space and go on from the checkpoint."""
@@ -122,6 +125,7 @@ def test_many_crashes(run, ddlaunch, torch_python, tmp_path):
     assert process.out.count("done 5") == 2
 
 
+@RELEASE
 def test_script_hosts_its_own_store(run, ddlaunch, script, ddp_reference, tmp_path):
     """--worker-store=worker: MASTER_PORT is free and PyTorch's rank 0 serves it."""
     training = Training(tmp_path, script, epochs=EPOCHS)
@@ -129,6 +133,7 @@ def test_script_hosts_its_own_store(run, ddlaunch, script, ddp_reference, tmp_pa
     check(training, process.out, ddp_reference, 2)
 
 
+@RELEASE
 def test_a_node_that_joins_changes_the_round_and_not_the_restart_count(cluster, ddlaunch, script, ddp_reference,
                                                                        tmp_path, mark, hold):
     """Both rounds have restart count 0, so PyTorch 1.13 gives its keys the same prefix in both: only the key space of

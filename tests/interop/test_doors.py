@@ -189,6 +189,7 @@ def test_every_difference_is_listed():
             assert any(entry.rules_for(name) for entry in entries_for(case.tool)), (case.name, name)
 
 
+@pytest.mark.tier("release")
 @pytest.mark.parametrize("module, words", [
     ("deepspeed.launcher.runner", ["deepspeed", "--num_gpus=2", "--master_port=6000", "dump.py"]),
     ("torch.distributed.run", ["torchrun", "--nproc_per_node=2", "--master_port=6001", "dump.py"])])

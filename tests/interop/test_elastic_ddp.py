@@ -46,6 +46,7 @@ def test_survivors_train_on(run, ddlaunch, torch_python, tmp_path, mark, hold):
     assert_nothing_left(mark)
 
 
+@pytest.mark.tier("release")
 def test_the_replacement_is_a_fork(run, ddlaunch, torch_python, tmp_path, mark, hold):
     script = DDP_SCRIPT.with_name("train_elastic.py")
     training = Training(tmp_path, [torch_python, script], epochs=EPOCHS, step_delay_ms=10)
@@ -73,6 +74,7 @@ ddlaunch.run_elastic(train)
 """
 
 
+@pytest.mark.tier("release")
 @pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 def test_a_survivors_traceback_names_one_rank(run, ddlaunch, torch_python, tmp_path):
     (tmp_path / "train.py").write_text(FAILS_IN_EACH_ROUND)

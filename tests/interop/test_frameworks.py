@@ -63,6 +63,7 @@ def both_ways(run, tmp_path, mark):
     return launch
 
 
+@pytest.mark.tier("release")
 def test_ddp_trains_and_draws_its_own_numbers(both_ways, ddlaunch, torch_python):
     forks, usual = both_ways([ddlaunch, RESTARTS, "--nproc-per-node=2", SCRIPTS / "ddp_draws.py"],
                              PYTHON_EXEC=torch_python, OMP_NUM_THREADS="2")

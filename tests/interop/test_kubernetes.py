@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from harness.fixtures import ROOT
 from harness.kubernetes import EXAMPLES, PATIENCE, TOOLS, ExampleJob, Kubernetes, why_no_kubernetes, why_no_tools
+from harness.repeats import in_release
 
 sys.path.append(str(ROOT / "tests/docs"))
 from pages import named_block
@@ -101,7 +102,8 @@ def lose(job, size, fault, index):
 
 @newest_torch
 @short_dns_cache
-@pytest.mark.parametrize(("name", "size", "evicted", "killed"), [("fixed", 8, HEAD, 5), ("elastic", 4, 2, HEAD)])
+@pytest.mark.parametrize(("name", "size", "evicted", "killed"), [
+    in_release("fixed", 8, HEAD, 5), ("elastic", 4, 2, HEAD)])
 def test_a_job_survives_an_eviction_and_a_kill(apply, name, size, evicted, killed):
     job = apply(name, WITHOUT_TORCH)
     job.wait_for_world(size)
@@ -160,6 +162,7 @@ def test_pytorch_on_8_pods_survives_20_evictions_and_20_kills(apply):
     assert [world.generation % ROUNDS_PER_TERM for world in worlds] == list(range(1, len(faults) + 2))
 
 
+@pytest.mark.tier("release")
 @newest_torch
 def test_the_example_resumes_with_another_number_of_ranks(run, ddlaunch, tmp_path, torch_python):
     def train(ranks, steps):

@@ -7,6 +7,7 @@ from itertools import pairwise
 import pytest
 from harness.launching import agent
 from harness.libtorch import compile_probe, errors
+from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 from harness.survivors import survives
 from harness.waiting import TIME_SCALE
@@ -29,7 +30,7 @@ def test_the_example_survives_kills_and_ends_like_one_process(run, ddlaunch, pro
     assert starts[0] == 0 and [b - a for a, b in pairwise(starts)] == pytest.approx([100] * 3, abs=1), starts
 
 
-@pytest.mark.parametrize("fault, count", [(signal.SIGKILL, 4), (signal.SIGSTOP, 2)])
+@pytest.mark.parametrize("fault, count", [(signal.SIGKILL, 4), in_release(signal.SIGSTOP, 2)])
 def test_fault_in_connecting_or_in_a_transfer_costs_one_process(run, ddlaunch, probe, tmp_path, fault, count):
     count = FAULTS or count
     assert survives(run, ddlaunch, tmp_path, [probe, "faults", int(fault), count], count, 3).out.count("sum 3") == 3

@@ -241,6 +241,14 @@ def test_an_undisturbed_run_has_the_computed_result(train):
     train([draw(seed, variant, 0) for seed, variant in enumerate(undisturbed)])
 
 
+def test_faults_do_not_change_the_result_in_any_language(train):
+    chosen = variants("python-nccl-elastic-checked-source", "cpp-gloo-plain-unchecked-keep,save",
+                      "cpp-gloo-elastic-unchecked-shards", "cpp-nccl-elastic-checked-source",
+                      "c-nccl-elastic-unchecked-keep_save")
+    train([draw(VARIANTS.index(variant), variant, FAULTS_PER_JOB) for variant in chosen])
+
+
+@pytest.mark.tier("release")
 def test_faults_do_not_change_the_result(train):
     train(plans())
 

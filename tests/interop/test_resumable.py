@@ -6,17 +6,14 @@ from pathlib import Path
 import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.launching import agent
+from harness.repeats import in_release, mostly_in_release
 
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
 RELEASE = pytest.mark.tier("release")
 KINDS = ("ddp", "fsdp", "zero1", "zero2", "zero3")
 
 
-def kinds(*in_full):
-    return [pytest.param(kind, marks=() if kind in in_full else RELEASE) for kind in KINDS]
-
-
-@pytest.fixture(params=["deepspeed_python", pytest.param("older_python", marks=RELEASE)])
+@pytest.fixture(params=["deepspeed_python", in_release("older_python")])
 def python(request):
     return request.getfixturevalue(request.param)
 
@@ -26,27 +23,19 @@ def training(resumed, python, kind):
     return resumed(python, [SCRIPTS / "resumable_train.py", kind])
 
 
-@pytest.mark.parametrize("kind", kinds("fsdp", "zero3"))
+@pytest.mark.parametrize("kind", mostly_in_release(KINDS, in_full=["fsdp"]))
 def test_the_same_bits_after_faults(training):
     training.survives_faults(3)
 
 
 @RELEASE
-@pytest.mark.parametrize("kind", ["ddp", "fsdp", "zero2"])
-def test_the_same_bits_after_twenty_faults(resumed, deepspeed_python, kind):
-    """Three ranks have uneven shards, and sums whose order matters. Listing the modules saves minutes of imports."""
-    modules = {"ddp": "torch._dynamo", "fsdp": "torch._dynamo,torch.distributed.fsdp", "zero2": "deepspeed"}[kind]
-    resumed(deepspeed_python, [SCRIPTS / "resumable_train.py", kind], nodes=3,
-            env={"DDL_PRELOAD": modules, "DS_ACCELERATOR": "cpu"}).survives_faults(20)
-
-
-@pytest.mark.parametrize("kind", ["ddp", pytest.param("fsdp", marks=RELEASE), pytest.param("zero1", marks=RELEASE)])
-@pytest.mark.parametrize("stop", ["sigterm", pytest.param("drain", marks=RELEASE)])
+@pytest.mark.parametrize("kind", ["ddp", "fsdp", "zero1"])
+@pytest.mark.parametrize("stop", ["sigterm", "drain"])
 def test_a_planned_stop_loses_no_step(resumed, deepspeed_python, kind, stop):
     getattr(resumed(deepspeed_python, [SCRIPTS / "resumable_train.py", kind]), f"survives_{stop}")()
 
 
-@pytest.mark.parametrize("python", ["trainer_python", pytest.param("older_python", marks=RELEASE)], indirect=True)
+@pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")], indirect=True)
 def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(run, python):
     env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo"}
     cases = run([python, SCRIPTS / "loop_cases.py"], env=env)

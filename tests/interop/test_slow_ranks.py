@@ -12,6 +12,7 @@ import pytest
 from harness import procfs
 from harness.culprits import RUNS
 from harness.fixtures import python_package
+from harness.repeats import mostly_in_release
 from harness.waiting import TIME_SCALE, wait_until
 
 pytestmark = pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
@@ -20,13 +21,9 @@ SCRIPT = Path(__file__).parent / "scripts" / "paced_training.py"
 PACES = {"1": "even", "1.5": "slow", "5": "slow", "inf": "hung"}
 
 
-def cases(rows, in_full):
-    return [pytest.param(*row, marks=[] if row in in_full else pytest.mark.tier("release")) for row in rows]
-
-
 @pytest.mark.alone  # the launcher compares the ranks' speeds
-@pytest.mark.parametrize(("kind", "ranks"), cases([(kind, ranks) for kind in ("ddp", "fsdp") for ranks in (2, 4, 8)],
-                                                  [("ddp", 2)]))
+@pytest.mark.parametrize(("kind", "ranks"), mostly_in_release(
+    [(kind, ranks) for kind in ("ddp", "fsdp") for ranks in (2, 4, 8)], in_full=[("ddp", 2)]))
 def test_sampling_names_the_rank(kind, ranks, torch_python, run, ddlaunch, tmp_path, mark):
     def set_fault(*words):
         (tmp_path / "next").write_text(" ".join(map(str, words)))
@@ -55,11 +52,11 @@ def test_sampling_names_the_rank(kind, ranks, torch_python, run, ddlaunch, tmp_p
     assert not wrong
 
 
-@pytest.mark.parametrize(("kind", "ranks", "timer"), cases(
+@pytest.mark.parametrize(("kind", "ranks", "timer"), mostly_in_release(
     [(kind, 4, timer) for kind in ("ddp", "fsdp", "pipeline", "barrier", "work") for timer in ("silence", "sections")]
     + [(kind, 2, timer) for kind in ("ddp", "fsdp") for timer in ("silence", "sections", "gloo")]
     + [("pipeline", 2, "silence"), ("ddp", 8, "silence"), ("fsdp", 8, "silence"), ("fsdp", 4, "gloo")],
-    [("fsdp", 2, "sections")]))
+    in_full=[("fsdp", 2, "sections")]))
 def test_the_waiting_ranks_are_not_blamed(kind, ranks, timer, torch_python, run, ddlaunch, tmp_path, mark):
     stuck = random.Random(f"{kind}{ranks}{timer}").choices(range(ranks), k=RUNS)
     limit = 2 * TIME_SCALE

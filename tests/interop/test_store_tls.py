@@ -7,6 +7,7 @@ from harness import messages
 from harness.etcd import Certificates
 from harness.fixtures import program
 from harness.launching import PORT, agent, launch_on
+from harness.repeats import in_release
 
 pytestmark = pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 
@@ -43,13 +44,14 @@ def command(torch_python, tmp_path):
     return ["--no-python", torch_python, path]
 
 
+@pytest.mark.tier("release")
 def test_one_node_and_a_restart(run, ddlaunch, command, tls):
     process = run(agent(ddlaunch, command, "--max_restarts=1"), env=tls).expect(0, 200)
     assert process.out.count("sum 2 in round 1") == 2
     assert messages.RANK_0_SERVES_TLS in process.err
 
 
-@pytest.mark.parametrize("backend", ["c10d", "static"])
+@pytest.mark.parametrize("backend", ["c10d", in_release("static")])
 def test_two_nodes_and_a_restart(cluster, ddlaunch, command, tls, backend):
     hosts = cluster(2)
     if backend == "c10d":
@@ -63,7 +65,8 @@ def test_two_nodes_and_a_restart(cluster, ddlaunch, command, tls, backend):
     assert "".join(process.out for process in agents).count("sum 2 in round 1") == 2
 
 
-@pytest.mark.parametrize("backend", ["c10d", pytest.param("static", marks=pytest.mark.tier("release"))])
+@pytest.mark.tier("release")
+@pytest.mark.parametrize("backend", ["c10d", "static"])
 def test_the_flag_makes_the_agent_serve_tls(cluster, ddlaunch, command, backend):
     agents = [host.run([ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0", f"--rdzv-backend={backend}", "--store-tls",
                         "--max_restarts=1", *command], env={"DDLAUNCH_TOKEN": "t" * 16}) for host in cluster(2)]

@@ -5,6 +5,7 @@ import pytest
 from harness import messages
 from harness.fixtures import python_package
 from harness.launching import agent
+from harness.repeats import in_release
 from harness.simulated_gpu import on_nccl
 
 SCRIPT = Path(__file__).parent / "scripts" / "aborted_steps.py"
@@ -23,7 +24,7 @@ def second_round(gpus, torch_python, cluster, ddlaunch):
 
 
 @pytest.mark.parametrize("way, stored", [
-    ("never", 6), ("before_the_collective", None), ("check_without_waiting", None)])
+    ("never", 6), in_release("before_the_collective", None), in_release("check_without_waiting", None)])
 def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
     job = second_round(way)
     assert f"source -1, state 0, stored {stored}\n" in job.out, job.describe()
@@ -31,26 +32,28 @@ def test_a_survivor_in_doubt_is_restarted(second_round, way, stored):
     assert "check()" in line
 
 
-@pytest.mark.parametrize("way, stored", [("each_step", 6), ("busy", None)])
+@pytest.mark.parametrize("way, stored", [("each_step", 6), in_release("busy", None)])
 def test_a_survivor_that_checks_stays(second_round, way, stored):
     job = second_round(way)
     assert f"source 0, state 6, stored {stored}\n" in job.out, job.describe()
 
 
+@pytest.mark.tier("release")
 def test_a_survivor_whose_buffers_ddp_overwrites_is_restarted(second_round):
     job = second_round("buffers")
     assert "source -1, state 0" in job.out, job.describe()
     assert "broadcast_buffers=False" in job.err
 
 
+@pytest.mark.tier("release")
 def test_check_fails_after_the_watchdog_has_aborted_a_group(second_round):
     job = second_round("timeout", TORCH_NCCL_ASYNC_ERROR_HANDLING="2")
     assert "stored 6\n" in job.out, job.describe()
     assert "communicator was aborted" in job.err
 
 
-@pytest.mark.parametrize("way, rounds_of_rank_0", [("dead", 1), ("destroy", 2)])
-@pytest.mark.parametrize("fixture", ["torch_python", pytest.param("older_python", marks=pytest.mark.tier("release"))])
+@pytest.mark.parametrize("way, rounds_of_rank_0", [("dead", 1), in_release("destroy", 2)])
+@pytest.mark.parametrize("fixture", ["torch_python", in_release("older_python")])
 @pytest.mark.usefixtures("torch_python")
 def test_one_restart_is_enough(request, gpus, cluster, ddlaunch, fixture, way, rounds_of_rank_0):
     python = request.getfixturevalue(fixture)

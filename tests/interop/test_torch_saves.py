@@ -30,6 +30,7 @@ def test_a_rank_that_spins_beside_nccl_goes(gpus, cluster, ddlaunch, torch_pytho
                       env=gpus.torch_environment(python_package())).expect(0, LIMIT_S)
 
 
+@pytest.mark.tier("release")
 def test_a_loader_that_dies_of_the_signal_names_the_remedy(run, ddlaunch, torch_python):
     process = run(command(ddlaunch, torch_python, "loader")).expect(0, LIMIT_S)
     assert "--signal-ranks-only" in process.err, process.describe()

@@ -7,6 +7,7 @@ from harness.fixtures import python_package
 pytestmark = pytest.mark.release_only
 
 
+@pytest.mark.tier("release")
 @pytest.mark.parametrize("torch_python", ["newest"], indirect=True)
 def test_each_sample_counts_once_in_an_epoch_across_a_restart(run, torch_python):
     done = run([torch_python, "-m", "torch.distributed.run", "--standalone", "--local-addr=127.0.0.1",

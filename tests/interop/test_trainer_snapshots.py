@@ -11,6 +11,9 @@ SCRIPTS = Path(__file__).parent / "scripts"
 LIMIT_S = 400
 ENV = {"HF_HUB_OFFLINE": "1"}
 STEPS = 15  # three epochs
+# Listed for preloading, they are imported once on each node, which saves minutes. Lightning itself cannot be
+# preloaded, because its import reads LOCAL_RANK.
+MODULES = {"trainer": "transformers.trainer", "lightning": "torch._dynamo"}
 
 release = pytest.mark.tier("release")
 both = pytest.mark.parametrize("framework", ["trainer", "lightning"])
@@ -60,11 +63,20 @@ def folders(run, ddlaunch, python, tmp_path):
 
 
 @both
-@pytest.mark.parametrize("count", [3, pytest.param(20, marks=release)])
+def test_the_same_bits_after_a_kill(framework, folders):
+    job, reference = folders(framework)
+    for folder in (job, reference):
+        folder.env["DDL_PRELOAD"] = MODULES[framework]
+    job.launch("snapshots=all die=step7", restarts=1)
+    assert job.first_steps() == [1, 7]
+    assert job.digests() == reference.launch().digests()
+
+
+@release
+@both
+@pytest.mark.parametrize("count", [3, 20])
 def test_the_same_bits_after_random_faults(framework, count, resumed, trainer_python):
-    """Listing the modules saves the long run minutes of imports."""
-    listed = {"DDL_PRELOAD": {"trainer": "transformers.trainer", "lightning": "lightning,torch._dynamo"}[framework]}
-    env = {**ENV, **listed} if count > 3 else ENV
+    env = {**ENV, "DDL_PRELOAD": MODULES[framework]} if count > 3 else ENV
     resumed(trainer_python, [SCRIPTS / f"snapshot_{framework}.py"], env=env).survives_faults(count)
 
 

@@ -7,6 +7,7 @@ import pytest
 from harness import messages
 from harness.fixtures import ROOT, need, program
 from harness.launching import agent
+from harness.repeats import in_release
 
 DDLAUNCH, TORCHRUN, SLURM, OPEN_MPI, ENVIRONMENT = 1, 2, 3, 4, 6
 MPIRUN = ["mpirun", "--allow-run-as-root", "--oversubscribe"]
@@ -50,7 +51,7 @@ def test_ddlaunch(run, ddlaunch, probe):
     assert places(done, 4, DDLAUNCH) == on_one_node(4)
 
 
-@pytest.mark.parametrize("store", ["of the agent", "of rank 0"])
+@pytest.mark.parametrize("store", ["of the agent", in_release("of rank 0")])
 def test_torchrun(run, torchrun, probe, store):
     env = {"TORCH_DISABLE_SHARE_RDZV_TCP_STORE": "1"} if store == "of rank 0" else {}
     command = [*torchrun, "--standalone", "--nproc-per-node=4", "--no-python", probe]
@@ -120,6 +121,7 @@ def test_rank_zero_leaves_last(run, slurm, probe, end):
     assert len(places(slurm([*EIGHT, probe, end]).expect(0, 30), 8, SLURM)) == 8
 
 
+@pytest.mark.tier("release")
 def test_digits_again_and_again(run, slurm, digits):
     need("mpirun")
     for _ in range(3):

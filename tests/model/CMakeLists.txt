@@ -1,7 +1,7 @@
 # The election's model, searched by Spin (README.md). Nothing is built beforehand.
 function(ddl_model_test name)
   add_test(NAME model/${name} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check ${ARGN})
-  set_tests_properties(model/${name} PROPERTIES LABELS model TIMEOUT 600)
+  set_tests_properties(model/${name} PROPERTIES LABELS "model;further_search" TIMEOUT 600)
   ddl_computing_tests(model/${name})
 endfunction()
 
@@ -39,3 +39,7 @@ ddl_model_fault(7 STALE_SUCCESSOR       one_succession 3 1 2 1 1 0)
 ddl_model_test(incomplete_search_fails 3 1 1 0 1 0)
 set_tests_properties(model/incomplete_search_fails PROPERTIES
   ENVIRONMENT MODEL_DEPTH=5 PASS_REGULAR_EXPRESSION "check: the search is incomplete")
+
+# tests/run --full runs one search of each kind, and --release the further ones.
+set_tests_properties(model/leases_of_four model/recovery_of_three model/rule_3_votes_twice model/incomplete_search_fails
+  PROPERTIES LABELS model)

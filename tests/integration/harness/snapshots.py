@@ -34,11 +34,6 @@ ONE_MORE = "probe = Probe()\nprobe.resume()\nassert probe.world.restart_count or
 FILE_NAME = re.compile(r"run\d+-gen\d+-step(\d+)-.*\.(rank\d+|replicated)")
 
 
-def in_release(*values, **options):
-    """A case of `parametrize` that only the release tier runs."""
-    return pytest.param(*values, marks=pytest.mark.tier("release"), **options)
-
-
 def holding(arguments="", steps="1, 2"):
     """A script that resumes, or else takes these snapshots, and then waits."""
     return f"probe = Probe({arguments})\nassert probe.resume() or probe.take_all({steps})\nprobe.idle()"

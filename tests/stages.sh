@@ -1,0 +1,25 @@
+# Sourced by tests/run: the stages of --full and --release, and the CTest tests of each.
+#
+# A stage takes at most 45 minutes on two slow cores; docs/internals/testing.md has the times. Split one that outgrows
+# this. The matrix in .github/workflows/tests.yml names each stage.
+
+full_stages=(tests asan)
+release_stages=(launcher upgrades torchrun pytorch faults resumable trainers platforms searches
+                asan-units asan-jobs tsan fuzz oldest packages)
+
+# These stages run the pytest cases of the release tier, in the files whose CTest names match.
+declare -A files_of_stage=(
+    [upgrades]='integration/(abi|released_.*)'
+    [torchrun]='interop/(comparison|doors|generated_lines|tools|torchrun_streams)'
+    [pytorch]='interop/(ddp_script|elastic_ddp|frameworks|jax|libtorch|own_master_port|preloaded_programs|store_.*)'
+    [faults]='interop/(results|resumable_faults|slow_ranks|torch_.*)'
+    [resumable]='interop/resumable'
+    [trainers]='interop/trainer_snapshots'
+    [platforms]='interop/(browser|kubernetes|mpi.*|ray|slurm.*)'
+)
+
+# The stage `launcher` takes all other files, so a new file needs no entry.
+files_of_other_stages() {
+    local IFS='|'
+    echo "${files_of_stage[*]}"
+}
