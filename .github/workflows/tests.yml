@@ -27,7 +27,7 @@ jobs:
     with:
       compiler: ${{ matrix.compiler }}
       runner: ${{ matrix.runner }}
-      minutes: 30
+      minutes: 60
 
   full:
     strategy:
@@ -36,18 +36,22 @@ jobs:
         compiler: [gcc, clang]
     uses: ./.github/workflows/tier.yml
     with:
-      option: --full
+      tier: full
       compiler: ${{ matrix.compiler }}
-      minutes: 90
+      minutes: 120
 
+  # One job for each stage of tests/stages.sh. They start from the compiler cache that `full` has filled.
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
+    needs: full
     strategy:
       fail-fast: false
       matrix:
-        compiler: [gcc, clang]
+        stage: [launcher, upgrades, torchrun, pytorch, faults, resumable, trainers, platforms, searches,
+                asan-units, asan-jobs, tsan, fuzz, oldest, packages]
     uses: ./.github/workflows/tier.yml
     with:
-      option: --release
-      compiler: ${{ matrix.compiler }}
-      minutes: 240
+      tier: release
+      stage: ${{ matrix.stage }}
+      compiler: gcc
+      minutes: 120

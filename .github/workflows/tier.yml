@@ -3,7 +3,10 @@ name: One tier of tests/run
 on:
   workflow_call:
     inputs:
-      option:
+      tier:
+        type: string
+        default: default
+      stage:
         type: string
         default: ''
       compiler:
@@ -25,31 +28,57 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     container:
       image: debian:12
-      # The tests make namespaces and mounts, and expect process 1 to reap orphans.
-      options: --privileged --init
+      # The tests make namespaces and mounts, and expect process 1 to reap orphans. They limit memory in a cgroup, which
+      # the container's own root cannot have as a child. Snapshots need more than Docker's 64 MB of /dev/shm, and the
+      # largest jobs need 20,000 descriptors.
+      options: --privileged --init --cgroupns=host --shm-size=4g --ulimit nofile=65536
+      volumes:
+        - /usr/local/.ghcup:/unused/haskell
+        - /usr/local/lib/android:/unused/android
+        - /usr/share/dotnet:/unused/dotnet
     env:
       CC: ${{ inputs.compiler == 'clang' && 'clang-22' || 'gcc' }}
       CXX: ${{ inputs.compiler == 'clang' && 'clang++-22' || 'g++' }}
       CCACHE_DIR: /tmp/ccache
-      OPTION: ${{ inputs.option }}
+      CCACHE_MAXSIZE: 1G # all caches of a repository share 10 GB
+      PIP_NO_CACHE_DIR: 1 # it would keep a second copy of PyTorch
+      TIER: ${{ inputs.tier }}
+      STAGE: ${{ inputs.stage }}
+      # The tests' Kubernetes needs cgroups version 1, and hosted runners have only version 2.
+      DDLAUNCH_LEAVE_OUT: interop/kubernetes
     steps:
+      - name: Make room, because a runner promises only 14 GB
+        if: inputs.tier != 'default'
+        run: find /unused -mindepth 2 -delete && df -h .
       - name: Install git and the compiler
         run: |
           apt-get -qq update
-          apt-get -qq install -y --no-install-recommends ca-certificates ccache git
+          apt-get -qq install -y --no-install-recommends ca-certificates git
           if [ "$CC" != gcc ]; then apt-get -qq install -y --no-install-recommends clang-22 libclang-rt-22-dev; fi
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
         with:
           fetch-depth: 0 # some checks compare with earlier releases
-      - uses: actions/cache@v4
+      - id: cache
+        uses: actions/cache/restore@v4
         with:
           path: /tmp/ccache
-          key: ${{ inputs.runner }}-${{ inputs.compiler }}-tier${{ inputs.option }}-${{ github.sha }}
-          restore-keys: ${{ inputs.runner }}-${{ inputs.compiler }}-tier${{ inputs.option }}-
-      - run: ./tests/run ${OPTION:+"$OPTION"}
+          key: ${{ inputs.runner }}-${{ inputs.compiler }}-${{ inputs.tier }}-${{ inputs.stage }}-${{ github.sha }}
+          restore-keys: |
+            ${{ inputs.runner }}-${{ inputs.compiler }}-${{ inputs.tier }}-${{ inputs.stage }}-
+            ${{ inputs.runner }}-${{ inputs.compiler }}-full-
+      - name: Run the tests
+        run: |
+          if [ "$TIER" != default ]; then set -- "--$TIER"; fi
+          ./tests/run "$@" ${STAGE:+"--stage=$STAGE"}
+      # Of the stages of --release, only this one compiles sources that never change: those of earlier releases.
+      - uses: actions/cache/save@v4
+        if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' && (inputs.stage == '' || inputs.stage == 'upgrades') }}
+        with:
+          path: /tmp/ccache
+          key: ${{ steps.cache.outputs.cache-primary-key }}
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: results-${{ inputs.runner }}-${{ inputs.compiler }}${{ inputs.option }}
+          name: results-${{ inputs.runner }}-${{ inputs.compiler }}-${{ inputs.tier }}-${{ inputs.stage }}
           path: build/test-results
