@@ -27,8 +27,8 @@ add_library(ddl_optimised_test_options INTERFACE)
 target_compile_options(ddl_optimised_test_options INTERFACE $<$<CONFIG:Release>:-O1>)
 foreach(kind test optimised_test)
   target_link_libraries(ddl_${kind}_options INTERFACE ddl_options)
-  # Unity batches include files by absolute paths, and every assertion holds __FILE__. Without the clone's folder in it,
-  # ccache serves other clones too.
+  # Every assertion holds __FILE__, which is absolute in a unity batch. Strip the clone's path from it, so that clones
+  # share ccache's entries.
   target_compile_options(ddl_${kind}_options INTERFACE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
   ddl_precompile(ddl_${kind}_headers test_headers.hpp ddl_${kind}_options GTest::gmock)
   set_target_properties(ddl_${kind}_headers PROPERTIES EXCLUDE_FROM_ALL ON)

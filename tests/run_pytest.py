@@ -48,9 +48,9 @@ def mount(source, target, kind="", flags=0):
 
 
 def mount_own_shm():
-    """Killed agents and NCCL ranks leave files in /dev/shm. This one vanishes with the last process that uses it.
+    """Mounts a private /dev/shm, because killed agents and NCCL ranks leave files. It vanishes with its last process.
 
-    Without the privilege, the machine's stays in use, and the fixture `track` lets the guards clean it."""
+    Without root, the tests use the host's /dev/shm, and the fixture `track` lets each agent's guard clean up."""
     try:
         if libc.unshare(CLONE_NEWNS) != 0:
             return

@@ -1,7 +1,7 @@
 # Sourced by tests/run: the stages of --full and --release, and the CTest tests of each.
 #
 # A stage takes at most 45 minutes on two slow cores; docs/internals/testing.md has the times. Split one that outgrows
-# this. The matrix in .github/workflows/tests.yml names each stage.
+# this. The matrix in .github/workflows/tests.yml repeats release_stages.
 
 full_stages=(tests asan)
 release_stages=(launcher upgrades torchrun pytorch faults resumable trainers platforms searches
@@ -19,7 +19,8 @@ declare -A files_of_stage=(
 )
 
 # The stage `launcher` takes all other files, so a new file needs no entry.
-files_of_other_stages() {
+# It joins all the expressions above, and older CTests allow only nine pairs of parentheses in one.
+files_of_named_stages() {
     local IFS='|'
     echo "${files_of_stage[*]}"
 }

@@ -40,7 +40,7 @@ jobs:
       compiler: ${{ matrix.compiler }}
       minutes: 120
 
-  # One job for each stage of tests/stages.sh. They start from the compiler cache that `full` has filled.
+  # One job for each of the release_stages in tests/stages.sh. They start from the compiler cache that `full` has filled.
   release:
     if: github.event_name == 'schedule' || github.event_name == 'workflow_dispatch' || github.ref_type == 'tag'
     needs: full

@@ -28,9 +28,9 @@ jobs:
     timeout-minutes: ${{ inputs.minutes }}
     container:
       image: debian:12
-      # The tests make namespaces and mounts, and expect process 1 to reap orphans. They limit memory in a cgroup, which
-      # the container's own root cannot have as a child. Snapshots need more than Docker's 64 MB of /dev/shm, and the
-      # largest jobs need 20,000 descriptors.
+      # The tests make namespaces and mounts, and expect process 1 to reap orphans. The memory tests create a cgroup,
+      # which needs the host's cgroup namespace. Snapshots need more than Docker's 64 MB of /dev/shm, and the largest
+      # jobs need 20,000 descriptors.
       options: --privileged --init --cgroupns=host --shm-size=4g --ulimit nofile=65536
       volumes:
         - /usr/local/.ghcup:/unused/haskell
@@ -50,10 +50,12 @@ jobs:
       - name: Make room, because a runner promises only 14 GB
         if: inputs.tier != 'default'
         run: find /unused -mindepth 2 -delete && df -h .
+      - name: Let crashes leave core files, which Ubuntu would pipe to a program
+        run: echo core >/proc/sys/kernel/core_pattern
       - name: Install git and the compiler
         run: |
           apt-get -qq update
-          apt-get -qq install -y --no-install-recommends ca-certificates git
+          apt-get -qq install -y --no-install-recommends ca-certificates git zstd
           if [ "$CC" != gcc ]; then apt-get -qq install -y --no-install-recommends clang-22 libclang-rt-22-dev; fi
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: actions/checkout@v4
@@ -71,7 +73,7 @@ jobs:
         run: |
           if [ "$TIER" != default ]; then set -- "--$TIER"; fi
           ./tests/run "$@" ${STAGE:+"--stage=$STAGE"}
-      # Of the stages of --release, only this one compiles sources that never change: those of earlier releases.
+      # Of the release stages, only `upgrades` saves its cache, because the releases that it compiles never change.
       - uses: actions/cache/save@v4
         if: ${{ !cancelled() && steps.cache.outputs.cache-hit != 'true' && (inputs.stage == '' || inputs.stage == 'upgrades') }}
         with:

@@ -1,4 +1,4 @@
-# Helper programs of the benchmarks, which are run by hand or by tests/run --release, alone: not under CTest.
+# Helper programs of the benchmarks, which tests/bench/run runs alone, not under CTest.
 if(DDLAUNCH_BENCHMARKS)
   add_executable(exit_on_term exit_on_term.c)
   target_link_libraries(exit_on_term PRIVATE ddl_options)

@@ -6,7 +6,7 @@ import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness.builds import cached, checked, compiled, released_sources  # noqa: F401
+from harness.builds import ccache_basedir, checked, compiled, released_sources  # noqa: F401
 from harness.fixtures import ROOT, need
 from harness.repeats import in_release
 

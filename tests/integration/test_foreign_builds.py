@@ -4,7 +4,7 @@ import shutil
 from pathlib import Path
 
 import pytest
-from harness.builds import cached, checked, current_sources  # noqa: F401
+from harness.builds import ccache_basedir, checked, current_sources  # noqa: F401
 from harness.fixtures import ROOT, program
 from harness.launching import agent
 from harness.repeats import in_release

@@ -17,6 +17,7 @@ from harness.repeats import in_release
 from harness.waiting import TIME_SCALE
 
 FIRST = int(os.environ.get("DDLAUNCH_FAULT_FIRST", "0"))
+SEEDS = range(FIRST, FIRST + int(os.environ.get("DDLAUNCH_NCCL_FAULT_RUNS", "20")))
 # The longest delay after each moment, as a power of ten of microseconds. Step 0 makes the connections.
 MOMENTS = {"initialising": 5.5, "step 0": 4.7, "closing": 4.7, "step 2": 3.7, "meeting": 4}
 CONNECTED = ("step 2", "closing")
@@ -85,8 +86,8 @@ def judge(fault, launchers, folder, version):
         assert replaced == {fault.victim}, "a survivor has crashed, or has not left its round"
 
 
-@pytest.mark.parametrize("count", [4, in_release(20)])
-def test_a_fault_at_a_random_moment(count, gpus, cluster, ddlaunch, tmp_path, mark):
+@pytest.mark.parametrize("seeds", [SEEDS[:4], in_release(SEEDS[4:])], ids=["first", "further"])
+def test_a_fault_at_a_random_moment(seeds, gpus, cluster, ddlaunch, tmp_path, mark):
     hosts = cluster(2)
 
     def what_is_wrong(seed):
@@ -99,9 +100,8 @@ def test_a_fault_at_a_random_moment(count, gpus, cluster, ddlaunch, tmp_path, ma
             return "\n".join([f"{fault}: {error}", *(launcher.describe() for launcher in launchers)])
         return None
 
-    runs = range(FIRST, FIRST + int(os.environ.get("DDLAUNCH_NCCL_FAULT_RUNS", count)))
     with ThreadPoolExecutor(6) as pool:
-        wrong = list(filter(None, pool.map(what_is_wrong, runs)))
-    print(f"{len(runs) - len(wrong)} of {len(runs)} right", *(one.splitlines()[0] for one in wrong), sep="\n")
+        wrong = list(filter(None, pool.map(what_is_wrong, seeds)))
+    print(f"{len(seeds) - len(wrong)} of {len(seeds)} right", *(one.splitlines()[0] for one in wrong), sep="\n")
     assert not wrong, wrong[0]
     assert_nothing_left(mark)

@@ -6,7 +6,7 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from harness.builds import cached, checked, compiled, current_sources, released_sources  # noqa: F401
+from harness.builds import ccache_basedir, checked, compiled, current_sources, released_sources  # noqa: F401
 from harness.elf import weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.launching import agent

@@ -1,10 +1,12 @@
-"""Released launchers and libraries beside these, as in an upgrade. RELEASED_BIN saves the last launcher's build."""
+"""Released launchers and libraries beside these, as in an upgrade.
+
+RELEASED_BIN names a launcher of the last release that is already built."""
 import functools
 import json
 import os
 
 import pytest
-from harness.builds import cached, checked, compiled, current_sources, released_sources  # noqa: F401
+from harness.builds import ccache_basedir, checked, compiled, current_sources, released_sources  # noqa: F401
 from harness.fixtures import PYTHON, python_package
 from harness.launching import PORT, agent
 from harness.simulated_gpu import build_folder
@@ -77,7 +79,7 @@ def test_commands_work_and_other_protocols_are_refused(cluster, ddlaunch, releas
         one.expect(66)
 
 
-# Rank 1 fails in the first round, once a snapshot counts.
+# Rank 1 fails in the first round, after the first snapshot is complete.
 FAILS_ONCE = """
 world, snapshots = ddlaunch.World.from_environment(), ddlaunch.Snapshots("snapshots")
 if newest := snapshots.resume():

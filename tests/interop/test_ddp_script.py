@@ -33,6 +33,7 @@ def check(training, text, ddp_reference, ranks, epochs=EPOCHS):
     return result
 
 
+@RELEASE
 def test_one_node(run, ddlaunch, script, ddp_reference, tmp_path, mark):
     training = Training(tmp_path, script, epochs=30)
     process = run(agent(ddlaunch, training.command, workers_here=2)).expect(0, 120)

@@ -1,4 +1,4 @@
-"""A training that a release has left as a snapshot goes on from that step, with the results of an undisturbed run.
+"""A snapshot that a release has written resumes at its step, and gives the results of an undisturbed run.
 
 tests/data/releases/COMMIT/snapshots has the programs, and for each a folder with its snapshot directory and the
 undisturbed run's steps.txt. All results are exact, so they are the same on any CPU. Never edit the programs: their
@@ -21,7 +21,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))  # for recording, without conftest.py
 
-from harness.builds import cached, checked, compiled, current_sources  # noqa: E402, F401
+from harness.builds import ccache_basedir, checked, compiled, current_sources  # noqa: E402, F401
 from harness.environment import clean_environment  # noqa: E402
 from harness.fixtures import ROOT, python_package  # noqa: E402
 from harness.launching import agent  # noqa: E402
@@ -69,7 +69,7 @@ def record(kind, build, python, recorded):
         shutil.rmtree(recorded / kind, ignore_errors=True)
         (recorded / kind).mkdir()
         shutil.move(folder / "steps.txt", recorded / kind)
-        for directory in folder.glob("*snapshots"):  # it has the record of the finished training
+        for directory in folder.glob("*snapshots"):  # it would mark the training as finished
             shutil.rmtree(directory)
 
         environment["STOP_IN_STEP"] = str(RECORDED_STEP + 1)

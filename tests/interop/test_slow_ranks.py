@@ -21,9 +21,9 @@ SCRIPT = Path(__file__).parent / "scripts" / "paced_training.py"
 PACES = {"1": "even", "1.5": "slow", "5": "slow", "inf": "hung"}
 
 
+@pytest.mark.tier("release")
 @pytest.mark.alone  # the launcher compares the ranks' speeds
-@pytest.mark.parametrize(("kind", "ranks"), mostly_in_release(
-    [(kind, ranks) for kind in ("ddp", "fsdp") for ranks in (2, 4, 8)], in_full=[("ddp", 2)]))
+@pytest.mark.parametrize(("kind", "ranks"), [(kind, ranks) for kind in ("ddp", "fsdp") for ranks in (2, 4, 8)])
 def test_sampling_names_the_rank(kind, ranks, torch_python, run, ddlaunch, tmp_path, mark):
     def set_fault(*words):
         (tmp_path / "next").write_text(" ".join(map(str, words)))

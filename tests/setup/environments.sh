@@ -1,8 +1,8 @@
 # Sourced by tests/run and tests/bench/run: the Python environments in .venvs. Each has a file `packages` that says what
 # was installed.
 #
-# .venvs is a link into the user's cache, so all clones share one installation. To keep the environments inside a clone,
-# make the folder .venvs before the first run.
+# .venvs is a link into the user's cache, so all clones share one installation. Clones with different recipes replace
+# each other's environments; to give one its own, make the folder .venvs before its first run.
 
 if [ -d .venvs ]; then
     venvs=$(readlink -f .venvs)

@@ -1,7 +1,7 @@
 """Sources and compilations in a test's folder, arranged so that ccache finds them again in another run or clone.
 
-ccache ignores where files lie only below one folder, CCACHE_BASEDIR. So a test reaches all sources through pytest's
-temporary folder. Without the variables of tests/run, nothing is cached.
+ccache makes paths relative only below CCACHE_BASEDIR, so tests reach all sources through pytest's temporary folder.
+Without the variables of tests/run, nothing is cached.
 """
 import os
 import subprocess
@@ -15,15 +15,15 @@ LAUNCHER_VARIABLES = {"cc": "CMAKE_C_COMPILER_LAUNCHER", "c++": "CMAKE_CXX_COMPI
 
 
 @pytest.fixture(scope="module", autouse=True)
-def cached(tmp_path_factory):
-    """Applies to each test file that imports it."""
+def ccache_basedir(tmp_path_factory):
+    """Sets CCACHE_BASEDIR for each test file that imports this fixture."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("CCACHE_BASEDIR", str(tmp_path_factory.getbasetemp()))
         yield
 
 
 def ccache_variables(folder):
-    """For a clean environment with another HOME, in which sources below the folder are compiled."""
+    """Returns the variables that make ccache work under another HOME, for sources below the folder."""
     if os.environ.get(LAUNCHER_VARIABLES["c++"]) != "ccache":
         return {}
     settings = {name: value for name, value in os.environ.items()
@@ -58,7 +58,7 @@ def current_sources(folder):
 
 
 def compiled(compiler, source, *flags, cwd):
-    """Returns the object file. Link it with another command, because ccache keeps nothing of one that does both."""
+    """Returns the object file. The caller links it, because ccache does not cache a command that also links."""
     launcher = os.environ.get(LAUNCHER_VARIABLES[compiler])
     output = f"{Path(source).stem}.o"
     checked(*(launcher.split(";") if launcher else []), compiler, *flags, "-c", source, "-o", output, cwd=cwd)

@@ -8,6 +8,8 @@ def in_release(*values, **options):
 
 
 def mostly_in_release(cases, *, in_full):
-    """All cases for `parametrize`, of which the full tier runs only those of `in_full`. Several values are a tuple."""
+    """All cases for `parametrize`, of which the full tier runs only those of `in_full`.
+
+    Give a case with several parameters as a tuple."""
     assert all(case in cases for case in in_full), "the full tier would lose a check"
     return [case if case in in_full else in_release(*(case if type(case) is tuple else [case])) for case in cases]
