@@ -60,7 +60,7 @@ def units_of(top: Path, build: Path, names: list[Path]) -> list[Path]:
 
 def check(top: Path, build: Path, name: Path, changed: dict[Path, set[int]]) -> set[str]:
     # A header borrows the command of any file with a similar name, which may lack our folders.
-    folders = [f"--extra-arg=-I{top / folder}" for folder in ("include", "src") if name.suffix == ".hpp"]
+    folders = [f"--extra-arg=-I{top / folder}" for folder in ("include", "src", "tests") if name.suffix == ".hpp"]
     done = subprocess.run([f"clang-tidy-{VERSION}", "--quiet", *folders, "-p", build, top / name], capture_output=True,
                           text=True, check=False)
     findings = set()
