@@ -121,8 +121,8 @@ foreach(name digits nccl rendezvous run_elastic)
   set_property(TEST integration/${name} APPEND PROPERTY LABELS threads)
 endforeach()
 
-foreach(name bad_input console exit_codes files_that_hang live metrics nccl node_faults orphans preload recovery
-             run_elastic signals state terminal timeline token worker_store)
+foreach(name console exit_codes files_that_hang metrics nccl node_faults run_elastic signals state terminal token
+             worker_store)
   ddl_sanitize_in_full_tier(integration/${name})
 endforeach()
 

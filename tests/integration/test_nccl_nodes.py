@@ -114,7 +114,8 @@ def test_a_gpu_is_named(job, gpus, faults, expected):
 @pytest.mark.parametrize(("faults", "expected"), [
     pytest.param({"wrong": 1}, "error on h1: .* 2 partners gives .*", id="wrong"),
     in_release({"slow": FOREVER}, "error on h1: .* 2 partners hangs: .*", id="hangs"),
-    pytest.param({"slow": 500}, r"warning on h1: .* its partners reaches .*", id="lags", marks=pytest.mark.alone),
+    pytest.param({"slow": 500}, r"warning on h1: .* its partners reaches .*", id="lags",
+                 marks=[pytest.mark.alone, pytest.mark.tier("release")]),
 ])
 def test_a_node_is_named_and_not_its_partners(job, gpus, faults, expected):
     three = job(3, 1)

@@ -8,8 +8,6 @@ from harness.fixtures import ROOT
 sys.path.append(str(ROOT / "tests/docs"))
 from pages import named_block
 
-pytestmark = pytest.mark.tier("release")
-
 FLAG = "--worker-store=worker"
 
 
@@ -32,6 +30,7 @@ def test_two_processes_add_up_their_ranks(launch):
     assert "process 0 of 2: sum 3\n" in job.out and "process 1 of 2: sum 3\n" in job.out
 
 
+@pytest.mark.tier("release")
 def test_the_report_names_the_flag_if_it_is_missing(launch):
     job = launch(without=FLAG)
     assert job.wait(120) in (1, 139), job.describe()  # the code of rank 0, in which JAX may crash
