@@ -36,6 +36,10 @@
 
 namespace ddlaunch {
 
+namespace detail {
+struct SnapshotsAccess;
+}
+
 // A snapshot has one part for each rank, and one for the state that is the same on all ranks.
 enum class SnapshotPart { kOwn, kReplicated };
 
@@ -58,8 +62,10 @@ private:
 
 // The same on all ranks.
 struct SnapshotOptions {
-    std::string identity;        // any text that describes the training; snapshots of another identity are left alone
-    double stall_budget = 0.03;  // the share of the time that taking snapshots may cost
+    // Any text that describes the training; snapshots of another identity are left alone. If it is empty, the directory
+    // names the training, and a launch with other arguments gets a warning.
+    std::string identity;
+    double stall_budget = 0.03;               // the share of the time that taking snapshots may cost
     std::chrono::seconds disk_interval{300};  // stretched so that the disk is written a tenth of the time at most
     // If both launches set it, rank r of another world size gets the own part of rank r % Snapshot::world_size().
     // Otherwise only snapshots without own parts load there.
@@ -105,8 +111,10 @@ public:
 
     // The newest complete snapshot of this training. All ranks call it once, before the calls below, and all get the
     // same. `at_least` is the step of the program's own newest checkpoint, as rank 0 sees it: an older snapshot is not
-    // returned. A snapshot that cannot be used is passed over with a line on stderr. That includes one after whose
+    // returned. A snapshot that cannot be used is passed over with a warning. That includes one after whose
     // resume() a worker has twice failed before due(). `timeout` limits the wait for the other ranks' calls (300 s).
+    // The launcher's --resume may choose another snapshot. Under --resume=latest, if the training has finished in an
+    // earlier launch, the process exits here with 0.
     [[nodiscard]] std::optional<Snapshot> resume(std::uint64_t at_least = 0, Store::Timeout timeout = Store::kDefault);
     // For a program that does much between resume() and due(), such as opening its data: a failure from here on is not
     // held against the snapshot.
@@ -148,11 +156,12 @@ public:
 
     // Until the last snapshot counts (true) or has failed. The destructor waits for that too, for 2 s at most.
     bool wait();
-    // All ranks call it when the training is over: if the job then succeeds, its snapshots are removed. Otherwise the
-    // next launch resumes. What the program does afterwards is no standstill.
+    // All ranks call it when the training is over: if the job then succeeds, its snapshots are removed, and later
+    // launches are told so. Otherwise the next launch resumes. What the program does afterwards is no standstill.
     void finish();
 
 private:
+    friend struct detail::SnapshotsAccess;
     struct State;
     std::shared_ptr<State> state_;
 };

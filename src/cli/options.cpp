@@ -109,6 +109,18 @@ void declare(CLI::App& app, plan::WriteTimeline& request) {
     app.add_option("-o,--output", request.output, "Write NAME.svg and NAME.json [timeline]")->type_name("NAME");
 }
 
+void declare(CLI::App& app, plan::ManageSnapshots& request) {
+    app.add_option("VERB", request.verb, "list, verify or discard")
+        ->required()
+        ->check(CLI::IsMember({"list", "verify", "discard"}));
+    app.add_option("DIRECTORY", request.directory, "The directory that the program gives for its snapshots")
+        ->required();
+    app.add_option("WHICH", request.selection, "Only this step, or the training with this name in the list")
+        ->check([](const std::string& text) {  // else an unset "$STEP" would discard all
+            return std::string(text.empty() ? "is empty" : "");
+        });
+}
+
 void declare(CLI::App& app, plan::MakeToken& request) {
     app.add_option("--output", request.output,
                    "Where to save the token [~/.config/ddlaunch/token, where your jobs look for it]")
@@ -406,6 +418,7 @@ std::vector<OptionInfo> subcommand_options(std::string_view name) {
         {"config", options_of(ConfigArgs{})},
         {"token", options_of(plan::MakeToken{})},
         {"replace-torchrun", options_of(plan::ReplaceTorchrun{})},
+        {"snapshots", options_of(plan::ManageSnapshots{})},
         {"timeline", options_of(plan::WriteTimeline{})},
         {"store", options_of(StoreArgs{})},
         {"help", options_of(HelpArgs{})},
@@ -435,6 +448,9 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
     }
     if (!words.empty() && words.front() == "timeline" && is_no_program(words.front(), environment)) {
         return parse_plain(plan::WriteTimeline{}, {words.begin() + 1, words.end()}, "timeline");
+    }
+    if (!words.empty() && words.front() == "snapshots" && is_no_program(words.front(), environment)) {
+        return parse_plain(plan::ManageSnapshots{}, {words.begin() + 1, words.end()}, "snapshots");
     }
     if (!words.empty() && words.front() == "token" && is_no_program(words.front(), environment)) {
         return parse_plain(plan::MakeToken{}, {words.begin() + 1, words.end()}, "token");

@@ -30,7 +30,7 @@ struct PrintText {
 
 using Command = std::variant<Launch, PrintText, plan::ServeStore, plan::WriteConfig, plan::DescribeMachine,
                              plan::SelfTestWorker, plan::RayNode, plan::AskJob, plan::WriteTimeline,
-                             plan::ReplaceTorchrun, plan::HandOn, plan::MakeToken>;
+                             plan::ReplaceTorchrun, plan::HandOn, plan::MakeToken, plan::ManageSnapshots>;
 
 // `environment` is NAME=VALUE texts.
 [[nodiscard]] Result<Command> parse(int argc, const char* const* argv, const std::vector<std::string>& environment);

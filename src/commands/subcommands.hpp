@@ -16,6 +16,7 @@ namespace ddl::commands {
 [[nodiscard]] int perform(const plan::AskJob& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::WriteConfig& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::WriteTimeline& wish, const plan::HostFacts& host);
+[[nodiscard]] int perform(const plan::ManageSnapshots& request, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::MakeToken& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::DescribeMachine& wish, const plan::HostFacts& host);
 [[nodiscard]] int perform(const plan::ReplaceTorchrun& wish, const plan::HostFacts& host);

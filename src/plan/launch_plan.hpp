@@ -217,6 +217,12 @@ struct TestPlan {
     std::string python;   // whose packages are compared; empty: none
 };
 
+// The launcher's command, for a line that the user can copy: a value of --resume goes between the two parts.
+struct TypedCommand {
+    std::string before_resume = "ddlaunch --resume=";
+    std::string after_resume;
+};
+
 struct LaunchPlan {
     PlatformPlan platform;
     RendezvousPlan rendezvous;
@@ -255,6 +261,8 @@ struct LaunchPlan {
     std::string result_file;                                  // --result-file; empty: none
     std::string debug_log;                                    // --debug-log; empty: none
     std::string error_file;  // where whoever started us wants to read why we failed; empty: nowhere
+    TypedCommand typed_command;
+    bool chooses_snapshot = false;  // --resume is not auto
     bool gather_events = false;
     bool exit_code_class = false;
     bool exit_code_pod = false;

@@ -14,6 +14,7 @@
 #include "plan/flags/asked.hpp"
 #include "plan/flags/log_level.hpp"
 #include "plan/flags/torchrun_values.hpp"
+#include "plan/flags/typed_command.hpp"
 #include "plan/flags/typed_variables.hpp"
 #include "plan/mpi_variables.hpp"
 #include "plan/node_test.hpp"
@@ -365,6 +366,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     plan.worker_variables = read_worker_variables(asked, requested);
     plan.fixed_environment = requested.environment;
     plan.inherited_environment = requested.inherited;
+    plan.typed_command = typed_around_resume(requested);
     plan.notes = scheduler->requested.notes;
     refuse_unavailable(asked);
     plan.rendezvous.own_endpoint = scheduler->own_endpoint;

@@ -15,7 +15,7 @@ struct SubcommandInfo {
     bool takes_launch_flags = false;
 };
 
-inline constexpr std::array<SubcommandInfo, 13> kSubcommands = {{
+inline constexpr std::array<SubcommandInfo, 14> kSubcommands = {{
     {"status", "[ENDPOINT]", "Show the state of a running job", "Shows a running job's nodes, ranks and history.",
      "ddlaunch status\nddlaunch status h0:29400 --stacks"},
     {"stop", "[ENDPOINT]", "Stop a running job", "Stops a running job, as if each of its nodes had received SIGTERM.",
@@ -24,6 +24,12 @@ inline constexpr std::array<SubcommandInfo, 13> kSubcommands = {{
      "Removes a node from a running job. The job continues on the other nodes.", "ddlaunch drain h3 h0:29400"},
     {"resize", "N [ENDPOINT]", "Change how many nodes a running job uses",
      "Changes how many nodes a running job uses. The other nodes wait as spares.", "ddlaunch resize 4 h0:29400"},
+    {"snapshots", "list|verify|discard DIRECTORY", "List, check or remove the snapshots in a directory",
+     "Lists the snapshots in a directory, checks all their bytes, or removes them. Needs no running job.\n"
+     "`verify` exits with 1 if a snapshot is damaged or incomplete.",
+     "ddlaunch snapshots list ddlaunch-snapshots\n"
+     "ddlaunch snapshots verify out/_snapshots\n"
+     "ddlaunch snapshots discard out/_snapshots 5000"},
     {"test", "[flags] [PROGRAM]", "Check the nodes and the network between them",
      "Checks that a launch works, without Python, GPUs or your program. Built-in workers connect to the store,\n"
      "exchange messages, and compare the nodes' links, names, limits, clocks and versions to find a faulty node.\n"

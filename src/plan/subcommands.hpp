@@ -35,6 +35,13 @@ struct WriteTimeline {
     std::string output = "timeline";  // without ".json" and ".svg"
 };
 
+// `ddlaunch snapshots`: look at a directory of snapshots, or remove some.
+struct ManageSnapshots {
+    std::string verb;  // list, verify or discard
+    std::string directory;
+    std::string selection;  // a step, or the name of a training; empty: all
+};
+
 // `ddlaunch token`: make a token file.
 struct MakeToken {
     std::string output;  // empty: where jobs look by themselves

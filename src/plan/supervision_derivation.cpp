@@ -171,6 +171,30 @@ void plan_signals(Asked& asked, LaunchPlan& plan) {
     }
 }
 
+Result<std::string> parse_resume(std::string_view text) {
+    if (text == "auto" || text == "never" || text == "latest") {
+        return std::string(text);
+    }
+    const std::optional<std::int64_t> step = parse_integer(text);
+    if (!step || *step < 0) {
+        return fail(
+            quoted(text) +
+            " is not auto, never, latest or the number of a step; the program's own --resume goes behind its name");
+    }
+    return std::to_string(*step);
+}
+
+// The library in the workers does what these flags ask for.
+void plan_resume_flags(Asked& asked, LaunchPlan& plan) {
+    if (const std::string resume = asked.value(Flag::kResume, std::string("auto"), parse_resume); resume != "auto") {
+        plan.fixed_environment.push_back({"DDLAUNCH_RESUME", resume, asked.origin(Flag::kResume)});
+        plan.chooses_snapshot = true;
+    }
+    if (asked.on(Flag::kStrict)) {
+        plan.fixed_environment.push_back({"DDLAUNCH_STRICT", "1", asked.origin(Flag::kStrict)});
+    }
+}
+
 }  // namespace
 
 // Only newer releases of Slurm tell; an end that cannot be read is no reason not to start.
@@ -186,6 +210,7 @@ void derive_supervision(Asked& asked, const HostFacts& host, LaunchPlan& plan) {
     plan_graces(asked, host, plan);
     plan_end(asked, host, plan.supervision);
     plan_signals(asked, plan);
+    plan_resume_flags(asked, plan);
     plan.supervision.signal_ranks_only = asked.on(Flag::kSignalRanksOnly);
     plan.supervision.keep_children = asked.on(Flag::kKeepChildren);
     plan.supervision.crash_stacks = asked.value(Flag::kCrashStacks, CrashStacks::kAuto, parse_crash_stacks);

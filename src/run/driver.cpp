@@ -14,6 +14,7 @@
 #include "os/unix_socket.hpp"
 #include "run/output/log_files.hpp"
 #include "run/output/report.hpp"
+#include "run/output/resume_report.hpp"
 #include "run/output/termination_message.hpp"
 #include "run/settings.hpp"
 
@@ -32,34 +33,19 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       outputs_(outputs),
       children_(children),
       loop_(children.loop()),
-      files_(children,
-             [this](const std::string& text) {
-                 pump_.end_line();
-                 console_.warn(text);
-             }),
+      files_(children, warner()),
       pump_(
           loop_, plan, files_, [this](const std::string& text) { console_.warn(text); }, outputs),
       neighbours_([this] { return node_.job_users(); }),
-      store_(
-          loop_, plan, [this](const std::string& text) { console_.warn(text); }, store_access()),
-      snapshots_(children,
-                 [this](const std::string& text) {
-                     perform(core::Say{LogLevel::kWarning, text});
-                 }),
+      store_(loop_, plan, warner(), store_access()),
+      snapshots_(children, plan.chooses_snapshot, warner()),
       channel_(loop_, [this](core::AgentEvent event) { round_progress_.pass_on(std::move(event)); }),
       progress_(channel_, [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
       round_progress_(loop_, channel_, [this](core::AgentEvent event) { happened(std::move(event)); }),
       silence_(plan.job.hang_timeout),
       hardware_(
-          children, plan, [this](core::AgentEvent event) { happened(std::move(event)); },
-          [this](const std::string& text) {
-              perform(core::Say{LogLevel::kWarning, text});
-          }),
-      stacks_(children,
-              [this](const std::string& text) {
-                  pump_.end_line();
-                  console_.warn(text);
-              }),
+          children, plan, [this](core::AgentEvent event) { happened(std::move(event)); }, warner()),
+      stacks_(children, warner()),
       workers_(children, plan, parts_.cleanup.nonce, *parts_.guard, parts_.cgroup, pump_, parts_.events, channel_,
                stacks_,
                [this](core::AgentEvent event) {
@@ -69,17 +55,14 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                    hardware_.on_worker_event(event);
                    round_progress_.pass_on(std::move(event));
                }),
-      store_wait_(loop_, store_, workers_,
-                  [this](const std::string& text) {
-                      perform(core::Say{LogLevel::kWarning, text});
-                  }),
+      store_wait_(loop_, store_, workers_, warner()),
       tracer_(children, channel_, stacks_, Tracer::Scope::kWorkersAndNccl,
               [this](core::AgentEvent event) { happened(std::move(event)); }),
       rendezvous_(loop_, plan, parts_.cleanup.nonce, parts_.credentials,
                   {.happened = [this](core::NodeEvent event) { live_.filter(std::move(event)); },
                    .store_client = [this](int fd, std::string bytes) { store_.adopt(fd, std::move(bytes)); },
                    .is_outside_job = [this](const std::string& address) { return store_.is_outside_job(address); },
-                   .warn = [this](const std::string& text) { console_.warn(text); },
+                   .warn = warner(),
                    .say = [this](const core::Say& said) { perform(said); },
                    .became_idle = [this] { leave_when_told(); },
                    .deadlines_changed =
@@ -90,14 +73,13 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       journal_(plan, node_, parts_.events, files_),
       live_(live_parts()),
       hooks_(
-          children, plan, *parts_.guard, [this] { return node_.job_id(); },
-          [this](const std::string& text) { console_.warn(text); }),
+          children, plan, *parts_.guard, [this] { return node_.job_id(); }, warner()),
       terminal_(STDIN_FILENO) {
-    parts_.guard->when_killed([this](const std::string& text) {
-        pump_.end_line();
-        console_.warn(text);
-    });
+    parts_.guard->when_killed(warner());
     parts_.events.write_through(files_);
+    console_.copy_warnings_to([this](const std::string& text) {
+        parts_.events.write({.event = wire::EventKind::kSaid, .text = text}, LogLevel::kWarning);
+    });
     for (ConsoleOutput* output : {&outputs_.out, &outputs_.err}) {
         output->write_through([this](int file) { return files_.way_into(file); });
     }
@@ -110,6 +92,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
 }
 
 Driver::~Driver() {
+    console_.copy_warnings_to(nullptr);
     parts_.events.close();
     parts_.debug_log.close();
     console_.end_file();
@@ -132,8 +115,7 @@ int Driver::run() {
     if (parts_.lifeline) {
         lifeline_watch_ = loop_.watch_readable(parts_.lifeline.get(), [this] { lifeline_ready(); });
     }
-    workers_.serve_mpi(os::mpi_directory_of(parts_.cleanup.socket),
-                       [this](const std::string& text) { console_.warn(text); });
+    workers_.serve_mpi(os::mpi_directory_of(parts_.cleanup.socket), warner());
     workers_.preload(
         parts_.cleanup.directory, live_.imports(),
         [this](LogLevel level, const std::string& text) { console_.say(level, text); },
@@ -239,8 +221,8 @@ LiveParts Driver::live_parts() {
             parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },
             [this](const std::string& text) { say_once(text); },
-            [this](const std::string& text) {
-                perform(core::Say{LogLevel::kWarning, text});
+            [this](LogLevel level, const std::string& text) {
+                perform(core::Say{level, text});
             },
             leave};
 }
@@ -261,6 +243,13 @@ StoreAccess Driver::store_access() {
 wire::StatusSource Driver::status_source() {
     return [this](std::function<void(const wire::JobStatus&)> done) {
         live_.ask(std::move(done));
+    };
+}
+
+// For the parts that have warnings of their own.
+std::function<void(const std::string&)> Driver::warner() {
+    return [this](const std::string& text) {
+        perform(core::Say{LogLevel::kWarning, text});
     };
 }
 
@@ -373,6 +362,9 @@ void Driver::signal_ready() {
 void Driver::pass_signal(int signal) {
     const auto decision = signal_policy_.decide(
         signal, [this, signal] { return !workers_.ranks_that_catch(signal).empty(); }, os::now());
+    if (signal_policy_.is_stopping()) {
+        snapshots_.on_stopping();
+    }
     if (!decision.warning.empty()) {
         console_.warn(decision.warning);
     }
@@ -556,7 +548,9 @@ void Driver::perform(const core::SweepFamilies& effect) {
 void Driver::perform(const core::Say& effect) {
     pump_.end_line();
     console_.say(effect.severity, effect.text);
-    parts_.events.write({.event = wire::EventKind::kSaid, .text = effect.text}, effect.severity);
+    if (effect.severity != LogLevel::kWarning) {  // the console copies every warning there
+        parts_.events.write({.event = wire::EventKind::kSaid, .text = effect.text}, effect.severity);
+    }
 }
 
 void Driver::perform(const core::Report& effect) {
@@ -576,19 +570,23 @@ void Driver::perform(const core::Report& effect) {
     hooks_.note_end(exit.code, over.why, node_.coordinates() && !over.without_quorum);
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";
-    const std::string report = failure_report(over, exit.code, os::wall_now(), served_store);
+    const std::vector<wire::ResumeNote> resumes = live_.resumes();
+    const bool has_worker_failed = !over.deaths.empty() && over.deaths.front().kind != wire::DeathKind::kNodeLost;
+    const std::string on_resumes = resume_report(resumes, has_worker_failed, plan_.typed_command);
+    const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_resumes);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = report;
     } else if (exit.output == Output::kReport || exit.output == Output::kOneLine) {
         pump_.end_line();
         console_.print(exit.output == Output::kReport ? report : verdict(over, exit.code));
-    } else if (const std::string account = account_report(over); exit.output == Output::kAccount && !account.empty()) {
+    } else if (const std::string account = account_report(over) + on_resumes;
+               exit.output == Output::kAccount && !account.empty()) {
         console_.print(account);
     }
     if (!plan_.result_file.empty()) {
         wire::JobStatus past = live_.whole_history();
         past.store = served_store;
-        files_.replace(result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates()));
+        files_.replace(result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes));
     }
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));

@@ -81,6 +81,7 @@ private:
     [[nodiscard]] core::Node make_node();
     [[nodiscard]] LiveParts live_parts();
     [[nodiscard]] StoreAccess store_access();
+    [[nodiscard]] std::function<void(const std::string&)> warner();
     void say_once(const std::string& text);
     void arm();
     void alarm();

@@ -115,6 +115,12 @@ struct Outputs {
     std::optional<FileState> result_file;
 };
 
+// Those that were printed while the plan was made, when no --events file was known yet.
+std::vector<std::string>& warnings_of_planning() {
+    static std::vector<std::string> warnings;
+    return warnings;
+}
+
 // What cannot be written is said before anything starts: after hours of training it is too late.
 Result<Outputs> open_outputs(const plan::LaunchPlan& plan) {
     Outputs outputs;
@@ -136,6 +142,9 @@ Result<Outputs> open_outputs(const plan::LaunchPlan& plan) {
             return unexpected(events.error());
         }
         outputs.events = std::move(*events);
+        for (const std::string& text : warnings_of_planning()) {
+            outputs.events.write({.event = wire::EventKind::kSaid, .text = text}, LogLevel::kWarning);
+        }
     }
     if (!plan.debug_log.empty()) {
         Result<DebugLog> log = DebugLog::open(plan.debug_log);
@@ -216,6 +225,7 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.gpus = [name = facts.host_name] {
         return os::gpu_inventory_with_limit([&name](const std::string& text) {
             static_cast<void>(os::write_all(STDERR_FILENO, "ddlaunch[" + name + "]: warning: " + text + "\n"));
+            warnings_of_planning().push_back(text);
         });
     };
     facts.shares_group = [](int pid) {

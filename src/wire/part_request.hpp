@@ -18,6 +18,7 @@ namespace ddl::wire {
 
 inline constexpr std::string_view kPartMagic = "DDLPART1";   // as a length, more than any worker message has
 inline constexpr std::size_t kMaxPartDirectoryBytes = 3000;  // so that a request fits one read
+inline constexpr std::size_t kMaxObservationBytes = 900;     // of one line; likewise
 inline constexpr std::size_t kMaxHeldParts = 4096;
 
 enum class PartAction : std::uint8_t {
@@ -28,11 +29,21 @@ enum class PartAction : std::uint8_t {
     kDrop,     // the same, since whoever closes it last waits while its pages are freed; kBusy while it is written
     kLoading,  // a rank is about to load this snapshot
     kLoaded,   // and has gone on from it
-    kDisk,     // this snapshot is complete on disk. text: the last one written here; value: 1 if another is due; kBusy
-    kFlush,    // write the held parts of this snapshot
-    kReject,   // move it out of the way
-    kFinish,   // remove this training's snapshots if the job succeeds
+    // This snapshot is complete on disk, and those on further lines of the name stay there too.
+    kDisk,    // text: the last one written here; value: 1 if another is due; kBusy
+    kFlush,   // write the held parts of this snapshot
+    kReject,  // move it out of the way
+    kFinish,  // remove this training's snapshots if the job succeeds
+    // Since 0.4.0.
+    kOpen,      // `number` is a series. text: the directory that it had first on this node; value: see below
+    kOwn,       // the name is that of an owner file, whose locked descriptor comes along
+    kObserve,   // `number` is a rank, and the name a snapshot's with a line behind it: add that to the rank's
+                // observations
+    kObserved,  // text: the observations of that rank
 };
+
+inline constexpr std::uint64_t kSeriesIsOwned = 1;      // this node has an owner file for it
+inline constexpr std::uint64_t kSeriesIsTakenOver = 2;  // by another job
 
 struct PartRequest {
     PartAction action = PartAction::kRoom;
@@ -60,7 +71,7 @@ struct PartAnswer {
 [[nodiscard]] inline std::optional<PartRequest> decode_part_request(std::string_view bytes) {
     constexpr std::size_t kFixedBytes = 5 * kWordBytes;
     if (bytes.size() < kFixedBytes || !bytes.starts_with(kPartMagic) ||
-        word_at(bytes, 1) > static_cast<std::uint64_t>(PartAction::kFinish)) {
+        word_at(bytes, 1) > static_cast<std::uint64_t>(PartAction::kObserved)) {
         return std::nullopt;
     }
     const std::vector<std::string_view> texts = split(bytes.substr(kFixedBytes), '\0');

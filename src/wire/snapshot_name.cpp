@@ -84,4 +84,23 @@ std::uint64_t failed_loads_in_name(std::string_view name) {
     return 0;
 }
 
+std::string observations_name(const PartName& part) {
+    return to_text(part.snapshot) + ".check" + std::to_string(part.index);
+}
+
+std::string training_name(std::uint64_t key) {
+    std::string name = "training-";
+    for (int shift = 60; shift >= 0; shift -= 4) {
+        name += "0123456789abcdef"[(key >> shift) & 15U];
+    }
+    return name;
+}
+
+std::optional<std::uint64_t> training_in_name(std::string_view name) {
+    std::string_view rest = name;
+    std::uint64_t key = 0;
+    return take_field(rest, "training-", key, 16) && name.starts_with(training_name(key)) ? std::optional(key)
+                                                                                          : std::nullopt;
+}
+
 }  // namespace ddl::wire

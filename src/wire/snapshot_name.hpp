@@ -4,6 +4,7 @@
 // "run2-gen5-step1000-of8-3-IDENTITY-TRAINING-NONCE.rank7", or "….replicated".
 #pragma once
 
+#include <chrono>
 #include <compare>
 #include <cstdint>
 #include <optional>
@@ -24,7 +25,7 @@ struct SnapshotId {
     std::uint64_t nonce = 0;  // random for each resume, and one more for each snapshot after it
     std::uint64_t world_size = 0;
     std::uint64_t layout = 0;
-    std::uint64_t identity = 0;  // the checksum of the program's text
+    std::uint64_t identity = 0;  // the key of its training's record (worker/training/README.md)
     std::uint64_t training = 0;  // random, and inherited from the snapshot before
 
     [[nodiscard]] explicit operator bool() const {
@@ -57,6 +58,18 @@ struct PartName {
 inline constexpr std::uint64_t kMaxFailedLoads = 2;
 [[nodiscard]] std::string failed_loads_name(const SnapshotId& id, std::uint64_t count);
 [[nodiscard]] std::uint64_t failed_loads_in_name(std::string_view name);  // 0: it is no such file
+
+// The file with what a rank has seen in the steps after a snapshot, against which a resume checks itself.
+[[nodiscard]] std::string observations_name(const PartName& part);
+
+// The names of a training's own files are "training-KEY" and one of these suffixes.
+[[nodiscard]] std::string training_name(std::uint64_t key);
+[[nodiscard]] std::optional<std::uint64_t> training_in_name(std::string_view name);
+inline constexpr std::string_view kRecordSuffix = ".record";
+inline constexpr std::string_view kFinishedSuffix = ".finished";   // the record, once the training is over
+inline constexpr std::string_view kOwnerSuffix = ".owner";         // more text follows
+inline constexpr std::string_view kOwnerIsEnding = "ending\n";     // is appended to an owner file
+inline constexpr std::chrono::milliseconds kOwnerHeartbeat(1000);  // how often a living owner touches its file
 
 // Takes a label and the number behind it off the front of `text`.
 bool take_field(std::string_view& text, std::string_view label, std::uint64_t& number, int base = 10);

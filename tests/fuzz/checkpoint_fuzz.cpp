@@ -3,8 +3,10 @@
 
 #include <filesystem>
 
+#include "base/text.hpp"
 #include "ddlaunch/state.hpp"
 #include "fuzz_target.hpp"
+#include "wire/job_note.hpp"
 #include "wire/part_request.hpp"
 #include "wire/state_request.hpp"
 #include "worker/snapshots/part_format.hpp"
@@ -13,6 +15,7 @@
 #include "worker/state/image.hpp"
 #include "worker/state/load_plan.hpp"
 #include "worker/state/shards.hpp"
+#include "worker/training/record.hpp"
 
 using namespace ddl;
 using namespace ddl::worker;
@@ -56,12 +59,31 @@ void read_as_snapshot(std::string_view bytes) {
     }
 }
 
+void read_as_training(std::string_view bytes) {
+    const auto key = wire::training_in_name(bytes);
+    fuzz::promise(!key || bytes.starts_with(wire::training_name(*key)), "a training has one name");
+    const auto request = wire::decode_fields<wire::NoteRequest>(bytes);
+    fuzz::promise(!request || wire::encode_fields(*request).size() <= bytes.size(),
+                  "a note is no larger than its bytes");
+    TrainingRecord record{.remarks = std::string(bytes)};
+    record.description.arguments = {std::string(bytes), ""};
+    const std::string text = encode_training_record(record);
+    fuzz::promise(decode_training_record(text).value_or(TrainingRecord()) == record, "a record keeps any text");
+    // The input as further lines in front, where the reader finds them first, with a checksum that fits.
+    const std::size_t second_line = text.find('\n') + 1;
+    const std::string body = text.substr(0, second_line) + std::string(bytes) + "\n" + text.substr(second_line);
+    if (const auto read = decode_training_record(body + "checksum=" + digest(body))) {
+        fuzz::promise(decode_training_record(encode_training_record(*read)).has_value(), "what is read can be written");
+    }
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
     const std::string_view bytes(reinterpret_cast<const char*>(data), size);
     read_as_file(bytes);
     read_as_snapshot(bytes);
+    read_as_training(bytes);
     if (size >= kCheckpointHeaderBytes) {  // no mutation gets past the checksums by itself
         const std::string_view rest = bytes.substr(kCheckpointHeaderBytes);
         const std::string fields = std::string(bytes.substr(0, 48)) + wire::encode_words({checksum_of(rest)});

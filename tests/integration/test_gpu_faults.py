@@ -170,6 +170,7 @@ def test_counting_gpus_gives_up_on_a_driver_that_hangs(job):
     job.launch(0, "--nproc-per-node=gpu", nodes=1, env={"CUDA_VISIBLE_DEVICES": "0,1,2"})
     wait_until(lambda: len(job.ran()) == 3, "the listed GPUs have workers", 60)
     job.fail(3)
+    assert "the GPU driver does not answer" in (job.folder / "events0").read_text()
 
 
 @pytest.mark.parametrize("lost, listed, named",

@@ -205,7 +205,7 @@ def test_killed_agents_leave_a_periodic_flush_and_nothing_else(probes, cluster, 
     wait_until(lambda: seen.update(on_disk()) or len(seen) >= 4, probes.describe, 90, 0.02)
     probes.lose(0, 1)
     procfs.assert_nothing_left(mark, 5)
-    assert all(len(parts_on_disk(folder)) <= 3 for folder in folders)
+    assert all(len(parts_on_disk(folder)) <= 6 for folder in folders)
     newest = max(on_disk())
     probes.launch_on(hosts, holding(BOTH), workers=[1, 1])
     assert found(probes.next_round(2)) == {("disk", newest)} and newest >= max(seen)

@@ -387,10 +387,11 @@ def test_the_end_of_a_program_waits_for_its_last_snapshot(probes):
 
 
 def test_the_directory_does_not_grow(probes):
-    for step in "1234":
+    for step in "12345678":
         probes.save("replicated=1000", step)
-    assert parts_on_disk(probes.directory) == {step: {"rank0", "rank1", "replicated"} for step in (3, 4)}
-    assert len(os.listdir(probes.directory)) <= 8
+    on_disk = parts_on_disk(probes.directory)
+    assert list(on_disk.values()) == 5 * [{"rank0", "rank1", "replicated"}] and {7, 8} < set(on_disk)
+    assert len(os.listdir(probes.directory)) == 5 * 3 + 1  # and the record
 
 
 @pytest.mark.parametrize("variables", [{}, {"RANK": "1", "WORLD_SIZE": "2"}], ids=["alone", "another launcher"])

@@ -50,16 +50,17 @@ def test_a_host_that_had_lost_the_job_does_not_judge_it(hosts, mark):
     three.assert_nothing_left(30)
 
 
-def test_the_only_host_is_cut_off(hosts, mark):
+def test_the_only_host_is_cut_off(hosts, mark, tmp_path):
     """Nobody is left to say how the job ended: what reaches the host notices."""
     two = hosts()
     two.hostfile.write_text("h1 slots=1\n")
     two.command[-1] += f" -o ServerAliveInterval={round(TIME_SCALE)} -o ServerAliveCountMax=2"
-    starter = two.start("--no-python", "/bin/sleep", "300")
+    starter = two.start(f"--events={tmp_path}/events", "--no-python", "/bin/sleep", "300")
     wait_for_workers(mark, 1, 30)
     two.cluster[1].link("down")
     assert starter.wait(40) == 255, starter.describe()
     assert "warning: host h1: the remote session ended with exit code 255" in starter.err, starter.describe()
+    assert "the remote session ended" in (tmp_path / "events").read_text()
     two.cluster[1].link("up")
 
 

@@ -1,5 +1,6 @@
 """ddlaunch.resumable() with DDP, FSDP2 and DeepSpeed."""
 import json
+import signal
 import subprocess
 from pathlib import Path
 
@@ -63,7 +64,7 @@ def test_replicated_state_loads_at_another_world_size(launch, tmp_path):
     assert after[0]["step"] >= 9 and after[0]["weights"] == repeated["weights"]
     steps = before[:repeated["step"] - 1] + after
     assert sorted(sample for step in steps if step["epoch"] == 1 for sample in step["samples"]) == list(range(12))
-    assert [path.match("training-*.json") for path in tmp_path.glob("ddlaunch-snapshots/**/*")] == [True]
+    assert [path.match("training-*.finished") for path in tmp_path.glob("ddlaunch-snapshots/**/*")] == [True]
 
 
 @RELEASE
@@ -74,6 +75,35 @@ def test_shards_load_only_at_their_world_size_and_in_their_training(launch):
     rest = launch(2, "sharded", fail_after=12)
     assert rest[0]["step"] >= 9 and rest == whole[-len(rest):]
     assert launch(1, "sharded")[0]["step"] == 1
+
+
+OWN_READER = """
+import os, time, torch, ddlaunch
+model = torch.nn.Linear(1, 1)
+optimizer = torch.optim.SGD(model.parameters(), 0.001)
+rows = iter(torch.arange(1000.0).split(1))
+for step in ddlaunch.resumable(range(1000), model, optimizer, stall_budget=1e-9):
+    model(next(rows)).backward()
+    optimizer.step()
+    optimizer.zero_grad()
+    print(step, flush=True)
+    time.sleep(0.1 * ("SLOW" in os.environ))
+"""
+
+
+def test_a_resume_after_a_planned_stop_reports_lost_data_and_strict_fails(run, ddlaunch, deepspeed_python, tmp_path):
+    (tmp_path / "train.py").write_text(OWN_READER)
+    env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": deepspeed_python}
+    first = run([ddlaunch, "train.py"], env={**env, "SLOW": "1"})
+    first.wait_for_text("\n3\n", 120, "out")
+    first.signal(signal.SIGTERM)
+    first.wait(60)
+    strict = run([ddlaunch, "--strict", "--max-restarts=3", "train.py"], env=env).expect(67, 120)
+    assert strict.out == "" and "input `0`" in strict.err
+    job = run([ddlaunch, "--redirects=3", "--log-dir=logs", "--result-file=result", "train.py"], env=env).expect(0, 120)
+    (resume,) = json.loads((tmp_path / "result").read_text())["resumes"]
+    assert (resume["check"], resume["step"]) == ("differed", len(first.out.split()))
+    assert job.err.count(resume["text"]) == 2 and resume["text"] in job.err.splitlines()[-1]
 
 
 def test_without_ddlaunch_nothing_more_is_imported():

@@ -68,7 +68,7 @@ def test_the_same_bits_after_a_kill(framework, folders):
     for folder in (job, reference):
         folder.env["DDL_PRELOAD"] = MODULES[framework]
     job.launch("snapshots=all die=step7", restarts=1)
-    assert job.first_steps() == [1, 7]
+    assert job.first_steps() == [1, 7] and "step 6 was exact" in job.err
     assert job.digests() == reference.launch().digests()
 
 
@@ -128,9 +128,10 @@ def test_without_snapshots_a_half_written_checkpoint_is_passed_over(framework, d
 @both
 def test_a_launch_at_another_world_size_continues_and_one_after_the_end_starts_anew(framework, folders):
     job, _ = folders(framework)
-    job.launch("snapshots=all die=step7", restarts=0, status=128 + 9)
-    assert job.launch("shares=2", ranks=1).first_steps() == [7]
-    assert job.launch("shares=2", ranks=1).first_steps() == [1]
+    words = "snapshots=all die=step7 shares=2"
+    job.launch(words, restarts=0, status=128 + 9)
+    assert job.launch(words, ranks=1).first_steps() == [7]
+    assert job.launch(words, ranks=1).first_steps() == [1]
 
 
 @release

@@ -7,12 +7,14 @@ import tree
 MAX_FUNCTION_LINES = 70
 
 _CONTAINER = re.compile(r"(template\s*<.*?>\s*)?(inline\s+)?(namespace|class|struct|union|enum|extern)\b", re.DOTALL)
+_MACRO_CALLS = re.compile(r"^(DDL_FIELDS\([^()]*\)\s*)+")  # they need no semicolon
 _CONTINUES = re.compile(r"\s*[,{]")
 _EVENTS = re.compile(r"[{};]")
 
 
 def _is_function(header: str) -> bool:
-    return "(" in header and not _CONTAINER.match(header.strip())
+    header = _MACRO_CALLS.sub("", header.strip())
+    return "(" in header and not _CONTAINER.match(header)
 
 
 def functions(code: str) -> list[tuple[int, int]]:

@@ -21,6 +21,7 @@
 #include "os/signals.hpp"
 #include "plan/hosts/remote_plan.hpp"
 #include "plan/make_plan.hpp"
+#include "run/output/event_log.hpp"
 
 namespace ddl::commands {
 namespace {
@@ -112,6 +113,13 @@ Result<void> make_room_for(std::size_t hosts) {
                 "; raise its hard limit (ulimit -Hn), or start the command on each host");
 }
 
+// The file is opened only now, since its folder need not exist on a machine that runs no agent.
+void add_to_events(const std::string& path, const std::string& warning) {
+    if (Result<run::EventLog> events = run::EventLog::open(path)) {
+        events->write({.event = wire::EventKind::kSaid, .text = warning}, LogLevel::kWarning);
+    }
+}
+
 struct Attempt {
     int exit_code = core::kExitInternal;
     std::string lacking_host;  // see Starter
@@ -169,7 +177,8 @@ int start_hosts(const plan::Requested& requested, const plan::HostFacts& host, b
     run::ConsoleOutput out(STDOUT_FILENO);
     run::ConsoleOutput err(STDERR_FILENO);
     const run::ConsoleOutputs outputs{out, err};
-    const run::Console console(host.host_name, plan->log_level, err);
+    run::Console console(host.host_name, plan->log_level, err);
+    console.copy_warnings_to([path = plan->events_file](const std::string& text) { add_to_events(path, text); });
     for (const std::string& note : plan->notes) {
         console.note(note);
     }

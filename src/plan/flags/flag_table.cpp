@@ -121,6 +121,8 @@ constexpr FlagInfo kRows[] = {
      "Send signals only to the workers, not to their child processes"},
     {Flag::kKeepChildren, "keep-children", '\0', "", kEnd, kUsed, kOurs,
      "Do not kill the processes that a successful worker leaves running"},
+    {Flag::kResume, "resume", '\0', "auto|never|latest|STEP", kEnd, kUsed, kOurs,
+     "Which snapshot to start from; auto: the newest, if nothing has changed [auto]"},
     {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
      "Report where native code crashed; trace: in any process, by ptrace [auto]"},
     {Flag::kByName, "hang-timeout", '\0', "DURATION|auto", kEnd, kUsed, kOurs,
@@ -161,7 +163,8 @@ constexpr FlagInfo kRows[] = {
      "How much ddlaunch prints; -v means debug, and -q means warning [info]"},
     {Flag::kDebugLog, "debug-log", '\0', "FILE", kOutput, kUsed, kOurs,
      "Record ddlaunch's decisions and their inputs in this file, for a bug report"},
-    {Flag::kStrict, "strict", '\0', "", kThisCommand, kUsed, kOurs, "Treat flags that have no effect as errors"},
+    {Flag::kStrict, "strict", '\0', "", kThisCommand, kUsed, kOurs,
+     "Treat flags that have no effect, and resumes that differ, as errors"},
     {Flag::kTestFirst, "test-first", '\0', "", kThisCommand, kUsed, kOurs,
      "Check the nodes and their network first, as 'ddlaunch test' does"},
     {Flag::kTestFailOn, "test-fail-on", '\0', "error|warning|never", kThisCommand, kUsed, kOurs,
@@ -275,7 +278,7 @@ constexpr auto kInFullOnly = std::to_array<std::string_view>(
     {"test-first",       "test-fail-on", "metrics-port",       "status-page",         "no-live-line",     "verbose",
      "log-level",        "debug-log",    "keep-logs",          "gather-events",       "preload",          "mpi",
      "allow-users",      "store-tls",    "node-failure-limit", "shrink-on-sick-node", "same-error-limit", "node-check",
-     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks",        "teardown-timeout"});
+     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks",        "teardown-timeout", "resume"});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

@@ -65,6 +65,7 @@ enum class Flag : std::uint8_t {
     kForwardSignals,
     kSignalRanksOnly,
     kKeepChildren,
+    kResume,
     kCrashStacks,
     kExitCode,
     kLogDir,

@@ -111,6 +111,7 @@ public:
         plan_.program.insert(plan_.program.begin(), "--");
         plan_.environment = std::move(environment_);
         plan_.log_level = choose_log_level(requested_).value_or(LogLevel::kInfo);  // a bad one is named by check_job()
+        plan_.events_file = requested_.text(Flag::kEvents);
         return std::move(plan_);
     }
 

@@ -64,6 +64,7 @@ struct RemotePlan {
     std::string job_settings;                       // as --dry-run shows them
     std::vector<std::string> notes;
     LogLevel log_level = LogLevel::kInfo;
+    std::string events_file;  // gets the starter's own warnings
 };
 
 // Whether the command line is one for many hosts.

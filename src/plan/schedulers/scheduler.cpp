@@ -6,6 +6,7 @@
 #include "base/plural.hpp"
 #include "base/slurm_step.hpp"
 #include "base/text.hpp"
+#include "plan/flags/typed_command.hpp"
 #include "plan/quoted.hpp"
 #include "plan/rendezvous/rendezvous_derivation.hpp"
 #include "plan/schedulers/platform.hpp"
@@ -26,25 +27,6 @@ struct Obstacle {
     std::string what;
     std::string remedy;  // empty: `what` names it
 };
-
-// The launcher as it was typed, for a line that can be copied.
-std::string typed_again(const Requested& typed) {
-    if (!typed.command_line.empty()) {
-        return typed.command_line;
-    }
-    std::vector<std::string> words = {"ddlaunch"};
-    for (const FlagInfo& entry : flag_table()) {
-        if (typed.is_typed(entry.flag)) {
-            const std::string name = spelling(entry.flag);
-            words.push_back(entry.takes_value() ? name + "=" + typed.text(entry.flag) : name);
-        }
-    }
-    if (typed.program.size() > 1 && typed.program[1] == "--") {  // which would be dropped otherwise
-        words.emplace_back("--");
-    }
-    words.insert(words.end(), typed.program.begin(), typed.program.end());
-    return command_line(words);
-}
 
 // ---- where the platform cannot form the job ---------------------------------------------------------------------
 

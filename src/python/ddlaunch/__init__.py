@@ -1,5 +1,6 @@
 """ddlaunch's worker library for Python: a process's place in its job, the job's store, and training that outlives the
 death of a peer. Needs nothing but the standard library; docs/library/python.md is the guide."""
+from . import _program_files  # noqa: F401 (it notes the settings files that the program reads from now on)
 from ._collectives import all_gather, all_reduce, barrier, broadcast
 from ._elastic import Round, run_elastic
 from ._library import Error, Timeout, version

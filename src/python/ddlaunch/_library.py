@@ -39,6 +39,11 @@ class RawSnapshotOptions(ctypes.Structure):
                 ("any_world_size", c_int)]
 
 
+class RawTrainingChoice(ctypes.Structure):
+    _fields_ = [*((name, c_int) for name in ("is_finished", "is_new", "is_of_release_0_3",
+                                             "is_directory_used_by_others", "goes_back")), ("remarks", c_char_p)]
+
+
 Train = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
 Abort = ctypes.CFUNCTYPE(None, c_void_p)
 
@@ -101,6 +106,15 @@ _SIGNATURES = {
     "ddl_snapshots_abandon": (c_int, [c_void_p, c_char_p]),
     "ddl_snapshots_wait": (c_int, [c_void_p, POINTER(c_int)]),
     "ddl_snapshots_finish": (c_int, [c_void_p]),
+    "ddl_snapshots_describe": (c_int, [c_void_p, c_int, c_char_p]),
+    "ddl_snapshots_choose": (c_int, [c_void_p, POINTER(RawTrainingChoice), c_int64]),
+    "ddl_snapshots_observe": (None, [c_void_p, c_char_p]),
+    "ddl_snapshots_observed": (c_char_p, [c_void_p]),
+    "ddl_snapshots_report_check": (None, [c_void_p, c_int, c_char_p]),
+    "ddl_snapshots_delay_stop": (None, [c_void_p]),
+    "ddl_snapshots_allow_stop": (c_int, [c_void_p]),
+    "ddl_is_launch_strict": (c_int, []),
+    "ddl_tell_user": (None, [c_int, c_char_p]),
     "ddl_snapshot_step": (c_uint64, [c_void_p]),
     "ddl_snapshot_world_size": (c_int, [c_void_p]),
     "ddl_snapshot_from_memory": (c_int, [c_void_p]),

@@ -18,15 +18,14 @@ from typing import Any
 
 import torch
 
+from . import _release_0_3
 from ._library import Error
+from ._own_checkpoints import OwnCheckpoint, Remarks, modified
 from ._progress import heartbeat
 from ._replay import Epoch, moved
 from ._report import do_not_retry
 from ._tensors import set_modes
-from ._trainer_common import Training, check_replicated, describe, length, plain_values, refuse, replaced
-from ._trainer_start import OwnCheckpoint, Record, modified
-
-_HYPER_PARAMETERS = ("max_epochs", "max_steps", "gradient_clip_val", "precision", "limit_train_batches")
+from ._trainer_common import Call, Training, check_replicated, length, refuse, replaced
 
 
 def fit(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: dict[str, Any]) -> Any:
@@ -35,15 +34,12 @@ def fit(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: di
     del given["self"]
     _check(lightning, trainer, given["model"])
     asked, data = given.get("ckpt_path"), given.get("datamodule") or given.get("train_dataloaders")
-    description = describe(given["model"], [getattr(trainer, name) for name in _HYPER_PARAMETERS],
-                           [plain_values(getattr(one, "hparams", {})) for one in (given["model"], data)],
-                           length(getattr(data, "dataset", None)))
     root = trainer.default_root_dir
-    training = Training("." if "://" in root else root, description,
-                        (getattr(data, "batch_size", None), trainer.accumulate_grad_batches),
-                        None if asked == "last" else asked, asked == "last",
-                        lambda notes: _list([*_folders(trainer).values(), *notes.get("folders", {}).values()]),
-                        functools.partial(_inspect, bool(given.get("weights_only"))), options)
+    call = Call("." if "://" in root else root, given["model"], None if asked == "last" else asked, asked == "last",
+                lambda notes: _list([*_folders(trainer).values(), *notes.get("folders", {}).values()]),
+                functools.partial(_inspect, bool(given.get("weights_only"))),
+                lambda: _release_0_3.lightning_request(trainer, given["model"], data))
+    training = Training(call, options)
     if training.state:
         given["ckpt_path"] = os.path.join(training.directory, "snapshot")
     elif training.checkpoint or asked != "last" or training.notes:  # otherwise only Lightning knows where to look
@@ -92,14 +88,14 @@ def _list(folders: list[str]) -> dict[str, int]:
     return dict(sorted(times.items(), key=lambda item: -item[1]))
 
 
-def _inspect(weights_only: bool, path: str, record: Record) -> OwnCheckpoint | None:
+def _inspect(weights_only: bool, path: str, remarks: Remarks) -> OwnCheckpoint | None:
     """A checkpoint has no random state, so the snapshot before it is better until the one after it has been tried."""
     if not zipfile.is_zipfile(path):
         return None
     checkpoint = torch.load(path, map_location="cpu", mmap=True, weights_only=weights_only)
     if "optimizer_states" not in checkpoint:
         return None
-    return OwnCheckpoint(checkpoint["global_step"], checkpoint["global_step"] != record.notes.get("saving"))
+    return OwnCheckpoint(checkpoint["global_step"], checkpoint["global_step"] != remarks.notes.get("saving"))
 
 
 class _InMemory:
@@ -180,7 +176,7 @@ class _Hooks:
     def on_fit_start(self, trainer: Any, module: Any) -> None:
         self._until_loaded.close()
         check_replicated(module, trainer.optimizers, trainer.world_size)
-        self._training.watch(trainer.strategy.model)
+        self._training.watch(trainer.strategy.model, trainer.optimizers)
         if "folders" not in self._training.notes:
             folders = _folders(trainer)
             self._training.note(folders=folders, foreign=None if self._is_resuming else _list(list(folders.values())))
@@ -193,13 +189,11 @@ class _Hooks:
     def on_train_start(self, trainer: Any, module: Any) -> None:
         if type(trainer.train_dataloader) is not _Loader:
             refuse("Lightning with several training loaders; use one, or call trainer.fit()")
-        # What Lightning learns only after it has loaded the snapshot, and so cannot be part of the identity.
-        self._facts: dict[str, Any] = {"optimisers": [type(one).__name__ for one in trainer.optimizers]}
-        if not trainer.reload_dataloaders_every_n_epochs:
-            self._facts["data size"] = length(getattr(trainer.train_dataloader, "dataset", None))
-        if self._kept and any(self._kept["facts"].get(name, fact) != fact for name, fact in self._facts.items()):
-            line = (f"the snapshots in {self._training.directory} are of a training with {self._kept['facts']}, and "
-                    f"this one has {self._facts}; remove them, or pass another directory")
+        before = self._kept.get("facts")  # only in a snapshot of release 0.3.0
+        facts = _release_0_3.lightning_facts(trainer) if before else {}
+        if before and any(before.get(name, fact) != fact for name, fact in facts.items()):
+            line = (f"the snapshots in {self._training.directory} are of a training with {before}, and this one has "
+                    f"{facts}; start anew with --resume=never")
             do_not_retry(line)
             raise Error(line)
         trainer.callback_metrics.update(self._kept.get("metrics", {}))
@@ -232,7 +226,7 @@ class _Hooks:
         self._epoch.resume(moved(position, batch), is_first_epoch=trainer.current_epoch == 0)
         yield from self._epoch
 
-    def on_train_batch_start(self, trainer: Any, module: Any, *_: Any) -> None:
+    def on_train_batch_start(self, trainer: Any, module: Any, batch: Any, *_: Any) -> None:
         if self._kept:
             self._complete_resume(module)
         self._is_resuming = False
@@ -240,7 +234,8 @@ class _Hooks:
             return
         self._step = trainer.global_step
         if position := self._epoch.position(self._unused):
-            is_taken = self._training.offer(self._step, lambda: self._collect(position), module, force=self._has_saved)
+            is_taken = self._training.offer(self._step, {"batch": batch}, lambda: self._collect(position), module,
+                                            force=self._has_saved)
             if is_taken and trainer.received_sigterm:  # Lightning would first train this batch, which would be lost
                 raise self._lightning.utilities.exceptions.SIGTERMException
             if self._has_saved:
@@ -284,7 +279,8 @@ class _Hooks:
         trainer.callback_metrics.update(self._kept.get("metrics", {}))
         if (not trainer.should_stop or self._kept.get("has_ended") or trainer.global_step == trainer.max_steps
                 or any(one.stopped_epoch or one.wait_count >= max(1, one.patience) for one in stoppers)):
-            self._training.offer(trainer.global_step, lambda: self._collect(None), trainer.lightning_module, force=True)
+            self._training.offer(trainer.global_step, None, lambda: self._collect(None), trainer.lightning_module,
+                                 force=True)
             self._training.finish()
 
     def _collect(self, position: dict[str, Any] | None) -> dict[str, Any]:
@@ -297,7 +293,7 @@ class _Hooks:
         gradients = [one.grad for one in trainer.lightning_module.parameters() if len(trainer.optimizers) > 1]
         return {"model": checkpoint.pop("state_dict"), "optimizers": checkpoint.pop("optimizer_states"),
                 "checkpoint": checkpoint, "position": position, "has_ended": position is None,
-                "batches": length(trainer.train_dataloader), "facts": position and self._facts,
+                "batches": length(trainer.train_dataloader),
                 "metrics": dict(trainer.callback_metrics), "gradients": gradients}
 
 

@@ -6,23 +6,14 @@ code of an epoch that was done runs again.
 from __future__ import annotations
 
 import builtins
-import hashlib
 import itertools
 import os
-import re
-import sys
 from collections.abc import Iterable, Iterator
 from typing import Any, NoReturn
 
 from ._library import Error
 from ._report import do_not_retry
 from ._torch_results import results
-
-_PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
-_OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
-                          r"([-_]?(file|path|json))?)(=|$)")
-_NUMERIC_SETTING = re.compile(rb"""(\w+)(?: *=|["']\] *=|["'] *:) *(-?\.?\d[\w.-]*)""")
-_SETTINGS_FILE = (".py", ".json", ".yaml", ".yml", ".toml")
 
 
 class Progress:
@@ -44,7 +35,8 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     `state` is a DeepSpeed engine, or objects with state_dict(). Random state, the position in the data, and the numbers
     and tensors that the loop carries in variables come back too. The program's own checkpoint wins if the range starts
     later than the snapshot, or if the optimizer has made more steps. `identity` names the training in place of its
-    script, arguments and settings. Without ddlaunch, the loop runs as it would without this call.
+    arguments and files. Only a loop that runs to its end finishes the training. Without ddlaunch, the loop runs as it
+    would without this call.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return steps if loader is None else ((epoch, loader) for epoch in steps)
@@ -54,9 +46,7 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
         refuse("it does not work under run_elastic; use ddlaunch.Snapshots there")
     from ._loop_run import Loop
     Progress.has_begun = Progress.may_skip = True
-    name = _command() if identity is None else identity
-    return Loop(steps, state, loader).run(directory, name, identity is not None, stall_budget=stall_budget,
-                                          disk_interval=disk_interval)
+    return Loop(steps, state, loader).run(directory, identity, stall_budget=stall_budget, disk_interval=disk_interval)
 
 
 def enumerate(iterable: Iterable[Any], start: int = 0) -> Iterator[tuple[int, Any]]:
@@ -74,22 +64,3 @@ def refuse(reason: str) -> NoReturn:
     """A restart would meet the same set-up."""
     do_not_retry(f"resumable(): {reason}")
     raise Error(f"resumable(): {reason}")
-
-
-def _command() -> str:
-    """The script and its arguments, without those that differ between the launches of one training."""
-    words, is_value = [], False
-    for word in [os.path.relpath(sys.argv[0] or "."), *sys.argv[1:]]:
-        flag = _PLACEMENT_FLAG.match(word)
-        if not flag and (word.startswith("-") or not is_value):
-            words.append(word)
-            path = word.rpartition("=")[2]
-            is_output = _OUTPUT_FLAG.match(word if "=" in word else "".join(words[-2:-1]))  # the training changes it
-            if path.endswith(_SETTINGS_FILE) and not is_output and os.path.isfile(path):
-                with open(path, "rb") as file:
-                    text = re.sub(rb"(?m)(^|\s)#.*", b"", file.read(1 << 20))
-                # A running job's script is often edited. Only other settings, such as lr=0.1, make it another training.
-                settings = _NUMERIC_SETTING.findall(text) if path.endswith(".py") else text.split()
-                words.append(hashlib.sha256(repr(settings).encode()).hexdigest())
-        is_value = bool(flag) and "=" not in word
-    return repr(words)

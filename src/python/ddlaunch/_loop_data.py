@@ -10,10 +10,10 @@ from typing import Any
 import torch
 
 from . import _random_state
+from ._lines import warn_once
 from ._loop_state import get_state, has_state, is_a, set_state
 from ._replay import generators, replay
 from ._tensors import digest
-from ._trainer_start import say_once
 
 
 class Pass:
@@ -44,7 +44,7 @@ class Pass:
         self._start = saved["start"]
         if (old_world_size, saved["length"]) != (world_size, self._length):
             self.index = saved["index"] * self._length // saved["length"] if self._length and saved["length"] else 0
-            say_once(f"the data is divided differently now, so this pass continues at batch {self.index}")
+            warn_once(f"the data is divided differently now, so this pass continues at batch {self.index}")
             self._start.pop("digest", None)
             return self._counted(self._after(self.index, None))
         self.index = saved["index"]
@@ -91,5 +91,5 @@ class Pass:
         if is_whole and last_digest:
             expected[count - 1] = last_digest
         for index in (index for index in found if expected.get(index) not in (None, found[index])):
-            say_once(f"batch {index} is not what it was before the restart: the data has state that no snapshot holds")
+            warn_once(f"batch {index} is not what it was before the restart: the data has state that no snapshot holds")
         return items

@@ -11,32 +11,32 @@ from typing import Any
 
 import torch
 
-from . import _random_state
-from ._collectives import broadcast
+from . import _random_state, _release_0_3
+from ._check import ResumeCheck, configured_rates, warn_of_overruled_rates
+from ._identity import open_training
+from ._lines import say, warn_once
 from ._loop import Progress, refuse
 from ._loop_data import Pass
 from ._loop_source import Statement
 from ._loop_state import State
-from ._snapshots import Snapshot, Snapshots
+from ._loop_watch import StepWatch
+from ._snapshots import Fact, Snapshot, identity_text
 from ._tensors import read_state, write_state
-from ._trainer_start import Request, Round, choose, digest, read_records, say_once
 
 _MAX_ITEMS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
+_EARLY_SNAPSHOTS = 16
 
 
-def _finish_unless_failed(snapshots: Snapshots) -> None:
-    """Only the program's end tells a break from an exception, and whether a snapshot of the end was usable."""
-    if not hasattr(sys, "last_value"):
-        snapshots.finish()
+def _say_that_snapshots_stay(directory: str) -> None:
+    """A break and sys.exit() may mean the end of the training, or only the end of this job's time."""
+    if not hasattr(sys, "last_value"):  # after an exception the job's report says more
+        say(f"the loop was left before its end, so its snapshots stay in {directory}, and the same command goes on "
+            "from them; --resume=never starts anew")
 
 
-def _identify(directory: str, description: str, settings: str) -> str:
-    """A record in the directory keeps the identity when a script adapts its settings to the world size."""
-    request = Request(digest(description), settings, 0, None, False)
-    records = [one for one in read_records(directory) if one.request.description == request.description]
-    record, _, _ = choose(records, request, Round.current(), lambda _: {}, lambda *_: None)
-    record.write(directory)
-    return record.identity
+def _name_lost_variables(names: Iterable[str]) -> None:
+    for name in names:
+        warn_once(f"the loop changes `{name}`, which a snapshot does not bring back")
 
 
 class _Loader:
@@ -73,26 +73,47 @@ class Loop:
         self._saved: dict[str, Any] = {}        # that position
         self._number = self._passes = self._items_without_step = 0
         self._step = -1  # the last at which a snapshot could be taken
+        self._taken = 0  # snapshots in this process
+        self._lost: list[str] = []  # the variables that they do not bring back
+        self._owner_ids: set[int] = set()  # of each loop's `self`, whose attributes are looked at one by one
+        self._legacy: _release_0_3.Record | None = None
 
-    def run(self, directory: str | os.PathLike, name: str, is_named: bool, **options: float) -> Iterator[Any]:
+    def run(self, directory: str | os.PathLike, identity: str | None, **options: float) -> Iterator[Any]:
         self._statements = [self._consumer() or refuse("its result must be used by a for statement")]
         if not self._is_numbered and self._statements[0].is_in_a_loop():
             refuse("it is called inside another loop; wrap that one, and give the batches as loader=")
-        identity = f"{name} {self._state.describe()} {self._is_numbered} {self._loader is None}"
-        if self._rank == 0 and not is_named:  # arguments and shapes may differ between the ranks
-            identity = _identify(os.fspath(directory), identity, self._state.settings())
-        self._snapshots = Snapshots(directory, identity=broadcast(identity, 0),
-                                    any_world_size=self._state.fits_any_world_size, **options)  # type: ignore[arg-type]
-        atexit.register(_finish_unless_failed, self._snapshots)
+        self._open(os.fspath(directory), identity, options)
         try:
             yield from self._numbers() if self._is_numbered else self._items()
             self._passes, self._number = 0, self._number + 1
+            self._check.conclude()
             if self._snapshots.enabled and self._step >= 0:
                 self._take(max(self._step + 1, self._step_now()), None, is_last=True)
-                self._snapshots.finish()
+            self._snapshots.finish()
+        except GeneratorExit:
+            if self._taken:
+                atexit.register(_say_that_snapshots_stay, os.fspath(directory))
+            raise
         finally:
+            self._watch.cancel()
+            self._state.call_after_steps(None)
             self._statements, Progress.may_skip = [], False
-            del self._state  # the program may want to free its model
+            del self._state, self._watch  # the program may want to free its model
+
+    def _open(self, directory: str, identity: str | None, options: dict[str, float]) -> None:
+        state = self._state
+        model = f"{state.describe()} {self._is_numbered} {self._loader is None}"
+        self._snapshots = open_training(directory, identity, model, any_world_size=state.fits_any_world_size, **options)
+        atexit.register(self._snapshots.close)  # keeps it alive, so that the last snapshot is completed
+        if identity is not None:
+            self._snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{identity} {model}"))
+        elif self._rank == 0:
+            self._legacy = _release_0_3.find(directory, lambda: _release_0_3.loop_request(model, state.held_values()))
+        if self._legacy:
+            self._snapshots._describe(Fact.LEGACY_IDENTITY, self._legacy.identity)
+        self._check = ResumeCheck(self._snapshots, self._rank, self._world_size)
+        has_step_hooks = state.call_after_steps(lambda: self._watch.on_optimizer_step())  # noqa: PLW0108 (made below)
+        self._watch = StepWatch(self._check, self._snapshots, state.models, state.optimizers, has_step_hooks)
 
     def batches(self) -> Iterator[Any]:
         """One pass over the loader. Evaluations and looks at a first batch are no part of the position."""
@@ -132,7 +153,7 @@ class Loop:
         if self._pending:
             refuse(f"the snapshot is from the middle of epoch {self._number}, but the loop has not gone there")
         if not self._passes:
-            say_once("an epoch got no snapshots: a for statement must read the loader that resumable() yields")
+            warn_once("an epoch got no snapshots: a for statement must read the loader that resumable() yields")
 
     def _items(self) -> Iterator[Any]:
         self._resume(self._state.steps, 0)
@@ -155,13 +176,19 @@ class Loop:
 
     def _resume(self, at_least: int, first: int) -> None:
         snapshot = self._snapshots.resume(at_least)
+        if self._legacy and self._snapshots._choose().is_of_release_0_3:
+            self._legacy.remove()
         if snapshot:
             own = read_state(snapshot.own, self._state.device)
             self._state.steps = snapshot.step
             if own["position"]["number"] >= first:
                 self._pending, self._saved = snapshot, own["position"]
+                self._check.on_resume(snapshot)
+                _name_lost_variables(own.get("lost", ()))
+                if snapshot.world_size == self._world_size:  # a script may adapt its rate to the world size
+                    warn_of_overruled_rates(own.get("rates"), configured_rates(self._state.optimizers))
             else:
-                say_once(f"the program's own checkpoint of epoch {first} is newer than the snapshot, and stands")
+                say(f"the program's own checkpoint of epoch {first} is newer than the snapshot, and stands")
 
     def _restore(self, for_good: bool = True) -> None:
         snapshot, device = self._pending, self._state.device
@@ -183,14 +210,27 @@ class Loop:
     def _offer(self, data_position: Any) -> None:
         if (self._state.has_ended_a_step() or self._step < 0) and self._step_now() > self._step:
             self._step, self._items_without_step = self._step_now(), 0
+            self._check.begin_step()
             if self._snapshots.due(self._step):
                 self._take(self._step, data_position())
+            if self._looks_for_lost_variables():
+                for statement in self._statements:
+                    statement.note_objects(self._restored_ids)
+            self._watch.begin()
         else:
             self._items_without_step += 1
             if self._items_without_step == _MAX_ITEMS_WITHOUT_STEP:
-                say_once("no snapshots are taken: no iteration ends with a step that uses up all gradients")
+                warn_once("no snapshots are taken: no iteration ends with a step that uses up all gradients")
 
     def _take(self, step: int, data_position: Any, is_last: bool = False) -> None:
+        if self._looks_for_lost_variables() or is_last:
+            restored = self._restored_ids()
+            found = [name for statement in self._statements for name in statement.left_out(self._state.lacks, restored)]
+            self._lost = list(dict.fromkeys([*self._lost, *found]))
+            _name_lost_variables(self._lost)
+        self._taken += 1
+        if self._state.optimizers and not is_last:
+            self._snapshots._delay_stop()
         with self._snapshots.taking(step) as writer:
             replicated, own = self._state.capture()
             if writer.replicated.is_wanted:
@@ -198,13 +238,25 @@ class Loop:
             write_state(writer.own, {
                 "state": own, "random": _random_state.capture(self._state.device),
                 "variables": [statement.variables(is_last) for statement in self._statements],
+                "lost": self._lost, "rates": configured_rates(self._state.optimizers),
                 "position": {"number": self._number, "passes": self._passes, "data": data_position}})
-        for statement in self._statements:
-            for name in statement.left_out(self._state.lacks):
-                say_once(f"the loop changes `{name}`, which a snapshot does not bring back")
+        self._check.on_snapshot()
+
+    def _looks_for_lost_variables(self) -> bool:
+        """Whether the next snapshot searches for them. That takes about 1 ms, so later ones do it at powers of two."""
+        return self._rank == 0 and (self._taken < _EARLY_SNAPSHOTS or self._taken & (self._taken - 1) == 0)
+
+    def _restored_ids(self) -> set[int]:
+        data = [self._steps, self._loader]
+        data += [getattr(one, name, None) for one in data for name in ("dataset", "sampler", "batch_sampler")]
+        self._owner_ids.update(id(statement.owner()) for statement in self._statements)
+        return self._state.restored_ids() | set(map(id, data)) | self._owner_ids
 
     def _consumer(self) -> Statement | None:
         statement = Statement.that_iterates(sys._getframe(1))
+        if statement and not statement.has_source:
+            warn_once(f"the source of the loop at {statement.place} was edited or cannot be read, so snapshots do not "
+                      "bring back its variables, such as counters")
         if statement and (name := statement.counter()):
             remedy = "add `from ddlaunch import enumerate` there" if name == "enumerate" else "move it into the loader"
             refuse(f"{name}() at {statement.place} would count from 0 after a resume; {remedy}")

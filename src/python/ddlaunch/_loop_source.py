@@ -1,7 +1,8 @@
 """Reads the program's for statement, to find the variables that it carries from one iteration to the next.
 
 A step counter or a best loss that began anew after a resume would change the learning rate, or overwrite the program's
-checkpoints. A loop whose source cannot be read has no variables here.
+checkpoints. A loop whose source cannot be read has no variables here. What a loop changes and does not get back is
+named.
 """
 from __future__ import annotations
 
@@ -11,7 +12,6 @@ import contextlib
 import ctypes
 import functools
 import inspect
-import linecache
 import numbers
 import sys
 from collections.abc import Callable, Iterator
@@ -19,6 +19,9 @@ from types import FrameType
 from typing import Any
 
 import torch
+
+from ._loop_changes import has_changed, outline
+from ._running_source import code_on_disk, line_on_disk, nodes_in
 
 _CLOCKS = ("time", "perf_counter", "monotonic", "time_ns", "perf_counter_ns", "monotonic_ns")
 _EVALUATED_FIRST = ("value", "iter", "generators")
@@ -51,8 +54,11 @@ class _Callees:
                                   else self._globals.get(name))
         if not inspect.isfunction(function) or str(function.__module__).startswith("torch."):
             return [], set()
-        is_here, code = function.__globals__ is self._globals, function.__code__
-        for node in _nodes(code.co_filename) if is_here or first == "self" else ():
+        is_here = function.__globals__ is self._globals
+        code = code_on_disk(function.__code__) if is_here or first == "self" else None
+        if code is None:
+            return [], set()
+        for node in nodes_in(code.co_filename):
             if (isinstance(node, ast.FunctionDef) and node.name == code.co_name and node not in self.found
                     and min([node.lineno, *(one.lineno for one in node.decorator_list)]) == code.co_firstlineno):
                 declared = [one.names for one in ast.walk(node) if is_here and isinstance(one, ast.Global)]
@@ -121,12 +127,20 @@ def _is_scalar(value: Any) -> bool:
     return isinstance(value, numbers.Number) or getattr(value, "ndim", None) == 0
 
 
-@functools.lru_cache(maxsize=None)  # noqa: UP033 (Python 3.8)
-def _nodes(file: str) -> list[Any]:
-    try:
-        return list(ast.walk(ast.parse("".join(linecache.getlines(file)))))[1:]
-    except SyntaxError:  # it was edited meanwhile
-        return []
+def _lines_of(name: str, context: type, nodes: list[Any]) -> list[int]:
+    """On which the variable is loaded or stored."""
+    return [one.lineno for one in nodes if isinstance(getattr(one, "ctx", None), context) and _name(one) == name]
+
+
+def _outlives_its_branch(name: str, loop: ast.For, executed: list[Any], scope: list[Any]) -> bool:
+    """Whether a variable that the loop sets under a condition is read later, as best weights and flags are."""
+    branches = [one for one in executed if isinstance(one, ast.If) and _lines_of(name, ast.Store, list(ast.walk(one)))]
+    reads = [line for line in _lines_of(name, ast.Load, scope)
+             if not any(one.body[0].lineno <= line <= (one.end_lineno or 0) for one in branches)]
+    if "." in name:
+        return bool(reads)
+    is_set_before = any(line < loop.lineno for line in _lines_of(name, ast.Store, scope))
+    return any(line > (loop.lineno if is_set_before else loop.end_lineno or 0) for line in reads)
 
 
 class Statement:
@@ -138,13 +152,16 @@ class Statement:
         callees = _Callees(frame, self._values(["self"]).get("self"))
         uses = [(name, use) for one in repeated for name, use in _uses(one, callees) if name]
         self._first_use = dict(reversed(uses))
+        self._outlines: dict[str, Any] | None = None  # of the objects that the loop uses, before it has changed them
         stored = {name for name, use in uses if use != "load"}
         clocks: set[str] = set()  # another process, or another host, has another time
         executed = [one for top in [*repeated, *callees.found] for one in ast.walk(top)]
+        self._executed = executed
         for one in [one for one in executed if isinstance(one, ast.Assign)] * 2:
             if _called(one.value).rpartition(".")[2] in _CLOCKS or _name(one.value) in clocks:
                 clocks.update(map(_name, one.targets))
         self._stored = sorted(name for name in stored - clocks if "." not in name or name.split(".")[0] not in stored)
+        self._assigned = stored
         self._carried = [name for name in self._stored if self._first_use[name] != "store"]
         filled = {_filled(one) for statement in repeated for one in ast.walk(statement)}
         filled |= {name for function, shared in callees.found.items() for name in map(_filled, ast.walk(function))
@@ -156,26 +173,34 @@ class Statement:
         """The one that has asked `frame` for an item, also through wrappers. None if next() has asked."""
         while frame.f_back and (frame.f_code.co_flags & inspect.CO_GENERATOR or frame.f_code.co_name == "__next__"):
             frame = frame.f_back
-        nodes = _nodes(frame.f_code.co_filename)
-        node = next((one for one in nodes if isinstance(one, ast.For)
-                     and one.lineno <= frame.f_lineno <= (one.iter.end_lineno or 0)), None)
-        return cls(frame, node) if node or not nodes else None
+        line = line_on_disk(frame)
+        if line is None:
+            return cls(frame, None)
+        node = next((one for one in nodes_in(frame.f_code.co_filename) if isinstance(one, ast.For)
+                     and one.lineno <= line <= (one.iter.end_lineno or 0)), None)
+        return cls(frame, node) if node else None
+
+    @property
+    def has_source(self) -> bool:
+        return self._node is not None
 
     def is_in_a_loop(self) -> bool:
         """Here, or in a caller of the same file."""
         frame, file = self._frame, self._frame.f_code.co_filename
-        loops: Any = [one for one in _nodes(file) if isinstance(one, (ast.For, ast.While)) and one is not self._node]
+        loops: Any = [one for one in nodes_in(file) if isinstance(one, (ast.For, ast.While)) and one is not self._node]
         while frame and frame.f_code.co_filename == file:
-            if any(one.body[0].lineno <= frame.f_lineno <= one.end_lineno for one in loops):
+            line = line_on_disk(frame) or 0
+            if any(one.body[0].lineno <= line <= one.end_lineno for one in loops):
                 return True
             frame = frame.f_back  # type: ignore[assignment]
         return False
 
     def counter(self) -> str | None:
         """A function between the items and the statement that counts them."""
-        earlier = [one for one in _nodes(self._frame.f_code.co_filename) if isinstance(one, ast.Assign)
-                   and self._frame.f_code.co_firstlineno <= one.lineno < self._frame.f_lineno]
-        nodes: list[Any] = [self._node.iter] if self._node else []
+        if not self._node:
+            return None
+        earlier = [one for one in self._scope() if isinstance(one, ast.Assign) and one.lineno < self._node.lineno]
+        nodes: list[Any] = [self._node.iter]
         for node in nodes:
             if _called(node) in ("zip", "islice", "itertools.islice") or (
                     _called(node) == "enumerate" and "enumerate" not in self._frame.f_globals):
@@ -197,11 +222,50 @@ class Statement:
                   if isinstance(value, _CONTAINERS) or _is_array(value)}
         return {**bound, **{name: value for name, value in copies.items() if _is_data(value)}}
 
-    def left_out(self, is_forgotten: Callable[[Any], bool]) -> list[str]:
+    def owner(self) -> Any:
+        """The object whose method has the loop, or None."""
+        return self._values(["self"]).get("self")
+
+    def note_objects(self, restored: Callable[[], set[int]]) -> None:
+        """Only the first call counts. `restored` gives the ids of the objects that a snapshot holds."""
+        if self._outlines is None:
+            self._outlines = self._outline_objects(restored())
+
+    def left_out(self, is_forgotten: Callable[[Any], bool], restored: set[int]) -> list[str]:
+        """The variables that the loop changes, and that a snapshot does not bring back."""
         saved = self.variables()
-        lost = [name for name in self._carried if self._first_use[name] == "load" and name not in saved]
-        names = lost + [name for name in self._first_use if name.count(".") == name.startswith("self.")]
-        return [name for name, value in self._values(names).items() if name in lost or is_forgotten(value)]
+        unsaved = [name for name, value in self._values(self._carried).items()
+                   if name not in saved and id(value) not in restored]
+        lost = [name for name in unsaved if self._first_use[name] == "load" or self._outlives_its_branch(name)]
+        before, now = self._outlines or {}, self._outline_objects(restored)
+        changed = [name for name in now if name in before and has_changed(before[name], now[name])]
+        forgotten = [name for name, value in self._values(self._used_names()).items() if is_forgotten(value)]
+        return list(dict.fromkeys([*lost, *changed, *forgotten]))
+
+    def _used_names(self) -> list[str]:
+        return [name for name in self._first_use if name.count(".") == name.startswith("self.")]
+
+    def _outline_objects(self, restored: set[int]) -> dict[str, Any]:
+        """Without what the loop assigns, which is either saved or named for that reason."""
+        saved = self.variables()
+        restored = restored | {id(value) for value in self._values(list(saved)).values()}
+        names = [name for name in self._used_names() if name not in self._assigned]
+        outlines = {name: outline(value, restored) for name, value in self._values(names).items()}
+        for owner, _, attribute in (name.rpartition(".") for name in self._assigned):
+            if isinstance(outlines.get(owner), dict):
+                outlines[owner].pop(attribute, None)
+        return outlines
+
+    def _outlives_its_branch(self, name: str) -> bool:
+        scope = nodes_in(self._frame.f_code.co_filename) if "." in name else self._scope()
+        return self._node is not None and _outlives_its_branch(name, self._node, self._executed, scope)
+
+    def _scope(self) -> list[Any]:
+        """The nodes of the function that has the loop, or of the whole file."""
+        nodes, line = nodes_in(self._frame.f_code.co_filename), self._node.lineno if self._node else 0
+        functions = [one for one in nodes if isinstance(one, ast.FunctionDef)]
+        around = [one for one in functions if one.lineno < line <= (one.end_lineno or 0)]
+        return list(ast.walk(around[-1])) if around else nodes
 
     def assign(self, variables: dict[str, Any]) -> None:
         code = self._frame.f_code

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import sys
 import weakref
+from collections.abc import Callable
 from typing import Any
 
 import torch
@@ -11,8 +12,6 @@ from ._buckets import BucketOrder
 from ._deepspeed import Engine
 from ._loop import refuse
 from ._tensors import get_modes, is_dtensor, set_modes
-from ._trainer_common import plain_values
-from ._trainer_start import digest
 
 
 def has_state(value: Any) -> bool:
@@ -89,6 +88,7 @@ class _Optimizer:
 
     def __init__(self, optimizer: Any, replicated: set[int]) -> None:
         self.value, self._gradient = optimizer, None
+        self.after_step: Callable[[], None] | None = None
         self.is_replicated = (type(optimizer).__module__.startswith("torch.optim.")
                               and replicated.issuperset(map(id, self._parameters())))
         self._shard = getattr(optimizer, "optim", None) if is_a(
@@ -126,6 +126,8 @@ class _Optimizer:
         gradient = self._first_gradient()
         self.steps += 1
         self._gradient = None if gradient is None else weakref.ref(gradient)  # type: ignore[assignment]
+        if self.after_step:
+            self.after_step()
 
 
 class State:
@@ -143,6 +145,8 @@ class State:
         others = [_Object(one) for one in rest if not isinstance(one, (torch.nn.Module, torch.optim.Optimizer))]
         self._holders: list[Any] = [*engines, *models, *optimizers, *others]
         self._steppers: list[Any] = [*engines, *optimizers]
+        self.models = [one for one in rest if isinstance(one, torch.nn.Module)] + [one.value for one in engines]
+        self.optimizers = [one.value for one in optimizers] + [one.value.optimizer for one in engines]
         self._joinable = [one.ddp for one in models if hasattr(one.ddp, "_join_config")]
         self._known = {*covered, *map(id, objects)}
         self._parameters = [(name, one) for holder in self._holders[:len(engines) + len(models)]
@@ -156,13 +160,22 @@ class State:
         shapes = [(name, tuple(getattr(one, "ds_shape", one.shape)), one.dtype) for name, one in self._parameters]
         return f"{[type(one.value).__name__ for one in self._holders]} {self.fits_any_world_size} {shapes}"
 
-    def settings(self) -> str:
-        """The kinds of layers, and the numbers that the optimizers were made with, which no checkpoint changes."""
-        values = [one.value for one in self._holders]
-        layers = [type(layer).__name__ for one in values if isinstance(one, torch.nn.Module) for layer in one.modules()]
-        defaults = [getattr(getattr(one, "optimizer", one), "defaults", {}) for one in values]
-        return digest(layers, [plain_values({name: value for name, value in one.items() if not isinstance(value, bool)})
-                               for one in defaults if isinstance(one, dict)])
+    def held_values(self) -> list[Any]:
+        """The given objects, without wrappers such as DDP."""
+        return [one.value for one in self._holders]
+
+    def restored_ids(self) -> set[int]:
+        """Of the objects and tensors that a snapshot brings back."""
+        parts = [part for model in self.models for part in (*model.modules(), *model.parameters(), *model.buffers())]
+        groups = [getattr(one, "param_groups", None) for one in self.optimizers]
+        return {*self._known, *map(id, parts), *map(id, groups)}
+
+    def call_after_steps(self, function: Callable[[], None] | None) -> bool:
+        """After each step of an optimizer. False: there is none that would call it."""
+        optimizers = [one for one in self._steppers if isinstance(one, _Optimizer)]
+        for optimizer in optimizers:
+            optimizer.after_step = function
+        return bool(optimizers)
 
     def capture(self) -> tuple[Any, Any]:
         return tuple(zip(*[holder.capture() for holder in self._holders]))  # type: ignore[return-value]  # noqa: B905

@@ -15,9 +15,9 @@ import torch
 from torch.utils.data import DataLoader, IterableDataset
 
 from . import _random_state
+from ._lines import warn
 from ._progress import heartbeat
 from ._trainer_common import replaced
-from ._trainer_start import say
 
 # Only loading the used batches brings back the random state of a loader's workers. It is given up if it takes longer.
 _MAX_REPLAY_SECONDS = 10
@@ -83,13 +83,14 @@ def replay(loader: Any, count: int, had_workers: bool, rewind: Callable[[], None
                 spent = time.monotonic() - began if began else 0
                 if can_skip and not is_skipping and spent > 1 and spent * count > _MAX_REPLAY_SECONDS * number:
                     is_skipping = True
-                    say(f"skipping {count} batches without loading them; loader workers will draw other random numbers")
+                    warn(f"skipping {count} batches without loading them; loader workers will draw other random "
+                         "numbers")
                 indices.first = count - 2 if is_skipping else 0
                 fetch(number, batches)
                 heartbeat()
                 loaded, began = loaded + 1, began or time.monotonic()
         except StopIteration:
-            say(f"the data has ended after {number} batches, but {count} were done before the restart")
+            warn(f"the data has ended after {number} batches, but {count} were done before the restart")
     indices.first = 0  # persistent workers keep this sampler
     return batches, not is_skipping
 

@@ -3,20 +3,46 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import enum
 import errno
 import io
+import itertools
 import os
+import re
+import sys
 import weakref
 from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 from ._buffers import MemoryFile, Sink, raw_buffers
 from ._elastic import Round
-from ._library import OK, Error, RawSnapshotOptions, RawWorld, error_of, library, milliseconds, unsigned
+from ._library import (
+    OK,
+    Error,
+    RawSnapshotOptions,
+    RawTrainingChoice,
+    RawWorld,
+    error_of,
+    library,
+    milliseconds,
+    unsigned,
+)
 from ._torch_results import results
 from ._world import World
 
 OWN, REPLICATED = 0, 1
+_INTERPRETER_SWITCH = re.compile(r"-[bBEIOPqsSuv]+")
+
+
+class Fact(enum.IntEnum):
+    """As ddl_training_fact in <ddlaunch/detail/training.h>."""
+
+    ARGUMENT, MODEL, CALL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS = range(9)
+
+
+def identity_text(identity: str) -> str:
+    """As the library gets it."""
+    return ascii(identity)[1:-1]
 
 
 def _reason() -> str:
@@ -111,7 +137,7 @@ class Snapshots:
             raise ValueError("the directory's name contains a null byte")
         if not 0 < stall_budget <= 1 or not 0 < disk_interval < 2**31:
             raise ValueError("stall_budget must be above 0 and at most 1, and disk_interval a positive time")
-        options = RawSnapshotOptions(ascii(identity)[1:-1].encode(), stall_budget, max(1, round(disk_interval)),
+        options = RawSnapshotOptions(identity_text(identity).encode(), stall_budget, max(1, round(disk_interval)),
                                      any_world_size)
         if isinstance(place, Round):
             self._handle = library.ddl_round_open_snapshots(place._live(), path, options)
@@ -122,12 +148,18 @@ class Snapshots:
             raise Error(_reason())
         self.enabled: bool = library.ddl_snapshots_enabled(self._handle) != 0
         self._close = weakref.finalize(self, library.ddl_snapshots_close, self._handle)
+        for argument in _arguments():
+            self._describe(Fact.ARGUMENT, argument)
 
     def resume(self, at_least: int = 0, timeout: float | None = None) -> Snapshot | None:
-        """The newest complete snapshot, unless it is older than `at_least`. All ranks call it, once and first."""
+        """The newest complete snapshot, unless it is older than `at_least`. All ranks call it, once and first.
+
+        Under --resume=latest it raises SystemExit(0) if the training has finished in an earlier launch."""
+        if unsigned("at_least", at_least):
+            self._describe(Fact.CHECKPOINT, "")
+        self._choose(timeout)
         newest = ctypes.c_void_p()
-        _check(library.ddl_snapshots_resume(self._handle, unsigned("at_least", at_least), newest,
-                                            milliseconds(timeout)))
+        _check(library.ddl_snapshots_resume(self._handle, at_least, newest, milliseconds(timeout)))
         return Snapshot(newest) if newest else None
 
     def mark_loaded(self) -> None:
@@ -177,6 +209,32 @@ class Snapshots:
         """Waits for the last snapshot, and ends the library's threads. The end of the program does that too."""
         self._handle = None
         self._close()
+
+    # For the package's adapters; <ddlaunch/detail/training.h> has the contracts.
+
+    def _describe(self, fact: Fact, value: str) -> None:
+        _check(library.ddl_snapshots_describe(self._handle, fact, os.fsencode(value)))
+
+    def _choose(self, timeout: float | None = None) -> RawTrainingChoice:
+        choice = RawTrainingChoice()
+        _check(library.ddl_snapshots_choose(self._handle, choice, milliseconds(timeout)))
+        if choice.is_finished:
+            raise SystemExit(0)
+        return choice
+
+    def _delay_stop(self) -> None:
+        library.ddl_snapshots_delay_stop(self._handle)
+
+    def _allow_stop(self) -> None:
+        _check(library.ddl_snapshots_allow_stop(self._handle))
+
+
+def _arguments() -> list[str]:
+    """The command line behind the interpreter and its switches. The program may have taken arguments out of sys.argv,
+    or have put others in."""
+    present = [str(argument) for argument in sys.argv]
+    typed = list(itertools.dropwhile(_INTERPRETER_SWITCH.fullmatch, getattr(sys, "orig_argv", [])[1:])) or present
+    return typed + [argument for argument in present[1:] if argument not in typed]
 
 
 def _alone() -> RawWorld:

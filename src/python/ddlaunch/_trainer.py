@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 import copy
-import dataclasses
 import glob
 import inspect
 import json
@@ -23,15 +22,15 @@ import torch
 import transformers
 from transformers.trainer_callback import ExportableState
 
+from . import _release_0_3
+from ._lines import warn
+from ._own_checkpoints import OwnCheckpoint, Remarks, modified
 from ._progress import heartbeat
 from ._replay import Epoch, moved
 from ._tensors import set_modes
-from ._trainer_common import Training, check_replicated, describe, length, plain_values, refuse, replaced
-from ._trainer_start import OwnCheckpoint, Record, Round, modified, say
+from ._trainer_common import Call, Training, check_replicated, job_size, length, refuse, replaced
 
 _STATE = "trainer_state.json"
-_HYPER_PARAMETERS = re.compile(r"learning_rate|weight_decay|adam_.*|optim.*|lr_scheduler_.*|warmup_.*|max_grad_norm|"
-                               r"max_steps|num_train_epochs|seed|data_seed|[bf]p?16|label_smoothing_factor|neftune_.*")
 
 # On several CPU ranks, transformers 4 loads its checkpoints to a device that torch.load does not know.
 torch.serialization.register_package(987, lambda _: None, lambda storage, to: storage if to == "cpu:0" else None)
@@ -42,10 +41,9 @@ def train(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: 
     del kwargs["self"]
     _check(trainer, kwargs)
     asked, settings = kwargs.get("resume_from_checkpoint"), trainer.args
-    training = Training(settings.output_dir, _describe(trainer),
-                        (settings.train_batch_size, settings.gradient_accumulation_steps),
-                        None if asked is True else asked, asked is True, lambda _: _list(settings.output_dir), _inspect,
-                        options)
+    call = Call(settings.output_dir, trainer.model, None if asked is True else asked, asked is True,
+                lambda _: _list(settings.output_dir), _inspect, lambda: _release_0_3.trainer_request(trainer))
+    training = Training(call, options)
     with contextlib.closing(training), contextlib.ExitStack() as until_loaded:
         start = until_loaded.enter_context(_loading(trainer, training.state)) if training.state else training.checkpoint
         callback = _Callback(trainer, training, until_loaded)
@@ -77,17 +75,6 @@ def _check(trainer: Any, kwargs: dict[str, Any]) -> None:
     check_replicated(trainer.model, [trainer.optimizer], settings.world_size)
 
 
-def _describe(trainer: Any) -> str:
-    known = {one.name for one in dataclasses.fields(transformers.TrainingArguments)}
-    values = {one.name: getattr(trainer.args, one.name, None) for one in dataclasses.fields(trainer.args)}
-    chosen = {name: value for name, value in values.items()
-              if (_HYPER_PARAMETERS.fullmatch(name) if name in known else isinstance(value, (int, float)))}
-    config = getattr(trainer.model, "config", None)
-    return describe(trainer.model, plain_values(chosen), plain_values(getattr(config, "__dict__", {})),
-                    [plain_values(group) for group in getattr(trainer.optimizer, "param_groups", [])],
-                    length(trainer.train_dataset))
-
-
 def _list(output: str) -> dict[str, int]:
     folders = [path for path in glob.glob(os.path.join(glob.escape(output), "checkpoint-*"))
                if re.fullmatch(r"checkpoint-\d+", os.path.basename(path))]
@@ -95,7 +82,7 @@ def _list(output: str) -> dict[str, int]:
     return {os.path.abspath(path): max(modified([os.path.join(path, _STATE)]).values(), default=0) for path in folders}
 
 
-def _inspect(folder: str, record: Record) -> OwnCheckpoint | None:
+def _inspect(folder: str, remarks: Remarks) -> OwnCheckpoint | None:
     """Rank 0 writes the counters last, but other ranks write their random state, and a folder may be written twice."""
     try:
         with open(os.path.join(folder, _STATE)) as file:
@@ -109,7 +96,7 @@ def _inspect(folder: str, record: Record) -> OwnCheckpoint | None:
     except (OSError, ValueError, KeyError, zipfile.BadZipFile, safetensors.SafetensorError):
         return None
     ranks = sum(name.startswith("rng_state") for name in names)
-    return OwnCheckpoint(step, "optimizer.pt" in names and ranks >= record.round.world_size)
+    return OwnCheckpoint(step, "optimizer.pt" in names and ranks >= remarks.world_size)
 
 
 @contextlib.contextmanager
@@ -142,7 +129,7 @@ class _Callback(transformers.TrainerCallback):
     def on_train_begin(self, args: Any, state: Any, control: Any, train_dataloader: Any = None, **_: Any) -> None:
         trainer, kept, self._loader = self._trainer, self._training.state, train_dataloader
         check_replicated(trainer.model, [trainer.optimizer], args.world_size)
-        self._training.watch(trainer.model_wrapped)
+        self._training.watch(trainer.model_wrapped, [trainer.optimizer])
         if kept:
             trainer.optimizer.load_state_dict(kept.pop("optimizers")[0])
             trainer.lr_scheduler.load_state_dict(kept["scheduler"])
@@ -162,8 +149,8 @@ class _Callback(transformers.TrainerCallback):
         batch = steps * accumulation
         if kept.get("position"):
             if kept["batch_size"] != self._batch_size():
-                say(f"the global batch size was {kept['batch_size']} and is {self._batch_size()}; the training goes on "
-                    f"at step {step}, and so at another place in the data")
+                warn(f"the global batch size was {kept['batch_size']} and is {self._batch_size()}; the training goes "
+                     f"on at step {step}, and so at another place in the data")
             if not batches:
                 epoch, batch = kept["epoch"], kept["position"]["batch"] // kept["accumulation"] * accumulation
         self._epoch_number = epoch - 1
@@ -204,8 +191,8 @@ class _Callback(transformers.TrainerCallback):
         if fetched[0] and is_complete:
             # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
             position = self._epoch.position(self._epoch.fetches - before)
-            self._training.offer(trainer.state.global_step, lambda: self._collect(position), trainer.model,
-                                 force=self._has_saved)
+            self._training.offer(trainer.state.global_step, fetched[0][0], lambda: self._collect(position),
+                                 trainer.model, force=self._has_saved)
             self._has_saved = False
         return fetched
 
@@ -238,7 +225,7 @@ class _Callback(transformers.TrainerCallback):
     def on_train_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:
         self._until_loaded.close()
         if self._has_ended or self._has_reached_its_end() or not control.should_training_stop:
-            self._training.offer(state.global_step, lambda: self._collect(None), self._trainer.model, force=True)
+            self._training.offer(state.global_step, None, lambda: self._collect(None), self._trainer.model, force=True)
             self._training.finish()
 
     def _has_reached_its_end(self) -> bool:
@@ -250,7 +237,7 @@ class _Callback(transformers.TrainerCallback):
 
     def _batch_size(self) -> int:
         args = self._trainer.args
-        return int(args.train_batch_size * args.gradient_accumulation_steps * Round.current().world_size)
+        return int(args.train_batch_size * args.gradient_accumulation_steps * job_size())
 
     def _collect(self, position: dict[str, Any] | None) -> dict[str, Any]:
         trainer, scaler = self._trainer, getattr(self._trainer.accelerator, "scaler", None)

@@ -25,6 +25,8 @@ LiveJob::LiveJob(LiveParts parts)
       marks_(
           parts_.loop, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
           [this] { return follows(); }),
+      notes_([this](core::Party to, control::Message message) { send(to, std::move(message)); },
+             [this] { return follows(); }, parts_.say_here),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
       imports_(parts_.loop, parts_.node, parts_.plan.rendezvous.max_nodes,
@@ -32,6 +34,7 @@ LiveJob::LiveJob(LiveParts parts)
       timer_(parts_.loop),
       sample_timer_(parts_.loop) {
     parts_.channel.when_marked([this](std::string_view request) { return marks_.on_request(request); });
+    parts_.channel.when_noted([this](std::string_view request) { return notes_.on_request(request); });
     parts_.channel.when_asked([this](os::Fd fd, std::string_view bytes) { on_local_call(std::move(fd), bytes); });
     if (parts_.plan.gather_events) {
         parts_.events.divert([this](const std::string& line) {
@@ -55,6 +58,7 @@ void LiveJob::filter(core::NodeEvent event) {
     } else if (const auto* gone = std::get_if<core::PortGone>(&event)) {
         readers_.erase({Way::kPort, gone->peer});
         marks_.on_node_gone(gone->peer);
+        notes_.on_node_gone(gone->peer);
         if (strangers_.erase(gone->peer) == 0) {
             parts_.happened(std::move(event));
         }
@@ -63,6 +67,7 @@ void LiveJob::filter(core::NodeEvent event) {
             readers_.erase(core::kRemoteCoordinator);
         } else if (by_link != nullptr && std::holds_alternative<wire::Welcome>(by_link->message)) {
             marks_.on_welcome();
+            notes_.on_welcome();
         }
         parts_.happened(std::move(event));
     }
@@ -81,6 +86,7 @@ void LiveJob::on_port_said(core::PortSaid said) {
     if (std::holds_alternative<wire::Ready>(said.message) && parts_.node.coordinates()) {
         deliver(steering_.standing_orders(said.peer, parts_.node.resized_to()));
         marks_.on_node_ready(said.peer);
+        notes_.on_node_ready(said.peer);
     }
     parts_.happened(std::move(said));
 }
@@ -146,6 +152,7 @@ void LiveJob::on_message(core::Party from, control::Message message) {
         [&](const control::Request& body) { on_request(from, message.id, body); },
         [&](const control::EventLine& body) { on_event_line(from, body); },
         [&](const control::Marks& body) { marks_.on_marks(from, body.encoded); },
+        [&](const control::Notes& body) { notes_.on_notes(from, body.encoded); },
         [&](const control::CheckClient& body) { client_checks_.on_question(from, message.id, body); },
         [&](const control::ClientChecked& body) { client_checks_.on_answer(from, message.id, body); },
         [&](const control::ImportRecordWanted& body) { imports_.on_wanted(from, body); },
@@ -173,7 +180,7 @@ void LiveJob::on_request_from_outside(const core::PortArrived& caller, core::Par
     const std::string why = refusal_of_user(request.user, users);
     send(from, {control::Refusal{why}, id});
     if (++refused_requests_ <= kRefusalsSaid) {
-        parts_.warn("refused a request of " + printable(request.by) + ": " + why);
+        parts_.say_here(LogLevel::kWarning, "refused a request of " + printable(request.by) + ": " + why);
     }
 }
 

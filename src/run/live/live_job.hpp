@@ -20,6 +20,7 @@
 #include "run/live/journal.hpp"
 #include "run/live/local_call.hpp"
 #include "run/live/mark_relay.hpp"
+#include "run/live/note_relay.hpp"
 #include "run/live/rank_reports.hpp"
 #include "run/rendezvous.hpp"
 
@@ -41,7 +42,7 @@ struct LiveParts {
     bool is_authenticated;  // whoever has a session at the port has proved that they may
     std::function<void(core::NodeEvent)> happened;
     std::function<void(const std::string&)> say;
-    std::function<void(const std::string&)> warn;
+    NoteRelay::Say say_here;  // with an event, whether or not other nodes say the same
     std::function<void(const std::string& why, bool job_stops)> leave;
 };
 
@@ -61,6 +62,9 @@ public:
     }
     [[nodiscard]] ImportRelay& imports() {
         return imports_;
+    }
+    [[nodiscard]] std::vector<wire::ResumeNote> resumes() const {
+        return notes_.resumes();
     }
     [[nodiscard]] wire::JobStatus whole_history() const;
     // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
@@ -87,6 +91,7 @@ private:
     core::Steering steering_;
     RankReports reports_;
     MarkRelay marks_;
+    NoteRelay notes_;
     ClientChecks client_checks_;
     ImportRelay imports_;
     net::Timer timer_;

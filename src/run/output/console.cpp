@@ -11,12 +11,15 @@
 #include <spdlog/pattern_formatter.h>
 #include <spdlog/sinks/base_sink.h>
 
+#include <utility>
+
 #include "base/text.hpp"
 
 namespace ddl::run {
 namespace {
 
 constexpr std::size_t kEarlyBytes = 64 * 1024;
+constexpr std::size_t kMaxEarlyWarnings = 100;
 
 spdlog::level::level_enum spdlog_level(LogLevel level) {
     constexpr spdlog::level::level_enum kLevels[] = {spdlog::level::debug, spdlog::level::info, spdlog::level::warn,
@@ -163,6 +166,20 @@ void Console::end_file() {
 void Console::say(LogLevel level, std::string_view text) const {
     if (has_file_ || shows(level)) {
         log().say(level, printable(text));
+    }
+    if (level == LogLevel::kWarning && warning_listener_) {
+        warning_listener_(std::string(text));
+    } else if (level == LogLevel::kWarning && early_warnings_.size() < kMaxEarlyWarnings) {
+        early_warnings_.emplace_back(text);
+    }
+}
+
+void Console::copy_warnings_to(std::function<void(const std::string&)> listener) {
+    warning_listener_ = std::move(listener);
+    for (const std::string& text : std::exchange(early_warnings_, {})) {
+        if (warning_listener_) {
+            warning_listener_(text);
+        }
     }
 }
 

@@ -12,6 +12,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/log_level.hpp"
 #include "run/output/console_output.hpp"
@@ -38,6 +39,9 @@ public:
     // From now on lines name that round, and go to `file` as well. An empty one: nowhere else.
     void begin_round(std::uint64_t round, Write file);
     void end_file();
+
+    // Gives every warning to `listener` too, beginning with those that were said before. An empty one: to nobody.
+    void copy_warnings_to(std::function<void(const std::string&)> listener);
 
     [[nodiscard]] bool shows(LogLevel level) const {
         return level >= least_;
@@ -68,6 +72,8 @@ private:
     LogLevel least_;
     ConsoleOutput& output_;
     bool has_file_ = false;
+    std::function<void(const std::string&)> warning_listener_;
+    mutable std::vector<std::string> early_warnings_;  // until there is a listener
     mutable std::unique_ptr<Log> log_;  // made for the first line: most launches that succeed say nothing
 };
 

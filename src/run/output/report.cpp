@@ -363,6 +363,13 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
             {"stack", wire::stack_text({death.stack.frames})}};
 }
 
+nlohmann::ordered_json json_of(const wire::ResumeNote& resume) {
+    const char* const check = resume.check == wire::ResumeCheck::kExact      ? "exact"
+                              : resume.check == wire::ResumeCheck::kDiffered ? "differed"
+                                                                             : "unchecked";
+    return {{"directory", resume.directory}, {"step", resume.step}, {"check", check}, {"text", resume.detail}};
+}
+
 // With the keys of its event.
 nlohmann::ordered_json json_of(const wire::JobEvent& happening) {
     nlohmann::ordered_json entry{{"event", std::string(name_of(happening.event))},
@@ -407,7 +414,8 @@ std::string account_report(const wire::JobOver& over) {
     return report;
 }
 
-std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store) {
+std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now, std::string_view served_store,
+                           std::string_view on_resumes) {
     std::string report;
     if (over.origin == wire::ExitOrigin::kWorker && over.restart_count > 0 && over.account) {
         report = "ddlaunch: round " + std::to_string(over.account->rounds) +
@@ -424,10 +432,11 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
         }
         report += own_dumps(over);
     }
-    return report + account_report(over) + verdict(over, reported);
+    return report + account_report(over) + std::string(on_resumes) + verdict(over, reported);
 }
 
-std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator) {
+std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator,
+                        const std::vector<wire::ResumeNote>& resumes) {
     nlohmann::ordered_json result{{"time", os::iso_time(now)},
                                   {"exit_code", over.exit_code},
                                   {"origin", origin_name(over.origin)},
@@ -447,6 +456,10 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
     result["history"] = nlohmann::ordered_json::array();
     for (const wire::JobEvent& happening : past.history) {
         result["history"].push_back(json_of(happening));
+    }
+    result["resumes"] = nlohmann::ordered_json::array();
+    for (const wire::ResumeNote& resume : resumes) {
+        result["resumes"].push_back(json_of(resume));
     }
     if (over.account) {
         result["began"] = os::iso_time(now - std::chrono::duration_cast<os::WallTime::duration>(over.account->total));

@@ -9,6 +9,7 @@
 
 #include "os/wall_clock.hpp"
 #include "wire/agent_message.hpp"
+#include "wire/job_note.hpp"
 #include "wire/job_status.hpp"
 
 namespace ddl::run {
@@ -17,8 +18,9 @@ namespace ddl::run {
 //   "ddlaunch: exit code 7: taken from rank 3 on n1"  /  "ddlaunch: exit code 64: set by ddlaunch, …".
 // `reported`: the exit status of this process, which --exit-code=class makes another number. `now`: when `over` was
 // made, from which the deaths' ages count. `served_store`: MASTER_ADDR:MASTER_PORT if an agent listened there.
+// `on_resumes`: the lines of resume_report.hpp.
 [[nodiscard]] std::string failure_report(const wire::JobOver& over, int reported, os::WallTime now = os::wall_now(),
-                                         std::string_view served_store = {});
+                                         std::string_view served_store = {}, std::string_view on_resumes = {});
 
 // Its lines on where the time went. Empty for a job of one round.
 [[nodiscard]] std::string account_report(const wire::JobOver& over);
@@ -28,6 +30,7 @@ namespace ddl::run {
 
 // --result-file: one JSON object (documented in docs/reference/outputs.md). `past.store` is read as `served_store`.
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
-                                      const wire::JobStatus& past = {}, bool by_coordinator = false);
+                                      const wire::JobStatus& past = {}, bool by_coordinator = false,
+                                      const std::vector<wire::ResumeNote>& resumes = {});
 
 }  // namespace ddl::run

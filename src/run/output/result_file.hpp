@@ -12,6 +12,7 @@
 
 #include "base/result.hpp"
 #include "wire/agent_message.hpp"
+#include "wire/job_note.hpp"
 #include "wire/job_status.hpp"
 
 namespace ddl::run {
@@ -39,7 +40,7 @@ struct FileText {
 
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,
                                    const std::optional<FileState>& at_start, const wire::JobStatus& past = {},
-                                   bool coordinates = false);
+                                   bool coordinates = false, const std::vector<wire::ResumeNote>& resumes = {});
 
 // As torchrun, in torchelastic's format: the reason, with the whole report.
 [[nodiscard]] FileText own_error_text(const std::string& path, const wire::JobOver& over);

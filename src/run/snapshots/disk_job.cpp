@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -12,6 +13,7 @@
 #include <system_error>
 #include <thread>
 
+#include "base/concat.hpp"
 #include "os/fd.hpp"
 #include "os/renaming.hpp"
 #include "os/write_all.hpp"
@@ -21,6 +23,8 @@ namespace {
 
 constexpr std::size_t kDiskPieceBytes = std::size_t{1} << 20U;
 constexpr off_t kSyncEveryBytes = off_t{256} << 20U;  // bounds the last sync, during which nothing shows progress
+// Older snapshots leave room for this many times what a node writes: for that write, and the program's own checkpoints.
+constexpr std::uint64_t kRoomInWrites = 3;
 constexpr auto kDeadWriterAfter = std::chrono::seconds(3);
 
 Result<void> cannot_write(int error) {
@@ -113,9 +117,9 @@ bool is_listed_by_another(const DiskJob& job) {
            size_of_file(job.directory + "/" + wire::to_text(wire::PartName{job.keep, lowest - 1})) >= 0;
 }
 
-void clear_directory(const DiskJob& job, const std::filesystem::path& rejected) {
+void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, bool must_list = false) {
     const bool has_old_files = job.keep || job.kind == DiskJob::Kind::kRemove;
-    const bool lists = job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
+    const bool lists = must_list || job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
     for (const wire::PartName& name : job.earlier) {
         if (is_obsolete(job, name.snapshot)) {
             ::unlink((job.directory + "/" + wire::to_text(name)).c_str());
@@ -141,6 +145,55 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected) 
     }
 }
 
+bool is_room_short(const DiskJob& job) {
+    std::uint64_t bytes = 0;
+    for (const DiskJob::Part& part : job.parts) {
+        struct stat facts {};
+        bytes += ::fstat(part.fd, &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
+    }
+    struct statvfs disk {};
+    return ::statvfs(job.directory.c_str(), &disk) == 0 && disk.f_bavail * disk.f_frsize < kRoomInWrites * bytes;
+}
+
+Result<void> write_parts(const DiskJob& job, const std::filesystem::path& target,
+                         const std::function<void()>& on_progress) {
+    for (const auto& [name, fd] : job.parts) {
+        const bool takes_over = job.kind == DiskJob::Kind::kLast;
+        if (Result<void> written = write_part(target / wire::to_text(name), fd, takes_over, on_progress); !written) {
+            return written;
+        }
+    }
+    return {};
+}
+
+// A quota, and what other nodes write at the same time, show only when a write fails.
+Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& target,
+                                 const std::function<void()>& on_progress) {
+    clear_directory(job, target);
+    while (!job.older.empty() && is_room_short(job)) {
+        job.older.pop_back();
+        clear_directory(job, target, true);
+    }
+    Result<void> written = write_parts(job, target, on_progress);
+    const auto is_for_lack_of_room = [&written] {
+        return written.error() == cannot_write(ENOSPC).error() || written.error() == cannot_write(EDQUOT).error();
+    };
+    if (!written && is_for_lack_of_room() && !job.older.empty()) {
+        job.older.clear();
+        clear_directory(job, target, true);
+        written = write_parts(job, target, on_progress);
+    }
+    return written;
+}
+
+// The record comes first: after a kill in between, the next launch must not take the training for one without state.
+void finish_training(const DiskJob& job) {
+    const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.identity)});
+    ::rename(concat({stem, wire::kRecordSuffix}).c_str(), concat({stem, wire::kFinishedSuffix}).c_str());
+    clear_directory(job, job.directory);
+    ::rmdir(job.directory.c_str());  // a library of 0.3.0 keeps no record there
+}
+
 }  // namespace
 
 // A job that could not use a snapshot has gone back, and removes it only when it has come as far.
@@ -149,17 +202,17 @@ bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file) {
     if (job.kind == DiskJob::Kind::kReject || file.identity != own.identity || file.training != own.training) {
         return false;
     }
-    return job.kind == DiskJob::Kind::kRemove || (job.keep && file != job.keep && file < own && file.step <= own.step);
+    const bool is_kept = file == job.keep || std::ranges::count(job.older, file) > 0;
+    return job.kind == DiskJob::Kind::kRemove || (job.keep && !is_kept && file < own && file.step <= own.step);
 }
 
-Result<void> run_disk_job(const DiskJob& job, const std::function<void()>& on_progress) {
+Result<void> run_disk_job(DiskJob job, const std::function<void()>& on_progress) {
     std::filesystem::path target = job.directory;
     if (job.kind == DiskJob::Kind::kFree) {
         return {};
     }
     if (job.kind == DiskJob::Kind::kRemove) {
-        clear_directory(job, target);
-        ::rmdir(target.c_str());
+        finish_training(job);
         return {};
     }
     if (job.kind == DiskJob::Kind::kReject) {
@@ -169,15 +222,14 @@ Result<void> run_disk_job(const DiskJob& job, const std::function<void()>& on_pr
     if (!std::filesystem::create_directories(target, error) && error) {
         return fail(error.message());
     }
-    for (const std::string& mark : job.marks) {
-        const os::Fd file(::open((target / mark).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
-    }
-    clear_directory(job, target);
-    for (const auto& [name, fd] : job.parts) {
-        const bool takes_over = job.kind == DiskJob::Kind::kLast;
-        if (Result<void> written = write_part(target / wire::to_text(name), fd, takes_over, on_progress); !written) {
+    if (job.kind != DiskJob::Kind::kNote) {
+        if (Result<void> written = make_room_and_write(job, target, on_progress); !written) {
             return written;
         }
+    }
+    for (const auto& [name, text] : job.small_files) {
+        const os::Fd file(::open((target / name).c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666));
+        static_cast<void>(os::write_all(file.get(), text));
     }
     const os::Fd directory(::open(target.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     ::fsync(directory.get());  // some file systems refuse that for a directory

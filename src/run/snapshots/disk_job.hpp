@@ -20,29 +20,35 @@ namespace ddl::run {
 
 struct DiskJob {
     enum class Kind : std::uint8_t {
-        kFlush,   // first removes what is older than `subject`, except `keep`
-        kLast,    // first removes what is older than `keep`; takes over a file whose writer has died
+        kFlush,   // first removes what is older than `subject`, except `keep` and `older`
+        kLast,    // first removes what is older than `keep`, except `older`; takes over a file whose writer has died
         kReject,  // moves `subject` into wire::kRejectedFolder
-        kRemove,  // all of the training of `subject`
+        kRemove,  // all snapshots of the training of `subject`, whose record then says that it has finished
+        kNote,    // only writes `small_files`
         kFree,    // nothing on disk: the process is the last to close the parts, which takes long
     };
     struct Part {
         wire::PartName name;
         int fd = -1;
     };
+    struct SmallFile {
+        std::string name;
+        std::string text{};
+    };
 
     Kind kind = Kind::kFlush;
-    std::string directory;
+    std::string directory{};
     wire::SnapshotId subject{};
     wire::SnapshotId keep{};  // complete on disk; without one nothing is old
     std::vector<Part> parts{};
-    std::vector<std::string> marks{};       // names of empty files to create: wire::failed_loads_name()
+    std::vector<SmallFile> small_files{};   // counts of failed loads, and observations
     std::vector<wire::PartName> earlier{};  // what this node's earlier jobs were to write, and may still be there
+    std::vector<wire::SnapshotId> older{};  // stay beside `keep` while the disk has room; the newest first
 };
 
 [[nodiscard]] bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file);  // pure
 
 // `on_progress` is called for each piece that is written.
-[[nodiscard]] Result<void> run_disk_job(const DiskJob& job, const std::function<void()>& on_progress);
+[[nodiscard]] Result<void> run_disk_job(DiskJob job, const std::function<void()>& on_progress);
 
 }  // namespace ddl::run

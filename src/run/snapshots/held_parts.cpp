@@ -50,10 +50,20 @@ void run_in_helper(DiskJob job, const os::Fd& socket) {
     static_cast<void>(os::send_whole(socket.get(), kFlushResult + (done ? "" : done.error().message)));
 }
 
+std::vector<wire::SnapshotId> snapshots_after_first_line(std::string_view text) {
+    std::vector<wire::SnapshotId> snapshots;
+    for (const std::string_view line : split(text.substr(std::min(text.find('\n'), text.size())), '\n')) {
+        if (const auto id = wire::snapshot_in_name(line)) {
+            snapshots.push_back(*id);
+        }
+    }
+    return snapshots;
+}
+
 }  // namespace
 
-HeldParts::HeldParts(Children& children, std::function<void(const std::string&)> warn)
-    : children_(children), warn_(std::move(warn)) {
+HeldParts::HeldParts(Children& children, bool chooses_snapshot, std::function<void(const std::string&)> warn)
+    : children_(children), warn_(std::move(warn)), awaits_choice_(chooses_snapshot) {
 }
 
 void HeldParts::begin_round() {
@@ -84,10 +94,21 @@ void HeldParts::on_worker_failed() {
     }
 }
 
+void HeldParts::on_stopping() {
+    for (const auto& [key, series] : series_) {
+        if (series.owner && !is_stopping_) {
+            series.owner->announce_end();
+        }
+    }
+    is_stopping_ = true;
+}
+
 void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd passed) {
     wire::PartAnswer answer;
     if (request.action == PartAction::kRoom) {
         answer.value = os::memory_room();
+    } else if (request.action == PartAction::kOpen) {
+        answer = open_series(request);
     } else {
         const auto [entry, is_new] = series_.try_emplace({request.directory, request.identity});
         if (is_new) {
@@ -105,7 +126,11 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
     const wire::SnapshotId id = wire::snapshot_in_name(request.name).value_or(wire::SnapshotId());
     switch (request.action) {
         case PartAction::kList:
+            if (std::exchange(awaits_choice_, false)) {
+                warn_("--resume has no effect, because the program uses a library of ddlaunch before 0.4.0");
+            }
             series.finished = {};
+            last_resumed_ = &series;
             retire_all_but(series);
             return {.text = list(series)};
         case PartAction::kLoading: {
@@ -121,6 +146,7 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             return {};
         case PartAction::kDisk: {
             series.keep = id;
+            series.older = snapshots_after_first_line(request.name);
             watch_disk();
             const Duration interval = std::chrono::seconds(std::min<std::uint64_t>(request.number, INT32_MAX));
             const bool is_due =
@@ -133,6 +159,8 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             const auto kind = request.action == PartAction::kFlush ? DiskJob::Kind::kFlush : DiskJob::Kind::kReject;
             if (kind == DiskJob::Kind::kReject) {
                 series.loads[id].is_rejected = true;
+            } else {
+                series.last_flush = id;
             }
             // If another node's disk always fails, no snapshot is ever complete, and this one's must not fill up.
             add_task(series, {kind, request.directory, id, series.keep ? series.keep : series.written});
@@ -141,9 +169,79 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
         case PartAction::kFinish:
             series.finished = id;
             return {};
+        case PartAction::kOwn:
+            own(series, request, std::exchange(passed, {}));
+            return {};
+        case PartAction::kObserve:
+            observe(series, request);
+            return {};
+        case PartAction::kObserved:
+            return {.text = series.observations.of({id, request.number})};
         default:
             return act_on_part(series, request, passed);
     }
+}
+
+wire::PartAnswer HeldParts::open_series(const wire::PartRequest& request) {
+    awaits_choice_ = false;
+    const std::string& directory = first_directories_.try_emplace(request.number, request.directory).first->second;
+    const auto series = series_.find({directory, request.identity});
+    if (series == series_.end() || !series->second.owner) {
+        return {.text = directory};
+    }
+    return {.value = series->second.is_taken_over ? wire::kSeriesIsTakenOver : wire::kSeriesIsOwned, .text = directory};
+}
+
+void HeldParts::own(Series& series, const wire::PartRequest& request, const os::Fd& lock) {
+    if (!lock || wire::training_in_name(request.name) != request.identity ||
+        request.name.find('/') != std::string::npos) {
+        return;
+    }
+    const auto on_taken_over = [this, &series, directory = request.directory] {
+        series.is_taken_over = true;
+        warn_(concat({"another job has taken over the training in ", printable(directory),
+                      " while this one gave no sign of life; this node writes no more snapshots there"}));
+    };
+    series.owner.emplace(children_, concat({request.directory, "/", request.name}),
+                         concat({request.directory, "/", wire::training_name(request.identity), wire::kRecordSuffix}),
+                         lock, on_taken_over);
+}
+
+// The steps after a snapshot are made while it is being written, so their observations follow it to the disk.
+void HeldParts::observe(Series& series, const wire::PartRequest& request) {
+    const std::optional<wire::SnapshotId> id = wire::snapshot_in_name(request.name);
+    const std::size_t line = request.name.find('\n');
+    if (!id || line == std::string::npos) {
+        return;
+    }
+    std::set<wire::SnapshotId> wanted{series.last_flush};
+    for (const auto& [name, fd] : series.parts) {
+        wanted.insert(name.snapshot);
+    }
+    series.observations.add({*id, request.number}, std::string_view(request.name).substr(line + 1), wanted);
+    const bool is_queued = tasks_.size() > 1 && tasks_.back().series == &series;  // that task will write them
+    if (!is_queued && id->run == series.last_flush.run && id->step == series.last_flush.step) {
+        add_task(series, {DiskJob::Kind::kNote, request.directory, series.last_flush});
+    }
+}
+
+std::vector<DiskJob::SmallFile> HeldParts::small_files_of(const Series& series, const DiskJob& job) {
+    std::vector<DiskJob::SmallFile> files;
+    for (const auto& [id, loads] : series.loads) {
+        if (job.kind == DiskJob::Kind::kLast && loads.failed_rounds > 0 && !loads.is_rejected) {
+            files.push_back({wire::failed_loads_name(id, std::min(loads.failed_rounds, wire::kMaxFailedLoads))});
+        }
+    }
+    std::set<wire::SnapshotId> written{job.subject};
+    for (const DiskJob::Part& part : job.parts) {
+        written.insert(part.name.snapshot);
+    }
+    for (const wire::SnapshotId& id : written) {
+        for (auto& [rank, text] : series.observations.of_all_ranks(id)) {
+            files.push_back({wire::observations_name({id, rank}), std::move(text)});
+        }
+    }
+    return files;
 }
 
 wire::PartAnswer HeldParts::act_on_part(Series& series, const wire::PartRequest& request, os::Fd& passed) {
@@ -223,6 +321,9 @@ bool HeldParts::take_progress() const {
 
 // A flush that has not begun gives way to a later one.
 void HeldParts::add_task(Series& series, DiskJob job) {
+    if (series.is_taken_over) {
+        return;
+    }
     if (tasks_.size() > 1 && tasks_.back().series == &series && tasks_.back().job.kind == DiskJob::Kind::kFlush) {
         tasks_.pop_back();
     }
@@ -237,17 +338,15 @@ void HeldParts::start_task() {
     std::vector<int> descriptors;
     const bool frees = job.kind == DiskJob::Kind::kFree && series->is_retiring;
     for (const auto& [name, fd] : series->parts) {
-        const bool is_subject = job.kind != DiskJob::Kind::kRemove && name.snapshot == job.subject;
+        const bool is_subject =
+            job.kind != DiskJob::Kind::kRemove && job.kind != DiskJob::Kind::kNote && name.snapshot == job.subject;
         if (frees || (job.kind == DiskJob::Kind::kLast ? !series->is_rejected(name.snapshot) : is_subject)) {
             job.parts.push_back({name});
             descriptors.push_back(fd.get());
         }
     }
-    for (const auto& [id, loads] : series->loads) {
-        if (job.kind == DiskJob::Kind::kLast && loads.failed_rounds > 0 && !loads.is_rejected) {
-            job.marks.push_back(wire::failed_loads_name(id, std::min(loads.failed_rounds, wire::kMaxFailedLoads)));
-        }
-    }
+    job.small_files = small_files_of(*series, job);
+    job.older = series->older;
     job.earlier = series->on_disk;
     std::erase_if(series->on_disk, [&job = job](const auto& name) { return is_obsolete(job, name.snapshot); });
     for (const DiskJob::Part& part : job.parts) {
@@ -291,12 +390,14 @@ void HeldParts::end_task(const std::string& error) {
         series->written = error.empty() ? job.subject : series->written;
     }
     const bool is_last = job.kind == DiskJob::Kind::kLast;
-    if ((std::exchange(series->last_error, error) != error || is_last) && !error.empty()) {
+    if (job.kind != DiskJob::Kind::kNote && (std::exchange(series->last_error, error) != error || is_last) &&
+        !error.empty()) {
         warn_(concat({"cannot write the snapshot of step ", std::to_string(job.subject.step), " to ",
                       printable(job.directory), ": ", error,
                       is_last ? "; the next launch may go back to an older state" : "; it stays in memory"}));
     }
     if (is_last && error.empty() && series->is_retiring) {
+        series->owner.reset();
         tasks_.push_back({series, {DiskJob::Kind::kFree, job.directory}});
     }
     if (!tasks_.empty()) {
@@ -331,11 +432,14 @@ bool HeldParts::await_helper(int signals, const std::function<bool()>& hurry) {
     return false;
 }
 
-// If the job has succeeded without this node, its parts are from the middle of the training.
+// If the job has succeeded without this node, its parts are from the middle of the training. If the program
+// has left its last training unfinished, the next launch has to get past the earlier ones, so those stay too.
 std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry) {
+    on_stopping();
+    const bool has_program_finished = has_job_succeeded && (last_resumed_ == nullptr || last_resumed_->finished);
     for (auto& [key, series] : series_) {
         series.is_retiring = false;
-        if (has_job_succeeded && series.finished) {
+        if (has_program_finished && series.finished) {
             add_task(series, {DiskJob::Kind::kRemove, key.first, series.finished, series.keep});
         } else if (!(has_job_succeeded && was_round_cut_short_)) {
             write_all(key.first, series);
@@ -355,6 +459,7 @@ std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::fu
             end_task("the disk was not waited for any longer");
         }
     }
+    last_resumed_ = nullptr;
     series_.clear();
     return written;
 }

@@ -16,13 +16,16 @@
 #include "core/agent/agent_events.hpp"
 #include "run/children/children.hpp"
 #include "run/snapshots/disk_job.hpp"
+#include "run/snapshots/observations.hpp"
+#include "run/snapshots/owner_file.hpp"
 #include "wire/part_request.hpp"
 
 namespace ddl::run {
 
 class HeldParts {
 public:
-    HeldParts(Children& children, std::function<void(const std::string&)> warn);
+    // `chooses_snapshot`: the user has passed --resume.
+    HeldParts(Children& children, bool chooses_snapshot, std::function<void(const std::string&)> warn);
 
     // `passed` came with the request. The caller then closes the connection.
     void answer(int connection, const wire::PartRequest& request, os::Fd passed);
@@ -32,6 +35,7 @@ public:
     void begin_round();
     void on_worker_ended(const core::WorkerEnded& ended);
     void on_worker_failed();
+    void on_stopping();  // this node is about to leave the job
 
     // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
     // Returns a line on what a new launch will find; empty: nothing was written.
@@ -49,11 +53,16 @@ private:
         std::map<wire::SnapshotId, Loads> loads;
         std::vector<wire::PartName> on_disk;  // as far as this node was to write them
         wire::SnapshotId keep;
+        std::vector<wire::SnapshotId> older;  // that stay on disk beside `keep`
+        wire::SnapshotId last_flush;          // that the workers have asked for
         wire::SnapshotId written;
         wire::SnapshotId finished;
         Instant flushed_at;  // or first seen
         Duration flush_time{};
         std::string last_error;
+        Observations observations;
+        std::optional<OwnerFile> owner;
+        bool is_taken_over = false;  // by another job, so nothing is written any more
         int unused_rounds = 0;
         bool is_retiring = false;  // its parts leave the memory when they are on disk
 
@@ -68,6 +77,10 @@ private:
 
     [[nodiscard]] wire::PartAnswer act(Series& series, const wire::PartRequest& request, os::Fd& passed);
     [[nodiscard]] wire::PartAnswer act_on_part(Series& series, const wire::PartRequest& request, os::Fd& passed);
+    [[nodiscard]] wire::PartAnswer open_series(const wire::PartRequest& request);
+    void own(Series& series, const wire::PartRequest& request, const os::Fd& lock);
+    void observe(Series& series, const wire::PartRequest& request);
+    [[nodiscard]] static std::vector<DiskJob::SmallFile> small_files_of(const Series& series, const DiskJob& job);
     [[nodiscard]] static std::string list(const Series& series);
     void retire_all_but(const Series& wanted);
     void write_all(const std::string& directory, Series& series);
@@ -82,7 +95,11 @@ private:
     Children& children_;
     std::function<void(const std::string&)> warn_;
     std::map<std::pair<std::string, std::uint64_t>, Series> series_;
+    std::map<std::uint64_t, std::string> first_directories_;  // by the number of a series
+    bool awaits_choice_;      // --resume was passed, and no worker has shown that it knows the flag
     std::deque<Task> tasks_;  // the helper runs the first
+    const Series* last_resumed_ = nullptr;
+    bool is_stopping_ = false;
     Helper helper_;
     Instant started_at_;
     std::optional<Instant> progress_at_;  // of the helper; unset: it was said to hang

@@ -17,6 +17,7 @@
 #include "os/unix_socket.hpp"
 #include "os/wall_clock.hpp"
 #include "wire/checkpoint_mark.hpp"
+#include "wire/job_note.hpp"
 
 namespace ddl::run {
 namespace {
@@ -176,6 +177,10 @@ void WorkerChannel::readable(int fd) {
 bool WorkerChannel::answer_single_request(int fd, std::string_view bytes, os::Fd& passed) {
     if (marked_ && bytes.starts_with(wire::kMarkMagic)) {
         static_cast<void>(os::send_whole(fd, marked_(bytes.substr(wire::kMarkMagic.size()))));
+        return true;
+    }
+    if (noted_ && bytes.starts_with(wire::kNoteMagic)) {
+        static_cast<void>(os::send_whole(fd, noted_(bytes.substr(wire::kNoteMagic.size()))));
         return true;
     }
     if (const auto request = asked_for_parts_ ? wire::decode_part_request(bytes) : std::nullopt) {

@@ -86,6 +86,10 @@ public:
     void when_marked(std::function<std::string(std::string_view)> marked) {
         marked_ = std::move(marked);
     }
+    // The same for a request of wire/job_note.hpp.
+    void when_noted(std::function<std::string(std::string_view)> noted) {
+        noted_ = std::move(noted);
+    }
     // Answers a request of the current round about snapshots, on the given connection.
     void when_asked_for_parts(std::function<void(int, const wire::PartRequest&, os::Fd)> asked) {
         asked_for_parts_ = std::move(asked);
@@ -127,6 +131,7 @@ private:
     std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
     std::function<void(os::Fd, std::string_view)> asked_;
     std::function<std::string(std::string_view)> marked_;
+    std::function<std::string(std::string_view)> noted_;
     std::function<void(int, const wire::PartRequest&, os::Fd)> asked_for_parts_;
     std::function<void()> page_came_;
     StepSpan steps_of_ended_;

@@ -13,7 +13,7 @@ constexpr auto kind_names(const Command& /*tag*/) {
 constexpr auto kind_names(const Body& /*tag*/) {
     return std::to_array<std::string_view>({"", "request", "status", "done", "refusal", "report_ranks", "report",
                                             "leave", "set_size", "event", "marks", "check_client", "client_checked",
-                                            "import_record_wanted", "import_record"});
+                                            "import_record_wanted", "import_record", "notes"});
 }
 
 DDL_FIELDS(GetStatus, window, stacks)
@@ -28,6 +28,7 @@ DDL_FIELDS(Leave, reason, job_stops)
 DDL_FIELDS(SetSize, nodes, reason)
 DDL_FIELDS(EventLine, line)
 DDL_FIELDS(Marks, encoded)
+DDL_FIELDS(Notes, encoded)
 DDL_FIELDS(ImportRecordWanted, known)
 DDL_FIELDS(ImportRecord, encoded)
 DDL_FIELDS(CheckClient, client_address, client_port, store_address, store_port, asker)

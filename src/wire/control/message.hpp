@@ -84,6 +84,9 @@ struct EventLine {  // for --events; a coordinator that gathers none sends it ba
 struct Marks {
     std::string encoded;  // all checkpoint marks that the sender has
 };
+struct Notes {
+    std::string encoded;  // a NoteAnswer with the workers' notes that are news (wire/job_note.hpp)
+};
 
 struct ImportRecordWanted {  // by a node that has had no round; answered only if there is another one
     std::string known;       // the digest of the one that it has
@@ -107,7 +110,7 @@ struct ClientChecked {
 };
 
 using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
-                          EventLine, Marks, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord>;
+                          EventLine, Marks, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes>;
 
 struct Message {
     Body body;

@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "worker/agent_notes.hpp"
 #include "worker/nccl/device.hpp"
 #include "worker/nccl/outer_group.hpp"
 #include "worker/nccl/result_watch.hpp"
@@ -502,8 +503,8 @@ void SupervisedComm::on_exit(int status) {
         }
         if (Clock::now() >= say_at) {
             say_at = Clock::time_point::max();
-            std::fprintf(stderr, "ddlaunch: %s: this rank has finished, and waits for the others to close it too\n",
-                         (*closing)->label_.c_str());
+            tell_user(LogLevel::kWarning,
+                      (*closing)->label_ + ": this rank has finished, and waits for the others to close it too");
         }
         registry().changed.wait_for(lock, 100ms);
     }

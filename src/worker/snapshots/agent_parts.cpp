@@ -47,10 +47,7 @@ std::uint64_t AgentParts::memory_room() const {
 
 AgentParts::Answer AgentParts::ask(wire::PartAction action, const std::string& name, int passed,
                                    std::uint64_t number) const {
-    wire::PartRequest request = request_;
-    request.action = action;
-    request.name = name;
-    request.number = number;
+    const wire::PartRequest request = request_for(action, name, number);
     std::optional<Answer> answer = exchange(request, passed);
     if (!answer || answer->code == wire::PartAnswer::Code::kRefused) {
         throw_checkpoint_error(answer ? "the agent cannot hold another part" : "the agent does not answer");
@@ -68,6 +65,34 @@ void AgentParts::hold(const wire::PartName& name, int file) const {
 
 os::Fd AgentParts::get(const wire::PartName& name) const {
     return ask(wire::PartAction::kGet, wire::to_text(name)).passed;
+}
+
+std::optional<AgentParts::Answer> AgentParts::open_series(std::uint64_t series) const {
+    std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOpen, {}, series), -1);
+    return answer && answer->code == wire::PartAnswer::Code::kDone ? std::move(answer) : std::nullopt;
+}
+
+void AgentParts::observe(const wire::PartName& part, const std::string& line) const {
+    const os::Fd agent = line.size() <= wire::kMaxObservationBytes ? connect_to_agent(socket_) : os::Fd();
+    if (agent) {
+        const std::string name = concat({wire::to_text(part.snapshot), "\n", line});
+        static_cast<void>(os::send_whole(
+            agent.get(), wire::encode_part_request(request_for(wire::PartAction::kObserve, name, part.index))));
+    }
+}
+
+std::string AgentParts::observed(const wire::PartName& part) const {
+    const auto answer =
+        exchange(request_for(wire::PartAction::kObserved, wire::to_text(part.snapshot), part.index), -1);
+    return answer ? answer->text : "";
+}
+
+wire::PartRequest AgentParts::request_for(wire::PartAction action, std::string name, std::uint64_t number) const {
+    wire::PartRequest request = request_;
+    request.action = action;
+    request.name = std::move(name);
+    request.number = number;
+    return request;
 }
 
 }  // namespace ddl::worker

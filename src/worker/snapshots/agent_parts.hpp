@@ -27,7 +27,12 @@ public:
 
     Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
     void hold(const wire::PartName& name, int file) const;
-    [[nodiscard]] os::Fd get(const wire::PartName& name) const;  // none: it is not held
+    [[nodiscard]] os::Fd get(const wire::PartName& name) const;                   // none: it is not held
+    [[nodiscard]] std::optional<Answer> open_series(std::uint64_t series) const;  // nullopt: the agent is of 0.3.0
+
+    // The index of `part` is the rank. Adding a line does not wait for the agent, and is lost on one of 0.3.0.
+    void observe(const wire::PartName& part, const std::string& line) const;
+    [[nodiscard]] std::string observed(const wire::PartName& part) const;
 
     [[nodiscard]] const std::string& directory() const {
         return request_.directory;
@@ -40,6 +45,7 @@ public:
     }
 
 private:
+    [[nodiscard]] wire::PartRequest request_for(wire::PartAction action, std::string name, std::uint64_t number) const;
     [[nodiscard]] std::optional<Answer> exchange(const wire::PartRequest& request, int passed) const;
 
     std::string socket_;

@@ -1,12 +1,5 @@
 // snapshots.h: each function is one of snapshots.hpp, with its exceptions turned into values.
-#include "ddlaunch/snapshots.h"
-#include "ddlaunch/snapshots.hpp"
-#include "worker/c_calls.hpp"
-
-struct ddl_snapshots {
-    ddlaunch::Snapshots snapshots;
-    std::string folder{};
-};
+#include "worker/snapshots/c_handles.hpp"
 
 struct ddl_snapshot {
     ddlaunch::Snapshot snapshot;
@@ -16,14 +9,7 @@ struct ddl_snapshot {
 namespace {
 
 using ddl::worker::c::need;
-
-template <class Action>
-ddl_status status_of(const void* handle, Action&& action) {
-    return ddl::worker::c::with_message(nullptr, 0, [&] {
-        need(handle, "the handle");
-        std::forward<Action>(action)();
-    });
-}
+using ddl::worker::c::status_of;
 
 ddlaunch::SnapshotPart part_of(ddl_snapshot_part part) {
     return part == DDL_REPLICATED ? ddlaunch::SnapshotPart::kReplicated : ddlaunch::SnapshotPart::kOwn;

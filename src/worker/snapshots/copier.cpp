@@ -7,6 +7,7 @@
 #include "worker/quiet_thread.hpp"
 #include "worker/snapshots/part_format.hpp"
 #include "worker/snapshots/part_transfer.hpp"
+#include "worker/snapshots/retention.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -68,6 +69,7 @@ Copier::Copier(SnapshotSession& session, ResumeTask task, Exchange exchange)
       exchange_(std::move(exchange)),
       newest_(task_.chosen),
       on_disk_(task_.on_disk),
+      older_(task_.older),
       thread_(start_quiet_thread([this] { run(); })) {
 }
 
@@ -161,11 +163,21 @@ bool Copier::drop_unwanted() {
 
 Copier::DiskReport Copier::ask_about_disk() const {
     const auto interval = static_cast<std::uint64_t>(session_.options.disk_interval.count());
-    const AgentParts::Answer answer = session_.agent.ask(PartAction::kDisk, wire::to_text(on_disk_), -1, interval);
+    const AgentParts::Answer answer =
+        session_.agent.ask(PartAction::kDisk, kept_on_disk(on_disk_, older_), -1, interval);
     // In an earlier round, a node that has gone may have been writing a part.
     const SnapshotId written = wire::snapshot_in_name(answer.text).value_or(SnapshotId());
     return {answer.value != 0, answer.code == wire::PartAnswer::Code::kBusy,
             written.run == task_.next.run ? written : SnapshotId()};
+}
+
+// All nodes have written this snapshot.
+void Copier::on_written(const SnapshotId& id) {
+    if (on_disk_ && id != on_disk_) {
+        older_.insert(older_.begin(), on_disk_);
+        older_ = thin_out(id, std::move(older_));
+    }
+    on_disk_ = id;
 }
 
 bool Copier::process(SnapshotDraft& draft, Progress& progress) {
@@ -179,7 +191,9 @@ bool Copier::process(SnapshotDraft& draft, Progress& progress) {
          is_first ? checksum : 0, is_first ? ~checksum : 0, disk.is_due, disk.is_busy, disk.written.nonce,
          is_first ? ~disk.written.nonce : 0, draft.step, ~draft.step});
     progress.stall = stall_.add(std::chrono::nanoseconds(all[kStall]));
-    on_disk_ = disk.written && all[kWritten] == ~all[kWrittenComplement] ? disk.written : on_disk_;
+    if (disk.written && all[kWritten] == ~all[kWrittenComplement]) {
+        on_written(disk.written);
+    }
 
     SnapshotId id = task_.next;
     id.step = all[kStep];
@@ -213,7 +227,7 @@ bool Copier::process(SnapshotDraft& draft, Progress& progress) {
         session_.put_mark(id, count_);
     }
     if (is_first && (draft.is_before_stop || (all[kIsDiskDue] != 0 && all[kIsDiskBusy] == 0))) {
-        session_.agent.ask(PartAction::kDisk, wire::to_text(on_disk_));
+        session_.agent.ask(PartAction::kDisk, kept_on_disk(on_disk_, older_));
         session_.agent.ask(PartAction::kFlush, wire::to_text(id));
     }
     if (copy_error.empty()) {

@@ -72,6 +72,7 @@ private:
 
     void run();
     void adopt();
+    void on_written(const wire::SnapshotId& id);
     [[nodiscard]] bool process(SnapshotDraft& draft, Progress& progress);
     [[nodiscard]] DiskReport ask_about_disk() const;
     [[nodiscard]] std::string secure(SnapshotDraft& draft, const wire::SnapshotId& id, std::string& copy_error);
@@ -85,10 +86,11 @@ private:
     // Only the thread uses these.
     std::uint64_t count_ = 0;
     StallAccount stall_;
-    wire::SnapshotId newest_;   // that counts
-    wire::SnapshotId last_;     // that is decided; other parts up to it are unwanted
-    wire::SnapshotId on_disk_;  // the newest that is complete there
-    bool is_adopted_ = false;   // the nodes hold the parts that the task says
+    wire::SnapshotId newest_;              // that counts
+    wire::SnapshotId last_;                // that is decided; other parts up to it are unwanted
+    wire::SnapshotId on_disk_;             // the newest that is complete there
+    std::vector<wire::SnapshotId> older_;  // that stay there too
+    bool is_adopted_ = false;              // the nodes hold the parts that the task says
     Deadline::Clock::time_point next_copy_at_{};
     std::string copy_error_;
     std::set<std::string> warned_;

@@ -7,6 +7,7 @@
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "ddlaunch/report.hpp"
 #include "worker/snapshots/exchange.hpp"
 #include "worker/snapshots/part_transfer.hpp"
 #include "worker/snapshots/resume_codec.hpp"
@@ -23,6 +24,8 @@ using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
 // A directory that is there and cannot be read is not taken for an empty one.
 std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
     std::set<wire::PartName> parts;
+    std::set<std::uint64_t> other_keys;
+    std::set<std::uint64_t> recorded_keys;  // the choice of the training has dealt with those
     std::error_code error;
     for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
          file.increment(error)) {
@@ -34,9 +37,12 @@ std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoa
         } else if (part && part->snapshot.identity == agent.identity()) {
             parts.insert(*part);
         } else if (part) {
-            offer.sees_other_identity = true;
+            other_keys.insert(part->snapshot.identity);
+        } else if (const auto key = wire::training_in_name(name); key && !name.ends_with(".json")) {
+            recorded_keys.insert(*key);
         }
     }
+    offer.sees_other_identity = !std::ranges::includes(recorded_keys, other_keys);
     offer.on_disk = ranges_of(parts);
     return error == std::errc::no_such_file_or_directory ? std::error_code() : error;
 }
@@ -100,10 +106,11 @@ bool fetch_parts(SnapshotSession& session, Resumed& resumed, ResumeOffer& offer,
 
 void conclude(SnapshotSession& session, Resumed& resumed) {
     const ResumeTask& task = resumed.task;
-    for (const std::string_view line : split(task.message, '\n')) {
-        if (!line.empty()) {
-            warn_of_snapshots(line);
-        }
+    for (const std::string& line : task.warnings) {
+        warn_of_snapshots(line);
+    }
+    if (!task.outcome.empty()) {
+        tell_of_snapshots(LogLevel::kInfo, task.outcome);
     }
     if (!is_first_on_node(session.world)) {
         if (task.chosen.has(wire::SnapshotId::kHasReplicatedPart)) {
@@ -114,7 +121,7 @@ void conclude(SnapshotSession& session, Resumed& resumed) {
     wire::SnapshotId reached = task.next;
     reached.step = task.chosen.step;
     session.put_mark(reached, 0);
-    session.agent.ask(PartAction::kDisk, wire::to_text(task.on_disk));
+    session.agent.ask(PartAction::kDisk, kept_on_disk(task.on_disk, task.older));
     for (const wire::SnapshotId& id : task.rejected) {
         session.agent.ask(PartAction::kReject, wire::to_text(id));
     }
@@ -123,20 +130,22 @@ void conclude(SnapshotSession& session, Resumed& resumed) {
 }  // namespace
 
 Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::optional<ddlaunch::Store>& store,
-                        std::uint64_t at_least, const WaitLimit& limit) {
+                        ResumeRules rules, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
     ResumeOffer offer{static_cast<std::uint64_t>(world.node), std::move(contact)};
     FailedLoads failed = is_first_on_node(world) ? list_node(session, offer, limit) : FailedLoads();
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
-        const wire::SnapshotId next{.generation = world.generation,
-                                    .nonce = random_word() >> 16U,
-                                    .world_size = static_cast<std::uint64_t>(world.world_size),
-                                    .identity = session.agent.identity(),
-                                    .training = (random_word() >> 16U) | 1U};
-        const ResumeRules rules{session.agent.directory(), at_least, session.options.any_world_size, next};
+        rules.next = {.generation = world.generation,
+                      .nonce = random_word() >> 16U,
+                      .world_size = static_cast<std::uint64_t>(world.world_size),
+                      .identity = session.agent.identity(),
+                      .training = (random_word() >> 16U) | 1U};
         Resumed resumed{agree_on_resume(agreement, offer, rules)};
         const ResumeTask& task = resumed.task;
         if (!task.error.empty()) {
+            if (rules.exact_step) {
+                ddlaunch::do_not_retry("snapshots: " + task.error);
+            }
             throw_checkpoint_error(task.error);
         }
         if (store) {

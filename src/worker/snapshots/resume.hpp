@@ -19,9 +19,9 @@ struct Resumed {
     bool is_from_memory = true;
 };
 
-// `contact`: of this rank's PartServer, if it has one. A world of one needs no store.
+// `contact`: of this rank's PartServer, if it has one. A world of one needs no store. `rules.next` is set here.
 [[nodiscard]] Resumed resume_snapshot(SnapshotSession& session, Contact contact,
-                                      const std::optional<ddlaunch::Store>& store, std::uint64_t at_least,
+                                      const std::optional<ddlaunch::Store>& store, ResumeRules rules,
                                       const WaitLimit& limit);
 
 [[nodiscard]] bool has_snapshot_files(const AgentParts& agent);

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "worker/snapshots/retention.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -116,17 +117,19 @@ public:
         note_damage();
         choose_training();
         choose_snapshot();
+        name_further_snapshot();
         std::vector<ResumeTask> tasks(offers_.size(), common_);
         for (std::size_t node = 0; node < nodes_.size(); ++node) {
             assign(tasks, nodes_[node], nodes_[(node + 1) % nodes_.size()]);
         }
-        tasks.front().message = message_ + outcome(tasks);
+        tasks.front().outcome = outcome(tasks);
+        tasks.front().warnings = warnings_;
         return tasks;
     }
 
 private:
     void say(std::initializer_list<std::string_view> parts) {
-        message_ += concat(parts) + '\n';
+        warnings_.push_back(concat(parts));
     }
 
     void note_damage() {
@@ -189,17 +192,67 @@ private:
         return false;
     }
 
+    // The user has gone back to a step before this snapshot, now or earlier.
+    [[nodiscard]] bool is_abandoned(const SnapshotId& id) const {
+        if (rules_.exact_step) {  // the catalogue has the newest first
+            return common_.chosen ? id.step > *rules_.exact_step : id.step != *rules_.exact_step;
+        }
+        return id.run <= rules_.abandoned_run && (id.step > rules_.went_back_to || id.run > rules_.went_back_run);
+    }
+
     void choose_snapshot() {
         for (const auto& [id, copies] : catalogue_) {
-            if (!common_.on_disk && !rejected_.contains(id) && !missing_part(id, copies.on_disk)) {
-                common_.on_disk = id;
+            if (is_abandoned(id)) {
+                continue;
             }
-            if (!common_.chosen && id.step >= rules_.at_least && can_load(id, copies)) {
+            if (!rejected_.contains(id) && !missing_part(id, copies.on_disk)) {
+                keep_on_disk(id);
+            }
+            const bool is_wanted = id.step >= rules_.at_least && id.step == rules_.exact_step.value_or(id.step);
+            if (!common_.chosen && is_wanted && can_load(id, copies)) {
                 common_.chosen = id;
             }
         }
-        if (std::max(common_.chosen.step, rules_.at_least) < job_.step) {
+        common_.older = thin_out(common_.on_disk, std::move(common_.older));
+        if (rules_.exact_step && !common_.chosen) {
+            refuse_exact_step();
+        } else if (std::max(common_.chosen.step, rules_.at_least) < job_.step) {
             say({"this job had reached a snapshot of step ", std::to_string(job_.step), ", and has to go back"});
+        }
+    }
+
+    // Called for each snapshot that is complete on disk, the newest first.
+    void keep_on_disk(const SnapshotId& id) {
+        if (!common_.on_disk) {
+            common_.on_disk = id;
+        } else if (id.step < (common_.older.empty() ? common_.on_disk : common_.older.back()).step) {
+            common_.older.push_back(id);
+        }
+    }
+
+    void refuse_exact_step() {
+        std::string reason = warnings_.empty() ? "no node has a snapshot of that step" : warnings_.back();
+        if (*rules_.exact_step < rules_.at_least) {
+            reason = concat({"the program has loaded its own checkpoint of step ", std::to_string(rules_.at_least),
+                             "; move the checkpoints after that step away"});
+        }
+        common_.error = concat({"--resume=", std::to_string(*rules_.exact_step), ": ", reason});
+    }
+
+    // An earlier launch could not use that snapshot, and has started from an older state.
+    void name_further_snapshot() {
+        const std::uint64_t start = std::max(common_.chosen.step, rules_.at_least);
+        std::uint64_t furthest = start;
+        for (const auto& [id, copies] : catalogue_) {
+            if (id < common_.chosen || is_abandoned(id)) {
+                const bool is_whole = !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
+                furthest = is_whole ? std::max(furthest, id.step) : furthest;
+            }
+        }
+        if (furthest > start && job_.training == 0 && !rules_.exact_step) {
+            const std::string step = std::to_string(furthest);
+            say({"passing over the snapshot of step ", step, " in ", rules_.directory,
+                 ", because the training has gone back since it was taken; --resume=", step, " goes on from it"});
         }
     }
 
@@ -244,7 +297,7 @@ private:
             return concat({"the program's own checkpoint of step ", std::to_string(rules_.at_least),
                            " is the newest usable state"});
         }
-        return message_.empty() ? "" : "no snapshot is loaded: the program starts from its own checkpoint, or anew";
+        return warnings_.empty() ? "" : "no snapshot is loaded: the program starts from its own checkpoint, or anew";
     }
 
     const std::vector<ResumeOffer>& offers_;
@@ -254,7 +307,7 @@ private:
     std::vector<std::vector<std::uint64_t>> nodes_;  // their ranks
     wire::CheckpointMark job_;
     std::set<SnapshotId> rejected_;
-    std::string message_;
+    std::vector<std::string> warnings_;
 };
 
 }  // namespace
@@ -268,6 +321,14 @@ std::vector<PartRange> ranges_of(const std::set<PartName>& parts) {
         ranges.back().end = index + 1;
     }
     return ranges;
+}
+
+std::string kept_on_disk(const SnapshotId& newest, const std::vector<SnapshotId>& older) {
+    std::string names = wire::to_text(newest);
+    for (const SnapshotId& id : older) {
+        names += '\n' + wire::to_text(id);
+    }
+    return names;
 }
 
 std::vector<ResumeTask> plan_resume(const std::vector<ResumeOffer>& offers, const ResumeRules& rules) {

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -42,7 +43,7 @@ struct ResumeOffer {
     std::vector<PartRange> in_memory{};
     std::vector<PartRange> on_disk{};
     std::vector<wire::SnapshotId> rejected{};  // loading them has failed twice
-    bool sees_other_identity = false;
+    bool sees_other_identity = false;          // parts of another key, which has no record
     wire::CheckpointMark mark{};
 };
 
@@ -51,6 +52,10 @@ struct ResumeRules {
     std::uint64_t at_least = 0;
     bool any_world_size = false;
     wire::SnapshotId next{};  // of the snapshots to come; the plan chooses the run, and keeps a known training
+    std::optional<std::uint64_t> exact_step{};  // that the user asks for with --resume
+    std::uint64_t abandoned_run = 0;            // these three as in TrainingHistory
+    std::uint64_t went_back_run = 0;
+    std::uint64_t went_back_to = 0;
 };
 
 struct ResumeTask {
@@ -62,16 +67,22 @@ struct ResumeTask {
     std::uint64_t secret = 0;  // of the offer that this answers
     wire::SnapshotId chosen{};
     wire::SnapshotId next{};
-    wire::SnapshotId on_disk{};  // the newest that is complete there
+    wire::SnapshotId on_disk{};             // the newest that is complete there
+    std::vector<wire::SnapshotId> older{};  // that stay there too (retention.hpp)
     std::vector<wire::SnapshotId> rejected{};
     std::vector<wire::SnapshotId> incomplete{};  // and newer than the chosen one
     std::vector<Fetch> fetches{};                // the replicated part only for the first rank of a node
     std::vector<std::uint64_t> stays{};          // for that rank: whose own parts its node holds from now on
     std::uint64_t holder = 0;  // the rank that gets copies of this one's parts; its own: there is none
     Contact holder_contact{};
-    std::string error{};    // if not empty, nothing else counts
-    std::string message{};  // only for rank 0; a line each
+    std::string error{};  // if not empty, nothing else counts
+    // Only for rank 0.
+    std::vector<std::string> warnings{};
+    std::string outcome{};  // a line on where the round starts; empty: at the start of a new training
 };
+
+// The name of a request PartAction::kDisk.
+[[nodiscard]] std::string kept_on_disk(const wire::SnapshotId& newest, const std::vector<wire::SnapshotId>& older);
 
 // Both by rank.
 [[nodiscard]] std::vector<ResumeTask> plan_resume(const std::vector<ResumeOffer>& offers, const ResumeRules& rules);

@@ -1,12 +1,11 @@
 #include "worker/snapshots/session.hpp"
 
-#include <cstdio>
 #include <filesystem>
 #include <stdexcept>
 
 #include "base/concat.hpp"
-#include "base/text.hpp"
 #include "worker/agent_link.hpp"
+#include "worker/agent_notes.hpp"
 #include "worker/state/checksum.hpp"
 #include "worker/tls_keys.hpp"
 
@@ -25,16 +24,21 @@ std::string absolute_directory(const std::string& directory) {
 
 }  // namespace
 
+void tell_of_snapshots(LogLevel level, std::string_view what) {
+    tell_user(level, concat({"snapshots: ", what}));
+}
+
 void warn_of_snapshots(std::string_view what) {
-    std::fprintf(stderr, "ddlaunch: snapshots: %s\n", printable(what).c_str());
+    tell_of_snapshots(LogLevel::kWarning, what);
 }
 
 SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& directory,
                                  ddlaunch::SnapshotOptions own_options)
     : world(std::move(own_world)),
       options(std::move(own_options)),
+      named_directory(directory),
       agent(world.generation, absolute_directory(directory), checksum_of(options.identity)),
-      marks(concat({directory, "\nsnapshots\n", options.identity}), world.generation),
+      marks(directory, world.generation),
       key(world.source == ddlaunch::WorldSource::kDdlaunch && world.local_world_size < world.world_size
               ? checkpoint_key()
               : "") {
@@ -42,6 +46,13 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
         throw std::invalid_argument(
             "snapshots: the stall budget must be above 0 and at most 1, and the disk interval not negative");
     }
+}
+
+// Marks go by the directory as the program names it, since the nodes may have different working directories.
+void SnapshotSession::use_training(std::string directory, std::uint64_t training_key) {
+    const std::string name = directory == absolute_directory(named_directory) ? named_directory : directory;
+    marks = AgentMemory(concat({name, "\nsnapshots\n", std::to_string(training_key)}), world.generation);
+    agent = AgentParts(world.generation, std::move(directory), training_key);
 }
 
 void SnapshotSession::put_mark(const wire::SnapshotId& id, std::uint64_t count) const {

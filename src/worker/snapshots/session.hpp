@@ -6,6 +6,7 @@
 #include <string>
 #include <utility>
 
+#include "base/log_level.hpp"
 #include "ddlaunch/snapshots.hpp"
 #include "worker/snapshots/agent_parts.hpp"
 #include "worker/snapshots/part_pool.hpp"
@@ -13,11 +14,15 @@
 
 namespace ddl::worker {
 
-void warn_of_snapshots(std::string_view what);  // on stderr
+void tell_of_snapshots(LogLevel level, std::string_view what);
+void warn_of_snapshots(std::string_view what);
 
 struct SnapshotSession {
     // `directory` as the program has named it.
     SnapshotSession(ddlaunch::World own_world, const std::string& directory, ddlaunch::SnapshotOptions own_options);
+
+    // Before the threads start. `directory` is absolute, and `training_key` is that of the training's record.
+    void use_training(std::string directory, std::uint64_t training_key);
 
     [[nodiscard]] WaitLimit in_background(std::chrono::milliseconds timeout = WaitLimit().timeout) const {
         return {nullptr, timeout, &is_closing};
@@ -27,8 +32,9 @@ struct SnapshotSession {
 
     const ddlaunch::World world;
     const ddlaunch::SnapshotOptions options;
-    const AgentParts agent;
-    const AgentMemory marks;
+    const std::string named_directory;
+    AgentParts agent;
+    AgentMemory marks;
     const std::string key;  // read once, since the program may change its environment while the threads run
     PartPool pool{agent};
     std::atomic<bool> is_closing = false;

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <cstdlib>
 #include <stdexcept>
 #include <utility>
 
@@ -11,6 +12,7 @@
 #include "worker/agent_link.hpp"
 #include "worker/planned_stop.hpp"
 #include "worker/rounds.hpp"
+#include "worker/snapshots/access.hpp"
 #include "worker/snapshots/device_memory.hpp"
 #include "worker/snapshots/pacer.hpp"
 #include "worker/snapshots/part_transfer.hpp"
@@ -27,6 +29,7 @@ constexpr std::chrono::milliseconds kLookAtRound(20);
 constexpr std::chrono::seconds kLongestClose(2);
 constexpr std::chrono::seconds kLongestStop(2);
 constexpr int kBuffersPerPart = 2;
+constexpr std::size_t kMaxObservedBytes = 16384;
 
 // With several, none knows whether it is the last to be taken before a stop.
 std::atomic<int> running_snapshots = 0;
@@ -58,6 +61,26 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
     // A connection of its own.
     [[nodiscard]] std::optional<Store> connect(Store::Timeout timeout) const {
         return session.world.world_size == 1 ? std::nullopt : std::optional(session.world.connect_store({timeout}));
+    }
+
+    [[nodiscard]] worker::WaitLimit limit_of(Store::Timeout timeout) const {
+        worker::WaitLimit limit{round ? &*round : nullptr};
+        limit.timeout = timeout.count() < 0 ? limit.timeout : timeout;
+        return limit;
+    }
+
+    // Returns the store through which the ranks agree on their resume.
+    const std::optional<Store>& choose_training(const worker::WaitLimit& limit) {
+        if (!training) {
+            resume_store = round && session.world.world_size > 1 ? std::optional(round->store({limit.timeout}))
+                                                                 : connect(limit.timeout);
+            training.emplace(session, program, resume_store, limit);
+        }
+        return resume_store;
+    }
+
+    [[nodiscard]] ddl::wire::PartName observed_part() const {
+        return {observed_snapshot, static_cast<std::uint64_t>(session.world.rank)};
     }
 
     worker::Copier::Progress await_copier() {
@@ -136,14 +159,20 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
     const bool is_enabled;
     const pid_t owner = ::getpid();
     std::optional<Round> round;
+    worker::ProgramFacts program;
+    std::optional<worker::TrainingStart> training;
+    std::optional<Store> resume_store;
     std::optional<worker::PartServer> server;
     std::optional<worker::Copier> copier;
     std::optional<worker::Pacer> pacer;
 
     bool has_resumed = false;
-    ddl::wire::SnapshotId next;      // with the last step
-    ddl::wire::SnapshotId loading;   // until the program has gone on from it
-    std::uint64_t planned_stop = 0;  // the last that was due
+    ddl::wire::SnapshotId next;               // with the last step
+    ddl::wire::SnapshotId loading;            // until the program has gone on from it
+    ddl::wire::SnapshotId observed_snapshot;  // the last that was loaded or begun
+    bool delays_stop = false;                 // after the next snapshot
+    bool is_stop_pending = false;             // that snapshot was the last before a stop
+    std::uint64_t planned_stop = 0;           // the last that was due
     std::optional<std::uint64_t> stop_step;
     std::optional<std::uint64_t> due_step;
     SnapshotClock::time_point stalled_since;
@@ -187,23 +216,28 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
         }
         return std::nullopt;
     }
-    worker::WaitLimit limit{state.round ? &*state.round : nullptr};
-    limit.timeout = timeout.count() < 0 ? limit.timeout : timeout;
+    const worker::WaitLimit limit = state.limit_of(timeout);
+    state.program.has_loaded_checkpoint = state.program.has_loaded_checkpoint || at_least > 0;
+    const std::optional<Store> store = state.choose_training(limit);
+    if (state.training->is_finished()) {
+        std::exit(EXIT_SUCCESS);
+    }
     if (world.local_world_size < world.world_size && !state.server) {
         state.server.emplace(session);
     }
-    const std::optional<Store> store = state.round && world.world_size > 1
-                                           ? std::optional(state.round->store({limit.timeout}))
-                                           : state.connect(limit.timeout);
     const worker::Contact contact =
         state.server ? state.server->contact() : worker::Contact{worker::random_word(), 0, 0, {}};
-    worker::Resumed resumed = resume_snapshot(session, contact, store, at_least, limit);
+    worker::ResumeRules rules{session.agent.directory(), at_least, session.options.any_world_size};
+    state.training->restrict(rules);
+    worker::Resumed resumed = resume_snapshot(session, contact, store, std::move(rules), limit);
+    state.training->commit(resumed.task, store);
+    state.resume_store.reset();
     const auto exchange = [&](const std::optional<Store>& own, const char* thread) {
         return worker::Exchange(worker::prefixed(own, resumed.task.next, thread), world.rank, world.world_size);
     };
     state.has_resumed = true;
     state.next = resumed.task.next;
-    state.loading = resumed.task.chosen;
+    state.loading = state.observed_snapshot = resumed.task.chosen;
     state.planned_stop = worker::planned_stop_reached();
     worker::Exchange for_pacer = exchange(state.connect(limit.timeout), "pacer");
     state.copier.emplace(session, resumed.task, exchange(state.round ? state.connect(limit.timeout) : store, "copier"));
@@ -236,6 +270,7 @@ bool Snapshots::due(std::uint64_t step) noexcept {
     }
     if (state.stop_step && step > *state.stop_step) {
         state.stop_step.reset();
+        state.is_stop_pending = false;
         worker::pass_planned_stop();
     }
     const std::uint64_t stop = worker::planned_stop_at(step);
@@ -272,6 +307,7 @@ void Snapshots::begin(std::uint64_t step) {
     const bool was_due = std::exchange(state.due_step, std::nullopt) == step;
     state.stalled_since = SnapshotClock::now() - (called - (was_due ? state.stalled_since : called));
     state.next.step = step;
+    state.observed_snapshot = state.next;
     state.taken = std::min(state.taken + 1, kBuffersPerPart + 1);
     const auto now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
     state.draft = worker::SnapshotDraft{step, static_cast<std::uint64_t>(now), state.stop_step == step};
@@ -324,7 +360,10 @@ void Snapshots::done() {
         throw;
     }
     state.submit();
-    if (is_before_stop) {
+    if (std::exchange(state.delays_stop, false) && is_before_stop) {
+        state.await_copier();
+        state.is_stop_pending = true;
+    } else if (is_before_stop) {
         state.await_stop();
     }
 }
@@ -347,7 +386,57 @@ void Snapshots::finish() {
         ddl::wire::ProgressPage& page = worker::progress_page();
         page.snapshot.finished = page.steps.asked.load();
         state_->session.agent.ask(PartAction::kFinish, ddl::wire::to_text(state_->next));
+        if (worker::TrainingLead* const lead = state_->training->lead()) {
+            lead->on_ended();
+        }
     }
 }
+
+namespace detail {
+
+worker::ProgramFacts& SnapshotsAccess::program(Snapshots& snapshots) {
+    return snapshots.state_->program;
+}
+
+worker::TrainingStart* SnapshotsAccess::choose(Snapshots& snapshots, Store::Timeout timeout) {
+    if (Snapshots::State& state = *snapshots.state_; state.is_enabled) {
+        state.choose_training(state.limit_of(timeout));
+    }
+    return chosen(snapshots);
+}
+
+worker::TrainingStart* SnapshotsAccess::chosen(Snapshots& snapshots) {
+    Snapshots::State& state = *snapshots.state_;
+    return state.training && state.owner == ::getpid() ? &*state.training : nullptr;
+}
+
+void SnapshotsAccess::observe(Snapshots& snapshots, const std::string& line) {
+    if (const Snapshots::State& state = *snapshots.state_; state.is_running() && state.observed_snapshot) {
+        state.session.agent.observe(state.observed_part(), line);
+    }
+}
+
+// The agent has those of this launch, and the disk those of an earlier one.
+std::string SnapshotsAccess::observed(Snapshots& snapshots) {
+    const Snapshots::State& state = *snapshots.state_;
+    if (!state.is_running() || !state.observed_snapshot) {
+        return "";
+    }
+    const worker::AgentParts& agent = state.session.agent;
+    const std::string path = ddl::concat({agent.directory(), "/", ddl::wire::observations_name(state.observed_part())});
+    return agent.observed(state.observed_part()) + worker::read_start_of_file(path, kMaxObservedBytes).value_or("");
+}
+
+void SnapshotsAccess::delay_stop(Snapshots& snapshots) {
+    snapshots.state_->delays_stop = true;
+}
+
+void SnapshotsAccess::allow_stop(Snapshots& snapshots) {
+    if (std::exchange(snapshots.state_->is_stop_pending, false)) {
+        snapshots.state_->await_stop();
+    }
+}
+
+}  // namespace detail
 
 }  // namespace ddlaunch

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <cerrno>
-#include <cstdio>
 #include <system_error>
 #include <utility>
 
@@ -11,6 +10,7 @@
 #include "base/text.hpp"
 #include "ddlaunch/state.hpp"
 #include "os/unix_socket.hpp"
+#include "worker/agent_notes.hpp"
 #include "worker/nccl/result_watch.hpp"
 #include "worker/rounds.hpp"
 
@@ -26,7 +26,7 @@ void throw_with_errno(const std::string& what) {
 }
 
 void warn_of_checkpoint(const std::string& what) {
-    std::fprintf(stderr, "ddlaunch: checkpoint: %s\n", printable(what).c_str());
+    tell_user(LogLevel::kWarning, "checkpoint: " + what);
 }
 
 std::uint64_t random_word() {

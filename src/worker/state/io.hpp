@@ -22,7 +22,7 @@ inline constexpr std::size_t kChunkBytes = std::size_t{256} << 10U;
 
 [[noreturn]] void throw_checkpoint_error(const std::string& what);
 [[noreturn]] void throw_with_errno(const std::string& what);
-void warn_of_checkpoint(const std::string& what);  // on stderr
+void warn_of_checkpoint(const std::string& what);
 [[nodiscard]] std::uint64_t random_word();
 // To the Unix socket of that name; none unless a process of this user listens there.
 [[nodiscard]] os::Fd connect_locally(const std::string& name);

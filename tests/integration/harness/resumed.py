@@ -183,6 +183,7 @@ class Resumed:
             agent.expect(0, START_SECONDS)
         notes = self.notes()
         wrong = [note for note in notes if note["digest"] != self.expected.get((note["rank"], note["step"]))]
+        assert "differs from" not in self.job.said(), self._story()
         assert not wrong, f"the first wrong step: {wrong[0]}\n{self._story()}"
         assert {(note["rank"], note["step"]) for note in notes} == set(self.expected), self._story()
 

@@ -101,9 +101,9 @@ def file_being_written(pid, directory):
 
 
 def stop_writer(agent_pid, directory):
-    """If a child of the agent is writing a file there, suspends it as a disk that hangs would: (pid, file's name)."""
+    """If the agent is writing a file there, suspends it as a disk that hangs would: (pid, file's name)."""
     for pid in children(agent_pid):
-        if file_being_written(pid, directory):
+        if procfs.read(f"/proc/{pid}/comm") == b"ddl-snapshots\n" and file_being_written(pid, directory):
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGSTOP)
                 wait_until(lambda: procfs.stat_fields(pid)[:1] in (["T"], ["Z"], []), "it stops", 60)  # noqa: B023

@@ -6,25 +6,27 @@ Prints {case: "" or its traceback} as JSON.
 import builtins
 import contextlib
 import ctypes
-import functools
-import io
+import importlib
 import itertools
 import json
 import os
+import pickle
 import random
+import sys
 import time
 import traceback
 import types
 import weakref
+from pathlib import Path
 
 import ddlaunch
 import torch
-from ddlaunch import _loop, _loop_run, _replay, _tensors, resumable
+from ddlaunch import _check, _lines, _loop, _loop_run, _replay, _tensors, resumable
 from ddlaunch._buffers import Sink
 from torch import nn
 from torch.utils.data import DataLoader
 
-CASES, taken, log, finished, at_exit = [], [], [], [], []
+CASES, taken, log, finished, lines, verdicts = [], [], [], [], [], []
 
 
 class Part(Sink):
@@ -39,10 +41,11 @@ class Part(Sink):
 
 
 class Snapshots:
-    enabled, newest = True, None
+    enabled, newest, _handle = True, None, None
+    _describe = _delay_stop = _allow_stop = close = lambda *_: None
 
-    def __init__(self, *_, identity, **__):
-        Snapshots.identity = identity
+    def __init__(self, *_, **__):
+        pass
 
     def mark_loaded(self):
         pass
@@ -56,31 +59,47 @@ class Snapshots:
     @contextlib.contextmanager
     def taking(self, step):
         assert not taken or step > taken[-1].step
-        taken.append(types.SimpleNamespace(step=step, world_size=1, own=Part(0), replicated=Part(1), logged=len(log)))
+        taken.append(types.SimpleNamespace(step=step, world_size=1, own=Part(0), replicated=Part(1), logged=len(log),
+                                           observed=[]))
         yield taken[-1]
 
     def finish(self):
         finished[:] = [True]
 
 
+class Library:
+    """The calls of the check, and the route of the lines."""
+
+    ddl_is_launch_strict = bool
+
+    def ddl_tell_user(_is_warning, line):  # noqa: N805
+        lines.append(line.decode() + "\n")
+
+    def ddl_snapshots_observe(_handle, line):  # noqa: N805
+        taken[-1].observed.append(line)
+
+    def ddl_snapshots_observed(_handle):  # noqa: N805
+        return b"\n".join(Snapshots.newest.observed)
+
+    def ddl_snapshots_report_check(_handle, verdict, line):  # noqa: N805
+        verdicts.append((verdict, line.decode()))
+
+
 def run(loop, snapshot=None, launched=True):
     """What the loop has logged, its snapshots, and what ddlaunch has said."""
-    for one in (taken, log, finished, at_exit):
+    for one in (taken, log, finished, lines, verdicts):
         one.clear()
     Snapshots.newest, _loop.Progress.has_begun = snapshot, False
-    _loop_run.say_once.cache_clear()
+    _lines.warn_once.cache_clear()
     os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
     if not launched:
         del os.environ["DDLAUNCH_GENERATION"]
     torch.manual_seed(0)
     random.seed(0)
     model = nn.Sequential(nn.Linear(2, 4), nn.Dropout(0.5), nn.Linear(4, 1))
-    with contextlib.redirect_stderr(io.StringIO()) as said:
-        loop(model, torch.optim.Adam(model.parameters(), 0.1))
-    while at_exit:
-        at_exit.pop()()
+    loop(model, torch.optim.Adam(model.parameters(), 0.1))
     note(model, "end")
-    return list(log), list(taken), said.getvalue()
+    return list(log), list(taken), "".join(lines)
 
 
 def note(model, *values):
@@ -100,15 +119,18 @@ def case(function):
     return function
 
 
-def exact(snapshots):
+def exact(snapshots, finishes=True):
     def decorate(loop):
         def check():
             expected, _, _ = run(loop, launched=False)
             logged, points, said = run(loop)
-            assert (logged, len(points), said, finished) == (expected, snapshots, "", [True]), (len(points), said)
-            resumed = [(point, run(loop, point)) for point in points]
-            for point, (logged, _, said) in resumed:
+            assert (logged, len(points), said, any(finished)) == (expected, snapshots, "", finishes), said
+            resumed = [(point, run(loop, point), list(verdicts)) for point in points]
+            for point, (logged, _, said), given in resumed:
                 assert (logged, said) == (expected[point.logged:], ""), (point.step, said)
+                has_inputs = any(json.loads(line)["inputs"] for line in point.observed)
+                wanted = _check.Verdict.EXACT if has_inputs else _check.Verdict.UNCHECKED
+                assert [verdict for verdict, _ in given] in ([wanted], [wanted] * finishes), (point.step, given)
 
         check.__name__ = loop.__name__
         case(check)
@@ -329,7 +351,7 @@ def step_before_backward_is_no_boundary(model, optimizer):
         train(model, optimizer, torch.rand(1, 2), ends_step=step % 2 == 1)
 
 
-@exact(5)
+@exact(5, finishes=False)
 def endless_loop_with_a_prefetched_batch(model, optimizer):
     step, batch, began = 0, torch.rand(1, 2), time.perf_counter()
     start = began
@@ -480,53 +502,109 @@ def equal_states_have_equal_bytes():
     assert back[1] is back
 
 
-@case
-def the_identity_is_made_of_the_settings():
-    def command(*words):
-        _loop.sys.argv = ["train.py", *words]
-        return _loop._command()
+def named_in(said):
+    return sorted(line.split("`")[1] for line in said.splitlines())
 
-    plain = command("--lr", "1", "--config=settings.yaml")
-    assert plain == command("--local-rank=3", "--lr", "1", "--world_size", "8", "--resume", "--config=settings.yaml")
-    assert plain != command("--lr", "2", "--config=settings.yaml")
-    with open("settings.yaml", "w") as file:
-        file.write("lr: 3")
-    assert plain != command("--lr", "1", "--config=settings.yaml")
-    outputs = ("--output", "loss.json", "--metrics_file=loss.json")
-    before = command(*outputs)
-    with open("loss.json", "w") as file:
-        file.write("[0.5]")
-    assert command(*outputs) == before != command("--output", "other.json", "--metrics_file=loss.json")
-    commands = []
-    for text in ("fit(lr=0.1)", "# lr=5\nfit(lr=0.1)\nprint(3)", "fit(lr=0.2)"):
-        with open("train.py", "w") as file:
-            file.write(text)
-        commands.append(command())
-    assert commands[0] == commands[1] != commands[2]
-    for text in ("lr=.{}", "{{'lr': 0.{}}}", 'config["lr"] = 0.{}', "lr   = 1e-{}"):
-        commands = []
-        for digit in "12":
-            with open("train.py", "w") as file:
-                file.write(text.format(digit))
-            commands.append(command())
-        assert commands[0] != commands[1], text
+
+class Reader:
+    def __init__(self):
+        self.position = 0
+
+    def next_batch(self):
+        self.position += 1
+        return PLAIN[self.position:self.position + 1]
 
 
 @case
-def other_layers_or_optimizer_settings_make_another_training():
-    def identity(lr, layer=nn.ReLU, **options):
-        def loop(*_):
-            model = nn.Sequential(nn.Linear(2, 2), layer())
-            for _ in resumable(range(1), model, torch.optim.SGD(model.parameters(), lr), **options):
-                pass
-            at_exit.clear()  # it is unfinished
+def every_variable_that_is_lost_is_named():
+    def loop(model, optimizer):
+        best_weights, is_late, reader, average = None, False, Reader(), torch.zeros(4)
+        progress, settings = {"model": model, "count": 0}, types.SimpleNamespace(every=2, began=0)
+        for step in resumable(range(4), model, optimizer):
+            if step % settings.every == 0:
+                weights = model.state_dict()
+                best_weights = weights
+            if step == 1:
+                is_late = True
+            progress["count"] += 1
+            settings.began = step
+            average.lerp_(model[0].bias.detach(), 0.5)
+            train(model, optimizer, reader.next_batch(), is_late)
+        return best_weights
 
-        run(loop)
-        return Snapshots.identity
+    assert named_in(run(loop)[2]) == ["average", "best_weights", "is_late", "progress", "reader"], lines
 
-    first = identity(0.1)
-    assert len({first, identity(0.2), identity(0.1, nn.GELU)}) == 3 and identity(0.1) == first
-    assert identity(0.1, identity="mine") == identity(0.2, identity="mine")
+
+@case
+def a_resume_names_the_input_or_the_rate_that_differs():
+    def reading(model, optimizer):
+        reader = Reader()
+        for _ in resumable(range(6), model, optimizer):
+            train(model, optimizer, reader.next_batch())
+
+    def scheduled(model, optimizer):
+        progress = {"model": model, "count": 0}
+        for _ in resumable(range(6), model, optimizer):
+            progress["count"] += 1
+            optimizer.param_groups[0]["lr"] = progress["count"] / 8
+            train(model, optimizer, PLAIN)
+
+    for loop, words in ((reading, "input `0`"), (scheduled, "0.125 and was 0.5")):
+        run(loop, run(loop)[1][3])
+        ((verdict, line),) = verdicts
+        assert verdict == _check.Verdict.DIFFERED and words in line, line
+
+
+@case
+def inputs_may_differ_by_rounding_alone():
+    def is_same(one, other):
+        return _check._is_same(*(_check.summarize_inputs([tensor])["0"] for tensor in (one, other)))
+
+    values, tokens = torch.rand(64, 64), torch.randint(50_000, (8, 8))
+    assert is_same(values, values * (1 + 1e-7)) and is_same(values * torch.nan, values * torch.nan)
+    assert not is_same(values, values.flip(0)) and not is_same(values, values[:63])
+    assert not is_same(tokens, tokens + (torch.arange(64) == 9).view(8, 8))
+
+
+@case
+def a_model_that_is_saved_during_a_check_needs_no_ddlaunch():
+    def loop(model, optimizer):
+        for _ in resumable(range(2), model, optimizer):
+            saved = pickle.dumps(model)
+            assert b"ddlaunch" not in saved
+            pickle.loads(saved)(PLAIN)
+            train(model, optimizer, PLAIN)
+        assert not model._forward_pre_hooks
+
+    run(loop)
+
+
+COUNTING = """from ddlaunch import resumable
+def count(model, optimizer, train):
+    done = 0
+    for _ in resumable(range(4), model, optimizer):
+        done += 1
+        train(model, optimizer, done)
+"""
+
+
+@case
+def a_source_that_is_saved_again_ends_nothing():
+    sys.path.insert(0, os.getcwd())
+    edits = ["# moved\n\n" + COUNTING, COUNTING.replace("done += 1", "pass"), "def broken(\0", None]
+    for number, text in enumerate(edits):
+        file = Path(f"counting{number}.py")
+        file.write_text(COUNTING)
+        importlib.invalidate_caches()
+        count = importlib.import_module(file.stem).count
+        file.write_text(text) if text else file.unlink()
+
+        def loop(model, optimizer, count=count):
+            count(model, optimizer, lambda *state: train(*state[:2], PLAIN, state[2]))
+
+        expected, points, said = run(loop)
+        assert len(points) == 5 and (file.name in said) == (number > 0), said
+        assert number > 0 or run(loop, points[2])[0] == expected[2:]
 
 
 def outcome(function):
@@ -538,6 +616,7 @@ def outcome(function):
 
 
 if __name__ == "__main__":
-    _loop_run.Snapshots, _loop_run.broadcast = Snapshots, lambda value, _root: value
-    _loop_run.atexit = types.SimpleNamespace(register=lambda *call: at_exit.append(functools.partial(*call)))
+    _loop_run.open_training, _check.all_reduce = Snapshots, lambda values, _reduction: values
+    _check.library = _lines.library = Library
+    _loop_run.atexit = types.SimpleNamespace(register=lambda *_: None)
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -15,9 +15,10 @@ from pathlib import Path
 import ddlaunch
 import step_log
 import trainer_cases
-from ddlaunch import _replay, _trainer_common
+from ddlaunch import _identity, _replay, _trainer_common
 
 FRAMEWORK = sys.argv[1]
+WANTED = sys.argv[2:]
 IS_TRAINER = FRAMEWORK == "trainer"
 TOP = Path.cwd()
 script = importlib.import_module(f"snapshot_{FRAMEWORK}")
@@ -37,7 +38,8 @@ class Folder:
         log.write_text("")
         os.environ["TRAINING_LOG"] = str(log)
         trainer_cases.choose(f"snapshots=all {self.words} {words}".split())
-        _trainer_common._calls = itertools.count()
+        _identity._calls.clear()
+        sys.argv[1:] = [word for word in words.split() if word.startswith(("lr=", "accumulation="))]
         with contextlib.suppress(trainer_cases.Failure, SystemExit):
             script.main()
         ddlaunch.barrier()
@@ -158,7 +160,7 @@ def main():
     else:
         scenarios["sigterm"] = no_step_follows_the_snapshot_of_a_stop
     failed = []
-    for name in sys.argv[2:] or scenarios:
+    for name in WANTED or scenarios:
         try:
             scenarios[name]()
         except Exception:

@@ -5,7 +5,7 @@ ddl_unit_test(agent_test
           agent_table_test.cpp agent_saves_test.cpp save_signs_test.cpp
   LINKS ddl_core)
 ddl_unit_test(agent_parts_test
-  SOURCES agent_parts_test.cpp hang_watch_test.cpp output_watch_test.cpp stop_signals_test.cpp usual_silence_test.cpp
+  SOURCES agent_parts_test.cpp hang_watch_test.cpp job_notes_test.cpp output_watch_test.cpp stop_signals_test.cpp usual_silence_test.cpp
           raised_errors_test.cpp step_watch_test.cpp worker_group_test.cpp
   LINKS ddl_core)
 

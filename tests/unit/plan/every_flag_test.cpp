@@ -68,7 +68,9 @@ TEST(EveryFlag, OnFailuresAndMembershipIsJobWideOrKnownToBeANodesOwn) {
         "standalone nnodes rdzv-endpoint rdzv-backend rdzv-id "  // these say which job it is
         "join-timeout node-rank master-addr master-port local-addr token-file allow-users node-check on-node-excluded "
         "on-job-end hook-timeout end-notice restart-grace shutdown-timeout signals-to-handle forward-signals "
-        "signal-ranks-only teardown-timeout keep-children crash-stacks exit-code",
+        "signal-ranks-only teardown-timeout keep-children crash-stacks exit-code "
+        "resume",  // rank 0 decides, and the other nodes warn of a difference
+
         ' ');
     const JobSettings usual = make_plan(elastic_job(), host_with_token())->job;
     for (const FlagInfo& entry : flag_table()) {

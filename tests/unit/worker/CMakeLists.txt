@@ -23,7 +23,8 @@ ddl_unit_test(state_test
   SOURCES leftovers_test.cpp load_choice_test.cpp load_plan_test.cpp result_checks_test.cpp sampler_test.cpp state_test.cpp
   LINKS ddlaunch::worker_static ddl_core)
 ddl_unit_test(snapshots_test
-  SOURCES buffer_test.cpp exchange_test.cpp resume_plan_test.cpp snapshot_format_test.cpp
+  SOURCES buffer_test.cpp exchange_test.cpp resume_plan_test.cpp snapshot_format_test.cpp training_choice_test.cpp
+          training_record_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads)
 ddl_unit_test(report_test SOURCES report_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(checkpoint_test SOURCES checkpoint_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)

@@ -7,6 +7,7 @@
 #include <random>
 
 #include "worker/snapshots/resume_codec.hpp"
+#include "worker/snapshots/retention.hpp"
 
 namespace ddl::worker {
 namespace {
@@ -44,10 +45,59 @@ ResumeTask first_task(const std::vector<ResumeOffer>& offers, std::uint64_t at_l
     return plan_resume(offers, {"/dir", at_least, any_size, {.training = 5}}).front();
 }
 
+std::string lines_of(const ResumeTask& task) {
+    std::string lines;
+    for (const std::string& warning : task.warnings) {
+        lines += warning + "\n";
+    }
+    return lines + task.outcome;
+}
+
+// Steps 10 to 40 on a shared disk, and a request for one of them.
+ResumeTask task_for_step(std::uint64_t step, std::uint64_t at_least = 0) {
+    auto offers = nodes_of(2);
+    for (const std::uint64_t present : {10U, 20U, 30U, 40U}) {
+        put_on_shared_disk(offers, snapshot_of(present, 2));
+    }
+    return plan_resume(offers, {.directory = "/dir", .at_least = at_least, .exact_step = step}).front();
+}
+
+TEST(ResumePlan, GoesBackToTheStepThatTheUserNames) {
+    const ResumeTask task = task_for_step(20);
+    EXPECT_EQ(task.chosen.step, 20U);
+    EXPECT_EQ(task.on_disk, task.chosen);
+    EXPECT_THAT(task.older, ElementsAre(snapshot_of(10, 2)));
+    EXPECT_THAT(task_for_step(25).error, HasSubstr("--resume=25"));
+    EXPECT_THAT(task_for_step(20, 35).error, HasSubstr("35"));
+}
+
+TEST(ResumePlan, NamesAnAbandonedSnapshotAndDoesNotLoadIt) {
+    auto offers = nodes_of(2);
+    put_on_shared_disk(offers, snapshot_of(20, 2));
+    put_on_shared_disk(offers, snapshot_of(40, 2));
+    const ResumeTask task =
+        plan_resume(offers, {.directory = "/dir", .abandoned_run = 1, .went_back_run = 1, .went_back_to = 20}).front();
+    EXPECT_EQ(task.chosen.step, 20U);
+    EXPECT_THAT(task.warnings, ElementsAre(HasSubstr("--resume=40")));
+}
+
+TEST(Retention, KeepsThreeOlderSnapshotsThatReachFarBack) {
+    std::vector<SnapshotId> older;
+    for (std::uint64_t writes = 2; writes <= 3000; ++writes) {
+        older.insert(older.begin(), snapshot_of(100 * (writes - 1), 1));
+        older = thin_out(snapshot_of(100 * writes, 1), older);
+        ASSERT_EQ(older.size(), std::min<std::size_t>(writes - 1, kOlderSnapshotsOnDisk));
+        const auto age = [writes](const SnapshotId& id) {
+            return writes - id.step / 100;
+        };
+        ASSERT_TRUE(writes < 100 || (age(older.back()) >= 10 && age(older.front()) <= writes / 8)) << writes;
+    }
+}
+
 TEST(ResumePlan, SaysNothingAtTheStartOfATraining) {
     const ResumeTask task = first_task(nodes_of(2));
     EXPECT_FALSE(task.chosen);
-    EXPECT_EQ(task.message, "");
+    EXPECT_EQ(lines_of(task), "");
     EXPECT_EQ(task.next, (SnapshotId{.run = 1, .training = 5}));
 }
 
@@ -56,7 +106,7 @@ TEST(ResumePlan, PassesOverASnapshotThatAFaultHasCutShortInSilence) {
     offers[0].in_memory = {{snapshot_of(10, 2), 0, 2}, {snapshot_of(11, 2), 0, 1}};
     const ResumeTask task = first_task(offers);
     EXPECT_EQ(task.chosen.step, 10U);
-    EXPECT_EQ(task.message, "resuming from the snapshot of step 10 in memory");
+    EXPECT_EQ(lines_of(task), "resuming from the snapshot of step 10 in memory");
     EXPECT_EQ(task.next.run, 2U);
 }
 
@@ -67,12 +117,12 @@ TEST(ResumePlan, GoesBackToTheDiskWithALineWhenBothHoldersAreLost) {
     const ResumeTask task = first_task(offers);
     EXPECT_EQ(task.chosen.step, 4U);
     EXPECT_EQ(task.on_disk, task.chosen);
-    EXPECT_THAT(task.message, AllOf(HasSubstr("step 10 is incomplete"), HasSubstr("rank 1"), HasSubstr("go back"),
-                                    HasSubstr("step 4 in /dir")));
+    EXPECT_THAT(lines_of(task), AllOf(HasSubstr("step 10 is incomplete"), HasSubstr("rank 1"), HasSubstr("go back"),
+                                      HasSubstr("step 4 in /dir")));
 }
 
 TEST(ResumePlan, SaysSoWhenNothingIsLeft) {
-    EXPECT_THAT(first_task(nodes_of(2, 10)).message, AllOf(HasSubstr("step 10"), HasSubstr("no snapshot is loaded")));
+    EXPECT_THAT(lines_of(first_task(nodes_of(2, 10))), AllOf(HasSubstr("step 10"), HasSubstr("no snapshot is loaded")));
 }
 
 TEST(ResumePlan, PrefersTheProgramsCheckpointOnlyIfItIsNewer) {
@@ -80,7 +130,7 @@ TEST(ResumePlan, PrefersTheProgramsCheckpointOnlyIfItIsNewer) {
     offers[0].in_memory = {{snapshot_of(10, 1), 0, 1}};
     EXPECT_EQ(first_task(offers, 10).chosen.step, 10U);
     EXPECT_FALSE(first_task(offers, 11).chosen);
-    EXPECT_THAT(first_task(offers, 11).message, AllOf(HasSubstr("checkpoint of step 11"), Not(HasSubstr("go back"))));
+    EXPECT_THAT(lines_of(first_task(offers, 11)), AllOf(HasSubstr("checkpoint of step 11"), Not(HasSubstr("go back"))));
 }
 
 TEST(ResumePlan, LoadsOnlyReplicatedStateAtAnotherWorldSize) {
@@ -89,7 +139,7 @@ TEST(ResumePlan, LoadsOnlyReplicatedStateAtAnotherWorldSize) {
         auto offers = nodes_of(3);
         put_on_shared_disk(offers, snapshot_of(10, 2, layout));
         const ResumeTask task = first_task(offers, 0, any_size);
-        EXPECT_EQ(task.message.find("world of size 2") == std::string::npos, static_cast<bool>(task.chosen));
+        EXPECT_EQ(lines_of(task).find("world of size 2") == std::string::npos, static_cast<bool>(task.chosen));
         return static_cast<bool>(task.chosen);
     };
     EXPECT_TRUE(is_loaded(SnapshotId::kHasReplicatedPart, false));
@@ -124,7 +174,7 @@ TEST(ResumePlan, SetsAsideWhatHasFailedToLoadTwice) {
     EXPECT_EQ(task.chosen.step, 4U);
     EXPECT_EQ(task.on_disk.step, 4U);
     EXPECT_THAT(task.rejected, ElementsAre(snapshot_of(10, 2)));
-    EXPECT_THAT(task.message, HasSubstr("/dir/rejected"));
+    EXPECT_THAT(lines_of(task), HasSubstr("/dir/rejected"));
 }
 
 TEST(ResumePlan, NeverLoadsAnotherTraining) {
@@ -133,7 +183,7 @@ TEST(ResumePlan, NeverLoadsAnotherTraining) {
     auto offers = nodes_of(1, 0);
     put_on_shared_disk(offers, foreign);
     EXPECT_FALSE(first_task(offers).chosen);
-    EXPECT_THAT(first_task(offers).message, HasSubstr("another training"));
+    EXPECT_THAT(lines_of(first_task(offers)), HasSubstr("another training"));
     offers[0].mark = {};
     EXPECT_EQ(first_task(offers).next.training, 78U) << "a launch takes up the training that it finds";
     put_on_shared_disk(offers, snapshot_of(4, 1));

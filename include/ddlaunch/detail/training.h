@@ -1,0 +1,63 @@
+/* What the Python package tells the library about a training, beyond <ddlaunch/snapshots.h>: which one it is, and how
+ * a resume has compared with the run before it. Programs do not use it directly.
+ *
+ * The calls are for the thread that takes the snapshots. Texts that they return are valid until their next call. */
+#ifndef DDLAUNCH_DETAIL_TRAINING_H
+#define DDLAUNCH_DETAIL_TRAINING_H
+
+#include <ddlaunch/snapshots.h>
+
+#ifdef __cplusplus
+extern "C" {
+#endif
+
+typedef enum ddl_training_fact {
+    DDL_FACT_ARGUMENT = 0, /* the next one of the command, which begins with the program */
+    DDL_FACT_MODEL = 1,  /* a digest of the state's shapes; without an identity, the command then names the training */
+    DDL_FACT_CALL = 2,   /* as decimal text: the earlier trainings of this model, process and directory */
+    DDL_FACT_MODULE = 3, /* NAME=PATH of a module that belongs to the program */
+    DDL_FACT_SETTINGS = 4, /* the path of a file that the program has read */
+    DDL_FACT_OUTPUT = 5,   /* the path of a file that it has written; also after the resume */
+    DDL_FACT_CHECKPOINT =
+        6, /* the path that the user has named; empty: the program has loaded one whose path is unknown */
+    DDL_FACT_LEGACY_IDENTITY = 7, /* under which release 0.3.0 has kept this training's snapshots */
+    DDL_FACT_REMARKS = 8          /* any text, for the record; after ddl_snapshots_choose() */
+} ddl_training_fact;
+
+/* All ranks learn `is_finished`, and only rank 0 the rest. */
+typedef struct ddl_training_choice {
+    int is_finished; /* the process is to exit with 0, as --resume=latest asks */
+    int is_new;
+    int is_of_release_0_3;
+    int is_directory_used_by_others; /* since this training's last round */
+    int goes_back;                   /* to the step that --resume names */
+    const char* remarks;
+} ddl_training_choice;
+
+typedef enum ddl_resume_check { DDL_UNCHECKED = 0, DDL_EXACT = 1, DDL_DIFFERED = 2 } ddl_resume_check;
+
+/* Only what rank 0 says counts. */
+DDL_API ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value);
+/* The first half of ddl_snapshots_resume(), for a caller that needs the choice before the second. */
+DDL_API ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_choice* choice, int64_t timeout_ms);
+
+/* Adds a line of at most 900 bytes to what this rank has seen since the last snapshot was begun or loaded. */
+DDL_API void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line);
+/* The lines that this rank has added to the loaded snapshot in earlier rounds, as far as this node has them. */
+DDL_API const char* ddl_snapshots_observed(ddl_snapshots* snapshots);
+DDL_API void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check, const char* line);
+/* 1: a difference must end the job (--strict). */
+DDL_API int ddl_is_launch_strict(void);
+
+/* Lets the program go on after its next snapshot, even before a planned stop, until it calls the second function. */
+DDL_API void ddl_snapshots_delay_stop(ddl_snapshots* snapshots);
+DDL_API ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots);
+
+/* Has the agent print a line and write it to --events. Any thread may call. */
+DDL_API void ddl_tell_user(int is_warning, const char* line);
+
+#ifdef __cplusplus
+}
+#endif
+
+#endif

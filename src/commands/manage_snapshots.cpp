@@ -1,0 +1,259 @@
+// `ddlaunch snapshots`: lists, verifies and discards the snapshots in a directory, without a running job.
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <ctime>
+#include <filesystem>
+#include <functional>
+
+#include "base/concat.hpp"
+#include "base/plural.hpp"
+#include "base/text.hpp"
+#include "commands/subcommands.hpp"
+#include "run/views/view_text.hpp"
+#include "worker/snapshots/part_file.hpp"
+#include "worker/training/directory.hpp"
+#include "worker/training/ownership.hpp"
+
+namespace ddl::commands {
+namespace {
+
+using StoredTrainings = std::map<std::uint64_t, worker::TrainingFiles>;
+using StoredSnapshots = std::map<wire::SnapshotId, std::vector<wire::PartName>, std::greater<>>;  // the newest first
+using SnapshotRow = std::array<std::string, 7>;
+
+StoredSnapshots snapshots_of(const worker::TrainingFiles& files) {
+    StoredSnapshots snapshots;
+    for (const wire::PartName& part : files.parts) {
+        snapshots[part.snapshot].push_back(part);
+    }
+    return snapshots;
+}
+
+std::string size_text(std::uint64_t bytes) {
+    constexpr std::array<const char*, 5> kUnits{"B", "KiB", "MiB", "GiB", "TiB"};
+    std::size_t unit = 0;
+    while (unit + 1 < kUnits.size() && bytes >> (10 * (unit + 1)) > 0) {
+        ++unit;
+    }
+    const std::uint64_t tenths = bytes * 10 >> (10 * unit);
+    return unit == 0 ? run::filled("{} B", {bytes}) : run::filled("{}.{} {}", {tenths / 10, tenths % 10, kUnits[unit]});
+}
+
+// "complete", or how many of its parts the directory has.
+std::string completeness(const wire::SnapshotId& id, std::size_t present) {
+    const std::uint64_t needed = (id.has(wire::SnapshotId::kHasOwnParts) ? id.world_size : 0) +
+                                 (id.has(wire::SnapshotId::kHasReplicatedPart) ? 1 : 0);
+    return present >= needed ? "complete" : run::filled("{} of {} parts", {present, needed});
+}
+
+std::string table_text(const std::vector<SnapshotRow>& rows) {
+    std::array<std::size_t, std::tuple_size_v<SnapshotRow>> widths{};
+    for (const SnapshotRow& row : rows) {
+        std::ranges::transform(row, widths, widths.begin(),
+                               [](const std::string& cell, std::size_t width) { return std::max(cell.size(), width); });
+    }
+    std::string text;
+    for (const SnapshotRow& row : rows) {
+        for (std::size_t column = 0; column + 1 < row.size(); ++column) {
+            text += row[column] + std::string(widths[column] + 2 - row[column].size(), ' ');
+        }
+        text += row.back() + "\n";
+    }
+    return text;
+}
+
+class SnapshotDirectory {
+public:
+    SnapshotDirectory(std::string path, StoredTrainings trainings)
+        : path_(std::move(path)), trainings_(std::move(trainings)) {
+    }
+
+    // Keeps only the training with this name, or only the snapshots of this step. False: there is none.
+    [[nodiscard]] bool select(const std::string& selection) {
+        const auto key = wire::training_in_name(selection);
+        const auto is_other_step = [&selection](const std::optional<wire::SnapshotId>& id) {
+            return !id || std::to_string(id->step) != selection;
+        };
+        for (auto& [own_key, files] : trainings_) {
+            if (!key) {
+                std::erase_if(files.parts, [&](const wire::PartName& part) { return is_other_step(part.snapshot); });
+                std::erase_if(files.others,
+                              [&](const auto& name) { return is_other_step(wire::snapshot_in_name(name)); });
+            }
+        }
+        std::erase_if(trainings_,
+                      [&key](const auto& one) { return key ? one.first != *key : one.second.parts.empty(); });
+        is_one_step_ = !key;
+        return !trainings_.empty();
+    }
+
+    [[nodiscard]] int list() {
+        std::vector<SnapshotRow> rows{{"STEP", "AGE", "SIZE", "WORLD SIZE", "STATE", "TRAINING", "COMMAND"}};
+        for (const auto& [key, files] : trainings_) {
+            const std::optional<worker::TrainingRecord> record = read_record(files);
+            const std::string name = wire::training_name(key);
+            const std::string command = record ? command_of(record->description) : "(unknown)";
+            if (files.is_finished) {
+                rows.push_back({"-", age_of(files.record), "-", "-", "finished", name, command});
+            }
+            for (const auto& [id, parts] : snapshots_of(files)) {
+                const bool is_abandoned =
+                    record && id.run <= record->history.abandoned_run &&
+                    (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
+                rows.push_back({std::to_string(id.step), age_of(wire::to_text(parts.front())), size_of(parts),
+                                std::to_string(id.world_size),
+                                completeness(id, parts.size()) + (is_abandoned ? ", abandoned" : ""), name, command});
+            }
+        }
+        return finish(rows.size() > 1 ? table_text(rows) : nothing_found());
+    }
+
+    [[nodiscard]] int verify() {
+        std::string text;
+        for (const auto& [key, files] : trainings_) {
+            static_cast<void>(read_record(files));
+            for (const auto& [id, parts] : snapshots_of(files)) {
+                const std::string state = completeness(id, parts.size());
+                const std::string damage = damage_in(parts);
+                has_found_fault_ = has_found_fault_ || state != "complete" || !damage.empty();
+                text += run::filled("step {} of {}: {}{}\n",
+                                    {id.step, wire::training_name(key), state, damage.empty() ? ", intact" : damage});
+            }
+        }
+        return finish(text.empty() ? nothing_found() : text);
+    }
+
+    [[nodiscard]] int discard() {
+        if (is_one_step_ && trainings_.size() > 1) {
+            return complain({"snapshots: several trainings have that step; discard one of them by its name"});
+        }
+        for (const auto& [key, files] : trainings_) {
+            if (worker::is_any_owner_alive(path_, files.owners)) {
+                return complain({concat(
+                    {"snapshots: a running job uses ", wire::training_name(key), " in ", path_, "; stop it first"})});
+            }
+        }
+        std::size_t count = 0;
+        for (const auto& [key, files] : trainings_) {
+            count += snapshots_of(files).size();
+            remove_files(files);
+        }
+        return finish(concat({"Discarded ", counted_text(count, "snapshot"), " in ", printable(path_), ".\n"}));
+    }
+
+private:
+    [[nodiscard]] std::string path_of(const std::string& name) const {
+        return concat({path_, "/", name});
+    }
+
+    [[nodiscard]] std::string nothing_found() const {
+        return concat({"There are no snapshots in ", printable(path_), ".\n"});
+    }
+
+    [[nodiscard]] int finish(const std::string& text) const {
+        return print(text) != 0 || has_found_fault_ ? 1 : 0;
+    }
+
+    void report_fault(const std::string& line) {
+        static_cast<void>(complain({"snapshots: " + line}));
+        has_found_fault_ = true;
+    }
+
+    [[nodiscard]] std::optional<worker::TrainingRecord> read_record(const worker::TrainingFiles& files) {
+        if (files.record.empty()) {
+            return std::nullopt;
+        }
+        const Result<worker::TrainingRecord> record = worker::read_training_record(path_of(files.record));
+        if (!record) {
+            report_fault(record.error().message);
+            return std::nullopt;
+        }
+        return *record;
+    }
+
+    [[nodiscard]] static std::string command_of(const worker::Description& description) {
+        const std::string task = description.array_task.empty() ? "" : " (array task " + description.array_task + ")";
+        return printable(worker::command_text(description.arguments) + task);
+    }
+
+    [[nodiscard]] std::string age_of(const std::string& name) const {
+        struct stat facts {};
+        if (::stat(path_of(name).c_str(), &facts) != 0) {
+            return "-";
+        }
+        return run::span_text(std::max<std::int64_t>(std::time(nullptr) - facts.st_mtime, 0) * 1000);
+    }
+
+    [[nodiscard]] std::string size_of(const std::vector<wire::PartName>& parts) const {
+        std::uint64_t bytes = 0;
+        for (const wire::PartName& part : parts) {
+            std::error_code gone;
+            const std::uint64_t size = std::filesystem::file_size(path_of(wire::to_text(part)), gone);
+            bytes += gone ? 0 : size;
+        }
+        return size_text(bytes);
+    }
+
+    [[nodiscard]] std::string damage_in(const std::vector<wire::PartName>& parts) const {
+        std::string damage;
+        for (const wire::PartName& part : parts) {
+            if (const Result<void> intact = worker::verify_part_file(path_of(wire::to_text(part)), part); !intact) {
+                damage += concat({"; ", wire::to_text(part), ": ", intact.error().message});
+            }
+        }
+        return damage;
+    }
+
+    // The record goes last. Without it, parts that an interrupted call leaves would look like those of release 0.3.0.
+    void remove_files(const worker::TrainingFiles& files) {
+        std::vector<std::string> names = files.others;
+        for (const wire::PartName& part : files.parts) {
+            names.push_back(wire::to_text(part));
+        }
+        if (!is_one_step_) {
+            names.insert(names.end(), files.owners.begin(), files.owners.end());
+            names.push_back(files.record);
+        }
+        for (const std::string& name : names) {
+            if (std::error_code error; !name.empty() && (std::filesystem::remove_all(path_of(name), error), error)) {
+                report_fault(concat({"cannot remove ", path_of(name), ": ", error.message()}));
+                return;
+            }
+        }
+    }
+
+    std::string path_;
+    StoredTrainings trainings_;
+    bool is_one_step_ = false;  // only the snapshots of one step are selected
+    bool has_found_fault_ = false;
+};
+
+}  // namespace
+
+int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*/) {
+    if (std::error_code error; !std::filesystem::is_directory(request.directory, error)) {
+        return complain(
+            {concat({"snapshots: ", request.directory, ": ", error ? error.message() : "Not a directory"})});
+    }
+    Result<StoredTrainings> trainings = worker::list_trainings(request.directory);
+    if (!trainings) {
+        return complain({"snapshots: " + trainings.error().message});
+    }
+    SnapshotDirectory directory(request.directory, std::move(*trainings));
+    if (!request.selection.empty() && !directory.select(request.selection)) {
+        return complain({concat({"snapshots: ", request.directory, " has no step or training ", request.selection,
+                                 "; `ddlaunch snapshots list` shows what it has"})});
+    }
+    if (request.verb == "list") {
+        return directory.list();
+    }
+    return request.verb == "verify" ? directory.verify() : directory.discard();
+}
+
+}  // namespace ddl::commands

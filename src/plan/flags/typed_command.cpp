@@ -1,0 +1,39 @@
+#include "plan/flags/typed_command.hpp"
+
+#include <utility>
+
+#include "plan/secrets.hpp"
+#include "plan/shell_words.hpp"
+
+namespace ddl::plan {
+
+std::string typed_again(const Requested& typed) {
+    if (!typed.command_line.empty()) {
+        return typed.command_line;
+    }
+    std::vector<std::string> words = {"ddlaunch"};
+    for (const FlagInfo& entry : flag_table()) {
+        if (typed.is_typed(entry.flag)) {
+            const std::string name = spelling(entry.flag);
+            words.push_back(entry.takes_value() ? name + "=" + typed.text(entry.flag) : name);
+        }
+    }
+    if (typed.program.size() > 1 && typed.program[1] == "--") {  // which would be dropped otherwise
+        words.emplace_back("--");
+    }
+    words.insert(words.end(), typed.program.begin(), typed.program.end());
+    return command_line(words);
+}
+
+// Another launcher's line has no place for our flag, so it gets the flag's variable.
+TypedCommand typed_around_resume(Requested typed) {
+    if (!typed.command_line.empty()) {
+        return {variable_name(Flag::kResume) + "=", typed.command_line};
+    }
+    typed.unset(Flag::kResume);
+    typed.program = without_secrets(std::move(typed.program));
+    const std::string line = typed_again(typed);
+    return {.after_resume = line.substr(line.find(' ') + 1)};
+}
+
+}  // namespace ddl::plan

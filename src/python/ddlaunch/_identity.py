@@ -1,0 +1,53 @@
+"""Opens the snapshots of an adapter's training, and tells the library what says which training that is.
+
+The library decides, by the same rules for all languages (docs/reference/trainings.md).
+"""
+from __future__ import annotations
+
+import collections
+import hashlib
+import os
+import sys
+import threading
+import weakref
+from typing import Any
+
+from . import _program_files
+from ._snapshots import Fact, Snapshots
+
+_calls: collections.Counter[tuple[str, str, str]] = collections.Counter()
+
+
+def digest(*values: Any) -> str:
+    return hashlib.sha256(ascii(values).encode()).hexdigest()[:16]
+
+
+def open_training(directory: str | os.PathLike, identity: str | None, model: str, **options: Any) -> Snapshots:
+    """`model` describes the names and shapes of the state. Without an `identity`, the command names the training."""
+    snapshots = Snapshots(directory, identity=identity or "", **options)
+    training = (os.path.abspath(directory), identity or "", model)
+    snapshots._describe(Fact.MODEL, digest(model))
+    snapshots._describe(Fact.CALL, str(_calls[training]))
+    _calls[training] += 1
+    if not identity and os.environ.get("RANK", "0") == "0":
+        _describe_files(snapshots)
+    return snapshots
+
+
+def _describe_files(snapshots: Snapshots) -> None:
+    for name, path in _program_files.own_modules().items():
+        snapshots._describe(Fact.MODULE, f"{name}={path}")
+    for path in _program_files.settings_files():
+        snapshots._describe(Fact.SETTINGS, path)
+    for path in _program_files.written_files():
+        snapshots._describe(Fact.OUTPUT, path)
+
+    reference, thread = weakref.ref(snapshots), threading.get_ident()
+
+    def on_write(path: str) -> None:
+        still_open = reference()
+        if still_open and still_open._handle and threading.get_ident() == thread:  # the library serves one thread
+            still_open._describe(Fact.OUTPUT, path)
+
+    named = [argument.rpartition("=")[2] for argument in sys.argv[1:]]
+    _program_files.when_written(named, on_write)

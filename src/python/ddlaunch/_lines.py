@@ -1,0 +1,24 @@
+"""The package's lines for the user. The agent prints them, and writes them to --events."""
+from __future__ import annotations
+
+import functools
+import os
+
+from ._library import library
+
+
+def say(line: str) -> None:
+    """Only rank 0's lines are printed, here and below."""
+    _tell(line, is_warning=False)
+
+
+def warn(line: str) -> None:
+    _tell(line, is_warning=True)
+
+
+warn_once = functools.lru_cache(maxsize=None)(warn)
+
+
+def _tell(line: str, is_warning: bool) -> None:
+    if os.environ.get("RANK", "0") == "0":
+        library.ddl_tell_user(is_warning, f"snapshots: {line}".encode(errors="replace"))

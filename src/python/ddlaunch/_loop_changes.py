@@ -1,0 +1,80 @@
+"""Notices the objects that a loop changes in place, such as a reader, a meter or a dict with a counter.
+
+No snapshot brings them back, so resumable() names them. It compares a summary of each object, down to its
+members' members.
+"""
+from __future__ import annotations
+
+import collections
+import inspect
+import itertools
+import random
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+_DEPTH = 3
+_MAX_MEMBERS = 32  # that are looked at in one object or container
+_MAX_TENSORS = 4  # likewise in a module
+_MAX_ELEMENTS = 1024  # likewise in an array
+# Objects of these packages report on a training, or serve only this process.
+_NO_STATE = ("tqdm", "rich", "logging", "io", "_io", "contextlib", "threading", "wandb", "tensorboardX", "ddlaunch",
+             "torch.utils.tensorboard", "torch.amp.autocast_mode", "torch.profiler")
+
+
+def outline(value: Any, restored: Collection[int], depth: int = _DEPTH) -> Any:
+    """Differs after most changes of the value. `restored` has the ids of the objects that a snapshot does hold."""
+    try:
+        return _outline(value, restored, depth)
+    except Exception:  # an odd object, such as a dead proxy or a nested tensor, must not end the training
+        return None
+
+
+def _outline(value: Any, restored: Collection[int], depth: int) -> Any:
+    if value is None or isinstance(value, (bool, int, float, str)):
+        return repr(value)  # NaN equals nothing else
+    if id(value) in restored or not depth or _has_no_state(value):
+        return None
+    if isinstance(value, torch.Tensor):
+        return _outline_of_tensor(value)
+    if isinstance(value, torch.nn.Module):
+        own = (one for one in value.parameters() if id(one) not in restored)
+        return [_outline_of_tensor(one) for one in itertools.islice(own, _MAX_TENSORS)]
+    if isinstance(value, (dict, list, tuple, set, collections.deque)):
+        members = value.values() if isinstance(value, dict) else value
+        return len(value), [outline(one, restored, depth - 1) for one in list(itertools.islice(members, _MAX_MEMBERS))]
+    if isinstance(value, random.Random) or type(value).__module__.startswith("numpy"):
+        return _outline_of_numbers(value)
+    attributes = list(vars(value).items())[:_MAX_MEMBERS]
+    return {name: outline(one, restored, depth - 1) for name, one in attributes}
+
+
+def has_changed(before: Any, now: Any) -> bool:
+    """An attribute that appears later is usually a cache."""
+    if isinstance(before, dict) and isinstance(now, dict):
+        return any(has_changed(before[name], now[name]) for name in before.keys() & now.keys())
+    return bool(before != now)
+
+
+def _has_no_state(value: Any) -> bool:
+    if inspect.isroutine(value) or inspect.isclass(value) or inspect.ismodule(value):
+        return True
+    return f"{type(value).__module__}.".startswith(tuple(f"{name}." for name in _NO_STATE))
+
+
+def _outline_of_numbers(value: Any) -> Any:
+    """Of a random generator or a NumPy array."""
+    if isinstance(value, random.Random):
+        return hash(value.getstate())
+    if hasattr(value, "flat"):
+        return value.flat[:_MAX_ELEMENTS].tobytes()
+    return repr(value.bit_generator.state if hasattr(value, "bit_generator") else value.get_state())
+
+
+def _outline_of_tensor(tensor: torch.Tensor) -> Any:
+    """A change through `.data` does not count up the version, so the first element is read too."""
+    if type(tensor) not in (torch.Tensor, torch.nn.Parameter) or tensor.layout != torch.strided or tensor.is_meta:
+        return None
+    version = None if tensor.is_inference() else tensor._version
+    return version, repr(tensor.detach()[(0,) * tensor.dim()].item()) if tensor.numel() else None

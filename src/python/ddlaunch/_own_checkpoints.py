@@ -1,0 +1,59 @@
+"""Which checkpoints in a framework's folder belong to this training, and which of them it starts from.
+
+A folder may hold the checkpoints of an earlier training, and a script passes the same arguments at a launch and at a
+restart. So the training's record remembers what was there before. Needs no framework.
+"""
+from __future__ import annotations
+
+import os
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
+
+from ._lines import warn
+
+_STEPS_WORTH_REPEATING = 2  # for what only a snapshot has: each rank's buffers, and the loader's random state
+
+
+class OwnCheckpoint(NamedTuple):
+    step: int
+    is_whole: bool  # False: it loads, but lacks state, so any snapshot is better
+
+
+@dataclass
+class Remarks:
+    """What an adapter keeps in the training's record. Checkpoints are listed by path, with their times."""
+
+    foreign: dict[str, int] = field(default_factory=dict)  # of other trainings; the script may still ask for them
+    abandoned: dict[str, int] = field(default_factory=dict)  # were there when the user went back to an earlier step
+    notes: dict[str, Any] = field(default_factory=dict)  # the framework's
+    world_size: int = 1  # of the last round
+
+
+@dataclass
+class Start:
+    checkpoint: str | None  # to load if there is no snapshot
+    at_least: int = 0  # the step that a snapshot must have to win over it
+
+
+def modified(paths: list[str]) -> dict[str, int]:
+    return {os.path.abspath(path): os.stat(path).st_mtime_ns for path in paths if os.path.exists(path)}
+
+
+def is_newest(path: str | None, present: dict[str, int]) -> bool:
+    """Many scripts look for the newest checkpoint themselves. That is no choice of the user's."""
+    return path is not None and os.path.realpath(path) in map(os.path.realpath, list(present)[:1])
+
+
+def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_newest: bool,
+           inspect: Callable[[str, Remarks], OwnCheckpoint | None]) -> Start:
+    """`present` has the newest checkpoint first. `inspect` gives None for one that is half written."""
+    if wants_newest:
+        remarks.foreign = {}
+    for path, time in present.items():
+        if time in (remarks.foreign.get(path), remarks.abandoned.get(path)):
+            continue
+        if found := inspect(path, remarks):
+            return Start(path, max(0, found.step - _STEPS_WORTH_REPEATING) if found.is_whole else 0)
+        warn(f"passing over {path}, which is incomplete")
+    return Start(None if wants_newest else named)

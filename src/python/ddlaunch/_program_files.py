@@ -1,0 +1,107 @@
+"""The files that make up the running program: its own modules, and the settings files that it reads.
+
+A training's record has their digests, so that a launch after an edit is not taken for the same training. Settings are
+known by an audit hook, from the import of ddlaunch on. The hook also sees which files the program writes. Those are
+its output, and may change.
+"""
+from __future__ import annotations
+
+import os
+import re
+import sys
+from collections.abc import Callable
+from typing import Any
+
+_SETTINGS_SUFFIXES = (".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf", ".gin", ".jsonnet")
+_MAX_SETTINGS_BYTES = 1 << 20
+_MAX_FILES = 2000  # of each kind; a program that opens more is working through its data
+_SYSTEM_FOLDERS = ("/proc/", "/sys/", "/etc/", "/dev/")
+# Installed packages, and the files of an agent or of release 0.3.0.
+_FOREIGN_NAME = re.compile(r"(site|dist)-packages|ddlaunch-[0-9a-f]{16}.*|training-[0-9a-f]{16}\.json")
+_GENERATED_FOLDERS = ("tmp", "torchinductor")  # how their names begin, in the folder for temporary files
+
+_read: set[str] = set()
+_written: set[str] = set()
+_named: set[str] = set()  # by arguments
+_write_listeners: list[Callable[[str], None]] = []  # at most one
+
+
+def own_modules() -> dict[str, str]:
+    """Their paths by their names. The package that `python -m` runs counts even if it is installed."""
+    main_package = getattr(sys.modules.get("__main__"), "__package__", None) or ""
+    modules = {}
+    for name, module in list(sys.modules.items()):
+        path = _file_of(module)
+        package = name.partition(".")[0]
+        if path and package != __package__ and (package == main_package.partition(".")[0] or _is_own(path)):
+            modules[name] = path
+    return {name: path for name, path in sorted(modules.items()) if os.path.isfile(path)}
+
+
+def settings_files() -> list[str]:
+    """Those that the program has read so far."""
+    present = [path for path in sorted(_read) if _is_own(path) and os.path.isfile(path)]
+    return [path for path in present if os.path.getsize(path) <= _MAX_SETTINGS_BYTES]
+
+
+def written_files() -> list[str]:
+    return sorted(_written)
+
+
+def when_written(named: list[str], listener: Callable[[str], None]) -> None:
+    """Calls `listener` before each write of a file that could be taken for settings. It replaces an earlier one."""
+    _named.update(map(os.path.abspath, named))
+    _write_listeners[:] = [listener]
+
+
+def _file_of(module: Any) -> str:
+    """Without getattr(), which makes a lazy module import its parts."""
+    try:
+        path = object.__getattribute__(module, "__dict__").get("__file__")
+    except AttributeError:
+        return ""
+    return os.path.abspath(path) if isinstance(path, str) else ""
+
+
+def _is_own(path: str) -> bool:
+    """False for libraries, caches and generated code."""
+    standard_library = os.path.join(os.path.dirname(os.__file__), "")
+    if path.startswith(standard_library) or any(map(_FOREIGN_NAME.fullmatch, path.split(os.sep))):
+        return False
+    homes = [os.getcwd(), os.path.dirname(_file_of(sys.modules.get("__main__")))]
+    homes = [os.path.join(home, "") for home in homes if home not in ("", os.sep)]
+    home = max((one for one in homes if path.startswith(one)), key=len, default="")
+    if not home and path.startswith(_SYSTEM_FOLDERS):
+        return False
+    temporary = os.path.join(os.path.abspath(os.environ.get("TMPDIR") or "/tmp"), "")
+    is_generated = path.startswith(tuple(temporary + start for start in _GENERATED_FOLDERS))
+    if is_generated and len(home) <= len(temporary):
+        return False
+    return not any(folder.startswith(".") for folder in path[len(home):].split(os.sep)[:-1])
+
+
+def _note_file(name: Any, is_written: bool) -> None:
+    path = os.fsdecode(name)
+    if is_written:
+        path = os.path.abspath(path)
+        if len(_written) < _MAX_FILES:
+            _written.add(path)
+        for listener in _write_listeners if path in _named or path.endswith(_SETTINGS_SUFFIXES) else ():
+            listener(path)
+    elif path.endswith(_SETTINGS_SUFFIXES) and len(_read) < _MAX_FILES:
+        _read.add(os.path.abspath(path))
+
+
+def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
+    """An exception would make the program's own call fail."""
+    if event in {"open", "os.rename"}:
+        try:
+            if event == "open":
+                _note_file(arguments[0], is_written=bool(arguments[2] & (os.O_WRONLY | os.O_RDWR)))
+            else:
+                _note_file(arguments[1], is_written=True)
+        except Exception:  # a descriptor in place of a name, a working directory that is gone, or Python's shutdown
+            return
+
+
+sys.addaudithook(_on_audit_event)

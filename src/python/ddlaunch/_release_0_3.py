@@ -1,0 +1,146 @@
+"""Finds the snapshots that release 0.3.0 has left, by the rules under which that release would have resumed them.
+
+It described a training by lists of hyper-parameters, in files named training-*.json. A training that is found here gets
+a record of today's kind at its first resume, and its old file is removed. Nothing in this module may change, or those
+snapshots would no longer be found.
+"""
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import glob
+import hashlib
+import json
+import os
+import re
+import sys
+from collections.abc import Callable, Mapping
+from typing import Any
+
+import torch
+
+from ._identity import digest
+from ._lines import warn
+
+_PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
+_OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
+                          r"([-_]?(file|path|json))?)(=|$)")
+_NUMERIC_SETTING = re.compile(rb"""(\w+)(?: *=|["']\] *=|["'] *:) *(-?\.?\d[\w.-]*)""")
+_SETTINGS_FILE = (".py", ".json", ".yaml", ".yml", ".toml")
+_TRAINER_SETTING = re.compile(r"learning_rate|weight_decay|adam_.*|optim.*|lr_scheduler_.*|warmup_.*|max_grad_norm|"
+                              r"max_steps|num_train_epochs|seed|data_seed|[bf]p?16|label_smoothing_factor|neftune_.*")
+_LIGHTNING_SETTINGS = ("max_epochs", "max_steps", "gradient_clip_val", "precision", "limit_train_batches")
+
+
+@dataclasses.dataclass
+class Request:
+    description: str  # of the model, the data and the hyper-parameters
+    batch: str  # the settings that a script may adapt to the world size
+
+
+@dataclasses.dataclass
+class Record:
+    path: str
+    identity: str  # of its snapshots
+    foreign: dict[str, int]  # these three as in _own_checkpoints.Remarks
+    notes: dict[str, Any]
+    world_size: int
+
+    def remove(self) -> None:
+        with contextlib.suppress(OSError):
+            os.remove(self.path)
+
+
+def find(folder: str, describe: Callable[[], Request], call: int = 0, checkpoint: str | None = None) -> Record | None:
+    """The unfinished training that the release would have continued. `call` counts the process's earlier trainings."""
+    paths = glob.glob(os.path.join(glob.escape(folder), "training-*.json"))
+    request = describe() if paths else None
+    for path in paths:
+        try:
+            with open(path) as file:
+                kept = json.load(file)
+            asked, world_size = kept["request"], kept["round"]["world_size"]
+            if not request or (asked["description"], asked["call"]) != (request.description, call):
+                continue
+            is_alike = asked["batch"] == request.batch or world_size != int(os.environ["WORLD_SIZE"])
+            if is_alike and not kept["is_finished"] and checkpoint in (None, asked["path"]):
+                return Record(path, kept["identity"], kept["foreign"], kept["notes"], world_size)
+        except (OSError, ValueError, TypeError, KeyError):
+            warn(f"ignoring {path}, which is damaged")
+    return None
+
+
+def loop_request(model: str, objects: list[Any]) -> Request:
+    modules = [one for one in objects if isinstance(one, torch.nn.Module)]
+    layers = [type(layer).__name__ for one in modules for layer in one.modules()]
+    defaults = [getattr(getattr(one, "optimizer", one), "defaults", {}) for one in objects]
+    numbers = [_plain_values({name: value for name, value in one.items() if not isinstance(value, bool)})
+               for one in defaults if isinstance(one, dict)]
+    return Request(digest(f"{_command()} {model}"), digest(layers, numbers))
+
+
+def trainer_request(trainer: Any) -> Request:
+    known = {one.name for one in dataclasses.fields(sys.modules["transformers"].TrainingArguments)}
+    values = {one.name: getattr(trainer.args, one.name, None) for one in dataclasses.fields(trainer.args)}
+    chosen = {name: value for name, value in values.items()
+              if (_TRAINER_SETTING.fullmatch(name) if name in known else isinstance(value, (int, float)))}
+    config = getattr(trainer.model, "config", None)
+    description = _describe(trainer.model, _plain_values(chosen), _plain_values(getattr(config, "__dict__", {})),
+                            [_plain_values(group) for group in getattr(trainer.optimizer, "param_groups", [])],
+                            _length(trainer.train_dataset))
+    return Request(description, repr((trainer.args.train_batch_size, trainer.args.gradient_accumulation_steps)))
+
+
+def lightning_request(trainer: Any, model: Any, data: Any) -> Request:
+    description = _describe(model, [getattr(trainer, name) for name in _LIGHTNING_SETTINGS],
+                            [_plain_values(getattr(one, "hparams", {})) for one in (model, data)],
+                            _length(getattr(data, "dataset", None)))
+    return Request(description, repr((getattr(data, "batch_size", None), trainer.accumulate_grad_batches)))
+
+
+def lightning_facts(trainer: Any) -> dict[str, Any]:
+    """What Lightning learns only after it has loaded a snapshot. The release kept it in the snapshot."""
+    facts: dict[str, Any] = {"optimisers": [type(one).__name__ for one in trainer.optimizers]}
+    if not trainer.reload_dataloaders_every_n_epochs:
+        facts["data size"] = _length(getattr(trainer.train_dataloader, "dataset", None))
+    return facts
+
+
+def _command() -> str:
+    """The script and its arguments, with the numbers in the script and the words in its settings files."""
+    words, is_value = [], False
+    for word in [os.path.relpath(sys.argv[0] or "."), *sys.argv[1:]]:
+        flag = _PLACEMENT_FLAG.match(word)
+        if not flag and (word.startswith("-") or not is_value):
+            words.append(word)
+            path = word.rpartition("=")[2]
+            is_output = _OUTPUT_FLAG.match(word if "=" in word else "".join(words[-2:-1]))
+            if path.endswith(_SETTINGS_FILE) and not is_output and os.path.isfile(path):
+                with open(path, "rb") as file:
+                    text = re.sub(rb"(?m)(^|\s)#.*", b"", file.read(1 << 20))
+                settings = _NUMERIC_SETTING.findall(text) if path.endswith(".py") else text.split()
+                words.append(hashlib.sha256(repr(settings).encode()).hexdigest())
+        is_value = bool(flag) and "=" not in word
+    return repr(words)
+
+
+def _plain_values(values: Mapping[str, Any]) -> list[Any]:
+    """The text of other objects may contain an address."""
+    def is_plain(value: Any) -> bool:
+        return all(map(is_plain, value)) if isinstance(value, (list, tuple)) else isinstance(value, (int, float, str))
+
+    return sorted((str(name), repr(_plain_values(value) if isinstance(value, Mapping) else value))
+                  for name, value in values.items() if isinstance(value, Mapping) or is_plain(value))
+
+
+def _describe(model: torch.nn.Module, *more: Any) -> str:
+    shapes = [(name, None if torch.nn.parameter.is_lazy(one) else tuple(one.shape), one.requires_grad)
+              for name, one in model.named_parameters()]
+    return digest(type(model).__name__, shapes, *more)
+
+
+def _length(data: Any) -> int | None:
+    try:
+        return len(data)
+    except (TypeError, NotImplementedError):
+        return None

@@ -1,0 +1,85 @@
+#include "run/live/note_relay.hpp"
+
+#include <utility>
+
+namespace ddl::run {
+
+NoteRelay::NoteRelay(Send send, std::function<bool()> follows, Say say)
+    : send_(std::move(send)), follows_(std::move(follows)), say_(std::move(say)) {
+}
+
+std::string NoteRelay::on_request(std::string_view request) {
+    using Action = wire::NoteRequest::Action;
+    const auto decoded = wire::decode_fields<wire::NoteRequest>(request);
+    if (!decoded) {
+        return "";
+    }
+    switch (decoded->action) {
+        case Action::kInform:
+        case Action::kWarn:
+            say_(decoded->action == Action::kWarn ? LogLevel::kWarning : LogLevel::kInfo, decoded->note.text);
+            return wire::encode_fields(wire::NoteAnswer{});
+        case Action::kPut:
+            spread({notes_.put(decoded->note)});
+            return wire::encode_fields(wire::NoteAnswer{});
+        case Action::kList:
+            return wire::encode_fields(wire::NoteAnswer{notes_.with_prefix(decoded->note.key)});
+    }
+    return "";
+}
+
+void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
+    std::vector<wire::JobNote> news;
+    const wire::NoteAnswer received = wire::decode_fields<wire::NoteAnswer>(encoded).value_or(wire::NoteAnswer());
+    for (const wire::JobNote& note : received.notes) {
+        if (notes_.merge(note)) {
+            news.push_back(note);
+        }
+    }
+    if (from != core::kRemoteCoordinator) {
+        spread(news);
+    }
+}
+
+void NoteRelay::on_welcome() {
+    tell(core::kRemoteCoordinator, notes_.with_prefix(""));
+}
+
+void NoteRelay::on_node_ready(PeerId node) {
+    nodes_.insert(node);
+    tell({core::Party::Way::kPort, node}, notes_.with_prefix(""));
+}
+
+void NoteRelay::on_node_gone(PeerId node) {
+    nodes_.erase(node);
+}
+
+std::vector<wire::ResumeNote> NoteRelay::resumes() const {
+    std::vector<wire::ResumeNote> resumes;
+    std::set<std::pair<std::uint64_t, std::string>> seen;  // the latest resume may also be the latest that differed
+    for (const wire::JobNote& note : notes_.with_prefix(wire::kResumeNotePrefix)) {
+        const auto resume = wire::decode_fields<wire::ResumeNote>(note.text);
+        if (resume && seen.emplace(note.generation, note.text).second) {
+            resumes.push_back(*resume);
+        }
+    }
+    return resumes;
+}
+
+void NoteRelay::spread(const std::vector<wire::JobNote>& news) {
+    if (follows_()) {
+        tell(core::kRemoteCoordinator, news);
+        return;
+    }
+    for (const PeerId node : nodes_) {
+        tell({core::Party::Way::kPort, node}, news);
+    }
+}
+
+void NoteRelay::tell(core::Party to, const std::vector<wire::JobNote>& notes) {
+    if (!notes.empty()) {
+        send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{notes})}});
+    }
+}
+
+}  // namespace ddl::run

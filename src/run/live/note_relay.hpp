@@ -1,0 +1,48 @@
+// Answers the workers' requests of wire/job_note.hpp, and spreads their notes to all agents, spares included.
+//
+// Owned by LiveJob. A new note goes to the coordinator, and from there to every node. A node and its coordinator
+// exchange all their notes when they meet. Notes change a few times in a round, so nothing is batched.
+#pragma once
+
+#include <functional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/log_level.hpp"
+#include "core/live/envelope.hpp"
+#include "core/live/job_notes.hpp"
+
+namespace ddl::run {
+
+class NoteRelay {
+public:
+    using Send = std::function<void(core::Party, control::Message)>;
+    using Say = std::function<void(LogLevel, const std::string&)>;
+
+    // `follows`: whether another node coordinates.
+    NoteRelay(Send send, std::function<bool()> follows, Say say);
+
+    // A worker's request without its magic. Returns the answer; empty: the request is damaged.
+    [[nodiscard]] std::string on_request(std::string_view request);
+    void on_notes(core::Party from, std::string_view encoded);
+
+    void on_welcome();  // a coordinator has admitted this node
+    void on_node_ready(PeerId node);
+    void on_node_gone(PeerId node);
+
+    [[nodiscard]] std::vector<wire::ResumeNote> resumes() const;
+
+private:
+    void spread(const std::vector<wire::JobNote>& news);
+    void tell(core::Party to, const std::vector<wire::JobNote>& notes);
+
+    Send send_;
+    std::function<bool()> follows_;
+    Say say_;
+    core::JobNotes notes_;
+    std::set<PeerId> nodes_;  // that this one coordinates
+};
+
+}  // namespace ddl::run

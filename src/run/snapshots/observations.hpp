@@ -1,0 +1,53 @@
+// What this node's ranks have seen in the steps after their snapshots, for a resume to check itself against.
+//
+// Owned by HeldParts, which never reads the lines. Pure. A rank reports before its snapshot has a full name, so
+// snapshots are told apart by their run and step alone.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "wire/snapshot_name.hpp"
+
+namespace ddl::run {
+
+class Observations {
+public:
+    using ByRank = std::map<std::uint64_t, std::string>;
+
+    // The part's index is the rank. Forgets the observations of earlier snapshots that are not `wanted`.
+    void add(const wire::PartName& part, std::string_view line, const std::set<wire::SnapshotId>& wanted) {
+        const Key key = key_of(part.snapshot);
+        std::erase_if(snapshots_, [&key, &wanted](const auto& entry) {
+            return entry.first < key && std::ranges::count(wanted, entry.first, key_of) == 0;
+        });
+        if (std::string& text = snapshots_[key][part.index]; text.size() < kMaxBytesOfRank) {
+            text.append(line).append("\n");
+        }
+    }
+
+    [[nodiscard]] ByRank of_all_ranks(const wire::SnapshotId& id) const {
+        const auto found = snapshots_.find(key_of(id));
+        return found == snapshots_.end() ? ByRank() : found->second;
+    }
+    [[nodiscard]] std::string of(const wire::PartName& part) const {
+        return of_all_ranks(part.snapshot)[part.index];
+    }
+
+private:
+    using Key = std::pair<std::uint64_t, std::uint64_t>;
+    static constexpr std::size_t kMaxBytesOfRank = 8192;
+
+    static Key key_of(const wire::SnapshotId& id) {
+        return {id.run, id.step};
+    }
+
+    std::map<Key, ByRank> snapshots_;
+};
+
+}  // namespace ddl::run

@@ -1,0 +1,66 @@
+// What a worker tells its agent for the whole job: lines for the user, and notes that outlive the worker. Pure.
+//
+// A note is a short text under a key. Every agent of the job keeps the latest text of each key, so the next round finds
+// it on any node. A request is kNoteMagic and a NoteRequest, on a connection of its own. The agent answers with a
+// NoteAnswer and closes the connection. An agent of 0.3.0 or earlier only closes it.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "wire/word_codec.hpp"
+
+namespace ddl::wire {
+
+inline constexpr std::string_view kNoteMagic = "DDLNOTE1";  // as a length, more than any worker message has
+inline constexpr std::size_t kMaxNoteTextBytes = 3900;      // so that a request fits one read
+
+struct JobNote {
+    std::string key{};
+    std::string text{};
+    // Of two notes with the same key, the one with the greater pair of these numbers is the later one.
+    std::uint64_t generation = 0;
+    std::uint64_t sequence = 0;  // set by the agent that gets the note from its worker
+
+    friend bool operator==(const JobNote&, const JobNote&) = default;
+};
+DDL_FIELDS(JobNote, key, text, generation, sequence)
+
+struct NoteRequest {
+    enum class Action : std::uint8_t {
+        kInform,  // print the note's text, and write it to --events
+        kWarn,    // the same as a warning
+        kPut,     // keep the note
+        kList,    // answer with all notes whose keys begin with the note's key
+    };
+
+    Action action = Action::kInform;
+    JobNote note{};
+};
+DDL_FIELDS(NoteRequest, action, note)
+
+struct NoteAnswer {
+    std::vector<JobNote> notes{};
+};
+DDL_FIELDS(NoteAnswer, notes)
+
+// ---- the one kind of note that agents read themselves, for the closing lines and the result file
+
+// Each training has one note on its latest resume, and one on its latest resume that differed.
+inline constexpr std::string_view kResumeNotePrefix = "resume/";
+
+enum class ResumeCheck : std::uint8_t { kUnchecked, kExact, kDiffered };
+
+struct ResumeNote {
+    std::string directory{};
+    std::uint64_t step = 0;  // of the snapshot that was loaded
+    ResumeCheck check = ResumeCheck::kUnchecked;
+    std::string detail{};          // the line that was printed about the check; empty: there was none
+    std::uint64_t resumes = 0;     // from this step in a row, counting earlier launches
+    std::string earlier_choice{};  // the value of --resume that starts before this snapshot
+};
+DDL_FIELDS(ResumeNote, directory, step, check, detail, resumes, earlier_choice)
+
+}  // namespace ddl::wire

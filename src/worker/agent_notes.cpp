@@ -1,0 +1,69 @@
+#include "worker/agent_notes.hpp"
+
+#include <poll.h>
+
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <cstdlib>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "os/unix_socket.hpp"
+#include "wire/worker_message.hpp"
+#include "worker/agent_link.hpp"
+#include "worker/deadline.hpp"
+
+namespace ddl::worker {
+namespace {
+
+using NoteAction = wire::NoteRequest::Action;
+
+constexpr std::chrono::seconds kNoteAnswerTimeout(5);
+constexpr std::chrono::hours kNoteListTimeout(24);  // a slow agent must not be taken for one without notes
+
+std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request) {
+    const Deadline deadline(request.action == NoteAction::kList ? kNoteListTimeout : kNoteAnswerTimeout);
+    const char* const path = std::getenv(wire::kAgentSocketVariable);
+    const os::Fd agent = path != nullptr && *path != '\0' ? connect_to_agent(path) : os::Fd();
+    if (!agent || !os::send_whole(agent.get(), concat({wire::kNoteMagic, wire::encode_fields(std::move(request))}))) {
+        return std::nullopt;
+    }
+    std::string answer;
+    std::array<char, 4096> piece{};
+    while (!deadline.passed()) {
+        pollfd readable{agent.get(), POLLIN, 0};
+        ::poll(&readable, 1, static_cast<int>(deadline.left().count()));
+        os::Fd unused;
+        const ssize_t count = os::receive(agent.get(), piece.data(), piece.size(), unused);
+        if (count > 0) {
+            answer.append(piece.data(), static_cast<std::size_t>(count));
+        } else if (count == 0 || (errno != EAGAIN && errno != EINTR)) {
+            break;
+        }
+    }
+    return wire::decode_fields<wire::NoteAnswer>(answer);
+}
+
+}  // namespace
+
+void tell_user(LogLevel level, std::string_view line) {
+    const NoteAction action = level >= LogLevel::kWarning ? NoteAction::kWarn : NoteAction::kInform;
+    if (!send_note_request({action, {.text = std::string(line.substr(0, wire::kMaxNoteTextBytes))}})) {
+        std::fprintf(stderr, "ddlaunch: %s\n", printable(line).c_str());
+    }
+}
+
+void put_note(std::uint64_t generation, std::string key, std::string text) {
+    if (key.size() + text.size() <= wire::kMaxNoteTextBytes) {
+        static_cast<void>(send_note_request({NoteAction::kPut, {std::move(key), std::move(text), generation}}));
+    }
+}
+
+std::optional<std::vector<wire::JobNote>> notes_with_prefix(std::string_view prefix) {
+    std::optional<wire::NoteAnswer> answer = send_note_request({NoteAction::kList, {std::string(prefix)}});
+    return answer ? std::optional(std::move(answer->notes)) : std::nullopt;
+}
+
+}  // namespace ddl::worker

@@ -1,0 +1,26 @@
+// The calls of a Snapshots object that only the library's own interfaces make (ddlaunch/detail/training.h says more).
+//
+// Implemented in snapshots.cpp, and called from the training thread.
+#pragma once
+
+#include <string>
+
+#include "ddlaunch/snapshots.hpp"
+#include "worker/training/start.hpp"
+
+namespace ddlaunch::detail {
+
+struct SnapshotsAccess {
+    [[nodiscard]] static ddl::worker::ProgramFacts& program(Snapshots& snapshots);
+    // Agrees on the training unless that is done. Null: there is no agent that holds snapshots.
+    static ddl::worker::TrainingStart* choose(Snapshots& snapshots, Store::Timeout timeout);
+    [[nodiscard]] static ddl::worker::TrainingStart* chosen(Snapshots& snapshots);  // null before choose()
+
+    static void observe(Snapshots& snapshots, const std::string& line);
+    [[nodiscard]] static std::string observed(Snapshots& snapshots);
+
+    static void delay_stop(Snapshots& snapshots);
+    static void allow_stop(Snapshots& snapshots);
+};
+
+}  // namespace ddlaunch::detail

@@ -1,0 +1,16 @@
+// Checks the file of a snapshot's part, for `ddlaunch snapshots verify`.
+//
+// Blocks while it reads the whole file, and needs little memory.
+#pragma once
+
+#include <string>
+
+#include "base/result.hpp"
+#include "wire/snapshot_name.hpp"
+
+namespace ddl::worker {
+
+// The error says what is wrong, without the file's name.
+[[nodiscard]] Result<void> verify_part_file(const std::string& path, const wire::PartName& name);
+
+}  // namespace ddl::worker

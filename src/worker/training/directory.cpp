@@ -1,0 +1,81 @@
+#include "worker/training/directory.hpp"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "os/fd.hpp"
+#include "os/write_all.hpp"
+#include "worker/state/io.hpp"
+#include "worker/training/launch_facts.hpp"
+
+namespace ddl::worker {
+namespace {
+
+constexpr std::size_t kMaxRecordBytes = std::size_t{16} << 20U;
+
+void add_training_file(std::map<std::uint64_t, TrainingFiles>& trainings, const std::string& name) {
+    if (const auto part = wire::parse_part_name(name)) {
+        trainings[part->snapshot.identity].parts.push_back(*part);
+    } else if (const auto snapshot = wire::snapshot_in_name(name)) {
+        trainings[snapshot->identity].others.push_back(name);
+    } else if (const auto key = wire::training_in_name(name)) {
+        const std::string_view suffix = std::string_view(name).substr(wire::training_name(*key).size());
+        if (suffix.starts_with(wire::kOwnerSuffix)) {
+            trainings[*key].owners.push_back(name);
+        } else if (suffix == wire::kRecordSuffix || suffix == wire::kFinishedSuffix) {
+            TrainingFiles& files = trainings[*key];
+            if (files.record.empty() || files.is_finished) {  // with both files, the training has started anew
+                files.record = name;
+                files.is_finished = suffix == wire::kFinishedSuffix;
+            }
+        }
+    }
+}
+
+}  // namespace
+
+Result<std::map<std::uint64_t, TrainingFiles>> list_trainings(const std::string& directory) {
+    std::map<std::uint64_t, TrainingFiles> trainings;
+    std::error_code error;
+    for (std::filesystem::directory_iterator file(directory, error); file != decltype(file)(); file.increment(error)) {
+        add_training_file(trainings, file->path().filename());
+    }
+    if (error && error != std::errc::no_such_file_or_directory) {
+        return fail(concat({"cannot read ", directory, ": ", error.message()}));
+    }
+    return trainings;
+}
+
+Result<TrainingRecord> read_training_record(const std::string& path) {
+    const Result<std::string> text = read_start_of_file(path, kMaxRecordBytes);
+    if (!text) {
+        return unexpected(text.error());
+    }
+    Result<TrainingRecord> record = decode_training_record(*text);
+    return record ? std::move(record) : fail(concat({path, " ", record.error().message}));
+}
+
+Result<void> write_training_record(const std::string& directory, std::uint64_t key, const std::string& text) {
+    std::error_code ignored;  // opening the file tells more
+    std::filesystem::create_directories(directory, ignored);
+    const std::string path = concat({directory, "/", wire::training_name(key), wire::kRecordSuffix});
+    const std::string unfinished = concat({path, ".partial", std::to_string(random_word())});
+    os::Fd file(::open(unfinished.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    int error = file ? os::write_all(file.get(), text) : errno;
+    if (error == 0 && (::fsync(file.get()) != 0 || ::rename(unfinished.c_str(), path.c_str()) != 0)) {
+        error = errno;
+    }
+    if (error != 0) {
+        file.reset();
+        ::unlink(unfinished.c_str());
+        return fail(std::generic_category().message(error));
+    }
+    return {};
+}
+
+}  // namespace ddl::worker

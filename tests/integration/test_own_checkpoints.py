@@ -1,0 +1,38 @@
+"""Which of a framework's checkpoints a call of ddlaunch.train() or ddlaunch.fit() starts from."""
+import subprocess
+
+import pytest
+from harness.fixtures import PYTHON, python_package
+
+pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
+
+# A checkpoint's path is its step. Step 30 is half written.
+PRELUDE = """
+from ddlaunch._own_checkpoints import OwnCheckpoint, Remarks, Start, choose, is_newest
+def start(remarks, present, named=None, wants_newest=False):
+    return choose(remarks, present, named, wants_newest,
+                  lambda path, _: path != "30" and OwnCheckpoint(int(path), True))
+"""
+CASES = {
+    "another training's count only when asked for or written again": """
+foreign = {"20": 2, "10": 1}
+assert start(Remarks(foreign), foreign) == Start(None)
+assert start(Remarks(foreign), {"20": 2, "10": 3}) == Start("10", 8)
+assert start(Remarks(foreign), foreign, wants_newest=True) == Start("20", 18)""",
+    "a half-written one is passed over": """
+present = {"30": 2, "10": 1}
+assert is_newest("./30", present) and not is_newest("10", present)
+assert start(Remarks(), present, "30", wants_newest=True).checkpoint == "10" """,
+    "a named one stands until the training has its own": """
+foreign = {"20": 2, "10": 1}
+assert start(Remarks(foreign), foreign, "10") == Start("10", 0)
+assert start(Remarks(foreign), {"20": 3, "10": 1}, "10") == Start("20", 18)""",
+    "abandoned ones never come back": """
+present = {"20": 2}
+assert start(Remarks(abandoned=present), present, wants_newest=True) == Start(None)""",
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_choice(case):
+    subprocess.run([PYTHON, "-B", "-c", PRELUDE + CASES[case]], env={"PYTHONPATH": python_package()}, check=True)

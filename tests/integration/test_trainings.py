@@ -1,0 +1,264 @@
+"""Which training a launch continues, who owns it, the ways back, and `ddlaunch snapshots`.
+
+The program is described as under resumable(), but needs no PyTorch."""
+import json
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+from harness.fixtures import PYTHON, python_package
+from harness.snapshots import children, damage, found, holding, mount, parts_on_disk
+from harness.waiting import wait_until
+
+pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
+
+# Adds 10 steps in each round. It prints where it starts, and whose state that is.
+TRAIN = """
+import os, sys, time
+import ddlaunch, net
+from ddlaunch._identity import open_training
+open("settings.yaml").close()
+directory = "snapshots" + os.environ["TORCHELASTIC_RESTART_COUNT"] * ("NEW_FOLDERS" in os.environ)
+snapshots = open_training(directory, None, "the model")
+newest = snapshots.resume()
+step, seed = (newest.step, bytes(newest.own.data)) if newest else (0, os.environ.get("SEED", "1").encode())
+snapshots.mark_loaded()
+assert step < int(os.environ.get("NAN_AT", 1000)), "the loss is NaN"
+snapshots.take(step + 10, seed)
+snapshots.wait()
+with open("losses.json", "a") as file:
+    print(step, file=file)
+print(step, seed.decode(), flush=True)
+exec(os.environ.get("THEN", ""))
+"""
+
+
+class Project:
+    def __init__(self, folder, ddlaunch, run):
+        self.folder, self.ddlaunch, self.run, self.directory = folder, ddlaunch, run, folder / "snapshots"
+        (folder / "train.py").write_text(TRAIN)
+        for name in ("net.py", "settings.yaml", "more.txt", "losses.json"):
+            (folder / name).touch()
+
+    def start(self, *flags, arguments=("--more=more.txt", "losses.json"), on=None, **env):
+        alone = [] if "--nnodes=2" in flags else ["--standalone"]
+        command = [self.ddlaunch, *alone, "--restart-backoff=0", f"--python={PYTHON}", *flags, "train.py"]
+        env = {"PYTHONPATH": python_package(), "PYTHONDONTWRITEBYTECODE": "1", **env}
+        self.job = (on.run if on else self.run)([*command, *arguments], env=env)
+        return self.job
+
+    def launch(self, *flags, status=0, **options):
+        """The step at which each round starts."""
+        return [int(line.split()[0]) for line in self.start(*flags, **options).expect(status, 60).out.splitlines()]
+
+    def command(self, *words, status=0):
+        return self.run([self.ddlaunch, "snapshots", *words]).expect(status, 60)
+
+    def files(self):
+        return {path.name: path.read_bytes() for path in self.directory.iterdir()}
+
+
+@pytest.fixture
+def project(tmp_path, ddlaunch, run):
+    return Project(tmp_path, ddlaunch, run)
+
+
+@pytest.mark.parametrize("name", ["train.py", "net.py", "settings.yaml", "more.txt"])
+def test_an_edit_starts_anew_and_the_line_gives_the_way_on(project, name):
+    assert project.launch() + project.launch(arguments=["--more=more.txt", "--local-rank=0", "losses.json"]) == [0, 10]
+    with open(project.folder / name, "a") as file:
+        file.write("# edited\n")
+    before = project.files()
+    assert project.launch() == [0] and name in project.job.err and "--resume=20" in project.job.err
+    assert before.items() <= project.files().items()
+    assert project.launch("--resume=20") + project.launch() == [20, 30]
+
+
+def test_a_file_that_is_saved_while_the_job_starts_counts_as_changed(project):
+    (project.folder / "net.py").write_text("import os, time\ntime.sleep(0.1)\nos.system('echo > net.py')")
+    assert project.launch() + project.launch() + project.launch() == [0, 0, 10]
+
+
+def test_a_restart_continues_in_spite_of_an_edit_and_a_new_folder(project):
+    failing = "os.system('echo >> net.py'); sys.exit(step < 20)"
+    assert project.launch("--max-restarts=2", NEW_FOLDERS="1", THEN=failing) == [0, 10, 20]
+    assert [path.name for path in project.folder.glob("snapshots*")] == ["snapshots0"]
+
+
+def test_a_restart_without_rank_0s_node_finds_each_nodes_first_folder(probes, cluster):
+    script = holding("identity='a', directory='folder' + os.environ['DDLAUNCH_GENERATION'] + os.environ['RANK']")
+    probes.launch_on(cluster(4), script, workers=[2, 2, 2])
+    notes = probes.next_round(6)
+    probes.add_spare(3)
+    probes.lose(int(notes[0]["host"][1:]))
+    assert found(probes.next_round(6)) == {("memory", 2)}
+
+
+def test_the_schedulers_variables_tell_a_requeue_and_the_tasks_of_an_array(project):
+    task = {"SLURM_JOB_ID": "8", "SLURM_ARRAY_TASK_ID": "1"}
+    assert project.launch(**task) == [0]
+    (project.folder / "net.py").write_text("edited = True")
+    assert project.launch(**task, SLURM_RESTART_COUNT="1") == [10]
+    assert project.launch(SLURM_JOB_ID="9", SLURM_ARRAY_TASK_ID="2", arguments=["2"]) == [0]
+    assert project.launch(SLURM_JOB_ID="10", SLURM_ARRAY_TASK_ID="3") == [20]
+    assert "task 1" in project.job.err and "task 3" in project.job.err
+
+
+def test_a_finished_training_is_remembered_and_ends_a_chain(project):
+    assert project.launch("--resume=latest") + project.launch("--resume=latest", THEN="snapshots.finish()") == [0, 10]
+    assert project.launch("--resume=latest") == [] and not parts_on_disk(project.directory)
+    assert "finished" in project.command("list", "snapshots").out
+    assert project.launch(THEN="snapshots.finish()") == [0] and "had finished" in project.job.err
+    assert len(project.files()) == 1
+
+
+def test_a_cpp_program_ends_at_once_after_its_training_has_finished(run, ddlaunch):
+    command = [ddlaunch, "--nproc-per-node=2", "--max-restarts=2", "--restart-backoff=0", "--resume=latest",
+               os.path.join(os.path.dirname(ddlaunch), "tests/integration/snapshot_probe")]
+    assert "not now" in run(command).expect(0, 60).err
+    second = run(command).expect(0, 60)
+    assert "not now" not in second.err and "finished" in second.err
+
+
+def test_a_nan_is_undone_by_the_command_in_the_report(project, run):
+    assert [step for _ in range(3) for step in project.launch()] == [0, 10, 20]
+    project.launch("--max-restarts=2", status=1, NAN_AT="30")
+    (line,) = [line for line in project.job.err.splitlines() if "--resume=" in line]
+    command = line.split(None, 2)[2]
+    env = {"PYTHONPATH": python_package(), "THEN": "sys.exit(step < 30)"}
+    assert run(["sh", "-c", f'"$0" {command}', project.ddlaunch], env=env).expect(0, 60).out == "20 1\n30 1\n"
+
+
+def test_snapshots_that_the_user_has_gone_back_from_stay_abandoned(project):
+    assert [step for _ in range(3) for step in project.launch()] == [0, 10, 20]
+    project.launch("--resume=10", "--max-restarts=1", status=1, NAN_AT="0")
+    assert "abandoned" in project.command("list", "snapshots").out
+    assert project.launch() == [10] and "--resume=30" in project.job.err
+
+
+def test_a_choice_that_rank_0_lacks_is_not_ignored_in_silence(project, loopback_port):
+    meeting = ["--nnodes=2", "--master-addr=127.0.0.1", f"--master-port={loopback_port}"]
+    first = project.start(*meeting, "--node-rank=0")
+    second = project.start(*meeting, "--node-rank=1", "--resume=never")
+    assert "--resume=never has no effect" in second.expect(0, 60).err
+    assert "--resume" not in first.expect(0, 60).err
+
+
+def test_a_missing_step_and_a_damaged_record_change_no_file(project):
+    project.launch("--resume=5", status=67)
+    assert not project.directory.exists()
+    project.launch()
+    before = project.files()
+    project.launch("--resume=5", "--max-restarts=3", status=67)
+    assert "--resume=5" in project.job.err and project.files() == before
+    (record,) = project.directory.glob("*.record")
+    record.write_bytes(before[record.name].replace(b"more.txt", b"most.txt"))
+    before = project.files()
+    project.launch("--max-restarts=3", status=67)
+    assert record.name in project.job.err and record.name in project.command("verify", "snapshots", status=1).err
+    assert project.files() == before and project.launch("--resume=never") == [0]
+
+
+@pytest.mark.parametrize("hosts", [1, pytest.param(2, marks=pytest.mark.tier("full"))])
+def test_a_living_owner_keeps_its_training_and_a_killed_one_does_not(project, hosts, request):
+    here, there = request.getfixturevalue("cluster")(2) if hosts == 2 else (None, None)
+    project.launch(on=here)
+    owner = project.start(on=here, THEN="time.sleep(600)")
+    owner.wait_for_text("10 1", 60, "out")
+    project.launch("--resume=latest", on=there, status=67)
+    project.command("discard", "snapshots", status=2)
+    assert project.start(on=there, SEED="2").expect(0, 60).out == "0 2\n"
+    (twin,) = [path.stem for path in project.directory.glob("*.record") if "has_twin=1" in path.read_text()]
+    project.command("discard", "snapshots", twin)
+    for pid in children(owner.pid):  # as if its host had died, so nobody removes the owner file
+        os.kill(pid, signal.SIGKILL if "ddl-owner" in Path(f"/proc/{pid}/comm").read_text() else 0)
+    owner.signal(signal.SIGKILL)
+    assert list(project.directory.glob("*.owner*"))
+    assert project.start(on=there, SEED="3").expect(0, 60).out == "10 1\n"
+    assert not list(project.directory.glob("*.owner*"))
+
+
+def test_an_owner_that_is_being_stopped_is_waited_for(project):
+    owner = project.start(THEN="import signal; signal.signal(15, signal.SIG_IGN); print(flush=True); time.sleep(2)")
+    owner.wait_for_text("1\n\n", 60, "out")
+    owner.signal(signal.SIGTERM)
+    assert project.launch() == [10]
+
+
+def test_a_restart_keeps_the_trainings_of_a_shell_script_apart(project):
+    script = f"SEED=1 {PYTHON} train.py 1 && SEED=2 {PYTHON} train.py 2 && test $TORCHELASTIC_RESTART_COUNT = 1"
+    job = project.run([project.ddlaunch, "--max-restarts=1", "--no-python", "sh", "-c", script],
+                      env={"PYTHONPATH": python_package()})
+    assert job.expect(0, 60).out == "0 1\n0 2\n10 1\n10 2\n"
+
+
+def test_a_chain_gets_past_a_finished_stage_to_the_unfinished_one(project):
+    stages = "snapshots.finish(); second = open_training('second', None, ''); print(bool(second.resume()) + 100)"
+    assert project.launch("--resume=latest", THEN=stages + "; second.take(5, b'')") == [0, 100]
+    assert project.launch("--resume=5", THEN=stages) == [10, 101]
+    assert project.launch("--resume=latest", THEN=stages + "; second.finish()") == [20, 101]
+    assert project.launch("--resume=latest") == []
+
+
+def test_jobs_that_start_at_once_never_share_a_training(project):
+    project.launch()
+    wait = "while not os.path.exists('go'): time.sleep(0.01)"
+    jobs = [project.start(THEN=wait) for _ in range(4)]
+    wait_until(lambda: all(job.out for job in jobs), "all have begun", 60)
+    (project.folder / "go").touch()
+    assert sorted(job.expect(0, 60).out for job in jobs) == 3 * ["0 1\n"] + ["10 1\n"]
+
+
+def test_an_owner_that_was_taken_for_dead_writes_nothing_more(project):
+    owner = project.start(THEN="while not os.path.exists('go'): time.sleep(0.01)")
+    owner.wait_for_text("0 1", 60, "out")
+    next(project.directory.glob("*.owner*")).unlink()
+    owner.wait_for_text("taken over", 30)
+    (project.folder / "go").touch()
+    owner.expect(0, 60)
+    assert not parts_on_disk(project.directory)
+
+
+def test_list_verify_and_discard(probes, project):
+    for step in "12":
+        probes.save("replicated=1000", step)
+    (project.directory / "notes.txt").write_text("the user's")
+    rows = [line.split()[:6] for line in project.command("list", "snapshots").out.splitlines()[1:3]]
+    assert [[row[0], *row[2:]] for row in rows] == [[step, "587.2", "KiB", "2", "complete"] for step in "21"]
+    project.command("verify", "snapshots")
+    (part,) = project.directory.glob("*-step2-*.rank1")
+    damage([part], "rank 1", 2)
+    assert part.name in project.command("verify", "snapshots", status=1).out
+    part.unlink()
+    assert "2 of 3 parts" in project.command("verify", "snapshots", "2", status=1).out
+    for wrong in (["snapshots", "7"], ["snapshots", ""], ["missing"]):
+        project.command("discard", *wrong, status=2)
+    project.command("discard", "snapshots", "2")
+    assert set(parts_on_disk(project.directory)) == {1}
+    project.command("discard", "snapshots")
+    assert list(project.files()) == ["notes.txt"]
+
+
+def test_older_snapshots_give_way_when_room_is_short(probes, cluster):
+    (host,) = cluster(1)
+    probes.directory.mkdir()
+    mount(host, "-t", "tmpfs", "-o", "size=2700k", "none", probes.directory)
+    for step in range(1, 7):
+        probes.launch(f"probe = Probe(own=1 << 20)\nprobe.resume()\nassert probe.take_all({step})", ranks=1,
+                      start=host.run).expect(0, 60)
+        assert not probes.lines_with("cannot write")
+    listing = subprocess.run(host.holder.inside("ls", probes.directory, mount=True), capture_output=True, check=True)
+    assert listing.stdout.count(b"rank0") == 2 and b"-step6-" in listing.stdout
+
+
+def test_the_librarys_warnings_reach_the_console_and_the_events_under_redirects(probes):
+    for step in "12":
+        probes.save(steps=step)
+    next(probes.directory.glob("*-step2-*.rank1")).unlink()
+    probes.launch("Probe().resume()", "--redirects=3", "--log-dir=logs", "--events=events").expect(0, 60)
+    events = map(json.loads, (probes.folder / "events").read_text().splitlines())
+    warnings = [event["text"] for event in events if event["level"] == "warning"]
+    (damaged,) = [text for text in warnings if "step 2" in text]
+    assert damaged in probes.said() and len(warnings) == probes.said().count("warning: ")

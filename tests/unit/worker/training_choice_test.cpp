@@ -1,0 +1,198 @@
+// Which stored training a new launch continues, and what it says about the others.
+#include <gmock/gmock.h>
+
+#include "worker/training/choice.hpp"
+
+namespace ddl::worker {
+namespace {
+
+using ::testing::AllOf;
+using ::testing::HasSubstr;
+using ChoiceKind = TrainingChoice::Kind;
+using ModeKind = ResumeMode::Kind;
+
+// The directory has one unfinished training at step 500, and the launch is described exactly like it.
+class TrainingChoiceTest : public ::testing::Test {
+protected:
+    TrainingChoiceTest() {
+        request.description = {.named_by = NamedBy::kCommand,
+                               .arguments = {"train.py", "--seed", "1"},
+                               .files = {{"train.py", "__main__", "a"}, {"net.py", "net", "b"}}};
+        request.launch = 99;
+        request.digest_of = [](const std::string& path) {
+            return path == "net.py" ? "b" : "";
+        };
+        request.names_a_path = [](const std::string& argument) {
+            return argument.ends_with(".pt");
+        };
+        stored.reserve(8);
+        add({100, 500});
+    }
+
+    StoredTraining& add(std::set<std::uint64_t> steps) {
+        const std::uint64_t number = stored.size() + 1;
+        return stored.emplace_back(StoredTraining{{now, {number, number, number}}, false, std::move(steps)});
+    }
+    void name_by(NamedBy named_by) {
+        now.named_by = then().named_by = named_by;
+    }
+    Description& then() {
+        return stored.front().record.description;
+    }
+    // The key of the training that is continued; 0: none is.
+    std::uint64_t choose(ResumeMode mode = {}) {
+        request.mode = mode;
+        choice = choose_training(stored, request);
+        said.clear();
+        for (const TrainingChoice::Line& line : choice.lines) {
+            said += line.text + "\n";
+        }
+        return choice.continued != nullptr ? choice.continued->record.history.key : 0;
+    }
+
+    ChoiceRequest request;
+    Description& now = request.description;
+    std::vector<StoredTraining> stored;
+    TrainingChoice choice;
+    std::string said;
+};
+
+TEST_F(TrainingChoiceTest, ContinuesInSilenceIfNothingHasChanged) {
+    now.files.pop_back();  // this launch has not imported it yet
+    EXPECT_EQ(choose(), 1U);
+    EXPECT_EQ(said, "");
+}
+
+TEST_F(TrainingChoiceTest, NamesWhatDiffersAndTheWayToGoOn) {
+    now.files.back() = {"other/net.py", "net", "c"};
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_THAT(said, AllOf(HasSubstr("net.py"), HasSubstr("--resume=500")));
+    now.arguments.back() = "2";
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_THAT(said, AllOf(HasSubstr("--seed 1"), HasSubstr("--seed 2")));
+    EXPECT_EQ(choose({ModeKind::kStep, 500}), 1U);
+    EXPECT_EQ(choose({ModeKind::kLatest}), 1U);
+    EXPECT_THAT(said, HasSubstr("--seed 2"));
+}
+
+TEST_F(TrainingChoiceTest, AFileOfUnknownContentEqualsNothing) {
+    then().files.front().digest = now.files.front().digest = "";
+    EXPECT_EQ(choose(), 0U);
+}
+
+TEST_F(TrainingChoiceTest, AnotherModelIsNeverLoaded) {
+    now.model = "wider";
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    EXPECT_EQ(choose({ModeKind::kStep, 500}), 0U);
+    EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
+}
+
+TEST_F(TrainingChoiceTest, ARequeueNeedsOnlyTheSameArguments) {
+    now.job = then().job = "7";
+    now.files.front().digest = "edited";
+    EXPECT_EQ(choose(), 0U) << "a second step in the same allocation";
+    now.requeues = 1;
+    EXPECT_EQ(choose(), 1U);
+    now.arguments.back() = "2";
+    EXPECT_EQ(choose(), 0U);
+}
+
+TEST_F(TrainingChoiceTest, AnIdentityNamesTheTrainingUnlessTheUserNamesACheckpoint) {
+    name_by(NamedBy::kIdentity);
+    now.arguments.insert(now.arguments.end(), {"--resume", "good.pt"});
+    EXPECT_EQ(choose(), 1U);
+    request.has_loaded_checkpoint = true;
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    now = then();
+    now.identity = "other";
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+}
+
+TEST_F(TrainingChoiceTest, TheDirectoryNamesTheTrainingOnlyOutsideArrays) {
+    name_by(NamedBy::kDirectory);
+    now.arguments.back() = "2";
+    EXPECT_EQ(choose(), 1U);
+    EXPECT_EQ(choice.lines.at(0).level, LogLevel::kWarning);
+    now.array_task = then().array_task = "1";
+    EXPECT_EQ(choose(), 0U);
+}
+
+TEST_F(TrainingChoiceTest, ATaskContinuesItsOwnOrAnEndedOneWithTheSameCommand) {
+    then().array_task = "1";
+    now.array_task = "2";
+    EXPECT_EQ(choose(), 1U);
+    EXPECT_THAT(said, AllOf(HasSubstr("task 1"), HasSubstr("task 2")));
+    stored.front().is_running = true;
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    EXPECT_EQ(choice.kind, ChoiceKind::kNew);
+    stored.front().is_running = false;
+    add({5}).record.history.has_twin = true;
+    EXPECT_EQ(choose(), 2U);
+    now.array_task = "3";
+    EXPECT_EQ(choose(), 0U) << "tasks 1 and 2 ran side by side, so this is no chain";
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+}
+
+TEST_F(TrainingChoiceTest, TwinsAreKeptApartAndLaterNeedAChoice) {
+    stored.front().is_running = true;
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_TRUE(choice.has_twin);
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
+    stored.front().is_running = false;
+    add({40}).record.history.has_twin = true;
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_EQ(choose({ModeKind::kStep, 40}), 2U);
+    now.job = then().job = "7";
+    now.requeues = 1;
+    EXPECT_EQ(choose(), 1U);
+}
+
+TEST_F(TrainingChoiceTest, AfterAFreshStartTheFurtherSnapshotIsNamed) {
+    EXPECT_EQ(choose({ModeKind::kNever}), 0U);
+    add({3});
+    EXPECT_EQ(choose(), 2U);
+    EXPECT_THAT(said, HasSubstr("--resume=500"));
+}
+
+TEST_F(TrainingChoiceTest, AFinishedTrainingEndsAChain) {
+    stored.front() = {stored.front().record, true};
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_THAT(said, HasSubstr("finished"));
+    EXPECT_THAT(choice.superseded, ::testing::ElementsAre(1U));
+    now.files.front().digest = "edited";
+    choose({ModeKind::kLatest});
+    EXPECT_EQ(choice.kind, ChoiceKind::kFinished);
+    now.arguments.back() = "2";
+    choose({ModeKind::kLatest});
+    EXPECT_EQ(choice.kind, ChoiceKind::kNew);
+}
+
+TEST_F(TrainingChoiceTest, AStepIsNotForAProgramsEarlierTraining) {
+    stored.front().record.history.has_successor = true;
+    EXPECT_EQ(choose({ModeKind::kStep, 7}), 1U);
+    EXPECT_FALSE(choice.goes_back);
+}
+
+TEST_F(TrainingChoiceTest, ANewSettingsFileIsADifferenceUnlessTheTrainingHasWrittenIt) {
+    now.files.push_back({"checkpoint-20/state.json", "", "c"});
+    EXPECT_EQ(choose(), 0U);
+    then().outputs = {output_pattern("checkpoint-5/state.json")};
+    EXPECT_EQ(choose(), 1U);
+}
+
+TEST_F(TrainingChoiceTest, ARequeueDoesNotGoBackAgain) {
+    now.job = then().job = "7";
+    stored.front().record.history.abandoned_run = 3;
+    stored.front().record.history.went_back_to = 100;
+    choose({ModeKind::kStep, 100});
+    EXPECT_TRUE(choice.goes_back);
+    now.requeues = 1;
+    EXPECT_EQ(choose({ModeKind::kStep, 100}), 1U);
+    EXPECT_FALSE(choice.goes_back);
+    EXPECT_EQ(choose({ModeKind::kNever}), 1U);
+}
+
+}  // namespace
+}  // namespace ddl::worker
