@@ -19,7 +19,7 @@ import torch
 
 from ._collectives import all_reduce
 from ._library import Error, library
-from ._lines import warn
+from ._lines import quoted_names, warn
 from ._report import do_not_retry
 from ._snapshots import Snapshot, Snapshots
 
@@ -81,9 +81,12 @@ class ResumeCheck:
         self._obstacle = "the steps after its snapshot were not observed before the fault or stop"
         self._has_compared_inputs = False
         self._differing: set[str] = set()
+        self._doubt = ""  # about the data, until the second step's inputs have been compared
+        self._lost: list[str] = []
 
-    def on_resume(self, snapshot: Snapshot) -> None:
-        self._resumed_step, self._since_resume = snapshot.step, -1
+    def on_resume(self, snapshot: Snapshot, lost: Iterable[str] = ()) -> None:
+        """`lost` names the program's variables that the snapshot does not bring back."""
+        self._resumed_step, self._since_resume, self._lost = snapshot.step, -1, list(lost)
         if snapshot.world_size != self._world_size:
             self._obstacle = f"the world size was {snapshot.world_size} and is {self._world_size}"
             return
@@ -91,6 +94,15 @@ class ResumeCheck:
             with contextlib.suppress(ValueError, TypeError, KeyError):  # a file that was cut short
                 observation = json.loads(line)
                 self._expected.setdefault(observation["step"], observation)
+
+    def on_replay_mismatch(self, what: str, is_lasting: bool) -> None:
+        """The first step cannot show this, since its batch is in the snapshot.
+
+        It lasts in a loader's workers. In this process it may end when the snapshot's random state is loaded."""
+        if is_lasting:
+            self._note_differences({"inputs": what}, "in the loader's workers")
+        else:
+            self._doubt = what
 
     def begin_step(self) -> None:
         self._since_snapshot += 1
@@ -122,16 +134,21 @@ class ResumeCheck:
         if self._resumed_step is None:
             return
         own = [self._rank + 1 if what in self._differing else 0 for what in ("inputs", "rates")]
+        own += [int(self._has_compared_inputs), int(bool(self._doubt))]
         try:
-            inputs_rank, rates_rank, has_compared = all_reduce([*own, int(self._has_compared_inputs)], "max")
+            inputs_rank, rates_rank, has_compared, has_doubt = all_reduce(own, "max")
         except Error as error:
-            inputs_rank = rates_rank = has_compared = 0
+            inputs_rank = rates_rank = has_compared = has_doubt = 0
             self._obstacle = str(error)
         if self._rank == 0 and not self._differing:  # a difference of its own is reported already
             if inputs_rank or rates_rank:
                 what = "the model's inputs" if inputs_rank else "the learning rates"
                 rank = (inputs_rank or rates_rank) - 1
                 self._report_difference(f"{what} on rank {rank} differ from those recorded earlier")
+            elif has_doubt:
+                warn(f"{self._doubt or 'a batch is not what it was'} before the restart: the data may have state that "
+                     "no snapshot holds")
+                self._report(Verdict.UNCHECKED, "could not be checked: its second step was not observed earlier")
             elif has_compared:
                 self._report(Verdict.EXACT, "was exact: the model's inputs and the learning rates are as before")
             else:
@@ -142,6 +159,8 @@ class ResumeCheck:
         differences = {}
         if inputs and expected["inputs"]:
             self._has_compared_inputs = True
+            if self._since_resume > 0:
+                self._doubt = ""
             names = [name for name, before in expected["inputs"].items() if not _is_same(before, inputs.get(name))]
             if names:
                 differences["inputs"] = f"the model's input `{names[0]}` is not what it was"
@@ -149,11 +168,13 @@ class ResumeCheck:
             self._obstacle = "the learning rates are as before, but the model's inputs could not be seen"
         if len(rates) != len(expected["rates"]) or not all(map(_is_close, rates, expected["rates"])):
             differences["rates"] = f"the learning rate is {_listed(rates)} and was {_listed(expected['rates'])}"
+        self._note_differences(differences, f"in its {('first', 'second')[self._since_resume]} step")
+
+    def _note_differences(self, differences: dict[str, str], where: str) -> None:
         is_first = bool(differences) and not self._differing
         self._differing.update(differences)
         if is_first and (self._rank == 0 or library.ddl_is_launch_strict()):
-            step = ("first", "second")[self._since_resume]
-            self._report_difference(f"in its {step} step on rank {self._rank}, {', and '.join(differences.values())}")
+            self._report_difference(f"{where} on rank {self._rank}, {', and '.join(differences.values())}")
 
     def _report_difference(self, what: str) -> None:
         line = self._report(Verdict.DIFFERED, f"differs from the run before it: {what}; the program has state that no "
@@ -164,6 +185,8 @@ class ResumeCheck:
 
     def _report(self, verdict: Verdict, predicate: str) -> str:
         line = f"the resume from step {self._resumed_step} {predicate}"
+        if self._lost:
+            line += f"; not brought back: {quoted_names(self._lost)}"
         library.ddl_snapshots_report_check(self._snapshots._handle, verdict, line.encode(errors="replace"))
         return line
 

@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import functools
 import os
+from collections.abc import Iterable
 
 from ._library import library
 
@@ -17,6 +18,10 @@ def warn(line: str) -> None:
 
 
 warn_once = functools.lru_cache(maxsize=None)(warn)
+
+
+def quoted_names(names: Iterable[str]) -> str:
+    return ", ".join(f"`{name}`" for name in names)
 
 
 def _tell(line: str, is_warning: bool) -> None:

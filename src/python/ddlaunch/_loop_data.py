@@ -26,6 +26,8 @@ class Pass:
             self._length = len(data)
         self._start: dict[str, Any] = {}
         self.index = 0  # of the item that the loop has, or gets next
+        self.has_workers = bool(getattr(getattr(data, "base_dataloader", data), "num_workers", 0))
+        self.mismatch = ""  # how the batches that resume() has read again differ from the earlier ones
 
     def begin(self, had_workers: bool) -> Iterator[Any]:
         if not has_state(self._data):
@@ -88,8 +90,8 @@ class Pass:
                 found[index] = digest(item)
 
         items, is_whole = replay(self._data, count, self._start.get("had_workers", False), self._rewind, fetch)
-        if is_whole and last_digest:
+        if (is_whole or self.has_workers) and last_digest:
             expected[count - 1] = last_digest
-        for index in (index for index in found if expected.get(index) not in (None, found[index])):
-            warn_once(f"batch {index} is not what it was before the restart: the data has state that no snapshot holds")
+        if others := [index for index in found if expected.get(index) not in (None, found[index])]:
+            self.mismatch = f"batch {others[0]} is not what it was"
         return items

@@ -14,7 +14,7 @@ import torch
 from . import _random_state, _release_0_3
 from ._check import ResumeCheck, configured_rates, warn_of_overruled_rates
 from ._identity import open_training
-from ._lines import say, warn_once
+from ._lines import quoted_names, say, warn, warn_once
 from ._loop import Progress, refuse
 from ._loop_data import Pass
 from ._loop_source import Statement
@@ -32,11 +32,6 @@ def _say_that_snapshots_stay(directory: str) -> None:
     if not hasattr(sys, "last_value"):  # after an exception the job's report says more
         say(f"the loop was left before its end, so its snapshots stay in {directory}, and the same command goes on "
             "from them; --resume=never starts anew")
-
-
-def _name_lost_variables(names: Iterable[str]) -> None:
-    for name in names:
-        warn_once(f"the loop changes `{name}`, which a snapshot does not bring back")
 
 
 class _Loader:
@@ -167,6 +162,8 @@ class Loop:
         if self._pending:
             items = position.resume(self._saved["data"], self._pending.world_size, self._world_size)
             Progress.skipped += position.index
+            if position.mismatch:
+                self._check.on_replay_mismatch(position.mismatch, is_lasting=position.has_workers)
         else:
             items = position.begin(had_workers=self._step >= 0)
         self._restore()
@@ -183,8 +180,7 @@ class Loop:
             self._state.steps = snapshot.step
             if own["position"]["number"] >= first:
                 self._pending, self._saved = snapshot, own["position"]
-                self._check.on_resume(snapshot)
-                _name_lost_variables(own.get("lost", ()))
+                self._check.on_resume(snapshot, own.get("lost", ()))
                 if snapshot.world_size == self._world_size:  # a script may adapt its rate to the world size
                     warn_of_overruled_rates(own.get("rates"), configured_rates(self._state.optimizers))
             else:
@@ -224,10 +220,7 @@ class Loop:
 
     def _take(self, step: int, data_position: Any, is_last: bool = False) -> None:
         if self._looks_for_lost_variables() or is_last:
-            restored = self._restored_ids()
-            found = [name for statement in self._statements for name in statement.left_out(self._state.lacks, restored)]
-            self._lost = list(dict.fromkeys([*self._lost, *found]))
-            _name_lost_variables(self._lost)
+            self._name_lost_variables()
         self._taken += 1
         if self._state.optimizers and not is_last:
             self._snapshots._delay_stop()
@@ -241,6 +234,18 @@ class Loop:
                 "lost": self._lost, "rates": configured_rates(self._state.optimizers),
                 "position": {"number": self._number, "passes": self._passes, "data": data_position}})
         self._check.on_snapshot()
+
+    def _name_lost_variables(self) -> None:
+        """Most objects that change in place are meters, which do not affect the training. So they get no warning."""
+        restored = self._restored_ids()
+        for statement in self._statements:
+            for name in statement.left_out(self._state.lacks, restored):
+                if name not in self._lost:
+                    self._lost.append(name)
+                    warn(f"the loop changes `{name}`, which a snapshot does not bring back")
+            if changed := [name for name in statement.changed_in_place(restored) if name not in self._lost]:
+                self._lost += changed
+                say(f"the loop changes {quoted_names(changed)} in place, which a snapshot does not bring back")
 
     def _looks_for_lost_variables(self) -> bool:
         """Whether the next snapshot searches for them. That takes about 1 ms, so later ones do it at powers of two."""

@@ -232,15 +232,18 @@ class Statement:
             self._outlines = self._outline_objects(restored())
 
     def left_out(self, is_forgotten: Callable[[Any], bool], restored: set[int]) -> list[str]:
-        """The variables that the loop changes, and that a snapshot does not bring back."""
+        """The variables that the loop assigns and needs later, and the forgotten objects: no snapshot has them."""
         saved = self.variables()
         unsaved = [name for name, value in self._values(self._carried).items()
                    if name not in saved and id(value) not in restored]
         lost = [name for name in unsaved if self._first_use[name] == "load" or self._outlives_its_branch(name)]
-        before, now = self._outlines or {}, self._outline_objects(restored)
-        changed = [name for name in now if name in before and has_changed(before[name], now[name])]
         forgotten = [name for name, value in self._values(self._used_names()).items() if is_forgotten(value)]
-        return list(dict.fromkeys([*lost, *changed, *forgotten]))
+        return list(dict.fromkeys([*lost, *forgotten]))
+
+    def changed_in_place(self, restored: set[int]) -> list[str]:
+        """The objects that have changed since note_objects(), and that no snapshot has either."""
+        before, now = self._outlines or {}, self._outline_objects(restored)
+        return [name for name in now if name in before and has_changed(before[name], now[name])]
 
     def _used_names(self) -> list[str]:
         return [name for name in self._first_use if name.count(".") == name.startswith("self.")]

@@ -503,7 +503,7 @@ def equal_states_have_equal_bytes():
 
 
 def named_in(said):
-    return sorted(line.split("`")[1] for line in said.splitlines())
+    return sorted(said.split("`")[1::2])
 
 
 class Reader:
@@ -533,6 +533,8 @@ def every_variable_that_is_lost_is_named():
         return best_weights
 
     assert named_in(run(loop)[2]) == ["average", "best_weights", "is_late", "progress", "reader"], lines
+    run(loop, taken[-2])
+    assert "`best_weights`" in verdicts[0][1], verdicts
 
 
 @case
@@ -553,6 +555,16 @@ def a_resume_names_the_input_or_the_rate_that_differs():
         run(loop, run(loop)[1][3])
         ((verdict, line),) = verdicts
         assert verdict == _check.Verdict.DIFFERED and words in line, line
+
+
+@case
+def workers_that_draw_other_numbers_are_seen_without_a_second_step():
+    loop = epochs(lambda: DataLoader(Noisy(), 2, num_workers=1, persistent_workers=True))
+    point = run(loop)[1][-3]
+    del point.observed[1:]
+    run(loop, point)
+    ((verdict, line),) = verdicts
+    assert verdict == _check.Verdict.DIFFERED and "loader's workers" in line, line
 
 
 @case
