@@ -42,8 +42,10 @@ def summarize_inputs(inputs: Any) -> dict[str, list[Any]]:
     """For the first tensors, by name: the shape, two sums over a sample of the elements, and their tolerance."""
     summary = {}
     for name, tensor in itertools.islice(_tensors_in(inputs, ""), _MAX_TENSORS):
-        stride = (tensor.numel() // _SAMPLE_SIZE) | 1  # odd, so that it does not keep to one column
-        sample = tensor.detach().reshape(-1)[:stride * _SAMPLE_SIZE:stride].tolist()
+        elements = tensor.numel()
+        stride = (elements // _SAMPLE_SIZE) | 1  # odd, so that it does not keep to one column
+        count = min(_SAMPLE_SIZE, (elements + stride - 1) // stride)
+        sample = tensor.contiguous().as_strided((count,), (stride,)).tolist()  # one operation costs less than a slice
         size, weighted = sum(map(abs, sample)), sum(map(operator.mul, sample, _WEIGHTS))
         is_coarse = tensor.device.type != "cpu" or tensor.element_size() < 4
         rounding = (_COARSE_ROUNDING if is_coarse else _ROUNDING) if tensor.is_floating_point() else 1e-12

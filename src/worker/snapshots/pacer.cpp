@@ -80,7 +80,7 @@ bool Pacer::is_time() {
     const auto interval =
         snapshot_interval(copier.stall, session_.options.stall_budget, session_.world.world_size, copier.failures);
     return !copier.is_busy && !copier.is_over && (!copier.pinned_since || now - *copier.pinned_since > kLongestPin) &&
-           idle_since <= now - interval;
+           idle_since <= now - std::max(interval, interval_for_checks(session_.observed_steps));
 }
 
 // The first exchange also waits until it is time for every rank.

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <optional>
 
 namespace ddl::worker {
@@ -39,6 +40,13 @@ private:
     const double retry = std::min(shortest * (1U << static_cast<unsigned>(std::min(failures, 16))), kLongestRetry);
     const double within_budget = std::min(Seconds(stall).count() / budget, kLongest);
     return std::chrono::duration_cast<std::chrono::nanoseconds>(Seconds(std::max({shortest, retry, within_budget})));
+}
+
+// Observing the steps after a snapshot takes about 1.4 ms. This interval keeps that below 0.1 % of the time, once a
+// training has had its first ten snapshots.
+[[nodiscard]] inline std::chrono::nanoseconds interval_for_checks(std::uint64_t observed_steps) {
+    constexpr std::uint64_t kEarlySteps = 20;
+    return std::chrono::milliseconds(observed_steps < kEarlySteps ? 0 : 2500);
 }
 
 }  // namespace ddl::worker

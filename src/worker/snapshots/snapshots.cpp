@@ -411,8 +411,9 @@ worker::TrainingStart* SnapshotsAccess::chosen(Snapshots& snapshots) {
 }
 
 void SnapshotsAccess::observe(Snapshots& snapshots, const std::string& line) {
-    if (const Snapshots::State& state = *snapshots.state_; state.is_running() && state.observed_snapshot) {
+    if (Snapshots::State& state = *snapshots.state_; state.is_running() && state.observed_snapshot) {
         state.session.agent.observe(state.observed_part(), line);
+        ++state.session.observed_steps;
     }
 }
 

@@ -76,5 +76,10 @@ TEST(SnapshotInterval, KeepsTheBudgetAndSparesTheStore) {
     EXPECT_NEAR(seconds(1us, 0.03, 8, 1000), 300, 0.01);
 }
 
+TEST(SnapshotInterval, KeepsChecksBelowAThousandthOfTheTimeAfterTheFirstOnes) {
+    EXPECT_EQ(interval_for_checks(0), 0s);
+    EXPECT_GT(interval_for_checks(100), 1000 * 1400us);
+}
+
 }  // namespace
 }  // namespace ddl::worker
