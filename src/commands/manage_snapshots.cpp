@@ -126,6 +126,7 @@ public:
                                     {id.step, wire::training_name(key), state, damage.empty() ? ", intact" : damage});
             }
         }
+        has_found_fault_ = has_found_fault_ || trainings_.empty();  // probably the wrong directory
         return finish(text.empty() ? nothing_found() : text);
     }
 
@@ -138,6 +139,9 @@ public:
                 return complain({concat(
                     {"snapshots: a running job uses ", wire::training_name(key), " in ", path_, "; stop it first"})});
             }
+        }
+        if (trainings_.empty()) {
+            return finish(nothing_found());
         }
         std::size_t count = 0;
         for (const auto& [key, files] : trainings_) {
@@ -152,8 +156,17 @@ private:
         return concat({path_, "/", name});
     }
 
+    // A trainer's snapshots are in a folder of its output directory, so the folders below are looked at too.
     [[nodiscard]] std::string nothing_found() const {
-        return concat({"There are no snapshots in ", printable(path_), ".\n"});
+        std::string text = concat({"No snapshots are on disk in ", printable(path_), "\n"});
+        std::error_code error;
+        for (std::filesystem::directory_iterator entry(path_, error), end; !error && entry != end;
+             entry.increment(error)) {
+            if (const auto below = worker::list_trainings(entry->path()); below && !below->empty()) {
+                text += concat({"There are some in ", printable(entry->path().string()), "\n"});
+            }
+        }
+        return text;
     }
 
     [[nodiscard]] int finish(const std::string& text) const {

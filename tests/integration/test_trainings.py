@@ -76,6 +76,26 @@ def test_an_edit_starts_anew_and_the_line_gives_the_way_on(project, name):
     assert project.launch("--resume=20") + project.launch() == [20, 30]
 
 
+@pytest.mark.parametrize("net, then", [("", "import late"), ("import runpy; runpy.run_path('late.py')", ""),
+                                       ("exec(open('late.py').read())", "")])
+def test_code_counts_however_and_whenever_it_is_loaded(project, net, then):
+    (project.folder / "net.py").write_text(net)
+    (project.folder / "late.py").touch()
+    assert project.launch(THEN=then) + project.launch() == [0, 10]
+    (project.folder / "late.py").write_text("# edited")
+    assert project.launch() == [0] and "late.py has changed" in project.job.err
+
+
+def test_the_suggested_command_works_in_a_folder_with_an_odd_name(tmp_path, ddlaunch, run):
+    folder = tmp_path / "Ann's (new) run"
+    folder.mkdir()
+    project = Project(folder, ddlaunch, lambda command, env=None: run(command, env, cwd=folder))
+    assert project.launch() + project.launch("--resume=never") == [0, 0]
+    assert "snapshots" in project.command("verify", ".", status=1).out.splitlines()[1]
+    command = project.job.err.split("`")[1].replace("ddlaunch", str(ddlaunch), 1)
+    assert "Discarded 1 snapshot" in run(["sh", "-c", command]).expect(0, 60).out
+
+
 def test_a_file_that_is_saved_while_the_job_starts_counts_as_changed(project):
     (project.folder / "net.py").write_text("import os, time\ntime.sleep(0.1)\nos.system('echo > net.py')")
     assert project.launch() + project.launch() + project.launch() == [0, 0, 10]

@@ -15,7 +15,7 @@ typedef enum ddl_training_fact {
     DDL_FACT_ARGUMENT = 0, /* the next one of the command, which begins with the program */
     DDL_FACT_MODEL = 1,  /* a digest of the state's shapes; without an identity, the command then names the training */
     DDL_FACT_CALL = 2,   /* as decimal text: the earlier trainings of this model, process and directory */
-    DDL_FACT_MODULE = 3, /* NAME=PATH of a module that belongs to the program */
+    DDL_FACT_MODULE = 3, /* NAME=PATH of a module that belongs to the program; also after the resume */
     DDL_FACT_SETTINGS = 4, /* the path of a file that the program has read */
     DDL_FACT_OUTPUT = 5,   /* the path of a file that it has written; also after the resume */
     DDL_FACT_CHECKPOINT =

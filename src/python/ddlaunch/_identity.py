@@ -35,19 +35,22 @@ def open_training(directory: str | os.PathLike, identity: str | None, model: str
 
 
 def _describe_files(snapshots: Snapshots) -> None:
-    for name, path in _program_files.own_modules().items():
+    modules = _program_files.own_modules()
+    for name, path in modules.items():
         snapshots._describe(Fact.MODULE, f"{name}={path}")
     for path in _program_files.settings_files():
         snapshots._describe(Fact.SETTINGS, path)
     for path in _program_files.written_files():
         snapshots._describe(Fact.OUTPUT, path)
 
-    reference, thread = weakref.ref(snapshots), threading.get_ident()
+    reference, thread = weakref.ref(snapshots), (os.getpid(), threading.get_ident())
 
-    def on_write(path: str) -> None:
+    def describe_later(fact: Fact, value: str) -> None:
         still_open = reference()
-        if still_open and still_open._handle and threading.get_ident() == thread:  # the library serves one thread
-            still_open._describe(Fact.OUTPUT, path)
+        if still_open and still_open._handle and (os.getpid(), threading.get_ident()) == thread:
+            still_open._describe(fact, value)  # the library serves one thread
 
     named = [argument.rpartition("=")[2] for argument in sys.argv[1:]]
-    _program_files.when_written(named, on_write)
+    _program_files.when_written(named, lambda path: describe_later(Fact.OUTPUT, path))
+    _program_files.when_run(set(map(os.path.dirname, modules.values())),
+                            lambda path: describe_later(Fact.MODULE, f"{_program_files.name_of_code(path)}={path}"))

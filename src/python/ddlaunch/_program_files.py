@@ -1,8 +1,8 @@
 """The files that make up the running program: its own modules, and the settings files that it reads.
 
-A training's record has their digests, so that a launch after an edit is not taken for the same training. Settings are
-known by an audit hook, from the import of ddlaunch on. The hook also sees which files the program writes. Those are
-its output, and may change.
+A training's record has their digests, so that a launch after an edit is not taken for the same training. Settings, and
+code that is run without an import, are known by an audit hook, from the import of ddlaunch on. The hook also sees which
+files the program writes. Those are its output, and may change.
 """
 from __future__ import annotations
 
@@ -21,9 +21,11 @@ _FOREIGN_NAME = re.compile(r"(site|dist)-packages|ddlaunch-[0-9a-f]{16}.*|traini
 _GENERATED_FOLDERS = ("tmp", "torchinductor")  # how their names begin, in the folder for temporary files
 
 _read: set[str] = set()
+_code: set[str] = set()  # the Python files outside installed packages that were read or run
 _written: set[str] = set()
 _named: set[str] = set()  # by arguments
 _write_listeners: list[Callable[[str], None]] = []  # at most one
+_run_listeners: list[Callable[[str], None]] = []  # likewise
 
 
 def own_modules() -> dict[str, str]:
@@ -35,7 +37,14 @@ def own_modules() -> dict[str, str]:
         package = name.partition(".")[0]
         if path and package != __package__ and (package == main_package.partition(".")[0] or _is_own(path)):
             modules[name] = path
+    others = _code - _written - {_file_of(module) for module in list(sys.modules.values())}
+    modules.update({name_of_code(path): path for path in others if _is_own(path)})
     return {name: path for name, path in sorted(modules.items()) if os.path.isfile(path)}
+
+
+def name_of_code(path: str) -> str:
+    """Stands in for a module's name, where a file is run by runpy or exec() or has not been imported yet."""
+    return os.path.relpath(path).replace("=", "-")
 
 
 def settings_files() -> list[str]:
@@ -52,6 +61,17 @@ def when_written(named: list[str], listener: Callable[[str], None]) -> None:
     """Calls `listener` before each write of a file that could be taken for settings. It replaces an earlier one."""
     _named.update(map(os.path.abspath, named))
     _write_listeners[:] = [listener]
+
+
+def when_run(folders: set[str], listener: Callable[[str], None]) -> None:
+    """Calls `listener` for each further Python file of the program below `folders`. It replaces an earlier one."""
+    starts = tuple(os.path.join(folder, "") for folder in folders)
+
+    def on_code(path: str) -> None:
+        if path.startswith(starts) and path not in _written and _is_own(path):
+            listener(path)
+
+    _run_listeners[:] = [on_code]
 
 
 def _file_of(module: Any) -> str:
@@ -90,14 +110,25 @@ def _note_file(name: Any, is_written: bool) -> None:
             listener(path)
     elif path.endswith(_SETTINGS_SUFFIXES) and len(_read) < _MAX_FILES:
         _read.add(os.path.abspath(path))
+    elif path.endswith(".py") and "-packages/" not in path:
+        _note_code(os.path.abspath(path))
+
+
+def _note_code(path: str) -> None:
+    if path not in _code and len(_code) < _MAX_FILES:
+        _code.add(path)
+        for listener in _run_listeners:
+            listener(path)
 
 
 def _on_audit_event(event: str, arguments: tuple[Any, ...]) -> None:
     """An exception would make the program's own call fail."""
-    if event in {"open", "os.rename"}:
+    if event in {"open", "os.rename", "exec"}:
         try:
             if event == "open":
                 _note_file(arguments[0], is_written=bool(arguments[2] & (os.O_WRONLY | os.O_RDWR)))
+            elif event == "exec":  # a module that was compiled earlier is run without opening its source
+                _note_file(arguments[0].co_filename, is_written=False)
             else:
                 _note_file(arguments[1], is_written=True)
         except Exception:  # a descriptor in place of a name, a working directory that is gone, or Python's shutdown

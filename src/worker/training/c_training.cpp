@@ -27,6 +27,9 @@ void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact,
             break;
         case DDL_FACT_MODULE:
             program.files.push_back({value.substr(value.find('=') + 1), value.substr(0, value.find('='))});
+            if (lead != nullptr) {
+                lead->on_module(program.files.back());
+            }
             break;
         case DDL_FACT_SETTINGS:
             program.files.push_back({value});

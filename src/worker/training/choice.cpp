@@ -165,7 +165,8 @@ private:
         const bool needs_arguments = now_.named_by == NamedBy::kCommand || !is_own_task(one) ||
                                      (now_.named_by == NamedBy::kDirectory && is_in_array);
         if (needs_arguments && !has_same_arguments(one)) {
-            return argument_difference(earlier.arguments, now_.arguments);
+            const std::string files = now_.named_by == NamedBy::kCommand ? file_difference(earlier, request_) : "";
+            return concat({files, files.empty() ? "" : "; ", argument_difference(earlier.arguments, now_.arguments)});
         }
         if (!has_same_model(one)) {
             return "its model had other parameters";
@@ -285,13 +286,22 @@ private:
                           std::back_inserter(allowed));
         if (const auto found = std::ranges::find_if(allowed, has_step); found != allowed.end()) {
             choice_.goes_back = true;
+            const Trainings holders =
+                candidates_where([&has_step](const StoredTraining& one) { return has_step(&one); });
+            const bool is_only_match =
+                found < allowed.begin() + std::ssize(matches_) && std::ranges::count_if(matches_, has_step) == 1;
+            if (holders.size() > 1 && !is_only_match) {
+                say(LogLevel::kWarning, {"several trainings have step ", std::to_string(step), "; this launch takes ",
+                                         wire::training_name((*found)->record.history.key),
+                                         ", and would take the next one if that were discarded"});
+            }
             continue_with(**found);
             return;
         }
         const bool is_foreign = std::ranges::any_of(candidates_, has_step);
         refuse({"--resume=", std::to_string(step), ": ", request_.directory,
                 is_foreign ? " has that step only of another model or array task" : " has no snapshot of that step",
-                "; `ddlaunch snapshots list ", request_.directory, "` shows the choices"});
+                "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
     }
 
     void continue_with(const StoredTraining& one) {
@@ -346,7 +356,7 @@ private:
             {continued == nullptr ? "starting a new training and passing" : "passing", " over the snapshot of step ",
              step, " in ", request_.directory, ": ", reason_for_passing(one), "; ",
              can_load ? concat({"--resume=", step, " goes on from it, and "}) : "", "`ddlaunch snapshots discard ",
-             request_.directory, " ", wire::training_name(one.record.history.key), "` removes it"});
+             command_text({request_.directory}), " ", wire::training_name(one.record.history.key), "` removes it"});
     }
 
     [[nodiscard]] std::string reason_for_passing(const StoredTraining& one) const {

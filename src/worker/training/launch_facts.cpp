@@ -240,6 +240,10 @@ std::string path_in_record(const std::string& path) {
     return relative.empty() || relative.starts_with("..") ? whole.string() : relative;
 }
 
+bool is_newer_than_process(const std::string& path) {
+    return is_saved_since(path, start_of_process());
+}
+
 std::string digest_of_file(const std::string& path) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     Checksum checksum;

@@ -38,6 +38,7 @@ struct ProgramFacts {
 
 [[nodiscard]] std::string path_in_record(const std::string& path);  // see SourceFile
 [[nodiscard]] std::string digest_of_file(const std::string& path);  // empty: it cannot be read
+[[nodiscard]] bool is_newer_than_process(const std::string& path);
 // Whether the argument, or its value after "=", is the path of a file or a folder.
 [[nodiscard]] bool names_a_path(const std::string& argument);
 [[nodiscard]] Result<std::string> read_start_of_file(const std::string& path, std::size_t max_bytes);

@@ -245,6 +245,13 @@ void TrainingLead::continue_record(const TrainingRecord& earlier, const std::vec
     description.outputs = earlier.description.outputs;
     std::erase_if(description.files,
                   [&earlier](const SourceFile& file) { return is_output_of(earlier.description, file); });
+    for (const SourceFile& file : earlier.description.files) {  // modules that this process has not imported yet
+        const bool is_known = std::ranges::count(description.files, file.path, &SourceFile::path) > 0 ||
+                              std::ranges::count(description.files, file.module, &SourceFile::module) > 0;
+        if (!file.module.empty() && !is_known && !file.digest.empty() && digest_of_file(file.path) == file.digest) {
+            description.files.push_back(file);
+        }
+    }
     if (description.checkpoint.empty()) {
         description.checkpoint = earlier.description.checkpoint;
     }
@@ -305,6 +312,20 @@ void TrainingLead::on_output(const std::string& path) {
         description.outputs.push_back(pattern);
     }
     if (is_new || removed > 0) {
+        save();
+    }
+}
+
+// A file that is newer than this process may have been generated for it.
+void TrainingLead::on_module(SourceFile module) {
+    std::vector<SourceFile>& files = record_.description.files;
+    module.path = path_in_record(module.path);
+    if (std::ranges::count(files, module.path, &SourceFile::path) > 0 || is_newer_than_process(module.path)) {
+        return;
+    }
+    module.digest = digest_of_file(module.path);
+    if (!module.digest.empty()) {
+        files.push_back(std::move(module));
         save();
     }
 }

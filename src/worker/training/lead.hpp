@@ -68,6 +68,7 @@ public:
     void on_resumed(const wire::SnapshotId& loaded, std::uint64_t run);
     void on_ended();
     void on_output(const std::string& path);  // the program writes this file, so it is none of its settings
+    void on_module(SourceFile module);        // the program imports it only now
     void set_remarks(std::string remarks);
 
 private:

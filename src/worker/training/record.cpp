@@ -155,8 +155,12 @@ std::string output_pattern(std::string_view path) {
 std::string command_text(const std::vector<std::string>& arguments) {
     std::vector<std::string> shown;
     for (const std::string& argument : arguments) {
-        const bool is_plain = !argument.empty() && argument.find_first_of(" \t\n") == std::string::npos;
-        shown.push_back(is_plain ? argument : concat({"'", argument, "'"}));
+        const bool is_plain = !argument.empty() && argument.find_first_of(" \t\n'\"\\$`&|;<>()") == std::string::npos;
+        std::string escaped;
+        for (const char c : argument) {
+            escaped += c == '\'' ? R"('\'')" : std::string(1, c);
+        }
+        shown.push_back(is_plain ? argument : concat({"'", escaped, "'"}));
     }
     return join(shown, " ");
 }
