@@ -90,7 +90,9 @@ class Pass:
                 found[index] = digest(item)
 
         items, is_whole = replay(self._data, count, self._start.get("had_workers", False), self._rewind, fetch)
-        if (is_whole or self.has_workers) and last_digest:
+        # With random data, a batch that was fetched ahead comes out differently. Accelerate's loader has one.
+        fetches_ahead = self.has_workers or hasattr(self._data, "base_dataloader")
+        if (is_whole or fetches_ahead) and last_digest:
             expected[count - 1] = last_digest
         if others := [index for index in found if expected.get(index) not in (None, found[index])]:
             self.mismatch = f"batch {others[0]} is not what it was"

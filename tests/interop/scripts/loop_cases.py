@@ -568,6 +568,16 @@ def workers_that_draw_other_numbers_are_seen_without_a_second_step():
 
 
 @case
+def a_random_batch_that_was_fetched_ahead_is_not_called_exact():
+    from accelerate.data_loader import prepare_data_loader
+
+    loop = epochs(lambda: prepare_data_loader(DataLoader(Noisy(), 2)))
+    point = run(loop)[1][2]
+    del point.observed[1:]
+    assert "batch 2" in run(loop, point)[2] and verdicts[0][0] == _check.Verdict.UNCHECKED, (lines, verdicts)
+
+
+@case
 def inputs_may_differ_by_rounding_alone():
     def is_same(one, other):
         return _check._is_same(*(_check.summarize_inputs([tensor])["0"] for tensor in (one, other)))
