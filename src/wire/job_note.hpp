@@ -55,10 +55,10 @@ enum class ResumeCheck : std::uint8_t { kUnchecked, kExact, kDiffered };
 
 struct ResumeNote {
     std::string directory{};
-    std::uint64_t step = 0;  // of the snapshot that was loaded
+    std::uint64_t step = 0;  // the step of the snapshot that was loaded
     ResumeCheck check = ResumeCheck::kUnchecked;
     std::string detail{};          // the line that was printed about the check; empty: there was none
-    std::uint64_t resumes = 0;     // from this step in a row, counting earlier launches
+    std::uint64_t resumes = 0;     // resumes from this step in a row, counting earlier launches
     std::string earlier_choice{};  // the value of --resume that starts before this snapshot
 };
 DDL_FIELDS(ResumeNote, directory, step, check, detail, resumes, earlier_choice)

@@ -18,7 +18,7 @@ namespace ddl::wire {
 
 inline constexpr std::string_view kPartMagic = "DDLPART1";   // as a length, more than any worker message has
 inline constexpr std::size_t kMaxPartDirectoryBytes = 3000;  // so that a request fits one read
-inline constexpr std::size_t kMaxObservationBytes = 900;     // of one line; likewise
+inline constexpr std::size_t kMaxObservationBytes = 900;     // the longest line that an observation may have
 inline constexpr std::size_t kMaxHeldParts = 4096;
 
 enum class PartAction : std::uint8_t {

@@ -67,7 +67,7 @@ inline constexpr std::uint64_t kMaxFailedLoads = 2;
 [[nodiscard]] std::optional<std::uint64_t> training_in_name(std::string_view name);
 inline constexpr std::string_view kRecordSuffix = ".record";
 inline constexpr std::string_view kFinishedSuffix = ".finished";   // the record, once the training is over
-inline constexpr std::string_view kOwnerSuffix = ".owner";         // more text follows
+inline constexpr std::string_view kOwnerSuffix = ".owner";         // the launch's id and a random number follow
 inline constexpr std::string_view kOwnerIsEnding = "ending\n";     // is appended to an owner file
 inline constexpr std::chrono::milliseconds kOwnerHeartbeat(1000);  // how often a living owner touches its file
 

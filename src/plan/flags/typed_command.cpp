@@ -18,7 +18,7 @@ std::string typed_again(const Requested& typed) {
             words.push_back(entry.takes_value() ? name + "=" + typed.text(entry.flag) : name);
         }
     }
-    if (typed.program.size() > 1 && typed.program[1] == "--") {  // which would be dropped otherwise
+    if (typed.program.size() > 1 && typed.program[1] == "--") {  // parsing would otherwise drop the program's own "--"
         words.emplace_back("--");
     }
     words.insert(words.end(), typed.program.begin(), typed.program.end());

@@ -24,9 +24,9 @@ from ._report import do_not_retry
 from ._snapshots import Snapshot, Snapshots
 
 _CHECKED_STEPS = 2
-_MAX_TENSORS = 4  # of a step's inputs
+_MAX_TENSORS = 4  # the number of a step's input tensors that are sampled
 _MAX_RATES = 4
-_SAMPLE_SIZE = 64  # elements of each tensor
+_SAMPLE_SIZE = 64  # the number of elements that are read from each tensor
 _WEIGHTS = [math.cos(index * index) for index in range(_SAMPLE_SIZE)]  # so that the elements' order counts
 # An input may be another model's output, whose last digits vary on a GPU. Both are relative to the elements' size.
 _ROUNDING, _COARSE_ROUNDING = 1e-6, 1e-3
@@ -77,13 +77,13 @@ class ResumeCheck:
     def __init__(self, snapshots: Snapshots, rank: int, world_size: int) -> None:
         self._snapshots, self._rank, self._world_size = snapshots, rank, world_size
         self._since_snapshot = _CHECKED_STEPS  # the present step's number among those after the last snapshot
-        self._since_resume = _CHECKED_STEPS  # likewise
-        self._resumed_step: int | None = None  # until the verdict is given
-        self._expected: dict[int, dict[str, Any]] = {}  # by the step's number after the resumed snapshot
+        self._since_resume = _CHECKED_STEPS  # the present step's number among those after the resume
+        self._resumed_step: int | None = None  # the resumed snapshot's step; None once the verdict is given
+        self._expected: dict[int, dict[str, Any]] = {}  # the earlier observations, by step after the snapshot
         self._obstacle = "the steps after its snapshot were not observed before the fault or stop"
         self._has_compared_inputs = False
         self._differing: set[str] = set()
-        self._doubt = ""  # about the data, until the second step's inputs have been compared
+        self._doubt = ""  # names a replayed batch that has changed; comparing the second step's inputs clears it
         self._lost: list[str] = []
 
     def on_resume(self, snapshot: Snapshot, lost: Iterable[str] = ()) -> None:

@@ -15,9 +15,9 @@ from typing import Any
 import torch
 
 _DEPTH = 3
-_MAX_MEMBERS = 32  # that are looked at in one object or container
-_MAX_TENSORS = 4  # likewise in a module
-_MAX_ELEMENTS = 1024  # likewise in an array
+_MAX_MEMBERS = 32  # the most members that are compared in one object or container
+_MAX_TENSORS = 4  # the most parameters that are compared in one module
+_MAX_ELEMENTS = 1024  # the most elements that are compared in one array
 # Objects of these packages report on a training, or serve only this process.
 _NO_STATE = ("tqdm", "rich", "logging", "io", "_io", "contextlib", "threading", "wandb", "tensorboardX", "ddlaunch",
              "torch.utils.tensorboard", "torch.amp.autocast_mode", "torch.profiler")

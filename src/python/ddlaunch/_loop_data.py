@@ -27,7 +27,7 @@ class Pass:
         self._start: dict[str, Any] = {}
         self.index = 0  # of the item that the loop has, or gets next
         self.has_workers = bool(getattr(getattr(data, "base_dataloader", data), "num_workers", 0))
-        self.mismatch = ""  # how the batches that resume() has read again differ from the earlier ones
+        self.mismatch = ""  # names a batch that resume() has read again and found changed; empty: there is none
 
     def begin(self, had_workers: bool) -> Iterator[Any]:
         if not has_state(self._data):

@@ -68,9 +68,10 @@ class Loop:
         self._saved: dict[str, Any] = {}        # that position
         self._number = self._passes = self._items_without_step = 0
         self._step = -1  # the last at which a snapshot could be taken
-        self._taken = 0  # snapshots in this process
-        self._lost: list[str] = []  # the variables that they do not bring back
-        self._owner_ids: set[int] = set()  # of each loop's `self`, whose attributes are looked at one by one
+        self._taken = 0  # the number of snapshots that this process has taken
+        self._lost: list[str] = []  # the loop's variables that snapshots do not bring back
+        # The ids of the loops' `self` objects, whose attributes are compared one by one.
+        self._owner_ids: set[int] = set()
         self._legacy: _release_0_3.Record | None = None
 
     def run(self, directory: str | os.PathLike, identity: str | None, **options: float) -> Iterator[Any]:

@@ -152,7 +152,8 @@ class Statement:
         callees = _Callees(frame, self._values(["self"]).get("self"))
         uses = [(name, use) for one in repeated for name, use in _uses(one, callees) if name]
         self._first_use = dict(reversed(uses))
-        self._outlines: dict[str, Any] | None = None  # of the objects that the loop uses, before it has changed them
+        # Summaries of the loop's objects, made before the loop changes them.
+        self._outlines: dict[str, Any] | None = None
         stored = {name for name, use in uses if use != "load"}
         clocks: set[str] = set()  # another process, or another host, has another time
         executed = [one for top in [*repeated, *callees.found] for one in ast.walk(top)]

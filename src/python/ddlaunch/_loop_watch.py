@@ -35,8 +35,8 @@ class StepWatch:
     def __init__(self, check: ResumeCheck, snapshots: Snapshots, models: list[Any], optimizers: list[Any],
                  has_step_hooks: bool) -> None:
         self._check, self._snapshots, self._models, self._optimizers = check, snapshots, models, optimizers
-        self._has_step_hooks = has_step_hooks  # the optimizers call on_optimizer_step()
-        self._hooks: dict[int, Any] = {}  # by the number of their model
+        self._has_step_hooks = has_step_hooks  # whether the optimizers call on_optimizer_step()
+        self._hooks: dict[int, Any] = {}  # the installed forward hooks, by their model's index
         self._inputs: dict[str, list[Any]] | None = None  # None: no step is being watched
 
     def begin(self) -> None:
@@ -50,10 +50,10 @@ class StepWatch:
                 self._hooks[number] = model.register_forward_pre_hook(_InputHook(self, number), with_kwargs=True)
 
     def on_forward(self, number: int, inputs: dict[Any, Any]) -> None:
-        if hook := self._hooks.pop(number, None):  # DataParallel calls it for each replica
+        if hook := self._hooks.pop(number, None):  # DataParallel calls the hook once for each replica
             hook.remove()
         if self._inputs == {}:
-            with contextlib.suppress(RuntimeError):  # the values cannot be read, as under vmap
+            with contextlib.suppress(RuntimeError):  # some tensors cannot be read, for example under torch.vmap
                 self._inputs = summarize_inputs(inputs)
             if not self._has_step_hooks:
                 self._complete()

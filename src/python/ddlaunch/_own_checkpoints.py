@@ -24,15 +24,17 @@ class OwnCheckpoint(NamedTuple):
 class Remarks:
     """What an adapter keeps in the training's record. Checkpoints are listed by path, with their times."""
 
-    foreign: dict[str, int] = field(default_factory=dict)  # of other trainings; the script may still ask for them
-    abandoned: dict[str, int] = field(default_factory=dict)  # were there when the user went back to an earlier step
-    notes: dict[str, Any] = field(default_factory=dict)  # the framework's
-    world_size: int = 1  # of the last round
+    # Other trainings' checkpoints; the script may still ask for them.
+    foreign: dict[str, int] = field(default_factory=dict)
+    # Checkpoints that existed when the user went back to an earlier step.
+    abandoned: dict[str, int] = field(default_factory=dict)
+    notes: dict[str, Any] = field(default_factory=dict)  # facts that the framework's adapter keeps
+    world_size: int = 1  # the last round's number of ranks
 
 
 @dataclass
 class Start:
-    checkpoint: str | None  # to load if there is no snapshot
+    checkpoint: str | None  # the checkpoint to load if there is no snapshot
     at_least: int = 0  # the step that a snapshot must have to win over it
 
 

@@ -14,18 +14,18 @@ from typing import Any
 
 _SETTINGS_SUFFIXES = (".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf", ".gin", ".jsonnet")
 _MAX_SETTINGS_BYTES = 1 << 20
-_MAX_FILES = 2000  # of each kind; a program that opens more is working through its data
+_MAX_FILES = 2000  # the limit of each set below; a program that opens more is working through its data
 _SYSTEM_FOLDERS = ("/proc/", "/sys/", "/etc/", "/dev/")
 # Installed packages, and the files of an agent or of release 0.3.0.
 _FOREIGN_NAME = re.compile(r"(site|dist)-packages|ddlaunch-[0-9a-f]{16}.*|training-[0-9a-f]{16}\.json")
-_GENERATED_FOLDERS = ("tmp", "torchinductor")  # how their names begin, in the folder for temporary files
+_GENERATED_FOLDERS = ("tmp", "torchinductor")  # the prefixes of generated folders in TMPDIR
 
 _read: set[str] = set()
 _code: set[str] = set()  # the Python files outside installed packages that were read or run
 _written: set[str] = set()
-_named: set[str] = set()  # by arguments
-_write_listeners: list[Callable[[str], None]] = []  # at most one
-_run_listeners: list[Callable[[str], None]] = []  # likewise
+_named: set[str] = set()  # the paths that the program's arguments name
+_write_listeners: list[Callable[[str], None]] = []  # holds the present training's listener, if there is one
+_run_listeners: list[Callable[[str], None]] = []  # holds the present training's listener, if there is one
 
 
 def own_modules() -> dict[str, str]:

@@ -41,7 +41,7 @@ class Request:
 @dataclasses.dataclass
 class Record:
     path: str
-    identity: str  # of its snapshots
+    identity: str  # the identity that release 0.3.0 gave to this training's snapshots
     foreign: dict[str, int]  # these three as in _own_checkpoints.Remarks
     notes: dict[str, Any]
     world_size: int

@@ -18,7 +18,7 @@ from typing import Any
 @dataclass
 class _Source:
     nodes: list[Any]
-    codes: list[CodeType]  # of the module and of all functions in it
+    codes: list[CodeType]  # the code objects of the module and of all its functions
 
 
 def nodes_in(file: str) -> list[Any]:

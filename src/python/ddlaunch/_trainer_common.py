@@ -25,7 +25,7 @@ from ._tensors import get_modes, is_dtensor, read_state, write_state
 
 _FOLDER = "_snapshots"  # Trainer uploads no name that begins with an underscore
 _ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
-_calls = itertools.count()  # as release 0.3.0 has counted them
+_calls = itertools.count()  # numbers this process's trainer calls as release 0.3.0 did
 
 
 def refuse(what: str) -> NoReturn:
@@ -75,11 +75,12 @@ def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
 class Call:
     """One call of a trainer, as its adapter describes it."""
 
-    output: str  # the trainer's folder
+    output: str  # the trainer's output directory
     model: torch.nn.Module
     checkpoint: Any  # the path that the script names, or None
     wants_newest: bool  # the script asks for the folder's newest checkpoint
-    list_checkpoints: Callable[[dict[str, Any]], dict[str, int]]  # from Remarks.notes; their times, the newest first
+    # Takes Remarks.notes; returns each checkpoint's time by its path, the newest first.
+    list_checkpoints: Callable[[dict[str, Any]], dict[str, int]]
     inspect: Callable[[str, Remarks], OwnCheckpoint | None]
     describe_for_0_3: Callable[[], _release_0_3.Request]
 
@@ -92,8 +93,8 @@ class Training:
         self.directory = os.fspath(options["directory"] or os.path.join(call.output, _FOLDER))
         self._snapshots = open_training(**{**options, "directory": self.directory}, model=_shapes(call.model),
                                         any_world_size=True)
-        self._remarks: Remarks | None = None  # on rank 0
-        self._legacy: _release_0_3.Record | None = None  # likewise
+        self._remarks: Remarks | None = None  # only rank 0 has the remarks
+        self._legacy: _release_0_3.Record | None = None  # only rank 0 has the old record
         choice = None
         if rank == 0:
             start = self._choose_start(call, named)

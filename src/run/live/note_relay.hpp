@@ -42,7 +42,7 @@ private:
     std::function<bool()> follows_;
     Say say_;
     core::JobNotes notes_;
-    std::set<PeerId> nodes_;  // that this one coordinates
+    std::set<PeerId> nodes_;  // the nodes that this node coordinates
 };
 
 }  // namespace ddl::run

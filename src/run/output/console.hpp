@@ -73,7 +73,7 @@ private:
     ConsoleOutput& output_;
     bool has_file_ = false;
     std::function<void(const std::string&)> warning_listener_;
-    mutable std::vector<std::string> early_warnings_;  // until there is a listener
+    mutable std::vector<std::string> early_warnings_;  // warnings that wait for a listener
     mutable std::unique_ptr<Log> log_;  // made for the first line: most launches that succeed say nothing
 };
 

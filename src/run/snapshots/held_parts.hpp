@@ -53,8 +53,8 @@ private:
         std::map<wire::SnapshotId, Loads> loads;
         std::vector<wire::PartName> on_disk;  // as far as this node was to write them
         wire::SnapshotId keep;
-        std::vector<wire::SnapshotId> older;  // that stay on disk beside `keep`
-        wire::SnapshotId last_flush;          // that the workers have asked for
+        std::vector<wire::SnapshotId> older;  // older snapshots that stay on disk beside `keep`
+        wire::SnapshotId last_flush;          // the last snapshot that the workers have asked to write
         wire::SnapshotId written;
         wire::SnapshotId finished;
         Instant flushed_at;  // or first seen
@@ -62,7 +62,7 @@ private:
         std::string last_error;
         Observations observations;
         std::optional<OwnerFile> owner;
-        bool is_taken_over = false;  // by another job, so nothing is written any more
+        bool is_taken_over = false;  // another job owns the training, so nothing is written any more
         int unused_rounds = 0;
         bool is_retiring = false;  // its parts leave the memory when they are on disk
 
@@ -95,7 +95,7 @@ private:
     Children& children_;
     std::function<void(const std::string&)> warn_;
     std::map<std::pair<std::string, std::uint64_t>, Series> series_;
-    std::map<std::uint64_t, std::string> first_directories_;  // by the number of a series
+    std::map<std::uint64_t, std::string> first_directories_;  // each series' first directory, by the series' number
     bool awaits_choice_;      // --resume was passed, and no worker has shown that it knows the flag
     std::deque<Task> tasks_;  // the helper runs the first
     const Series* last_resumed_ = nullptr;

@@ -12,8 +12,8 @@
 
 struct ddl_snapshots {
     ddlaunch::Snapshots snapshots;
-    std::string folder{};    // the last that was returned
-    std::string observed{};  // likewise
+    std::string folder{};    // the last folder that a call has returned
+    std::string observed{};  // the last observations that a call has returned
 };
 
 namespace ddl::worker::c {

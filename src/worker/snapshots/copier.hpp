@@ -86,10 +86,10 @@ private:
     // Only the thread uses these.
     std::uint64_t count_ = 0;
     StallAccount stall_;
-    wire::SnapshotId newest_;              // that counts
-    wire::SnapshotId last_;                // that is decided; other parts up to it are unwanted
-    wire::SnapshotId on_disk_;             // the newest that is complete there
-    std::vector<wire::SnapshotId> older_;  // that stay there too
+    wire::SnapshotId newest_;              // the newest snapshot that counts
+    wire::SnapshotId last_;                // the last decided snapshot; other parts up to it are unwanted
+    wire::SnapshotId on_disk_;             // the newest snapshot that is complete on disk
+    std::vector<wire::SnapshotId> older_;  // older snapshots that stay on disk
     bool is_adopted_ = false;              // the nodes hold the parts that the task says
     Deadline::Clock::time_point next_copy_at_{};
     std::string copy_error_;

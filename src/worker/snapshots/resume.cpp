@@ -25,7 +25,7 @@ using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
 std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
     std::set<wire::PartName> parts;
     std::set<std::uint64_t> other_keys;
-    std::set<std::uint64_t> recorded_keys;  // the choice of the training has dealt with those
+    std::set<std::uint64_t> recorded_keys;  // keys that have a record, which choose_training() has judged
     std::error_code error;
     for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
          file.increment(error)) {

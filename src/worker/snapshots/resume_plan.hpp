@@ -52,7 +52,7 @@ struct ResumeRules {
     std::uint64_t at_least = 0;
     bool any_world_size = false;
     wire::SnapshotId next{};  // of the snapshots to come; the plan chooses the run, and keeps a known training
-    std::optional<std::uint64_t> exact_step{};  // that the user asks for with --resume
+    std::optional<std::uint64_t> exact_step{};  // the step that the user asks for with --resume
     std::uint64_t abandoned_run = 0;            // these three as in TrainingHistory
     std::uint64_t went_back_run = 0;
     std::uint64_t went_back_to = 0;
@@ -67,8 +67,8 @@ struct ResumeTask {
     std::uint64_t secret = 0;  // of the offer that this answers
     wire::SnapshotId chosen{};
     wire::SnapshotId next{};
-    wire::SnapshotId on_disk{};             // the newest that is complete there
-    std::vector<wire::SnapshotId> older{};  // that stay there too (retention.hpp)
+    wire::SnapshotId on_disk{};             // the newest snapshot that is complete on disk
+    std::vector<wire::SnapshotId> older{};  // older snapshots that stay on disk (retention.hpp)
     std::vector<wire::SnapshotId> rejected{};
     std::vector<wire::SnapshotId> incomplete{};  // and newer than the chosen one
     std::vector<Fetch> fetches{};                // the replicated part only for the first rank of a node

@@ -38,7 +38,7 @@ struct SnapshotSession {
     const std::string key;  // read once, since the program may change its environment while the threads run
     PartPool pool{agent};
     std::atomic<bool> is_closing = false;
-    std::atomic<std::uint64_t> observed_steps = 0;  // for the check of a resume
+    std::atomic<std::uint64_t> observed_steps = 0;  // counts the steps that were observed for the check of a resume
 };
 
 // For the job's status.

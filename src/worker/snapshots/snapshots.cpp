@@ -169,8 +169,8 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
     bool has_resumed = false;
     ddl::wire::SnapshotId next;               // with the last step
     ddl::wire::SnapshotId loading;            // until the program has gone on from it
-    ddl::wire::SnapshotId observed_snapshot;  // the last that was loaded or begun
-    bool delays_stop = false;                 // after the next snapshot
+    ddl::wire::SnapshotId observed_snapshot;  // the last snapshot that was loaded or begun
+    bool delays_stop = false;                 // a stop waits for allow_stop() after the next snapshot
     bool is_stop_pending = false;             // that snapshot was the last before a stop
     std::uint64_t planned_stop = 0;           // the last that was due
     std::optional<std::uint64_t> stop_step;

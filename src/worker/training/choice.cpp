@@ -279,7 +279,7 @@ private:
         const auto has_step = [step](const StoredTraining* one) {
             return one->steps.contains(step);
         };
-        Trainings allowed = matches_;  // they come first
+        Trainings allowed = matches_;  // the matches are tried first
         std::ranges::copy(candidates_where([this](const StoredTraining& one) {
                               return has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
                           }),

@@ -27,13 +27,13 @@ struct ResumeMode {
 struct StoredTraining {
     TrainingRecord record{};
     bool is_finished = false;
-    std::set<std::uint64_t> steps{};  // of the snapshots that have a part in the directory
+    std::set<std::uint64_t> steps{};  // the steps of the snapshots that have a part in the directory
     bool is_running = false;          // another job owns it; the caller learns that only when it tries to own it
 };
 
 struct ChoiceRequest {
     Description description{};
-    std::string directory{};  // for the lines
+    std::string directory{};  // the directory as messages name it
     ResumeMode mode{};
     std::uint64_t launch = 0;
     bool is_first_of_launch = true;      // this launch has opened no other training
@@ -51,11 +51,11 @@ struct TrainingChoice {
     };
 
     Kind kind = Kind::kNew;
-    const StoredTraining* continued = nullptr;  // of kContinue; it points into the caller's list
-    bool goes_back = false;                     // to the step of the mode
-    bool has_twin = false;                      // of kNew; see TrainingHistory
+    const StoredTraining* continued = nullptr;  // with kContinue: points into the caller's list
+    bool goes_back = false;                     // the launch goes back to the step that --resume names
+    bool has_twin = false;                      // with kNew: see TrainingHistory
     std::vector<std::uint64_t> superseded{};    // the keys of finished trainings whose place the new one takes
-    std::vector<Line> lines{};                  // of kRefused: the error alone
+    std::vector<Line> lines{};                  // the messages; with kRefused, only the error
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);

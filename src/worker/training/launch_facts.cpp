@@ -23,7 +23,7 @@
 namespace ddl::worker {
 namespace {
 
-using FileTime = std::chrono::nanoseconds;  // of the Unix time
+using FileTime = std::chrono::nanoseconds;  // the time since 1970
 
 constexpr std::size_t kMaxSettingsBytes = std::size_t{1} << 20U;
 

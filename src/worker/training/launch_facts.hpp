@@ -15,7 +15,7 @@ namespace ddl::worker {
 
 // What only the program knows about itself. Python's adapters fill it in; a plain Snapshots object leaves it empty.
 struct ProgramFacts {
-    bool is_named_by_command = false;      // unless it gives an identity
+    bool is_named_by_command = false;      // the command names the training, unless there is an identity
     std::vector<std::string> arguments{};  // empty: those of the process
     std::vector<SourceFile> files{};       // its modules and the settings that it has read, without digests
     std::set<std::string> outputs{};       // files that it has written, which are no settings
@@ -23,7 +23,7 @@ struct ProgramFacts {
     std::uint64_t call = 0;
     std::string checkpoint{};
     bool has_loaded_checkpoint = false;
-    std::string legacy_identity{};  // under which release 0.3.0 would have kept its snapshots
+    std::string legacy_identity{};  // the identity that release 0.3.0 would have used
 };
 
 [[nodiscard]] Description describe_launch(const ProgramFacts& program, const std::string& identity);

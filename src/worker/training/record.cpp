@@ -122,7 +122,7 @@ std::string encode_training_record(TrainingRecord record) {
 
 Result<TrainingRecord> decode_training_record(std::string_view text) {
     std::string lines(text);
-    std::erase(lines, '\r');  // of a copy that was made on Windows
+    std::erase(lines, '\r');  // a record that was copied on Windows may have CRLF line ends
     std::string_view rest = lines;
     std::uint64_t format = 0;
     if (wire::take_field(rest, kRecordHeading, format) && format > kRecordFormat) {

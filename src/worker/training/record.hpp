@@ -36,7 +36,7 @@ struct Description {
     std::string model{};       // a digest of the state's names and shapes; a snapshot of another model cannot be loaded
     std::uint64_t call = 0;    // how many such trainings the process has started before in the same directory
     std::string checkpoint{};  // that the program was told to start from
-    std::vector<std::string> arguments{};  // the program's name first; without those for placement
+    std::vector<std::string> arguments{};  // the program and its arguments, without flags such as --local-rank
     std::vector<SourceFile> files{};
     std::vector<std::string> outputs{};  // files that the training has written, as output_pattern() gives them
     std::string job{};                   // the scheduler's id, which a requeue keeps
