@@ -110,6 +110,7 @@ struct PlatformPlan {
     Duration shutdown_timeout{};  // if it waits longer than the usual default before it kills; else zero
     PlatformStop stop = PlatformStop::kTerm;
     std::string failure_file;  // where it reads why a job has failed; empty: nowhere
+    bool is_slurm = false;     // it may signal all processes of the job, in any order
 };
 
 // How ${local_rank} and $$ in a program's arguments are read.

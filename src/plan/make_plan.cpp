@@ -360,6 +360,7 @@ Result<LaunchPlan> make_plan(const Requested& requested, const HostFacts& host) 
     Asked asked(scheduler->requested);
     LaunchPlan plan;
     plan.platform = read_platform_plan(host);
+    plan.platform.is_slurm = lookup(host.environment, "SLURM_JOB_ID").found;
     if (!requested.program.empty() && requested.program.front() == kOwnProgram) {  // `ddlaunch test` has its own codes
         plan.platform.is_pod = false;
     }

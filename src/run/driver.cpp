@@ -364,6 +364,7 @@ void Driver::pass_signal(int signal) {
         signal, [this, signal] { return !workers_.ranks_that_catch(signal).empty(); }, os::now());
     if (signal_policy_.is_stopping()) {
         snapshots_.on_stopping();
+        channel_.await_last_snapshot();
     }
     if (!decision.warning.empty()) {
         console_.warn(decision.warning);
@@ -371,8 +372,9 @@ void Driver::pass_signal(int signal) {
     if (decision.is_for_catchers) {
         workers_.signal(workers_.ranks_that_catch(decision.signal), decision.signal, true);
     } else if (!exit_code_) {
-        put(core::AgentEvent(
-            core::SignalCame{decision.signal, workers_.order_steps({}).able, !exit_context_.order_to_leave.empty()}));
+        put(core::AgentEvent(core::SignalCame{decision.signal, workers_.order_steps({}).able,
+                                              !exit_context_.order_to_leave.empty(),
+                                              workers_.handler_of(decision.signal)}));
     } else if (decision.is_impatient) {  // only others are waited for
         leave();
     }
@@ -576,6 +578,8 @@ void Driver::perform(const core::Report& effect) {
     const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_resumes);
     if (exit.output == Output::kReportToStarter) {
         farewell_.report = report;
+    } else if (exit.output == Output::kReport && !exit.stopped_by.empty()) {
+        stop_report_ = report;
     } else if (exit.output == Output::kReport || exit.output == Output::kOneLine) {
         pump_.end_line();
         console_.print(exit.output == Output::kReport ? report : verdict(over, exit.code));
@@ -586,7 +590,8 @@ void Driver::perform(const core::Report& effect) {
     if (!plan_.result_file.empty()) {
         wire::JobStatus past = live_.whole_history();
         past.store = served_store;
-        files_.replace(result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes));
+        files_.replace(result_text(plan_.result_file, over, parts_.result_file, past, node_.coordinates(), resumes,
+                                   exit.stopped_by));
     }
     if (over.exit_code != 0 && !plan_.error_file.empty()) {
         files_.replace(own_error_text(plan_.error_file, over));
@@ -647,7 +652,11 @@ void Driver::finish_snapshots() {
     const std::string written = snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), [this, &is_first_signal] {
         return is_told_to_hurry() && !std::exchange(is_first_signal, false);
     });
-    if (!written.empty() && !has_job_succeeded_ && node_.coordinates()) {
+    if (!stop_report_.empty()) {
+        stop_report_.insert(stop_report_.size() - 1, core::as_hint(written));  // before the newline
+        pump_.end_line();
+        console_.print(stop_report_);
+    } else if (!written.empty() && !has_job_succeeded_ && node_.coordinates()) {
         perform(core::Say{LogLevel::kInfo, written});
     }
 }

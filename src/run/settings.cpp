@@ -116,6 +116,7 @@ core::AgentSettings agent_settings(const plan::LaunchPlan& plan, const std::stri
     settings.shutdown_timeout = plan.supervision.shutdown_timeout;
     settings.teardown_timeout = plan.supervision.teardown_timeout;
     settings.is_replaceable_pod = plan.exit_code_pod || plan.rendezvous.nodes_are_replaced;
+    settings.is_under_slurm = plan.platform.is_slurm;
     settings.waits_for_saves = plan.supervision.waits_for_saves;
     settings.uses_early_warning = plan.supervision.uses_early_warning;
     if (plan.supervision.ends_at) {

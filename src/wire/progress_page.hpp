@@ -62,6 +62,14 @@ struct SnapshotNews {
     std::atomic<std::uint64_t> finished;  // StepWords::asked when the program said that its training is over
 };
 
+// How far the agent is with stopping its workers (worker/snapshots/deferred_signals.hpp).
+enum class StopPhase : std::uint32_t {
+    kUnknown,         // an older agent does not say
+    kRunning,         // it has had no stop signal
+    kAwaitsSnapshot,  // it has had one, and lets the workers take their last snapshot
+    kEnding           // it is ending the workers
+};
+
 // Sent along with stack_signal to a process that was stopped, and had to be continued to answer.
 inline constexpr int kStopAgain = 0x53544F50;
 
@@ -84,12 +92,17 @@ struct ProgressPage {
     // peers, so the agent sets this for all of its workers before it tells any of them to abort.
     std::atomic<std::uint64_t> broken;
     SnapshotNews snapshot;
+    std::atomic<StopPhase> stop_phase;            // the agent's
+    std::atomic<std::uint32_t> deferred_signals;  // bit n: the library catches signal n in the program's place
 
     void mark_broken(std::uint64_t generation) {
         broken.store(generation + 1);
     }
     [[nodiscard]] bool says_broken(std::uint64_t generation) const {
         return broken.load() == generation + 1;
+    }
+    [[nodiscard]] bool defers(int signal) const {
+        return signal < 32 && ((deferred_signals.load() >> static_cast<unsigned>(signal)) & 1U) != 0;
     }
     [[nodiscard]] OpenSections& open_in(std::size_t slot) {
         return slot == 0 ? open : more_open[slot - 1];

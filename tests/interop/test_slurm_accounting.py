@@ -5,11 +5,11 @@ import pytest
 
 from harness.accounting import AccountedSlurm, why_no_accounting
 from harness.fixtures import running_slurm
-from harness.slurm import PATIENT
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.tier("release")
 
+WAITS = "echo up; exec sleep 600"
 FLUSH = 20  # seconds: slurmctld hands jobs on every five
 
 
@@ -63,7 +63,7 @@ def test_exit_codes(slurm, submit):
 def test_stopped_from_outside(slurm, submit):
     """scancel, a lost node, a requeued job, and a job that goes on without one of its launchers."""
 
-    def start(name, example="static", options=("-N2",), text=PATIENT, count=2):
+    def start(name, example="static", options=("-N2",), text=WAITS, count=2):
         job, out = submit(example, text, "--nproc-per-node=1", "--shutdown-timeout=0.2", options=options, name=name)
         wait_until(lambda: out.exists() and out.read_text().count("up\n") == count,
                    f"workers of {name}\n{job.describe()}", 20)
@@ -73,9 +73,9 @@ def test_stopped_from_outside(slurm, submit):
     lost = start("lost", options=["-N1", "-w", "n3", "--no-requeue"], count=1)
     ask("scontrol", "update", "NodeName=n3", "State=DOWN", "Reason=test")
     ask("scontrol", "update", "NodeName=n3", "State=RESUME")
-    requeued = start("requeued", "requeue", ["-N1", "-w", "n1"], f"[ $SLURM_RESTART_COUNT ] && exit; {PATIENT}", 1)
+    requeued = start("requeued", "requeue", ["-N1", "-w", "n1"], f"[ $SLURM_RESTART_COUNT ] && exit; {WAITS}", 1)
     ask("scancel", "--signal=TERM", f"{requeued}.0")
-    slurm.cluster.start_requeued(requeued, "n2")
+    slurm.cluster.start_requeued(requeued)
     job = start("job")
     step = start("step", options=["-N1"], count=1)  # of more nodes one may see the others die first, and say 65
     ask("scancel", job)

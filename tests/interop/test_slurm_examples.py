@@ -1,8 +1,5 @@
-"""examples/slurm/*.sbatch, submitted as a user would."""
-import re
-
-from harness.slurm import PATIENT
-from harness.waiting import TIME_SCALE, wait_until
+"""examples/slurm/*.sbatch, submitted as a user would. requeue.sbatch has test_slurm_requeue.py."""
+from harness.waiting import TIME_SCALE
 
 
 def lines(out):
@@ -29,20 +26,6 @@ def test_elastic(submit, mark, tmp_path):
     job.expect(0, 40)
     second = sorted(path.read_text().strip() for path in tmp_path.glob("second.*"))
     assert second == ["0/2", "1/2"], out.read_text()
-
-
-def test_requeue(submit, slurm):
-    """TERM to the step, as at the end of its time: 65, the job is run again, and ends well."""
-    text = (f"[ $SLURM_RESTART_COUNT ] || {{ {PATIENT}; }}; "
-            "echo again $SLURM_RESTART_COUNT at $TORCHELASTIC_RESTART_COUNT on $SLURMD_NODENAME")
-    job, out = submit("requeue", text, "--nproc-per-node=1", "--shutdown-timeout=0.2", options=["-N1", "-w", "n1"])
-    wait_until(lambda: out.exists() and "up" in lines(out), f"a worker\n{job.describe()}", 20)
-    number = wait_until(lambda: re.search(r"Submitted batch job (\d+)", job.out), "sbatch has told the number")[1]
-    slurm.cluster.ask("scancel", "--signal=TERM", f"{number}.0")
-    slurm.cluster.start_requeued(number, "n2")
-    wait_until(lambda: slurm.cluster.job(number)["JobState"] == "COMPLETED", "the job has ended well", 20)
-    assert lines(out) == ["again 1 at 0 on n2", "up"], out.read_text()
-    assert "exit code 66" in out.read_text()
 
 
 def test_container(submit, tmp_path):

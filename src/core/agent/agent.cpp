@@ -84,6 +84,9 @@ std::vector<AgentEffect> Agent::step(const AgentEvent& event, Instant now) {
         std::visit(handlers, event);
     }
     if (state_ != State::kOver) {
+        judge_held_exits();
+    }
+    if (state_ != State::kOver) {
         check_interruption();
     }
     // Killed workers do nothing any more, and only beats tell a new coordinator to wait for them.
@@ -153,6 +156,7 @@ std::optional<Instant> Agent::next_deadline() const {
     }
     return earliest({search_.next_deadline(), lease_.next_deadline(), interruption_.next_deadline(context_),
                      store_.next_deadline(), checkpoint_.next_deadline(),
+                     checkpoint_.handler_while_waiting() ? std::nullopt : held_exits_.next_deadline(),
                      ending_ ? ending_->next_deadline() : std::nullopt});
 }
 
@@ -578,6 +582,9 @@ void Agent::end_workers(const WorkerEnding::Order& order) {
     if (order.next != Next::kFinish && resume_leaving()) {
         return;  // the round has ended before the checkpoint
     }
+    const bool is_stop =
+        outcome_ && outcome_->over.origin == wire::ExitOrigin::kLauncher && outcome_->over.exit_code == kExitStopped;
+    tell_round_of(is_stop ? held_exits_.release_as_stopped(context_.now) : held_exits_.release(context_.now));
     state_ = State::kEnding;
     held_stop_.reset();
     checkpoint_.stop_waiting(context_);
@@ -604,10 +611,20 @@ void Agent::on_worker_started(const WorkerStarted& event) {
 }
 
 void Agent::on_worker_ended(const WorkerEnded& event) {
+    if (round_.runs() && held_exits_.hold(context_, event)) {
+        return;
+    }
+    tell_round_of(held_exits_.release(context_.now));
     round_.on_worker_ended(context_, event);
     if (ending_) {
         ending_->on_worker_ended(view(), event);
         go_on_if_ended();
+    }
+}
+
+void Agent::tell_round_of(const std::vector<WorkerEnded>& ends) {
+    for (const WorkerEnded& ended : ends) {
+        round_.on_worker_ended(context_, ended);
     }
 }
 
@@ -688,7 +705,7 @@ void Agent::go_on_if_ended() {
 void Agent::on_signal(const SignalCame& event) {
     const std::vector<int>& forwarded = context_.settings.forward_signals;
     if (std::find(forwarded.begin(), forwarded.end(), event.signal) != forwarded.end()) {
-        forward(event.signal);
+        forward(event);
         return;
     }
     by_command_ = event.by_command;
@@ -718,14 +735,32 @@ void Agent::on_signal(const SignalCame& event) {
 }
 
 // Workers that have just been started know no signal yet, and those that are being ended have had theirs.
-void Agent::forward(int signal) {
+void Agent::forward(const SignalCame& event) {
+    const int signal = event.signal;
     const bool runs = round_.runs() && round_.workers().any_running();
     if (runs) {
         context_.emit(SignalWorkers{round_.workers().running(), signal, true});
     }
+    if (LastCheckpoint::ask_for_snapshot(context_, round_, event)) {
+        return;
+    }
     if (said_signals_.insert(runs ? signal : -signal).second) {
         context_.say(Severity::kInfo, signal_name(signal) + (runs ? ": passed on to the workers"
                                                                   : ": not passed on, because no workers are running"));
+    }
+}
+
+void Agent::judge_held_exits() {
+    const std::optional<Instant> deadline = held_exits_.next_deadline();
+    if (!deadline) {
+        return;
+    }
+    const std::optional<SignalHandler> handler = checkpoint_.handler_while_waiting();
+    if (handler && held_exits_.meaning_during_stop(*handler) == HeldExits::Meaning::kStopped) {
+        resume_leaving();
+    } else if (handler ? held_exits_.meaning_during_stop(*handler) == HeldExits::Meaning::kFinished
+                       : *deadline <= context_.now) {
+        tell_round_of(held_exits_.release(context_.now));
     }
 }
 
@@ -794,16 +829,18 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
     }
     const bool was_signalled = !by_command_ && word.unfit.empty();
     const std::string hint = was_signalled ? "; send another signal to kill the workers now" : "";
+    const bool is_quiet = context_.settings.stops_in_one_line() && word.signal == SIGTERM && word.unfit.empty();
+    const Severity severity = is_quiet ? Severity::kDebug : Severity::kWarning;
     if (ending_) {
         ending_->finish_instead(view());
-        context_.say(Severity::kWarning, cause + "; this node leaves once its workers have ended" + hint);
+        context_.say(severity, cause + "; this node leaves once its workers have ended" + hint);
         return;
     }
     const std::size_t running = round_.workers().running().size();
     const std::string ending = "; stopping " + std::to_string(running) +
                                (running == 1 ? " worker, with " : " workers, with ") +
                                std::to_string(static_cast<int>(seconds(order.grace))) + " s to exit" + hint;
-    context_.say(Severity::kWarning, cause + (running == 0 ? "; this node leaves the job" : ending));
+    context_.say(severity, cause + (running == 0 ? "; this node leaves the job" : ending));
     order.signal = word.signal;
     order.announced = true;
     end_workers(order);
@@ -841,7 +878,8 @@ void Agent::finish() {
     if (!over.account) {
         over.account = ledger_.account(context_.now, over.exit_code == 0 || !over.deaths.empty());
     }
-    context_.emit(Report{over, is_said_elsewhere() && !over.without_quorum});
+    const bool has_told_coordinator = outcome_->leaving && fault_.empty();
+    context_.emit(Report{over, is_said_elsewhere() && (!over.without_quorum || has_told_coordinator)});
     context_.emit(Finish{over.exit_code});
 }
 

@@ -33,7 +33,8 @@
 //
 // When a signal stops this node
 //
-//  1. After a SIGTERM, workers that ask for checkpoints write one first.
+//  1. After a SIGTERM, workers that ask for checkpoints write one first. Those that have just ended count as
+//     stopped (core/agent/held_exits.hpp).
 //  2. The agent says Leaving and ends its workers within the shutdown timeout. A second signal kills them at once.
 //  3. It says Retire and finishes with kExitStopped, or with 128 + the signal before its first round.
 #pragma once
@@ -46,6 +47,7 @@
 #include "core/agent/agent_context.hpp"
 #include "core/agent/agent_events.hpp"
 #include "core/agent/coordinator_search.hpp"
+#include "core/agent/held_exits.hpp"
 #include "core/agent/interruption.hpp"
 #include "core/agent/last_checkpoint.hpp"
 #include "core/agent/local_round.hpp"
@@ -138,6 +140,7 @@ private:
     void kill_workers();
     void on_worker_started(const WorkerStarted& event);
     void on_worker_ended(const WorkerEnded& event);
+    void tell_round_of(const std::vector<WorkerEnded>& ends);
     void on_worker_released(const WorkerReleased& event);
     void on_worker_seen(const WorkerSeen& event);
     void on_saves_seen(const SavesSeen& event);
@@ -146,7 +149,8 @@ private:
 
     // Leaving.
     void on_signal(const SignalCame& event);
-    void forward(int signal);
+    void forward(const SignalCame& event);
+    void judge_held_exits();
     void on_step_order(const wire::StepOrder& order);
     void on_worker_judged(const WorkerJudged& event);
     void on_system_failed(const SystemFailed& event);
@@ -189,6 +193,7 @@ private:
     LocalStore store_;
     LocalRound round_;
     LastCheckpoint checkpoint_;
+    HeldExits held_exits_;
     StopSignals stop_signals_;
     std::optional<WorkerEnding> ending_;  // in State::kEnding
 };

@@ -34,6 +34,12 @@ struct AgentSettings {
     std::string inference{};          // see plan::RendezvousPlan
     bool checks_hardware = false;     // it has GPUs or InfiniBand
     bool is_replaceable_pod = false;  // exiting gets it other hardware
+    bool is_under_slurm = false;
+
+    // Nobody watches such a log for an answer to a signal, and each node would give the same one.
+    [[nodiscard]] bool stops_in_one_line() const {
+        return one_console || is_under_slurm;
+    }
 
     // Without a coordinator all nodes of a console would say the same: a few are enough.
     [[nodiscard]] bool speaks_for_others() const {

@@ -19,12 +19,18 @@ JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const Ex
     if (by_sigterm && !context.order_to_leave.empty()) {  // nobody has sent that signal
         exit.why = context.order_to_leave;
     }
+    if (over.exit_code != 0 && context.is_stopped_by_command) {
+        exit.stopped_by = "command";
+    } else if (over.origin == wire::ExitOrigin::kLauncher &&
+               (over.exit_code == kExitStopped || over.exit_code > kExitSignalBase)) {
+        exit.stopped_by = "signal";
+    }
     if (over.exit_code == 0) {
         exit.output = report.told_elsewhere ? kNothing : kAccount;
     } else if (context.has_starter && !over.without_quorum) {
         exit.output = kReportToStarter;
     } else if (report.told_elsewhere) {
-        exit.output = plan.rendezvous.announced_nodes <= kFewNodes ? kOneLine : kNothing;
+        exit.output = plan.rendezvous.announced_nodes <= kFewNodes && exit.stopped_by.empty() ? kOneLine : kNothing;
     } else if (!context.is_over_elsewhere) {
         exit.output = kReport;
     }

@@ -21,6 +21,7 @@ struct JobExit {
     int code = 0;
     std::string why;
     Output output = Output::kNothing;
+    std::string stopped_by{};  // as in the result file: "command", "signal", or empty
 };
 
 [[nodiscard]] JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const ExitContext& context);

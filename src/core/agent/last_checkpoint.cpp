@@ -24,13 +24,27 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     }
     const Duration left = grace - context.settings.shutdown_timeout / kEndingPart;
     wait_until_ = context.now + left;
+    handler_ = event.handler;
     context.send(wire::CheckpointWish{round.generation(), left});
     const std::string text = "this node leaves when all workers have saved a checkpoint, or in " +
                              std::to_string(static_cast<int>(seconds(left))) + " s";
-    if (event.by_command) {
+    if (context.settings.stops_in_one_line()) {
+        context.say(Severity::kDebug, text);
+    } else if (event.by_command) {
         context.say(Severity::kInfo, text);
     } else {
         context.say(Severity::kWarning, "SIGTERM: " + text + "; send another signal to kill the workers now");
+    }
+    return true;
+}
+
+bool LastCheckpoint::ask_for_snapshot(AgentContext& context, const LocalRound& round, const SignalCame& event) {
+    if (event.signal != SIGUSR1 || event.handler != SignalHandler::kLibrary || !event.asks || !round.runs()) {
+        return false;
+    }
+    context.send(wire::CheckpointWish{round.generation(), context.settings.shutdown_timeout});
+    if (!context.settings.one_console || round.group_rank() == 0) {
+        context.say(Severity::kInfo, "SIGUSR1: the workers take a snapshot for the disk, and then go on");
     }
     return true;
 }

@@ -1,9 +1,10 @@
 // Before a node leaves, all workers of the job write a checkpoint after the same step, if they ask for such moments.
 //
-// A part of core::Agent. It asks the coordinator for that checkpoint at a SIGTERM, and shortly before the time that a
-// scheduler has given to the job is over. The coordinator finds the step (core/rounds/step_agreement); this class
-// carries its orders to the workers and their answers back. After a SIGTERM the agent puts off leaving until the
-// checkpoint is written, but keeps a sixth of the shutdown timeout for ending the workers.
+// A part of core::Agent. It asks the coordinator for that checkpoint at a SIGTERM, at a SIGUSR1 that the workers leave
+// to the library, and shortly before the time that a scheduler has given to the job is over. The coordinator finds the
+// step (core/rounds/step_agreement); this class carries its orders to the workers and their answers back. After a
+// SIGTERM the agent puts off leaving until the checkpoint is written, but keeps a sixth of the shutdown timeout for
+// ending the workers.
 #pragma once
 
 #include <set>
@@ -19,6 +20,12 @@ public:
 
     // False: no checkpoint can come of this signal, so there is nothing to wait for.
     [[nodiscard]] bool ask(AgentContext& context, const LocalRound& round, const SignalCame& event, Duration grace);
+    // The job goes on afterwards. False: this signal asks for no snapshot.
+    static bool ask_for_snapshot(AgentContext& context, const LocalRound& round, const SignalCame& event);
+    // What handles the SIGTERM that the agent has put off. Unset: the agent is not waiting to leave.
+    [[nodiscard]] std::optional<SignalHandler> handler_while_waiting() const {
+        return wait_until_ ? std::optional(handler_) : std::nullopt;
+    }
     // If the agent was waiting to leave: what is left of the grace.
     std::optional<Duration> stop_waiting(const AgentContext& context);
 
@@ -35,6 +42,7 @@ public:
 
 private:
     std::optional<Instant> wait_until_;
+    SignalHandler handler_ = SignalHandler::kNone;
     std::optional<Instant> announce_end_at_;
     std::set<int> passed_;  // local ranks that have stopped at the agreed step
 };

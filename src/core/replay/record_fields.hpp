@@ -22,7 +22,7 @@ using wire::fields;  // of numbers that are nobody's, as Generation
 // ---- settings -------------------------------------------------------------------------------------------------------
 DDL_FIELDS(AgentSettings, terms, node, endpoint_text, line_for_seekers, hosts, one_console, forward_signals,
            job_signals, keep_children, join_timeout, restart_grace, shutdown_timeout, teardown_timeout, waits_for_saves,
-           uses_early_warning, ends_at, end_notice, inference, checks_hardware, is_replaceable_pod)
+           uses_early_warning, ends_at, end_notice, inference, checks_hardware, is_replaceable_pod, is_under_slurm)
 DDL_FIELDS(CoordinatorSettings, terms, endpoint_host, endpoint_text, local_name, line_for_others, join_timeout,
            farewell_timeout, restart_grace, announced_nodes, node_names, self, is_authenticated, inference,
            own_addresses)
@@ -57,7 +57,7 @@ DDL_FIELDS(WorkerSeen, local_rank, doing, dumps_core, is_exiting)
 DDL_FIELDS(SavesSeen, may_save, waiting)
 DDL_FIELDS(Swept, remaining, certain, example, out_of_reach, dumps_core)
 DDL_FIELDS(SystemFailed, what)
-DDL_FIELDS(SignalCame, signal, asks, by_command)
+DDL_FIELDS(SignalCame, signal, asks, by_command, handler)
 DDL_FIELDS(ProgressSeen, progress)
 DDL_FIELDS(NodeCheckFailed, why)
 DDL_FIELDS(HardwareChecked, fault)

@@ -92,7 +92,9 @@ bool Settlement::awaits_cause(const wire::Death& death, const std::vector<Former
 void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
                       bool trace, int signal) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
-    reason_ = std::exchange(cause_until_, std::nullopt) ? wire::StopReason::kFailure : reason;
+    // A node that was stopped by a signal explains the peers that others have lost.
+    const bool has_lost_peers = std::exchange(cause_until_, std::nullopt).has_value();
+    reason_ = has_lost_peers && signal == 0 ? wire::StopReason::kFailure : reason;
     const bool is_unexplained = std::exchange(is_unexplained_, false);
     stopped_at_ = job.now;
     // Ranks of a job that hangs have nothing more to say. Without a death (a lease was lost) another round follows,

@@ -436,7 +436,7 @@ std::string failure_report(const wire::JobOver& over, int reported, os::WallTime
 }
 
 std::string result_json(const wire::JobOver& over, os::WallTime now, const wire::JobStatus& past, bool by_coordinator,
-                        const std::vector<wire::ResumeNote>& resumes) {
+                        const std::vector<wire::ResumeNote>& resumes, const std::string& stopped_by) {
     nlohmann::ordered_json result{{"time", os::iso_time(now)},
                                   {"exit_code", over.exit_code},
                                   {"origin", origin_name(over.origin)},
@@ -464,6 +464,9 @@ std::string result_json(const wire::JobOver& over, os::WallTime now, const wire:
     if (over.account) {
         result["began"] = os::iso_time(now - std::chrono::duration_cast<os::WallTime::duration>(over.account->total));
         result["account"] = nlohmann::ordered_json::parse(wire::account_json(*over.account), nullptr, false);
+    }
+    if (!stopped_by.empty()) {
+        result["stopped_by"] = stopped_by;
     }
     result["format"] = 1;
     result["release"] = DDLAUNCH_VERSION;

@@ -31,6 +31,7 @@ namespace ddl::run {
 // --result-file: one JSON object (documented in docs/reference/outputs.md). `past.store` is read as `served_store`.
 [[nodiscard]] std::string result_json(const wire::JobOver& over, os::WallTime now = os::wall_now(),
                                       const wire::JobStatus& past = {}, bool by_coordinator = false,
-                                      const std::vector<wire::ResumeNote>& resumes = {});
+                                      const std::vector<wire::ResumeNote>& resumes = {},
+                                      const std::string& stopped_by = "");
 
 }  // namespace ddl::run

@@ -40,7 +40,8 @@ struct FileText {
 
 [[nodiscard]] FileText result_text(const std::string& path, const wire::JobOver& over,
                                    const std::optional<FileState>& at_start, const wire::JobStatus& past = {},
-                                   bool coordinates = false, const std::vector<wire::ResumeNote>& resumes = {});
+                                   bool coordinates = false, const std::vector<wire::ResumeNote>& resumes = {},
+                                   const std::string& stopped_by = "");
 
 // As torchrun, in torchelastic's format: the reason, with the whole report.
 [[nodiscard]] FileText own_error_text(const std::string& path, const wire::JobOver& over);

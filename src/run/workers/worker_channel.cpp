@@ -90,6 +90,25 @@ void WorkerChannel::begin_round(std::uint64_t generation, int base_rank, int wor
     for (const SharedPage& shared : pages()) {
         shared.page->steps.first = 0;
     }
+    set_stop_phase(wire::StopPhase::kRunning);
+}
+
+void WorkerChannel::await_last_snapshot() {
+    if (stop_phase_ == wire::StopPhase::kRunning) {
+        set_stop_phase(wire::StopPhase::kAwaitsSnapshot);
+    }
+}
+
+void WorkerChannel::stop_round() {
+    raised_.on_round_stopped();
+    set_stop_phase(wire::StopPhase::kEnding);
+}
+
+void WorkerChannel::set_stop_phase(wire::StopPhase phase) {
+    stop_phase_ = phase;
+    for (const SharedPage& shared : pages()) {
+        shared.page->stop_phase = phase;
+    }
 }
 
 void WorkerChannel::break_round(const std::vector<int>& local_ranks) {
@@ -308,6 +327,9 @@ void WorkerChannel::hello(Worker& worker, const wire::WorkerHello& hello) {
         return;
     }
     worker.local_rank = local_rank;
+    if (worker.memory) {
+        static_cast<wire::ProgressPage*>(worker.memory->data())->stop_phase = stop_phase_;
+    }
     if (worker.memory && page_came_) {
         page_came_();
     }

@@ -57,9 +57,9 @@ public:
 
     // Hellos are taken for that round, whose local rank 0 has this rank.
     void begin_round(std::uint64_t generation, int base_rank, int workers);
-    void stop_round() {
-        raised_.on_round_stopped();
-    }
+    // The agent has had a stop signal. Workers that have had one too may go on until stop_round().
+    void await_last_snapshot();
+    void stop_round();
     // The same before these workers are sent RoundBroken.
     void break_round(const std::vector<int>& local_ranks);
     // Adds what the worker had said of the error that it has ended of.
@@ -121,6 +121,7 @@ private:
     void hello(Worker& worker, const wire::WorkerHello& hello);
     [[nodiscard]] Snapshot newest_snapshot() const;
     void answer_raised();
+    void set_stop_phase(wire::StopPhase phase);
     void drop(int fd);
 
     net::Loop& loop_;
@@ -144,6 +145,7 @@ private:
     std::uint64_t generation_ = 0;
     int base_rank_ = 0;
     int count_ = 0;
+    wire::StopPhase stop_phase_ = wire::StopPhase::kRunning;
 };
 
 }  // namespace ddl::run

@@ -610,6 +610,9 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         if (!contains(local_ranks, worker.local_rank) || worker.reaped || os::is_ending(worker.child->pid())) {
             continue;
         }
+        if (forwarded && library_defers(worker.local_rank, signal) && !os::catches(worker.child->pid(), signal)) {
+            continue;  // it would only end the script that wraps the program
+        }
         if (spares_dumps && plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank) {
             os::kill_group_but_dumps(worker.child->pid());
         }
@@ -706,6 +709,7 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
 }
 
 void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps) {
+    channel_.stop_round();
     call_off_starts();
     os::FamilyQuery all = families(nullptr);
     if (children_.reap_orphans() == 0 && os::is_subreaper()) {
@@ -770,6 +774,21 @@ std::vector<int> Workers::ranks_that_catch(int signal) const {
         }
     }
     return ranks;
+}
+
+bool Workers::library_defers(int local_rank, int signal) const {
+    const wire::ProgressPage* const page = channel_.page(local_rank);
+    return page != nullptr && page->defers(signal);
+}
+
+core::SignalHandler Workers::handler_of(int signal) const {
+    const auto defers = [this, signal](const Worker& worker) {
+        return library_defers(worker.local_rank, signal);
+    };
+    if (!workers_.empty() && std::ranges::all_of(workers_, defers)) {
+        return core::SignalHandler::kLibrary;
+    }
+    return ranks_that_catch(signal).empty() ? core::SignalHandler::kNone : core::SignalHandler::kProgram;
 }
 
 bool Workers::all_are_dying() const {

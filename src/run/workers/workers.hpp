@@ -88,6 +88,7 @@ public:
         return !awaited_.empty() && !mpi_;
     }
     [[nodiscard]] std::vector<int> ranks_that_catch(int signal) const;
+    [[nodiscard]] core::SignalHandler handler_of(int signal) const;
 
 private:
     // MPI has failed in a worker that may not end by itself, or whose wrapper may hide the code.
@@ -140,6 +141,7 @@ private:
     void count_kills_soon();
     void look_for_exits();
     void release_steps();
+    [[nodiscard]] bool library_defers(int local_rank, int signal) const;
     void keep_one(const plan::RankPlace& place);
     void ended(int serial, os::ExitStatus status);
     void explain_lost_loader(const Worker& worker);

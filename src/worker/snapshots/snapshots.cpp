@@ -13,6 +13,7 @@
 #include "worker/planned_stop.hpp"
 #include "worker/rounds.hpp"
 #include "worker/snapshots/access.hpp"
+#include "worker/snapshots/deferred_signals.hpp"
 #include "worker/snapshots/device_memory.hpp"
 #include "worker/snapshots/pacer.hpp"
 #include "worker/snapshots/part_transfer.hpp"
@@ -150,11 +151,16 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
         await_copier();
         if (running_snapshots == 1 && worker::pass_planned_stop()) {
             const worker::Deadline end(kLongestStop);
-            while (!end.passed() && !is_round_broken() && ::poll(nullptr, 0, kLookAtRound.count()) == 0) {
+            while (!end.passed() && !is_round_broken()) {
+                const std::uint32_t deferred = worker::DeferredSignals::count();
+                if (::poll(nullptr, 0, kLookAtRound.count()) != 0 && worker::DeferredSignals::count() == deferred) {
+                    return;
+                }
             }
         }
     }
 
+    std::shared_ptr<worker::DeferredSignals> deferred_signals;  // first, so that it outlasts the threads' work
     worker::SnapshotSession session;
     const bool is_enabled;
     const pid_t owner = ::getpid();
@@ -243,6 +249,7 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
     state.copier.emplace(session, resumed.task, exchange(state.round ? state.connect(limit.timeout) : store, "copier"));
     state.pacer.emplace(session, *state.copier, std::move(for_pacer));
     ++running_snapshots;
+    state.deferred_signals = worker::DeferredSignals::share();
     if (!state.loading) {
         return std::nullopt;
     }

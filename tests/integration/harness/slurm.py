@@ -6,19 +6,20 @@ host of a Cluster. Nothing is read from or written to /etc/slurm and /etc/munge;
 import os
 import shutil
 import subprocess
+import tempfile
+import time
 from pathlib import Path
 
 from .namespaces import Holder, run_checked, why_not
 from .process import Process, die_with_parent
-from .procfs import MARK_VARIABLE
+from .procfs import MARK_VARIABLE, kill_all
 from .waiting import TIME_SCALE, wait_until
 
 PROGRAMS = ("munged", "slurmctld", "slurmd", "srun", "sbatch", "scancel", "scontrol")
 CONTROLLER_PORT, FIRST_NODE_PORT = 6817, 6818
 KILL_WAIT = 2  # seconds between TERM and KILL when Slurm ends a step
-# A worker that waits for its launcher to end it: proctrack/linuxproc signals workers, too, and before the launcher, which
-# may then take the first death for a failure.
-PATIENT = "trap '' TERM; echo up; exec sleep 600"
+CREDENTIAL_LIFETIME = 5  # seconds, the least that Slurm accepts; a requeued job waits as long
+FREEZER = Path("/sys/fs/cgroup/freezer")
 GPUS = 3  # of each node, made of plain files: enough to be counted
 
 CONFIGURATION = """\
@@ -27,9 +28,9 @@ SlurmctldHost={controller}({controller_address})
 SlurmUser=root
 SlurmctldPort={controller_port}
 AuthType=auth/munge
-AuthInfo=socket={folder}/munge/socket
+AuthInfo=socket={folder}/munge/socket,cred_expire={credential_lifetime}
 CredType=cred/munge
-ProctrackType=proctrack/linuxproc
+ProctrackType=proctrack/{proctrack}
 TaskPlugin=task/none
 SwitchType=switch/none
 MpiDefault=none
@@ -43,10 +44,13 @@ SlurmdPidFile={folder}/slurmd-%n.pid
 ReturnToService=2
 KillWait={kill_wait}
 SlurmdTimeout=60
+PreemptType=preempt/partition_prio
+PreemptMode=REQUEUE
 JobRequeue=1
 GresTypes=gpu
 {nodes}
 PartitionName=all Nodes=ALL Default=YES MaxTime=60 State=UP OverSubscribe=NO
+PartitionName=urgent Nodes=ALL MaxTime=60 State=UP OverSubscribe=NO PriorityTier=2
 """
 
 
@@ -62,6 +66,11 @@ def why_missing(programs, packages):
 def why_no_slurm():
     """The reason why it cannot be had here, or an empty text."""
     return why_missing(PROGRAMS, "slurm-wlm, munge") or why_not()
+
+
+def why_no_freezer():
+    """The reason why proctrack/cgroup cannot be had here, or an empty text. Version 2 would need systemd."""
+    return "" if os.access(FREEZER / "cgroup.procs", os.W_OK) else "there is no writable freezer of cgroup version 1"
 
 
 class OneMachine:
@@ -87,7 +96,9 @@ class OneMachine:
 class Slurm:
     """Started at once; ready when all nodes are idle. `hosts`: of a Cluster; else `count` nodes on one machine."""
 
-    def __init__(self, folder, environment, count=3, hosts=None):
+    def __init__(self, folder, environment, count=3, hosts=None, proctrack="linuxproc", kill_wait=KILL_WAIT):
+        self.proctrack, self.kill_wait = proctrack, kill_wait
+        self._freezer = None
         self.folder = Path(folder)
         self.environment = {name: value for name, value in environment.items() if name != MARK_VARIABLE}
         self.daemons = {}
@@ -115,7 +126,8 @@ class Slurm:
                           for i, (name, address, _) in enumerate(self.nodes))
         controller = "machine" if self.machine else self.nodes[0][0]
         text = CONFIGURATION.format(controller=controller, controller_address=self.nodes[0][1], folder=self.folder,
-                                    controller_port=CONTROLLER_PORT, kill_wait=KILL_WAIT, nodes=nodes)
+                                    controller_port=CONTROLLER_PORT, kill_wait=self.kill_wait, nodes=nodes,
+                                    proctrack=self.proctrack, credential_lifetime=CREDENTIAL_LIFETIME)
         (self.folder / "slurm.conf").write_text(text, encoding="ascii")
         for i in range(GPUS):
             (self.folder / f"gpu{i}").touch()
@@ -123,6 +135,18 @@ class Slurm:
         key = self.folder / "munge" / "key"
         key.touch(mode=0o600)
         key.write_bytes(os.urandom(128))
+        if self.proctrack == "cgroup":
+            self._configure_cgroups()
+
+    def _configure_cgroups(self):
+        """Slurm sees only a cgroup of this cluster's own, as if that were the whole hierarchy."""
+        self._freezer = Path(tempfile.mkdtemp(prefix="ddlaunch-test-", dir=FREEZER))
+        view = self.folder / "cgroup" / "freezer"
+        view.mkdir(parents=True)
+        for holder in {holder for _, _, holder in self.nodes}:
+            run_checked(*holder.inside("mount", "--bind", self._freezer, view, mount=True))
+        (self.folder / "cgroup.conf").write_text(f"CgroupPlugin=cgroup/v1\nCgroupMountpoint={view.parent}\n",
+                                                 encoding="ascii")
 
     def _start_before_controller(self):
         munge = self.folder / "munge"
@@ -156,7 +180,7 @@ class Slurm:
         return done.stdout if done.returncode == 0 else ""
 
     def _all_idle(self):
-        states = self.ask("sinfo", "-h", "-N", "-o", "%T").split()
+        states = self.ask("sinfo", "-h", "-N", "-p", "all", "-o", "%T").split()
         return len(states) == len(self.nodes) and set(states) == {"idle"}
 
     def job(self, number):
@@ -164,15 +188,16 @@ class Slurm:
         words = self.ask("scontrol", "-o", "show", "job", number).split()
         return dict(word.split("=", 1) for word in words if "=" in word)
 
-    def start_requeued(self, number, node):
-        """At once, on a node that it was not on: where it was, its credentials stay revoked for two minutes."""
-        wait_until(lambda: self.job(number).get("JobState") == "PENDING" and self.job(number).get("Restarts") == "1",
-                   f"job {number} is requeued", 20)
-        self.ask("scontrol", "update", f"JobId={number}", f"ReqNodeList={node}", "StartTime=now")
+    def start_requeued(self, number, restarts=1):
+        """Waits until the job was requeued that often, and spares it the usual delay."""
+        wait_until(lambda: (job := self.job(number)).get("JobState") == "PENDING" and job["Restarts"] == str(restarts),
+                   f"job {number} is requeued", 20 + self.kill_wait)
+        time.sleep(1)  # a node refuses the job in the second in which it has ended there
+        self.ask("scontrol", "update", f"JobId={number}", "StartTime=now")
 
     def settle(self):
         """Ends all jobs and waits until the nodes are free for the next test."""
-        for number in self.ask("squeue", "-h", "-o", "%A").split():
+        for number in self.ask("squeue", "-h", "-o", "%i").split():
             self.ask("scancel", number)
         wait_until(self._all_idle, "the nodes are idle again", 20)
 
@@ -191,3 +216,12 @@ class Slurm:
                 daemon.wait()
         if self.machine:
             self.machine.close()
+        if self._freezer:
+            self._remove_cgroups()
+
+    def _remove_cgroups(self):
+        for folder, _, _ in os.walk(self._freezer, topdown=False):
+            members = Path(folder, "cgroup.procs")
+            kill_all(int(pid) for pid in members.read_text(encoding="ascii").split())
+            wait_until(lambda members=members: not members.read_text(encoding="ascii"), f"{folder} is empty")
+            os.rmdir(folder)

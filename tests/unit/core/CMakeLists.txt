@@ -2,7 +2,7 @@ find_package(nlohmann_json REQUIRED)
 
 ddl_unit_test(agent_test
   SOURCES agent_test.cpp agent_families_test.cpp agent_hangs_test.cpp agent_interruption_test.cpp agent_staying_test.cpp
-          agent_table_test.cpp agent_saves_test.cpp save_signs_test.cpp
+          agent_held_exits_test.cpp agent_table_test.cpp agent_saves_test.cpp save_signs_test.cpp
   LINKS ddl_core)
 ddl_unit_test(agent_parts_test
   SOURCES agent_parts_test.cpp hang_watch_test.cpp job_notes_test.cpp output_watch_test.cpp stop_signals_test.cpp usual_silence_test.cpp

@@ -118,6 +118,7 @@ TEST(Families, OfWorkersThatSomebodySignalledTogetherWithTheAgentHaveTheGrace) {
     alone.run();
     alone.step(died_of(0, SIGTERM));
     alone.step(died_of(1, SIGTERM));
+    alone.time();
     EXPECT_EQ(alone.hear(wire::Stop{{0, 1}, wire::StopReason::kFailure, ""}), "say, sweep KILL");
 }
 

@@ -1,6 +1,7 @@
 // A rank that has lost its connection to another one: the round goes on for a moment, until that one has said why.
 #include <gtest/gtest.h>
 
+#include <csignal>
 #include <string>
 
 #include "unit/core/coordinator_harness.hpp"
@@ -61,6 +62,15 @@ TEST(AwaitedCause, IsAFailureWhateverStopsTheRoundMeanwhile) {
     coordinator.join(2);  // there is room: the job would grow
     coordinator.advance(seconds(1));
     EXPECT_EQ(coordinator.text(TimePassed{}), "0:stop failure, 1:stop failure");
+}
+
+TEST(AwaitedCause, MayBeANodeThatASignalHasStopped) {
+    C coordinator;
+    coordinator.run();
+    coordinator.join(2);  // the job can go on without node 1
+    coordinator.say(0, saying(kClosed, 0));
+    coordinator.say(1, wire::Leaving{SIGTERM, ""});
+    EXPECT_EQ(coordinator.sent<wire::Stop>(0).reason, wire::StopReason::kMembership);
 }
 
 TEST(AwaitedCause, IsNotAwaitedAfterTheEnd) {

@@ -70,6 +70,16 @@ TEST(JobExit, OneReportReachesEachConsole) {
     EXPECT_EQ(decide_exit(plan, report_of(0, ExitOrigin::kSuccess, true), {}).output, kNothing);
 }
 
+TEST(JobExit, AStopIsNamedAndToldOnce) {
+    const plan::LaunchPlan plan;
+    const Report stopped = report_of(66, ExitOrigin::kLauncher, true);
+    EXPECT_EQ(decide_exit(plan, stopped, {}).output, JobExit::Output::kNothing);
+    EXPECT_EQ(decide_exit(plan, stopped, {}).stopped_by, "signal");
+    EXPECT_EQ(decide_exit(plan, stopped, {.is_stopped_by_command = true}).stopped_by, "command");
+    EXPECT_EQ(decide_exit(plan, report_of(143, ExitOrigin::kWorker), {}).stopped_by, "");
+    EXPECT_EQ(decide_exit(plan, report_of(0, ExitOrigin::kSuccess), {.is_stopped_by_command = true}).stopped_by, "");
+}
+
 TEST(JobExit, ACommandIsTheReasonUnlessAWorkerFailed) {
     plan::LaunchPlan plan;
     const ExitContext stopped{.order_to_leave = "ann asked", .is_stopped_by_command = true};

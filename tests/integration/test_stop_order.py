@@ -1,0 +1,125 @@
+"""A stop is a stop, in whatever order its signals reach the workers and their agent."""
+import json
+import os
+import signal
+import socket
+import time
+
+import pytest
+from harness import procfs
+from harness.fixtures import PYTHON, python_package
+from harness.snapshots import parts_on_disk
+from harness.waiting import wait_until
+
+SLURM = {"SLURM_JOB_ID": "7", "SLURM_STEP_ID": "0", "SLURM_STEP_NUM_NODES": "1", "SLURM_JOB_NUM_NODES": "1",
+         "SLURM_STEP_NUM_TASKS": "1", "SLURM_NODEID": "0", "SLURM_PROCID": "0", "SLURM_LOCALID": "0",
+         "SLURM_STEP_NODELIST": socket.gethostname()}
+# Its snapshots are so rare that after the first only a signal asks for one.
+TRAINING = """
+import ddlaunch, os, signal, time
+from pathlib import Path
+{before}
+snapshots = ddlaunch.Snapshots("snapshots", identity="one", stall_budget=1e-6)
+snapshots.resume()
+{after}
+Path("pid").write_text(str(os.getpid()))
+with open("steps", "w") as steps:
+    for step in range(10**6):
+        if snapshots.due(step):
+            snapshots.take(step, b"state")
+        time.sleep(0.02)
+        print(step, file=steps, flush=True)
+"""
+OWN_HANDLER = "signal.signal(signal.SIGUSR1, lambda *_: Path('handled').touch())"
+
+
+def steps_made(folder):
+    return procfs.read(folder / "steps").count(b"\n")
+
+
+def await_more_steps(folder, count=10):
+    target = steps_made(folder) + count
+    wait_until(lambda: steps_made(folder) >= target, "the training goes on")
+
+
+@pytest.fixture
+def train(run, ddlaunch, tmp_path):
+    """Returns the agent, and the pid of the program."""
+
+    def start(before="", after="", wrapper=()):
+        agent = run([ddlaunch, "--nproc-per-node=1", "--no-python", *wrapper, PYTHON, "-B", "-c",
+                     TRAINING.format(before=before, after=after)], env={**SLURM, "PYTHONPATH": python_package()})
+        await_more_steps(tmp_path)
+        return agent, int((tmp_path / "pid").read_text())
+
+    return start
+
+
+@pytest.mark.parametrize("handler", ["-", "exit 0", "exit 1"])
+def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, tmp_path, handler):
+    agent = run([ddlaunch, "--nproc-per-node=2", "--result-file=result", "--no-python", "sh", "-c",
+                 f"trap '{handler}' TERM; sleep 600 & echo up; wait"], env=SLURM)
+    wait_until(lambda: agent.out.count("up") == 2, agent.describe)
+    workers, at_start = procfs.workers(mark).values(), agent.err
+    for pid in workers:
+        os.killpg(pid, signal.SIGTERM)
+    wait_until(lambda: not any(map(procfs.stat_fields, workers)), "the agent has reaped them", every=0)
+    agent.signal(signal.SIGTERM)
+    agent.expect(66)
+    result = json.loads((tmp_path / "result").read_text())
+    assert (result["stopped_by"], result["deaths"]) == ("signal", [])
+    assert agent.err.removeprefix(at_start).count("\n") == 1, agent.err
+
+
+@pytest.mark.parametrize("wrapper", [(), ("sh", "-c", '"$@"; exit', "sh")], ids=["plain", "behind a script"])
+def test_a_program_without_a_handler_takes_its_last_snapshot(train, mark, tmp_path, wrapper):
+    agent, _ = train(wrapper=wrapper)
+    at_start = agent.err
+    os.killpg(procfs.workers(mark)[0], signal.SIGTERM)
+    time.sleep(0.05)
+    agent.signal(signal.SIGTERM)
+    agent.expect(66)
+    assert max(parts_on_disk(tmp_path / "snapshots")) == steps_made(tmp_path)
+    (line,) = agent.err.removeprefix(at_start).splitlines()
+    assert f"stopped by SIGTERM; this node's snapshots up to step {steps_made(tmp_path)} " in line
+
+
+def test_a_sigterm_for_the_worker_alone_still_ends_it(train):
+    agent, program = train()
+    os.kill(program, signal.SIGTERM)
+    agent.expect(128 + signal.SIGTERM)
+
+
+@pytest.mark.parametrize("wrapper", [(), ("sh", "-c", '"$@"; exit', "sh")], ids=["plain", "behind a script"])
+def test_sigusr1_asks_for_a_snapshot_on_disk(train, tmp_path, wrapper):
+    agent, program = train(wrapper=wrapper)
+    before = steps_made(tmp_path)
+    os.kill(program, signal.SIGUSR1)
+    agent.signal(signal.SIGUSR1)
+    wait_until(lambda: max(parts_on_disk(tmp_path / "snapshots"), default=0) >= before, agent.describe)
+    await_more_steps(tmp_path)
+    assert "SIGUSR1: the workers take a snapshot" in agent.err
+
+
+@pytest.mark.parametrize("place", ["before", "after"])
+def test_a_programs_own_handler_gets_the_signal(train, tmp_path, place):
+    agent, _ = train(**{place: OWN_HANDLER})
+    agent.signal(signal.SIGUSR1)
+    wait_until((tmp_path / "handled").exists, agent.describe)
+    await_more_steps(tmp_path)
+    assert not parts_on_disk(tmp_path / "snapshots")
+
+
+def test_a_forked_child_dies_of_sigterm(train, tmp_path):
+    train(after="if (child := os.fork()) == 0: time.sleep(600)\n"
+                "os.kill(child, signal.SIGTERM)\n"
+                "Path('status').write_text(str(os.waitpid(child, 0)[1]))")
+    assert int((tmp_path / "status").read_text()) == signal.SIGTERM
+
+
+def test_the_signals_are_given_back_with_the_last_snapshots_object(train, tmp_path):
+    agent, _ = train(before="earlier = ddlaunch.Snapshots('earlier')\nearlier.resume()\nearlier.close()\n"
+                            "Path('status').write_text(Path('/proc/self/status').read_text())")
+    caught = int((tmp_path / "status").read_text().partition("SigCgt:")[2].split()[0], 16)
+    assert caught & (1 << signal.SIGTERM - 1 | 1 << signal.SIGUSR1 - 1) == 0
+    assert agent.running
