@@ -47,3 +47,8 @@ if(TARGET simulated_gpu AND TARGET ddlaunch::gloo)
   add_executable(results_probe results_probe.cpp)
   target_link_libraries(results_probe PRIVATE ddlaunch::gloo ddlaunch::nccl ddl_test_options)
 endif()
+
+if(TARGET simulated_gpu)
+  add_executable(plain_trainer plain_trainer.cpp)
+  target_link_libraries(plain_trainer PRIVATE ddlaunch::nccl ddl_test_options)
+endif()

@@ -109,7 +109,7 @@ def submit(slurm, ddlaunch, tmp_path):
     slurm.cluster.environment["PATH"] = f"{tmp_path}/bin:" + slurm.cluster.environment["PATH"]
 
     def start(example, text, *flags, options=(), name=None):
-        out = tmp_path / f"{name or example}.out"
+        out = tmp_path / f"{name or Path(example).name}.out"
         job = slurm(["sbatch", "--wait", "-o", out, *options, ROOT / "examples" / "slurm" / f"{example}.sbatch", *flags,
                      "--no-python", "/bin/sh", "-c", text])
         return job, out

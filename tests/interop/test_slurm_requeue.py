@@ -1,0 +1,108 @@
+"""When examples/slurm/requeue.sbatch requeues its job and when it ends; and the manual's chains and arrays."""
+import re
+
+import pytest
+from harness.fixtures import PYTHON, ROOT, python_package
+from harness.waiting import wait_until
+
+WAITS = "echo up; exec sleep 600"
+LOSES_ITS_NODE = "kill -9 $PPID"
+
+
+class Job:
+    def __init__(self, slurm, submitted):
+        sbatch, self.log = submitted
+        self.cluster = slurm.cluster
+        self.number = wait_until(lambda: re.search(r"Submitted batch job (\d+)", sbatch.out), sbatch.describe)[1]
+
+    def said(self):
+        return self.log.read_text() if self.log.exists() else ""
+
+    def await_runs(self, count):
+        wait_until(lambda: self.said().count("up\n") == count, self.said, 20)
+
+    def await_end(self, state, restarts=0):
+        wait_until(lambda: self.cluster.job(self.number)["JobState"] == state, self.said, 20, every=0.05)
+        assert self.cluster.job(self.number)["Restarts"] == str(restarts)
+
+
+@pytest.fixture
+def requeueing(submit, slurm):
+    def start(text, *options, example="requeue"):
+        return Job(slurm, submit(example, text, "--nproc-per-node=1", options=["-N1", *options]))
+
+    return start
+
+
+def test_a_job_that_a_person_has_stopped_is_not_requeued(requeueing, slurm, ddlaunch):
+    job = requeueing(WAITS)
+    job.await_runs(1)
+    slurm([ddlaunch, "stop", f"{job.number}.0"]).expect(0)
+    job.await_end("FAILED")
+    assert "it was stopped with `ddlaunch stop`" in job.said()
+
+
+def test_nor_is_one_that_was_cancelled(requeueing, slurm):
+    job = requeueing(WAITS)
+    job.await_runs(1)
+    slurm.cluster.ask("scancel", job.number)
+    job.await_end("CANCELLED")
+    assert "it was cancelled" in job.said()
+
+
+def test_nor_is_one_whose_program_has_failed(requeueing):
+    job = requeueing("exit 3")
+    job.await_end("FAILED")
+    assert "ends with 67: another try would fail in the same way" in job.said()
+
+
+def test_only_faults_count_towards_the_limit(requeueing, slurm, tmp_path):
+    """With a limit of one: two planned stops, a fault that is requeued, and one that is not."""
+    script = (ROOT / "examples/slurm/requeue.sbatch").read_text().replace("max_faults=10", "max_faults=1")
+    (tmp_path / "one.sbatch").write_text(script)
+    job = requeueing(f"[ ${{SLURM_RESTART_COUNT:-0}} -lt 2 ] || {LOSES_ITS_NODE}; {WAITS}", example=tmp_path / "one")
+    for run in (1, 2):
+        job.await_runs(run)
+        slurm.cluster.ask("scancel", "--signal=TERM", job.number)
+        slurm.cluster.start_requeued(job.number, run)
+    slurm.cluster.start_requeued(job.number, 3)
+    job.await_end("FAILED", restarts=3)
+    assert "giving up" in job.said()
+    assert not list(tmp_path.glob("*.requeues"))
+
+
+def test_a_task_of_an_array_requeues_only_itself(requeueing, slurm):
+    """The last task has the job id of the array."""
+    job = requeueing(f"[ $SLURM_RESTART_COUNT ] && exit; {WAITS}", "--array=1-2")
+    job.await_runs(2)
+    slurm.cluster.ask("scancel", "--signal=TERM", f"{job.number}_2")
+    slurm.cluster.start_requeued(f"{job.number}_2")
+    wait_until(lambda: slurm.cluster.job(f"{job.number}_2")["JobState"] == "COMPLETED", job.said, 20, every=0.05)
+    first = slurm.cluster.job(f"{job.number}_1")
+    assert (first["JobState"], first["Restarts"]) == ("RUNNING", "0")
+
+
+def test_a_chain_goes_on_and_its_surplus_jobs_do_nothing(submit, slurm, tmp_path):
+    (tmp_path / "train.py").write_text("""
+import ddlaunch, os, time
+snapshots = ddlaunch.Snapshots("snapshots")
+newest = snapshots.resume()
+for step in range(newest.step if newest else 0, 500):
+    if snapshots.due(step):
+        snapshots.take(step, b"state")
+    time.sleep(0 if newest else 0.05)
+    print("step", step, flush=True)
+snapshots.finish()
+""")
+    text = f"PYTHONPATH={python_package()} exec {PYTHON} -B train.py"
+    options = ["-N1", "--dependency=singleton", "--signal=TERM@120"]
+    chain = [Job(slurm, submit("static", text, "--nproc-per-node=1", "--resume=latest", options=options, name=name))
+             for name in ("first", "second", "third")]
+    wait_until(lambda: "step 3\n" in chain[0].said(), chain[0].said, 20)
+    slurm.cluster.ask("scancel", "--signal=TERM", chain[0].number)
+    for job, state in zip(chain, ("FAILED", "COMPLETED", "COMPLETED"), strict=True):
+        job.await_end(state)
+    steps = [re.findall(r"^step (\d+)$", job.said(), re.M) for job in chain]
+    assert list(map(int, steps[0] + steps[1])) == list(range(500))
+    assert not steps[2]
+    assert "has finished" in chain[2].said()
