@@ -7,6 +7,7 @@
 
 #include "base/text.hpp"
 #include "commands/job_client.hpp"
+#include "commands/slurm/relay_step.hpp"
 #include "commands/subcommands.hpp"
 #include "os/clock.hpp"
 #include "plan/rendezvous/token.hpp"
@@ -122,9 +123,13 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     if (!token) {
         return complain(token.error());
     }
+    if (plan::lookup(host.environment, kRelayVariable).found) {
+        serve_relay(token->text, host.environment);
+        return 0;
+    }
     const control::Request request = request_of(wish, host, token->text);
     const bool root_lists = host.user_id == 0 && !request.steers() && !wish.watch && !wish.stacks && !wish.sample;
-    Result<std::vector<JobAddress>> jobs = find_jobs(wish.job, wish.job_id, root_lists);
+    Result<std::vector<JobAddress>> jobs = find_jobs(wish, root_lists);
     if (!jobs) {
         return not_done(wish, jobs.error().message);
     }

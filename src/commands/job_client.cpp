@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "commands/slurm/slurm_jobs.hpp"
 #include "net/agent_sessions.hpp"
 #include "net/timer.hpp"
 #include "net/token_credentials.hpp"
@@ -171,28 +172,42 @@ std::string other_owner_of(const std::string& path) {
 
 }  // namespace
 
-Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::string& job_id, bool of_all_users) {
-    const auto endpoints = plan::parse_endpoints(job, kUsualPort).value_or(std::vector<plan::Endpoint>());
-    const std::string first = endpoints.empty() ? job : host_and_port(endpoints.front().host, endpoints.front().port);
+std::vector<FoundAgent> local_agents(bool of_all_users) {
     const control::Request who{control::Identify{}};
-    std::vector<JobAddress> found;
-    std::set<std::string> names;  // several agents of one job may share a machine
+    std::vector<FoundAgent> agents;
     for (const std::string& path : agent_sockets()) {
         const std::string other_user = of_all_users ? other_owner_of(path) : "";
-        const JobAnswer answer = ask_job({path, {}, "", other_user}, who);
-        if (!answer) {
-            if (answer.error().may_be_there && job.empty() && job_id.empty()) {  // it may be the one that is meant
-                found.push_back({path, {}, "one that does not answer", other_user});
-            }
-            continue;
+        if (const JobAnswer answer = ask_job({path, {}, "", other_user}, who)) {
+            const auto& it = std::get<wire::JobStatus>(*answer);
+            const std::string name =
+                it.job_id + " (" + it.program + (it.endpoint.empty() ? "" : " at " + it.endpoint) + ")";
+            agents.push_back({{path, {}, name, other_user}, it.job_id, it.slurm_step, it.endpoint});
+        } else if (answer.error().may_be_there) {
+            agents.push_back({.address = {path, {}, "one that does not answer", other_user}, .answers = false});
         }
-        const auto& it = std::get<wire::JobStatus>(*answer);
-        const std::string name =
-            it.job_id + " (" + it.program + (it.endpoint.empty() ? "" : " at " + it.endpoint) + ")";
-        if ((job.empty() || job == it.job_id || first == it.endpoint) && (job_id.empty() || job_id == it.job_id) &&
-            (names.insert(name + other_user).second || it.endpoint.empty())) {
-            found.push_back({path, {}, name, other_user});
+    }
+    return agents;
+}
+
+Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_users) {
+    const std::string& job = wish.job;
+    const std::string& job_id = wish.job_id;
+    const auto endpoints = plan::parse_endpoints(job, kUsualPort).value_or(std::vector<plan::Endpoint>());
+    const std::string first = endpoints.empty() ? job : host_and_port(endpoints.front().host, endpoints.front().port);
+    const std::vector<FoundAgent> agents = local_agents(of_all_users);
+    std::vector<JobAddress> found;
+    std::set<std::string> names;  // several agents of one job may share a machine
+    for (const FoundAgent& agent : agents) {
+        // An agent that does not answer has no id and no endpoint, so it fits only if nothing was asked for.
+        const bool fits = (job.empty() || job == agent.job_id || first == agent.endpoint) &&
+                          (job_id.empty() || job_id == agent.job_id);
+        if (fits && (names.insert(agent.address.name + agent.address.other_user).second || agent.endpoint.empty())) {
+            found.push_back(agent.address);
         }
+    }
+    if (const std::optional<SlurmJobId> id = parse_slurm_job_id(job); id && found.empty()) {
+        const Result<JobAddress> address = find_slurm_job(*id, wish, agents);
+        return address ? Result<std::vector<JobAddress>>(std::vector{*address}) : unexpected(address.error());
     }
     if (found.empty() && (job.empty() || endpoints.empty())) {
         const std::string& wanted = job.empty() ? job_id : job;
@@ -206,6 +221,8 @@ JobAnswer ask_job(const JobAddress& address, const control::Request& request) {
     JobAnswer answer = no_answer("no endpoint", false);
     if (!address.socket.empty()) {
         answer = ask_here(address, request);
+    } else if (address.relay) {
+        answer = address.relay(request);
     }
     for (auto endpoint = address.endpoints.begin(); !answer && endpoint != address.endpoints.end(); ++endpoint) {
         const bool one_is_silent = answer.error().may_be_there;

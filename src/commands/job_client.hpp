@@ -3,22 +3,16 @@
 // Blocks, for a bounded time. On this machine it calls only the sockets of this user's agents, unless root lists jobs.
 #pragma once
 
+#include <functional>
 #include <string>
 #include <vector>
 
 #include "base/result.hpp"
 #include "plan/launch_plan.hpp"
+#include "plan/subcommands.hpp"
 #include "wire/control/message.hpp"
 
 namespace ddl::commands {
-
-struct JobAddress {
-    std::string socket{};  // of an agent on this machine; empty: ask at the endpoints
-    std::vector<plan::Endpoint> endpoints{};
-    std::string name{};           // for people
-    std::string other_user{};     // whose job it is; empty: the caller's
-    bool may_lack_token = false;  // then it is asked again without the request's
-};
 
 struct NoAnswer {
     std::string message;
@@ -27,9 +21,27 @@ struct NoAnswer {
 };
 using JobAnswer = Expected<control::Body, NoAnswer>;
 
-// `job`: an id or an endpoint; both texts may be empty. Jobs on this machine go first. Never an empty list.
-[[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const std::string& job, const std::string& job_id,
-                                                        bool of_all_users);
+struct JobAddress {
+    std::string socket{};  // of an agent on this machine; empty: ask through the relay, or at the endpoints
+    std::vector<plan::Endpoint> endpoints{};
+    std::string name{};                                         // for people
+    std::string other_user{};                                   // whose job it is; empty: the caller's
+    bool may_lack_token = false;                                // then it is asked again without the request's
+    std::function<JobAnswer(const control::Request&)> relay{};  // to an agent on a node of a Slurm job
+};
+
+struct FoundAgent {
+    JobAddress address{};
+    std::string job_id{};
+    std::string slurm_step{};  // "8.0"; empty: it runs outside Slurm, or is of an older release
+    std::string endpoint{};
+    bool answers = true;  // false: it is frozen or busy, and only its address is known
+};
+
+[[nodiscard]] std::vector<FoundAgent> local_agents(bool of_all_users);
+
+// `wish.job` is an id, a Slurm job's id, an endpoint or empty. Jobs on this machine go first. Never an empty list.
+[[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_users);
 
 // Done if it steers, else a JobStatus. Over the network the request's token is proved, and not sent.
 [[nodiscard]] JobAnswer ask_job(const JobAddress& address, const control::Request& request);

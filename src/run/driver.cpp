@@ -217,6 +217,7 @@ LiveParts Driver::live_parts() {
             channel_,
             stacks_,
             neighbours_,
+            round_progress_,
             static_cast<bool>(parts_.lifeline),
             parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },

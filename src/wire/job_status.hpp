@@ -83,6 +83,8 @@ struct JobStatus {
     Diagnosis diagnosis{};
     std::optional<Standstill> standstill{};
     std::optional<SnapshotStatus> snapshot{};  // the newest
+    std::string slurm_step{};                  // of the agent that answers: "8.0", "8.batch"; empty: not under Slurm
+    std::optional<Duration> time_left{};       // until the scheduler's time limit; unset: none is known
 };
 
 // How code in an agent's loop asks: run::Driver::status_source(). `done` is called once, from the loop and never from

@@ -145,6 +145,8 @@ void members(Archive& archive, JobStatus& v) {
     archive("diagnosis", v.diagnosis);
     archive("standstill", v.standstill);
     archive("snapshot", v.snapshot);
+    archive("slurm_step", v.slurm_step);
+    archive("time_left_s", v.time_left);
 }
 
 }  // namespace ddl::wire

@@ -262,6 +262,10 @@ def main():
         write(corpus / "node_list", str(number), text)
     for number, text in enumerate((b"3(x2),2", b"1,2,1", b"8", b"4(x500)", b"2(x0)", b"3(x", b"(x2)")):
         write(corpus / "slurm_counts", str(number), text)
+    for number, text in enumerate((b"3_1\n3_1|4|0|root|RUNNING|4:58|h0|None\n3_2|3|0|root|PENDING|UNLIMITED||Resources",
+                                   b"1.0\n1+0|1|0|root|RUNNING|1-00:59:54|h[0-1]|None", b"3_[2-9%2]",
+                                   b"ddlaunch-relay-1 0 2 2f61 6a 382e30 6a")):
+        write(corpus / "slurm_answers", str(number), text)
     for number, text in enumerate((b"0-3,8", b"1,3-5,7", b"0-127,256-383", b"3-1", b"0-4,3", b"65536", b" 1")):
         write(corpus / "cpu_list", str(number), text)
     for number, text in enumerate((b"0,1,2\n1", b"GPU-1a,GPU-1b\nGPU-1b,0", b"MIG-2,MIG-1\n0,MIG-1", b"\n0", b"2,0,-1\n2,0",

@@ -34,6 +34,16 @@ for step in range(10_000):
         store.barrier(str(step), world.world_size, rank=world.rank)
     print("up", flush=True)
 """
+STEP_NUMBERS = """
+import ddlaunch, time
+snapshots = ddlaunch.Snapshots("snapshots")
+snapshots.resume()
+print("up", flush=True)
+began = time.monotonic()
+for step in range(10_000):
+    time.sleep(max(began + step / 20 - time.monotonic(), 0))
+    {}
+"""
 POLLS = """
 import time
 def await_lock():
@@ -109,6 +119,14 @@ def test_a_restart_neither_kills_the_gpu_meter_nor_waits_for_it(start, status, n
     os.kill(worker, signal.SIGKILL)
     wait_until(lambda: job.out.count("up") == 4, job.describe, 30)
     assert "gpu-meter" in command(meter)
+
+
+@pytest.mark.release_only
+@pytest.mark.parametrize("report", ["ddlaunch.checkpoint_requested(step)",
+                                    "snapshots.due(step) and snapshots.take(step, b'state')"])
+def test_step_numbers_alone_give_a_rate(start, status, report):
+    start(STEP_NUMBERS.format(report), ranks=1, PYTHONPATH=python_package())
+    wait_until(lambda: 17 < (status()["nodes"][0]["ranks"][0]["steps_per_second"] or 0) < 23, status, 30, 0.3)
 
 
 @pytest.mark.alone  # the launcher compares the ranks' speeds

@@ -100,6 +100,8 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     nodes[500].update(name=MARKUP, state="lost", answered=False, ranks=[])
     nodes[777]["ranks"][1].update(state="failed", exit_code=1)
     status.update(job_id=MARKUP, program=MARKUP, world_size=8000, nodes=nodes, diagnosis={"pace": "", "ranks": []})
+    nodes[0]["ranks"][0].update(steps_per_second=2.5)
+    status.update(time_left_s=7500)
     (tmp_path / "status.json").write_text(json.dumps(status))
     (tmp_path / "index.html").symlink_to(ROOT / "src/run/views/status_page.html")
     network[0].run([PYTHON, "-m", "http.server", "-b", "127.0.0.1", "9401"]).wait_for_text("Serving", 30, "out")
@@ -107,6 +109,7 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     browser.wait_for(".fact", "7991 of 8000")
     browser.save_picture(tmp_path / "thousand.png")
     assert browser.value("new Set([...document.querySelector('.ranks').children].map(one => one.offsetTop)).size") == 1
+    assert {"2.5", "2h 05m"} <= set(browser.texts(".fact b"))
     assert browser.texts("h1, code") == [f"Job {MARKUP}", MARKUP]
     assert len(browser.texts("#map button")) == 1000
     assert browser.texts(".node > div > b") == ["n777", MARKUP, "n123"]
@@ -118,4 +121,9 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     browser.value("document.querySelector('input').focus(); document.querySelector('input').select()")
     browser.call("Input.insertText", text="7999")
     browser.wait_for(".node", "n999")
+
+    browser.resize(1280, 800)
+    for change in ("job.snapshot = {step: 1, age_s: 1}", "job.snapshot = null", "job.time_left_s = job.snapshot = null"):
+        tops = browser.value(f"{change}; show(job); [...byId('facts').children].map(one => one.offsetTop)")
+        assert min(map(tops.count, tops)) > 1, tops
     assert not browser.errors

@@ -21,7 +21,7 @@ std::int64_t time_of_day_ms(Instant time) {
 
 LiveJob::LiveJob(LiveParts parts)
     : parts_(std::move(parts)),
-      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks),
+      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress),
       marks_(
           parts_.loop, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
           [this] { return follows(); }),
@@ -31,8 +31,13 @@ LiveJob::LiveJob(LiveParts parts)
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
       imports_(parts_.loop, parts_.node, parts_.plan.rendezvous.max_nodes,
                [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
+      slurm_(parts_.children, parts_.plan.supervision.ends_at),
+      slurm_timer_(parts_.loop),
       timer_(parts_.loop),
       sample_timer_(parts_.loop) {
+    if (!slurm_.step().empty()) {  // the first status needs the limit too, but the workers' start goes first
+        slurm_timer_.start(std::chrono::seconds(1), [this] { refresh_time_limit(); });
+    }
     parts_.channel.when_marked([this](std::string_view request) { return marks_.on_request(request); });
     parts_.channel.when_noted([this](std::string_view request) { return notes_.on_request(request); });
     parts_.channel.when_asked([this](os::Fd fd, std::string_view bytes) { on_local_call(std::move(fd), bytes); });
@@ -185,6 +190,7 @@ void LiveJob::on_request_from_outside(const core::PortArrived& caller, core::Par
 }
 
 void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Request& request) {
+    refresh_time_limit();
     core::Overview view = overview();
     const auto refuse = [&](const std::string& why) {
         send(from, {control::Refusal{why}, id});
@@ -235,6 +241,13 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
         if (size->nodes >= parts_.plan.rendezvous.min_nodes && size->nodes <= parts_.plan.rendezvous.max_nodes) {
             parts_.happened(core::Resized{size->nodes});
         }
+    }
+}
+
+// One agent of a job asks Slurm, since the others pass on the coordinator's status.
+void LiveJob::refresh_time_limit() {
+    if (parts_.node.coordinates()) {
+        slurm_.refresh();
     }
 }
 
@@ -317,6 +330,8 @@ core::Overview LiveJob::overview() const {
     status.max_nodes = plan.rendezvous.max_nodes;
     status.began_ms = time_of_day_ms(now - status.account.value_or(parts_.node.account(now)).total);
     status.time_ms = time_of_day_ms(now);
+    status.slurm_step = slurm_.step();
+    status.time_left = slurm_.time_left();
     if (!parts_.node.coordinates()) {
         status.state = wire::JobState::kNoCoordinator;
         status.waiting =

@@ -22,6 +22,7 @@
 #include "run/live/mark_relay.hpp"
 #include "run/live/note_relay.hpp"
 #include "run/live/rank_reports.hpp"
+#include "run/live/slurm_facts.hpp"
 #include "run/rendezvous.hpp"
 
 namespace ddl::run {
@@ -38,6 +39,7 @@ struct LiveParts {
     WorkerChannel& channel;
     StackReader& stacks;
     Neighbours& neighbours;
+    RoundProgressWatch& progress;
     bool by_starter;        // then the token may be one that no person knows
     bool is_authenticated;  // whoever has a session at the port has proved that they may
     std::function<void(core::NodeEvent)> happened;
@@ -80,6 +82,7 @@ private:
     void on_request(core::Party from, std::uint64_t id, const control::Request& request);
     void on_event_line(core::Party from, const control::EventLine& event);
     void obey(core::Party from, const control::Message& order);
+    void refresh_time_limit();
     void announce(wire::JobEvent what);
     void deliver(core::Envelopes letters);
     void send(core::Party to, control::Message message);
@@ -94,6 +97,8 @@ private:
     NoteRelay notes_;
     ClientChecks client_checks_;
     ImportRelay imports_;
+    SlurmFacts slurm_;
+    net::Timer slurm_timer_;
     net::Timer timer_;
     net::Timer sample_timer_;
     int refused_requests_ = 0;

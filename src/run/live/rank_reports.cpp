@@ -97,6 +97,9 @@ void RankReports::measure(wire::RankStatus& rank) {
         rank.sections = wire::read_section_times(*page, page_clock());
         rank.steps_per_second = wire::read_steps_per_second(*page, page_clock());
     }
+    if (!rank.steps_per_second) {
+        rank.steps_per_second = progress_.steps_per_second(rank.local_rank);
+    }
 }
 
 void RankReports::sample(Ranks& ranks, Duration window, std::size_t stack_bytes) {

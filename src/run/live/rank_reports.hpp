@@ -10,6 +10,7 @@
 
 #include "run/live/usage_meter.hpp"
 #include "run/output/log_pump.hpp"
+#include "run/workers/round_progress_watch.hpp"
 #include "run/workers/tracer.hpp"
 #include "stacks/stack_sampler.hpp"
 #include "wire/control/message.hpp"
@@ -20,8 +21,9 @@ class RankReports {
 public:
     using Ranks = std::vector<wire::RankStatus>;
 
-    RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader)
-        : children_(children), pump_(pump), channel_(channel), reader_(reader), usage_(children) {
+    RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader,
+                RoundProgressWatch& progress)
+        : children_(children), pump_(pump), channel_(channel), reader_(reader), progress_(progress), usage_(children) {
     }
 
     // Completes what the chronicle knows. Unless stacks are to be taken now, `done` runs within this call.
@@ -43,6 +45,7 @@ private:
     const LogPump& pump_;
     WorkerChannel& channel_;
     StackReader& reader_;
+    RoundProgressWatch& progress_;
     UsageMeter usage_;
     stacks::StackSampler sampler_;
     std::unique_ptr<Tracer> tracer_;

@@ -371,6 +371,20 @@ std::string round_summary(const wire::JobStatus& status) {
                   {round, running, counted_text(status.world_size, "rank"), counted_text(nodes, "node")});
 }
 
+// The median of the ranks that know their rate.
+std::string pace_text(const wire::JobStatus& status) {
+    std::vector<double> rates;
+    for (const wire::NodeStatus& node : status.nodes) {
+        for (const wire::RankStatus& rank : node.ranks) {
+            if (rank.steps_per_second >= 0.0) {
+                rates.push_back(*rank.steps_per_second);
+            }
+        }
+    }
+    std::ranges::sort(rates);
+    return rates.empty() ? "" : rate_cell(rates[(rates.size() - 1) / 2]) + " steps/s";
+}
+
 std::string restarts_text(const wire::JobStatus& status) {
     if (status.max_restarts == 0 && status.restart_count == 0) {
         return "0 of 0 allowed: a failed worker ends the job (--max-restarts)";
@@ -426,6 +440,8 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
     screen.add(filled(", started {} ago", {span_text(status.time_ms - status.began_ms)})).end_line();
     screen.add_fact("program", status.program);
     screen.add_fact("now", status.generation > 0 ? round_summary(status) : "");
+    screen.add_fact("pace", pace_text(status));
+    screen.add_fact("limit", status.time_left ? duration_text(*status.time_left) + " left" : "");
     screen.add_fact("waiting", status.waiting, kYellow);
     if (status.standstill) {
         screen.add_long_fact("stalled", wire::standstill_text(*status.standstill), kRed);

@@ -23,6 +23,7 @@ void RoundProgressWatch::begin_round(const wire::Assignment& round) {
     is_running_ = true;
     has_told_of_start_ = false;
     start_timer_.cancel();
+    rates_.clear();
     steps_.begin_round(counts(), began_);
     await_look();
 }
@@ -57,7 +58,26 @@ core::StepCounts RoundProgressWatch::counts() const {
     return counts;
 }
 
+std::optional<double> RoundProgressWatch::steps_per_second(int local_rank) {
+    look_at_step_numbers();
+    return rates_[local_rank].per_second(os::now());
+}
+
+// Of a rank's processes the last one that reports steps counts, as in WorkerChannel::page().
+void RoundProgressWatch::look_at_step_numbers() {
+    std::map<int, std::uint64_t> steps;
+    for (const SharedPage& shared : channel_.pages()) {
+        if (shared.page->steps.first != 0) {  // else its number is that of an earlier round
+            steps[shared.local_rank] = shared.page->steps.asked;
+        }
+    }
+    for (const auto& [local_rank, step] : steps) {
+        rates_[local_rank].look(step, os::now());
+    }
+}
+
 void RoundProgressWatch::look() {
+    look_at_step_numbers();
     const std::optional<wire::StepPace> pace = steps_.look(counts(), is_suspended_, os::now());
     await_look();
     if (pace) {

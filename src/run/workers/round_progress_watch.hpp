@@ -1,13 +1,15 @@
-// Finds out how long a round took to start, which steps it did, and when its steps pause.
+// Finds out how long a round took to start, which steps it did and how fast, and when its steps pause.
 //
 // Owned by Driver. core::StepWatch decides when to look at the workers' memory: about once a second while they report
 // steps, and never if none of them uses the library.
 #pragma once
 
 #include <functional>
+#include <map>
 
 #include "core/agent/start_time.hpp"
 #include "core/agent/step_watch.hpp"
+#include "core/live/step_rate.hpp"
 #include "net/timer.hpp"
 #include "run/workers/worker_channel.hpp"
 
@@ -26,10 +28,12 @@ public:
     }
     void on_store_connection(const std::string& address);
     void pass_on(core::AgentEvent event);  // of a worker; the news of its steps goes before that of its end
+    [[nodiscard]] std::optional<double> steps_per_second(int local_rank);  // by the rank's step numbers
 
 private:
     [[nodiscard]] core::StepCounts counts() const;
     void look();
+    void look_at_step_numbers();
     void await_look();
     void report(std::optional<Duration> connected, bool has_ended);
 
@@ -40,6 +44,7 @@ private:
     Instant began_{};
     core::StartTime start_;
     core::StepWatch steps_;
+    std::map<int, core::StepRate> rates_;  // by local rank
     wire::RoundProgress reported_;
     bool is_running_ = false;
     bool is_suspended_ = false;

@@ -33,6 +33,8 @@ ddl_unit_test(hardware_judge_test SOURCES hardware_judge_test.cpp LINKS ddl_core
 
 ddl_unit_test(diagnosis_test SOURCES deadlock_test.cpp native_threads_test.cpp diagnosis_test.cpp LINKS ddl_core)
 
+ddl_unit_test(step_rate_test SOURCES step_rate_test.cpp LINKS ddl_core)
+
 ddl_unit_test(large_job_test SOURCES large_job_test.cpp LINKS ddl_core)
 
 ddl_unit_test(step_agreement_test

@@ -93,6 +93,15 @@ TEST(StatusTable, ColumnsStayApartAfterATakeover) {
     EXPECT_THAT(status_table(job), HasSubstr("  10     steered"));
 }
 
+TEST(StatusTable, ShowsTheMedianPaceAndTheTimeLimit) {
+    wire::JobStatus job = job_of(1, 4);
+    job.nodes[0].ranks[0].steps_per_second = 9;
+    job.nodes[0].ranks[1].steps_per_second = 0;
+    job.nodes[0].ranks[3].steps_per_second = 2.5;
+    job.time_left = 2h + 5min;
+    EXPECT_THAT(status_table(job), HasSubstr("\npace      2.5 steps/s\nlimit     2h 05m left\n"));
+}
+
 TEST(StatusTable, ShowsTheFiguresThatAreKnownAndTheSlowRank) {
     wire::JobStatus job = job_of(1, 2);
     wire::RankStatus& rank = job.nodes[0].ranks[1];

@@ -1,0 +1,242 @@
+#include "commands/slurm/relay_step.hpp"
+
+#include <poll.h>
+#include <sys/mman.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <csignal>
+#include <filesystem>
+#include <iostream>
+#include <utility>
+
+#include "base/node_list.hpp"
+#include "base/text.hpp"
+#include "commands/subcommands.hpp"
+#include "os/clock.hpp"
+#include "os/fd_pair.hpp"
+#include "os/host.hpp"
+#include "os/unix_socket.hpp"
+
+namespace ddl::commands {
+namespace {
+
+using LineKind = wire::RelayLine::Kind;
+
+std::string text_of_message(control::Message message) {
+    std::string text;
+    for (const wire::ControlChunk& chunk : control::chunks_of(std::move(message))) {
+        text += chunk.piece;
+    }
+    return text;
+}
+
+control::Message message_of_text(const std::string& text) {
+    return control::Reader().take({text, false}).value_or(std::nullopt).value_or(control::Message());
+}
+
+// All relays write these lines at once, and srun keeps only those of up to 1024 bytes in one piece.
+std::string agent_lines(std::int64_t task) {
+    constexpr std::size_t kMaxTextBytes = 160;
+    std::string lines;
+    for (const FoundAgent& agent : local_agents(false)) {
+        lines += wire::encode_relay_line({agent.answers ? LineKind::kAgent : LineKind::kSilent, task,
+                                          agent.address.socket, agent.address.name.substr(0, kMaxTextBytes),
+                                          agent.slurm_step, agent.job_id.substr(0, kMaxTextBytes)});
+    }
+    return lines + wire::encode_relay_line({LineKind::kListed, task});
+}
+
+wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& token) {
+    control::Message message = message_of_text(line.text);
+    auto* const request = std::get_if<control::Request>(&message.body);
+    if (request == nullptr) {
+        return {LineKind::kGone, line.task, line.socket, "the request was damaged on its way through srun"};
+    }
+    request->token = token;
+    JobAnswer answer = ask_job({line.socket}, *request);
+    if (!answer) {
+        const LineKind kind = answer.error().may_be_there ? LineKind::kSilent : LineKind::kGone;
+        return {kind, line.task, line.socket, answer.error().message};
+    }
+    return {LineKind::kAnswer, line.task, line.socket, text_of_message({std::move(*answer), message.id})};
+}
+
+// The step shares the job's resources, so it neither waits for any nor keeps later steps waiting.
+std::vector<std::string> relay_command(const QueuedJob& job, std::size_t nodes, const std::string& token_file) {
+    std::vector<std::string> command = {"srun",
+                                        "--jobid=" + job.leader(),
+                                        "--job-name=ddlaunch-status",
+                                        "--nodes=" + std::to_string(nodes),
+                                        "--ntasks=" + std::to_string(nodes),
+                                        "--ntasks-per-node=1",
+                                        "--cpus-per-task=1",
+                                        "--overlap",
+                                        "--gres=none",
+                                        "--mem=0",
+                                        "--mpi=none",
+                                        "--immediate=10",
+                                        "--no-kill",
+                                        "--kill-on-bad-exit=0",
+                                        "--chdir=/",
+                                        "--quiet"};
+    if (!job.component().empty()) {
+        command.push_back("--het-group=" + job.component());
+    }
+    std::error_code unknown;
+    command.insert(command.end(), {std::filesystem::read_symlink("/proc/self/exe", unknown).string(), "status"});
+    if (!token_file.empty()) {
+        command.push_back("--token-file=" + std::filesystem::absolute(token_file, unknown).string());
+    }
+    return command;
+}
+
+}  // namespace
+
+void serve_relay(const std::string& token, const std::vector<std::string>& environment) {
+    // Slurm sends the job's signals to all steps. A relay that died of one would show in sacct as the job's failure.
+    for (const int number : {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, SIGPIPE}) {
+        ::signal(number, SIG_IGN);
+    }
+    const std::int64_t task = parse_integer(plan::lookup(environment, "SLURM_PROCID").value).value_or(0);
+    bool is_heard = print(agent_lines(task)) == 0;
+    for (std::string text; is_heard && std::getline(std::cin, text);) {
+        const std::optional<wire::RelayLine> line = wire::decode_relay_line(text);
+        if (line && line->kind == LineKind::kRequest && line->task == task) {
+            is_heard = print(wire::encode_relay_line(pass_to_agent(*line, token))) == 0;
+        }
+    }
+}
+
+Result<std::shared_ptr<RelayStep>> RelayStep::start(const QueuedJob& job, const std::string& token_file) {
+    constexpr std::size_t kMaxJobNodes = 1U << 20U;
+    const Result<std::vector<std::string>> nodes = expand_node_list(job.nodes, kMaxJobNodes);
+    if (!nodes) {
+        return fail("the nodes of Slurm job " + job.id + ": " + nodes.error().message);
+    }
+    auto step = std::make_shared<RelayStep>();
+    const Result<void> spawned = step->spawn(relay_command(job, nodes->size(), token_file));
+    if (!spawned || !step->read_agents(nodes->size())) {
+        return fail("cannot run ddlaunch on the nodes of Slurm job " + job.id + " (" +
+                    (spawned ? step->first_error() : spawned.error().message) + "); try the command on " +
+                    nodes->front() + ", without the id");
+    }
+    return step;
+}
+
+Result<void> RelayStep::spawn(std::vector<std::string> command) {
+    Result<os::SocketPair> pair = os::make_socket_pair(SOCK_STREAM);
+    if (!pair) {
+        return unexpected(pair.error());
+    }
+    stream_ = std::move(pair->ours);
+    errors_ = os::Fd(::memfd_create("srun-errors", MFD_CLOEXEC));
+    os::SpawnRequest request;
+    request.arguments = std::move(command);
+    request.environment = without_slurm_options(os::environment());
+    request.environment.push_back(std::string(kRelayVariable) + "=1");
+    request.standard_in = request.standard_out = pair->theirs.get();
+    request.standard_err = errors_.get();
+    request.outlives_us = true;  // after Ctrl-C the relays see the end of their input, and the step completes
+    auto child = children_.spawn(request);
+    if (!child) {
+        return fail(child.error().text());
+    }
+    srun_ = std::move(*child);
+    return {};
+}
+
+// srun waits for ever for a node that hangs. SIGTERM makes it cancel the step.
+RelayStep::~RelayStep() {
+    constexpr Duration kExitTimeout = std::chrono::seconds(2);
+    ::shutdown(stream_.get(), SHUT_WR);
+    if (srun_ && !srun_->wait(kExitTimeout)) {
+        srun_->kill(SIGTERM);
+        srun_->wait(kExitTimeout);
+    }
+}
+
+bool RelayStep::read_agents(std::size_t nodes) {
+    constexpr Duration kStartTimeout = std::chrono::seconds(30);
+    constexpr Duration kLateNodeTimeout = std::chrono::seconds(7);  // a relay waits 5 s for a frozen agent
+    Instant deadline = os::now() + kStartTimeout;
+    std::size_t listed = 0;
+    bool has_silent_agent = false;
+    while (listed < nodes) {
+        std::optional<wire::RelayLine> line = read_line(deadline);
+        if (!line) {
+            break;
+        }
+        if (line->kind == LineKind::kAgent) {
+            agents_.push_back(std::move(*line));
+        } else if (line->kind == LineKind::kListed) {
+            ++listed;
+            deadline = os::now() + kLateNodeTimeout;
+        } else {
+            has_silent_agent = true;
+        }
+    }
+    std::ranges::stable_sort(agents_, {}, &wire::RelayLine::task);
+    is_complete_ = listed == nodes && !has_silent_agent;
+    return listed > 0;
+}
+
+JobAnswer RelayStep::ask(const wire::RelayLine& agent, const control::Request& request) {
+    constexpr Duration kAnswerTimeout = std::chrono::seconds(20);  // longer than the relay waits for the agent
+    control::Request without_token = request;
+    without_token.token.clear();
+    const wire::RelayLine question{LineKind::kRequest, agent.task, agent.socket,
+                                   text_of_message({without_token, ++last_id_})};
+    has_ended_ = has_ended_ || !os::send_whole(stream_.get(), wire::encode_relay_line(question));
+    const Instant deadline = os::now() + kAnswerTimeout;
+    while (const std::optional<wire::RelayLine> line = read_line(deadline)) {
+        if (line->task != agent.task || line->socket != agent.socket) {
+            continue;
+        }
+        if (line->kind != LineKind::kAnswer) {
+            return unexpected<NoAnswer>(NoAnswer{line->text, line->kind == LineKind::kSilent});
+        }
+        if (control::Message answer = message_of_text(line->text); answer.id == last_id_) {
+            return std::move(answer.body);
+        }
+    }
+    return unexpected<NoAnswer>(has_ended_ ? NoAnswer{"Slurm has ended the step that led to the job", false}
+                                           : NoAnswer{"the job's node does not answer", true});
+}
+
+std::optional<wire::RelayLine> RelayStep::read_line(Instant deadline) {
+    constexpr std::size_t kMaxLineBytes = 64U << 20U;
+    std::array<char, 16384> bytes{};
+    for (std::size_t scanned = 0;;) {
+        if (const std::size_t end = input_.find('\n', scanned); end != std::string::npos) {
+            std::optional<wire::RelayLine> line = wire::decode_relay_line(std::string_view(input_).substr(0, end));
+            input_.erase(0, end + 1);
+            scanned = 0;
+            if (line) {
+                return line;
+            }
+            continue;
+        }
+        scanned = input_.size();
+        if (has_ended_ || os::now() >= deadline) {
+            return std::nullopt;
+        }
+        if (pollfd stream{stream_.get(), POLLIN, 0}; ::poll(&stream, 1, os::milliseconds_until(deadline)) > 0) {
+            const ssize_t count = ::recv(stream_.get(), bytes.data(), bytes.size(), MSG_DONTWAIT);
+            input_.append(bytes.data(), static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
+            has_ended_ = count == 0 || (count < 0 && errno != EINTR) || input_.size() > kMaxLineBytes;
+        }
+    }
+}
+
+std::string RelayStep::first_error() const {
+    std::array<char, 300> bytes{};
+    const ssize_t count = ::pread(errors_.get(), bytes.data(), bytes.size(), 0);
+    const std::string_view text(bytes.data(), static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
+    return text.empty() ? "no node answers" : std::string(text.substr(0, text.find('\n')));
+}
+
+}  // namespace ddl::commands

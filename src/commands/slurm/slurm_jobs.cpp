@@ -1,0 +1,111 @@
+#include "commands/slurm/slurm_jobs.hpp"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <set>
+
+#include "base/text.hpp"
+#include "commands/slurm/relay_step.hpp"
+#include "run/children/command.hpp"
+
+namespace ddl::commands {
+namespace {
+
+// Older releases name their step only as the default of the job's id.
+const std::string& step_of(const FoundAgent& agent) {
+    return agent.slurm_step.empty() ? agent.job_id : agent.slurm_step;
+}
+
+bool runs_in(const FoundAgent& agent, const std::vector<QueuedJob>& allocations, const std::string& step) {
+    const std::optional<SlurmJobId> own = parse_slurm_job_id(step_of(agent));
+    return own && (step.empty() || own->step == step) && std::ranges::any_of(allocations, [&own](const QueuedJob& job) {
+               return own->job == job.number || own->job == job.leader();
+           });
+}
+
+Result<std::vector<QueuedJob>> ask_squeue(const SlurmJobId& id) {
+    constexpr Duration kTimeout = std::chrono::seconds(20);
+    const Result<run::CommandResult> result =
+        run::run_command({squeue_command(id.job), kTimeout, without_slurm_options(os::environment()), true});
+    if (!result) {
+        return unexpected(result.error());
+    }
+    if (result->succeeded() || result->err.find("Invalid job id") != std::string::npos) {
+        return parse_squeue(result->out);
+    }
+    return fail(result->status ? result->err.substr(0, result->err.find('\n')) : "squeue does not answer");
+}
+
+Result<JobAddress> find_without_slurm(const SlurmJobId& id, const std::string& job_id,
+                                      const std::vector<FoundAgent>& agents, const Error& of_squeue) {
+    std::vector<QueuedJob> allocations(1);
+    allocations.front().number = id.job;
+    if (std::ranges::none_of(agents, [&](const FoundAgent& agent) { return runs_in(agent, allocations, ""); })) {
+        return fail("job " + id.job + " does not run on this machine, and Slurm cannot be asked (" + of_squeue.message +
+                    "); for a remote job, pass its endpoint (HOST:PORT)");
+    }
+    return choose_agent(id, job_id, allocations, agents, true);
+}
+
+}  // namespace
+
+Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
+                                const std::vector<QueuedJob>& allocations, const std::vector<FoundAgent>& agents,
+                                bool is_complete) {
+    constexpr std::size_t kMaxNamed = 8;
+    std::vector<const FoundAgent*> found;  // one agent of each job
+    std::set<std::string> names;
+    for (const FoundAgent& agent : agents) {
+        if (runs_in(agent, allocations, id.step) && (job_id.empty() || job_id == agent.job_id) &&
+            names.insert(agent.address.name).second) {
+            found.push_back(&agent);
+        }
+    }
+    if (found.size() == 1) {
+        return found.front()->address;
+    }
+    const std::string place = id.step.empty() ? "Slurm job " + id.job : "Slurm step " + id.job + "." + id.step;
+    if (found.empty()) {
+        return fail(place + " runs no ddlaunch job" + (job_id.empty() ? "" : " with the id " + job_id) +
+                    (is_complete ? " at the moment" : " that answers") + "; to cancel it, use scancel");
+    }
+    std::vector<std::string> choices;
+    for (std::size_t i = 0; i < std::min(found.size(), kMaxNamed); ++i) {
+        const std::string& step = step_of(*found[i]);
+        choices.push_back((step == found[i]->job_id ? "" : step + " = ") + found[i]->address.name);
+    }
+    return fail(place + " runs " + std::to_string(found.size()) +
+                " ddlaunch jobs; name the step of one, or add its --rdzv-id: " + join(choices, ", ") +
+                (found.size() > kMaxNamed ? ", ..." : ""));
+}
+
+Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& wish,
+                                  const std::vector<FoundAgent>& local) {
+    const Result<std::vector<QueuedJob>> queue = ask_squeue(id);
+    if (!queue) {
+        return find_without_slurm(id, wish.job_id, local, queue.error());
+    }
+    const Result<std::vector<QueuedJob>> allocations = choose_allocations(id, *queue, ::geteuid());
+    if (!allocations) {
+        return unexpected(allocations.error());
+    }
+    std::vector<FoundAgent> agents;
+    bool is_complete = true;
+    for (const QueuedJob& allocation : *allocations) {
+        const Result<std::shared_ptr<RelayStep>> step = RelayStep::start(allocation, wish.token_file);
+        if (!step) {
+            return unexpected(step.error());
+        }
+        is_complete = is_complete && (*step)->is_complete();
+        for (const wire::RelayLine& agent : (*step)->agents()) {
+            const auto relay = [step = *step, agent](const control::Request& request) {
+                return step->ask(agent, request);
+            };
+            agents.push_back({{.name = agent.text, .relay = relay}, agent.job_id, agent.slurm_step});
+        }
+    }
+    return choose_agent(id, wish.job_id, *allocations, agents, is_complete);
+}
+
+}  // namespace ddl::commands

@@ -1,0 +1,40 @@
+#include "core/live/step_rate.hpp"
+
+#include <algorithm>
+#include <chrono>
+
+namespace ddl::core {
+
+void StepRate::look(std::uint64_t step, Instant now) {
+    constexpr Duration kWindow = std::chrono::seconds(15);
+    if (last_ && step == last_->step) {
+        return;
+    }
+    const Mark mark{step, now, last_ ? last_->count + 1 : 0};
+    if (!last_ || step < last_->step) {
+        window_start_ = next_window_start_ = mark;
+    } else if (now - next_window_start_.first_seen >= kWindow) {
+        window_start_ = next_window_start_;
+        next_window_start_ = mark;
+    }
+    last_ = mark;
+}
+
+std::optional<double> StepRate::per_second(Instant now) const {
+    using Seconds = std::chrono::duration<double>;
+    constexpr double kShortestStandstill = 5;  // seconds
+    if (!last_ || last_->first_seen <= window_start_.first_seen) {
+        return std::nullopt;
+    }
+    const double span = Seconds(last_->first_seen - window_start_.first_seen).count();
+    const double pause = Seconds(now - last_->first_seen).count();
+    const auto steps = static_cast<double>(last_->step - window_start_.step);
+    // A program may count in strides, such as every 100th step, so a pause is measured against the usual one.
+    const double usual_pause = span / static_cast<double>(last_->count - window_start_.count);
+    if (pause > std::max(kShortestStandstill, 3 * usual_pause)) {
+        return 0;
+    }
+    return steps / span * std::min(1.0, 1.5 * usual_pause / std::max(pause, usual_pause));
+}
+
+}  // namespace ddl::core

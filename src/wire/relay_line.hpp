@@ -1,0 +1,38 @@
+// The lines that `ddlaunch status JOBID` exchanges with its relays on the nodes of a Slurm job.
+//
+// They travel through srun's stdin and stdout, which all relays share and to which a site's task prolog may print too.
+// So each line has a mark and the number of its task. Both ends are the same program. Pure.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+namespace ddl::wire {
+
+struct RelayLine {
+    enum class Kind : std::uint8_t {
+        kAgent,    // An agent runs on this node; `text` is the name of its job.
+        kListed,   // The relay has named all agents of its node.
+        kRequest,  // `text` is a control message for the agent.
+        kAnswer,   // `text` is the agent's control message.
+        kSilent,   // The agent does not answer, but may be there; `text` says why.
+        kGone,     // The agent is gone; `text` says why.
+    };
+
+    Kind kind{};
+    std::int64_t task = 0;
+    std::string socket{};  // of the agent
+    std::string text{};
+    std::string slurm_step{};  // only with kAgent, as is `job_id`
+    std::string job_id{};
+
+    friend bool operator==(const RelayLine&, const RelayLine&) = default;
+};
+
+[[nodiscard]] std::string encode_relay_line(const RelayLine& line);  // with its line feed
+// `text` is without its line feed. Unset: it is some other output.
+[[nodiscard]] std::optional<RelayLine> decode_relay_line(std::string_view text);
+
+}  // namespace ddl::wire
