@@ -14,7 +14,7 @@ namespace ddl::wire {
 struct RelayLine {
     enum class Kind : std::uint8_t {
         kAgent,    // An agent runs on this node; `text` is the name of its job.
-        kListed,   // The relay has named all agents of its node.
+        kListed,   // The relay has named all agents of its node; `text` is the node's name.
         kRequest,  // `text` is a control message for the agent.
         kAnswer,   // `text` is the agent's control message.
         kSilent,   // The agent does not answer, but may be there; `text` says why.

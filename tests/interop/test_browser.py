@@ -123,7 +123,8 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     browser.wait_for(".node", "n999")
 
     browser.resize(1280, 800)
-    for change in ("job.snapshot = {step: 1, age_s: 1}", "job.snapshot = null", "job.time_left_s = job.snapshot = null"):
+    browser.save_picture(tmp_path / "narrow.png")
+    for change in ("job.snapshot = {step: 1, age_s: 1}", "job.snapshot = null", "job.time_left_s = null"):
         tops = browser.value(f"{change}; show(job); [...byId('facts').children].map(one => one.offsetTop)")
         assert min(map(tops.count, tops)) > 1, tops
     assert not browser.errors

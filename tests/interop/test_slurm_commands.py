@@ -5,6 +5,7 @@ h2 is the login node. It runs no daemon of Slurm's, and has its own network and 
 import contextlib
 import json
 import re
+import signal
 import tempfile
 
 import pytest
@@ -80,6 +81,7 @@ def site(slurm_cluster, environment, track, tmp_path):
     hosts.environment = {**environment, "SLURM_CONF": slurm_cluster.slurm.environment["SLURM_CONF"],
                          "PATH": f"{slurm_cluster.folder}:{environment['PATH']}"}
     yield slurm_cluster
+    slurm_cluster.slurm.ask("scancel", "--user=ann")  # settle() uses job numbers, which scancel may refuse in an array
     slurm_cluster.slurm.settle()
 
 
@@ -147,6 +149,17 @@ def test_jobs_that_cannot_be_asked(site):
     run_checked(*site.hosts[LOGIN].holder.inside("sh", "-c", f"mount -t tmpfs none {only_here}; "
                                                  f"cp {site.ddlaunch} {only_here}", mount=True))
     assert "execve" in site.run(LOGIN, "ann", only_here / "ddlaunch", "status", job).expect(1).err
+
+
+@pytest.mark.tier("release")  # the command waits 7 s for the node
+def test_a_node_that_hangs_is_left_out(site):
+    job = site.submit("#SBATCH -N2", f"srun ddlaunch --nproc-per-node=1 {WORKER}", workers=2)
+    slurmd = site.slurm.daemons["slurmd-h0"]
+    slurmd.send_signal(signal.SIGSTOP)
+    try:
+        assert site.status(job)["world_size"] == 2
+    finally:
+        slurmd.send_signal(signal.SIGCONT)
 
 
 def test_a_node_without_squeue_finds_its_own_agent(site):

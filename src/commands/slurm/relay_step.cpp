@@ -39,7 +39,7 @@ control::Message message_of_text(const std::string& text) {
 }
 
 // All relays write these lines at once, and srun keeps only those of up to 1024 bytes in one piece.
-std::string agent_lines(std::int64_t task) {
+std::string agent_lines(std::int64_t task, std::string_view node) {
     constexpr std::size_t kMaxTextBytes = 160;
     std::string lines;
     for (const FoundAgent& agent : local_agents(false)) {
@@ -47,7 +47,7 @@ std::string agent_lines(std::int64_t task) {
                                           agent.address.socket, agent.address.name.substr(0, kMaxTextBytes),
                                           agent.slurm_step, agent.job_id.substr(0, kMaxTextBytes)});
     }
-    return lines + wire::encode_relay_line({LineKind::kListed, task});
+    return lines + wire::encode_relay_line({LineKind::kListed, task, "", std::string(node)});
 }
 
 wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& token) {
@@ -66,10 +66,12 @@ wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& to
 }
 
 // The step shares the job's resources, so it neither waits for any nor keeps later steps waiting.
-std::vector<std::string> relay_command(const QueuedJob& job, std::size_t nodes, const std::string& token_file) {
+std::vector<std::string> relay_command(const QueuedJob& job, const std::string& node_list, std::size_t nodes,
+                                       const std::string& token_file) {
     std::vector<std::string> command = {"srun",
                                         "--jobid=" + job.leader(),
                                         "--job-name=ddlaunch-status",
+                                        "--nodelist=" + node_list,
                                         "--nodes=" + std::to_string(nodes),
                                         "--ntasks=" + std::to_string(nodes),
                                         "--ntasks-per-node=1",
@@ -102,7 +104,7 @@ void serve_relay(const std::string& token, const std::vector<std::string>& envir
         ::signal(number, SIG_IGN);
     }
     const std::int64_t task = parse_integer(plan::lookup(environment, "SLURM_PROCID").value).value_or(0);
-    bool is_heard = print(agent_lines(task)) == 0;
+    bool is_heard = print(agent_lines(task, plan::lookup(environment, "SLURMD_NODENAME").value)) == 0;
     for (std::string text; is_heard && std::getline(std::cin, text);) {
         const std::optional<wire::RelayLine> line = wire::decode_relay_line(text);
         if (line && line->kind == LineKind::kRequest && line->task == task) {
@@ -117,14 +119,24 @@ Result<std::shared_ptr<RelayStep>> RelayStep::start(const QueuedJob& job, const 
     if (!nodes) {
         return fail("the nodes of Slurm job " + job.id + ": " + nodes.error().message);
     }
-    auto step = std::make_shared<RelayStep>();
-    const Result<void> spawned = step->spawn(relay_command(job, nodes->size(), token_file));
-    if (!spawned || !step->read_agents(nodes->size())) {
-        return fail("cannot run ddlaunch on the nodes of Slurm job " + job.id + " (" +
-                    (spawned ? step->first_error() : spawned.error().message) + "); try the command on " +
-                    nodes->front() + ", without the id");
+    std::string node_list = job.nodes;
+    for (std::size_t count = nodes->size();;) {
+        auto step = std::make_shared<RelayStep>();
+        const Result<void> spawned = step->spawn(relay_command(job, node_list, count, token_file));
+        const std::vector<std::string> answered = spawned ? step->read_agents(count) : std::vector<std::string>();
+        if (answered.empty()) {
+            return fail("cannot run ddlaunch on the nodes of Slurm job " + job.id + " (" +
+                        (spawned ? step->first_error() : spawned.error().message) + "); try the command on " +
+                        nodes->front() + ", without the id");
+        }
+        if (answered.size() == count) {
+            step->is_complete_ = step->is_complete_ && count == nodes->size();
+            return step;
+        }
+        // srun passes on no input while a node hangs, so the next step leaves that node out.
+        node_list = join(answered, ",");
+        count = answered.size();
     }
-    return step;
 }
 
 Result<void> RelayStep::spawn(std::vector<std::string> command) {
@@ -149,7 +161,7 @@ Result<void> RelayStep::spawn(std::vector<std::string> command) {
     return {};
 }
 
-// srun waits for ever for a node that hangs. SIGTERM makes it cancel the step.
+// srun waits long for a node that hangs. SIGTERM makes it cancel the step.
 RelayStep::~RelayStep() {
     constexpr Duration kExitTimeout = std::chrono::seconds(2);
     ::shutdown(stream_.get(), SHUT_WR);
@@ -159,13 +171,13 @@ RelayStep::~RelayStep() {
     }
 }
 
-bool RelayStep::read_agents(std::size_t nodes) {
+std::vector<std::string> RelayStep::read_agents(std::size_t nodes) {
     constexpr Duration kStartTimeout = std::chrono::seconds(30);
     constexpr Duration kLateNodeTimeout = std::chrono::seconds(7);  // a relay waits 5 s for a frozen agent
     Instant deadline = os::now() + kStartTimeout;
-    std::size_t listed = 0;
-    bool has_silent_agent = false;
-    while (listed < nodes) {
+    std::vector<std::string> answered;
+    is_complete_ = true;
+    while (answered.size() < nodes) {
         std::optional<wire::RelayLine> line = read_line(deadline);
         if (!line) {
             break;
@@ -173,15 +185,14 @@ bool RelayStep::read_agents(std::size_t nodes) {
         if (line->kind == LineKind::kAgent) {
             agents_.push_back(std::move(*line));
         } else if (line->kind == LineKind::kListed) {
-            ++listed;
+            answered.push_back(line->text);
             deadline = os::now() + kLateNodeTimeout;
         } else {
-            has_silent_agent = true;
+            is_complete_ = false;
         }
     }
     std::ranges::stable_sort(agents_, {}, &wire::RelayLine::task);
-    is_complete_ = listed == nodes && !has_silent_agent;
-    return listed > 0;
+    return answered;
 }
 
 JobAnswer RelayStep::ask(const wire::RelayLine& agent, const control::Request& request) {

@@ -44,7 +44,7 @@ public:
 
 private:
     [[nodiscard]] Result<void> spawn(std::vector<std::string> command);
-    [[nodiscard]] bool read_agents(std::size_t nodes);  // false: no relay has answered
+    [[nodiscard]] std::vector<std::string> read_agents(std::size_t nodes);  // returns the nodes that have answered
     [[nodiscard]] std::optional<wire::RelayLine> read_line(Instant deadline);
     [[nodiscard]] std::string first_error() const;
 
