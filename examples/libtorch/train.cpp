@@ -75,13 +75,11 @@ void train(ddlaunch::Round& round, Model& model, const std::string& backend, int
 
 }  // namespace
 
-int main(int argc, char** argv) try {
+// Exceptions are not caught, so that ddlaunch's report shows where they were thrown.
+int main(int argc, char** argv) {
     const std::string backend = argc > 1 ? argv[1] : "gloo";
     const int steps = argc > 2 ? std::stoi(argv[2]) : 500;
     Model model;  // survives restarts
     ddlaunch::run_elastic([&](ddlaunch::Round& round) { train(round, model, backend, steps); });
     return 0;
-} catch (const std::exception& error) {
-    std::fprintf(stderr, "train: %s\n", error.what());
-    return 1;
 }

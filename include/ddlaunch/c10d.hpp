@@ -1,10 +1,10 @@
-// libtorch's process groups for the ranks of a round: ddlaunch::libtorch::make_gloo_group(round) and, where
-// USE_C10D_NCCL is defined, make_nccl_group(round). When the round breaks, connecting and collectives throw.
+// libtorch's process groups: ddlaunch::libtorch::make_gloo_group(world) and, where USE_C10D_NCCL is defined,
+// make_nccl_group(world). Under run_elastic they take the round; when it breaks, connecting and collectives throw.
 //
 // Header only, for libtorch 2.16; docs/library/cpp.md has the compiler flags. Every rank of the group makes the call.
 // It blocks at most the timeout until all have come, and as long again until all are connected. It throws StoreError
 // (kTimeout names the missing ranks) or what libtorch throws, and may be called again then. A rank without colour gets
-// nullptr. The round keeps the group until it ends.
+// nullptr. A round keeps its groups until it ends.
 #pragma once
 
 #ifndef USE_C10D_GLOO
@@ -106,11 +106,6 @@ private:
     std::atomic<bool> aborted_{false};
 };
 
-inline Meeting meeting_of(Round& round, const std::string& kind, const Options& options) {
-    const Store& store = round.store(ddlaunch::detail::connect_within(options.timeout));
-    return {round.world(), store, kind, options.name, options.colouring, options.timeout};
-}
-
 template <class Backend>
 c10::intrusive_ptr<Backend> connect(Meeting& meeting, c10::intrusive_ptr<typename Backend::Options> settings,
                                     std::optional<at::Device> device = {}) {
@@ -134,37 +129,22 @@ c10::intrusive_ptr<Backend> connect(Meeting& meeting, c10::intrusive_ptr<typenam
     return *made;
 }
 
-}  // namespace detail
-
-// Ignores SIGPIPE from now on unless the program handles it.
-[[nodiscard]] inline c10::intrusive_ptr<c10d::ProcessGroupGloo> make_gloo_group(Round& round,
-                                                                                const Options& options = {}) {
+inline c10::intrusive_ptr<AbortableGloo> make_gloo(const World& world, const Store& store, const Options& options) {
     ddlaunch::detail::survive_broken_pipes();
-    auto meeting = detail::meeting_of(round, "Gloo group", options);
+    Meeting meeting(world, store, "Gloo group", options.name, options.colouring, options.timeout);
     if (meeting.group().rank < 0) {
         return nullptr;
     }
     meeting.wait_for_all();
     const auto settings = c10d::ProcessGroupGloo::Options::create();
-    const std::string address = ddlaunch::detail::listen_address(round.world(), meeting, options.address);
+    const std::string address = ddlaunch::detail::listen_address(world, meeting, options.address);
     settings->devices.push_back(c10d::ProcessGroupGloo::createDeviceForHostname(address));
-    auto group = detail::connect<detail::AbortableGloo>(meeting, settings);
-    round.on_broken([group] {
-        try {
-            group->abort();
-        } catch (const std::exception&) {  // a worker that stays blocked is replaced by its agent
-        }
-    });
-    return group;
+    return connect<AbortableGloo>(meeting, settings);
 }
 
 #ifdef USE_C10D_NCCL
-using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
-
-// Makes this rank's device the current one; getBoundDeviceId() tells which. Throws nccl::Error if there is none.
-// The group is shut down when the round ends, unless the program still holds it.
-[[nodiscard]] inline c10::intrusive_ptr<ProcessGroupNCCL> make_nccl_group(Round& round, const Options& options = {}) {
-    auto meeting = detail::meeting_of(round, "NCCL group", options);
+inline c10::intrusive_ptr<BoundedNccl> make_nccl(const World& world, const Store& store, const Options& options) {
+    Meeting meeting(world, store, "NCCL group", options.name, options.colouring, options.timeout);
     if (meeting.group().rank < 0) {
         return nullptr;
     }
@@ -173,7 +153,7 @@ using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
     request.device = options.device;
     request.share_devices = options.share_devices;
     const auto index = static_cast<c10::DeviceIndex>(
-        nccl::detail::claim_device(nccl::detail::bound_calls(), request, round.world(), &round.store(),
+        nccl::detail::claim_device(nccl::detail::bound_calls(), request, world, &store,
                                    ddlaunch::detail::label("NCCL group", meeting.group()), [&meeting] {
                                        at::globalContext().lazyInitDevice(at::kCUDA);
                                        meeting.wait_for_all();
@@ -181,11 +161,9 @@ using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
     c10::cuda::set_device(index);
     meeting.sign(ddlaunch::detail::kEnteredList);
     try {
-        auto group = detail::connect<detail::BoundedNccl>(meeting, ProcessGroupNCCL::Options::create(),
-                                                          at::Device(at::kCUDA, index));
+        auto group = connect<BoundedNccl>(meeting, BoundedNccl::Options::create(), at::Device(at::kCUDA, index));
         ddl_foreign_nccl_launched(0);
-        group->registerAbortHook(detail::kAbortHookId, ddl_foreign_nccl_aborted);  // for libtorch's watchdog
-        round.on_broken([kept = std::make_shared<detail::GroupOfRound>(group)] { kept->round_broke(); });
+        group->registerAbortHook(kAbortHookId, ddl_foreign_nccl_aborted);  // for libtorch's watchdog
         return group;
     } catch (const StoreError& error) {
         if (error.code() != StoreErrc::kTimeout) {
@@ -194,6 +172,51 @@ using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
         meeting.sign_if_possible(ddlaunch::detail::kTimedOutList);
         meeting.give_up(meeting.find_stalled_ranks());
     }
+}
+#endif
+
+}  // namespace detail
+
+// Makes a connection of its own to the job's store. Ignores SIGPIPE from now on unless the program handles it.
+[[nodiscard]] inline c10::intrusive_ptr<c10d::ProcessGroupGloo> make_gloo_group(const World& world,
+                                                                                const Options& options = {}) {
+    return detail::make_gloo(world, world.connect_store(ddlaunch::detail::connect_within(options.timeout)), options);
+}
+
+// The same for the ranks of a round, over its store.
+[[nodiscard]] inline c10::intrusive_ptr<c10d::ProcessGroupGloo> make_gloo_group(Round& round,
+                                                                                const Options& options = {}) {
+    const Store& store = round.store(ddlaunch::detail::connect_within(options.timeout));
+    auto group = detail::make_gloo(round.world(), store, options);
+    if (group) {
+        round.on_broken([group] {
+            try {
+                group->abort();
+            } catch (const std::exception&) {  // a worker that stays blocked is replaced by its agent
+            }
+        });
+    }
+    return group;
+}
+
+#ifdef USE_C10D_NCCL
+using ProcessGroupNCCL = c10d::nccl2::ProcessGroupNCCL;
+
+// Makes this rank's device the current one; getBoundDeviceId() tells which. Throws nccl::Error if there is none.
+// Call shutdown() after the last collective, because the destructor aborts a group that is still open.
+[[nodiscard]] inline c10::intrusive_ptr<ProcessGroupNCCL> make_nccl_group(const World& world,
+                                                                          const Options& options = {}) {
+    return detail::make_nccl(world, world.connect_store(ddlaunch::detail::connect_within(options.timeout)), options);
+}
+
+// The same for the ranks of a round. The group is shut down when the round ends, unless the program still holds it.
+[[nodiscard]] inline c10::intrusive_ptr<ProcessGroupNCCL> make_nccl_group(Round& round, const Options& options = {}) {
+    const Store& store = round.store(ddlaunch::detail::connect_within(options.timeout));
+    auto group = detail::make_nccl(round.world(), store, options);
+    if (group) {
+        round.on_broken([kept = std::make_shared<detail::GroupOfRound>(group)] { kept->round_broke(); });
+    }
+    return group;
 }
 #endif
 

@@ -5,6 +5,8 @@
 //   faults SIGNAL N    in each of N rounds a rank raises SIGNAL, by turns while it connects and in a large all-reduce
 //   nccl-survivor      two NCCL groups that nobody shuts down; rank 0 dies in the first round (on simulated GPUs)
 //   nccl-timeout       rank 1 never joins the second all-reduce, which libtorch's watchdog then aborts
+//   plain gloo|nccl    an all-reduce without run_elastic
+//   wrong-shape        libtorch throws under run_elastic
 //   groups MS          a timeout of MS milliseconds, groups by colour, and the store adapter
 #include <ATen/record_function.h>
 #include <dlfcn.h>
@@ -136,6 +138,26 @@ void nccl_timeout(Round& round) {
     }
 }
 
+void plain(const std::string& backend) {
+    const World world = World::from_environment();
+    c10::intrusive_ptr<c10d::Backend> group;
+    if (backend == "nccl") {
+        group = libtorch::make_nccl_group(world);
+    } else {
+        group = libtorch::make_gloo_group(world);
+    }
+    std::vector<at::Tensor> numbers{at::ones({1}).to(group->getBoundDeviceId().value_or(at::kCPU))};
+    group->allreduce(numbers)->wait();
+    std::printf("sum %d\n", numbers[0].cpu().item<int>());
+    group->shutdown();
+}
+
+void wrong_shape(Round& round) {
+    const auto group = libtorch::make_gloo_group(round);
+    const at::Tensor product = at::ones({2, 3}).mm(at::ones({round.world().rank == 1 ? 4 : 3, 2}));
+    sum(*group, product.sum().item<int>());
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -150,6 +172,10 @@ int main(int argc, char** argv) {
         run_elastic(nccl_survivor);
     } else if (words[0] == "nccl-timeout") {
         run_elastic(nccl_timeout);
+    } else if (words[0] == "plain") {
+        plain(words.at(1));
+    } else if (words[0] == "wrong-shape") {
+        run_elastic(wrong_shape);
     } else if (words[0] == "groups") {
         run_elastic([&](Round& round) { groups(round, std::chrono::milliseconds(std::stoi(words.at(1)))); });
     } else {

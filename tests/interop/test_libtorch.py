@@ -44,8 +44,26 @@ def test_absent_rank_colours_and_store(run, ddlaunch, probe):
 
 
 def test_nccl_links_and_says_that_there_is_no_gpu(run, probe):
-    process = run([probe, "nccl"], env={"CUDA_VISIBLE_DEVICES": ""}).expect(1, 60)
-    assert "train: NCCL group world (rank 0 of 1): counting the devices: " in process.err
+    process = run([probe, "nccl"], env={"CUDA_VISIBLE_DEVICES": ""}).expect(128 + signal.SIGABRT, 60)
+    assert "NCCL group world (rank 0 of 1): counting the devices: " in process.err
+
+
+def test_a_group_needs_no_run_elastic(run, ddlaunch, probe):
+    assert run(agent(ddlaunch, [probe, "plain", "gloo"], workers_here=3)).expect(0, 60).out == "sum 3\n" * 3
+    assert run([probe, "plain", "gloo"]).expect(0, 60).out == "sum 1\n"
+
+
+@on_nccl("installed")
+def test_nor_does_an_nccl_group(gpus, cluster, ddlaunch, probe):
+    command = agent(ddlaunch, ["--no-python", probe, "plain", "nccl"])
+    process = cluster(1)[0].run(command, env=gpus.environment(exchange=True))
+    assert process.expect(0, 180).out == "sum 2\n" * 2, process.describe()
+
+
+def test_an_error_of_libtorch_has_the_place_of_its_throw(run, ddlaunch, probe):
+    process = run(agent(ddlaunch, [probe, "wrong-shape"], workers_here=2)).expect(128 + signal.SIGABRT, 60)
+    stack = process.err.partition("first failure: rank 1")[2].partition("where it crashed")[2]
+    assert re.search(r"c10::detail::torchCheckFail.*at::Tensor::mm.*wrong_shape", stack, re.DOTALL), process.describe()
 
 
 @on_nccl("installed")
