@@ -12,6 +12,7 @@
 #include "stacks/crash_record.hpp"
 #include "stacks/native_process.hpp"
 #include "stacks/process_files.hpp"
+#include "wire/throw_site.hpp"
 
 namespace ddl::stacks {
 namespace {
@@ -31,7 +32,8 @@ StackAnswer crash_stack(const UnwindTable& module, const StackRequest& request) 
     const auto maps_at = static_cast<off_t>(sizeof record + record.stack_bytes);
     const auto maps_bytes = static_cast<std::size_t>(std::max<off_t>(::lseek(file.get(), 0, SEEK_END) - maps_at, 0));
     Unwinder unwinder(module, 0, memory, read(static_cast<std::uint64_t>(maps_at), maps_bytes), request.with_lines);
-    wire::Stack stack = unwinder.stack_of(unwinder.unwind(record.registers));
+    const auto thrown = wire::find_throw_site(read(sizeof record, record.stack_bytes), record.stack_address);
+    wire::Stack stack = unwinder.stack_of(thrown.empty() ? unwinder.unwind(record.registers) : thrown);
     stack.thread = record.thread == record.pid ? "" : stack.thread;
     return {{{std::move(stack)}}};
 }

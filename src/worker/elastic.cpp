@@ -23,6 +23,7 @@
 #include "worker/round_alarm.hpp"
 #include "worker/rounds.hpp"
 #include "worker/store_host.hpp"
+#include "worker/throw_watch.hpp"
 #include "worker/world_variables.hpp"
 
 namespace ddlaunch {
@@ -32,6 +33,7 @@ using ddl::worker::ResultWatch;
 using ddl::worker::RoundAlarm;
 using ddl::worker::RoundCollectives;
 using ddl::worker::RoundLimits;
+using ddl::worker::ThrowWatch;
 
 namespace {
 
@@ -292,9 +294,10 @@ private:
     bool enter(const std::function<void(Round&)>& function, const std::shared_ptr<Round::State>& state) {
         Round round(state);
         const RoundCollectives collectives;
+        ThrowWatch throws;
         try {
             RoundLimits limits;
-            function(round);
+            ThrowWatch::call(function, round);
             if (OnlyCall::in_forked_child()) {
                 return true;
             }
@@ -311,7 +314,7 @@ private:
             const auto aborts = leave(*state);
             const ddl::wire::Raised raised = current_error();
             if (is_own(raised, *state)) {
-                throw;
+                throws.rethrow();
             }
             last_error_ = raised.error;
         }

@@ -1,0 +1,87 @@
+#include "worker/throw_watch.hpp"
+
+#include <unwind.h>
+
+#include <span>
+#include <utility>
+
+namespace ddl::worker {
+namespace {
+
+thread_local wire::ThrowSite* watched_site = nullptr;
+
+struct CallWalk {
+    std::span<std::uint64_t> unused;
+    bool is_in_personality = true;
+};
+
+_Unwind_Reason_Code note_call(_Unwind_Context* frame, void* context) {
+    CallWalk& walk = *static_cast<CallWalk*>(context);
+    const std::uint64_t return_address = _Unwind_GetIP(frame);
+    if (walk.unused.empty() || return_address == 0) {
+        return _URC_END_OF_STACK;
+    }
+    if (!std::exchange(walk.is_in_personality, false)) {
+        walk.unused.front() = return_address - 1;
+        walk.unused = walk.unused.subspan(1);
+    }
+    return _URC_NO_REASON;
+}
+
+// Only the stack reader reads the mark, so the compiler must not drop the writes.
+class ThrowMark {
+public:
+    explicit ThrowMark(wire::ThrowSite& site) : mark_(site.mark) {
+        mark_ = wire::ThrowSite::mark_at(reinterpret_cast<std::uintptr_t>(&site));
+    }
+    ~ThrowMark() {
+        mark_ = 0;
+    }
+    ThrowMark(const ThrowMark&) = delete;
+    ThrowMark& operator=(const ThrowMark&) = delete;
+
+private:
+    volatile std::uint64_t& mark_;
+};
+
+}  // namespace
+
+// The Itanium C++ ABI defines the signature, in "Exception Handling", section 1.6.
+extern "C" __attribute__((used, visibility("hidden"))) _Unwind_Reason_Code ddlaunch_note_throw(
+    int /*version*/, _Unwind_Action actions, std::uint64_t /*kind*/, _Unwind_Exception* /*exception*/,
+    _Unwind_Context* /*frame*/) {
+    if ((actions & _UA_SEARCH_PHASE) != 0 && watched_site != nullptr) {
+        watched_site->calls.fill(0);
+        CallWalk walk{watched_site->calls};
+        _Unwind_Backtrace(note_call, &walk);
+    }
+    return _URC_CONTINUE_UNWIND;
+}
+
+ThrowWatch::ThrowWatch() noexcept {
+    watched_site = &site_;
+}
+
+ThrowWatch::~ThrowWatch() {
+    watched_site = nullptr;
+}
+
+// The routine runs no destructors, so this function must have none, not even ThreadSanitizer's. The directive comes
+// last, which also rules out a tail call. 0x1b encodes the routine's address as four bytes, relative to their own.
+__attribute__((noinline, no_sanitize("thread"))) void ThrowWatch::call(
+    const std::function<void(ddlaunch::Round&)>& function, ddlaunch::Round& round) {
+    // An optimiser that knew the function to always throw would remove the directive.
+    const auto* const volatile unknown = &function;
+    (*unknown)(round);
+#ifdef __GCC_HAVE_DWARF2_CFI_ASM
+    asm volatile(".cfi_personality 0x1b, ddlaunch_note_throw" ::: "memory");
+#endif
+}
+
+// If a caller catches it, the mark is the first thing to be unwound, so a later crash is reported where it happens.
+void ThrowWatch::rethrow() {
+    const ThrowMark mark(site_);
+    throw;
+}
+
+}  // namespace ddl::worker
