@@ -7,6 +7,7 @@
 #include <cctype>
 #include <cstdio>
 #include <cstdlib>
+#include <filesystem>
 #include <memory>
 #include <set>
 #include <utility>
@@ -21,6 +22,11 @@ constexpr std::size_t kLongestFunction = 120;
 
 std::string base_name(std::string_view path) {
     return std::string(path.substr(path.rfind('/') + 1));
+}
+
+// A compiler records paths such as "build/../src/train.cpp".
+std::string normal_path(std::string_view path) {
+    return std::filesystem::path(path).lexically_normal().string();
 }
 
 // A word, an operator's name such as "operator<<" or "operator()", or one other character.
@@ -138,7 +144,7 @@ std::string entry_of(std::span<const NativeFrame* const> frames) {
 
 void NativeFrame::add(const CodePlace& place) {
     const std::string function = demangled(place.symbol);
-    wire::Frame frame{short_name(function), base_name(place.module), base_name(place.file), place.line};
+    wire::Frame frame{short_name(function), base_name(place.module), normal_path(place.file), place.line};
     is_task = frame.function.starts_with("std::_Function_handler<");
     calls_task = calls_task || frame.function.starts_with("std::function<");
     if (place.is_inlined && std::string_view(place.file).find("/include/c++/") != std::string_view::npos) {

@@ -1,4 +1,4 @@
-// Makes frames from what libdw and py-spy tell, without what differs from rank to rank or means nothing to a user.
+// Makes frames from what libdw and py-spy tell, without addresses or what means nothing to a user.
 //
 // Called by Unwinder and Tracer. Pure.
 #pragma once

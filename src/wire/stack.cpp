@@ -12,6 +12,74 @@ std::string frame_text(const Frame& frame) {
     return place.empty() ? frame.function : concat({frame.function, " (", place, line, ")"});
 }
 
+std::string native_line(const Frame& frame) {
+    return frame.line > 0 ? concat({frame.function, " at ", frame.file, ":", std::to_string(frame.line)})
+                          : frame_text(frame);
+}
+
+std::string python_line(const Frame& frame) {
+    return frame.line > 0
+               ? concat({"File \"", frame.file, "\", line ", std::to_string(frame.line), ", in ", frame.function})
+               : frame_text(frame);
+}
+
+std::vector<std::string> texts_by(std::string (*text_of)(const Frame&), const Frames& frames) {
+    std::vector<std::string> texts(frames.size());
+    std::ranges::transform(frames, texts.begin(), text_of);
+    return texts;
+}
+
+// Python also runs "<string>" and scripts without a suffix, whose module has the name of the file. The lines that
+// describe a process's state have no place at all.
+bool is_native(const Frames& frames) {
+    const auto is_of_python = [](const Frame& frame) {
+        return frame.is_python() || frame.file.starts_with('<') || frame.function == "<module>" ||
+               (!frame.file.empty() && frame.module.ends_with(frame.file));
+    };
+    const auto has_place = [](const Frame& frame) {
+        return !frame.module.empty() || !frame.file.empty();
+    };
+    return std::ranges::none_of(frames, is_of_python) && std::ranges::any_of(frames, has_place);
+}
+
+// The file decides where it is known, because a program may specialise a template of the library.
+bool is_in_cpp_library(const Frame& frame) {
+    if (frame.file.find('/') != std::string::npos) {
+        // Debian keeps some headers in /usr/include/x86_64-linux-gnu/c++/.
+        return frame.file.find("/c++/", frame.file.find("/include/")) != std::string::npos;
+    }
+    return starts_with_any(frame.module, {"libstdc++", "libc++", "libgcc_s"}) ||
+           starts_with_any(frame.function, {"std::", "__gnu_cxx::", "__cxxabiv1::", "__cxa_", "_Unwind_"});
+}
+
+bool is_in_c_library(const Frame& frame) {
+    return frame.module == "kernel" || starts_with_any(frame.module, {"libc.so", "libc-2.", "libpthread"});
+}
+
+// These only throw, or are other names for the C library's functions.
+bool is_uninformative(const Frame& frame) {
+    return starts_with_any(frame.function,
+                           {"__cxa_throw", "__cxa_rethrow", "_Unwind_", "std::rethrow_exception", "__gthread_"});
+}
+
+// An installed worker library is stripped, so only the functions that programs call have names.
+bool is_inside_worker_library(const Frame& frame) {
+    return starts_with_any(frame.function, {"ddl::worker::", "ddlaunch::ElasticRun::"}) ||
+           (frame.module.starts_with("libddlaunch_worker") && frame.function.starts_with("0x"));
+}
+
+// For a frame that has called the program, through `callee`. The C library does so for std::call_once and futures.
+bool only_passes_call_on(const Frame& frame, const Frame& callee) {
+    return is_in_cpp_library(frame) || is_inside_worker_library(frame) ||
+           (is_in_c_library(frame) && is_in_cpp_library(callee));
+}
+
+// Without debug information, a lambda that was inlined has only the name of the std::function's frame around it.
+bool runs_program(const Frame& frame) {
+    const bool may_be_lambda = frame.file.empty() && frame.function.starts_with("std::_Function_handler<");
+    return may_be_lambda || (!is_in_cpp_library(frame) && !is_in_c_library(frame));
+}
+
 // Where the path goes on behind the innermost folder of installed packages.
 std::optional<std::size_t> below_installation(std::string_view path) {
     std::optional<std::size_t> start;
@@ -52,6 +120,36 @@ void drop_outer_frames(Frames& frames, std::size_t bytes) {
     }
 }
 
+Frames without_directories(Frames frames) {
+    if (is_native(frames)) {
+        for (Frame& frame : frames) {
+            frame.file.erase(0, frame.file.rfind('/') + 1);
+        }
+    }
+    return frames;
+}
+
+Frames without_wrappers(Frames frames) {
+    const auto program = std::ranges::find_if(frames, runs_program);
+    if (!is_native(frames) || program == frames.end()) {
+        return frames;
+    }
+    Frames shown;
+    for (auto frame = frames.begin(); frame != program; ++frame) {
+        const bool is_called_by_program = frame + 1 == program;
+        if (!is_in_cpp_library(*frame) || (is_called_by_program && !is_uninformative(*frame))) {
+            shown.push_back(*frame);
+        }
+    }
+    shown.push_back(*program);
+    for (auto frame = program + 1; frame != frames.end(); ++frame) {
+        if (!only_passes_call_on(*frame, *(frame - 1))) {
+            shown.push_back(*frame);
+        }
+    }
+    return shown;
+}
+
 std::string stack_heading(const Stack& stack) {
     return stack.source.empty()
                ? ""
@@ -59,19 +157,17 @@ std::string stack_heading(const Stack& stack) {
 }
 
 std::string stack_text(const Stack& stack) {
-    std::vector<std::string> texts(stack.frames.size());
-    std::ranges::transform(stack.frames, texts.begin(), frame_text);
-    return concat({stack_heading(stack), stack.source.empty() ? "" : ": ", join(texts, kCalledBy)});
+    const std::string frames = join(texts_by(frame_text, without_directories(stack.frames)), kCalledBy);
+    return concat({stack_heading(stack), stack.source.empty() ? "" : ": ", frames});
 }
 
-std::vector<std::string> traceback_lines(const Frames& frames) {
-    std::vector<std::string> lines(frames.size());
-    std::ranges::transform(frames, lines.rbegin(), [](const Frame& frame) {
-        return frame.line > 0
-                   ? concat({"File \"", frame.file, "\", line ", std::to_string(frame.line), ", in ", frame.function})
-                   : frame_text(frame);
-    });
-    return lines;
+std::vector<std::string> stack_lines(const Frames& frames) {
+    return is_native(frames) ? texts_by(native_line, without_wrappers(frames))
+                             : texts_by(python_line, {frames.rbegin(), frames.rend()});
+}
+
+std::string call_chain(const Frames& frames) {
+    return join(is_native(frames) ? stack_lines(frames) : texts_by(frame_text, frames), kCalledBy);
 }
 
 Frame frame_at(std::string function, std::string_view place) {

@@ -21,7 +21,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     };
     const auto frames = stacks::python_frames(memory, 0, data[0] % 16).value_or(wire::Frames());
     fuzz::promise(frames.size() <= stacks::kMostFrames, "the frames have a limit");
-    for (const std::string& frame : traceback_lines(frames)) {
+    for (const std::string& frame : stack_lines(frames)) {
         fuzz::promise(std::all_of(frame.begin(), frame.end(), [](char c) { return c >= ' ' && c <= '~'; }), "plain");
     }
     return 0;

@@ -11,7 +11,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     using namespace ddl;
     const std::string_view text(reinterpret_cast<const char*>(data), size);
     const wire::Frames frames = wire::parse_stack(text).frames;
-    fuzz::promise(traceback_lines(frames).size() <= size, "a frame takes a byte");
+    fuzz::promise(stack_lines(frames).size() <= size, "a frame takes a byte");
     fuzz::promise(core::wait_in(frames) != core::Wait::kInBackward || core::is_python_stack(frames),
                   "backward is Python");
     const auto request = wire::parse_http_get(text);

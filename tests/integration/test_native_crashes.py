@@ -18,8 +18,8 @@ OPTIMISED = "c++ -O2 -g"
 STATIC = "c++ -O1 -g -static"
 SEGFAULT = 128 + signal.SIGSEGV
 ABORT = 128 + signal.SIGABRT
-DECODE = place(SOURCE, "segfault") + "trainer::decode_sample"
-RECURSE = place(SOURCE, "overflow") + "trainer::recurse"
+DECODE = place("trainer::decode_sample", SOURCE, "segfault")
+RECURSE = place("trainer::recurse", SOURCE, "overflow")
 TRACE = "--crash-stacks=trace"
 
 
@@ -36,10 +36,10 @@ def launch(run, ddlaunch):
 @pytest.mark.parametrize(("fault", "code", "text"), [
     ("segfault", SEGFAULT, DECODE),
     ("overflow", SEGFAULT, RECURSE),
-    ("abort", ABORT, place(SOURCE, "abort") + "trainer::abort_training"),
-    ("throw", ABORT, place(SOURCE, "throw") + "trainer::open_shard"),
-    ("assert", ABORT, place(SOURCE, "assert") + "trainer::check_shape"),
-    ("null_call", SEGFAULT, place(SOURCE, "null_call") + "trainer::call_hook"),
+    ("abort", ABORT, place("trainer::abort_training", SOURCE, "abort")),
+    ("throw", ABORT, place("trainer::open_shard", SOURCE, "throw")),
+    ("assert", ABORT, place("trainer::check_shape", SOURCE, "assert")),
+    ("null_call", SEGFAULT, place("trainer::call_hook", SOURCE, "null_call")),
     ("thread", SEGFAULT, "(thread trainer::loader)"),
     ("handler_that_raises", SEGFAULT, DECODE),
     ("printf", 1, "CUDA error: out of memory"),

@@ -7,7 +7,7 @@ import re
 import pytest
 from harness.culprits import RUNS
 from harness.launching import launch_on
-from harness.native import place
+from harness.native import marked_line
 from harness.repeats import in_release, mostly_in_release
 from harness.simulated_gpu import on_nccl
 from harness.waiting import TIME_SCALE, wait_until
@@ -49,7 +49,9 @@ def test_the_report_names_rank_and_place(layout, start, tmp_path):
     (tmp_path / "stuck").touch()
     for launcher in launchers:
         report = report_of(launcher)
-        assert place(SOURCE, "stuck") + "load_batch" in report, report
+        stuck = rf"load_batch at \S+/workers/{SOURCE}:{marked_line(SOURCE, 'stuck')}"
+        assert re.search(rf"was stuck.* < {stuck} < ", report), report
+        assert re.search(rf"^ddlaunch: +{stuck}$", report, re.MULTILINE), report
         assert re.search(r"ranks 0-1,3 \(native stack", report), report
         assert "write_logs" not in report
 

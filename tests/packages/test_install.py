@@ -226,7 +226,7 @@ def test_the_oldest_system_names_the_function_that_crashed(oldest, run, tmp_path
     (tmp_path / "crash.c").write_text("void reduce(int* p) { *p = 1; }\nint main(void) { reduce(0); }\n")
     checked(compiler, "-g", "crash.c", "-o", oldest / "crash", cwd=tmp_path)
     report = run(on_oldest(oldest, "--standalone", "/crash")).expect(139).err
-    assert 'File "crash.c", line 1, in reduce' in report, report
+    assert re.search(r"reduce at \S*crash\.c:1\n", report), report
 
 
 def test_the_oldest_system_reads_yaml(oldest, run):

@@ -96,7 +96,7 @@ wire::Frames place_of(wire::Frames frames) {
     for (wire::Frame& frame : frames) {
         frame.line = 0;
     }
-    return frames;
+    return without_directories(std::move(frames));
 }
 
 // Ranks that have not given up.
@@ -227,7 +227,7 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     stuck.ran_on = stuck.undecided = all_lost_a_peer;
     stuck.age = first->age;
     stuck.message = (odd->ranks.size() == 1 ? "" : "ranks " + cpu_list_text(odd->ranks) + " were in ") +
-                    wire::stack_text({odd->stack.frames});
+                    call_chain(odd->stack.frames);
     return stuck;
 }
 

@@ -27,7 +27,7 @@ void add_places(wire::Profile& profile, StackCounts counts, bool waits) {
         if (!frames.empty() && count * kMaxPlaces >= profile.samples) {
             const wire::Stack stack{{frames.begin(), frames.end()}};
             std::string identity;
-            for (const wire::Frame& frame : frames) {
+            for (const wire::Frame& frame : without_directories(stack.frames)) {
                 identity += concat(
                     {frame.module, "\n", frame.function, "\n", frame.file, "\n", std::to_string(frame.line), "\n"});
             }

@@ -7,6 +7,18 @@
 #include "base/text.hpp"
 
 namespace ddl::core {
+namespace {
+
+bool is_same_place(const wire::Stack& a, const wire::Stack& b) {
+    const auto is_same_line = [](const wire::Frame& x, const wire::Frame& y) {
+        return x.line == y.line && x.function == y.function;
+    };
+    // A large job has many traces, so the test that copies nothing comes first.
+    return a.source == b.source && a.thread == b.thread && std::ranges::equal(a.frames, b.frames, is_same_line) &&
+           (a.frames == b.frames || without_directories(a.frames) == without_directories(b.frames));
+}
+
+}  // namespace
 
 void add_ranks(wire::Trace& trace, const std::vector<int>& ranks) {
     for (const int rank : ranks) {
@@ -16,7 +28,8 @@ void add_ranks(wire::Trace& trace, const std::vector<int>& ranks) {
 
 void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
     const auto same = std::find_if(all.begin(), all.end(), [&trace](const wire::Trace& other) {
-        return trace.ranks.empty() ? other.ranks.empty() : !other.ranks.empty() && other.stack == trace.stack;
+        return trace.ranks.empty() ? other.ranks.empty()
+                                   : !other.ranks.empty() && is_same_place(other.stack, trace.stack);
     });
     if (same == all.end()) {
         all.push_back(std::move(trace));
@@ -46,8 +59,8 @@ std::string describe(const wire::Trace& trace) {
     }
     const std::string ranks = (trace.ranks.size() == 1 ? "rank " : "ranks ") + cpu_list_text(trace.ranks) + " ";
     return ranks + (trace.stack.source.empty()
-                        ? stack_text(trace.stack)
-                        : stack_heading(trace.stack) + ":\n  " + join(traceback_lines(trace.stack.frames), "\n  "));
+                        ? call_chain(trace.stack.frames)
+                        : stack_heading(trace.stack) + ":\n  " + join(stack_lines(trace.stack.frames), "\n  "));
 }
 
 }  // namespace ddl::core

@@ -278,7 +278,7 @@ std::string first_cause(const Death& first, os::WallTime now, std::string_view s
     if (!first.stack.frames.empty()) {
         add_block(report,
                   first.stack.source + (first.stack.thread.empty() ? "" : " (thread " + first.stack.thread + ")") + ":",
-                  wire::traceback_lines(first.stack.frames));
+                  wire::stack_lines(first.stack.frames));
     } else if (!first.stack.source.empty()) {
         report.append(kMargin).append(first.stack.source).append("\n");
     }

@@ -134,7 +134,7 @@ public:
             move_to(indent);
             add(heading, kDim).add(":", kDim).end_line();
         }
-        for (const std::string& line : traceback_lines(stack.frames)) {
+        for (const std::string& line : stack_lines(stack.frames)) {
             move_to(indent + 2);
             add_whole(line).end_line();
         }
@@ -427,7 +427,8 @@ void draw_diagnosis(Screen& screen, const wire::Diagnosis& found) {
     screen.add_fact(
         "", found.pace == wire::Pace::kHung ? "(or it is in one call that lasts longer than the sample)" : "", kDim);
     if (!found.stack.frames.empty()) {
-        const wire::Stack shown = screen.style().height == 0 ? found.stack : wire::Stack{{found.stack.frames.front()}};
+        const wire::Stack shown =
+            screen.style().height == 0 ? found.stack : wire::Stack{{without_wrappers(found.stack.frames).front()}};
         screen.add_stack(found.ranks.empty() ? "every sampled rank spends most of its time in"
                                              : filled("rank {} spends that time in", {found.ranks.front()}),
                          shown, kFactColumn);

@@ -8,11 +8,16 @@ import pytest
 WORKERS = Path(__file__).resolve().parents[1] / "workers"
 
 
-def place(source, name):
-    """How a report shows the line that is marked with "// line: NAME"."""
+def marked_line(source, name):
+    """The number of the line that is marked with "// line: NAME"."""
     lines = (WORKERS / source).read_text().splitlines()
     (number,) = [number for number, line in enumerate(lines, 1) if line.endswith(f"// line: {name}")]
-    return f'File "{source}", line {number}, in '
+    return number
+
+
+def place(function, source, name):
+    """How a report shows that line, if the compiler has recorded the whole path."""
+    return f"{function} at {WORKERS / source}:{marked_line(source, name)}\n"
 
 
 @pytest.fixture(scope="session")
@@ -22,7 +27,8 @@ def build_native(tmp_path_factory):
     @functools.cache
     def build(source, command):
         program = tmp_path_factory.mktemp("native") / Path(source).stem
-        subprocess.run([*command.split(), "-pthread", WORKERS / source, "-o", program], check=True)
+        # In another directory, clang would shorten the path of the source.
+        subprocess.run([*command.split(), "-pthread", WORKERS / source, "-o", program], check=True, cwd="/")
         return str(program)
 
     return build

@@ -290,9 +290,18 @@ TEST(Stacks, AModuleDoesNotDependOnWhereItIsInstalled) {
 
 TEST(Stacks, AreShownAsPythonPrintsThem) {
     EXPECT_THAT(
-        traceback_lines(wire::parse_stack("(x): poll (libc.so.6) < A.f (a (1).py:5) < <module> (<string>:9)").frames),
+        stack_lines(wire::parse_stack("(x): poll (libc.so.6) < A.f (a (1).py:5) < <module> (<string>:9)").frames),
         ::testing::ElementsAre("File \"<string>\", line 9, in <module>", "File \"a (1).py\", line 5, in A.f",
                                "poll (libc.so.6)"));
+}
+
+TEST(Traces, AreTheSameWhereverANodeHasBuiltItsProgram) {
+    std::vector<wire::Trace> all;
+    merge(all, {{0}, wire::parse_stack("load (/h0/a.cpp:3)")});
+    merge(all, {{1}, wire::parse_stack("load (/h1/a.cpp:3)")});
+    merge(all, {{2}, wire::parse_stack("load (/h1/b.cpp:3)")});
+    ASSERT_EQ(all.size(), 2U);
+    EXPECT_EQ(describe(all[0]), "ranks 0-1 load at /h0/a.cpp:3");
 }
 
 TEST(Traces, KeepOneDescriptionOfTheJob) {

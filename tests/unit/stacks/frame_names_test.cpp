@@ -54,6 +54,12 @@ TEST(FrameNames, LeaveOutWhatTheCppLibraryInlines) {
     EXPECT_THAT(texts_of(one.calls), ElementsAre("decode (data.hpp:4)", "main (train.cpp:9)"));
 }
 
+TEST(FrameNames, KeepTheDirectoryOfTheSource) {
+    NativeFrame one;
+    one.add({"main", "/job/train", "", 1, "/job/build/../src/train.cpp", 9, false});
+    EXPECT_EQ(one.calls.at(0).file, "/job/src/train.cpp");
+}
+
 TEST(NativeStack, HasOneFrameOfTheRuntime) {
     EXPECT_THAT(texts_of(stack_of({in_libc(), in_libc("raise"), in_libc("abort"), frame("check"), frame("main"),
                                    in_libc(), in_libc("__libc_start_main"), frame("_start")})

@@ -12,5 +12,6 @@ ddl_unit_test(control_message_test SOURCES control_message_test.cpp LINKS ddl_wi
 ddl_unit_test(worker_message_test SOURCES worker_message_test.cpp LINKS ddl_wire)
 ddl_unit_test(relay_line_test SOURCES relay_line_test.cpp LINKS ddl_wire)
 ddl_unit_test(handshake_test SOURCES handshake_test.cpp LINKS ddl_wire)
+ddl_unit_test(stack_test SOURCES stack_test.cpp LINKS ddl_wire)
 ddl_unit_test(starter_job_test SOURCES starter_job_test.cpp LINKS ddl_wire)
 ddl_unit_test(error_report_test SOURCES error_report_test.cpp LINKS ddl_wire nlohmann_json::nlohmann_json)
