@@ -98,6 +98,7 @@ struct RendezvousPlan {
     std::string endpoint_name;         // of pods: the first label of the endpoint's host, if that is a name
     bool is_told_by_platform = false;  // nobody has typed the endpoint
     std::string inference;             // nobody has typed the nodes: which variables say them, and how to run alone
+    std::string shared_node;           // the scheduler has several tasks here: how many, and how to start only one
 };
 
 // What a platform sends before its SIGKILL.

@@ -290,6 +290,7 @@ void take_from_scheduler(const Scheduler& scheduler, const HostFacts& host, Laun
     plan.rendezvous.scheduler_order = scheduler.order;
     plan.rendezvous.switches = scheduler.switches;
     plan.rendezvous.inference = scheduler.inference;
+    plan.rendezvous.shared_node = scheduler.shared_node;
     plan.sources["node order"] = scheduler.order_variable;
     if (!plan.rendezvous.job_id_typed && !scheduler.default_id.empty()) {
         plan.rendezvous.job_id = scheduler.default_id;

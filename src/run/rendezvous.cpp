@@ -8,6 +8,7 @@
 #include "os/clock.hpp"
 #include "os/host.hpp"
 #include "run/own_address.hpp"
+#include "run/port_failure.hpp"
 
 namespace ddl::run {
 namespace {
@@ -95,7 +96,7 @@ void Rendezvous::host(bool named) {
             search_.on_port_taken();
             listen_for_takeover();
             const std::uint16_t port = search_.endpoints().front().port;
-            callbacks_.happened(core::PortTaken{"rendezvous: " + hub.error().message,
+            callbacks_.happened(core::PortTaken{"rendezvous: " + explain_port_failure(plan_, port, hub.error().message),
                                                 {"", "port " + std::to_string(port), "127.0.0.1", port}});
             return;
         }

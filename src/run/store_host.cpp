@@ -10,6 +10,7 @@
 #include "os/system_facts.hpp"
 #include "os/unix_socket.hpp"
 #include "plan/rendezvous/hosting.hpp"
+#include "run/port_failure.hpp"
 #include "wire/agent_message.hpp"
 #include "wire/first_bytes.hpp"
 
@@ -223,7 +224,7 @@ Result<void> StoreHost::bind_within(plan::PortRange range) {
         }
         last_error = server.error();
     }
-    return unexpected(last_error);
+    return fail(explain_port_failure(plan_, range.first, last_error.message));
 }
 
 net::AllowList StoreHost::allowed(const std::vector<std::string>& clients) const {
@@ -283,6 +284,9 @@ Result<void> StoreHost::serve(const std::vector<std::string>& clients, int ranks
     Result<void> served =
         listens ? (*server)->allow(allowed(clients)) : (*server)->serve(allowed(clients), ranks_per_node);
     open_second_port();
+    if (!served && !listens && !on_rendezvous_port()) {
+        return fail(explain_port_failure(plan_, (*server)->port(), served.error().message));
+    }
     return served;
 }
 

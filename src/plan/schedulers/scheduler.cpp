@@ -36,15 +36,20 @@ Obstacle obstacle_of(const Allocation& allocation, const Requested& typed) {
             allocation.starter + " " + typed_again(typed)};
 }
 
+// For a group with several tasks on a node.
+Obstacle shared_node_of(const TaskGroup& group) {
+    const std::string tasks =
+        group.node_names.empty()
+            ? "started " + std::to_string(group.tasks_per_node) + " copies of ddlaunch on this node"
+            : counted_text(group.tasks, "task") + " on " + counted_text(group.nodes, "node");
+    return {group.name + " has " + tasks + ", but ddlaunch must run once per node",
+            group.one_per_node + ", and --nproc-per-node for the number of workers"};
+}
+
 std::optional<Obstacle> obstacle_of(const TaskGroup& group, const TypedJob& job) {
     const std::string endpoint = "--rdzv-endpoint HOST:29400 with one of the hosts";
     if (group.tasks_per_node > 1) {
-        const std::string tasks =
-            group.node_names.empty()
-                ? "started " + std::to_string(group.tasks_per_node) + " copies of ddlaunch on this node"
-                : counted_text(group.tasks, "task") + " on " + counted_text(group.nodes, "node");
-        return Obstacle{group.name + " has " + tasks + ", but ddlaunch must run once per node",
-                        group.one_per_node + ", and --nproc-per-node for the number of workers"};
+        return shared_node_of(group);
     }
     if (group.tasks == 0 && !job.nodes_said) {
         return Obstacle{group.name + " has started several copies of ddlaunch (" + group.index_variable + " is " +
@@ -206,6 +211,17 @@ void note_doubt(const TaskGroup& group, const TypedJob& job, Requested& requeste
     }
 }
 
+// The tasks may be meant as the nodes of one job, or as several jobs. Only a port that two of them want proves a
+// mistake.
+void note_shared_node(const TaskGroup& group, const TypedJob& job, Scheduler& scheduler) {
+    const Obstacle obstacle = shared_node_of(group);
+    scheduler.shared_node = obstacle.what + "; try " + obstacle.remedy;
+    if (job.is_complete() && fit_of(group, job) != Fit::kAlone && job.nodes.max < group.tasks && group.index == 0) {
+        scheduler.requested.notes.push_back(obstacle.what + "; unless the extra tasks are spares or other jobs, try " +
+                                            obstacle.remedy);
+    }
+}
+
 Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& scheduler) {
     if (!group.doubt.empty() && (!job.nodes_said || job.rank_said || group.port == 0)) {
         note_doubt(group, job, scheduler.requested);
@@ -215,6 +231,9 @@ Result<void> ask(const TaskGroup& group, const TypedJob& job, Scheduler& schedul
     const bool maybe_single = group.tasks == 0 && group.index == 0 && group.tasks_per_node == 1 && !job.nodes_said;
     if (maybe_single) {
         return {};
+    }
+    if (group.tasks_per_node > 1) {
+        note_shared_node(group, job, scheduler);
     }
     if (const std::optional<Obstacle> obstacle = job.is_complete() ? std::nullopt : obstacle_of(group, job)) {
         supply(group, job, Fit::kAlone, scheduler);

@@ -13,6 +13,7 @@
 // Where the group cannot form the job (a batch script, several tasks on a node, no place to meet, half of the
 // variables), a command that gives its number of workers runs alone with a note. Any other is refused. Where it is in
 // doubt whether the other nodes run a launcher at all, the command runs alone with a note, unless it has --nnodes.
+// A command that needs nothing from the group is never refused for the number of tasks: each may have its own port.
 //
 // Pure; called by make_plan() before anything is derived. The values become settings like those of PET_* variables,
 // blamed by the variable's name, so that every later rule and refusal holds for them as well.
@@ -45,7 +46,8 @@ struct Scheduler {
     std::vector<std::string> node_names{};  // that it has started, in its order; empty: not known
     bool one_console = false;               // it shows the output of all nodes in one place
     bool tells_endpoint = false;
-    std::string inference{};  // see RendezvousPlan
+    std::string inference{};    // see RendezvousPlan
+    std::string shared_node{};  // likewise
 };
 
 [[nodiscard]] Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host);

@@ -191,6 +191,22 @@ TEST(SlurmPlan, SeveralTasksOnANodeAreRefused) {
     EXPECT_NE(message.find("--ntasks-per-node=1"), std::string::npos) << message;
 }
 
+TEST(SlurmPlan, SeveralTasksOnANodeMayRunACompleteCommand) {
+    const auto plan_for = [](const char* nodes, int node = 0) {
+        return plan_of(changed(srun_task(node), {{"SLURM_STEP_NUM_TASKS", "6"}}),
+                       request({{Flag::kNnodes, nodes}, {Flag::kRdzvEndpoint, "n1"}}));
+    };
+    const auto names_tasks = [](const LaunchPlan& plan) {
+        return std::ranges::any_of(plan.notes,
+                                   [](const std::string& note) { return note.find("6 tasks") != note.npos; });
+    };
+    EXPECT_TRUE(names_tasks(plan_for("3")));
+    EXPECT_FALSE(names_tasks(plan_for("3", 1))) << "only the first node says it";
+    EXPECT_FALSE(names_tasks(plan_for("6"))) << "each task is a node of the job";
+    EXPECT_NE(plan_for("6").rendezvous.shared_node.find("6 tasks"), std::string::npos);
+    EXPECT_EQ(plan_of(srun_task(0)).rendezvous.shared_node, "");
+}
+
 TEST(SlurmPlan, MoreNodesThanTheStepHasAreRefused) {
     EXPECT_NE(refusal(srun_task(0), request({{Flag::kNnodes, "4:8"}})).find("try srun -N 4"), std::string::npos);
     EXPECT_EQ(plan_of(srun_task(0), request({{Flag::kNnodes, "3:8"}})).rendezvous.max_nodes, 8);
