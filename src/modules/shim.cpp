@@ -1,4 +1,5 @@
-// What the agent preloads into native workers: it line-buffers stdout, and records a crash before the process dies.
+// What the agent preloads into native workers: it line-buffers stdout while that leads to the log, and records a crash
+// before the process dies.
 //
 // The program must not be able to tell. The shim leaves the environment at once, so children never get it, except from
 // a shell or a wrapper that runs the real program. Its handler stands in for SIG_DFL, and is reported as SIG_DFL. It
@@ -37,6 +38,10 @@ struct Shim {
     std::array<char, 128> variable{};  // kShimVariable with its value; empty: it is not passed on
     const char* path = nullptr;
     std::atomic<bool> is_crashing = false;
+    FILE* out = nullptr;  // stdout as the program began with it
+    ino_t log_inode = 0;
+    pid_t owner = 0;                                // of this memory, which a child shares between vfork and exec
+    std::atomic<bool> is_buffering_chosen = false;  // by the program
 };
 constinit Shim shim;
 
@@ -166,6 +171,58 @@ Handler set_handler(Handler (*real)(int, Handler), int number, Handler handler) 
     return is_ours(old) ? SIG_DFL : old;
 }
 
+// ---- stdout -----------------------------------------------------------------------------------------------------
+
+bool leads_to_log() {
+    struct stat out {};
+    return ::fstat(STDOUT_FILENO, &out) == 0 && out.st_ino == shim.log_inode;
+}
+
+// dup2() may be called in a signal handler, where setvbuf() could wait for a lock or allocate memory. So this sets
+// glibc's flag itself. freopen() needs no help, because it resets the flag.
+void follow_stdout() {
+    constexpr int kLineBuffered = 0x200;  // _IO_LINE_BUF
+    constexpr int kWriting = 0x800;       // _IO_CURRENTLY_PUTTING
+    FILE* const out = shim.out;
+    if (out == nullptr || shim.is_buffering_chosen || ::getpid() != shim.owner || ::ftrylockfile(out) != 0) {
+        return;
+    }
+    const int error = errno;
+    if (::fileno(out) == STDOUT_FILENO && ::__fbufsize(out) != 1) {
+        if (leads_to_log()) {
+            out->_flags |= kLineBuffered;
+            out->_IO_write_end = out->_IO_write_ptr;  // or putc() would not look for the end of a line
+        } else if (::isatty(STDOUT_FILENO) == 0) {
+            out->_flags &= ~kLineBuffered;
+            if ((out->_flags & kWriting) != 0 && out->_mode <= 0) {  // a wide stream has another buffer
+                out->_IO_write_end = out->_IO_buf_end;
+            }
+        }
+    }
+    errno = error;
+    ::funlockfile(out);
+}
+
+void begin_to_follow_stdout() {
+    if (shim.log_inode == 0 || shim.is_buffering_chosen) {
+        return;
+    }
+    shim.out = stdout;
+    shim.owner = ::getpid();
+    ::pthread_atfork(nullptr, nullptr, [] { shim.owner = ::getpid(); });
+    if (leads_to_log()) {
+        follow_stdout();
+        std::fflush(stdout);  // a library's constructor may have printed
+    }
+}
+
+int after_duplication(int descriptor) {
+    if (descriptor == STDOUT_FILENO) {
+        follow_stdout();
+    }
+    return descriptor;
+}
+
 // ---- the environment --------------------------------------------------------------------------------------------
 
 // A shell has its own getenv() and unsetenv().
@@ -236,22 +293,21 @@ __attribute__((constructor)) void start() {
     const long agent = std::strtol(numbers, &numbers, 10);
     const long record = std::strtol(numbers, &numbers, 10);
     shim.record_inode = std::strtoul(numbers, &numbers, 10);
-    const ino_t worker_stdout = std::strtoul(numbers, &numbers, 10);
+    shim.log_inode = std::strtoul(numbers, &numbers, 10);
     shim.path = self.dli_fname;
     remove_variable(entry);
     leave_preload_list();
 
-    struct stat out {};
-    const bool is_chosen = *find_variable(environ, "_STDBUF_O=") != nullptr || ::__fbufsize(stdout) == 1;
-    if (::fstat(STDOUT_FILENO, &out) == 0 && out.st_ino == worker_stdout && !is_chosen) {
-        std::setvbuf(stdout, nullptr, _IOLBF, 0);
-        std::fflush(stdout);  // a library's constructor may have printed
+    next<&::dup2>("dup2");  // not after a vfork, or in a signal handler
+    next<&::dup3>("dup3");
+    if (*find_variable(environ, "_STDBUF_O=") == nullptr) {
+        begin_to_follow_stdout();
     }
     if (is_wrapper(program_invocation_short_name)) {
         next<&::execve>("execve");  // not after a vfork
         next<&::execvpe>("execvpe");
         std::snprintf(shim.variable.data(), shim.variable.size(), "%s=%ld %ld %lu %lu", kShimVariable, agent, record,
-                      shim.record_inode, worker_stdout);
+                      shim.record_inode, shim.log_inode);
     } else if (record >= 0) {
         std::snprintf(shim.record_path.data(), shim.record_path.size(), "/proc/%ld/fd/%ld", agent, record);
         shim.pid = ::getpid();
@@ -297,6 +353,25 @@ DDL_EXPORT Handler sysv_signal(int number, Handler handler) noexcept {
 // What signal() means in strict ISO C.
 DDL_EXPORT Handler __sysv_signal(int number, Handler handler) noexcept {  // NOLINT(bugprone-reserved-identifier)
     return sysv_signal(number, handler);
+}
+
+DDL_EXPORT int dup2(int from, int to) noexcept {
+    return after_duplication(next<&::dup2>("dup2")(from, to));
+}
+
+DDL_EXPORT int dup3(int from, int to, int flags) noexcept {
+    return after_duplication(next<&::dup3>("dup3")(from, to, flags));
+}
+
+DDL_EXPORT int setvbuf(FILE* stream, char* buffer, int mode, std::size_t size) noexcept {
+    if (stream == stdout) {
+        shim.is_buffering_chosen = true;
+    }
+    return next<&::setvbuf>("setvbuf")(stream, buffer, mode, size);
+}
+
+DDL_EXPORT void setlinebuf(FILE* stream) noexcept {
+    setvbuf(stream, nullptr, _IOLBF, 0);
 }
 
 DDL_EXPORT int execve(const char* path, char* const* arguments, char* const* environment) noexcept {

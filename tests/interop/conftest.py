@@ -11,6 +11,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))
 from harness.fixtures import *  # noqa: E402,F401,F403  (pytest finds fixtures by name)
 from harness.fixtures import ROOT  # noqa: E402
 from harness.hosts import Hosts  # noqa: E402
+from harness.native import build_native  # noqa: E402,F401
 from harness.resumed import Resumed  # noqa: E402
 from harness.ssh import why_no_sshd  # noqa: E402
 

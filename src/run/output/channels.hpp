@@ -1,8 +1,8 @@
 // The pipes, terminals and spools through which workers' output reaches the agent, and the reading of them.
 //
 // Owned by LogPump, which decides where each stream goes. The loop reads a channel when it was written to, never by
-// polling, and not while its console or file is full. If the console's reader goes away, a pipe that both streams share
-// is closed, so its writers notice. Nothing here blocks.
+// polling, and not while its console or file is full. If the console's reader goes away, a pipe that stands in for
+// stdout is closed, so its writers notice. Nothing here blocks.
 #pragma once
 
 #include <functional>
@@ -30,7 +30,7 @@ struct Channel {
     os::Fd pipe{};
     bool is_terminal = false;
     int model = -1;                       // the terminal of which it is a copy
-    bool has_stdout = false;              // besides stderr
+    bool has_stdout = false;              // it stands in for the shell's stdout, alone or besides stderr
     bool is_paused = false;               // while its console or file is full
     int id = -1;                          // of its writes in the notifier; negative: they are not reported
     std::unique_ptr<net::Watch> watch{};  // of the pipe, so it must go first

@@ -48,6 +48,9 @@ public:
     // any more); it stays gone.
     bool write(int stream, std::string_view prefix, std::string_view text, bool is_in_file = false);
 
+    // Passes bytes on as they are, without regard to lines. Returns what write() returns.
+    bool put(std::string_view bytes);
+
     // The stream has ended: shows the last state of its bar if that was hidden.
     bool finish(int stream);
 
@@ -64,7 +67,6 @@ private:
     void show_or_hide(int stream, std::string_view prefix, std::string_view piece, std::string& bytes);
     void add(int stream, std::string_view prefix, std::string_view piece, std::string& bytes);
     void break_line(std::string& bytes);
-    bool put(std::string_view bytes);
 
     ConsoleOutput& output_;
     bool gone_ = false;

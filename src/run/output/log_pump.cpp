@@ -15,6 +15,7 @@
 #include "plan/template_text.hpp"
 #include "run/output/channels.hpp"
 #include "run/output/log_files.hpp"
+#include "run/output/stdout_purpose.hpp"
 #include "run/workers/write_times.hpp"
 #include "wire/agent_message.hpp"
 
@@ -132,7 +133,7 @@ struct LogPump::Impl {
     [[nodiscard]] bool is_for_the_worker(const plan::RankPlace& place, bool err) const {
         return chosen(plan.logs.redirects, place.local_rank, err) &&
                !(is_shown(place) && chosen(plan.logs.tees, place.local_rank, err)) &&
-               plan.job.hang_timeout <= Duration::zero() && (err || !stdout_terminal);
+               plan.job.hang_timeout <= Duration::zero() && (err || !wants_terminal());
     }
 
     [[nodiscard]] bool is_shown(const plan::RankPlace& place) const {
@@ -198,11 +199,12 @@ struct LogPump::Impl {
         const bool on_console = shown && (tee || !wants_file);
         const bool is_plain = on_console && !tee;
         const bool may_share = !err && is_plain && can_take_stdout(logs.channels[1], place);
-        if (may_share && (!stdout_terminal || logs.channels[1]->is_terminal)) {
+        if (may_share && (!wants_terminal() || logs.channels[1]->is_terminal)) {
             shared_stdout = shared_stdout || !listens;
             return checked(Channels::share(*logs.channels[1], its_stderr));
         }
-        if (!err && !tee && !listens && !wants_file && !may_share) {
+        const bool is_unclaimed = !err && !tee && !listens && !wants_file && !may_share;
+        if (is_unclaimed && !(shown && stdout_leads_to_log())) {
             shared_stdout = shared_stdout || shown;
             return shown ? os::Fd() : os::Fd(::open("/dev/null", O_WRONLY | O_CLOEXEC));
         }
@@ -213,15 +215,29 @@ struct LogPump::Impl {
         targets.file = wants_file ? process.append(path, subject) : nullptr;
         targets.filter = tee && shown ? filter_for(place, err) : nullptr;
         targets.keep_tail = err;
+        targets.is_verbatim = is_unclaimed;
         Channel& channel = channels.add({WorkerStream(std::move(targets), [this] { report_closed_console(); }),
                                          on_console ? outputs[err ? 1 : 0] : nullptr, wants_file ? path : ""});
+        channel.has_stdout = is_unclaimed;
         logs.channels[err ? 1 : 0] = &channel;
         console_only = console_only || (on_console && !wants_file);
-        if (os::Fd terminal = !err && stdout_terminal ? channels.open_plain_terminal(channel) : os::Fd()) {
+        if (os::Fd terminal = !err && wants_terminal() ? channels.open_plain_terminal(channel) : os::Fd()) {
             return terminal;
         }
-        const bool takes_turns = plan.workers > 1 && outputs[0]->leads_to_same_place(*outputs[1]);
+        const bool takes_turns = plan.workers > 1 && (is_unclaimed || outputs[0]->leads_to_same_place(*outputs[1]));
         return checked(is_plain ? channels.open_stand_in(channel, takes_turns) : channels.open_pipe(channel));
+    }
+
+    [[nodiscard]] bool wants_terminal() const {
+        return buffering == LineBuffering::kByTerminal;
+    }
+
+    // Python's stdout is left alone: it needs no help to write its lines, and reports its errors on stderr.
+    [[nodiscard]] bool stdout_leads_to_log() {
+        if (buffering != LineBuffering::kNone && !has_log_pipe) {
+            has_log_pipe = is_log_pipe(read_stream_facts(outputs[0]->inherited_fd(), outputs[1]->inherited_fd()));
+        }
+        return buffering != LineBuffering::kNone && has_log_pipe.value_or(false);
     }
 
     static Result<os::Fd> checked(os::Fd fd) {
@@ -255,7 +271,8 @@ struct LogPump::Impl {
     std::array<ConsoleLines, 2> consoles;
     LogFiles files;
     std::string subject;
-    bool stdout_terminal = false;
+    LineBuffering buffering = LineBuffering::kNone;
+    std::optional<bool> has_log_pipe;  // looked up when it is first needed
     bool shared_stdout = false;
     bool console_only = false;
     bool files_unusable = false;
@@ -295,8 +312,8 @@ void LogPump::keep_error_files_in(std::string private_directory) {
     impl_->files.use_private_directory(std::move(private_directory));
 }
 
-void LogPump::set_stdout_terminal(bool is_wanted) {
-    impl_->stdout_terminal = is_wanted;
+void LogPump::set_line_buffering(LineBuffering buffering) {
+    impl_->buffering = buffering;
 }
 
 void LogPump::prepare(const std::vector<plan::RankPlace>& places) {

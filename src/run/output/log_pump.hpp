@@ -2,9 +2,10 @@
 //
 // Default (neither -r nor -t): the report needs each worker's own stderr, so it passes through here, by a stand-in of
 // the console's kind: a spool for a file (os/spool.hpp), a copied terminal, or else a pipe. stdout shares the stand-in
-// where both lead to one place, which keeps their order; otherwise it is inherited. -r: straight into a file. -t: pipe,
-// file and console with prefix. With --hang-timeout nothing is inherited. A rank that --local-ranks-filter leaves out
-// keeps its files and its tail. Without a usable log directory the console gets what files would have got.
+// where both lead to one place, which keeps their order. A native program's stdout also passes through, byte for byte,
+// on its way to a log's pipe (run/output/stdout_purpose.hpp). Any other stdout is inherited. -r: straight into a file.
+// -t: pipe, file and console with prefix. With --hang-timeout nothing is inherited. A rank that --local-ranks-filter
+// leaves out keeps its files and its tail. Without a usable log directory the console gets what files would have got.
 //
 // Owned by Driver, which must ignore SIGPIPE. The console gets whole lines, or an unfinished one after 100 ms or at a
 // CR. Files are the file process's (run/output/file_process.hpp). While console or file take less than comes, the
@@ -12,6 +13,7 @@
 // missing, and so does a console whose lines are in log files as well.
 #pragma once
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -38,6 +40,9 @@ struct WorkerStreams {
     std::string stderr_log;  // path of the log that is to have all of its stderr; empty: none
 };
 
+// What makes a worker's C library write each line of a captured stdout at once.
+enum class LineBuffering : std::uint8_t { kNone, kByShim, kByTerminal };
+
 struct SeenOutput {
     Instant last{};              // of what came through a pipe; else the worker's start
     std::vector<int> own_files;  // the worker's descriptors that lead straight into its log files
@@ -60,8 +65,8 @@ public:
 
     [[nodiscard]] bool has_console_only_output() const;  // a worker's output has passed through here, into no log file
 
-    // Whether the workers that are opened next get a pseudo-terminal wherever their stdout is captured.
-    void set_stdout_terminal(bool is_wanted);
+    // Holds for the workers that are opened next.
+    void set_line_buffering(LineBuffering buffering);
 
     // For all workers that will be opened next, so that their disk is waited for once.
     void prepare(const std::vector<plan::RankPlace>& places);

@@ -38,6 +38,9 @@ void WorkerStream::show(std::string_view bytes, Instant now) {
     if (targets_.console == nullptr) {
         return;
     }
+    if (targets_.is_verbatim) {
+        return to_console(bytes);
+    }
     const bool is_block = bytes.size() % kBlock == 0;
     std::string joined;
     if (!pending_.empty()) {
@@ -78,7 +81,12 @@ void WorkerStream::flush() {
 }
 
 void WorkerStream::to_console(std::string_view text) {
-    if (targets_.console != nullptr && !targets_.console->write(targets_.number, targets_.prefix, text, has_file())) {
+    ConsoleLines* const console = targets_.console;
+    if (console == nullptr) {
+        return;
+    }
+    if (!(targets_.is_verbatim ? console->put(text)
+                               : console->write(targets_.number, targets_.prefix, text, has_file()))) {
         targets_.console = nullptr;
         console_gone_();
     }

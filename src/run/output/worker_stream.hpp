@@ -30,7 +30,8 @@ struct StreamTargets {
     std::string prefix;               // of console lines; empty: bytes as they are
     std::unique_ptr<ByteSink> file;   // null: no log file
     std::shared_ptr<LineFilter> filter;
-    bool keep_tail = false;  // it is stderr
+    bool keep_tail = false;    // it is stderr
+    bool is_verbatim = false;  // the console gets each byte at once, and none is added or left out
 };
 
 class WorkerStream {

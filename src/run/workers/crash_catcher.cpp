@@ -38,10 +38,10 @@ void preload_shim(os::SpawnRequest& request, const std::string& shim, int record
     }
     struct stat info {};
     ::fstat(record, &info);
-    // The shell's own pipe is left alone: `| head` would end the worker sooner.
+    // LogPump gives a worker a descriptor for a log. An inherited stdout may carry data, and keeps its buffer.
     struct stat out {};
-    ::fstat(request.standard_out >= 0 ? request.standard_out : STDOUT_FILENO, &out);
-    const bool wants_lines = S_ISREG(out.st_mode) || (request.standard_out >= 0 && S_ISFIFO(out.st_mode));
+    const bool wants_lines = request.standard_out >= 0 && ::fstat(request.standard_out, &out) == 0 &&
+                             (S_ISREG(out.st_mode) || S_ISFIFO(out.st_mode));
     request.environment.push_back(
         concat({stacks::kShimVariable, "=", std::to_string(::getpid()), " ", std::to_string(record), " ",
                 std::to_string(info.st_ino), " ", std::to_string(wants_lines ? out.st_ino : 0)}));
@@ -74,10 +74,16 @@ stacks::ShimTarget ShimLookup::target_of(const std::vector<std::string>& argumen
     return found->second;
 }
 
-bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
-                              ShimLookup& shim) {
-    return plan.supervision.crash_stacks != plan::CrashStacks::kOff &&
-           shim.target_of(plan.program.argv, environment) == stacks::ShimTarget::kStaticGlibc;
+LineBuffering line_buffering_of(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
+                                ShimLookup& shim) {
+    if (plan.supervision.crash_stacks == plan::CrashStacks::kOff) {
+        return LineBuffering::kNone;
+    }
+    const stacks::ShimTarget target = shim.target_of(plan.program.argv, environment);
+    if (target == stacks::ShimTarget::kStaticGlibc) {
+        return LineBuffering::kByTerminal;
+    }
+    return target == stacks::ShimTarget::kLoadsIt ? LineBuffering::kByShim : LineBuffering::kNone;
 }
 
 CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shim, plan::CrashStacks mode,

@@ -9,6 +9,7 @@
 
 #include "core/agent/agent.hpp"
 #include "plan/launch_plan.hpp"
+#include "run/output/log_pump.hpp"
 #include "run/workers/stack_reader.hpp"
 #include "stacks/shim_target.hpp"
 
@@ -27,8 +28,8 @@ private:
 };
 
 // A static program cannot load the shim, and its stdio writes whole lines at once only to a terminal.
-[[nodiscard]] bool needs_terminal_for_lines(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
-                                            ShimLookup& shim);
+[[nodiscard]] LineBuffering line_buffering_of(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
+                                              ShimLookup& shim);
 
 class CrashCatcher {
 public:

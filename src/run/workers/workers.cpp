@@ -196,7 +196,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
             fresh.push_back(place_of(assignment, job_id, local_rank));
         }
     }
-    pump_.set_stdout_terminal(!testing_ && needs_terminal_for_lines(plan_, inherited_, shim_));
+    pump_.set_line_buffering(testing_ ? LineBuffering::kNone : line_buffering_of(plan_, inherited_, shim_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
     const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment);

@@ -131,6 +131,7 @@ void print_slowly() {
 void wait_for_events() {
     const int events = ::epoll_create1(0);
     std::puts("waiting");
+    std::fflush(stdout);
     for (epoll_event event{};;) {
         if (::epoll_wait(events, &event, 1, 1) != 0 || ::usleep(1000) != 0) {
             std::exit(9);

@@ -73,6 +73,7 @@ void train(const std::string& layout) {
         }
         check(copies ? cudaMemcpy(&loss, buffer, sizeof loss, cudaMemcpyDeviceToHost) : cudaStreamSynchronize(stream));
         std::printf("rank %d step %d\n", rank, step);
+        std::fflush(stdout);
     }
 }
 

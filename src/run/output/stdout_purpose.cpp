@@ -1,0 +1,70 @@
+#include "run/output/stdout_purpose.hpp"
+
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <filesystem>
+#include <system_error>
+
+#include "os/procfs.hpp"
+
+namespace ddl::run {
+namespace {
+
+std::filesystem::path descriptors_of(pid_t pid) {
+    return "/proc/" + std::to_string(pid) + "/fd";
+}
+
+// Empty if the descriptor is closed, or belongs to another user.
+std::string name_of_descriptor(const std::filesystem::path& link) {
+    std::error_code unreadable;
+    return std::filesystem::read_symlink(link, unreadable).string();
+}
+
+// The permissions of a descriptor's link show how it was opened: proc(5).
+bool reads_from(pid_t pid, const std::string& pipe) {
+    std::error_code error;
+    for (std::filesystem::directory_iterator it(descriptors_of(pid), error), end; !error && it != end;
+         it.increment(error)) {
+        struct stat link {};
+        if (name_of_descriptor(it->path()) == pipe && ::lstat(it->path().c_str(), &link) == 0 &&
+            (link.st_mode & S_IRUSR) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool are_two_pipes(const StreamFacts& facts) {
+    return facts.out.starts_with("pipe:") && facts.err.starts_with("pipe:") && facts.out != facts.err;
+}
+
+std::optional<StreamMaker> find_maker(const StreamFacts& ours) {
+    for (auto ancestor = os::read_process(::getppid()); ancestor; ancestor = os::read_process(ancestor->parent)) {
+        const bool shares_stderr = name_of_descriptor(descriptors_of(ancestor->pid) / "2") == ours.err;
+        if (!shares_stderr || name_of_descriptor(descriptors_of(ancestor->pid) / "1") != ours.out) {
+            return StreamMaker{ancestor->command, ancestor->session == ::getsid(0), shares_stderr,
+                               reads_from(ancestor->pid, ours.err)};
+        }
+    }
+    return std::nullopt;
+}
+
+}  // namespace
+
+StreamFacts read_stream_facts(int out, int err) {
+    const std::filesystem::path own = "/proc/self/fd";
+    StreamFacts facts{name_of_descriptor(own / std::to_string(out)), name_of_descriptor(own / std::to_string(err))};
+    facts.maker = are_two_pipes(facts) ? find_maker(facts) : std::nullopt;
+    return facts;
+}
+
+bool is_log_pipe(const StreamFacts& facts) {
+    const StreamMaker maker = facts.maker.value_or(StreamMaker{});
+    // A program that captures its child's output may parse it. A service starts its child in a new session.
+    const bool is_data = maker.shares_stderr || (maker.reads_stderr && maker.is_in_our_session);
+    // Slurm is the exception to both: it keeps a task in its session, and writes its own errors to the task's stderr.
+    return are_two_pipes(facts) && (!is_data || maker.command == "slurmstepd");
+}
+
+}  // namespace ddl::run
