@@ -2,7 +2,7 @@
 import resource
 import subprocess
 
-from measuring import QUICK, ROOT, finish, launcher, median, ratio, sandbox
+from measuring import QUICK, ROOT, finish, launcher, median, sandbox
 
 ROWS = 1_000_000
 RUNS = 2 if QUICK else 11
@@ -45,8 +45,10 @@ def main():
             for _ in range(RUNS):
                 alone.append(cost(command.format("./probe"), folder, environment))
                 launched.append(cost(command.format(f"{launcher()} ./probe"), folder, environment))
+            # Neighbouring runs meet the same state of the machine.
+            ratios = [one / other for one, other in zip(launched, alone, strict=True)]
             rows += [median(f"Without ddlaunch, {name}", alone, "s"),
-                     ratio(f"With / without ddlaunch, {name}", launched, alone, at_most=GOAL if is_data else None)]
+                     median(f"With / without ddlaunch, {name}", ratios, "times", at_most=GOAL if is_data else None)]
     finish("Printed rows", METHOD, rows)
 
 
