@@ -1,7 +1,7 @@
 #!/bin/bash
 # Two nodes work, the third is a spare: sbatch examples/slurm/elastic.sbatch ./train --its arguments
 # The job goes on when a node dies: --no-kill keeps the allocation, --kill-on-bad-exit=0 the other tasks, and the spare
-# takes the place of the dead. Of two working nodes the first must live, of three or more any may die. For a job that also
+# takes the place of the dead. The first node must live, since it runs this script and srun. For a job that also
 # shrinks, write --nnodes=MIN:MAX instead.
 #SBATCH --job-name=elastic
 #SBATCH --nodes=3

@@ -6,13 +6,13 @@
 # Two minutes before the limit, Slurm sends SIGTERM. The workers take their last snapshot or checkpoint, and this script
 # requeues the job. It does not if the program has failed, or after `scancel` or `ddlaunch stop`.
 # Submit it from a directory that all nodes share. Flags for ddlaunch, such as --max-restarts=3, go before the program.
+# Do not add --no-kill: if the node of this script died, Slurm would leave the job running without it.
 #SBATCH --job-name=requeue
 #SBATCH --nodes=3
 #SBATCH --ntasks-per-node=1
 #SBATCH --time=00:30:00
 #SBATCH --signal=TERM@120
 #SBATCH --requeue
-#SBATCH --no-kill
 #SBATCH --open-mode=append
 
 max_faults=10 # requeues after a fault, such as a lost node, with no planned stop between them
@@ -29,40 +29,57 @@ end() {
     exit "$status"
 }
 
+check_faults() {
+    ((faults <= max_faults)) || end "giving up after $faults faults in a row"
+}
+
+# Slurm's controller may be too busy to answer.
+scontrol_patiently() {
+    scontrol "$@" || { sleep 10 && scontrol "$@"; } || { sleep 30 && scontrol "$@"; }
+}
+
 requeue() {
-    scontrol requeue "$job" || end "Slurm has refused to requeue it"
+    check_faults
+    scontrol_patiently requeue "$job" || end "Slurm has refused to requeue it"
     exit "$status"
 }
 
-# Slurm counts every requeue, also its own after this script has died with its node.
+# Prints the value of a key at the result file's top level.
+result_key() {
+    sed -nE "s/^  \"$1\": \"?([a-z0-9]+).*/\1/p" "$result"
+}
+
+# Slurm itself requeues a job that has lost a node, so the limit is also checked before each run.
 first_run=$(cat "$first_run_file" 2>/dev/null)
 faults=$((run - ${first_run:-0}))
+status=65
+check_faults
 
 trap : TERM # this script has to outlive srun
 : >"$result"
-srun --ntasks-per-node=1 --no-kill --kill-on-bad-exit=0 ddlaunch --exit-code=class --result-file="$result" "$@"
+srun --ntasks-per-node=1 --kill-on-bad-exit=0 ddlaunch --exit-code=class --result-file="$result" "$@"
 status=$?
 
-# srun returns 137 for a lost node, even if a spare has taken its place and the training has finished.
-if ((status == 0)) || grep -q '^  "exit_code": 0,' "$result"; then
+# srun returns 137 for a killed agent, even if a spare has taken its place, so the result file knows better.
+[[ $(result_key exit_code) == 0 ]] && status=0
+[[ $(result_key exit_code) == 67 || $(result_key origin) == worker ]] && status=67
+
+if ((status == 0)); then
     rm -f "$first_run_file"
     exit 0
-fi
-if grep -q '^  "stopped_by": "command"' "$result"; then
+elif [[ $(result_key stopped_by) == command ]]; then
     end "it was stopped with \`ddlaunch stop\`"
-fi
-if grep -q '^  "stopped_by": "signal"' "$result"; then
+elif [[ $(result_key stopped_by) == signal ]]; then
     echo $((run + 1)) >"$first_run_file"
     faults=0
-elif ((status != 65 && status < 128)); then
+elif ((status == 2 || status == 67)); then
     end "another try would fail in the same way"
-fi
-if ((faults >= max_faults)); then
-    end "giving up, because it has been requeued after $faults faults in a row"
+else
+    faults=$((faults + 1))
 fi
 
 # Slurm would also requeue a job that a person has cancelled.
-case $(scontrol --oneliner show job "$job") in
+case $(scontrol_patiently --oneliner show job "$job") in
 *" JobState=RUNNING "* | *" Reason=TimeLimit "*) requeue ;;
 *" Restarts=$((run + 1)) "*) exit "$status" ;; # Slurm has requeued it already
 *" PreemptTime="[0-9]*) requeue ;;

@@ -21,7 +21,7 @@ bool is_task_range(std::string_view text) {
 
 // "59", "4:58", "1:00:00" or "2-03:00:00". Slurm also prints UNLIMITED, NOT_SET and INVALID.
 std::optional<Duration> parse_time_left(std::string_view text) {
-    constexpr std::int64_t kMaxCount = 99'999;  // as many days fit into a Duration
+    constexpr std::int64_t kMaxCount = 99'999;  // this keeps the days from overflowing a Duration
     constexpr std::array<std::int64_t, 4> kSeconds = {1, 60, 3600, 86'400};
     std::string fields(text);
     std::replace(fields.begin(), fields.end(), '-', ':');
@@ -37,10 +37,10 @@ std::optional<Duration> parse_time_left(std::string_view text) {
     return std::chrono::seconds(seconds);
 }
 
-// An array has the number of one of its tasks. With a step the number means that task, as in the id of a ddlaunch job.
+// An array shares its job number with one of its tasks. "11" means the array, and "11.0" means step 0 of that task.
 bool is_named_by(const SlurmJobId& id, const QueuedJob& job) {
     const bool is_of_array = id.step.empty() && job.id.rfind(id.job + "_", 0) == 0;
-    return job.id == id.job || job.number == id.job || job.leader() == id.job || is_of_array;
+    return job.id == id.job || job.number == id.job || job.srun_job_id() == id.job || is_of_array;
 }
 
 std::string why_not_running(const QueuedJob& job) {
@@ -67,7 +67,7 @@ std::optional<SlurmJobId> parse_slurm_job_id(std::string_view text) {
     return SlurmJobId{std::string(job), std::string(step)};
 }
 
-std::string QueuedJob::leader() const {
+std::string QueuedJob::srun_job_id() const {
     return component().empty() ? number : id.substr(0, id.find('+'));
 }
 

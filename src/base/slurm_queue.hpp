@@ -38,7 +38,7 @@ struct QueuedJob {
     std::string reason;                 // why it is pending
 
     // The number that srun takes for it. The components of a heterogeneous job share that of the first one.
-    [[nodiscard]] std::string leader() const;
+    [[nodiscard]] std::string srun_job_id() const;
     [[nodiscard]] std::string component() const;  // empty: the job is not heterogeneous
 };
 
@@ -47,8 +47,8 @@ struct QueuedJob {
 // Reads the output of that command, and skips all other lines.
 [[nodiscard]] std::vector<QueuedJob> parse_squeue(std::string_view output);
 
-// The running allocations that `id` names: one, or the components of a heterogeneous job. Error: why the user `uid`
-// cannot ask them.
+// The running allocations that `id` names: one, or the components of a heterogeneous job. It fails if the job has
+// ended, is pending, is a whole array, or does not belong to the user `uid`.
 [[nodiscard]] Result<std::vector<QueuedJob>> choose_allocations(const SlurmJobId& id, std::vector<QueuedJob> queue,
                                                                 std::int64_t uid);
 

@@ -40,7 +40,7 @@ struct Shim {
     std::atomic<bool> is_crashing = false;
     FILE* out = nullptr;  // stdout as the program began with it
     ino_t log_inode = 0;
-    pid_t owner = 0;                                // of this memory, which a child shares between vfork and exec
+    pid_t owner = 0;                                // a vfork child shares this memory, and must leave stdout alone
     std::atomic<bool> is_buffering_chosen = false;  // by the program
 };
 constinit Shim shim;

@@ -375,7 +375,7 @@ void Driver::pass_signal(int signal) {
     } else if (!exit_code_) {
         put(core::AgentEvent(core::SignalCame{decision.signal, workers_.order_steps({}).able,
                                               !exit_context_.order_to_leave.empty(),
-                                              workers_.handler_of(decision.signal)}));
+                                              workers_.catcher_of(decision.signal)}));
     } else if (decision.is_impatient) {  // only others are waited for
         leave();
     }

@@ -68,7 +68,8 @@ bool is_inside_worker_library(const Frame& frame) {
            (frame.module.starts_with("libddlaunch_worker") && frame.function.starts_with("0x"));
 }
 
-// For a frame that has called the program, through `callee`. The C library does so for std::call_once and futures.
+// Returns true if this library frame only forwards a call to the program. The C library does so for std::call_once
+// and futures.
 bool only_passes_call_on(const Frame& frame, const Frame& callee) {
     return is_in_cpp_library(frame) || is_inside_worker_library(frame) ||
            (is_in_c_library(frame) && is_in_cpp_library(callee));

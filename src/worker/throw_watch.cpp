@@ -11,19 +11,19 @@ namespace {
 thread_local wire::ThrowSite* watched_site = nullptr;
 
 struct CallWalk {
-    std::span<std::uint64_t> unused;
+    std::span<std::uint64_t> free_slots;
     bool is_in_personality = true;
 };
 
 _Unwind_Reason_Code note_call(_Unwind_Context* frame, void* context) {
     CallWalk& walk = *static_cast<CallWalk*>(context);
     const std::uint64_t return_address = _Unwind_GetIP(frame);
-    if (walk.unused.empty() || return_address == 0) {
+    if (walk.free_slots.empty() || return_address == 0) {
         return _URC_END_OF_STACK;
     }
     if (!std::exchange(walk.is_in_personality, false)) {
-        walk.unused.front() = return_address - 1;
-        walk.unused = walk.unused.subspan(1);
+        walk.free_slots.front() = return_address - 1;
+        walk.free_slots = walk.free_slots.subspan(1);
     }
     return _URC_NO_REASON;
 }
@@ -67,7 +67,7 @@ ThrowWatch::~ThrowWatch() {
 }
 
 // The routine runs no destructors, so this function must have none, not even ThreadSanitizer's. The directive comes
-// last, which also rules out a tail call. 0x1b encodes the routine's address as four bytes, relative to their own.
+// last, which also rules out a tail call. 0x1b is the address encoding DW_EH_PE_pcrel | DW_EH_PE_sdata4.
 __attribute__((noinline, no_sanitize("thread"))) void ThrowWatch::call(
     const std::function<void(ddlaunch::Round&)>& function, ddlaunch::Round& round) {
     // An optimiser that knew the function to always throw would remove the directive.

@@ -37,7 +37,7 @@ def requeueing(submit, slurm):
 def test_a_job_that_a_person_has_stopped_is_not_requeued(requeueing, slurm, ddlaunch):
     job = requeueing(WAITS)
     job.await_runs(1)
-    slurm([ddlaunch, "stop", f"{job.number}.0"]).expect(0)
+    slurm([ddlaunch, "stop", job.number]).expect(0)
     job.await_end("FAILED")
     assert "it was stopped with `ddlaunch stop`" in job.said()
 
@@ -50,7 +50,17 @@ def test_nor_is_one_that_was_cancelled(requeueing, slurm):
     assert "it was cancelled" in job.said()
 
 
-def test_nor_is_one_whose_program_has_failed(requeueing):
+def test_one_that_preemption_has_cancelled_is_requeued_until_a_person_cancels_it(requeueing, slurm):
+    job = requeueing(WAITS, "-p", "cancelling", "-w", "n1")
+    job.await_runs(1)
+    slurm(["srun", "-p", "urgent", "-w", "n1", "--exclusive", "true"]).expect(0)
+    slurm.cluster.start_requeued(job.number)
+    job.await_runs(2)
+    slurm.cluster.ask("scancel", job.number)
+    job.await_end("CANCELLED", restarts=1)
+
+
+def test_a_job_whose_program_has_failed_is_not_requeued(requeueing):
     job = requeueing("exit 3")
     job.await_end("FAILED")
     assert "ends with 67: another try would fail in the same way" in job.said()

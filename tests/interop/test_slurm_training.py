@@ -75,14 +75,18 @@ class Training:
         wait_until(lambda: self.slurm.job(self.job)["JobState"] == "PENDING", self.describe, 90, every=0.1)
         self.slurm.ask("scontrol", "update", f"JobId={self.job}", "TimeLimit=30")
 
-    def kill_node(self):
-        """Its cable is pulled and all its processes are killed. Slurm is spared the wait for SlurmdTimeout."""
-        host = self.hosts[int(self.slurm.ask("scontrol", "show", "hostnames",
-                                             self.slurm.job(self.job)["NodeList"]).split()[1][1:])]
+    def kill_node(self, place):
+        """Pulls the cable of the job's first or second node, and kills all its processes. Returns its name."""
+        name = self.slurm.ask("scontrol", "show", "hostnames", self.slurm.job(self.job)["NodeList"]).split()[place]
+        (host,) = [host for host in self.hosts if host.name == name]
         network = procfs.network_of(host.holder.pid)
         host.link("down")
         procfs.kill_all(pid for pid in procfs.pids() if procfs.network_of(pid) == network and pid != host.holder.pid)
-        self.slurm.ask("scontrol", "update", f"NodeName={host.name}", "State=DOWN", "Reason=killed")
+        return name
+
+    def mark_down(self, node):
+        """Spares the test Slurm's wait for SlurmdTimeout."""
+        self.slurm.ask("scontrol", "update", f"NodeName={node}", "State=DOWN", "Reason=killed")
 
 
 @pytest.fixture
@@ -121,7 +125,9 @@ def disturb(submit, stops):
         training.await_requeue()
     training.await_steps()
     log = training.log.read_text().splitlines()
-    training.kill_node()
+    node = training.kill_node(1)
+    wait_until(lambda: "exit code 65" in training.log.read_text(), training.describe, 30)
+    training.mark_down(node)
     training.await_requeue()
     training.finish()
 
@@ -141,6 +147,20 @@ def disturb(submit, stops):
 @on_nccl("installed")
 def test_a_warning_a_requeue_and_a_killed_node(train):
     disturb(train(Slurm, "linuxproc"), [Training.send_sigterm, Training.requeue_by_hand])
+
+
+@pytest.mark.tier("release")
+@on_nccl("installed", full=())
+def test_the_node_of_the_batch_script_is_killed(train):
+    submit = train(Slurm, "linuxproc")
+    undisturbed = submit("undisturbed")
+    undisturbed.finish()
+    training = submit("disturbed")
+    training.await_steps()
+    training.mark_down(training.kill_node(0))
+    training.await_requeue()
+    training.finish()
+    assert training.bits() == undisturbed.bits()
 
 
 @pytest.mark.tier("release")

@@ -69,7 +69,7 @@ wire::RelayLine pass_to_agent(const wire::RelayLine& line, const std::string& to
 std::vector<std::string> relay_command(const QueuedJob& job, const std::string& node_list, std::size_t nodes,
                                        const std::string& token_file) {
     std::vector<std::string> command = {"srun",
-                                        "--jobid=" + job.leader(),
+                                        "--jobid=" + job.srun_job_id(),
                                         "--job-name=ddlaunch-status",
                                         "--nodelist=" + node_list,
                                         "--nodes=" + std::to_string(nodes),
@@ -88,10 +88,10 @@ std::vector<std::string> relay_command(const QueuedJob& job, const std::string& 
     if (!job.component().empty()) {
         command.push_back("--het-group=" + job.component());
     }
-    std::error_code unknown;
-    command.insert(command.end(), {std::filesystem::read_symlink("/proc/self/exe", unknown).string(), "status"});
+    std::error_code ignored;
+    command.insert(command.end(), {std::filesystem::read_symlink("/proc/self/exe", ignored).string(), "status"});
     if (!token_file.empty()) {
-        command.push_back("--token-file=" + std::filesystem::absolute(token_file, unknown).string());
+        command.push_back("--token-file=" + std::filesystem::absolute(token_file, ignored).string());
     }
     return command;
 }
@@ -104,11 +104,11 @@ void serve_relay(const std::string& token, const std::vector<std::string>& envir
         ::signal(number, SIG_IGN);
     }
     const std::int64_t task = parse_integer(plan::lookup(environment, "SLURM_PROCID").value).value_or(0);
-    bool is_heard = print(agent_lines(task, plan::lookup(environment, "SLURMD_NODENAME").value)) == 0;
-    for (std::string text; is_heard && std::getline(std::cin, text);) {
+    bool can_write = print(agent_lines(task, plan::lookup(environment, "SLURMD_NODENAME").value)) == 0;
+    for (std::string text; can_write && std::getline(std::cin, text);) {
         const std::optional<wire::RelayLine> line = wire::decode_relay_line(text);
         if (line && line->kind == LineKind::kRequest && line->task == task) {
-            is_heard = print(wire::encode_relay_line(pass_to_agent(*line, token))) == 0;
+            can_write = print(wire::encode_relay_line(pass_to_agent(*line, token))) == 0;
         }
     }
 }
@@ -214,7 +214,7 @@ JobAnswer RelayStep::ask(const wire::RelayLine& agent, const control::Request& r
             return std::move(answer.body);
         }
     }
-    return unexpected<NoAnswer>(has_ended_ ? NoAnswer{"Slurm has ended the step that led to the job", false}
+    return unexpected<NoAnswer>(has_ended_ ? NoAnswer{"Slurm has ended the step ddlaunch-status", false}
                                            : NoAnswer{"the job's node does not answer", true});
 }
 

@@ -1,8 +1,8 @@
 // A step that srun adds to a running Slurm job, with a relay on each node that passes requests to the agents there.
 //
-// Shared by the JobAddresses that it has found. An agent's Unix socket is the only way to a job of one node, and it
-// needs no knowledge of the job's endpoint or id. Slurm lets only the job's owner add a step. All calls block, for a
-// bounded time.
+// Each JobAddress keeps its step alive. The relays call the agents' Unix sockets, because a job of one node has no
+// port, and any other may have an endpoint that only its user knows. Slurm lets only the job's owner add a step. All
+// calls block, for a bounded time.
 #pragma once
 
 #include <memory>

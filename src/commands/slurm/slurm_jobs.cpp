@@ -12,7 +12,7 @@
 namespace ddl::commands {
 namespace {
 
-// Older releases name their step only as the default of the job's id.
+// Older agents report no step, but their default job id is JOB.STEP.
 const std::string& step_of(const FoundAgent& agent) {
     return agent.slurm_step.empty() ? agent.job_id : agent.slurm_step;
 }
@@ -20,7 +20,7 @@ const std::string& step_of(const FoundAgent& agent) {
 bool runs_in(const FoundAgent& agent, const std::vector<QueuedJob>& allocations, const std::string& step) {
     const std::optional<SlurmJobId> own = parse_slurm_job_id(step_of(agent));
     return own && (step.empty() || own->step == step) && std::ranges::any_of(allocations, [&own](const QueuedJob& job) {
-               return own->job == job.number || own->job == job.leader();
+               return own->job == job.number || own->job == job.srun_job_id();
            });
 }
 
@@ -31,6 +31,7 @@ Result<std::vector<QueuedJob>> ask_squeue(const SlurmJobId& id) {
     if (!result) {
         return unexpected(result.error());
     }
+    // squeue has no exit code of its own for an unknown job.
     if (result->succeeded() || result->err.find("Invalid job id") != std::string::npos) {
         return parse_squeue(result->out);
     }
@@ -38,12 +39,12 @@ Result<std::vector<QueuedJob>> ask_squeue(const SlurmJobId& id) {
 }
 
 Result<JobAddress> find_without_slurm(const SlurmJobId& id, const std::string& job_id,
-                                      const std::vector<FoundAgent>& agents, const Error& of_squeue) {
+                                      const std::vector<FoundAgent>& agents, const Error& squeue_error) {
     std::vector<QueuedJob> allocations(1);
     allocations.front().number = id.job;
     if (std::ranges::none_of(agents, [&](const FoundAgent& agent) { return runs_in(agent, allocations, ""); })) {
-        return fail("job " + id.job + " does not run on this machine, and Slurm cannot be asked (" + of_squeue.message +
-                    "); for a remote job, pass its endpoint (HOST:PORT)");
+        return fail("job " + id.job + " was not found on this machine, and Slurm cannot be asked (" +
+                    squeue_error.message + "); for a remote job, pass its endpoint (HOST:PORT)");
     }
     return choose_agent(id, job_id, allocations, agents, true);
 }
@@ -52,7 +53,7 @@ Result<JobAddress> find_without_slurm(const SlurmJobId& id, const std::string& j
 
 Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
                                 const std::vector<QueuedJob>& allocations, const std::vector<FoundAgent>& agents,
-                                bool is_complete) {
+                                bool is_complete, bool steers) {
     constexpr std::size_t kMaxNamed = 8;
     std::vector<const FoundAgent*> found;  // one agent of each job
     std::set<std::string> names;
@@ -62,13 +63,18 @@ Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
             found.push_back(&agent);
         }
     }
+    const std::string place = id.step.empty() ? "Slurm job " + id.job : "Slurm step " + id.job + "." + id.step;
+    const bool is_named = !id.step.empty() || !job_id.empty();
+    if (found.size() == 1 && steers && !is_complete && !is_named) {
+        return fail("not all nodes of " + place + " answer, so it may run other ddlaunch jobs too; if you mean " +
+                    found.front()->address.name + ", name its step, " + step_of(*found.front()));
+    }
     if (found.size() == 1) {
         return found.front()->address;
     }
-    const std::string place = id.step.empty() ? "Slurm job " + id.job : "Slurm step " + id.job + "." + id.step;
     if (found.empty()) {
         return fail(place + " runs no ddlaunch job" + (job_id.empty() ? "" : " with the id " + job_id) +
-                    (is_complete ? " at the moment" : " that answers") + "; to cancel it, use scancel");
+                    (is_complete ? " at the moment" : " that answers") + "; to cancel the Slurm job, use scancel");
     }
     std::vector<std::string> choices;
     for (std::size_t i = 0; i < std::min(found.size(), kMaxNamed); ++i) {
@@ -80,11 +86,11 @@ Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
                 (found.size() > kMaxNamed ? ", ..." : ""));
 }
 
-Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& wish,
+Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& command,
                                   const std::vector<FoundAgent>& local) {
     const Result<std::vector<QueuedJob>> queue = ask_squeue(id);
     if (!queue) {
-        return find_without_slurm(id, wish.job_id, local, queue.error());
+        return find_without_slurm(id, command.job_id, local, queue.error());
     }
     const Result<std::vector<QueuedJob>> allocations = choose_allocations(id, *queue, ::geteuid());
     if (!allocations) {
@@ -93,7 +99,7 @@ Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& wish
     std::vector<FoundAgent> agents;
     bool is_complete = true;
     for (const QueuedJob& allocation : *allocations) {
-        const Result<std::shared_ptr<RelayStep>> step = RelayStep::start(allocation, wish.token_file);
+        const Result<std::shared_ptr<RelayStep>> step = RelayStep::start(allocation, command.token_file);
         if (!step) {
             return unexpected(step.error());
         }
@@ -105,7 +111,7 @@ Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& wish
             agents.push_back({{.name = agent.text, .relay = relay}, agent.job_id, agent.slurm_step});
         }
     }
-    return choose_agent(id, wish.job_id, *allocations, agents, is_complete);
+    return choose_agent(id, command.job_id, *allocations, agents, is_complete, command.verb != "status");
 }
 
 }  // namespace ddl::commands

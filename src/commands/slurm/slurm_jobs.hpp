@@ -13,13 +13,14 @@
 namespace ddl::commands {
 
 // Pure. Picks the first agent of the one ddlaunch job in `allocations` that fits `id` and `job_id`, which may be empty.
-// `is_complete`: no node or agent has failed to answer.
+// `is_complete` says that every node and agent has answered. If not, a command that `steers` must name its job.
 [[nodiscard]] Result<JobAddress> choose_agent(const SlurmJobId& id, const std::string& job_id,
                                               const std::vector<QueuedJob>& allocations,
-                                              const std::vector<FoundAgent>& agents, bool is_complete);
+                                              const std::vector<FoundAgent>& agents, bool is_complete,
+                                              bool steers = false);
 
 // Where squeue does not work, as in a container, only the agents in `local` are considered.
-[[nodiscard]] Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& wish,
+[[nodiscard]] Result<JobAddress> find_slurm_job(const SlurmJobId& id, const plan::AskJob& command,
                                                 const std::vector<FoundAgent>& local);
 
 }  // namespace ddl::commands

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/agent/job_exit.hpp"
 #include "core/rounds/restart_policy.hpp"
 
 namespace ddl::core {
@@ -156,7 +157,7 @@ std::optional<Instant> Agent::next_deadline() const {
     }
     return earliest({search_.next_deadline(), lease_.next_deadline(), interruption_.next_deadline(context_),
                      store_.next_deadline(), checkpoint_.next_deadline(),
-                     checkpoint_.handler_while_waiting() ? std::nullopt : held_exits_.next_deadline(),
+                     checkpoint_.catcher_while_waiting() ? std::nullopt : held_exits_.next_deadline(),
                      ending_ ? ending_->next_deadline() : std::nullopt});
 }
 
@@ -582,8 +583,7 @@ void Agent::end_workers(const WorkerEnding::Order& order) {
     if (order.next != Next::kFinish && resume_leaving()) {
         return;  // the round has ended before the checkpoint
     }
-    const bool is_stop =
-        outcome_ && outcome_->over.origin == wire::ExitOrigin::kLauncher && outcome_->over.exit_code == kExitStopped;
+    const bool is_stop = outcome_ && is_stopped_by_signal(outcome_->over);
     tell_round_of(is_stop ? held_exits_.release_as_stopped(context_.now) : held_exits_.release(context_.now));
     state_ = State::kEnding;
     held_stop_.reset();
@@ -614,7 +614,6 @@ void Agent::on_worker_ended(const WorkerEnded& event) {
     if (round_.runs() && held_exits_.hold(context_, event)) {
         return;
     }
-    tell_round_of(held_exits_.release(context_.now));
     round_.on_worker_ended(context_, event);
     if (ending_) {
         ending_->on_worker_ended(view(), event);
@@ -622,8 +621,8 @@ void Agent::on_worker_ended(const WorkerEnded& event) {
     }
 }
 
-void Agent::tell_round_of(const std::vector<WorkerEnded>& ends) {
-    for (const WorkerEnded& ended : ends) {
+void Agent::tell_round_of(const std::vector<WorkerEnded>& exits) {
+    for (const WorkerEnded& ended : exits) {
         round_.on_worker_ended(context_, ended);
     }
 }
@@ -751,16 +750,15 @@ void Agent::forward(const SignalCame& event) {
 }
 
 void Agent::judge_held_exits() {
-    const std::optional<Instant> deadline = held_exits_.next_deadline();
-    if (!deadline) {
-        return;
-    }
-    const std::optional<SignalHandler> handler = checkpoint_.handler_while_waiting();
-    if (handler && held_exits_.meaning_during_stop(*handler) == HeldExits::Meaning::kStopped) {
-        resume_leaving();
-    } else if (handler ? held_exits_.meaning_during_stop(*handler) == HeldExits::Meaning::kFinished
-                       : *deadline <= context_.now) {
-        tell_round_of(held_exits_.release(context_.now));
+    switch (held_exits_.meaning(context_.now, checkpoint_.catcher_while_waiting())) {
+        case HeldExits::Meaning::kUndecided:
+            break;
+        case HeldExits::Meaning::kOwnExits:
+            tell_round_of(held_exits_.release(context_.now));
+            break;
+        case HeldExits::Meaning::kStopped:
+            resume_leaving();
+            break;
     }
 }
 

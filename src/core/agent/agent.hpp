@@ -140,7 +140,7 @@ private:
     void kill_workers();
     void on_worker_started(const WorkerStarted& event);
     void on_worker_ended(const WorkerEnded& event);
-    void tell_round_of(const std::vector<WorkerEnded>& ends);
+    void tell_round_of(const std::vector<WorkerEnded>& exits);
     void on_worker_released(const WorkerReleased& event);
     void on_worker_seen(const WorkerSeen& event);
     void on_saves_seen(const SavesSeen& event);

@@ -36,7 +36,7 @@ struct AgentSettings {
     bool is_replaceable_pod = false;  // exiting gets it other hardware
     bool is_under_slurm = false;
 
-    // Nobody watches such a log for an answer to a signal, and each node would give the same one.
+    // In a shared or batch log, the nodes do not each announce a SIGTERM. The job's last line tells of it.
     [[nodiscard]] bool stops_in_one_line() const {
         return one_console || is_under_slurm;
     }

@@ -135,12 +135,12 @@ struct SystemFailed {  // a system resource that the agent cannot do without
     std::string what;
 };
 // What catches a signal that reaches the workers. The library does so for programs that take snapshots.
-enum class SignalHandler : std::uint8_t { kNone, kProgram, kLibrary };
+enum class SignalCatcher : std::uint8_t { kNone, kProgram, kLibrary };
 struct SignalCame {
     int signal = 0;
     bool asks = false;        // every worker asks before each step whether to write a checkpoint
     bool by_command = false;  // nobody has sent one: it stands for `ddlaunch stop` or `drain`
-    SignalHandler handler = SignalHandler::kNone;
+    SignalCatcher catcher = SignalCatcher::kNone;
 };
 struct ProgressSeen {
     wire::RoundProgress progress;

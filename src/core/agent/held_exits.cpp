@@ -4,67 +4,85 @@
 #include <csignal>
 #include <utility>
 
+#include "core/agent/last_words.hpp"
+#include "core/agent/raised_errors.hpp"
 #include "core/rounds/restart_policy.hpp"
 
 namespace ddl::core {
 namespace {
 
 constexpr auto kHoldAfterStopSignal = std::chrono::milliseconds(500);
-// This delays the end of every round under Slurm, and has to stay below kWaitForOtherCause.
-constexpr auto kHoldAfterExit = std::chrono::milliseconds(150);
+constexpr auto kHoldAfterExit = std::chrono::milliseconds(150);  // this delays the end of every round under Slurm
+static_assert(kHoldAfterExit < kWaitForOtherCause,
+              "survivors under run_elastic would take a peer's exit for their own error");
 
 bool is_death_by_stop_signal(const WorkerEnded& ended) {
     const int signal = ended.signalled ? ended.status : ended.status - kExitSignalBase;
     return signal == SIGTERM || signal == SIGINT;
 }
 
+// A program's own handler may exit with any code. Without one, the signal shows in the death of the worker or of its
+// data loader.
+bool is_caused_by_stop(const WorkerEnded& ended, SignalCatcher catcher) {
+    return is_death_by_stop_signal(ended) || (catcher == SignalCatcher::kProgram && !ended.signalled) ||
+           has_lost_a_loader(ended.stderr_tail);
+}
+
 }  // namespace
 
 bool HeldExits::hold(const AgentContext& context, const WorkerEnded& ended) {
-    const bool by_signal = is_death_by_stop_signal(ended);
-    if (ended.stopped || !(by_signal || (context.settings.is_under_slurm && !ended.signalled))) {
+    if (ended.stopped) {
         return false;
     }
-    held_.push_back({ended, context.now, context.now + (by_signal ? kHoldAfterStopSignal : kHoldAfterExit)});
-    return true;
+    const Instant until = until_.value_or(context.now);
+    if (is_death_by_stop_signal(ended)) {
+        until_ = std::max(until, context.now + kHoldAfterStopSignal);
+    } else if (context.settings.is_under_slurm && !ended.signalled) {
+        until_ = std::max(until, context.now + kHoldAfterExit);
+    }
+    if (until_) {
+        held_.push_back({ended, context.now});
+    }
+    return until_.has_value();
+}
+
+HeldExits::Meaning HeldExits::meaning(Instant now, std::optional<SignalCatcher> stop) const {
+    if (!until_ || !stop) {
+        return until_ && *until_ <= now ? Meaning::kOwnExits : Meaning::kUndecided;
+    }
+    // Where the library catches SIGTERM, only a wrapper script dies of it, and its program can still take a snapshot.
+    const auto is_wrapper = [&stop](const Held& held) {
+        return stop == SignalCatcher::kLibrary && held.ended.signalled && held.ended.status == SIGTERM;
+    };
+    if (std::ranges::all_of(held_, is_wrapper)) {
+        return Meaning::kUndecided;
+    }
+    const auto is_stopped = [&stop](const Held& held) {
+        return is_caused_by_stop(held.ended, *stop);
+    };
+    return std::ranges::any_of(held_, is_stopped) ? Meaning::kStopped : Meaning::kOwnExits;
 }
 
 std::vector<WorkerEnded> HeldExits::release(Instant now) {
-    std::vector<WorkerEnded> ends;
+    until_.reset();
+    std::vector<WorkerEnded> exits;
     for (Held& held : std::exchange(held_, {})) {
         held.ended.dying += now - held.since;
         if (held.ended.error_age) {
             *held.ended.error_age += now - held.since;
         }
-        ends.push_back(std::move(held.ended));
+        exits.push_back(std::move(held.ended));
     }
-    return ends;
+    return exits;
 }
 
 std::vector<WorkerEnded> HeldExits::release_as_stopped(Instant now) {
-    std::vector<WorkerEnded> ends = release(now);
-    for (WorkerEnded& ended : ends) {
+    std::vector<WorkerEnded> exits = release(now);
+    for (WorkerEnded& ended : exits) {
         ended.stopped = true;
         ended.error_age.reset();
     }
-    return ends;
-}
-
-HeldExits::Meaning HeldExits::meaning_during_stop(SignalHandler handler) const {
-    const auto has_finished = [handler](const Held& held) {
-        return !held.ended.signalled && held.ended.status == 0 && handler != SignalHandler::kProgram;
-    };
-    const auto is_wrapper = [handler](const Held& held) {
-        return held.ended.signalled && held.ended.status == SIGTERM && handler == SignalHandler::kLibrary;
-    };
-    if (std::ranges::all_of(held_, has_finished)) {
-        return Meaning::kFinished;
-    }
-    return std::ranges::all_of(held_, is_wrapper) ? Meaning::kWrappersDied : Meaning::kStopped;
-}
-
-std::optional<Instant> HeldExits::next_deadline() const {
-    return held_.empty() ? std::nullopt : std::optional(std::ranges::min(held_, {}, &Held::until).until);
+    return exits;
 }
 
 }  // namespace ddl::core

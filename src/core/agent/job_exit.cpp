@@ -6,6 +6,11 @@
 
 namespace ddl::core {
 
+bool is_stopped_by_signal(const wire::JobOver& over) {
+    return over.origin == wire::ExitOrigin::kLauncher &&
+           (over.exit_code == kExitStopped || over.exit_code > kExitSignalBase);
+}
+
 JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const ExitContext& context) {
     using enum JobExit::Output;
     constexpr int kFewNodes = 16;  // of more, srun itself says that they have ended
@@ -21,8 +26,7 @@ JobExit decide_exit(const plan::LaunchPlan& plan, const Report& report, const Ex
     }
     if (over.exit_code != 0 && context.is_stopped_by_command) {
         exit.stopped_by = "command";
-    } else if (over.origin == wire::ExitOrigin::kLauncher &&
-               (over.exit_code == kExitStopped || over.exit_code > kExitSignalBase)) {
+    } else if (is_stopped_by_signal(over)) {
         exit.stopped_by = "signal";
     }
     if (over.exit_code == 0) {

@@ -15,6 +15,9 @@ struct ExitContext {
     bool is_stopped_by_command = false;
 };
 
+// `ddlaunch stop` and `drain` count too, because they act like SIGTERM.
+[[nodiscard]] bool is_stopped_by_signal(const wire::JobOver& over);
+
 struct JobExit {
     enum class Output : std::uint8_t { kNothing, kReport, kReportToStarter, kOneLine, kAccount };
 

@@ -24,7 +24,7 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
     }
     const Duration left = grace - context.settings.shutdown_timeout / kEndingPart;
     wait_until_ = context.now + left;
-    handler_ = event.handler;
+    catcher_ = event.catcher;
     context.send(wire::CheckpointWish{round.generation(), left});
     const std::string text = "this node leaves when all workers have saved a checkpoint, or in " +
                              std::to_string(static_cast<int>(seconds(left))) + " s";
@@ -39,7 +39,7 @@ bool LastCheckpoint::ask(AgentContext& context, const LocalRound& round, const S
 }
 
 bool LastCheckpoint::ask_for_snapshot(AgentContext& context, const LocalRound& round, const SignalCame& event) {
-    if (event.signal != SIGUSR1 || event.handler != SignalHandler::kLibrary || !event.asks || !round.runs()) {
+    if (event.signal != SIGUSR1 || event.catcher != SignalCatcher::kLibrary || !event.asks || !round.runs()) {
         return false;
     }
     context.send(wire::CheckpointWish{round.generation(), context.settings.shutdown_timeout});

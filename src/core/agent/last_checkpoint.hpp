@@ -22,9 +22,9 @@ public:
     [[nodiscard]] bool ask(AgentContext& context, const LocalRound& round, const SignalCame& event, Duration grace);
     // The job goes on afterwards. False: this signal asks for no snapshot.
     static bool ask_for_snapshot(AgentContext& context, const LocalRound& round, const SignalCame& event);
-    // What handles the SIGTERM that the agent has put off. Unset: the agent is not waiting to leave.
-    [[nodiscard]] std::optional<SignalHandler> handler_while_waiting() const {
-        return wait_until_ ? std::optional(handler_) : std::nullopt;
+    // Says what catches SIGTERM in the workers. It is unset unless the agent is waiting to leave.
+    [[nodiscard]] std::optional<SignalCatcher> catcher_while_waiting() const {
+        return wait_until_ ? std::optional(catcher_) : std::nullopt;
     }
     // If the agent was waiting to leave: what is left of the grace.
     std::optional<Duration> stop_waiting(const AgentContext& context);
@@ -42,7 +42,7 @@ public:
 
 private:
     std::optional<Instant> wait_until_;
-    SignalHandler handler_ = SignalHandler::kNone;
+    SignalCatcher catcher_ = SignalCatcher::kNone;
     std::optional<Instant> announce_end_at_;
     std::set<int> passed_;  // local ranks that have stopped at the agreed step
 };

@@ -5,7 +5,7 @@
 
 namespace ddl::core {
 
-void StepRate::look(std::uint64_t step, Instant now) {
+void StepRate::record(std::uint64_t step, Instant now) {
     constexpr Duration kWindow = std::chrono::seconds(15);
     if (last_ && step == last_->step) {
         return;
@@ -34,6 +34,7 @@ std::optional<double> StepRate::per_second(Instant now) const {
     if (pause > std::max(kShortestStandstill, 3 * usual_pause)) {
         return 0;
     }
+    // The rate starts to fall when the pause is half as long again as usual.
     return steps / span * std::min(1.0, 1.5 * usual_pause / std::max(pause, usual_pause));
 }
 

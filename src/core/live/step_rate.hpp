@@ -13,7 +13,7 @@ namespace ddl::core {
 
 class StepRate {
 public:
-    void look(std::uint64_t step, Instant now);
+    void record(std::uint64_t step, Instant now);
     // Unset until two steps have been seen. It falls when the next step is late, and is zero when the rank stands
     // still.
     [[nodiscard]] std::optional<double> per_second(Instant now) const;

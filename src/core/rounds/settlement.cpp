@@ -92,7 +92,7 @@ bool Settlement::awaits_cause(const wire::Death& death, const std::vector<Former
 void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
                       bool trace, int signal) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
-    // A node that was stopped by a signal explains the peers that others have lost.
+    // If a signal has stopped a node, the other ranks' connection errors are no failures.
     const bool has_lost_peers = std::exchange(cause_until_, std::nullopt).has_value();
     reason_ = has_lost_peers && signal == 0 ? wire::StopReason::kFailure : reason;
     const bool is_unexplained = std::exchange(is_unexplained_, false);

@@ -211,8 +211,8 @@ void note_doubt(const TaskGroup& group, const TypedJob& job, Requested& requeste
     }
 }
 
-// The tasks may be meant as the nodes of one job, or as several jobs. Only a port that two of them want proves a
-// mistake.
+// The tasks may be meant as the nodes of one job, or as several jobs. They are an error only if two of them bind the
+// same port.
 void note_shared_node(const TaskGroup& group, const TypedJob& job, Scheduler& scheduler) {
     const Obstacle obstacle = shared_node_of(group);
     scheduler.shared_node = obstacle.what + "; try " + obstacle.remedy;

@@ -203,8 +203,8 @@ struct LogPump::Impl {
             shared_stdout = shared_stdout || !listens;
             return checked(Channels::share(*logs.channels[1], its_stderr));
         }
-        const bool is_unclaimed = !err && !tee && !listens && !wants_file && !may_share;
-        if (is_unclaimed && !(shown && stdout_leads_to_log())) {
+        const bool has_no_logging_flag = !err && !tee && !listens && !wants_file && !may_share;
+        if (has_no_logging_flag && !(shown && stdout_leads_to_log())) {
             shared_stdout = shared_stdout || shown;
             return shown ? os::Fd() : os::Fd(::open("/dev/null", O_WRONLY | O_CLOEXEC));
         }
@@ -215,16 +215,17 @@ struct LogPump::Impl {
         targets.file = wants_file ? process.append(path, subject) : nullptr;
         targets.filter = tee && shown ? filter_for(place, err) : nullptr;
         targets.keep_tail = err;
-        targets.is_verbatim = is_unclaimed;
+        targets.is_verbatim = has_no_logging_flag;
         Channel& channel = channels.add({WorkerStream(std::move(targets), [this] { report_closed_console(); }),
                                          on_console ? outputs[err ? 1 : 0] : nullptr, wants_file ? path : ""});
-        channel.has_stdout = is_unclaimed;
+        channel.has_stdout = has_no_logging_flag;
         logs.channels[err ? 1 : 0] = &channel;
         console_only = console_only || (on_console && !wants_file);
         if (os::Fd terminal = !err && wants_terminal() ? channels.open_plain_terminal(channel) : os::Fd()) {
             return terminal;
         }
-        const bool takes_turns = plan.workers > 1 && (is_unclaimed || outputs[0]->leads_to_same_place(*outputs[1]));
+        const bool takes_turns =
+            plan.workers > 1 && (has_no_logging_flag || outputs[0]->leads_to_same_place(*outputs[1]));
         return checked(is_plain ? channels.open_stand_in(channel, takes_turns) : channels.open_pipe(channel));
     }
 
@@ -232,9 +233,9 @@ struct LogPump::Impl {
         return buffering == LineBuffering::kByTerminal;
     }
 
-    // Python's stdout is left alone: it needs no help to write its lines, and reports its errors on stderr.
+    // Python's stdout is left alone, because ddlaunch runs it unbuffered and it reports its errors on stderr.
     [[nodiscard]] bool stdout_leads_to_log() {
-        if (buffering != LineBuffering::kNone && !has_log_pipe) {
+        if (buffering != LineBuffering::kNone && !has_log_pipe.has_value()) {
             has_log_pipe = is_log_pipe(read_stream_facts(outputs[0]->inherited_fd(), outputs[1]->inherited_fd()));
         }
         return buffering != LineBuffering::kNone && has_log_pipe.value_or(false);

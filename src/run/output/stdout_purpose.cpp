@@ -39,11 +39,11 @@ bool are_two_pipes(const StreamFacts& facts) {
     return facts.out.starts_with("pipe:") && facts.err.starts_with("pipe:") && facts.out != facts.err;
 }
 
-std::optional<StreamMaker> find_maker(const StreamFacts& ours) {
+std::optional<PipeCreator> find_creator(const StreamFacts& ours) {
     for (auto ancestor = os::read_process(::getppid()); ancestor; ancestor = os::read_process(ancestor->parent)) {
         const bool shares_stderr = name_of_descriptor(descriptors_of(ancestor->pid) / "2") == ours.err;
         if (!shares_stderr || name_of_descriptor(descriptors_of(ancestor->pid) / "1") != ours.out) {
-            return StreamMaker{ancestor->command, ancestor->session == ::getsid(0), shares_stderr,
+            return PipeCreator{ancestor->command, ancestor->session == ::getsid(0), shares_stderr,
                                reads_from(ancestor->pid, ours.err)};
         }
     }
@@ -55,16 +55,16 @@ std::optional<StreamMaker> find_maker(const StreamFacts& ours) {
 StreamFacts read_stream_facts(int out, int err) {
     const std::filesystem::path own = "/proc/self/fd";
     StreamFacts facts{name_of_descriptor(own / std::to_string(out)), name_of_descriptor(own / std::to_string(err))};
-    facts.maker = are_two_pipes(facts) ? find_maker(facts) : std::nullopt;
+    facts.creator = are_two_pipes(facts) ? find_creator(facts) : std::nullopt;
     return facts;
 }
 
 bool is_log_pipe(const StreamFacts& facts) {
-    const StreamMaker maker = facts.maker.value_or(StreamMaker{});
+    const PipeCreator creator = facts.creator.value_or(PipeCreator{});
     // A program that captures its child's output may parse it. A service starts its child in a new session.
-    const bool is_data = maker.shares_stderr || (maker.reads_stderr && maker.is_in_our_session);
+    const bool is_data = creator.shares_stderr || (creator.reads_stderr && creator.is_in_our_session);
     // Slurm is the exception to both: it keeps a task in its session, and writes its own errors to the task's stderr.
-    return are_two_pipes(facts) && (!is_data || maker.command == "slurmstepd");
+    return are_two_pipes(facts) && (!is_data || creator.command == "slurmstepd");
 }
 
 }  // namespace ddl::run

@@ -11,7 +11,7 @@
 namespace ddl::run {
 
 // The nearest ancestor whose stdout and stderr are not both ours.
-struct StreamMaker {
+struct PipeCreator {
     std::string command;
     bool is_in_our_session = false;
     bool shares_stderr = false;  // it has redirected stdout alone, as a shell does for `|` and `$(...)`
@@ -21,7 +21,7 @@ struct StreamMaker {
 struct StreamFacts {
     std::string out;  // as /proc/PID/fd names it, such as "pipe:[4711]"
     std::string err;
-    std::optional<StreamMaker> maker{};  // none is visible in a container
+    std::optional<PipeCreator> creator{};  // unset if no such ancestor is visible, as in a container
 };
 
 // For these descriptors of this process.

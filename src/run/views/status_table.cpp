@@ -376,7 +376,7 @@ std::string pace_text(const wire::JobStatus& status) {
     std::vector<double> rates;
     for (const wire::NodeStatus& node : status.nodes) {
         for (const wire::RankStatus& rank : node.ranks) {
-            if (rank.steps_per_second >= 0.0) {
+            if (rank.steps_per_second && *rank.steps_per_second >= 0) {
                 rates.push_back(*rank.steps_per_second);
             }
         }

@@ -63,7 +63,7 @@ std::optional<double> RoundProgressWatch::steps_per_second(int local_rank) {
     return rates_[local_rank].per_second(os::now());
 }
 
-// Of a rank's processes the last one that reports steps counts, as in WorkerChannel::page().
+// If several processes of a rank report steps in this round, the last one counts.
 void RoundProgressWatch::look_at_step_numbers() {
     std::map<int, std::uint64_t> steps;
     for (const SharedPage& shared : channel_.pages()) {
@@ -72,7 +72,7 @@ void RoundProgressWatch::look_at_step_numbers() {
         }
     }
     for (const auto& [local_rank, step] : steps) {
-        rates_[local_rank].look(step, os::now());
+        rates_[local_rank].record(step, os::now());
     }
 }
 

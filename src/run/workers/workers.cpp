@@ -781,14 +781,14 @@ bool Workers::library_defers(int local_rank, int signal) const {
     return page != nullptr && page->defers(signal);
 }
 
-core::SignalHandler Workers::handler_of(int signal) const {
+core::SignalCatcher Workers::catcher_of(int signal) const {
     const auto defers = [this, signal](const Worker& worker) {
         return library_defers(worker.local_rank, signal);
     };
     if (!workers_.empty() && std::ranges::all_of(workers_, defers)) {
-        return core::SignalHandler::kLibrary;
+        return core::SignalCatcher::kLibrary;
     }
-    return ranks_that_catch(signal).empty() ? core::SignalHandler::kNone : core::SignalHandler::kProgram;
+    return ranks_that_catch(signal).empty() ? core::SignalCatcher::kNone : core::SignalCatcher::kProgram;
 }
 
 bool Workers::all_are_dying() const {

@@ -88,7 +88,7 @@ public:
         return !awaited_.empty() && !mpi_;
     }
     [[nodiscard]] std::vector<int> ranks_that_catch(int signal) const;
-    [[nodiscard]] core::SignalHandler handler_of(int signal) const;
+    [[nodiscard]] core::SignalCatcher catcher_of(int signal) const;
 
 private:
     // MPI has failed in a worker that may not end by itself, or whose wrapper may hide the code.

@@ -126,18 +126,18 @@ DeferredSignals::~DeferredSignals() {
 }
 
 void DeferredSignals::watch() {
-    std::optional<Deadline> agents_signal;
+    std::optional<Deadline> agent_signal_deadline;
     std::unique_lock<std::mutex> lock(mutex_);
     while (!closing_changed_.wait_for(lock, kWatchInterval, [this] { return is_closing_; })) {
         publish_deferred_signals();
         if (!is_sigterm_pending) {
             continue;
         }
-        if (!agents_signal) {
-            agents_signal.emplace(kWaitForAgentsSignal);
+        if (!agent_signal_deadline) {
+            agent_signal_deadline.emplace(kWaitForAgentsSignal);
         }
         const StopPhase phase = progress_page().stop_phase;
-        if (phase == StopPhase::kRunning ? agents_signal->passed() : phase != StopPhase::kAwaitsSnapshot) {
+        if (phase == StopPhase::kRunning ? agent_signal_deadline->passed() : phase != StopPhase::kAwaitsSnapshot) {
             end_process_by(SIGTERM);
         }
     }

@@ -50,6 +50,7 @@ JobRequeue=1
 GresTypes=gpu
 {nodes}
 PartitionName=all Nodes=ALL Default=YES MaxTime=60 State=UP OverSubscribe=NO
+PartitionName=cancelling Nodes=ALL MaxTime=60 State=UP OverSubscribe=NO PreemptMode=CANCEL
 PartitionName=urgent Nodes=ALL MaxTime=60 State=UP OverSubscribe=NO PriorityTier=2
 """
 

@@ -29,7 +29,7 @@ std::string chosen(std::string_view id) {
     }
     std::vector<std::string> places;
     for (const QueuedJob& job : *jobs) {
-        places.push_back(job.leader() + "/" + job.component() + " on " + job.nodes);
+        places.push_back(job.srun_job_id() + "/" + job.component() + " on " + job.nodes);
     }
     return join(places, ", ");
 }

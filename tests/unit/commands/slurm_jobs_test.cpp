@@ -26,6 +26,14 @@ TEST(SlurmJobs, AnOlderAgentIsKnownByItsJobId) {
     EXPECT_EQ(chosen_agent("8", {agent_in("", "demo", "a"), agent_in("", "8.0", "b")}), "b");
 }
 
+TEST(SlurmJobs, NoJobIsSteeredByGuess) {
+    const std::vector<QueuedJob> queue = parse_squeue("8|8|0|root|RUNNING|1:00|h[0-1]|None");
+    const std::vector<FoundAgent> one_answers = {agent_in("8.1", "j", "a")};
+    EXPECT_TRUE(choose_agent({"8", ""}, "", queue, one_answers, false, false));
+    EXPECT_FALSE(choose_agent({"8", ""}, "", queue, one_answers, false, true));
+    EXPECT_TRUE(choose_agent({"8", "1"}, "", queue, one_answers, false, true));
+}
+
 TEST(SlurmJobs, OneOfSeveralMustBeNamed) {
     const std::vector<FoundAgent> agents = {agent_in("8.0", "8.0", "a"), agent_in("8.batch", "j", "b")};
     EXPECT_EQ(chosen_agent("8", agents),
@@ -34,9 +42,9 @@ TEST(SlurmJobs, OneOfSeveralMustBeNamed) {
     EXPECT_EQ(chosen_agent("8.batch", agents), "b");
     EXPECT_EQ(chosen_agent("8", agents, "j"), "b");
     EXPECT_EQ(chosen_agent("8.2", agents),
-              "Slurm step 8.2 runs no ddlaunch job at the moment; to cancel it, use scancel");
+              "Slurm step 8.2 runs no ddlaunch job at the moment; to cancel the Slurm job, use scancel");
     EXPECT_EQ(chosen_agent("8", agents, "k", false),
-              "Slurm job 8 runs no ddlaunch job with the id k that answers; to cancel it, use scancel");
+              "Slurm job 8 runs no ddlaunch job with the id k that answers; to cancel the Slurm job, use scancel");
 }
 
 }  // namespace

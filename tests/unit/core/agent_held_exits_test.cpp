@@ -22,8 +22,8 @@ AgentHarness running(bool is_under_slurm) {
     return agent;
 }
 
-SignalCame sigterm_for(SignalHandler handler) {
-    return {.signal = SIGTERM, .asks = true, .handler = handler};
+SignalCame sigterm_for(SignalCatcher catcher) {
+    return {.signal = SIGTERM, .asks = true, .catcher = catcher};
 }
 
 TEST(HeldExits, AWorkerThatHadTheSignalFirstHasNotFailed) {
@@ -58,10 +58,12 @@ TEST(HeldExits, HandlersThatExitWithZeroDoNotFinishTheJob) {
     EXPECT_EQ(agent.text(SignalCame{SIGTERM}), "leaving 15, say, sweep TERM");
 }
 
-TEST(HeldExits, DeathsAreToldInTheirOrder) {
-    AgentHarness agent = running(false);
+TEST(HeldExits, ALaterDeathWaitsForTheOneThatMayHaveCausedIt) {
+    AgentHarness agent = running(true);
     agent.step(killed_by(SIGTERM));
-    EXPECT_EQ(agent.text(AgentHarness::ended(1, 1)), "failed 2, failed 3");
+    EXPECT_EQ(agent.text(killed_by(SIGABRT, 1)), "-");
+    EXPECT_EQ(agent.time(), "failed 2, failed 3");
+    EXPECT_EQ(agent.now(), Instant{} + milliseconds(500));
 }
 
 TEST(HeldExits, AFailureElsewhereDoesNotHideIt) {
@@ -79,22 +81,36 @@ TEST(HeldExits, AnotherNodesStopExplainsIt) {
 TEST(HeldExits, NoCheckpointIsAwaitedFromAStoppedWorker) {
     for (const WorkerEnded& ended : {killed_by(SIGTERM), AgentHarness::ended(0, 0), AgentHarness::ended(0, 1)}) {
         AgentHarness agent = running(true);
-        agent.step(sigterm_for(SignalHandler::kProgram));
+        agent.step(sigterm_for(SignalCatcher::kProgram));
         EXPECT_EQ(agent.text(ended), "leaving 15, say, TERM to 1");
     }
 }
 
 TEST(HeldExits, AProgramWithoutAHandlerMayFinishWhileTheAgentWaits) {
     AgentHarness agent = running(true);
-    agent.step(sigterm_for(SignalHandler::kLibrary));
+    agent.step(sigterm_for(SignalCatcher::kLibrary));
     EXPECT_EQ(agent.text(AgentHarness::ended(0, 0)), "first_exit");
     EXPECT_EQ(agent.text(AgentHarness::ended(1, 0)), "finished");
+}
+
+TEST(HeldExits, AFailureOfTheLastCheckpointStaysAFailure) {
+    AgentHarness agent = running(true);
+    agent.step(sigterm_for(SignalCatcher::kLibrary));
+    EXPECT_EQ(agent.text(AgentHarness::ended(0, 1)), "failed 2");
+}
+
+TEST(HeldExits, ADataLoaderThatHadTheSignalIsPartOfTheStop) {
+    AgentHarness agent = running(true);
+    agent.step(sigterm_for(SignalCatcher::kLibrary));
+    WorkerEnded ended = AgentHarness::ended(0, 1);
+    ended.stderr_tail = {"RuntimeError: DataLoader worker (pid 7) is killed by signal: Terminated."};
+    EXPECT_EQ(agent.text(ended), "leaving 15, say, TERM to 1");
 }
 
 TEST(HeldExits, TheProgramBehindADeadWrapperTakesItsSnapshot) {
     AgentHarness agent = running(false);
     agent.step(killed_by(SIGTERM));
-    EXPECT_EQ(agent.text(sigterm_for(SignalHandler::kLibrary)), "wish 25s, say");
+    EXPECT_EQ(agent.text(sigterm_for(SignalCatcher::kLibrary)), "wish 25s, say");
     EXPECT_EQ(agent.next_deadline(), Instant{} + std::chrono::seconds(25));
     EXPECT_EQ(agent.hear(wire::StepOrder{{0, 1}, 0, wire::StepAction::kDone}), "leaving 15, say, TERM to 1");
 }
@@ -104,8 +120,8 @@ TEST(Sigusr1, AsksForASnapshotOnlyIfTheLibraryHandlesIt) {
     settings.forward_signals = {SIGUSR1};
     AgentHarness agent(settings);
     agent.run();
-    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, false, SignalHandler::kProgram}), "USR1 to 0+1, say");
-    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, false, SignalHandler::kLibrary}), "USR1 to 0+1, wish 30s, say");
+    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, false, SignalCatcher::kProgram}), "USR1 to 0+1, say");
+    EXPECT_EQ(agent.text(SignalCame{SIGUSR1, true, false, SignalCatcher::kLibrary}), "USR1 to 0+1, wish 30s, say");
     EXPECT_EQ(agent.hear(wire::StepOrder{{0, 1}, 0, wire::StepAction::kDone}), "-");
 }
 

@@ -14,7 +14,7 @@ struct Rank {
 
     double run(int times, Duration pause, std::uint64_t stride) {
         for (int i = 0; i < times; ++i) {
-            rate.look(step += stride, now += pause);
+            rate.record(step += stride, now += pause);
         }
         return rate.per_second(now).value_or(-1);
     }

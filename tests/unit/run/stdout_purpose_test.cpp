@@ -6,8 +6,8 @@
 namespace ddl::run {
 namespace {
 
-bool is_log_below(const StreamMaker& maker) {
-    return is_log_pipe({"pipe:[1]", "pipe:[2]", maker});
+bool is_log_below(const PipeCreator& creator) {
+    return is_log_pipe({"pipe:[1]", "pipe:[2]", creator});
 }
 
 TEST(StdoutPurpose, OnlyTwoUnnamedPipesCanBeALog) {
