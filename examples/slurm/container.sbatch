@@ -7,4 +7,4 @@
 #SBATCH --ntasks-per-node=1
 #SBATCH --time=00:30:00
 
-exec srun --ntasks-per-node=1 apptainer exec "$IMAGE" ddlaunch "$@"
+exec srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 apptainer exec "$IMAGE" ddlaunch "$@"

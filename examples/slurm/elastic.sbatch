@@ -12,7 +12,7 @@
 # srun returns 137 for a lost node, however the job ended, and Slurm would call it failed: the launcher's answer counts.
 result=elastic.$SLURM_JOB_ID.json
 : >"$result"
-srun --ntasks-per-node=1 --no-kill --kill-on-bad-exit=0 \
+srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 --no-kill --kill-on-bad-exit=0 \
     ddlaunch --nnodes=2 --max-restarts=10 --free-node-loss --result-file="$result" "$@"
 status=$?
 answer=$(sed -n 's/^  "exit_code": \([0-9]*\),$/\1/p' "$result")

@@ -19,6 +19,8 @@ max_faults=10 # requeues after a fault, such as a lost node, with no planned sto
 
 # One task of an array has the job id of the whole array, so that id would requeue all tasks.
 job=${SLURM_ARRAY_JOB_ID:-$SLURM_JOB_ID}${SLURM_ARRAY_TASK_ID:+_$SLURM_ARRAY_TASK_ID}
+# A task that waits for its requeue has not ended, so no other task may continue its training.
+[[ $SLURM_ARRAY_TASK_ID ]] && export DDLAUNCH_SEPARATE_ARRAY_TASKS=1
 result=$PWD/ddlaunch-$job.json
 first_run_file=$PWD/ddlaunch-$job.requeues # holds the number of the run that followed the last planned stop
 run=${SLURM_RESTART_COUNT:-0}
@@ -57,7 +59,8 @@ check_faults
 
 trap : TERM # this script has to outlive srun
 : >"$result"
-srun --ntasks-per-node=1 --kill-on-bad-exit=0 ddlaunch --exit-code=class --result-file="$result" "$@"
+srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 --kill-on-bad-exit=0 \
+    ddlaunch --exit-code=class --result-file="$result" "$@"
 status=$?
 
 # srun returns 137 for a killed agent, even if a spare has taken its place, so the result file knows better.
@@ -83,5 +86,6 @@ case $(scontrol_patiently --oneliner show job "$job") in
 *" JobState=RUNNING "* | *" Reason=TimeLimit "*) requeue ;;
 *" Restarts=$((run + 1)) "*) exit "$status" ;; # Slurm has requeued it already
 *" PreemptTime="[0-9]*) requeue ;;
-*) end "it was cancelled, or Slurm does not answer" ;;
+"") end "Slurm does not answer" ;;
+*) end "it was cancelled" ;;
 esac

@@ -8,4 +8,4 @@
 #SBATCH --ntasks-per-node=1
 #SBATCH --time=00:30:00
 
-exec srun --ntasks-per-node=1 --wait=60 ddlaunch "$@"
+exec srun --ntasks="$SLURM_JOB_NUM_NODES" --ntasks-per-node=1 --wait=60 ddlaunch "$@"

@@ -157,7 +157,7 @@ void declare(CLI::App& app, AskJobArgs& args) {
         app.add_option("N", request.nodes, "Number of nodes, within the job's --nnodes MIN:MAX")->required();
     }
     app.add_option("ENDPOINT,--rdzv-endpoint,--rdzv_endpoint", request.job,
-                   "The job's HOST:PORT, its Slurm job id, or a local job's id; omit it for your own local job")
+                   "HOST:PORT, a Slurm job id, or a local job's id; omit it for your own local job")
         ->type_name("ENDPOINT")
         ->check(not_empty);
     app.add_option("--rdzv-id,--rdzv_id", request.job_id, "Select the job with this id")

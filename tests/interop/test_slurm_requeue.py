@@ -34,6 +34,23 @@ def requeueing(submit, slurm):
     return start
 
 
+@pytest.fixture
+def training(tmp_path):
+    """The shell text that runs a training of 500 steps. It is slow until it has resumed."""
+    (tmp_path / "train.py").write_text("""
+import ddlaunch, time
+snapshots = ddlaunch.Snapshots("snapshots")
+newest = snapshots.resume()
+for step in range(newest.step if newest else 0, 500):
+    if snapshots.due(step):
+        snapshots.take(step, b"state")
+    time.sleep(0 if newest else 0.05)
+    print("step", step, flush=True)
+snapshots.finish()
+""")
+    return f"PYTHONPATH={python_package()} exec {PYTHON} -B train.py"
+
+
 def test_a_job_that_a_person_has_stopped_is_not_requeued(requeueing, slurm, ddlaunch):
     job = requeueing(WAITS)
     job.await_runs(1)
@@ -92,21 +109,23 @@ def test_a_task_of_an_array_requeues_only_itself(requeueing, slurm):
     assert (first["JobState"], first["Restarts"]) == ("RUNNING", "0")
 
 
-def test_a_chain_goes_on_and_its_surplus_jobs_do_nothing(submit, slurm, tmp_path):
-    (tmp_path / "train.py").write_text("""
-import ddlaunch, os, time
-snapshots = ddlaunch.Snapshots("snapshots")
-newest = snapshots.resume()
-for step in range(newest.step if newest else 0, 500):
-    if snapshots.due(step):
-        snapshots.take(step, b"state")
-    time.sleep(0 if newest else 0.05)
-    print("step", step, flush=True)
-snapshots.finish()
-""")
-    text = f"PYTHONPATH={python_package()} exec {PYTHON} -B train.py"
+def test_a_task_does_not_continue_one_that_waits_for_its_requeue(requeueing, slurm, training):
+    job = requeueing(training, "--array=1-2%1")
+    wait_until(lambda: "step 3\n" in job.said(), job.said, 20)
+    slurm.cluster.ask("scancel", "--signal=TERM", f"{job.number}_1")
+    wait_until(lambda: job.said().count("step 0\n") == 2, job.said, 20)
+    assert "continues the training" not in job.said()
+
+
+def test_an_allocation_for_more_tasks_gets_one_launcher_on_each_node(requeueing):
+    job = requeueing("echo rank $RANK of $WORLD_SIZE", "-N2", "--ntasks-per-node=2")
+    job.await_end("COMPLETED")
+    assert sorted(re.findall("^rank .*", job.said(), re.M)) == ["rank 0 of 2", "rank 1 of 2"]
+
+
+def test_a_chain_goes_on_and_its_surplus_jobs_do_nothing(submit, slurm, training):
     options = ["-N1", "--dependency=singleton", "--signal=TERM@120"]
-    chain = [Job(slurm, submit("static", text, "--nproc-per-node=1", "--resume=latest", options=options, name=name))
+    chain = [Job(slurm, submit("static", training, "--nproc-per-node=1", "--resume=latest", options=options, name=name))
              for name in ("first", "second", "third")]
     wait_until(lambda: "step 3\n" in chain[0].said(), chain[0].said, 20)
     slurm.cluster.ask("scancel", "--signal=TERM", chain[0].number)

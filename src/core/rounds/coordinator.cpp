@@ -18,6 +18,10 @@ using wire::StopReason;
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(10);
 
+bool is_own_node_leaving(const Job& job) {
+    return job.roster.contains(PeerId::kLocal) && job.roster.at(PeerId::kLocal).leaving;
+}
+
 }  // namespace
 
 Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> mandate, Instant now)
@@ -322,7 +326,7 @@ void Coordinator::on_beat(PeerId id, const wire::Beat& beat) {
     if (const std::optional<Instant> sent_at = leases_.on_beat(id, beat.number, job_.now)) {
         mandate_->on_lease_confirmed(job_.roster.at(id), *sent_at);
     }
-    const bool leaves = job_.roster.contains(PeerId::kLocal) && job_.roster.at(PeerId::kLocal).leaving;
+    const bool leaves = is_own_node_leaving(job_);
     note_saving(id, beat.saving);
     if (beat.tearing_down) {
         wait_for_teardown(id);
@@ -453,7 +457,8 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
         end_job(std::move(over));
         return;
     }
-    job_.say(Severity::kWarning, why);
+    // If the coordinator's own node is being stopped too, its report tells of that.
+    job_.say(is_own_node_leaving(job_) ? Severity::kDebug : Severity::kWarning, why);
     absences_.note_left(peer.node().name, how);
     let_go(id, StopReason::kMembership, why, leaving.signal);
 }

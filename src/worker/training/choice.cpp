@@ -77,7 +77,8 @@ public:
     TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request)
         : request_(request), now_(request.description) {
         for (const StoredTraining& training : stored) {
-            if (training.record.description.call == now_.call) {
+            if (training.record.description.call == now_.call &&
+                (is_own_task(training) || !request.ignores_other_tasks)) {
                 candidates_.push_back(&training);
             }
         }

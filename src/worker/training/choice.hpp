@@ -37,6 +37,7 @@ struct ChoiceRequest {
     ResumeMode mode{};
     std::uint64_t launch = 0;
     bool is_first_of_launch = true;      // this launch has opened no other training
+    bool ignores_other_tasks = false;    // the user has said that the tasks of this array are no chain
     bool has_loaded_checkpoint = false;  // the program has loaded one of its own, or will
     // The present digest of a file that a record lists and the description does not; empty: it cannot be read.
     std::function<std::string(const std::string& path)> digest_of{};

@@ -200,6 +200,10 @@ ResumeMode resume_mode_of_launch() {
     return {value == "latest" ? ResumeMode::Kind::kLatest : ResumeMode::Kind::kAuto};
 }
 
+bool are_array_tasks_separate() {
+    return text_of("DDLAUNCH_SEPARATE_ARRAY_TASKS") == "1";
+}
+
 bool is_launch_strict() {
     return text_of("DDLAUNCH_STRICT") == "1";
 }

@@ -29,6 +29,7 @@ struct ProgramFacts {
 [[nodiscard]] Description describe_launch(const ProgramFacts& program, const std::string& identity);
 [[nodiscard]] std::string resume_flag_of_launch();
 [[nodiscard]] ResumeMode resume_mode_of_launch();
+[[nodiscard]] bool are_array_tasks_separate();
 [[nodiscard]] bool is_launch_strict();
 
 // Leaves out the flags that say where a rank runs, and replaces secrets by digests. `job_sizes`: its

@@ -60,6 +60,7 @@ TrainingLead::TrainingLead(std::uint64_t generation, std::string directory, cons
       request_{.description = describe_launch(program_, identity),
                .directory = directory,
                .mode = resume_mode_of_launch(),
+               .ignores_other_tasks = are_array_tasks_separate(),
                .has_loaded_checkpoint = program_.has_loaded_checkpoint,
                .digest_of = digest_of_file,
                .names_a_path = names_a_path},

@@ -134,6 +134,17 @@ TEST_F(TrainingChoiceTest, ATaskContinuesItsOwnOrAnEndedOneWithTheSameCommand) {
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
 }
 
+TEST_F(TrainingChoiceTest, SeparateTasksNeitherContinueNorMentionEachOther) {
+    then().array_task = "1";
+    now.array_task = "2";
+    request.ignores_other_tasks = true;
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_EQ(said, "");
+    stored.front().is_finished = true;
+    EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
+    EXPECT_EQ(choice.kind, ChoiceKind::kNew);
+}
+
 TEST_F(TrainingChoiceTest, TwinsAreKeptApartAndLaterNeedAChoice) {
     stored.front().is_running = true;
     EXPECT_EQ(choose(), 0U);
