@@ -184,11 +184,11 @@ def test_the_stop_command_leaves_the_slower_host_its_grace(hosts, run, ddlaunch,
 def test_a_terminal_that_is_closed_leaves_time_for_a_checkpoint(hosts, mark, tmp_path):
     """It sends SIGHUP twice; the agents hear of one."""
     two = hosts()
-    save = f"while [ ! -e {tmp_path}/go ]; do sleep 0.2; done; echo saved; exit 0"
+    save = f"echo told; while [ ! -e {tmp_path}/go ]; do sleep 0.2; done; echo saved; exit 0"
     starter = two.start("--no-python", "/bin/sh", "-c", f"trap '{save}' TERM; echo set; while :; do sleep 0.1; done")
     wait_until(lambda: starter.out.count("set") == 4, "all traps are set", 30)
     starter.signal(signal.SIGHUP)
-    wait_until(lambda: starter.err.count("another signal") == 2, f"agents were told\n{starter.err}")
+    wait_until(lambda: starter.out.count("told") == 4, f"workers were told\n{starter.err}")
     starter.signal(signal.SIGHUP)
     starter.signal(signal.SIGTERM)
     (tmp_path / "go").touch()
