@@ -22,12 +22,12 @@ struct NoAnswer {
 using JobAnswer = Expected<control::Body, NoAnswer>;
 
 struct JobAddress {
-    std::string socket{};  // of an agent on this machine; empty: ask through the relay, or at the endpoints
+    std::string socket{};  // a local agent's socket; if it is empty, the relay or the endpoints are used
     std::vector<plan::Endpoint> endpoints{};
     std::string name{};                                         // for people
     std::string other_user{};                                   // whose job it is; empty: the caller's
     bool may_lack_token = false;                                // then it is asked again without the request's
-    std::function<JobAnswer(const control::Request&)> relay{};  // to an agent on a node of a Slurm job
+    std::function<JobAnswer(const control::Request&)> relay{};  // sends a request to an agent through srun
 };
 
 struct FoundAgent {

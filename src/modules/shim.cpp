@@ -40,8 +40,8 @@ struct Shim {
     std::atomic<bool> is_crashing = false;
     FILE* out = nullptr;  // stdout as the program began with it
     ino_t log_inode = 0;
-    pid_t owner = 0;                                // a vfork child shares this memory, and must leave stdout alone
-    std::atomic<bool> is_buffering_chosen = false;  // by the program
+    pid_t owner = 0;                                // only this pid may change stdout; a vfork child may not
+    std::atomic<bool> is_buffering_chosen = false;  // the program has called setvbuf() on stdout
 };
 constinit Shim shim;
 
@@ -191,7 +191,7 @@ void follow_stdout() {
     if (::fileno(out) == STDOUT_FILENO && ::__fbufsize(out) != 1) {
         if (leads_to_log()) {
             out->_flags |= kLineBuffered;
-            out->_IO_write_end = out->_IO_write_ptr;  // or putc() would not look for the end of a line
+            out->_IO_write_end = out->_IO_write_ptr;  // this makes putc() check for newlines
         } else if (::isatty(STDOUT_FILENO) == 0) {
             out->_flags &= ~kLineBuffered;
             if ((out->_flags & kWriting) != 0 && out->_mode <= 0) {  // a wide stream has another buffer
@@ -298,7 +298,8 @@ __attribute__((constructor)) void start() {
     remove_variable(entry);
     leave_preload_list();
 
-    next<&::dup2>("dup2");  // not after a vfork, or in a signal handler
+    // dup2 and dup3 are looked up now, because dlsym() is unsafe after a vfork and in a signal handler.
+    next<&::dup2>("dup2");
     next<&::dup3>("dup3");
     if (*find_variable(environ, "_STDBUF_O=") == nullptr) {
         begin_to_follow_stdout();

@@ -98,7 +98,7 @@ struct RendezvousPlan {
     std::string endpoint_name;         // of pods: the first label of the endpoint's host, if that is a name
     bool is_told_by_platform = false;  // nobody has typed the endpoint
     std::string inference;             // nobody has typed the nodes: which variables say them, and how to run alone
-    std::string shared_node;           // the scheduler has several tasks here: how many, and how to start only one
+    std::string shared_node;           // advice for a port error, if the scheduler has several tasks on this node
 };
 
 // What a platform sends before its SIGKILL.
@@ -111,7 +111,7 @@ struct PlatformPlan {
     Duration shutdown_timeout{};  // if it waits longer than the usual default before it kills; else zero
     PlatformStop stop = PlatformStop::kTerm;
     std::string failure_file;  // where it reads why a job has failed; empty: nowhere
-    bool is_slurm = false;     // it may signal all processes of the job, in any order
+    bool is_slurm = false;     // Slurm may signal all processes of the job, in any order
 };
 
 // How ${local_rank} and $$ in a program's arguments are read.

@@ -92,7 +92,7 @@ struct ProgressPage {
     // peers, so the agent sets this for all of its workers before it tells any of them to abort.
     std::atomic<std::uint64_t> broken;
     SnapshotNews snapshot;
-    std::atomic<StopPhase> stop_phase;            // the agent's
+    std::atomic<StopPhase> stop_phase;            // the agent writes this
     std::atomic<std::uint32_t> deferred_signals;  // bit n: the library catches signal n in the program's place
 
     void mark_broken(std::uint64_t generation) {

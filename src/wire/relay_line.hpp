@@ -23,7 +23,7 @@ struct RelayLine {
 
     Kind kind{};
     std::int64_t task = 0;
-    std::string socket{};  // of the agent
+    std::string socket{};  // the path of the agent's Unix socket
     std::string text{};
     std::string slurm_step{};  // only with kAgent, as is `job_id`
     std::string job_id{};

@@ -29,8 +29,8 @@ std::vector<std::string> texts_by(std::string (*text_of)(const Frame&), const Fr
     return texts;
 }
 
-// Python also runs "<string>" and scripts without a suffix, whose module has the name of the file. The lines that
-// describe a process's state have no place at all.
+// A stack is native if it has no Python frame, and some frame names a module or a file. Python frames include
+// "<string>" and scripts without a suffix. A pseudo-frame that describes a process's state names neither.
 bool is_native(const Frames& frames) {
     const auto is_of_python = [](const Frame& frame) {
         return frame.is_python() || frame.file.starts_with('<') || frame.function == "<module>" ||
@@ -42,7 +42,7 @@ bool is_native(const Frames& frames) {
     return std::ranges::none_of(frames, is_of_python) && std::ranges::any_of(frames, has_place);
 }
 
-// The file decides where it is known, because a program may specialise a template of the library.
+// If the frame's source path is known, the path decides, because a program may specialise a template in std::.
 bool is_in_cpp_library(const Frame& frame) {
     if (frame.file.find('/') != std::string::npos) {
         // Debian keeps some headers in /usr/include/x86_64-linux-gnu/c++/.
@@ -56,7 +56,7 @@ bool is_in_c_library(const Frame& frame) {
     return frame.module == "kernel" || starts_with_any(frame.module, {"libc.so", "libc-2.", "libpthread"});
 }
 
-// These only throw, or are other names for the C library's functions.
+// These functions only throw, or are other names for the C library's functions.
 bool is_uninformative(const Frame& frame) {
     return starts_with_any(frame.function,
                            {"__cxa_throw", "__cxa_rethrow", "_Unwind_", "std::rethrow_exception", "__gthread_"});

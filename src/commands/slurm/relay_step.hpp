@@ -28,7 +28,7 @@ class RelayStep {
 public:
     // Returns when the relays have named their agents. `token_file` may be empty.
     [[nodiscard]] static Result<std::shared_ptr<RelayStep>> start(const QueuedJob& job, const std::string& token_file);
-    RelayStep() = default;  // for start() only
+    RelayStep() = default;  // only start() calls this; make_shared needs it to be public
     RelayStep(const RelayStep&) = delete;
     RelayStep& operator=(const RelayStep&) = delete;
     ~RelayStep();

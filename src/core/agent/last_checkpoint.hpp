@@ -1,7 +1,7 @@
 // Before a node leaves, all workers of the job write a checkpoint after the same step, if they ask for such moments.
 //
-// A part of core::Agent. It asks the coordinator for that checkpoint at a SIGTERM, at a SIGUSR1 that the workers leave
-// to the library, and shortly before the time that a scheduler has given to the job is over. The coordinator finds the
+// A part of core::Agent. It asks the coordinator for that checkpoint at a SIGTERM, at a SIGUSR1 for which the program
+// has no handler, and shortly before the scheduler's time limit. The coordinator finds the
 // step (core/rounds/step_agreement); this class carries its orders to the workers and their answers back. After a
 // SIGTERM the agent puts off leaving until the checkpoint is written, but keeps a sixth of the shutdown timeout for
 // ending the workers.
@@ -20,7 +20,7 @@ public:
 
     // False: no checkpoint can come of this signal, so there is nothing to wait for.
     [[nodiscard]] bool ask(AgentContext& context, const LocalRound& round, const SignalCame& event, Duration grace);
-    // The job goes on afterwards. False: this signal asks for no snapshot.
+    // Asks for a snapshot after which the job goes on. Returns false if this signal is no such request.
     static bool ask_for_snapshot(AgentContext& context, const LocalRound& round, const SignalCame& event);
     // Says what catches SIGTERM in the workers. It is unset unless the agent is waiting to leave.
     [[nodiscard]] std::optional<SignalCatcher> catcher_while_waiting() const {

@@ -22,7 +22,7 @@ private:
     struct Mark {
         std::uint64_t step = 0;
         Instant first_seen{};
-        std::uint64_t count = 0;  // of the marks before it
+        std::uint64_t count = 0;  // how many marks were recorded before this one
     };
 
     Mark window_start_;

@@ -30,7 +30,7 @@ Platform platform_of(const SlurmStep& step) {
                                   : Setting{"auto", "auto in a Slurm step"};
     group.job_ends = step.job_ends;
     group.has_munge = true;
-    // Without --ntasks, srun would ignore that flag in an allocation for more tasks.
+    // Without --ntasks, srun would ignore --ntasks-per-node in an allocation for more tasks.
     group.one_per_node = "srun --ntasks-per-node=1 --ntasks=" + std::to_string(group.nodes);
     group.more_nodes = "srun -N";
     return group;

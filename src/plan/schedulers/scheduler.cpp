@@ -36,7 +36,7 @@ Obstacle obstacle_of(const Allocation& allocation, const Requested& typed) {
             allocation.starter + " " + typed_again(typed)};
 }
 
-// For a group with several tasks on a node.
+// Describes the obstacle of a group that has several tasks on a node.
 Obstacle shared_node_of(const TaskGroup& group) {
     const std::string tasks =
         group.node_names.empty()

@@ -47,7 +47,7 @@ struct Scheduler {
     bool one_console = false;               // it shows the output of all nodes in one place
     bool tells_endpoint = false;
     std::string inference{};    // see RendezvousPlan
-    std::string shared_node{};  // likewise
+    std::string shared_node{};  // see RendezvousPlan
 };
 
 [[nodiscard]] Result<Scheduler> ask_scheduler(const Requested& typed, const HostFacts& host);

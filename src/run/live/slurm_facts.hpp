@@ -14,7 +14,7 @@ namespace ddl::run {
 
 class SlurmFacts {
 public:
-    // `ends_at`: since 1970, if the environment says it.
+    // `ends_at` is the job's end as a Unix time, if the environment gives one.
     SlurmFacts(Children& children, std::optional<Duration> ends_at);
 
     [[nodiscard]] const std::string& step() const {  // "8.0", "8.batch"; empty: not under Slurm

@@ -65,7 +65,7 @@ public:
 
     [[nodiscard]] bool has_console_only_output() const;  // a worker's output has passed through here, into no log file
 
-    // Holds for the workers that are opened next.
+    // The setting applies to the workers whose streams are opened next.
     void set_line_buffering(LineBuffering buffering);
 
     // For all workers that will be opened next, so that their disk is waited for once.

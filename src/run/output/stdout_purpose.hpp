@@ -1,8 +1,8 @@
 // Tells a pipe that leads to a log from a pipe that carries a program's data.
 //
 // srun, container runtimes and sshd give a command one pipe for stdout and one for stderr. A command inside them can
-// still send stdout alone to a consumer, so the process that made the pipes decides. Where a pipe leads beyond such a
-// service, as in `srun ... | consumer`, cannot be seen. Called by LogPump; it reads /proc and changes nothing.
+// still send stdout alone to a consumer, so the process that made the pipes decides. This code cannot see where srun or
+// sshd sends the output, so `srun ... | consumer` counts as a log. LogPump calls it. It only reads /proc.
 #pragma once
 
 #include <optional>
@@ -24,7 +24,7 @@ struct StreamFacts {
     std::optional<PipeCreator> creator{};  // unset if no such ancestor is visible, as in a container
 };
 
-// For these descriptors of this process.
+// Reads the facts about this process's descriptors `out` and `err`.
 [[nodiscard]] StreamFacts read_stream_facts(int out, int err);
 
 // Whether stdout is a pipe of its own that leads to a log. Pure.

@@ -67,7 +67,7 @@ std::optional<double> RoundProgressWatch::steps_per_second(int local_rank) {
 void RoundProgressWatch::look_at_step_numbers() {
     std::map<int, std::uint64_t> steps;
     for (const SharedPage& shared : channel_.pages()) {
-        if (shared.page->steps.first != 0) {  // else its number is that of an earlier round
+        if (shared.page->steps.first != 0) {  // otherwise the step number is left from an earlier round
             steps[shared.local_rank] = shared.page->steps.asked;
         }
     }

@@ -611,7 +611,7 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
             continue;
         }
         if (forwarded && library_defers(worker.local_rank, signal) && !os::catches(worker.child->pid(), signal)) {
-            continue;  // it would only end the script that wraps the program
+            continue;  // the signal would kill the wrapper script, and its program does not need it
         }
         if (spares_dumps && plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank) {
             os::kill_group_but_dumps(worker.child->pid());

@@ -12,8 +12,8 @@
 
 struct ddl_snapshots {
     ddlaunch::Snapshots snapshots;
-    std::string folder{};    // the last folder that a call has returned
-    std::string observed{};  // the last observations that a call has returned
+    std::string folder{};    // owns the folder name that the C API has returned last
+    std::string observed{};  // owns the text of observations that the C API has returned last
 };
 
 namespace ddl::worker::c {

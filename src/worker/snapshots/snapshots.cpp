@@ -160,7 +160,7 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
         }
     }
 
-    std::shared_ptr<worker::DeferredSignals> deferred_signals;  // first, so that it outlasts the threads' work
+    std::shared_ptr<worker::DeferredSignals> deferred_signals;  // this is destroyed last, after the threads
     worker::SnapshotSession session;
     const bool is_enabled;
     const pid_t owner = ::getpid();
