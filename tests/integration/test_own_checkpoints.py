@@ -8,7 +8,7 @@ pytestmark = pytest.mark.release_only  # the shared library is built without san
 
 # A checkpoint's path is its step. Step 30 is half written.
 PRELUDE = """
-from ddlaunch._own_checkpoints import OwnCheckpoint, Remarks, Start, choose, is_newest
+from ddlaunch.pytorch.trainers.own_checkpoints import OwnCheckpoint, Remarks, Start, choose, is_newest
 def start(remarks, present, named=None, wants_newest=False):
     return choose(remarks, present, named, wants_newest,
                   lambda path, _: path != "30" and OwnCheckpoint(int(path), True))

@@ -5,15 +5,17 @@ from ._collectives import all_gather, all_reduce, barrier, broadcast
 from ._elastic import Round, run_elastic
 from ._library import Error, Timeout, version
 from ._library import installed_prefix as _installed_prefix
-from ._loop import enumerate as enumerate  # not in __all__, so that only an import by name replaces Python's
-from ._loop import resumable
 from ._progress import expect_heartbeats, heartbeat, section
 from ._report import checkpoint_requested, do_not_retry, exclude_this_node, report_error
 from ._sampler import Sampler
 from ._snapshots import Snapshot, Snapshots
 from ._state import Checkpoint, Checkpoints
-from ._trainers import fit, train
 from ._world import Store, World
+from .pytorch.resumable.entry import (
+    enumerate as enumerate,  # not in __all__, so that only an import by name replaces Python's
+)
+from .pytorch.resumable.entry import resumable
+from .pytorch.trainers.entry import fit, train
 
 __all__ = [
     "Checkpoint", "Checkpoints", "Error", "Round", "Sampler", "Snapshot", "Snapshots", "Store", "Timeout", "World",

@@ -21,8 +21,13 @@ from pathlib import Path
 
 import ddlaunch
 import torch
-from ddlaunch import _check, _lines, _loop, _loop_run, _replay, _tensors, resumable
+from ddlaunch import _lines, resumable
 from ddlaunch._buffers import Sink
+from ddlaunch.pytorch import check as _check
+from ddlaunch.pytorch.data import replay as _replay
+from ddlaunch.pytorch.resumable import loop as _loop_run
+from ddlaunch.pytorch.resumable.progress import Progress
+from ddlaunch.pytorch.state import tensors as _tensors
 from torch import nn
 from torch.utils.data import DataLoader
 
@@ -89,7 +94,7 @@ def run(loop, snapshot=None, launched=True):
     """What the loop has logged, its snapshots, and what ddlaunch has said."""
     for one in (taken, log, finished, lines, verdicts):
         one.clear()
-    Snapshots.newest, _loop.Progress.has_begun = snapshot, False
+    Snapshots.newest, Progress.has_begun = snapshot, False
     _lines.warn_once.cache_clear()
     os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
     if not launched:

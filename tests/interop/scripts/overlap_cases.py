@@ -13,7 +13,8 @@ from pathlib import Path
 import ddlaunch
 import step_log
 import torch
-from ddlaunch import _loop, _snapshots
+from ddlaunch import _snapshots
+from ddlaunch.pytorch.resumable.progress import Progress
 from host_kernels import HostKernels
 from torch import nn
 
@@ -212,7 +213,7 @@ def write_memory_async(part, buffers, write=_snapshots.PartWriter.write_memory_a
 
 
 def steps_of(case):
-    _loop.Progress.has_begun = False
+    Progress.has_begun = False
     return ddlaunch.resumable(range(100), case.model, *case.optimizers, directory=type(case).__name__)
 
 

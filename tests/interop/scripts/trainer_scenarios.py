@@ -15,7 +15,9 @@ from pathlib import Path
 import ddlaunch
 import step_log
 import trainer_cases
-from ddlaunch import _identity, _replay, _trainer_common
+from ddlaunch import _identity
+from ddlaunch.pytorch.data import replay as _replay
+from ddlaunch.pytorch.trainers import common as _trainer_common
 
 FRAMEWORK = sys.argv[1]
 WANTED = sys.argv[2:]

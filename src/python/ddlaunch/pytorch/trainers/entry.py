@@ -14,10 +14,10 @@ def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, 
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return trainer.train(*args, **kwargs)
-    from . import _trainer
+    from . import hugging_face
     options = {"directory": directory, "identity": identity, "stall_budget": stall_budget,
                "disk_interval": disk_interval}
-    return _trainer.train(trainer, args, kwargs, options)
+    return hugging_face.train(trainer, args, kwargs, options)
 
 
 def fit(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, identity: str | None = None,
@@ -29,7 +29,7 @@ def fit(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, id
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return trainer.fit(*args, **kwargs)
-    from . import _lightning
+    from . import lightning
     options = {"directory": directory, "identity": identity, "stall_budget": stall_budget,
                "disk_interval": disk_interval}
-    return _lightning.fit(trainer, args, kwargs, options)
+    return lightning.fit(trainer, args, kwargs, options)

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
-from ._lines import warn
+from ..._lines import warn
 
 _STEPS_WORTH_REPEATING = 2  # for what only a snapshot has: each rank's buffers, and the loader's random state
 

@@ -18,14 +18,14 @@ from typing import Any
 
 import torch
 
-from . import _release_0_3
-from ._library import Error
-from ._own_checkpoints import OwnCheckpoint, Remarks, modified
-from ._progress import heartbeat
-from ._replay import Epoch, moved
-from ._report import do_not_retry
-from ._tensors import set_modes
-from ._trainer_common import Call, Training, check_replicated, length, refuse, replaced
+from ..._library import Error
+from ..._progress import heartbeat
+from ..._report import do_not_retry
+from .. import release_0_3
+from ..data.replay import Epoch, moved
+from ..state.tensors import set_modes
+from .common import Call, Training, check_replicated, length, refuse, replaced
+from .own_checkpoints import OwnCheckpoint, Remarks, modified
 
 
 def fit(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: dict[str, Any]) -> Any:
@@ -38,7 +38,7 @@ def fit(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: di
     call = Call("." if "://" in root else root, given["model"], None if asked == "last" else asked, asked == "last",
                 lambda notes: _list([*_folders(trainer).values(), *notes.get("folders", {}).values()]),
                 functools.partial(_inspect, bool(given.get("weights_only"))),
-                lambda: _release_0_3.lightning_request(trainer, given["model"], data))
+                lambda: release_0_3.lightning_request(trainer, given["model"], data))
     training = Training(call, options)
     if training.state:
         given["ckpt_path"] = os.path.join(training.directory, "snapshot")
@@ -190,7 +190,7 @@ class _Hooks:
         if type(trainer.train_dataloader) is not _Loader:
             refuse("Lightning with several training loaders; use one, or call trainer.fit()")
         before = self._kept.get("facts")  # only in a snapshot of release 0.3.0
-        facts = _release_0_3.lightning_facts(trainer) if before else {}
+        facts = release_0_3.lightning_facts(trainer) if before else {}
         if before and any(before.get(name, fact) != fact for name, fact in facts.items()):
             line = (f"the snapshots in {self._training.directory} are of a training with {before}, and this one has "
                     f"{facts}; start anew with --resume=never")

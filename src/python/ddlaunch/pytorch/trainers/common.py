@@ -11,18 +11,19 @@ from typing import Any, NoReturn
 
 import torch
 
-from . import _own_checkpoints, _release_0_3
-from ._buckets import BucketOrder
-from ._check import ResumeCheck, configured_rates, learning_rates, summarize_inputs, warn_of_overruled_rates
-from ._collectives import all_gather
-from ._identity import open_training
-from ._library import Error
-from ._lines import say
-from ._overlap import Overlap
-from ._own_checkpoints import OwnCheckpoint, Remarks, Start
-from ._report import do_not_retry
-from ._snapshots import Fact
-from ._tensors import get_modes, is_dtensor, read_state
+from ..._collectives import all_gather
+from ..._identity import open_training
+from ..._library import Error
+from ..._lines import say
+from ..._report import do_not_retry
+from ..._snapshots import Fact
+from .. import release_0_3
+from ..check import ResumeCheck, configured_rates, learning_rates, summarize_inputs, warn_of_overruled_rates
+from ..state.buckets import BucketOrder
+from ..state.overlap import Overlap
+from ..state.tensors import get_modes, is_dtensor, read_state
+from . import own_checkpoints
+from .own_checkpoints import OwnCheckpoint, Remarks, Start
 
 _FOLDER = "_snapshots"  # Trainer uploads no name that begins with an underscore
 _ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
@@ -83,7 +84,7 @@ class Call:
     # Takes Remarks.notes; returns each checkpoint's time by its path, the newest first.
     list_checkpoints: Callable[[dict[str, Any]], dict[str, int]]
     inspect: Callable[[str, Remarks], OwnCheckpoint | None]
-    describe_for_0_3: Callable[[], _release_0_3.Request]
+    describe_for_0_3: Callable[[], release_0_3.Request]
 
 
 class Training:
@@ -95,7 +96,7 @@ class Training:
         self._snapshots = open_training(**{**options, "directory": self.directory}, model=_shapes(call.model),
                                         any_world_size=True)
         self._remarks: Remarks | None = None  # only rank 0 has the remarks
-        self._legacy: _release_0_3.Record | None = None  # only rank 0 has the old record
+        self._legacy: release_0_3.Record | None = None  # only rank 0 has the old record
         choice = None
         if rank == 0:
             start = self._choose_start(call, named)
@@ -125,11 +126,11 @@ class Training:
 
     def _choose_start(self, call: Call, named: str | None) -> Start:
         snapshots = self._snapshots
-        chosen_by_user = None if _own_checkpoints.is_newest(named, call.list_checkpoints({})) else named
+        chosen_by_user = None if own_checkpoints.is_newest(named, call.list_checkpoints({})) else named
         if named:
             snapshots._describe(Fact.CHECKPOINT, chosen_by_user or "")
         folder = os.path.join(call.output, _FOLDER)
-        legacy = _release_0_3.find(folder, call.describe_for_0_3, next(_calls), chosen_by_user)
+        legacy = release_0_3.find(folder, call.describe_for_0_3, next(_calls), chosen_by_user)
         if legacy:
             snapshots._describe(Fact.LEGACY_IDENTITY, legacy.identity)
         choice = snapshots._choose(_ARRIVAL_SECONDS)
@@ -145,8 +146,8 @@ class Training:
             remarks.foreign = present
         if choice.goes_back:
             remarks.abandoned = present
-        wants_newest = call.wants_newest or _own_checkpoints.is_newest(named, present)
-        start = _own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
+        wants_newest = call.wants_newest or own_checkpoints.is_newest(named, present)
+        start = own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
         remarks.world_size, self._remarks = job_size(), remarks
         self._save_remarks(remarks)
         return start

@@ -17,8 +17,9 @@ from typing import Any
 
 import torch
 
-from ._snapshots import REPLICATED, PartReader, PartWriter
+from ..._snapshots import REPLICATED, PartReader, PartWriter
 
+_MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
 _SIZES = struct.Struct("<QQ")
 _ADDRESSABLE = ("cpu",) if torch.version.hip else ("cpu", "cuda")  # the devices whose memory the library can copy
 
@@ -50,6 +51,7 @@ def read_state(part: PartReader, device: torch.device | None = None) -> Any:
 
     class Unpickler(pickle.Unpickler):
         def find_class(self, module: str, name: str) -> Any:
+            module = __name__ if module == _MODULE_IN_RELEASE_0_3 else module
             is_tensor = (module, name) == (__name__, _tensor.__name__)
             return tensors.__getitem__ if is_tensor else super().find_class(module, name)
 

@@ -17,11 +17,11 @@ from typing import Any
 
 import torch
 
-from ._collectives import all_reduce
-from ._library import Error, library
-from ._lines import quoted_names, warn
-from ._report import do_not_retry
-from ._snapshots import Snapshot, Snapshots
+from .._collectives import all_reduce
+from .._library import Error, library
+from .._lines import quoted_names, warn
+from .._report import do_not_retry
+from .._snapshots import Snapshot, Snapshots
 
 _CHECKED_STEPS = 2
 _MAX_TENSORS = 4  # the number of a step's input tensors that are sampled

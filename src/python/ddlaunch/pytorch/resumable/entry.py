@@ -9,19 +9,11 @@ import builtins
 import itertools
 import os
 from collections.abc import Iterable, Iterator
-from typing import Any, NoReturn
+from typing import Any
 
-from ._library import Error
-from ._report import do_not_retry
-from ._torch_results import results
-
-
-class Progress:
-    """Of this process's one loop."""
-
-    has_begun = False
-    may_skip = False
-    skipped = 0  # the items that resumed loops have left out
+from ..._torch_results import results
+from ..refusal import refuse
+from .progress import Progress
 
 
 def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
@@ -44,7 +36,7 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
         refuse("it was called a second time; wrap the outermost loop, and give the batches as loader=")
     if results._in_round:
         refuse("it does not work under run_elastic; use ddlaunch.Snapshots there")
-    from ._loop_run import Loop
+    from .loop import Loop
     Progress.has_begun = Progress.may_skip = True
     return Loop(steps, state, loader).run(directory, identity, stall_budget=stall_budget, disk_interval=disk_interval)
 
@@ -58,9 +50,3 @@ def _counting_skipped(items: Iterator[Any], start: int) -> Iterator[tuple[int, A
     before = Progress.skipped
     for first in items:
         yield from builtins.enumerate(itertools.chain([first], items), start + Progress.skipped - before)
-
-
-def refuse(reason: str) -> NoReturn:
-    """A restart would meet the same set-up."""
-    do_not_retry(f"resumable(): {reason}")
-    raise Error(f"resumable(): {reason}")

@@ -8,8 +8,8 @@ from typing import Any
 
 import torch
 
-from ._check import ResumeCheck, learning_rates, summarize_inputs
-from ._snapshots import Snapshots
+from .._snapshots import Snapshots
+from .check import ResumeCheck, learning_rates, summarize_inputs
 
 
 class _InputHook:

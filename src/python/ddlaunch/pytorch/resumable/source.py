@@ -20,8 +20,8 @@ from typing import Any
 
 import torch
 
-from ._loop_changes import has_changed, outline
-from ._running_source import code_on_disk, line_on_disk, nodes_in
+from .changes import has_changed, outline
+from .running_source import code_on_disk, line_on_disk, nodes_in
 
 _CLOCKS = ("time", "perf_counter", "monotonic", "time_ns", "perf_counter_ns", "monotonic_ns")
 _EVALUATED_FIRST = ("value", "iter", "generators")

@@ -19,8 +19,8 @@ from typing import Any
 
 import torch
 
-from ._identity import digest
-from ._lines import warn
+from .._identity import digest
+from .._lines import warn
 
 _PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
 _OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
@@ -42,7 +42,7 @@ class Request:
 class Record:
     path: str
     identity: str  # the identity that release 0.3.0 gave to this training's snapshots
-    foreign: dict[str, int]  # these three as in _own_checkpoints.Remarks
+    foreign: dict[str, int]  # these three as in own_checkpoints.Remarks
     notes: dict[str, Any]
     world_size: int
 

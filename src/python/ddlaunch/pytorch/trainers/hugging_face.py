@@ -22,13 +22,13 @@ import torch
 import transformers
 from transformers.trainer_callback import ExportableState
 
-from . import _release_0_3
-from ._lines import warn
-from ._own_checkpoints import OwnCheckpoint, Remarks, modified
-from ._progress import heartbeat
-from ._replay import Epoch, moved
-from ._tensors import set_modes
-from ._trainer_common import Call, Training, check_replicated, job_size, length, refuse, replaced
+from ..._lines import warn
+from ..._progress import heartbeat
+from .. import release_0_3
+from ..data.replay import Epoch, moved
+from ..state.tensors import set_modes
+from .common import Call, Training, check_replicated, job_size, length, refuse, replaced
+from .own_checkpoints import OwnCheckpoint, Remarks, modified
 
 _STATE = "trainer_state.json"
 
@@ -42,7 +42,7 @@ def train(trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any], options: 
     _check(trainer, kwargs)
     asked, settings = kwargs.get("resume_from_checkpoint"), trainer.args
     call = Call(settings.output_dir, trainer.model, None if asked is True else asked, asked is True,
-                lambda _: _list(settings.output_dir), _inspect, lambda: _release_0_3.trainer_request(trainer))
+                lambda _: _list(settings.output_dir), _inspect, lambda: release_0_3.trainer_request(trainer))
     training = Training(call, options)
     with contextlib.closing(training), contextlib.ExitStack() as until_loaded:
         start = until_loaded.enter_context(_loading(trainer, training.state)) if training.state else training.checkpoint

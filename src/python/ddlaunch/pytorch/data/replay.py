@@ -14,10 +14,10 @@ from typing import Any
 import torch
 from torch.utils.data import DataLoader, IterableDataset
 
-from . import _random_state
-from ._lines import warn
-from ._progress import heartbeat
-from ._trainer_common import replaced
+from ..._lines import warn
+from ..._progress import heartbeat
+from ..trainers.common import replaced
+from . import random_state
 
 # Only loading the used batches brings back the random state of a loader's workers. It is given up if it takes longer.
 _MAX_REPLAY_SECONDS = 10
@@ -104,7 +104,7 @@ class Epoch:
 
     def __init__(self, loader: Any, depth: int, is_stateful: bool = False) -> None:
         self._loader, self._depth, self._is_stateful = loader, depth, is_stateful
-        self._start = _random_state.capture(), [one.get_state() for one in generators(loader)]
+        self._start = random_state.capture(), [one.get_state() for one in generators(loader)]
         self._before: dict[int, Any] = {}  # the random state before the first fetch and the last ones
         self._states: dict[int, Any] = {}  # likewise the loader's
         self._batches: Iterator[Any] = iter(())
@@ -120,9 +120,9 @@ class Epoch:
         number = self.fetches
         self.fetches += 1
         if number in self._before:
-            _random_state.restore(self._before[number])
+            random_state.restore(self._before[number])
         else:
-            self._before[number] = _random_state.capture()
+            self._before[number] = random_state.capture()
         if self._is_stateful and number > 0 and number not in self._states:
             self._states[number] = copy.deepcopy(self._loader.state_dict())
         if (old := number - self._depth - 1) > 0:
@@ -146,8 +146,8 @@ class Epoch:
 
         def rewind() -> None:
             if position["start"]:
-                self._start = random_state, generator_states = position["start"]
-                _random_state.restore(random_state)
+                self._start = saved_random, generator_states = position["start"]
+                random_state.restore(saved_random)
                 for generator, state in zip(generators(self._loader), generator_states):  # noqa: B905
                     generator.set_state(state)
 

@@ -9,11 +9,11 @@ from typing import Any
 
 import torch
 
-from . import _random_state
-from ._lines import warn_once
-from ._loop_state import get_state, has_state, is_a, set_state
-from ._replay import generators, replay
-from ._tensors import digest
+from ..._lines import warn_once
+from ..state.holders import get_state, has_state, is_a, set_state
+from ..state.tensors import digest
+from . import random_state
+from .replay import generators, replay
 
 
 class Pass:
@@ -31,7 +31,7 @@ class Pass:
 
     def begin(self, had_workers: bool) -> Iterator[Any]:
         if not has_state(self._data):
-            self._start = {"random": _random_state.capture(self._device), "had_workers": had_workers,
+            self._start = {"random": random_state.capture(self._device), "had_workers": had_workers,
                            "iteration": self._data.iteration if hasattr(self._data, "base_dataloader") else None,
                            "sources": [copy.deepcopy(get_state(source)) for source in self._sources()]}
         return self._counted(iter(self._data))
@@ -79,7 +79,7 @@ class Pass:
         if self._start.get("iteration"):  # the epoch, as Accelerate's loader counts it
             self._data.set_epoch(self._start["iteration"])
         if self._start:
-            _random_state.restore(self._start["random"], self._device)
+            random_state.restore(self._start["random"], self._device)
 
     def _after(self, count: int, last_digest: str | None) -> Iterator[Any]:
         expected, found = {0: self._start.get("digest")}, {}

@@ -11,18 +11,20 @@ from typing import Any
 
 import torch
 
-from . import _random_state, _release_0_3
-from ._check import ResumeCheck, configured_rates, warn_of_overruled_rates
-from ._identity import open_training
-from ._lines import quoted_names, say, warn, warn_once
-from ._loop import Progress, refuse
-from ._loop_data import Pass
-from ._loop_source import Statement
-from ._loop_state import State
-from ._loop_watch import StepWatch
-from ._overlap import Overlap
-from ._snapshots import Fact, Snapshot, identity_text
-from ._tensors import read_state
+from ..._identity import open_training
+from ..._lines import quoted_names, say, warn, warn_once
+from ..._snapshots import Fact, Snapshot, identity_text
+from .. import release_0_3
+from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
+from ..data import random_state
+from ..data.position import Pass
+from ..refusal import refuse
+from ..state.holders import State
+from ..state.overlap import Overlap
+from ..state.tensors import read_state
+from ..step_watch import StepWatch
+from .progress import Progress
+from .source import Statement
 
 _MAX_ITEMS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
 _EARLY_SNAPSHOTS = 16
@@ -73,7 +75,7 @@ class Loop:
         self._lost: list[str] = []  # the loop's variables that snapshots do not bring back
         # The ids of the loops' `self` objects, whose attributes are compared one by one.
         self._owner_ids: set[int] = set()
-        self._legacy: _release_0_3.Record | None = None
+        self._legacy: release_0_3.Record | None = None
 
     def run(self, directory: str | os.PathLike, identity: str | None, **options: Any) -> Iterator[Any]:
         self._statements = [self._consumer() or refuse("its result must be used by a for statement")]
@@ -106,7 +108,7 @@ class Loop:
         if identity is not None:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{identity} {model}"))
         elif self._rank == 0:
-            self._legacy = _release_0_3.find(directory, lambda: _release_0_3.loop_request(model, state.held_values()))
+            self._legacy = release_0_3.find(directory, lambda: release_0_3.loop_request(model, state.held_values()))
         if self._legacy:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, self._legacy.identity)
         self._check = ResumeCheck(self._snapshots, self._rank, self._world_size)
@@ -201,7 +203,7 @@ class Loop:
             for statement, variables in zip(self._statements, own["variables"]):  # noqa: B905 (either may be longer)
                 statement.assign(variables)
             if self._rank < snapshot.world_size:  # a further rank would repeat another's random numbers
-                _random_state.restore(own["random"], device)
+                random_state.restore(own["random"], device)
             self._snapshots.mark_loaded()
         if for_good:
             self._pending, self._saved, Progress.may_skip = None, {}, False
@@ -235,7 +237,7 @@ class Loop:
             replicated, own = self._state.capture()
             self._overlap.write(writer.replicated, replicated)
             self._overlap.write(writer.own, {
-                "state": own, "random": _random_state.capture(self._state.device),
+                "state": own, "random": random_state.capture(self._state.device),
                 "variables": [statement.variables(is_last) for statement in self._statements],
                 "lost": self._lost, "rates": configured_rates(self._state.optimizers),
                 "position": {"number": self._number, "passes": self._passes, "data": data_position}})

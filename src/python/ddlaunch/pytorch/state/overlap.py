@@ -23,10 +23,10 @@ from typing import Any
 
 import torch
 
-from ._library import Error
-from ._snapshots import PartWriter, Snapshots, SnapshotWriter
-from ._state_guard import StateGuard
-from ._tensors import fills_its_memory, is_dtensor, write_state
+from ..._library import Error
+from ..._snapshots import PartWriter, Snapshots, SnapshotWriter
+from .guard import StateGuard
+from .tensors import fills_its_memory, is_dtensor, write_state
 
 _MIN_BYTES = 64 * 1024  # checking a smaller tensor costs more than copying it
 _WORD_BYTES = 8

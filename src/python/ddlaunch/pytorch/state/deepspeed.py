@@ -3,8 +3,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ._loop import refuse
-from ._tensors import get_modes, set_modes
+from ..refusal import refuse
+from .tensors import get_modes, set_modes
 
 _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
 _UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers": "mixture of experts",

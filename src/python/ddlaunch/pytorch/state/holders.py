@@ -8,10 +8,10 @@ from typing import Any
 
 import torch
 
-from ._buckets import BucketOrder
-from ._deepspeed import Engine
-from ._loop import refuse
-from ._tensors import get_modes, is_dtensor, set_modes
+from ..refusal import refuse
+from .buckets import BucketOrder
+from .deepspeed import Engine
+from .tensors import get_modes, is_dtensor, set_modes
 
 
 def has_state(value: Any) -> bool:

@@ -1,0 +1,1 @@
+"""Snapshots of PyTorch trainings. Importing this package does not import PyTorch."""

@@ -1,0 +1,1 @@
+"""Keeps a training's position in its data, and its random state."""

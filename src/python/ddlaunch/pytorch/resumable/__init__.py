@@ -1,0 +1,1 @@
+"""resumable(), which finds a loop's position and variables by itself."""

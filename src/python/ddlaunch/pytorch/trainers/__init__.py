@@ -1,0 +1,1 @@
+"""Adapters for Hugging Face's Trainer and for Lightning."""
