@@ -17,7 +17,7 @@ inline constexpr std::uint64_t kMaxSnapshotRanks = std::uint64_t{1} << 24U;
 
 // The greater one is the newer snapshot.
 struct SnapshotId {
-    enum Layout : std::uint8_t { kHasOwnParts = 1, kHasReplicatedPart = 2, kAnyWorldSize = 4 };
+    enum Layout : std::uint8_t { kHasOwnParts = 1, kHasReplicatedPart = 2, kAnyWorldSize = 4, kHasPieces = 8 };
 
     std::uint64_t run = 0;  // above that of every snapshot that its writers saw when they resumed; 0: no snapshot
     std::uint64_t generation = 0;

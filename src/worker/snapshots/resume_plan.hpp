@@ -58,6 +58,7 @@ struct ResumeRules {
     std::uint64_t abandoned_run = 0;            // these three as in TrainingHistory
     std::uint64_t went_back_run = 0;
     std::uint64_t went_back_to = 0;
+    std::string fixed_size_cause{};  // why the state loads only at its own world size; empty: the program has not said
 };
 
 // A rank that takes copies of parts.
