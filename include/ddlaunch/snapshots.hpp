@@ -99,6 +99,7 @@ public:
 
 private:
     friend class Snapshots;
+    friend struct detail::SnapshotsAccess;
     struct State;
     explicit Snapshot(std::shared_ptr<State> state);
     DDLAUNCH_VECTORS void fill(const std::vector<Buffer>& buffers) const;

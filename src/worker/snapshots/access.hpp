@@ -1,11 +1,12 @@
 // The calls of a Snapshots object that only the library's own interfaces make (ddlaunch/detail/training.h says more).
 //
-// Implemented in snapshots.cpp, and called from the training thread.
+// Implemented in snapshots.cpp and snapshot.cpp, and called from the training thread.
 #pragma once
 
 #include <string>
 
 #include "ddlaunch/snapshots.hpp"
+#include "worker/pieces/piece_reader.hpp"
 #include "worker/snapshots/copy_plan.hpp"
 #include "worker/training/start.hpp"
 
@@ -21,6 +22,14 @@ struct SnapshotsAccess {
     [[nodiscard]] static std::string observed(Snapshots& snapshots);
 
     static void expect_sum(Snapshots& snapshots, SnapshotPart part, const ddl::worker::ExpectedSum& sum);
+
+    // ddlaunch/detail/pieces.h describes these.
+    static void use_pieces(Snapshots& snapshots);
+    static void explain_fixed_size(Snapshots& snapshots, std::string cause);
+    static void set_pieces(Snapshots& snapshots, SnapshotPart part, unsigned section,
+                           std::span<const ddl::worker::Piece> pieces);
+    [[nodiscard]] static ddl::worker::PieceReader* pieces(const Snapshot& snapshot);  // null: it is of format 1
+    static void agree_on_fit(Snapshots& snapshots, const std::string& misfit);        // empty: this rank's state fits
 
     static void delay_stop(Snapshots& snapshots);
     static void allow_stop(Snapshots& snapshots);

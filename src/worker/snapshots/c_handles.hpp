@@ -1,11 +1,14 @@
 // What the C interfaces of snapshots share: the handle, and the way from exceptions to statuses.
 //
-// For c_snapshots.cpp and ../training/c_training.cpp.
+// For c_snapshots.cpp, ../pieces/c_pieces.cpp and ../training/c_training.cpp.
 #pragma once
 
+#include <map>
 #include <string>
 #include <utility>
+#include <vector>
 
+#include "ddlaunch/detail/pieces.h"
 #include "ddlaunch/snapshots.h"
 #include "ddlaunch/snapshots.hpp"
 #include "worker/c_calls.hpp"
@@ -14,6 +17,13 @@ struct ddl_snapshots {
     ddlaunch::Snapshots snapshots;
     std::string folder{};    // owns the folder name that the C API has returned last
     std::string observed{};  // owns the text of observations that the C API has returned last
+};
+
+struct ddl_snapshot {
+    ddlaunch::Snapshot snapshot;
+    std::string folder{};
+    std::map<int, std::vector<ddl_piece>> tables{};  // owns the tables that the C API has returned, by rank
+    bool is_misfit = false;
 };
 
 namespace ddl::worker::c {

@@ -1,11 +1,6 @@
 // snapshots.h: each function is one of snapshots.hpp, with its exceptions turned into values.
 #include "worker/snapshots/c_handles.hpp"
 
-struct ddl_snapshot {
-    ddlaunch::Snapshot snapshot;
-    std::string folder{};
-};
-
 namespace {
 
 using ddl::worker::c::need;

@@ -132,7 +132,8 @@ Committer::Action Committer::on_draft_vote(const Values& greatest) {
     candidate_.nonce += ++drafts_;
     candidate_.layout = (all.has_own || !all.has_replicated ? SnapshotId::kHasOwnParts : 0) |
                         (all.has_replicated ? SnapshotId::kHasReplicatedPart : 0) |
-                        (place_.any_world_size ? SnapshotId::kAnyWorldSize : 0);
+                        (place_.any_world_size ? SnapshotId::kAnyWorldSize : 0) |
+                        (place_.uses_pieces ? SnapshotId::kHasPieces : 0);
     if (place_.rank == 0 && !all.step.is_unanimous()) {
         warn_once("steps",
                   concat({"the ranks have taken one of different steps, from ", std::to_string(all.step.least()),
@@ -287,7 +288,8 @@ Committer::Action Committer::fail() {
     return Idle{};
 }
 
-// Every node has the replicated part, and the node's other ranks see to their own parts.
+// Every node has the replicated part, and the node's other ranks see to their own parts. In a snapshot of another world
+// size they have none.
 Committer::Action Committer::hand_over(const std::vector<wire::PartName>& held) {
     if (!is_leaving_ || std::exchange(handed_over_, newest_) == newest_) {
         return Idle{};
@@ -298,7 +300,9 @@ Committer::Action Committer::hand_over(const std::vector<wire::PartName>& held) 
     for (const wire::PartName& name : held) {
         const bool is_of_this_node =
             name.index >= place_.first_on_node && name.index < place_.first_on_node + place_.ranks_on_node;
-        if (name.snapshot == newest_ && name.index != newest_.replicated_index() && !is_of_this_node) {
+        const bool has_owner =
+            newest_.world_size == task_.next.world_size ? is_of_this_node : name.index == place_.rank;
+        if (name.snapshot == newest_ && name.index != newest_.replicated_index() && !has_owner) {
             add_delivery(name);
         }
     }

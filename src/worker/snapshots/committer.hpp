@@ -41,6 +41,7 @@ public:
         std::uint64_t first_on_node = 0;  // that rank speaks to the agent for the node
         std::uint64_t ranks_on_node = 1;
         bool any_world_size = false;
+        bool uses_pieces = false;
     };
     struct Draft {
         std::uint64_t step = 0;

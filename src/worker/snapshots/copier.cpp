@@ -25,7 +25,8 @@ Committer::Place place_of(const SnapshotSession& session) {
     return {.rank = static_cast<std::uint64_t>(world.rank),
             .first_on_node = static_cast<std::uint64_t>(world.rank - world.local_rank),
             .ranks_on_node = static_cast<std::uint64_t>(world.local_world_size),
-            .any_world_size = session.options.any_world_size};
+            .any_world_size = session.options.any_world_size,
+            .uses_pieces = session.uses_pieces};
 }
 
 bool has_data(const SnapshotDraft::Part& part) {
@@ -151,7 +152,7 @@ std::string Copier::seal(const Committer::Seal& order, SnapshotDraft& draft) try
     for (const wire::PartName& name : order.parts) {
         SnapshotDraft::Part& part = draft.parts.at(name.index == name.snapshot.replicated_index() ? 1 : 0);
         StateBuffer buffer = part.buffer ? std::move(*part.buffer) : session_.pool.take(name.index);
-        const std::string trailer = encode_trailer(name, part.bytes, order.taken_at);
+        const std::string trailer = encode_trailer(name, part.bytes, order.taken_at, part.index);
         part.checksum.add(trailer);
         buffer.append(trailer);
         buffer.seal(stamp_of(name.snapshot), part.checksum.value());

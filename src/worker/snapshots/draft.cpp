@@ -30,6 +30,21 @@ bool has_expected_sums(SnapshotDraft::Part& part) {
     return std::ranges::all_of(part.expected, [bytes](const ExpectedSum& sum) { return sum.holds_for(bytes); });
 }
 
+// Appends the sections of format 2, and checksums the whole buffer.
+void append_index(SnapshotDraft::Part& part) {
+    const Result<std::string> table = part.table->encode(part.bytes);
+    if (!table) {
+        throw ddlaunch::CheckpointError(table.error().message);
+    }
+    StateBuffer& buffer = *part.buffer;
+    const std::string block_checksums = checksum_blocks(buffer.data().substr(0, part.bytes), part.checksum);
+    part.checksum.add(buffer.data().substr(part.bytes));
+    part.index = index_of_sections(buffer.size(), *table, block_checksums);
+    const std::string sections = *table + block_checksums;
+    part.checksum.add(sections);
+    buffer.append(sections);
+}
+
 }  // namespace
 
 void refuse_overlap(SnapshotDraft& draft, std::string_view reason) {
@@ -102,7 +117,11 @@ std::uint64_t pack_draft(SnapshotDraft& draft) {
                 part.folder.reset();
             }
             folder_bytes += part.buffer->size() - part.bytes;
-            part.checksum.add(part.buffer->data());
+            if (part.table) {
+                append_index(part);
+            } else {
+                part.checksum.add(part.buffer->data());
+            }
         } catch (const ddlaunch::CheckpointError& error) {
             draft.failure = error.what();
         }

@@ -12,6 +12,7 @@
 #include <optional>
 #include <string>
 
+#include "worker/pieces/piece.hpp"
 #include "worker/snapshots/device_memory.hpp"
 #include "worker/snapshots/slice_loans.hpp"
 #include "worker/snapshots/staging.hpp"
@@ -29,6 +30,8 @@ struct SnapshotDraft {
         CopyPlan plan;  // without a buffer, this rank only helps the node's first rank with it
         std::vector<ExpectedSum> expected;
         std::shared_ptr<SliceLender> lender;
+        std::optional<TableSections> table;  // none: the part is of format 1
+        PartIndex index;
     };
 
     std::uint64_t step = 0;
@@ -52,7 +55,7 @@ void plan_copies(SnapshotDraft::Part& part, const std::vector<std::string_view>&
 // copies are left for the background thread.
 [[nodiscard]] bool prepare_background_copy(SnapshotDraft& draft);
 // The Copier's thread calls it for every draft. Waits for the slices of the node's other ranks, checks the expected
-// sums, moves the files into the buffers, and checksums those. Returns the size of the files.
+// sums, moves the files and tables into the buffers, and checksums those. Returns the size of the files.
 std::uint64_t pack_draft(SnapshotDraft& draft);
 
 }  // namespace ddl::worker

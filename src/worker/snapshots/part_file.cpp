@@ -7,6 +7,7 @@
 #include <cerrno>
 #include <system_error>
 
+#include "worker/pieces/piece.hpp"
 #include "worker/snapshots/part_format.hpp"
 #include "worker/state/buffer.hpp"
 #include "worker/state/checksum.hpp"
@@ -15,15 +16,19 @@ namespace ddl::worker {
 
 Result<void> verify_part_file(const std::string& path, const wire::PartName& name) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    return file ? verify_part_file(file.get(), name) : fail(std::generic_category().message(errno));
+}
+
+Result<void> verify_part_file(int file, const wire::PartName& name) {
     struct stat facts {};
-    if (!file || ::fstat(file.get(), &facts) != 0) {
+    if (::fstat(file, &facts) != 0) {
         return fail(std::generic_category().message(errno));
     }
     const auto size = static_cast<std::size_t>(facts.st_size);
     if (size < kCheckpointHeaderBytes) {
         return fail("it is cut short");
     }
-    void* const start = ::mmap(nullptr, size, PROT_READ, MAP_SHARED, file.get(), 0);
+    void* const start = ::mmap(nullptr, size, PROT_READ, MAP_SHARED, file, 0);
     if (start == MAP_FAILED) {
         return fail(std::generic_category().message(errno));
     }
@@ -38,8 +43,12 @@ Result<void> verify_part_file(const std::string& path, const wire::PartName& nam
     if (header->size != data.size() || header->checksum != checksum_of(data)) {
         return fail(data.size() < header->size ? "it is cut short" : "its content is damaged");
     }
-    if (header->stamp != stamp_of(name.snapshot) || !decode_part(name, data)) {
+    const std::optional<PartContents> contents = decode_part(name, data);
+    if (header->stamp != stamp_of(name.snapshot) || !contents) {
         return fail("it holds another part than its name says");
+    }
+    if (!PieceTable::decode(contents->table, contents->bytes.size())) {
+        return fail("its table is not valid");
     }
     return {};
 }

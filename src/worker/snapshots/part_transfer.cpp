@@ -10,6 +10,7 @@
 #include "base/concat.hpp"
 #include "worker/planned_stop.hpp"
 #include "worker/quiet_thread.hpp"
+#include "worker/snapshots/part_file.hpp"
 #include "worker/snapshots/part_format.hpp"
 
 namespace ddl::worker {
@@ -17,7 +18,15 @@ namespace {
 
 // A request is one of these and the part's name. The last answer to a copy is kHasIt, kIsLeaving or the
 // reason why the part is not held. Before that, kSendIt asks for the bytes, and the last answer may interrupt them.
-enum class PartCall : char { kCopy = 'c', kSurplusCopy = 's', kFromMemory = 'm', kFromDisk = 'd' };
+// A call for ranges goes on as byte_ranges.hpp says.
+enum class PartCall : char {
+    kCopy = 'c',
+    kSurplusCopy = 's',
+    kFromMemory = 'm',
+    kFromDisk = 'd',
+    kRangesFromMemory = 'M',
+    kRangesFromDisk = 'D'
+};
 constexpr std::size_t kPartTextBytes = 256;
 constexpr std::uint64_t kCallersAtOnce = 64;
 constexpr std::string_view kHasIt = "=";
@@ -71,6 +80,31 @@ void send_file(ByteStream& to, int file, const WaitLimit& limit, PacedCopy* pace
     }
 }
 
+// The caller learns of any failure by the end of the connection.
+void serve_ranges(ByteStream& caller, int file, const WaitLimit& limit) {
+    std::string count(wire::kWordBytes, '\0');
+    if (!caller.fill(count, limit)) {
+        return;
+    }
+    std::string rest(range_request_bytes(count).value_or(0), '\0');
+    if (const auto ranges = caller.fill(rest, limit) ? decode_range_request(count + rest) : std::nullopt) {
+        static_cast<void>(read_file_ranges(file, *ranges, [&caller, &limit](std::string_view bytes) {
+            caller.send(bytes, limit);
+            return Result<void>();
+        }));
+    }
+}
+
+// Turns the exceptions of a connection into an error that is_missing.
+Result<void> try_connection(const std::function<void()>& use) try {
+    use();
+    return {};
+} catch (const ddlaunch::CheckpointError& error) {
+    return unexpected(Error{error.what(), true});
+} catch (const ddlaunch::StoreError& error) {
+    return unexpected(Error{error.what(), true});
+}
+
 std::string path_of_part(const AgentParts& agent, const wire::PartName& name) {
     return concat({agent.directory(), "/", wire::to_text(name)});
 }
@@ -78,6 +112,15 @@ std::string path_of_part(const AgentParts& agent, const wire::PartName& name) {
 os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk) {
     return is_on_disk ? os::Fd(::open(path_of_part(agent, name).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC))
                       : agent.get(name);
+}
+
+// Call it right after open_part() has failed.
+std::string why_not_open(const PartSource& source) {
+    return source.is_on_disk ? std::generic_category().message(errno) : "the agent has dropped it";
+}
+
+unexpected<Error> unusable_copy(const AgentParts& agent, const PartSource& source, std::string_view reason) {
+    return fail(concat({place_of_copy(agent, source), " is damaged or cannot be fetched: ", reason}));
 }
 
 Result<Image> checked_image(os::Fd file) try {
@@ -91,7 +134,7 @@ Result<Image> checked_image(os::Fd file) try {
 Result<Image> read_part(SnapshotSession& session, const PartSource& source, const WaitLimit& limit) {
     os::Fd file = open_part(session.agent, source.part, source.is_on_disk);
     if (!file) {
-        return fail(source.is_on_disk ? std::generic_category().message(errno) : "the agent has dropped it");
+        return fail(why_not_open(source));
     }
     if (source.is_on_disk) {
         try {
@@ -185,6 +228,10 @@ void PartServer::serve(ByteStream caller) noexcept try {
         send_file(caller, open_part(session_.agent, *name, call == PartCall::kFromDisk).get(), limit);
         return;
     }
+    if (call == PartCall::kRangesFromMemory || call == PartCall::kRangesFromDisk) {
+        serve_ranges(caller, open_part(session_.agent, *name, call == PartCall::kRangesFromDisk).get(), limit);
+        return;
+    }
     const std::string answer = take_copy(caller, *name, call == PartCall::kSurplusCopy);
     // A rank that has begun to leave meanwhile may not know of this part, and would not hand it on.
     send_text(caller, is_node_leaving() ? std::string(kIsLeaving) : answer, limit);
@@ -273,10 +320,55 @@ Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetc
     if (image && decode_part(source.part, image->bytes().substr(kCheckpointHeaderBytes))) {
         return image;
     }
-    const std::string place = source.is_on_disk ? path_of_part(session.agent, source.part)
+    return unusable_copy(session.agent, source,
+                         image ? "it is another part, or of a newer format" : image.error().message);
+}
+
+std::string place_of_copy(const AgentParts& agent, const PartSource& source) {
+    const std::string place = source.is_on_disk ? path_of_part(agent, source.part)
                                                 : "the copy of " + wire::to_text(source.part) + " in memory";
-    return fail(concat({place, " at rank ", std::to_string(source.rank), " is damaged or cannot be fetched: ",
-                        image ? "it is another part, or of a newer format" : image.error().message}));
+    return concat({place, " at rank ", std::to_string(source.rank)});
+}
+
+Result<void> verify_local_copy(const AgentParts& agent, const PartSource& source) {
+    const os::Fd file = open_part(agent, source.part, source.is_on_disk);
+    const Result<void> intact = file ? verify_part_file(file.get(), source.part) : fail(why_not_open(source));
+    return intact ? intact : unusable_copy(agent, source, intact.error().message);
+}
+
+Result<void> read_local_ranges(const AgentParts& agent, const PartSource& source, std::span<const ByteRange> ranges,
+                               const RangeConsumer& consume) {
+    const os::Fd file = open_part(agent, source.part, source.is_on_disk);
+    if (!file) {
+        return unexpected(Error{why_not_open(source), !source.is_on_disk});
+    }
+    return read_file_ranges(file.get(), ranges, consume);
+}
+
+// Each request has a connection of its own, since an idle one would occupy a thread of the server.
+Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key, const ResumeTask::Fetch& fetch,
+                          std::span<const ByteRange> ranges, const RangeConsumer& consume, const WaitLimit& limit) {
+    std::optional<ByteStream> server;
+    Result<void> result = try_connection([&server, &world, &key, &fetch, ranges, &limit] {
+        const auto& [name, rank, is_on_disk] = fetch.source;
+        const PartCall call = is_on_disk ? PartCall::kRangesFromDisk : PartCall::kRangesFromMemory;
+        server = call_rank(world, key, fetch.contact, rank, "rank " + std::to_string(rank), limit, OnRefusal::kFail);
+        send_text(*server, static_cast<char>(call) + wire::to_text(name), limit);
+        server->send(encode_range_request(ranges), limit);
+    });
+    std::string bytes;
+    for (auto range = ranges.begin(); result && range != ranges.end(); ++range) {
+        bytes.resize(range->size);
+        result = try_connection([&server, &bytes, &limit] {
+            if (!server->fill(bytes, limit)) {
+                throw ddlaunch::CheckpointError("its holder has stopped sending");
+            }
+        });
+        if (result) {
+            result = consume(bytes);
+        }
+    }
+    return result;
 }
 
 }  // namespace ddl::worker

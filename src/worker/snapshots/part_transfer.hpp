@@ -9,6 +9,7 @@
 #include <string>
 #include <thread>
 
+#include "worker/pieces/byte_ranges.hpp"
 #include "worker/snapshots/committer.hpp"
 #include "worker/snapshots/session.hpp"
 #include "worker/state/transfer.hpp"
@@ -58,5 +59,16 @@ struct CopyResult {
 // From this node or another. Error: why that copy is of no use.
 [[nodiscard]] Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetch,
                                        const WaitLimit& limit);
+
+[[nodiscard]] std::string place_of_copy(const AgentParts& agent, const PartSource& source);  // for messages
+[[nodiscard]] Result<void> verify_local_copy(const AgentParts& agent, const PartSource& source);
+
+// These two read ranges of a copy on this node and on another one, and do not verify them. An error is_missing if the
+// copy has left the memory, or if its holder does not deliver.
+[[nodiscard]] Result<void> read_local_ranges(const AgentParts& agent, const PartSource& source,
+                                             std::span<const ByteRange> ranges, const RangeConsumer& consume);
+[[nodiscard]] Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key,
+                                        const ResumeTask::Fetch& fetch, std::span<const ByteRange> ranges,
+                                        const RangeConsumer& consume, const WaitLimit& limit);
 
 }  // namespace ddl::worker

@@ -13,6 +13,7 @@
 #include "worker/snapshots/leavers.hpp"
 #include "worker/snapshots/part_transfer.hpp"
 #include "worker/snapshots/resume_codec.hpp"
+#include "worker/snapshots/resumed_parts.hpp"
 #include "worker/snapshots/staging.hpp"
 #include "worker/state/agreement.hpp"
 
@@ -104,6 +105,20 @@ bool fetch_parts(SnapshotSession& session, Resumed& resumed, ResumeOffer& offer,
     return true;
 }
 
+// False: the offer says what was wrong.
+bool check_parts(const SnapshotSession& session, Resumed& resumed, ResumeOffer& offer, const WaitLimit& limit) {
+    for (const PartSource& source : resumed.task.checks) {
+        limit.check_round();
+        if (const Result<void> intact = verify_local_copy(session.agent, source); !intact) {
+            offer.unusable.push_back(source);
+            offer.damage = intact.error().message;
+            return false;
+        }
+        resumed.is_from_memory = resumed.is_from_memory && !source.is_on_disk;
+    }
+    return true;
+}
+
 void conclude(SnapshotSession& session, Resumed& resumed) {
     const ResumeTask& task = resumed.task;
     for (const std::string& line : task.warnings) {
@@ -137,6 +152,10 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     const ddlaunch::World& world = session.world;
     ResumeOffer offer{static_cast<std::uint64_t>(world.node), std::move(contact)};
     FailedLoads failed = is_first_on_node(world) ? list_node(session, offer, limit) : FailedLoads();
+    rules.uses_pieces = session.uses_pieces;
+    if (rules.uses_pieces && world.rank == 0) {
+        rules.unreadable = last_unreadable_snapshot(session.agent.identity());
+    }
     bool has_waited_for_leavers = false;
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         rules.next = {.generation = world.generation,
@@ -173,7 +192,11 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         if (task.chosen) {
             session.agent.ask(PartAction::kLoading, chosen, -1, failed[task.chosen]);
         }
-        const bool has_parts = fetch_parts(session, resumed, offer, limit);
+        if (store && !task.holders.nodes.empty()) {
+            publish_holders(*store, task);
+        }
+        const bool has_parts =
+            fetch_parts(session, resumed, offer, limit) && check_parts(session, resumed, offer, limit);
         const Exchange::Values worst = exchange.greatest({!has_parts, !resumed.is_from_memory});
         if (worst.front() == 0) {
             resumed.is_from_memory = worst.back() == 0;

@@ -1,4 +1,4 @@
-// A ResumeOffer and a ResumeTask as the store carries them. Pure.
+// A ResumeOffer, a ResumeTask and a HolderMap as the store carries them. Pure.
 //
 // Decoding ignores what follows the record.
 #pragma once
@@ -15,5 +15,7 @@ namespace ddl::worker {
 [[nodiscard]] std::optional<ResumeOffer> decode_resume_offer(std::string_view bytes);
 [[nodiscard]] std::string encode_resume_task(const ResumeTask& task);
 [[nodiscard]] std::optional<ResumeTask> decode_resume_task(std::string_view bytes);
+[[nodiscard]] std::string encode_holder_map(const HolderMap& holders);
+[[nodiscard]] std::optional<HolderMap> decode_holder_map(std::string_view bytes);
 
 }  // namespace ddl::worker

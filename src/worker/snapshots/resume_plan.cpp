@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "worker/pieces/piece_finder.hpp"
 #include "worker/snapshots/holder_choice.hpp"
 #include "worker/snapshots/part_format.hpp"
 #include "worker/snapshots/retention.hpp"
@@ -43,6 +44,12 @@ public:
             }
         }
         return found;
+    }
+
+    void add_to(HolderMap& map, bool is_on_disk) const {
+        for (const auto& [range, ranks] : ranks_) {
+            map.ranges.push_back({range.first, range.second, is_on_disk, ranks});
+        }
     }
 
 private:
@@ -124,6 +131,8 @@ public:
         name_further_snapshot();
         std::vector<ResumeTask> tasks(offers_.size(), common_);
         assign_fetches(tasks);
+        assign_checks(tasks);
+        tasks.front().holders = holder_map();
         tasks.front().outcome = outcome(tasks);
         assign_holders(tasks);
         tasks.front().warnings = warnings_;
@@ -287,6 +296,15 @@ private:
         return nodes_[index_of_node_.at(offers_[rank].node)].ranks.front();
     }
 
+    [[nodiscard]] bool may_read_ranges() const {
+        return rules_.uses_pieces && common_.chosen.has(SnapshotId::kHasPieces) &&
+               common_.chosen.has(SnapshotId::kHasOwnParts);
+    }
+
+    [[nodiscard]] bool reads_only_ranges() const {
+        return may_read_ranges() && common_.chosen.world_size != offers_.size();
+    }
+
     void assign_fetches(std::vector<ResumeTask>& tasks) const {
         const SnapshotId& chosen = common_.chosen;
         for (std::uint64_t rank = 0; rank < tasks.size(); ++rank) {
@@ -295,10 +313,41 @@ private:
             if (chosen.has(SnapshotId::kHasReplicatedPart) && rank == first) {
                 tasks[rank].fetches.push_back(fetch_of(chosen.replicated_index(), first));
             }
-            if (chosen.has(SnapshotId::kHasOwnParts)) {
+            if (chosen.has(SnapshotId::kHasOwnParts) && !reads_only_ranges()) {
                 tasks[rank].fetches.push_back(fetch_of(rank % chosen.world_size, first));
             }
         }
+    }
+
+    // Damage that shows only during the load costs a restart. So a part that is only on disk is verified first, if
+    // possible by the rank that will read most of it. Parts in memory are verified only after such a restart.
+    void assign_checks(std::vector<ResumeTask>& tasks) const {
+        for (std::uint64_t index = 0; reads_only_ranges() && index < common_.chosen.world_size; ++index) {
+            const std::uint64_t reader = proportional_rank(index, common_.chosen.world_size, tasks.size());
+            const PartSource source = fetch_of(index, first_on_node_of(reader)).source;
+            if (source.is_on_disk || common_.chosen == rules_.unreadable) {
+                const auto& ranks = nodes_[index_of_node_.at(offers_[source.rank].node)].ranks;
+                const bool is_with_reader = source.rank == first_on_node_of(reader);
+                tasks[is_with_reader ? reader : ranks[index % ranks.size()]].checks.push_back(source);
+            }
+        }
+    }
+
+    [[nodiscard]] HolderMap holder_map() const {
+        HolderMap map;
+        if (!may_read_ranges()) {
+            return map;
+        }
+        catalogue_.at(common_.chosen).in_memory.add_to(map, false);
+        catalogue_.at(common_.chosen).on_disk.add_to(map, true);
+        for (const NodeRanks& node : nodes_) {
+            const std::uint64_t first = node.ranks.front();
+            map.nodes.push_back({first, offers_[first].contact});
+            if (!reads_only_ranges()) {  // the node is about to fetch its ranks' parts
+                map.ranges.push_back({first, node.ranks.back() + 1, false, {first}});
+            }
+        }
+        return map;
     }
 
     void assign_holders(std::vector<ResumeTask>& tasks) {
@@ -322,7 +371,8 @@ private:
     [[nodiscard]] std::string outcome(const std::vector<ResumeTask>& tasks) const {
         if (common_.chosen) {
             const bool reads_disk = std::ranges::any_of(tasks, [](const ResumeTask& task) {
-                return std::ranges::any_of(task.fetches, [](const auto& fetch) { return fetch.source.is_on_disk; });
+                return std::ranges::any_of(task.checks, &PartSource::is_on_disk) ||
+                       std::ranges::any_of(task.fetches, [](const auto& fetch) { return fetch.source.is_on_disk; });
             });
             return concat({"resuming from ", snapshot_text(common_.chosen), " in ",
                            reads_disk ? std::string_view(rules_.directory) : "memory"});

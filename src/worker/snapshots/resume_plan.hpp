@@ -12,6 +12,7 @@
 
 #include "wire/checkpoint_mark.hpp"
 #include "wire/snapshot_name.hpp"
+#include "worker/snapshots/holder_map.hpp"
 #include "worker/state/load_plan.hpp"
 #include "worker/state/location.hpp"
 
@@ -59,6 +60,8 @@ struct ResumeRules {
     std::uint64_t went_back_run = 0;
     std::uint64_t went_back_to = 0;
     std::string fixed_size_cause{};  // why the state loads only at its own world size; empty: the program has not said
+    bool uses_pieces = false;
+    wire::SnapshotId unreadable{};  // a rank could not read a range of this snapshot in an earlier round
 };
 
 // A rank that takes copies of parts.
@@ -88,10 +91,12 @@ struct ResumeTask {
     // Ranks of other nodes that may get this rank's parts when its node leaves: those whose copies it holds, its
     // holder, and then a rank of each further node. In a job of over 16 nodes those are O(log n) distant ones.
     std::vector<Peer> heirs{};
-    std::string error{};  // if not empty, nothing else counts
+    std::vector<PartSource> checks{};  // copies on this node that the rank verifies, because no rank fetches them whole
+    std::string error{};               // if not empty, nothing else counts
     // Only for rank 0.
     std::vector<std::string> warnings{};
     std::string outcome{};  // a line on where the round starts; empty: at the start of a new training
+    HolderMap holders{};    // empty unless the ranks may read ranges of the chosen snapshot
 };
 
 // The name of a request PartAction::kDisk.

@@ -36,7 +36,8 @@ struct SnapshotSession {
     const std::string named_directory;
     AgentParts agent;
     AgentMemory marks;
-    const std::string key;  // read once, since the program may change its environment while the threads run
+    const std::string key;     // read once, since the program may change its environment while the threads run
+    bool uses_pieces = false;  // is set before the threads start
     PartPool pool{agent};
     LinkPace link;
     std::atomic<bool> is_closing = false;

@@ -5,7 +5,9 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "worker/snapshots/access.hpp"
 #include "worker/snapshots/device_memory.hpp"
+#include "worker/snapshots/resumed_parts.hpp"
 
 namespace ddlaunch {
 namespace {
@@ -26,7 +28,8 @@ std::size_t size_of_all(const std::vector<Buffer>& buffers) {
 
 }  // namespace
 
-Snapshot::State::State(const ddl::worker::SnapshotSession& session, ddl::worker::Resumed& resumed)
+Snapshot::State::State(const ddl::worker::SnapshotSession& session, ddl::worker::Resumed& resumed,
+                       const std::optional<Store>& store, const ddl::worker::WaitLimit& limit)
     : agent(session.agent),
       id(resumed.task.chosen),
       of_round(resumed.task.next),
@@ -36,15 +39,28 @@ Snapshot::State::State(const ddl::worker::SnapshotSession& session, ddl::worker:
     parts[0].image = std::move(resumed.own);
     parts[1].image = std::move(resumed.replicated);
     std::uint64_t taken_at = 0;
-    for (std::uint64_t index = static_cast<std::uint64_t>(session.world.rank) % id.world_size; Part & one : parts) {
+    auto access = std::make_unique<ddl::worker::ResumedParts>(session, resumed.task, store, limit);
+    const auto rank = static_cast<std::uint64_t>(session.world.rank);
+    for (std::uint64_t index = rank % id.world_size; Part & one : parts) {
         if (one.image) {
             const std::string_view data = one.image->bytes().substr(ddl::worker::kCheckpointHeaderBytes);
             one.contents = ddl::worker::decode_part({id, index}, data).value_or(ddl::worker::PartContents());
             taken_at = std::max(taken_at, one.contents.taken_at);
+            access->add_whole(index, one.contents);
         }
         index = id.replicated_index();
     }
-    ddl::worker::publish_snapshot(id.step, taken_at);
+    if (session.uses_pieces && id.has(ddl::wire::SnapshotId::kHasPieces)) {
+        pieces.emplace(std::move(access), id.world_size,
+                       ddl::worker::proportional_rank(rank, of_round.world_size, id.world_size));
+    }
+    if (taken_at > 0) {
+        ddl::worker::publish_snapshot(id.step, taken_at);
+    }
+}
+
+ddl::worker::PieceReader* detail::SnapshotsAccess::pieces(const Snapshot& snapshot) {
+    return snapshot.state_->pieces ? &*snapshot.state_->pieces : nullptr;
 }
 
 Snapshot::Snapshot(std::shared_ptr<State> state) : state_(std::move(state)) {

@@ -7,6 +7,7 @@
 #include <optional>
 
 #include "ddlaunch/snapshots.hpp"
+#include "worker/pieces/piece_reader.hpp"
 #include "worker/snapshots/resume.hpp"
 #include "worker/snapshots/staging.hpp"
 
@@ -19,7 +20,8 @@ struct __attribute__((visibility("hidden"))) Snapshot::State {
         std::unique_ptr<ddl::worker::StagingFolder> folder;
     };
 
-    State(const ddl::worker::SnapshotSession& session, ddl::worker::Resumed& resumed);
+    State(const ddl::worker::SnapshotSession& session, ddl::worker::Resumed& resumed, const std::optional<Store>& store,
+          const ddl::worker::WaitLimit& limit);
 
     [[nodiscard]] Part& part(SnapshotPart which) {
         return parts[which == SnapshotPart::kOwn ? 0 : 1];
@@ -31,7 +33,8 @@ struct __attribute__((visibility("hidden"))) Snapshot::State {
     int local_world_size;
     bool is_from_memory;
     std::array<Part, 2> parts;
-    std::mutex mutex;  // for the folders
+    std::optional<ddl::worker::PieceReader> pieces;  // only if the snapshot and the program use pieces
+    std::mutex mutex;                                // for the folders
 };
 
 }  // namespace ddlaunch

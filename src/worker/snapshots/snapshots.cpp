@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "ddlaunch/report.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/planned_stop.hpp"
 #include "worker/rounds.hpp"
@@ -16,6 +17,7 @@
 #include "worker/snapshots/background_copy.hpp"
 #include "worker/snapshots/deferred_signals.hpp"
 #include "worker/snapshots/device_memory.hpp"
+#include "worker/snapshots/open_load.hpp"
 #include "worker/snapshots/pacer.hpp"
 #include "worker/snapshots/part_eviction.hpp"
 #include "worker/snapshots/part_transfer.hpp"
@@ -100,14 +102,12 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
     }
 
     void note_loaded() noexcept {
+        if (loading && owner == ::getpid()) {
+            loading->close();
+            loading.reset();
+        }
         if (eviction) {
             eviction->on_loaded();
-        }
-        try {
-            if (const ddl::wire::SnapshotId id = std::exchange(loading, {})) {
-                session.agent.ask(PartAction::kLoaded, ddl::wire::to_text(id));
-            }
-        } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the round is over
         }
     }
 
@@ -133,6 +133,17 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
             part.buffer = session.pool.take(index_of(which));
         }
         return &part;
+    }
+
+    // A part whose shards are all empty has a table, but no bytes.
+    void attach_tables() {
+        for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
+            const auto index = static_cast<std::size_t>(part);
+            draft->parts[index].table = tables[index];
+            if (!tables[index].empty()) {
+                open_part(part);
+            }
+        }
     }
 
     // A lack of room only costs the snapshot.
@@ -239,9 +250,13 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
     std::optional<worker::Pacer> pacer;
     std::optional<worker::PartEviction> eviction;
 
+    std::array<worker::TableSections, 2> tables;  // by SnapshotPart
+    std::string fixed_size_cause;
+
     bool has_resumed = false;
-    ddl::wire::SnapshotId next;               // with the last step
-    ddl::wire::SnapshotId loading;            // until the program has gone on from it
+    bool is_due_at_once = false;  // the loaded parts are of another world size, and get no new second holders
+    ddl::wire::SnapshotId next;   // with the last step
+    std::optional<worker::OpenLoad> loading;  // until the program has gone on from it
     ddl::wire::SnapshotId observed_snapshot;  // the last snapshot that was loaded or begun
     bool delays_stop = false;                 // a stop waits for allow_stop() after the next snapshot
     bool is_stop_pending = false;             // that snapshot was the last before a stop
@@ -303,6 +318,7 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
     const worker::Contact contact =
         state.server ? state.server->contact() : worker::Contact{worker::random_word(), 0, 0, {}};
     worker::ResumeRules rules{session.agent.directory(), at_least, session.options.any_world_size};
+    rules.fixed_size_cause = state.fixed_size_cause;
     state.training->restrict(rules);
     worker::Resumed resumed = resume_snapshot(session, contact, store, std::move(rules), limit);
     state.training->commit(resumed.task, store);
@@ -312,18 +328,23 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
     };
     state.has_resumed = true;
     state.next = resumed.task.next;
-    state.loading = state.observed_snapshot = resumed.task.chosen;
+    state.observed_snapshot = resumed.task.chosen;
     state.planned_stop = worker::planned_stop_reached();
     worker::Exchange for_pacer = exchange(state.connect(limit.timeout), "pacer");
-    state.copier.emplace(session, resumed.task, exchange(state.round ? state.connect(limit.timeout) : store, "copier"));
+    const ddl::wire::SnapshotId& chosen = resumed.task.chosen;
+    const std::optional<Store> for_load = session.uses_pieces && chosen ? store : std::nullopt;
+    state.copier.emplace(session, resumed.task,
+                         exchange(state.round || for_load ? state.connect(limit.timeout) : store, "copier"));
     state.eviction.emplace(session);
     state.pacer.emplace(session, *state.copier, std::move(for_pacer));
     ++running_snapshots;
     state.deferred_signals = worker::DeferredSignals::share();
-    if (!state.loading) {
+    if (!chosen) {
         return std::nullopt;
     }
-    const Snapshot snapshot(std::make_shared<Snapshot::State>(session, resumed));
+    state.loading.emplace(session, resumed.task, for_load, limit);
+    state.is_due_at_once = session.uses_pieces && chosen.world_size != state.next.world_size;
+    const Snapshot snapshot(std::make_shared<Snapshot::State>(session, resumed, for_load, limit));
     for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
         session.pool.expect(state.index_of(part), writes(part) ? snapshot.bytes(part).size() : 0);
     }
@@ -355,7 +376,8 @@ bool Snapshots::due(std::uint64_t step) noexcept {
     }
     const std::uint64_t stop = worker::planned_stop_at(step);
     const bool is_stop = stop != 0 && std::exchange(state.planned_stop, stop) != stop;
-    if (!state.pacer->is_due(step) && !is_stop) {
+    const bool is_due_at_once = std::exchange(state.is_due_at_once, false);
+    if (!state.pacer->is_due(step) && !is_stop && !is_due_at_once) {
         return false;
     }
     state.stop_step = is_stop ? std::optional(step) : state.stop_step;
@@ -388,6 +410,7 @@ void Snapshots::begin(std::uint64_t step) {
     const bool was_due = std::exchange(state.due_step, std::nullopt) == step;
     state.stalled_since = SnapshotClock::now() - (called - (was_due ? state.stalled_since : called));
     state.next.step = step;
+    state.is_due_at_once = false;
     state.observed_snapshot = state.next;
     state.taken = std::min(state.taken + 1, kBuffersPerPart + 1);
     const auto now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
@@ -440,6 +463,9 @@ void Snapshots::done() {
     const bool is_before_stop = state.open_draft().is_before_stop;
     try {
         worker::refuse_aborted_results(state.next.step, state.is_enabled);
+        if (state.session.uses_pieces) {
+            state.attach_tables();
+        }
         state.start_planned_copies();
     } catch (const std::exception& error) {
         abandon(error.what());
@@ -527,6 +553,43 @@ std::string SnapshotsAccess::observed(Snapshots& snapshots) {
 
 void SnapshotsAccess::expect_sum(Snapshots& snapshots, SnapshotPart part, const worker::ExpectedSum& sum) {
     snapshots.state_->open_draft().parts[part == SnapshotPart::kOwn ? 0 : 1].expected.push_back(sum);
+}
+
+void SnapshotsAccess::use_pieces(Snapshots& snapshots) {
+    if (!snapshots.state_->has_resumed) {
+        snapshots.state_->session.uses_pieces = true;
+    }
+}
+
+void SnapshotsAccess::explain_fixed_size(Snapshots& snapshots, std::string cause) {
+    snapshots.state_->fixed_size_cause = std::move(cause);
+}
+
+void SnapshotsAccess::set_pieces(Snapshots& snapshots, SnapshotPart part, unsigned section,
+                                 std::span<const worker::Piece> pieces) {
+    Snapshots::State& state = *snapshots.state_;
+    if (!state.session.uses_pieces) {
+        throw std::invalid_argument("snapshots: call use_pieces() before resume()");
+    }
+    for (const worker::Piece& piece : pieces) {
+        if ((piece.kind == worker::PieceKind::kReplicated) != (part == SnapshotPart::kReplicated)) {
+            throw std::invalid_argument(
+                ddl::concat({"snapshots: the piece ", piece.name, " belongs in the other part"}));
+        }
+    }
+    if (const ddl::Result<void> set = state.tables[static_cast<std::size_t>(part)].set(section, pieces); !set) {
+        throw std::invalid_argument("snapshots: " + set.error().message);
+    }
+}
+
+// After the load is closed, the ranks have agreed once already.
+void SnapshotsAccess::agree_on_fit(Snapshots& snapshots, const std::string& misfit) {
+    if (snapshots.state_->loading) {
+        snapshots.state_->loading->agree_on_fit(misfit);
+    } else if (!misfit.empty()) {
+        do_not_retry("snapshots: " + misfit);
+        throw worker::Misfit("snapshots: " + misfit);
+    }
 }
 
 void SnapshotsAccess::delay_stop(Snapshots& snapshots) {

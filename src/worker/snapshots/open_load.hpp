@@ -1,0 +1,36 @@
+// The time between a resume and the moment when the program goes on from the snapshot.
+//
+// The agent holds a worker's failure in that time against the snapshot. Snapshots owns the object, and calls it from
+// the training thread.
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "worker/snapshots/exchange.hpp"
+#include "worker/snapshots/resume_plan.hpp"
+#include "worker/snapshots/session.hpp"
+
+namespace ddl::worker {
+
+class OpenLoad {
+public:
+    // No other thread uses `store`. It is needed only if the program uses pieces, and has several ranks.
+    OpenLoad(const SnapshotSession& session, const ResumeTask& task, const std::optional<ddlaunch::Store>& store,
+             WaitLimit limit);
+
+    // All ranks call it. If one of them passes a text, it ends the job and throws Misfit on all.
+    void agree_on_fit(const std::string& misfit);
+    // Tells the agent that the load has succeeded. Where other nodes may still read from this one, it then waits until
+    // all ranks have called it.
+    void close() noexcept;
+
+private:
+    const SnapshotSession& session_;
+    wire::SnapshotId id_;  // none after a misfit
+    std::optional<ddlaunch::Store> store_;
+    Exchange exchange_;
+    WaitLimit limit_;
+};
+
+}  // namespace ddl::worker
