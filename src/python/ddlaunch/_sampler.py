@@ -37,6 +37,23 @@ class Sampler:
     def seek(self, position: int) -> None:
         self._raw.position = unsigned("the position", position)
 
+    def position_after(self, position: int, samples: int | None = None) -> int:
+        """The position so many samples after `position`, but at most the end of that epoch. None: that end."""
+        left = self._raw.samples - position % self._raw.samples
+        return position + (left if samples is None else min(samples, left))
+
+    def state_dict(self) -> dict[str, int]:
+        return {"position": self.position}
+
+    def load_state_dict(self, state: dict[str, int]) -> None:
+        self.seek(state["position"])
+
+    load_resized = load_state_dict  # the position holds at any world size
+
+    @property
+    def full_batch_size(self) -> int:
+        return self._raw.batch_size
+
     @property
     def batch_size(self) -> int:
         """Of the current batch, on all ranks together. The last batch of an epoch can be smaller than the others."""

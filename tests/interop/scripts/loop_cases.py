@@ -18,6 +18,7 @@ import traceback
 import types
 import weakref
 from pathlib import Path
+from unittest import mock
 
 import ddlaunch
 import torch
@@ -210,7 +211,7 @@ LOADERS = {
     "shuffled": lambda: DataLoader(Noisy(), 2, shuffle=True),
     "own_generator": lambda: DataLoader(Noisy(), 2, shuffle=True, generator=torch.Generator().manual_seed(5)),
     "workers": lambda: DataLoader(Noisy(), 2, shuffle=True, num_workers=1),
-    "persistent_workers": lambda: DataLoader(PLAIN, 2, shuffle=True, num_workers=1, persistent_workers=True),
+    "persistent_workers": lambda: DataLoader(Noisy(), 2, shuffle=True, num_workers=1, persistent_workers=True),
     "list": lambda: list(PLAIN.split(2)),
 }
 for name, make in LOADERS.items():
@@ -238,7 +239,7 @@ with contextlib.suppress(ImportError):
     from accelerate.data_loader import prepare_data_loader
     for seedable in (False, True):
         made = epochs(lambda seedable=seedable: prepare_data_loader(
-            DataLoader(PLAIN, 1, shuffle=True), num_processes=2, process_index=0, use_seedable_sampler=seedable))
+            DataLoader(Noisy(), 1, shuffle=True), num_processes=2, process_index=0, use_seedable_sampler=seedable))
         made.__name__ = f"epochs_accelerate_{seedable}"
         exact(9)(made)
 
@@ -419,7 +420,7 @@ def a_long_replay_is_cut_short():
     loop = epochs(lambda: DataLoader(PLAIN, 2, shuffle=True, num_workers=1))
     expected, points, _ = run(loop)
     clock = types.SimpleNamespace(monotonic=itertools.count(1, 20).__next__)
-    with _replay.replaced(_replay, "time", clock):
+    with mock.patch.object(_replay, "time", clock):
         logged, _, said = run(loop, points[6])
     assert logged == expected[points[6].logged:] and "without loading" in said
 
@@ -564,7 +565,7 @@ def a_resume_names_the_input_or_the_rate_that_differs():
 
 @case
 def workers_that_draw_other_numbers_are_seen_without_a_second_step():
-    loop = epochs(lambda: DataLoader(Noisy(), 2, num_workers=1, persistent_workers=True))
+    loop = epochs(lambda: DataLoader(Noisy(), 2, num_workers=1, worker_init_fn=lambda _: random.seed()))
     point = run(loop)[1][-3]
     del point.observed[1:]
     run(loop, point)
@@ -573,10 +574,8 @@ def workers_that_draw_other_numbers_are_seen_without_a_second_step():
 
 
 @case
-def a_random_batch_that_was_fetched_ahead_is_not_called_exact():
-    from accelerate.data_loader import prepare_data_loader
-
-    loop = epochs(lambda: prepare_data_loader(DataLoader(Noisy(), 2)))
+def a_batch_that_has_changed_is_not_called_exact():
+    loop = epochs(lambda: [PLAIN, PLAIN, PLAIN * random.SystemRandom().random(), PLAIN])
     point = run(loop)[1][2]
     del point.observed[1:]
     assert "batch 2" in run(loop, point)[2] and verdicts[0][0] == _check.Verdict.UNCHECKED, (lines, verdicts)

@@ -1,1 +1,9 @@
-"""Keeps a training's position in its data, and its random state."""
+"""Keeps a training's position in its data, and its random state. docs/reference/data.md has the rules.
+
+batches, loop_pass, trainer_epoch   adapt a Pass to ddlaunch.Batches, resumable() and the trainers
+resize                              turns a position into one for another number of ranks
+position                            Pass: one pass over a loader, which tells its position and continues from one
+start, replay, fingerprint          rewind a pass, read its batches again, and compare them
+own_state                           uses a loader's own state_dict() instead
+loader, division, workers           what is known of the loaders of PyTorch and other libraries
+"""

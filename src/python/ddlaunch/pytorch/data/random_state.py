@@ -1,9 +1,16 @@
-"""The state of a process's global random generators: Python's, NumPy's, and PyTorch's on the CPU and an accelerator."""
+"""The state of random generators as plain values, and new streams for ranks that join a training.
+
+The global generators are Python's, NumPy's, and PyTorch's on the CPU and on an accelerator.
+"""
 from __future__ import annotations
 
+import contextlib
+import hashlib
 import importlib
 import random
+import struct
 import sys
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -12,24 +19,117 @@ _ACCELERATORS = ("cuda", "xpu")
 
 
 def capture(device: torch.device | None = None) -> dict[str, Any]:
-    """Imports and initialises nothing. `device` is the training's, if that may not be the current one."""
-    state = {"python": random.getstate(), "torch": torch.get_rng_state()}
+    """Returns the global state. Imports and initialises nothing.
+
+    `device` is the training's, if that may not be the current one."""
+    state = {"python": get_state(random), "torch": torch.get_rng_state()}
     if numpy_random := sys.modules.get("numpy.random"):
-        state["numpy"] = numpy_random.get_state(legacy=False)
-    for kind in _ACCELERATORS:
-        if hasattr(torch, kind) and getattr(torch, kind).is_initialized():
-            state[kind] = getattr(torch, kind).get_rng_state(_device_of(kind, device))
+        state["numpy"] = get_state(numpy_random)
+    for kind in _accelerators_in_use():
+        state[kind] = getattr(torch, kind).get_rng_state(_device_of(kind, device))
     return state
 
 
 def restore(state: dict[str, Any], device: torch.device | None = None) -> None:
-    random.setstate(state["python"])
+    set_state(random, state["python"])
     torch.set_rng_state(state["torch"])
     if "numpy" in state:
-        importlib.import_module("numpy.random").set_state(state["numpy"])
+        set_state(importlib.import_module("numpy.random"), state["numpy"])
     for kind in _ACCELERATORS:
         if kind in state:
             getattr(torch, kind).set_rng_state(state[kind], _device_of(kind, device))
+
+
+@contextlib.contextmanager
+def preserved(device: torch.device | None = None) -> Iterator[None]:
+    """Undoes what the block does to the global generators."""
+    state = capture(device)
+    try:
+        yield
+    finally:
+        restore(state, device)
+
+
+def branch(step: int, rank: int, device: torch.device | None = None) -> None:
+    """Does what branch_generator() does, for all global generators."""
+    for generator in (random, torch.default_generator, sys.modules.get("numpy.random")):
+        if generator is not None:
+            branch_generator(generator, step, rank)
+    for kind in _accelerators_in_use():
+        module, place = getattr(torch, kind), _device_of(kind, device)
+        with module.device(place):
+            module.manual_seed(_seed(module.get_rng_state(place), step, rank))
+
+
+def branch_generator(generator: Any, step: int, rank: int) -> None:
+    """Moves a generator to a new stream, which depends on its state, the step and the rank.
+
+    The step keeps a rank that joins for a second time from repeating its numbers."""
+    seed = _seed(get_state(generator), step, rank)
+    if isinstance(generator, torch.Generator):
+        generator.manual_seed(seed)
+    elif hasattr(generator, "getstate"):
+        generator.seed(seed)
+    else:
+        kind = getattr(sys.modules["numpy.random"], get_state(generator)["bit_generator"])
+        set_state(generator, kind(seed).state)
+
+
+def is_generator(value: Any) -> bool:
+    kinds: tuple[type, ...] = (torch.Generator, random.Random)
+    if numpy_random := sys.modules.get("numpy.random"):
+        kinds += (numpy_random.Generator, numpy_random.RandomState)
+    return isinstance(value, kinds) and not isinstance(value, random.SystemRandom)
+
+
+def get_state(generator: Any) -> Any:
+    """Long rows of numbers become bytes, which a snapshot stores faster."""
+    if isinstance(generator, torch.Generator):
+        return generator.get_state()
+    if hasattr(generator, "getstate"):
+        version, words, gauss = generator.getstate()
+        return version, struct.pack(f"<{len(words)}I", *words), gauss
+    if hasattr(generator, "get_state"):
+        return _without_arrays(generator.get_state(legacy=False))
+    return _without_arrays(generator.bit_generator.state)
+
+
+def set_state(generator: Any, state: Any) -> None:
+    """Also takes the generator's own form of its state, which release 0.3.0 has stored."""
+    if isinstance(generator, torch.Generator):
+        generator.set_state(state)
+    elif hasattr(generator, "setstate"):
+        version, words, gauss = state
+        if isinstance(words, bytes):
+            words = struct.unpack(f"<{len(words) // 4}I", words)
+        generator.setstate((version, words, gauss))
+    elif hasattr(generator, "set_state"):
+        generator.set_state(_with_arrays(state))
+    else:
+        generator.bit_generator.state = _with_arrays(state)
+
+
+def _without_arrays(state: Any) -> Any:
+    if isinstance(state, dict):
+        return {key: _without_arrays(value) for key, value in state.items()}
+    return (state.tobytes(), state.dtype.str) if isinstance(state, sys.modules["numpy"].ndarray) else state
+
+
+def _with_arrays(state: Any) -> Any:
+    if isinstance(state, dict):
+        return {key: _with_arrays(value) for key, value in state.items()}
+    return sys.modules["numpy"].frombuffer(*state).copy() if isinstance(state, tuple) else state
+
+
+def _seed(state: Any, step: int, rank: int) -> int:
+    """The rank is added and not hashed: PyTorch's CPU generator uses only 32 bits, in which hashes could collide."""
+    text = repr((state.tolist() if isinstance(state, torch.Tensor) else state, step))
+    return int.from_bytes(hashlib.sha256(text.encode()).digest()[:7], "little") + rank
+
+
+def _accelerators_in_use() -> list[str]:
+    known = [kind for kind in _ACCELERATORS if hasattr(torch, kind)]
+    return [kind for kind in known if getattr(torch, kind).is_initialized()]
 
 
 def _device_of(kind: str, device: torch.device | None) -> torch.device:

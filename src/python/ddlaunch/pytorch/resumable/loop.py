@@ -17,7 +17,7 @@ from ..._snapshots import Fact, Snapshot, identity_text
 from .. import release_0_3
 from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
 from ..data import random_state
-from ..data.position import Pass
+from ..data.loop_pass import LoopPass
 from ..refusal import refuse
 from ..state.holders import State
 from ..state.overlap import Overlap
@@ -166,14 +166,14 @@ class Loop:
             yield from self._pass(self._steps)
 
     def _pass(self, data: Iterable[Any]) -> Iterator[Any]:
-        position = Pass(data, self._state.device)
+        position = LoopPass(data, self._state.device)
         if self._pending:
             items = position.resume(self._saved["data"], self._pending.world_size, self._world_size)
             Progress.skipped += position.index
             if position.mismatch:
                 self._check.on_replay_mismatch(position.mismatch, is_lasting=position.has_workers)
         else:
-            items = position.begin(had_workers=self._step >= 0)
+            items = position.begin()
         self._restore()
         for item in items:
             self._offer(functools.partial(position.capture, item))

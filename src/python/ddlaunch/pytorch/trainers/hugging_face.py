@@ -25,7 +25,7 @@ from transformers.trainer_callback import ExportableState
 from ..._lines import warn
 from ..._progress import heartbeat
 from .. import release_0_3
-from ..data.replay import Epoch, moved
+from ..data.trainer_epoch import Epoch, moved
 from ..state.tensors import set_modes
 from .common import Call, Training, check_replicated, job_size, length, refuse, replaced
 from .own_checkpoints import OwnCheckpoint, Remarks, modified
@@ -190,7 +190,7 @@ class _Callback(transformers.TrainerCallback):
         fetched = self._fetch(self._epoch, *more, **named)
         if fetched[0] and is_complete:
             # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
-            position = self._epoch.position(self._epoch.fetches - before)
+            position = self._epoch.position_before(self._epoch.fetches - before)
             self._training.offer(trainer.state.global_step, fetched[0][0], lambda: self._collect(position),
                                  trainer.model, force=self._has_saved)
             self._has_saved = False
@@ -208,7 +208,7 @@ class _Callback(transformers.TrainerCallback):
         self._restore_callbacks()  # they have seen this epoch begin twice
         if self._training.state:
             set_modes(self._trainer.model, *self._training.state["modes"])
-        self._epoch.resume(self._position, is_first_epoch=self._epoch_number == 0)
+        self._epoch.resume_at(self._position, is_first_epoch=self._epoch_number == 0)
         self._position = None
 
     def on_epoch_end(self, args: Any, state: Any, control: Any, **_: Any) -> None:

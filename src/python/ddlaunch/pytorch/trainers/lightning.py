@@ -22,7 +22,7 @@ from ..._library import Error
 from ..._progress import heartbeat
 from ..._report import do_not_retry
 from .. import release_0_3
-from ..data.replay import Epoch, moved
+from ..data.trainer_epoch import Epoch, moved
 from ..state.tensors import set_modes
 from .common import Call, Training, check_replicated, length, refuse, replaced
 from .own_checkpoints import OwnCheckpoint, Remarks, modified
@@ -223,7 +223,7 @@ class _Hooks:
         batch = trainer.fit_loop.epoch_loop.batch_progress.current.ready if self._unused == 1 else position["batch"]
         if position and position["loader"] is not None and self._training.old_world_size != trainer.world_size:
             position, batch = None, 0  # another rank's state would give wrong data
-        self._epoch.resume(moved(position, batch), is_first_epoch=trainer.current_epoch == 0)
+        self._epoch.resume_at(moved(position, batch), is_first_epoch=trainer.current_epoch == 0)
         yield from self._epoch
 
     def on_train_batch_start(self, trainer: Any, module: Any, batch: Any, *_: Any) -> None:
@@ -233,7 +233,7 @@ class _Hooks:
         if trainer.global_step == self._step:  # gradients are being accumulated
             return
         self._step = trainer.global_step
-        if position := self._epoch.position(self._unused):
+        if position := self._epoch.position_before(self._unused):
             is_taken = self._training.offer(self._step, {"batch": batch}, lambda: self._collect(position), module,
                                             force=self._has_saved)
             if is_taken and trainer.received_sigterm:  # Lightning would first train this batch, which would be lost

@@ -1,0 +1,225 @@
+"""ddlaunch.Batches: a loader that counts its epochs and batches, and continues where it was."""
+from __future__ import annotations
+
+import copy
+import itertools
+from collections.abc import Callable, Iterator
+from typing import Any, NoReturn
+
+from ..._library import Error
+from ..._lines import warn
+from ..._report import do_not_retry
+from . import own_state, random_state, resize, start
+from .loader import Loader, is_of_datasets
+from .position import Layout, Pass, Position, describe, index_of, skipping
+from .skipping import StandIn, serve_accelerate
+
+
+class Batches(StandIn):
+    """Gives the batches of `loader`, and has their position as its state. Each pass over it is one epoch.
+
+        data = ddlaunch.Batches(loader)
+        training = ddlaunch.Training("run", model=model, optimizer=optimizer, data=data)
+        for epoch in range(data.epoch, epochs):
+            for index, batch in enumerate(data, data.index):
+                ...
+                training.step_done()
+
+    `epoch` is the number of the first epoch. Attributes that this class lacks, such as `sampler`, are the loader's.
+    """
+
+    loader: Any = None
+    epoch = 0
+    mismatch = ""  # says what a resumed pass has found changed; empty: nothing
+    on_continue: Callable[[], None] | None = None  # is called when a resumed pass has found its position
+    _pass: Pass | None = None
+    _pending: Position | None = None  # where the next pass begins, if not at its start
+    _resumed: Position | None = None  # where the current pass began
+    _has_trained = False              # whether a pass has ended that was no mere look at the first batch
+    _looks = _expected_looks = 0      # such looks before the first epoch: in this process, and before the restart
+
+    def __init__(self, loader: Any, epoch: int = 0) -> None:
+        if not hasattr(loader, "__iter__") and not hasattr(loader, "__getitem__"):
+            raise TypeError(f"Batches needs a loader or another iterable, not a {type(loader).__name__}")
+        self.loader, self.epoch = loader, epoch
+        serve_accelerate()
+
+    @property
+    def index(self) -> int:
+        """The number of batches of this epoch that the program has got."""
+        if self._pass:
+            return self._pass.index
+        return index_of(self._pending) if self._pending else 0
+
+    @property
+    def is_at_last_batch(self) -> bool:
+        return self._pass is not None and self._pass.index == self._pass.layout.get("length")
+
+    @property
+    def fixed_size_cause(self) -> str | None:
+        """Says why the position does not load at another world size. None: it does."""
+        return resize.obstacle(Loader(self.loader))
+
+    def __iter__(self) -> Iterator[Any]:
+        self._end_pass(is_complete=False)
+        loader = Loader(self.loader)
+        current = Pass(loader)
+        if not self._pending:
+            current.begin()
+        elif not self._pending["start"]:  # the program skips batches
+            current.resume(self._pending)
+        else:
+            self._continue(current, self._pending)
+        self._pass, self._resumed, self._pending = current, self._pending, None
+        return self._batches(loader, current)
+
+    def endless(self) -> Iterator[Any]:
+        """Returns an iterator over all further epochs, which calls set_epoch() on samplers and data sets.
+
+            batches = data.endless()
+            for step in range(training.step, steps):
+                batch = next(batches)
+        """
+        def begin() -> Iterator[Any]:
+            for part in Loader(self.loader).parts.values():
+                if hasattr(part, "set_epoch"):
+                    part.set_epoch(self.epoch)
+            return iter(self)
+
+        def later_epochs() -> Iterator[Any]:
+            while first := list(itertools.islice(batches := begin(), 1)):
+                yield first.pop()
+                yield from batches
+
+        return itertools.chain(begin(), later_epochs())
+
+    def skip_first_batches(self, count: int) -> Batches:
+        """Begins the next pass at this index, as for the program's own checkpoint. A loaded position wins."""
+        self._end_pass(is_complete=False)
+        if count and not self._pending:
+            self._pending = skipping(count)
+        return self
+
+    def state_dict(self) -> dict[str, Any]:
+        """Counts each batch that the program has got as done. The global random state is not restored from it."""
+        position = self._pass.position() if self._pass else self._pending
+        return {"epoch": self.epoch, "is_in_pass": position is not None, "position": position or self._between_passes(),
+                "looks": max(self._looks, self._expected_looks)}
+
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        loader, position = Loader(self.loader), state["position"]
+        is_in_order = "order" in position["layout"] or loader.sampler
+        if is_in_order and resize.is_divided_differently(loader, position):
+            self.load_resized(state)
+        else:
+            resize.announce_global_batch(loader, position)
+            self._load(loader, state, position)
+
+    def load_resized(self, state: dict[str, Any]) -> None:
+        """Loads the state that rank 0 had at another world size. All ranks call it."""
+        loader = Loader(self.loader)
+        position = resize.carried_over(loader, state["position"])
+        if position is None:
+            cause = resize.obstacle(loader) or "the sampler or the number of samples has changed too"
+            _refuse(f"the position in the data does not load at another world size or batch size: {cause}")
+        resize.announce_global_batch(loader, state["position"])
+        self._load(loader, state, position)
+
+    def __len__(self) -> int:
+        """Stays the same during a pass, also with ddlaunch's Sampler."""
+        layout = self._pending["layout"] if self._pending else Layout()
+        if self._pass:
+            layout = self._pass.layout
+        return layout.get("length") or len(self.loader)
+
+    def __bool__(self) -> bool:
+        return True  # a stream has no length to decide that by
+
+    def __getattr__(self, name: str) -> Any:
+        if name == "worker_init_fn":  # only code that copies a loader reads it
+            _refuse("a loader that is built from its attributes would lose the position; to skip batches, call its "
+                    "skip_first_batches(), and otherwise wrap the finished loader")
+        if name.startswith("__"):
+            raise AttributeError(name)
+        return getattr(self.loader, name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        if hasattr(type(self), name):
+            super().__setattr__(name, value)
+        else:
+            setattr(self.loader, name, value)
+
+    def _batches(self, loader: Loader, current: Pass) -> Iterator[Any]:
+        try:
+            while self._pass is current:
+                _move_sampler(loader, current, current.fetches)
+                yield next(current)
+        except StopIteration:
+            self._end_pass(is_complete=True)
+        except GeneratorExit:  # the program has left its loop
+            if self._pass is current:
+                self._end_pass(is_complete=False)
+        else:
+            raise Error("Batches: this iterator is from before another pass or a load; make it after Training(), and "
+                        "use `.loader` for passes that do not train")
+
+    def _continue(self, current: Pass, position: Position) -> None:
+        with random_state.preserved():
+            current.resume(position)
+        self.mismatch = current.mismatch
+        if self.on_continue:
+            self.on_continue()
+        elif self.mismatch:
+            warn(f"the data has changed since its state was saved: {self.mismatch}")
+
+    def _end_pass(self, is_complete: bool) -> None:
+        ended, self._pass = self._pass, None
+        if ended is None:
+            return
+        fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
+        # A resumed pass can be left after one batch in earnest, so it is a look only if the program has had one before.
+        may_be_look = not self._resumed or self._looks < self._expected_looks
+        is_look = not is_complete and (fetches == 0 or (fetches == 1 and may_be_look))
+        if "sampler" in ended.start:
+            _move_sampler(Loader(self.loader), ended, 0 if is_look else None)
+        if is_look:
+            self._pending = self._resumed
+            if fetches and not self._has_trained:
+                self._looks += 1
+        else:
+            self.epoch += 1
+            self._has_trained = True
+
+    def _between_passes(self) -> Position:
+        loader = Loader(self.loader)
+        position = Position(batch=0, start=start.capture(loader, None), layout=describe(loader))
+        keeper = own_state.keeper(loader)
+        # The state of these is that of the last pass, which a new pass does not depend on.
+        begins_anew = loader.is_of_torchdata or is_of_datasets(keeper)
+        if keeper is not None and not begins_anew:
+            position["loader"] = copy.deepcopy(keeper.state_dict())
+        return position
+
+    def _load(self, loader: Loader, state: dict[str, Any], position: Position) -> None:
+        self.epoch, self._expected_looks = state["epoch"], state["looks"]
+        self._pass = self._pending = None
+        if state["is_in_pass"]:
+            self._pending = position
+            if loader.sampler and "sampler" in position["start"]:
+                loader.sampler.seek(position["start"]["sampler"])  # the program may read the sampler's epoch
+            return
+        with random_state.preserved():
+            start.rewind(loader, position["start"], None)
+        if position.get("loader") is not None:
+            own_state.load(loader, position["loader"])
+
+
+def _move_sampler(loader: Loader, current: Pass, batches: int | None) -> None:
+    """Does what advance() does, whether or not the program calls that too."""
+    if loader.sampler:
+        loader.sampler.seek(resize.sampler_position(loader, current.start, current.layout, batches))
+
+
+def _refuse(reason: str) -> NoReturn:
+    do_not_retry(f"Batches: {reason}")
+    raise Error(f"Batches: {reason}")

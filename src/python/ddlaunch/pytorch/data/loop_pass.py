@@ -1,0 +1,87 @@
+"""A pass under resumable(), which takes a snapshot after a batch is fetched and before it is trained on."""
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator
+from typing import Any
+
+import torch
+from torch.utils.data import RandomSampler, SubsetRandomSampler, WeightedRandomSampler
+
+from ..._lines import warn_once
+from ..refusal import refuse
+from . import random_state, release_0_3, resize
+from .loader import Loader
+from .position import Pass, Position, describe, index_of, skipping
+from .start import Start
+
+
+def fixed_size_cause(data: Any) -> str | None:
+    """Data with a length can at least go on at the same share of its epoch."""
+    loader = Loader(data)
+    return resize.obstacle(loader) if loader.length() is None else None
+
+
+class LoopPass:
+    def __init__(self, data: Any, device: torch.device | None) -> None:
+        self._loader = Loader(data)
+        self._pass = Pass(self._loader, device)
+        self.index = 0  # of the first item that the loop gets
+        self.has_workers = self._loader.has_workers
+
+    @property
+    def mismatch(self) -> str:
+        return self._pass.mismatch
+
+    def begin(self, skipped: int = 0) -> Iterator[Any]:
+        if skipped:
+            self._pass.resume(skipping(skipped))
+        else:
+            self._pass.begin()
+        return self._pass
+
+    def capture(self, item: Any) -> dict[str, Any]:
+        """The item is saved too, since a loader's own state cannot go back before it."""
+        return {"item": item, "after": self._pass.position()}
+
+    def resume(self, saved: dict[str, Any], old_world_size: int, world_size: int) -> Iterator[Any]:
+        """Changes the random state."""
+        loader, current = self._loader, self._pass
+        after = saved["after"] if "after" in saved else release_0_3.loop_position(loader, saved)
+        before = after.copy()
+        before["batch"] -= 1
+        if old_world_size == world_size and not self._has_other_batches(after):
+            current.resume(after)
+            self.index = index_of(before)
+            if "sampler" in current.start:
+                loader.sampler.seek(resize.sampler_position(loader, current.start, current.layout, before["batch"]))
+            return itertools.chain([saved["item"]], current)
+        resize.announce_global_batch(loader, before)
+        current.resume(resize.carried_over(loader, before) or self._at_the_same_share(before, old_world_size))
+        self.index = current.index
+        return current
+
+    def _has_other_batches(self, position: Position) -> bool:
+        # The length of ddlaunch's Sampler is that of the rest of the epoch.
+        has_other_length = not self._loader.sampler and position["layout"]["length"] != self._loader.length()
+        return has_other_length or resize.is_divided_differently(self._loader, position)
+
+    def _at_the_same_share(self, position: Position, old_world_size: int) -> Position:
+        layout, begin = describe(self._loader), position["start"].copy()
+        length, old_length = layout["length"], position["layout"]["length"]
+        if length is None or not old_length:
+            refuse(f"the position in data without a length holds only for world size {old_world_size} and the batch "
+                   "size that it had; launch with those, or start anew with --resume=never")
+        batch = index_of(position) * length // old_length
+        warn_once(f"the data is divided differently now, so this pass continues at batch {batch}; an unknown sampler "
+                  "may repeat or miss samples")
+        if layout["rank"] >= old_world_size:
+            if "workers" in begin:
+                begin["workers"] = []
+            sampler = getattr(self._loader.batch_sampler, "sampler", None)
+            if type(sampler) in (RandomSampler, SubsetRandomSampler, WeightedRandomSampler):
+                begin = Start(epochs=begin.get("epochs", {}))  # or this rank would draw an old rank's order
+                self._loader.generators.restore(position.get("generators", {}))
+                for generator in self._loader.generators.by_path.values():
+                    random_state.branch_generator(generator, batch, layout["rank"])
+        return Position(batch=batch, start=begin)

@@ -1,0 +1,62 @@
+"""Converts the positions that release 0.3.0 has stored. It listed a loader's parts in a fixed order, without names."""
+from __future__ import annotations
+
+from typing import Any
+
+import torch
+
+from .fingerprint import Fingerprint
+from .loader import Loader, has_state
+from .position import Layout, Position
+from .start import Start
+
+
+def loop_position(loader: Loader, saved: dict[str, Any]) -> Position:
+    """Returns the position after the item that resumable() has saved."""
+    old, begin = saved["start"], Start()
+    if old:
+        begin = _start(loader, old["random"], _sources(loader.outer), old["sources"])
+        if old["had_workers"]:
+            begin["workers"] = []
+        if old.get("iteration"):
+            begin["epochs"] = {"wrapper0": old["iteration"]}
+    position = Position(batch=saved["index"] + 1, start=begin, layout=Layout(length=saved["length"]),
+                        loader=saved["state"])
+    # The random state of the last fetches was not stored. That matters only if later batches were loaded in them.
+    if loader.has_workers or loader.wrappers or not loader.is_indexed():
+        position["digests"] = {saved["index"]: Fingerprint(saved["item"]).digest()}
+    return position
+
+
+def trainer_start(loader: Loader, saved: tuple[Any, Any]) -> Start:
+    return _start(loader, saved[0], _generators(loader.outer), saved[1])
+
+
+def _start(loader: Loader, random: dict[str, Any], sources: list[Any], states: list[Any]) -> Start:
+    by_id = dict(zip(map(id, sources), states))  # noqa: B905 (a sampler may make its generator later)
+
+    def by_path(parts: dict[str, Any]) -> dict[str, Any]:
+        return {path: by_id[id(part)] for path, part in parts.items() if id(part) in by_id}
+
+    return Start(random=random, generators=by_path(loader.generators.by_path), states=by_path(loader.parts))
+
+
+def _sources(data: Any) -> list[Any]:
+    batches = getattr(data, "batch_sampler", None)
+    owners = [data, getattr(data, "dataset", None), getattr(data, "sampler", None), batches,
+              getattr(batches, "sampler", None)]
+    sources = []
+    for owner in owners:
+        for one in (owner, getattr(owner, "generator", None)):
+            if isinstance(one, torch.Generator) or has_state(one):
+                sources.append(one)
+    return sources + _generators(data)
+
+
+def _generators(source: Any) -> list[Any]:
+    found = [source.generator] if isinstance(getattr(source, "generator", None), torch.Generator) else []
+    for name in ("sampler", "batch_sampler"):
+        sampler = getattr(source, name, None)
+        if sampler is not None and sampler is not source:
+            found += _generators(sampler)
+    return found

@@ -1,0 +1,406 @@
+"""ddlaunch.Batches and the passes of resumable(), without a launcher.
+
+Prints {case: "" or its traceback} as JSON. Arguments select the cases whose names contain them.
+"""
+import contextlib
+import copy
+import functools
+import itertools
+import json
+import os
+import random
+import sys
+import traceback
+import types
+from unittest import mock
+
+import accelerate
+import data_loaders as loaders
+import ddlaunch
+import numpy as np
+import torch
+from accelerate import skip_first_batches
+from data_loaders import Augmented, draw
+from ddlaunch import _lines
+from ddlaunch.pytorch.data import loop_pass, random_state, replay
+from ddlaunch.pytorch.data.batches import Batches
+from ddlaunch.pytorch.data.loader import Loader
+from torch.utils.data import DataLoader, DistributedSampler
+
+CASES, lines = {}, []
+EPOCHS = 3
+
+
+def case(function):
+    CASES[function.__name__] = function
+
+
+def new_process(rank=0, size=1):
+    os.environ.update(RANK=str(rank), WORLD_SIZE=str(size))
+    for seed in (torch.default_generator.manual_seed, random.seed, np.random.seed):
+        seed(0)
+
+
+def clock(seconds_per_batch):
+    return mock.patch.object(replay, "time", types.SimpleNamespace(
+        monotonic=itertools.count(1, seconds_per_batch).__next__))
+
+
+@contextlib.contextmanager
+def refused(words):
+    try:
+        yield
+    except ddlaunch.Error as error:
+        assert words in str(error), error
+    else:
+        raise AssertionError("not refused")
+
+
+def stored(value):
+    """Returns a copy, and checks that it needs no pickle."""
+    if type(value) is dict:
+        return {key: stored(item) for key, item in value.items()}
+    if type(value) in (list, tuple):
+        return type(value)(map(stored, value))
+    assert value is None or type(value) in (bool, int, float, str, bytes, torch.Tensor), type(value)
+    return value.clone() if type(value) is torch.Tensor else value
+
+
+def set_epoch(data, epoch):
+    sampler = getattr(Loader(data.loader).base, "sampler", None)
+    if isinstance(sampler, DistributedSampler):
+        sampler.set_epoch(epoch)
+
+
+class Run:
+    """One process's life, with a snapshot after each step."""
+
+    def __init__(self, make, loop, snapshot=None):
+        new_process()
+        self.data, self.log, self.snapshots = Batches(make()), [], []
+        if snapshot:
+            self.log = list(snapshot.log)
+            self.data.load_state_dict(stored(snapshot.data))
+            self.data.on_continue = functools.partial(random_state.restore, snapshot.random)
+            self.data.on_continue()
+        loop(self, self.data)
+        self.mismatch = self.data.mismatch
+        del self.data  # ends the workers
+
+    def train(self, batch, *values):
+        self.log.append((batch.tolist(), *values, draw(), getattr(self.data, "end_of_dataloader", None)))
+
+    def step_done(self):
+        self.snapshots.append(types.SimpleNamespace(data=stored(self.data.state_dict()), log=list(self.log),
+                                                    random=stored(random_state.capture())))
+
+
+def epochs(run, data, limit=None, looks=False):
+    for epoch in range(data.epoch, EPOCHS):
+        set_epoch(data, epoch)
+        draw()
+        if looks:
+            next(iter(data))
+        for index, batch in enumerate(data, data.index):
+            if index == limit:
+                break
+            run.train(batch, epoch, index)
+            if not (looks and data.is_at_last_batch):  # as under Training; no batch would be left to look at
+                run.step_done()
+        run.log.append(("validation", draw()))
+
+
+def short_epochs(run, data):
+    epochs(run, data, limit=3)
+
+
+def one_step_for_each_epoch(run, data):
+    for epoch in range(data.epoch, EPOCHS):
+        for batch in data:
+            run.train(batch, epoch)
+        run.step_done()
+
+
+def own_iterator(run, data):
+    batches = iter(data)
+    while len(run.log) < 18:
+        noise = draw()
+        if (batch := next(batches, None)) is None:
+            set_epoch(data, data.epoch)
+            batches = iter(data)
+            batch = next(batches)
+        run.train(batch, noise)
+        run.step_done()
+
+
+def endless(run, data):
+    batches = data.endless()
+    while len(run.log) < 18:
+        noise = draw()
+        run.train(next(batches), noise, data.epoch)
+        run.step_done()
+
+
+def resumes_exactly(make, loop, chosen=slice(None)):
+    """Each resume starts from a snapshot that the one before it has taken."""
+    whole = latest = Run(make, loop)
+    for left in range(len(whole.snapshots), 0, -1)[chosen]:
+        latest = Run(make, loop, latest.snapshots[-left])
+        assert (latest.log, latest.mismatch) == (whole.log, ""), (loop, len(whole.snapshots) - left, latest.mismatch)
+
+
+def gives_the_loaders_batches(make):
+    def read(wrap):
+        new_process()
+        loader, log = make(), []
+        data, sampler = wrap(loader), Loader(loader).sampler
+        for batch in itertools.chain(data, data):
+            log.append((batch.tolist(), draw(), sampler and (sampler.batch_size, sampler.advance())))
+        return log
+
+    assert read(Batches) == read(lambda loader: loader)
+
+
+def at_one_size(make):
+    gives_the_loaders_batches(make)
+    resumes_exactly(make, epochs, slice(17))
+    for loop in (short_epochs, one_step_for_each_epoch, own_iterator):
+        resumes_exactly(make, loop, slice(1, None, 4))
+    assert not lines, lines
+
+
+def with_workers(make):
+    gives_the_loaders_batches(make)
+    resumes_exactly(make, epochs, slice(10, None, 8))
+    resumes_exactly(make, short_epochs, slice(7, 8))
+
+
+@case
+def other_loops():
+    make = loaders.AT_ONE_SIZE["distributed"]
+    resumes_exactly(make, endless)
+    resumes_exactly(make, functools.partial(epochs, looks=True), slice(1, None, 3))
+    resumes_exactly(make, functools.partial(epochs, looks=True, limit=3))
+    resumes_exactly(lambda: loaders.shuffled(**loaders.PERSISTENT), one_step_for_each_epoch, slice(1, 2))
+    assert not list(Batches([]).endless())
+
+
+def launch(make, samples, batch, size, steps, state, is_resized):
+    """Returns each epoch's samples in the order of the steps, and the ranks' states after `steps`."""
+    logs, states = [], []
+    for rank in range(size):
+        new_process(rank, size)
+        data, log = Batches(make(range(samples), batch, rank, size)), []
+        assert data.fixed_size_cause is None, data.fixed_size_cause
+        if state:
+            data.load_resized(stored(state[0])) if is_resized else data.load_state_dict(stored(state[rank]))
+        while data.epoch < EPOCHS and len(log) < steps:
+            set_epoch(data, data.epoch)
+            length, index, batches = len(data), data.index, iter(data)
+            for one in itertools.islice(batches, steps - len(log)):
+                index += 1
+                log.append((data.epoch, one.tolist()))
+            assert len(log) == steps or index == length, (index, length)
+        logs.append(log)
+        states.append(stored(data.state_dict()))
+    assert len({tuple(epoch for epoch, _ in log) for log in logs}) == 1, "the ranks' numbers of batches differ"
+    return [(step[0][0], [sample for _, share in step for sample in share]) for step in zip(*logs)], states  # noqa: B905
+
+
+def at_any_size(make, seeds=range(8), pads=True):
+    for seed in seeds:
+        chance, steps, state, size = random.Random(seed), [], None, 0
+        samples = chance.randint(20, 50)
+        while not state or state[0]["epoch"] < EPOCHS:
+            old_size, size = size, chance.choice([size or 1, 1, 2, 3, 4])
+            batch, count = chance.randint(1, 3), chance.randint(0, 6)
+            more, state = launch(make, samples, batch, size, count, state, size != old_size)
+            steps += more
+        for epoch in range(EPOCHS):
+            *earlier, last = [step for number, step in steps if number == epoch]
+            used = [sample for step in earlier for sample in step]
+            assert len(set(used)) == len(used) < samples and {*used, *last} == set(range(samples)), (seed, epoch)
+            assert pads or len(used + last) == samples, (seed, epoch)
+
+
+@case
+def persistent_workers_at_another_size():
+    workers = {"num_workers": 1, "persistent_workers": True}
+    for make in (loaders.sharded(workers=workers),
+                 functools.partial(loaders.distributed, kind=loaders.StatefulDataLoader, **workers)):
+        before, state = launch(make, 12, 2, 1, 8, None, False)
+        after, _ = launch(make, 12, 2, 2, 99, state, True)
+        used = [(epoch, sample) for epoch, step in before + after for sample in step]
+        assert sorted(used) == list(itertools.product(range(EPOCHS), range(12)))
+
+
+@case
+def padding_and_another_global_batch_are_announced():
+    _, state = launch(loaders.distributed, 24, 2, 3, 1, None, False)
+    launch(loaders.distributed, 24, 3, 2, 1, state, True)
+    assert not lines, lines
+    launch(loaders.distributed, 24, 2, 4, 1, state, True)
+    assert "repeats 2 " in lines[0] and "was 6 samples and is 8" in lines[1], lines
+    steps, _ = launch(functools.partial(loaders.distributed, drop_last=True), 24, 2, 4, 3, state, True)
+    assert "drops 2 " in lines[2] and [epoch for epoch, _ in steps] == [0, 0, 1], lines
+    with refused("number of samples"):
+        launch(loaders.distributed, 25, 2, 4, 1, state, True)
+
+
+class Reversed(DistributedSampler):
+    def __iter__(self):
+        return reversed(list(super().__iter__()))
+
+
+@case
+def what_cannot_be_carried_over_says_so_first():
+    for loader, word in ((DataLoader(loaders.Stream()), "stream"), (loaders.shuffled(), "RandomSampler"),
+                         (loaders.distributed(range(8), 1, 0, 2, sampler=Reversed), "Reversed"), ([1, 2], "list")):
+        data = Batches(loader)
+        assert word in data.fixed_size_cause
+        assert (loop_pass.fixed_size_cause(loader) is None) == (word != "stream")
+        batches = iter(data)
+        next(batches)
+        with refused(word):
+            Batches(loader).load_resized(data.state_dict())
+
+
+def resized_loop(make, old_size, fetches, size):
+    """Returns what each rank gets under resumable() after a resize."""
+    new_process(0, old_size)
+    old = loop_pass.LoopPass(make(0, old_size), None)
+    saved = old.capture(list(itertools.islice(old.begin(), fetches))[-1])
+    rests = []
+    for rank in range(size):
+        new_process(rank, size)
+        random_state.branch(fetches, rank)
+        batches = loop_pass.LoopPass(make(rank, size), None).resume(stored(saved), old_size, size)
+        rests.append([int(batch) for batch in batches])
+    return rests
+
+
+@case
+def resumable_also_resizes_what_only_has_a_length():
+    assert resized_loop(lambda rank, size: range(rank, 12, size), 3, 3, 2) == [[6, 8, 10], [7, 9, 11]]
+    first, second = resized_loop(lambda *_: DataLoader(range(30), shuffle=True), 1, 3, 2)
+    assert len(first) == len(second) == 28 and first != second
+    rests = resized_loop(functools.partial(loaders.distributed, range(11), 1), 3, 2, 2)
+    assert sorted(rests[0] + rests[1]) == sorted(list(DistributedSampler(range(11), 1, 0, seed=4))[3:])
+    with refused("world size 2"):
+        resized_loop(lambda *_: DataLoader(loaders.Stream()), 2, 3, 1)
+
+
+@case
+def a_position_of_release_0_3_loads():
+    def make():
+        return DataLoader(range(9), shuffle=True, generator=torch.Generator().manual_seed(1))
+
+    loader = make()
+    list(loader)
+    start = {"random": {"python": random.getstate(), "torch": torch.get_rng_state(),
+                        "numpy": np.random.get_state(legacy=False)},
+             "had_workers": True, "iteration": None, "sources": [loader.generator.get_state()] * 6}
+    batches = list(loader)
+    saved = {"index": 5, "item": batches[5], "length": 9, "start": start, "state": None}
+    assert list(loop_pass.LoopPass(make(), None).resume(saved, 1, 1)) == batches[5:]
+
+
+@case
+def done_batches_are_not_loaded_again():
+    for name, most in (("shuffled", 6), ("accelerate", 7), ("torchdata", 0)):
+        make = loaders.AT_ONE_SIZE[name]
+        snapshot = Run(make, epochs).snapshots[6]
+        Augmented.loads = 0
+        Run(make, lambda _, data: iter(data), snapshot)
+        assert Augmented.loads <= most, (name, Augmented.loads)
+    with clock(20):  # a replay would print a line
+        resumes_exactly(loaders.rows, epochs, slice(6, 7))
+        resumes_exactly(lambda: loaders.StatefulDataLoader(range(8), num_workers=1), epochs, slice(22, 23))
+    assert not lines, lines
+
+
+@case
+def a_slow_replay_has_a_line_and_takes_the_shortcut_that_there_is():
+    for name, seconds, words in (("stream", 0.5, "to find"), ("stream", 20, "cannot jump"),
+                                 ("stateful stream", 20, "state_dict() instead"), ("prefetcher", 20, "skips them")):
+        lines.clear()
+        with clock(seconds):
+            resumes_exactly(loaders.AT_ONE_SIZE[name], epochs, slice(6, 8))
+        assert len(lines) == 2 and words in lines[0], lines
+
+
+@case
+def other_data_is_noticed():
+    snapshot = Run(lambda: list(torch.arange(8)), epochs).snapshots[4]
+    assert "batch 4" in Run(lambda: list(torch.arange(8) * 2), epochs, snapshot).mismatch
+    assert "after 3 batches" in Run(lambda: list(torch.arange(3)), epochs, snapshot).mismatch
+
+
+@case
+def accelerate_skips_first_batches():
+    accelerator = accelerate.Accelerator(cpu=True)
+
+    def loop(run, data):
+        for batch in accelerator.skip_first_batches(data, 3):
+            run.train(batch)
+            run.step_done()
+
+    for make in (loaders.AT_ONE_SIZE["accelerate"], lambda: loaders.accelerated(DataLoader(loaders.Stream(), 2))):
+        resumes_exactly(make, loop)
+        new_process()
+        expected = [(batch.tolist(), draw()) for batch in accelerator.skip_first_batches(make(), 3)]
+        assert [entry[:2] for entry in Run(make, loop).log] == expected
+    with refused("skip_first_batches"):
+        skip_first_batches(Batches(make()), 3)
+
+
+@case
+def an_iterator_from_before_a_load_is_refused():
+    data = Batches(range(5))
+    batches = iter(data)
+    data.load_state_dict(data.state_dict())
+    with refused("after Training"):
+        next(batches)
+
+
+@case
+def new_ranks_get_streams_of_their_own():
+    named = [torch.Generator(), random.Random(0), np.random.default_rng(0), np.random.RandomState(0),
+             np.random.Generator(np.random.Philox(0))]
+
+    def numbers(*place):
+        new_process()
+        first, *others = generators = copy.deepcopy(named)
+        if place:
+            random_state.branch(*place)
+            for generator in generators:
+                random_state.branch_generator(generator, *place)
+        return [*draw(), torch.rand((), generator=first).item(), *[one.random() for one in others]]
+
+    streams = [numbers(), numbers(5, 1), numbers(5, 2), numbers(6, 1)]
+    assert all(len(set(column)) == len(streams) for column in zip(*streams))  # noqa: B905
+    assert numbers(5, 1) == streams[1]
+
+
+for check, kinds in ((at_one_size, loaders.AT_ONE_SIZE), (with_workers, loaders.WITH_WORKERS),
+                     (at_any_size, loaders.AT_ANY_SIZE)):
+    CASES.update({f"{check.__name__}: {name}": functools.partial(check, make) for name, make in kinds.items()})
+CASES["at_any_size: sampler"].keywords["pads"] = False
+
+
+def outcome(function):
+    lines.clear()
+    _lines.warn_once.cache_clear()
+    new_process()
+    try:
+        with clock(0):
+            function()
+    except Exception:
+        return traceback.format_exc()
+    return ""
+
+
+if __name__ == "__main__":
+    _lines.library = types.SimpleNamespace(ddl_tell_user=lambda _, line: lines.append(line.decode()))
+    wanted = [name for name in CASES if any(word in name for word in sys.argv[1:] or [""])]
+    print(json.dumps({name: outcome(CASES[name]) for name in wanted}))

@@ -1,0 +1,17 @@
+"""The position in the data, at the same and at another world size. One process plays all ranks."""
+import json
+from pathlib import Path
+
+import pytest
+from harness.fixtures import python_package
+from harness.repeats import in_release
+
+SCRIPTS = Path(__file__).resolve().parent / "scripts"
+
+
+@pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")])
+def test_loaders_of_many_kinds_continue_where_they_were(run, request, python):
+    env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1"}
+    cases = run([request.getfixturevalue(python), SCRIPTS / "data_cases.py"], env=env)
+    outcomes = json.loads(cases.expect(0, 240).out.splitlines()[-1])
+    assert outcomes and not any(outcomes.values()), {name: text for name, text in outcomes.items() if text}
