@@ -48,7 +48,7 @@ def snapshot_way(way, size):
         buffers = buffers_of(size)
         return lambda step: snapshots.take(step, *buffers), lambda: settle(snapshots)
     import torch
-    from ddlaunch.pytorch.state.tensors import write_state
+    from ddlaunch.pytorch.state.payload import write_state
 
     state = tensors_of(size, 1024 if way == "many-tensors" else 64)
 

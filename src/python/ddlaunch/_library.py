@@ -43,6 +43,12 @@ class RawExpectedSum(ctypes.Structure):
     _fields_ = [(name, c_uint64) for name in ("offset", "size", "sum")]
 
 
+class RawPiece(ctypes.Structure):
+    _fields_ = [("name", c_char_p), ("type", c_char_p), ("element_bytes", c_uint64), ("kind", ctypes.c_uint32),
+                ("dimensions", ctypes.c_uint32),
+                *((name, c_void_p) for name in ("global_shape", "shape", "offsets", "order")), ("position", c_uint64)]
+
+
 class RawTrainingChoice(ctypes.Structure):
     _fields_ = [*((name, c_int) for name in ("is_finished", "is_new", "is_of_release_0_3",
                                              "is_directory_used_by_others", "goes_back")), ("remarks", c_char_p)]
@@ -129,6 +135,15 @@ _SIGNATURES = {
     "ddl_snapshot_read": (c_int, [c_void_p, c_int, c_size_t, POINTER(RawPart), c_size_t]),
     "ddl_snapshot_folder": (c_char_p, [c_void_p, c_int]),
     "ddl_snapshot_free": (None, [c_void_p]),
+    "ddl_snapshots_use_pieces": (None, [c_void_p]),
+    "ddl_snapshots_explain_fixed_size": (None, [c_void_p, c_char_p]),
+    "ddl_snapshots_set_pieces": (c_int, [c_void_p, c_int, ctypes.c_uint, POINTER(RawPiece), c_size_t]),
+    "ddl_snapshots_agree_on_fit": (c_int, [c_void_p, c_char_p]),
+    "ddl_snapshot_has_pieces": (c_int, [c_void_p]),
+    "ddl_snapshot_pieces": (c_int, [c_void_p, c_int, POINTER(POINTER(RawPiece)), POINTER(c_size_t)]),
+    "ddl_snapshot_check": (c_int, [c_void_p, c_int, POINTER(RawPiece), c_size_t]),
+    "ddl_snapshot_load": (c_int, [c_void_p, c_int, POINTER(RawPiece), POINTER(c_void_p), c_size_t]),
+    "ddl_snapshot_is_misfit": (c_int, [c_void_p]),
     "ddl_sampler_batch_size": (c_uint64, [POINTER(RawSampler)]),
     "ddl_sampler_indices": (c_size_t, [POINTER(RawSampler), c_int, c_int, POINTER(c_uint64), c_size_t]),
     "ddl_heartbeat": (None, []),

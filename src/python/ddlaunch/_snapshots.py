@@ -94,7 +94,8 @@ class Snapshot:
     """What resume() has found: `step`, `world_size`, `from_memory`, and the parts `own` and `replicated`."""
 
     def __init__(self, raw: ctypes.c_void_p) -> None:
-        handle = _Handle(raw)
+        self._handle = handle = _Handle(raw)
+        self.has_pieces: bool = library.ddl_snapshot_has_pieces(handle) != 0
         self.step: int = library.ddl_snapshot_step(handle)
         self.world_size: int = library.ddl_snapshot_world_size(handle)
         self.from_memory: bool = library.ddl_snapshot_from_memory(handle) != 0

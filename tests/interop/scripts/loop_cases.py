@@ -28,7 +28,7 @@ from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch.data import replay as _replay
 from ddlaunch.pytorch.resumable import loop as _loop_run
 from ddlaunch.pytorch.resumable.progress import Progress
-from ddlaunch.pytorch.state import tensors as _tensors
+from ddlaunch.pytorch.state import payload as _tensors
 from torch import nn
 from torch.utils.data import DataLoader
 

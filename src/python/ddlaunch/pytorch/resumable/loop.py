@@ -21,7 +21,7 @@ from ..data.loop_pass import LoopPass
 from ..refusal import refuse
 from ..state.holders import State
 from ..state.overlap import Overlap
-from ..state.tensors import read_state
+from ..state.payload import read_state
 from ..step_watch import StepWatch
 from .progress import Progress
 from .source import Statement

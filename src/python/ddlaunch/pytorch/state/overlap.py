@@ -26,11 +26,11 @@ import torch
 from ..._library import Error
 from ..._snapshots import PartWriter, Snapshots, SnapshotWriter
 from .guard import StateGuard
-from .tensors import fills_its_memory, is_dtensor, write_state
+from .payload import write_state
+from .tensors import PLAIN_TYPES, fills_its_memory, local_of
 
 _MIN_BYTES = 64 * 1024  # checking a smaller tensor costs more than copying it
 _WORD_BYTES = 8
-_PLAIN_TYPES = (torch.Tensor, torch.nn.Parameter)
 _is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda: False)
 
 
@@ -44,7 +44,7 @@ class _Watched:
     version: int
 
     def is_untouched(self) -> bool:
-        return self.tensor._version == self.version and _local(self.tensor).data_ptr() == self.memory[0]
+        return self.tensor._version == self.version and local_of(self.tensor).data_ptr() == self.memory[0]
 
     def needs_sum(self) -> bool:
         return not self.key[1] or self.tensor.is_cuda
@@ -97,10 +97,34 @@ class Overlap:
             self._trial = list(zip(parameters, _sums_of(parameters)))  # noqa: B905 (strict needs Python 3.10)
             self._has_had_trial = True
 
+    def has_work_in(self, part: PartWriter) -> bool:
+        """Whether this rank writes the part, or helps to copy it."""
+        return part.is_wanted or bool(self._candidates)
+
     def write(self, part: PartWriter, state: Any) -> None:
         """As write_state(). All ranks call it for the replicated part too, and so share its copying."""
-        if part.is_wanted or self._candidates:
-            write_state(part, state, functools.partial(self._write_memory, part))
+        if self.has_work_in(part):
+            write_state(part, state, functools.partial(self.write_memory, part))
+
+    def write_memory(self, part: PartWriter, blocks: Sequence[tuple[int, int]]) -> None:
+        """Appends blocks, given as addresses and sizes. Those that are watched tensors are copied later."""
+        summed: list[_Watched] = []
+        places = []
+        for is_candidate, group in itertools.groupby(blocks, self._candidates.__contains__):
+            run, offset = list(group), part.tell()
+            if not is_candidate:
+                part.write_memory(run)
+                continue
+            part.write_memory_async(run)
+            for address, size in run:
+                watched = self._candidates[address, size]
+                self._copying.append(watched)
+                if part.is_wanted and watched.needs_sum():
+                    summed.append(watched)
+                    places.append((offset, size))
+                offset += size
+        if summed:  # the writes have waited for all streams of the device
+            part._expect_sums([(*place, total) for place, total in zip(places, _sums_of(summed))])  # noqa: B905
 
     def settle(self) -> None:
         """Waits for the copy, and lets its snapshot count unless a tensor has changed."""
@@ -158,25 +182,6 @@ class Overlap:
                 watched.append(_Watched(key, tensor, memory, tensor._version))
         return watched
 
-    def _write_memory(self, part: PartWriter, blocks: Sequence[tuple[int, int]]) -> None:
-        summed: list[_Watched] = []
-        places = []
-        for is_candidate, group in itertools.groupby(blocks, self._candidates.__contains__):
-            run, offset = list(group), part.tell()
-            if not is_candidate:
-                part.write_memory(run)
-                continue
-            part.write_memory_async(run)
-            for address, size in run:
-                watched = self._candidates[address, size]
-                self._copying.append(watched)
-                if part.is_wanted and watched.needs_sum():
-                    summed.append(watched)
-                    places.append((offset, size))
-                offset += size
-        if summed:  # the writes have waited for all streams of the device
-            part._expect_sums([(*place, total) for place, total in zip(places, _sums_of(summed))])  # noqa: B905
-
     def _end_trial(self) -> None:
         trial, self._trial = self._trial, []
         for watched, total in trial:
@@ -214,18 +219,10 @@ def _is_capturing_a_graph() -> bool:
     return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
 
 
-def _local(value: Any) -> Any:
-    """This rank's shard of a distributed tensor, or else the value itself."""
-    if type(value) in _PLAIN_TYPES or not is_dtensor(value):
-        return value
-    with torch.no_grad():
-        return value.to_local()
-
-
 def _memory_of(value: Any) -> tuple[int, int] | None:
     """The address and the size of a tensor that is worth copying later, and that can be checked."""
-    tensor = _local(value)
-    if type(tensor) not in _PLAIN_TYPES:
+    tensor = local_of(value)
+    if type(tensor) not in PLAIN_TYPES:
         return None
     size = tensor.numel() * tensor.element_size()
     if size < _MIN_BYTES or tensor.is_inference() or not fills_its_memory(tensor):
@@ -238,6 +235,6 @@ def _sums_of(watched: list[_Watched]) -> list[int]:
     """The wrapping sum of each tensor's 64-bit words. All are started before the first is read from its device."""
     sums = []
     for one in watched:
-        tensor = _local(one.tensor).detach()
+        tensor = local_of(one.tensor).detach()
         sums.append(tensor.as_strided((tensor.numel(),), (1,)).view(torch.int64).sum())
     return [one.item() % 2**64 for one in sums]

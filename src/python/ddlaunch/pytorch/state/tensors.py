@@ -1,75 +1,15 @@
-"""Picklable state with PyTorch's tensors as one part of a snapshot.
-
-A part holds the sizes of two pickles, the pickles, and then the tensors' memory, which is copied once, from where it
-lies. The first pickle describes the tensors; the second is the state, with a number in place of each tensor.
-"""
+"""What the other modules need to know about a tensor: where its memory is, and how its elements lie there."""
 from __future__ import annotations
 
-import ctypes
 import functools
-import hashlib
-import io
-import pickle
-import struct
 import sys
-from collections.abc import Callable
+from collections.abc import Sequence
 from typing import Any
 
 import torch
 
-from ..._snapshots import REPLICATED, PartReader, PartWriter
-
-_MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
-_SIZES = struct.Struct("<QQ")
-_ADDRESSABLE = ("cpu",) if torch.version.hip else ("cpu", "cuda")  # the devices whose memory the library can copy
-
-
-def write_state(part: PartWriter, state: Any,
-                write_memory: Callable[[list[tuple[int, int]]], None] | None = None) -> None:
-    """Once for a part. Equal states give equal bytes in the replicated part, which nodes compare.
-
-    `write_memory` appends the tensors' memory in place of the part's method."""
-    with torch.no_grad():
-        try:
-            pickler = _Pickler(state, without_memo=part._part == REPLICATED)
-        except (ValueError, RecursionError):  # the state refers to itself
-            pickler = _Pickler(state, without_memo=False)
-    layout, memory = _layout(pickler.tensors)
-    table = _Pickler(layout, without_memo=True).data
-    part.write(_SIZES.pack(len(table), len(pickler.data)) + table + pickler.data)
-    (write_memory or part.write_memory)(memory)
-
-
-def read_state(part: PartReader, device: torch.device | None = None) -> Any:
-    """The state, in memory of its own. An accelerator's tensors go to `device`, or else to the current one."""
-    table_size, state_size = _SIZES.unpack_from(part.data)
-    state_start = _SIZES.size + table_size
-    shapes, views = pickle.loads(part.data[_SIZES.size:state_start])
-    blocks = _read_blocks(part, state_start + state_size, shapes, device)
-    tensors = [blocks[block].as_strided(shape, stride, offset).detach().requires_grad_(requires_grad)
-               for block, offset, shape, stride, requires_grad in views]
-
-    class Unpickler(pickle.Unpickler):
-        def find_class(self, module: str, name: str) -> Any:
-            module = __name__ if module == _MODULE_IN_RELEASE_0_3 else module
-            is_tensor = (module, name) == (__name__, _tensor.__name__)
-            return tensors.__getitem__ if is_tensor else super().find_class(module, name)
-
-    try:
-        return Unpickler(io.BytesIO(part.data[state_start:state_start + state_size])).load()
-    finally:
-        tensors.clear()  # a class is only freed by the garbage collector
-
-
-def digest(state: Any) -> str | None:
-    """Equal for equal small states, such as batches. None for what cannot be pickled."""
-    try:
-        pickler = _Pickler(state, without_memo=True)
-    except (pickle.PicklingError, AttributeError, TypeError, ValueError, RecursionError):
-        return None
-    copies = [tensor.detach().cpu().contiguous() for tensor in pickler.tensors]
-    memory = [ctypes.string_at(one.data_ptr(), one.numel() * one.element_size()) for one in copies]
-    return hashlib.sha256(b"".join([pickler.data, *memory])).hexdigest()
+ADDRESSABLE = ("cpu",) if torch.version.hip else ("cpu", "cuda")  # the devices whose memory the library can copy
+PLAIN_TYPES = (torch.Tensor, torch.nn.Parameter)
 
 
 def get_modes(model: torch.nn.Module) -> tuple[list[bool], list[bool]]:
@@ -90,104 +30,80 @@ def is_dtensor(value: Any) -> bool:
 
 def fills_its_memory(tensor: torch.Tensor) -> bool:
     """Whether the tensor is exactly one block of memory that the library can copy."""
-    return _is_strided(tensor) and _is_addressable(tensor) and _span(tensor) == tensor.numel()
+    return is_strided(tensor) and is_addressable(tensor) and span_of(tensor) == tensor.numel()
 
 
-def _is_strided(tensor: torch.Tensor) -> bool:
+def is_strided(tensor: torch.Tensor) -> bool:
     return tensor.layout == torch.strided and not (tensor.is_quantized or tensor.is_meta or tensor.is_nested)
 
 
-def _is_addressable(tensor: torch.Tensor) -> bool:
+def is_addressable(tensor: torch.Tensor) -> bool:
     """Whether the library can read the tensor's values from its memory."""
-    return _device_type(tensor.device) in _ADDRESSABLE and not (tensor.is_conj() or tensor.is_neg())
+    return device_type(tensor.device) in ADDRESSABLE and not (tensor.is_conj() or tensor.is_neg())
 
 
 @functools.lru_cache
-def _device_type(device: torch.device) -> str:
+def device_type(device: torch.device) -> str:
     """PyTorch formats the name anew each time, which is slow for thousands of tensors."""
     return str(device.type)
 
 
-def _tensor(number: int) -> torch.Tensor:
-    raise pickle.UnpicklingError(f"tensor {number} can only be loaded by read_state()")
-
-
-def _dtensor(local: torch.Tensor, mesh: Any, placements: Any, shape: Any, stride: Any) -> torch.Tensor:
-    from torch.distributed.tensor import DTensor
-    return DTensor.from_local(local, mesh, placements, run_check=False, shape=torch.Size(shape), stride=stride)
-
-
-class _Pickler(pickle.Pickler):
-    """Leaves the plain tensors out of `data`. With a memo, the bytes depend on which equal values are one object."""
-
-    def __init__(self, state: Any, without_memo: bool) -> None:
-        file = io.BytesIO()
-        super().__init__(file, protocol=4)
-        self.fast = without_memo
-        self.tensors: list[torch.Tensor] = []
-        self.dump(state)
-        self.data = file.getvalue()
-
-    def reducer_override(self, value: Any) -> Any:
-        if type(value) is torch.Tensor:
-            if not _is_strided(value):
-                return NotImplemented
-            self.tensors.append(value)
-            return _tensor, (len(self.tensors) - 1,)
-        if is_dtensor(value):
-            return _dtensor, (value.to_local(), value.device_mesh, value.placements, tuple(value.shape), value.stride())
-        return NotImplemented
-
-
-def _span(tensor: torch.Tensor) -> int:
+def span_of(tensor: torch.Tensor) -> int:
     """The elements from its first to its last, with any gaps."""
     if tensor.is_contiguous():
         return int(tensor.numel())
     return 1 + sum((size - 1) * tensor.stride(axis) for axis, size in enumerate(tensor.shape))
 
 
-def _layout(tensors: list[torch.Tensor]) -> tuple[Any, list[tuple[int, int]]]:
-    """Blocks of memory and the tensors' places in them, and the blocks' addresses. Overlapping tensors share a block.
-
-    A tensor that cannot be copied from where it lies is replaced in the list, which keeps its copy alive."""
-    extents = []
-    for number, tensor in enumerate(tensors):
-        kind = (str(tensor.dtype).partition(".")[2], _device_type(tensor.device))
-        span = _span(tensor)
-        if span > tensor.numel() or not _is_addressable(tensor):
-            copy = tensor.detach().resolve_conj().resolve_neg().contiguous()
-            copy = copy if kind[1] in _ADDRESSABLE else copy.cpu()
-            tensor = tensors[number] = copy.requires_grad_(tensor.requires_grad)
-            span = tensor.numel()
-        extents.append((kind, tensor.data_ptr(), span * tensor.element_size(), number))
-
-    block_of: dict[int, list[Any]] = {}
-    block: list[Any] = [None, 0, 0]  # kind, start, end
-    for kind, start, size, number in sorted(extents):
-        if size and kind == block[0] and start < block[2]:
-            block[2] = max(block[2], start + size)
-        elif size:
-            block = [kind, start, start + size]
-        block_of[number] = block if size else [kind, start, start]
-
-    # Addresses differ between nodes, so blocks go by size and then by the order of the state. This also puts the large
-    # blocks, which may be copied later, next to each other.
-    distinct = {id(block_of[number]): block_of[number] for number in range(len(tensors))}
-    blocks = sorted(distinct.values(), key=lambda one: one[2] - one[1])
-    numbers = {id(one): number for number, one in enumerate(blocks)}
-    shapes: list[Any] = [None] * len(blocks)
-    views = []
-    for number, tensor in enumerate(tensors):
-        kind, start, end = block = block_of[number]
-        shapes[numbers[id(block)]] = (*kind, (end - start) // tensor.element_size())
-        offset = (tensor.data_ptr() - start) // tensor.element_size()
-        views.append((numbers[id(block)], offset, tuple(tensor.shape), tensor.stride(), tensor.requires_grad))
-    return (shapes, views), [(start, end - start) for _, start, end in blocks if end > start]
+def local_of(value: Any) -> Any:
+    """This rank's shard of a distributed tensor, or else the value itself. to_local() would take far longer."""
+    return value if type(value) in PLAIN_TYPES or not is_dtensor(value) else value._local_tensor
 
 
-def _read_blocks(part: PartReader, offset: int, shapes: Any, device: torch.device | None) -> list[torch.Tensor]:
-    places = [device if device and device.type == kind else torch.device(kind) for _, kind, _ in shapes]
-    blocks = [torch.empty(size, dtype=getattr(torch, dtype), device=places[number] if kind in _ADDRESSABLE else "cpu")
-              for number, (dtype, kind, size) in enumerate(shapes)]
-    part.read_memory(offset, [(one.data_ptr(), one.numel() * one.element_size()) for one in blocks if one.numel()])
-    return [block.to(places[number]) for number, block in enumerate(blocks)]
+def has_own_memory(tensor: torch.Tensor) -> bool:
+    """False for a sparse tensor, and for a subclass that only wraps other tensors."""
+    is_wrapper = type(tensor).__torch_dispatch__ is not torch.Tensor.__torch_dispatch__
+    return not is_wrapper and is_strided(tensor)
+
+
+def as_plain(tensor: torch.Tensor) -> torch.Tensor:
+    """The same memory, without a subclass's behaviour and without autograd."""
+    return (tensor if type(tensor) in PLAIN_TYPES else tensor.as_subclass(torch.Tensor)).detach()
+
+
+def is_dense(tensor: torch.Tensor) -> bool:
+    """Whether the library can copy the tensor as one block that has each element once."""
+    if not is_addressable(tensor):
+        return False
+    return bool(tensor.is_contiguous() or as_plain(tensor).permute(order_of(tensor)).is_contiguous())
+
+
+def as_dense(tensor: torch.Tensor) -> torch.Tensor:
+    """The tensor itself if it is dense, and else a copy."""
+    if is_dense(tensor):
+        return tensor
+    copy = as_plain(tensor).resolve_conj().resolve_neg().contiguous()
+    return copy if is_addressable(copy) else copy.cpu()
+
+
+def order_of(tensor: torch.Tensor) -> list[int]:
+    """The axes in memory, outermost first."""
+    axes = range(tensor.dim())
+    return list(axes) if tensor.is_contiguous() else sorted(axes, key=lambda axis: -tensor.stride(axis))
+
+
+def strides_of(shape: Sequence[int], order: Sequence[int]) -> tuple[int, ...]:
+    strides, step = [0] * len(shape), 1
+    for axis in reversed(order):
+        strides[axis] = step
+        step *= max(shape[axis], 1)
+    return tuple(strides)
+
+
+def shape_of(parameter: Any) -> tuple[int, ...] | None:
+    """The whole shape, also under DeepSpeed. A lazy parameter has none yet."""
+    return None if torch.nn.parameter.is_lazy(parameter) else tuple(getattr(parameter, "ds_shape", parameter.shape))
+
+
+def dtype_name(dtype: torch.dtype) -> str:
+    return str(dtype).partition(".")[2]

@@ -21,7 +21,8 @@ from .. import release_0_3
 from ..check import ResumeCheck, configured_rates, learning_rates, summarize_inputs, warn_of_overruled_rates
 from ..state.buckets import BucketOrder
 from ..state.overlap import Overlap
-from ..state.tensors import get_modes, is_dtensor, read_state
+from ..state.payload import read_state
+from ..state.tensors import get_modes, is_dtensor
 from . import own_checkpoints
 from .own_checkpoints import OwnCheckpoint, Remarks, Start
 

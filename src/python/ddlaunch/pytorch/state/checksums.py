@@ -1,0 +1,68 @@
+"""Checksums of tensors, computed on the device where they lie. They notice accidents, not forgeries."""
+from __future__ import annotations
+
+import ctypes
+import hashlib
+import math
+from typing import Any
+
+import torch
+
+from .shards import Box
+from .tensors import as_dense, as_plain
+
+_ROW_BYTES = 8 * 1021  # an odd number of words, so that a sign that changes in all of them changes their sum
+_CHUNK_ELEMENTS = 1 << 17  # bounds the temporary memory of box_checksum()
+_INTEGERS = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}
+
+
+def digest_of(*values: Any) -> int:
+    """56 bits that depend on the values' text."""
+    return int.from_bytes(hashlib.sha256(ascii(values).encode()).digest()[:7], "little")
+
+
+def memory_checksum(tensor: torch.Tensor) -> int:
+    """Takes the memory as a matrix of words, and hashes the sums of its rows and columns. It costs about a copy."""
+    dense = as_plain(as_dense(tensor))
+    hashed, rows = [dense], dense.numel() * dense.element_size() // _ROW_BYTES
+    if rows:
+        data = dense.as_strided((dense.numel(),), (1,)).view(torch.uint8)
+        if (data.storage_offset() | data.data_ptr()) % 8:
+            data = data.clone()
+        words = data[:rows * _ROW_BYTES].view(torch.int64).view(rows, -1)
+        hashed = [words.sum(0), words.sum(1), data[rows * _ROW_BYTES:]]
+    state = hashlib.sha256()
+    for part in hashed:
+        copy = part.cpu()
+        state.update(ctypes.string_at(copy.data_ptr(), copy.numel() * copy.element_size()))
+    return digest_of(state.hexdigest(), tensor.dtype, tuple(tensor.shape))
+
+
+def box_checksum(tensor: torch.Tensor, box: Box) -> int:
+    """The checksums of a tensor's boxes add up to the same number modulo 2**64, however it is cut.
+
+    Each element counts with a weight that depends on its index in the whole tensor."""
+    if not tensor.numel():
+        return 0
+    values = as_plain(as_dense(tensor))
+    values = torch.view_as_real(values) if values.is_complex() else values
+    bits = torch.atleast_1d(values).view(_INTEGERS[values.element_size()])
+    offsets = [*box.offsets, 0]
+    inner = [_weights(axis, offsets[axis], bits.size(axis)).to(bits.device) for axis in range(1, bits.dim())]
+    rows = max(1, _CHUNK_ELEMENTS // math.prod(bits.shape[1:]))
+    total: Any = 0
+    for start in range(0, len(bits), rows):
+        chunk = bits[start:start + rows]
+        for weight in reversed(inner):
+            chunk = (chunk * weight).sum(-1)
+        total = total + (chunk * _weights(0, offsets[0] + start, len(chunk)).to(bits.device)).sum()
+    return int(total) % 2**64
+
+
+def _weights(axis: int, start: int, count: int) -> torch.Tensor:
+    """Odd numbers that look random. Snapshots hold checksums made with them, so they must never change."""
+    numbers = torch.arange(start + 1, start + 1 + count, device="cpu")
+    for turn in range(3):
+        numbers *= digest_of(axis, turn) | 1
+        numbers ^= numbers >> 29
+    return numbers | 1

@@ -1,0 +1,123 @@
+"""Finds a holder for each object that a program has named, and for those inside containers and Accelerate's objects."""
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+import torch
+
+from ..data import random_state
+from .deepspeed_engine import Engine
+from .holder import Holder, Unsupported, is_a
+from .model import FlatModel, Model, has_flat_parameters, wrappers_of
+from .objects import Attribute, BareTensor, Container, Generator, Stateful, has_state
+from .optimizer import Optimizer, ZeroOptimizer, unwrapped
+
+_MAX_DEPTH = 4  # of containers that are searched for objects
+_PREPARED = ("_models", "_optimizers", "_schedulers", "_custom_objects")
+
+
+def find_holders(objects: dict[str, Any], world_size: int) -> list[Holder]:
+    """In the order in which they are captured and loaded: engines, models, optimizers, and then the rest."""
+    named = [member for name, value in objects.items() for member in _members(name, value)]
+    hidden = [member for name, value in named for member in _hidden_in(name, value)]
+    found = _distinct(named + hidden)
+    engines = [Engine(name, one, world_size) for name, one in found if is_a(one, "deepspeed", "DeepSpeedEngine")]
+    covered = {id(core_of(part)) for engine in engines for part in engine.parts}
+    models: list[Model] = []
+    optimizers: list[Optimizer] = []
+    others: list[Holder] = []
+    for name, value in found:
+        if id(core_of(value)) in covered:
+            continue
+        if isinstance(value, torch.nn.Module):
+            models.append((FlatModel if has_flat_parameters(value) else Model)(name, value, world_size))
+        elif isinstance(value, torch.optim.Optimizer):
+            optimizers.append((ZeroOptimizer if ZeroOptimizer.holds(value) else Optimizer)(name, value, models))
+        else:
+            others.append(_holder_of(name, value))
+    return [*engines, *models, *optimizers, *others]
+
+
+def mark_trained(holders: list[Holder]) -> None:
+    """Call it after a capture. Without a named optimizer, whatever has gradients may be trained."""
+    optimized = {id(one) for holder in holders if isinstance(holder, Optimizer) for one in holder.parameters()}
+    for holder in holders:
+        if isinstance(holder, (Model, BareTensor)):
+            tensors = holder.parameters.values() if isinstance(holder, Model) else [holder.value]
+            has_gradients = any(getattr(one, "requires_grad", False) for one in tensors)
+            holder.is_trained = not optimized.isdisjoint(map(id, tensors)) if optimized else has_gradients
+
+
+def core_of(value: Any) -> Any:
+    """The object inside wrappers that have no state of their own."""
+    if isinstance(value, torch.nn.Module):
+        return wrappers_of(value)[-1]
+    if is_a(value, "accelerate.scheduler", "AcceleratedScheduler"):
+        return value.scheduler
+    if is_a(value, "accelerate.utils.deepspeed", "DeepSpeedOptimizerWrapper"):
+        return value.optimizer
+    return unwrapped(value)
+
+
+def _holder_of(name: str, value: Any) -> Holder:
+    if isinstance(value, Holder):
+        return value
+    if random_state.is_generator(value):
+        return Generator(name, value)
+    if isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray"):
+        return BareTensor(name, value)
+    if is_a(value, "accelerate", "Accelerator"):
+        return Attribute(name, value, "step")
+    if has_state(value):
+        return Stateful(name, value)
+    is_loader = isinstance(value, torch.utils.data.DataLoader)
+    remedy = "wrap it in ddlaunch.Batches" if is_loader else "name its attributes with ddlaunch.Fields"
+    raise Unsupported(f"`{name}` is a {type(value).__name__} and has no state_dict() and load_state_dict(); {remedy}")
+
+
+def _is_container(value: Any) -> bool:
+    return isinstance(value, (dict, list, tuple)) and not hasattr(type(value), "load_state_dict")
+
+
+def _items(container: Any) -> Any:
+    return container.items() if isinstance(container, dict) else enumerate(container)
+
+
+def _needs_a_holder(value: Any, depth: int = _MAX_DEPTH) -> bool:
+    """Whether a container's member is, or contains, an object that a load must not replace."""
+    if _is_container(value):
+        return depth > 0 and any(_needs_a_holder(one, depth - 1) for _, one in _items(value))
+    is_known = isinstance(value, (torch.nn.Parameter, torch.utils.data.DataLoader))
+    return is_known or is_a(value, "accelerate", "Accelerator") or has_state(value)
+
+
+def _members(name: str, value: Any) -> Iterator[tuple[str, Any]]:
+    if _is_container(value):
+        is_tuple = isinstance(value, tuple)
+        objects = {key: one for key, one in _items(value) if is_tuple or _needs_a_holder(one)}
+        for key, member in objects.items():
+            yield from _members(f"{name}.{key}", member)
+        if not is_tuple:
+            yield name, Container(name, value, set(objects))
+    elif value is not None:
+        yield name, value
+
+
+def _hidden_in(name: str, value: Any) -> Iterator[tuple[str, Any]]:
+    """What Accelerate's save_state() would save too."""
+    is_accelerator = is_a(value, "accelerate", "Accelerator")
+    if is_accelerator or is_a(value, "accelerate.optimizer", "AcceleratedOptimizer"):
+        yield from _members(f"{name}.scaler", value.scaler)
+    for attribute in _PREPARED if is_accelerator else ():
+        yield from _members(f"{name}.{attribute[1:]}", tuple(getattr(value, attribute)))
+
+
+def _distinct(named: list[tuple[str, Any]]) -> list[tuple[str, Any]]:
+    """An object that is found twice keeps its first name. A model keeps its outermost wrapper."""
+    by_core: dict[int, tuple[str, Any]] = {}
+    for name, value in named:
+        first_name, first = by_core.setdefault(id(core_of(value)), (name, value))
+        if len(wrappers_of(value)) > len(wrappers_of(first)):
+            by_core[id(core_of(value))] = (first_name, value)
+    return list(by_core.values())

@@ -1,0 +1,176 @@
+"""Takes an object's state apart: into tensors with readable names, and pickles of all else."""
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import functools
+import io
+import pickle
+import sys
+from typing import Any
+
+import torch
+
+from . import rebuilding
+from .holder import Holder, Unsupported
+from .shards import distribution_of
+from .tensors import PLAIN_TYPES, as_plain, has_own_memory, is_dtensor, is_strided, local_of
+from .unpickling import Global, globals_in
+
+_ATOMS = {type(None), bool, int, float, str, bytes}
+_CONSTANTS = (torch.dtype, torch.layout, torch.memory_format, torch.qscheme)
+
+
+@dataclasses.dataclass
+class Leaf:
+    """A tensor or an array in the program's state."""
+
+    name: str
+    entry: str  # the key of the holder's entry that contains it
+    value: Any  # the program's object
+    local: torch.Tensor  # this rank's memory of it
+
+
+class FlatState:
+    """A holder's present state. An entry that is just one tensor has an empty pickle."""
+
+    def __init__(self, holder: Holder, entries: dict[str, Any]) -> None:
+        self.holder, self.entries = holder, entries
+        self.leaves: dict[str, Leaf] = {}
+        self.pickles: dict[str, bytes] = {}
+        self.wrapping_dtensors: dict[str, Any] = {}  # those whose shard wraps other tensors, by name
+        self._with_objects: list[bytes] = []  # the pickles that may name more than plain values
+        for key, value in entries.items():
+            name = holder.name_of(key)
+            self.pickles[key] = b"" if self.add_leaf(name, key, value) else self._pickle(name, key, value)
+
+    @functools.cached_property
+    def leaves_by_entry(self) -> dict[str, list[Leaf]]:
+        groups: dict[str, list[Leaf]] = {key: [] for key in self.entries}
+        for leaf in self.leaves.values():
+            groups[leaf.entry].append(leaf)
+        return groups
+
+    def named_globals(self) -> set[Global]:
+        return {one for data in self._with_objects for one in globals_in(data)}
+
+    def add_leaf(self, name: str, entry: str, value: Any) -> str | None:
+        """Returns the leaf's unique name, or None if the value cannot be a piece."""
+        local = _memory_of(value)
+        if local is None:
+            return None
+        while name in self.leaves:
+            name += "_"
+        self.leaves[name] = Leaf(name, entry, value, local)
+        return name
+
+    def _pickle(self, name: str, entry: str, value: Any) -> bytes:
+        file = io.BytesIO()
+        pickler = _Pickler(file, self, entry)
+        try:
+            pickler.name_members(name, value)
+            pickler.dump(value)
+        except (pickle.PicklingError, AttributeError, TypeError) as error:
+            raise Unsupported(f"the state of `{name}` cannot be saved: {error}") from error
+        if pickler.has_met_objects:
+            self._with_objects.append(file.getvalue())
+        return file.getvalue()
+
+
+def _memory_of(value: Any) -> torch.Tensor | None:
+    if type(value) in PLAIN_TYPES:
+        return value if is_strided(value) else None
+    if isinstance(value, torch.Tensor):
+        local = local_of(value)
+        if type(local) in PLAIN_TYPES:
+            return local if is_strided(local) else None
+        is_parameter = isinstance(value, torch.nn.Parameter)  # it loads into place, so its class is not needed
+        return as_plain(local) if is_parameter and has_own_memory(local) else None
+    if type(value) is getattr(sys.modules.get("numpy"), "ndarray", None) and value.flags.writeable:
+        with contextlib.suppress(TypeError, ValueError):  # PyTorch lacks the type, the byte order or the strides
+            return torch.from_numpy(value)
+    return None
+
+
+class _Pickler(pickle.Pickler):
+    """Pickles one entry, with a name in place of each tensor."""
+
+    def __init__(self, file: io.BytesIO, state: FlatState, entry: str) -> None:
+        super().__init__(file, protocol=4)
+        self._state, self._entry = state, entry
+        self._paths: dict[int, str] = {}  # of the values that name_members() has met, by id
+        self._leaves: dict[int, str] = {}  # the same for those that are leaves
+        self._unnamed = 0
+        self.has_met_objects = False
+
+    def name_members(self, path: str, value: Any) -> None:
+        """Names each tensor by the keys that lead to it."""
+        if not isinstance(value, (dict, list, tuple)):
+            if name := self._state.add_leaf(path, self._entry, value):
+                self._leaves.setdefault(id(value), name)
+            else:
+                self._paths.setdefault(id(value), path)
+            return
+        if id(value) in self._paths:
+            return
+        self._paths[id(value)] = path
+        if isinstance(value, dict):
+            for number, (key, member) in enumerate(dict.items(value)):
+                if type(member) not in _ATOMS:
+                    is_readable = key.isprintable() if isinstance(key, str) else isinstance(key, int)
+                    self.name_members(f"{path}.{key if is_readable else number}", member)
+        elif not _ATOMS.issuperset(map(type, value)):
+            for number, member in enumerate(value):
+                self.name_members(f"{path}.{number}", member)
+
+    def reducer_override(self, value: Any) -> Any:
+        if name := self._leaves.get(id(value)):
+            return rebuilding.tensor, (name,)
+        if isinstance(value, torch.Tensor):
+            return self._reduce_tensor(value)
+        if isinstance(value, _CONSTANTS):
+            return rebuilding.torch_constant, (str(value).rpartition(".")[2],)
+        if value is not rebuilding.tensor:
+            self.has_met_objects = True
+        return _reduce_numpy(value)
+
+    def _reduce_tensor(self, tensor: Any) -> Any:
+        """For a tensor inside another kind of object than a container, and for one that is no leaf."""
+        self._unnamed += 1
+        path = self._paths.get(id(tensor)) or f"{self._state.holder.name_of(self._entry)}.{self._unnamed}"
+        if name := self._state.add_leaf(path, self._entry, tensor):
+            return rebuilding.tensor, (name,)
+        if is_dtensor(tensor):
+            self._state.wrapping_dtensors[path] = tensor
+            self._paths[id(local_of(tensor))] = path
+            return rebuilding.distributed, (path, local_of(tensor), distribution_of(tensor))
+        if hasattr(tensor, "__tensor_flatten__") and not tensor.is_nested:
+            names, context = tensor.__tensor_flatten__()
+            inner = {one: getattr(tensor, one) for one in names}
+            self.name_members(path, inner)
+            return rebuilding.wrapper, (type(tensor), inner, context, tensor.shape, tensor.stride())
+        if has_own_memory(tensor):
+            plain = as_plain(tensor)
+            self.name_members(path, plain)
+            return rebuilding.subclass, (type(tensor), plain, vars(tensor))
+        if type(tensor) not in PLAIN_TYPES:
+            self.has_met_objects = True
+            return NotImplemented
+        file = io.BytesIO()
+        torch.save(tensor, file)
+        return rebuilding.serialized, (file.getvalue(),)
+
+
+def _reduce_numpy(value: Any) -> Any:
+    """NumPy's own pickles set an array's inner state, which no file should be able to do."""
+    numpy = sys.modules.get("numpy")
+    if numpy is None:
+        return NotImplemented
+    if isinstance(value, numpy.dtype):
+        return rebuilding.numpy_dtype, (numpy.lib.format.dtype_to_descr(value),)
+    if type(value) in (numpy.ndarray, numpy.memmap):
+        data = value.reshape(-1).tolist() if value.dtype.hasobject else value.tobytes()
+        return rebuilding.numpy_array, (value.dtype, value.shape, data)
+    if isinstance(value, numpy.generic) and not value.dtype.hasobject:
+        return rebuilding.numpy_scalar, (value.dtype, value.tobytes() if value.dtype.itemsize else b"")
+    return NotImplemented

@@ -1,0 +1,102 @@
+"""A holder gets and sets the state of one named object, and says what is known about that state."""
+from __future__ import annotations
+
+import dataclasses
+import enum
+import sys
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+from .unpickling import Permits
+
+LAYOUT = "(layout)"  # the key of an entry without tensors that says how the others are arranged
+
+
+class Unsupported(TypeError):
+    """Snapshots cannot hold this object."""
+
+
+def is_a(value: Any, module: str, name: str) -> bool:
+    """As isinstance(), without importing the module."""
+    return isinstance(value, getattr(sys.modules.get(module), name, ()))
+
+
+class InPlace(enum.Enum):
+    """When a saved tensor is loaded into the program's tensor of the same name, and not into a new one."""
+
+    ALWAYS = enum.auto()  # another shape or type is a misfit
+    IF_IT_FITS = enum.auto()
+    # Only if the program had never replaced the tensor. Else its first value may be something else's, such as data.
+    IF_NEVER_REPLACED = enum.auto()
+
+
+class Section(enum.IntEnum):
+    """The sections of a part's table. One is made anew only when its own tensors change their names or shapes."""
+
+    TRAINED, OBJECTS, VARYING, RECORDS = range(4)
+
+
+@dataclasses.dataclass
+class FirstTensor:
+    """A tensor as the program had it before any load or step."""
+
+    address: int
+    shape: torch.Size
+    dtype: torch.dtype
+
+
+class Holder:
+    """A state is a dict of entries. At another world size, each entry goes to new ranks as a whole or not at all."""
+
+    kind = "an object"  # snapshots hold this text, so that no state is loaded into another kind of holder
+    section = Section.OBJECTS
+    is_trained = False  # a training cannot go on if a rank's state is lost, or if a new rank gets none
+    resizes_itself = False  # at another world size, each rank gives old rank 0's state to load_resized()
+    is_inspected = True  # capture() has no side effects, so it is also called at the start and before a load
+
+    def __init__(self, name: str, value: Any) -> None:
+        self.name, self.value = name, value
+        self.fixed_size_cause: str | None = None
+        self.replicated: Collection[str] = ()  # the last capture's entries whose tensors are equal on all ranks
+        self.permits = Permits()
+        self.first_tensors: dict[str, FirstTensor] = {}
+
+    def name_of(self, key: str) -> str:
+        return f"{self.name}.{key}" if key else self.name
+
+    def has_first_memory(self, name: str, local: torch.Tensor) -> bool:
+        first = self.first_tensors.get(name)
+        return first is not None and first.address == local.data_ptr()
+
+    def capture(self) -> dict[str, Any]:
+        """Returns the entries, without copying tensors."""
+        raise NotImplementedError
+
+    def capture_before_training(self) -> dict[str, Any]:
+        return self.capture() if self.is_inspected else {}
+
+    def check(self, keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
+        """Raises Misfit if the saved entries with these keys cannot be loaded. `layout` is the entry LAYOUT."""
+
+    def load(self, entries: dict[str, Any]) -> None:
+        raise NotImplementedError
+
+    def load_resized(self, entries: dict[str, Any]) -> None:
+        raise NotImplementedError
+
+    def in_place(self, _key: str) -> InPlace:
+        return InPlace.IF_NEVER_REPLACED
+
+    def follows_rank_0(self, key: str) -> bool:
+        """Whether a new rank takes old rank 0's entry even if the old ranks differ."""
+        return key == LAYOUT
+
+    def must_be_equal(self, _key: str) -> bool:
+        """Whether the world size can change only if the entry is sharded, or equal on all ranks."""
+        return self.is_trained
+
+    def parameter_of(self, _name: str) -> Any:
+        """The parameter whose device and mesh a new tensor of that name gets, or None."""
+        return None

@@ -1,0 +1,83 @@
+"""Loads one object's record in two steps, so that a misfit anywhere is found before anything changes."""
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+from ..._pieces import Misfit, Piece, check_pieces, load_pieces
+from ..._snapshots import Snapshot
+from .flattening import FlatState
+from .holder import LAYOUT
+from .records import Record, SavedTensor
+from .targets import Targets, empty_like
+from .tensors import as_plain, is_dense, order_of
+from .unpickling import globals_in, unpickle
+
+ALLOWING = "torch.serialization.add_safe_globals() allows it"
+
+
+class RecordLoad:
+    """The constructor checks, and raises Misfit. The entries in `kept` stay as the program has them."""
+
+    def __init__(self, snapshot: Snapshot, record: Record, state: FlatState, targets: Targets,
+                 kept: Collection[str] = ()) -> None:
+        self._snapshot, self._record, self._state, self._targets = snapshot, record, state, targets
+        self.holder = state.holder
+        self._keys = [key for key in record.pickles if key not in kept]
+        self._kept = {key: state.entries[key] for key in kept if key in state.entries}
+        self._values: dict[str, Any] = {}  # the tensors, by name
+        self._pieces: list[Piece] = []
+        self._memory: list[torch.Tensor] = []  # for each piece
+        self._staged: list[tuple[torch.Tensor, torch.Tensor]] = []  # a tensor with gaps, and its values on the host
+        if record.kind != self.holder.kind:
+            raise Misfit(f"`{self.holder.name}` is {self.holder.kind} now, but {record.kind} in the snapshot")
+        for key in self._keys:
+            self._check_globals(key)
+        self.holder.check(record.pickles, state.entries, self._entry(LAYOUT) if LAYOUT in self._keys else None)
+        for key in self._keys:
+            for saved in record.tensors[key]:
+                self._plan(saved)
+        check_pieces(snapshot, record.owner, self._pieces)
+
+    def read(self) -> dict[str, Any]:
+        """Fills the tensors, and returns the entries for the holder."""
+        for device in {one.device for one in self._memory if one.is_cuda}:
+            torch.cuda.synchronize(device)  # a kernel may still be using the memory
+        load_pieces(self._snapshot, self._record.owner, self._pieces, [one.data_ptr() for one in self._memory])
+        for tensor, values in self._staged:
+            distinct = tuple(slice(None) if stride else slice(1) for stride in tensor.stride())  # if it is expanded
+            as_plain(tensor)[distinct].copy_(values[distinct])
+        return {**{key: self._entry(key) for key in self._keys}, **self._kept}
+
+    def _check_globals(self, key: str) -> None:
+        pickled, name = self._record.pickles[key], self.holder.name_of(key)
+        for one in globals_in(pickled) if pickled else ():
+            if not self.holder.permits.allows(one):
+                raise Misfit(f"loading `{name}` would call {one}; if you trust the snapshot, {ALLOWING}")
+            try:
+                one.find()
+            except (ImportError, AttributeError) as error:
+                raise Misfit(f"`{name}` needs {one}, which the program lacks") from error
+
+    def _plan(self, saved: SavedTensor) -> None:
+        target = self._targets.choose(saved, self._state)
+        self._values[saved.name], memory = target.value, target.local
+        if memory is None or not memory.numel():
+            return
+        if not is_dense(memory):
+            memory = empty_like(saved, memory.shape, "cpu")
+            self._staged.append((target.local, memory))
+        self._pieces.append(saved.piece(target.box, order_of(memory)))
+        self._memory.append(memory)
+
+    def _entry(self, key: str) -> Any:
+        pickled = self._record.pickles[key]
+        if not pickled:
+            return self._values[self._record.tensors[key][0].name]
+        return unpickle(pickled, self.holder.permits, tensor=self._values.__getitem__, distributed=self._distributed)
+
+    def _distributed(self, name: str, local: torch.Tensor, distribution: dict[str, Any]) -> Any:
+        like = self._state.wrapping_dtensors.get(name, self.holder.parameter_of(name))
+        return self._targets.wrap(name, local, distribution, like)

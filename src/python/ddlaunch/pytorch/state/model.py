@@ -1,0 +1,171 @@
+"""The holders of a torch.nn.Module."""
+from __future__ import annotations
+
+import collections
+import inspect
+from collections.abc import Collection
+from typing import Any
+
+import torch
+from torch.nn.parallel import DistributedDataParallel
+from torch.nn.parameter import is_lazy
+
+from ..._pieces import Misfit
+from .buckets import BucketOrder
+from .holder import LAYOUT, Holder, InPlace, Section, Unsupported, is_a
+from .tensors import get_modes, set_modes
+
+_WRAPPED_MODULES = {"OptimizedModule": "_orig_mod", "_FabricModule": "_forward_module"}
+
+
+def wrappers_of(model: Any) -> list[Any]:
+    """The model's wrappers, outermost first, and then the model itself."""
+    attribute = "module" if isinstance(model, DistributedDataParallel) else _WRAPPED_MODULES.get(type(model).__name__)
+    return [model, *wrappers_of(getattr(model, attribute))] if attribute else [model]
+
+
+def has_flat_parameters(model: Any) -> bool:
+    return any(is_a(one, "torch.distributed.fsdp", "FullyShardedDataParallel") for one in model.modules())
+
+
+class Model(Holder):
+    """Each key of the state_dict() is an entry.
+
+    Buffers are own state even under DDP, which makes them equal only before a forward pass."""
+
+    kind = "a model"
+    section = Section.TRAINED
+
+    def __init__(self, name: str, model: Any, world_size: int) -> None:
+        *wrappers, inner = wrappers_of(model)
+        super().__init__(name, inner)
+        if any(hasattr(one, "ds_id") for one in inner.parameters()):
+            raise Unsupported(f"`{name}` is partitioned by DeepSpeed; give its engine")
+        self.outermost = model
+        self._ddp: Any = next((one for one in wrappers if isinstance(one, DistributedDataParallel)), None)
+        self._buckets = self._ddp and BucketOrder(self._ddp)
+        is_in_ddp = self._ddp and self._ddp.process_group.size() == world_size and not self._ddp.parameters_to_ignore
+        self._is_copy = world_size == 1 or bool(is_in_ddp)
+        self._keeps_variables = _accepts(inner.state_dict, "keep_vars")
+        self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
+        self.parameters: dict[str, Any] = {}  # those of the last capture, by key
+        self._buffers: set[str] = set()  # the keys of the buffers, before a load
+        self._metadata = None
+
+    def capture(self) -> dict[str, Any]:
+        state = self.value.state_dict(keep_vars=True) if self._keeps_variables else self.value.state_dict()
+        self._metadata = getattr(state, "_metadata", None)
+        entries = {key: one for key, one in state.items() if not is_lazy(one)}
+        self.parameters = {key: one for key, one in state.items() if isinstance(one, torch.nn.Parameter)}
+        if not self.parameters:  # the model has a state_dict() of its own, which detaches them
+            self.parameters = {key: one for key, one in self.value.named_parameters() if key in entries}
+        self.replicated = self.parameters.keys() if self._is_copy else ()
+        for key, parameter in self._quantized.items():
+            # bitsandbytes cannot load a 4-bit layer's scales. Its state_dict() has their tensors, except this one.
+            if getattr(parameter.quant_state, "nested", False):
+                entries[f"{key}.nested_offset"] = parameter.quant_state.offset
+        ddp = self._ddp and (self._buckets.order, self._ddp.require_forward_param_sync)
+        entries[LAYOUT] = (*get_modes(self.value), ddp)
+        return entries
+
+    def capture_before_training(self) -> dict[str, Any]:
+        entries = self.capture()
+        buffers = set(map(id, self.value.buffers()))
+        self._buffers = {key for key, one in entries.items() if id(one) in buffers}
+        return entries
+
+    def check(self, keys: Collection[str], live: dict[str, Any], _layout: Any) -> None:
+        for key in live:
+            if key not in keys and self.in_place(key) is InPlace.ALWAYS:
+                raise Misfit(f"the snapshot has no `{self.name_of(key)}`")
+        for key in keys:
+            if key not in live and not self._has_own_loading(key) and not self._is_unset_buffer(key):
+                raise Misfit(f"the snapshot has `{self.name_of(key)}`, which the program lacks")
+
+    def load(self, entries: dict[str, Any]) -> None:
+        """Most tensors are in place by now. The model's own method takes the others, and runs its hooks."""
+        state: Any = collections.OrderedDict(entries)
+        state._metadata = self._metadata
+        training, requires_grad, ddp = state.pop(LAYOUT)
+        if self._ddp and ddp:
+            self._buckets.replay(ddp[0])
+            self._ddp.require_forward_param_sync = ddp[1]
+        for key in filter(self._is_unset_buffer, state.keys() - self.parameters.keys()):
+            setattr(self._owner(key), key.rpartition(".")[2], state[key])
+        options = {"strict": False} if _accepts(self.value.load_state_dict, "strict") else {}
+        self.value.load_state_dict(state, **options)
+        set_modes(self.value, training, requires_grad)
+
+    def in_place(self, key: str) -> InPlace:
+        if key in self.parameters or (key in self._buffers and not self._has_own_loading(key)):
+            return InPlace.ALWAYS
+        return InPlace.IF_NEVER_REPLACED if key.endswith("_extra_state") else InPlace.IF_IT_FITS
+
+    def follows_rank_0(self, key: str) -> bool:
+        is_broadcast = self._is_copy and getattr(self._ddp, "broadcast_buffers", True)
+        is_scale = self._is_copy and any(key.startswith(f"{weight}.") for weight in self._quantized)
+        return key == LAYOUT or (is_broadcast and key in self._buffers) or is_scale
+
+    def must_be_equal(self, key: str) -> bool:
+        return self.is_trained and key in self.parameters
+
+    def _owner(self, key: str) -> Any:
+        try:
+            return self.value.get_submodule(key.rpartition(".")[0])
+        except AttributeError:
+            return None
+
+    def _is_unset_buffer(self, key: str) -> bool:
+        return getattr(self._owner(key), "_buffers", {}).get(key.rpartition(".")[2], False) is None
+
+    def _has_own_loading(self, key: str) -> bool:
+        """Such a module may adapt itself to what it loads, as lazy modules and observers do."""
+        owner = self._owner(key)
+        if owner is None:
+            return False
+        methods = [owner._load_from_state_dict, self.value.load_state_dict]
+        is_custom = any(not getattr(one, "__module__", "").startswith("torch.nn.") for one in methods)
+        return is_custom or isinstance(owner, torch.nn.modules.lazy.LazyModuleMixin)
+
+
+class FlatModel(Model):
+    """A model under FullyShardedDataParallel, whose state_dict() would gather the shards."""
+
+    kind = "a model with flat parameters"
+
+    def __init__(self, name: str, model: Any, world_size: int) -> None:
+        super().__init__(name, model, world_size)
+        self.fixed_size_cause = "the flat parameters of FullyShardedDataParallel"
+
+    def capture(self) -> dict[str, Any]:
+        entries = dict(self.value.named_buffers())
+        for prefix, module in self.value.named_modules():
+            parameters = {key: one for key, one in module._parameters.items() if _is_outside_fsdp(one)}
+            if is_a(module, "torch.distributed.fsdp", "FullyShardedDataParallel") and module._flat_param is not None:
+                parameters["flat_shard"] = getattr(module._flat_param, "_local_shard", module._flat_param.data)
+            if type(module).get_extra_state is not torch.nn.Module.get_extra_state:
+                parameters["_extra_state"] = module.get_extra_state()
+            entries.update({f"{prefix}.{key}".lstrip("."): one for key, one in parameters.items()})
+        return {**entries, LAYOUT: get_modes(self.value)[0]}
+
+    def in_place(self, key: str) -> InPlace:
+        """With mixed precision, the first forward pass changes the type of the buffers."""
+        return InPlace.IF_IT_FITS if key in self._buffers or key.endswith("_extra_state") else InPlace.ALWAYS
+
+    def load(self, entries: dict[str, Any]) -> None:
+        for key, value in entries.items():
+            if key in self._buffers:
+                self.value.get_buffer(key).data = value
+            elif key.endswith("_extra_state"):
+                self._owner(key).set_extra_state(value)
+        set_modes(self.value, entries[LAYOUT], [])
+
+
+def _is_outside_fsdp(parameter: Any) -> bool:
+    is_managed = getattr(parameter, "_fsdp_flattened", False) or getattr(parameter, "_is_flat_param", False)
+    return isinstance(parameter, torch.nn.Parameter) and not is_managed
+
+
+def _accepts(function: Any, keyword: str) -> bool:
+    parameters = inspect.signature(function).parameters
+    return keyword in parameters or any(one.kind is one.VAR_KEYWORD for one in parameters.values())

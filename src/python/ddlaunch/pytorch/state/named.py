@@ -1,0 +1,241 @@
+"""Takes snapshots of a program's named objects, and loads them at any world size."""
+from __future__ import annotations
+
+import functools
+import os
+import weakref
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from ..._lines import quoted_names, warn_once
+from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, use_pieces
+from ..._snapshots import Snapshot, Snapshots
+from .deepspeed_engine import Engine
+from .discovery import find_holders, mark_trained
+from .flattening import FlatState
+from .frozen import FrozenWeights
+from .holder import FirstTensor, Holder
+from .loader import ALLOWING, RecordLoad
+from .model import FlatModel, Model
+from .objects import CallerValues, Generator
+from .optimizer import Optimizer
+from .overlap import Overlap
+from .payload import read_state
+from .records import Record, read_records
+from .release_0_3 import UnnamedState
+from .resizing import Entry, Resizing
+from .size_check import SizeCheck, cause_in
+from .targets import Targets
+from .tensors import shape_of
+from .unpickling import Permits
+from .writer import Rules, StateWriter
+
+
+class NamedState:
+    """All ranks call attach(), take() and load() together.
+
+        state = NamedState({"model": model, "optimizer": optimizer})
+        snapshots = Snapshots(directory, any_world_size=state.fixed_size_cause is None)
+        state.attach(snapshots)
+        if snapshot := snapshots.resume():
+            state.load(snapshot)
+        ...
+        state.settle()
+        if snapshots.due(step):
+            state.take(step)
+
+    `frozen` is "keep", "check", or a function that says by a frozen weight's name whether it is only checked. With
+    `unpickles_anything`, a load runs whatever code the snapshot names.
+    """
+
+    def __init__(self, objects: dict[str, Any], frozen: str | Callable[[str], bool] = "keep",
+                 unpickles_anything: bool = False) -> None:
+        if not callable(frozen) and frozen not in ("keep", "check"):
+            raise ValueError(f'the choice for frozen weights must be "keep" or "check", not {frozen!r}')
+        self._is_checked = frozen if callable(frozen) else lambda _name: frozen == "check"
+        self._rank, self._world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
+        self._holders = find_holders(objects, self._world_size)
+        self._unnamed = UnnamedState(list(objects.values()), self._holders, self._world_size)
+        self._own, self._replicated = CallerValues(".own", False), CallerValues(".replicated", True)
+        self._own.permits = self._replicated.permits = Permits(unpickles_anything)
+        # What has been read of a snapshot, and decided for it, stays for further loads of the same one.
+        self._records: weakref.WeakKeyDictionary[Snapshot, dict[int, dict[str, Record]]] = weakref.WeakKeyDictionary()
+        self._own_entries: weakref.WeakKeyDictionary[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
+
+        states = self._inspect()
+        mark_trained(self._holders)
+        for state in states:
+            _note_first_state(state, unpickles_anything)
+        self.fixed_size_cause = cause_in(states)
+        self.engines = [one.value for one in self._holders if isinstance(one, Engine)]
+        self.models = [one.outermost for one in self._holders if isinstance(one, Model)] + self.engines
+        self.optimizers = [one.outermost for one in self._holders if isinstance(one, Optimizer)]
+        self.optimizers += [engine.optimizer for engine in self.engines]
+        self.generators = [one.value for one in self._holders if isinstance(one, Generator)]
+        devices = (leaf.local.device for state in states for leaf in state.leaves.values())
+        self.device = next((one for one in devices if one.type != "cpu"), None)
+
+    def describe(self) -> str:
+        """The models' parameters and the kinds of the optimizers. The text does not depend on the world size."""
+        facts: dict[str, Any] = {}
+        for holder in self._holders:
+            if isinstance(holder, (Model, Engine)):
+                named = holder.parameters.items() if isinstance(holder, Model) else holder.value.named_parameters()
+                facts[holder.name] = [(key, shape_of(one), one.dtype) for key, one in named]
+            elif isinstance(holder, Optimizer):
+                facts[holder.name] = type(holder.value).__name__
+        return repr(sorted(facts.items()))
+
+    def describe_as_0_3(self) -> str:
+        return self._unnamed.describe()
+
+    def held_values(self) -> list[Any]:
+        """The given objects, without wrappers such as DDP."""
+        return self._unnamed.values
+
+    def attach(self, snapshots: Snapshots) -> None:
+        """Call it before Snapshots.resume()."""
+        self._snapshots, self._overlap = snapshots, Overlap(snapshots)
+        self._writer = StateWriter(self._overlap)
+        use_pieces(snapshots)
+        states, ranks = (self._inspect(), self._world_size) if snapshots.enabled else ([], 1)
+        self._frozen = FrozenWeights(states, self._is_checked, ranks)
+        self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks)
+        self._pass_on_cause()
+        # DeepSpeed and FullyShardedDataParallel move and rewrite their parameters outside the optimizer's step.
+        if not any(isinstance(one, (Engine, FlatModel)) for one in self._holders):
+            self._overlap.watch(self.models, self.optimizers)
+
+    def settle(self) -> None:
+        """Call it before each Snapshots.due()."""
+        self._overlap.settle()
+
+    def take(self, step: int, own: dict[str, Any] | None = None, replicated: dict[str, Any] | None = None,
+             at_once: bool = False) -> None:
+        """Takes a snapshot, with further values of the caller. With `at_once`, nothing is copied after the call."""
+        with self._overlap.taking(step, at_once) as writer:
+            states = [FlatState(holder, holder.capture()) for holder in self._holders]
+            self._size_check.before_snapshot(states)
+            if self._size_check.cause != self.fixed_size_cause:
+                self._pass_on_cause()
+            rules = Rules(self._frozen.left_out(states), self._world_size if self.fixed_size_cause else 1)
+            states += [FlatState(self._own, {"": own or {}}), FlatState(self._replicated, {"": replicated or {}})]
+            self._writer.write(writer, states, rules)
+            for state in states:
+                _warn_of_what_will_not_load(state)
+
+    def own_values(self, snapshot: Snapshot, rank: int | None = None) -> Any:
+        """What this rank, or the old `rank`, has passed to take() as `own`. None for a new rank."""
+        owner = self._rank if rank is None else rank
+        return self._read_values(snapshot, self._own, owner) if owner < snapshot.world_size else None
+
+    def replicated_values(self, snapshot: Snapshot) -> Any:
+        return self._read_values(snapshot, self._replicated, self._rank if self._rank < snapshot.world_size else 0)
+
+    def read_0_3(self, snapshot: Snapshot) -> Any:
+        """The own part of a snapshot without pieces. The objects' tensors stay on the host."""
+        self._refuse_unasked_pickles()
+        return read_state(snapshot.own, self.device, on_host=lambda part: part["state"])
+
+    def load(self, snapshot: Snapshot) -> None:
+        """Raises Error on all ranks, and changes nothing, if the state of any rank does not fit."""
+        if not snapshot.has_pieces:
+            self._refuse_unasked_pickles()
+            self._unnamed.load(snapshot, self.device, self._rank)
+            return
+        loads, misfit = [], None
+        try:
+            loads = self._plan(snapshot)
+        except Misfit as error:
+            misfit = str(error)
+        agree_on_fit(self._snapshots, misfit)
+        while loads:  # each is dropped after its turn, with the tensors that its object has replaced
+            self._carry_out(loads.pop(0), snapshot)
+
+    def close(self) -> None:
+        self._overlap.close()
+
+    def _inspect(self) -> list[FlatState]:
+        return [FlatState(holder, holder.capture_before_training()) for holder in self._holders]
+
+    def _pass_on_cause(self) -> None:
+        self.fixed_size_cause = self._size_check.cause
+        if self.fixed_size_cause:
+            explain_fixed_size(self._snapshots, self.fixed_size_cause)
+
+    def _refuse_unasked_pickles(self) -> None:
+        if not self._own.permits.allows_anything:
+            agree_on_fit(self._snapshots, "it has no named state, and loading it could run code")
+
+    def _records_of(self, snapshot: Snapshot, owner: int) -> dict[str, Record]:
+        known = self._records.setdefault(snapshot, {})
+        records = known.get(owner) or read_records(snapshot, owner)
+        if owner in (0, self._rank):
+            known[owner] = records
+        return records
+
+    def _read_values(self, snapshot: Snapshot, holder: Holder, owner: int) -> Any:
+        record = self._records_of(snapshot, owner).get(holder.name)
+        if record is None:
+            raise Misfit("the snapshot was not taken by a Python program")
+        states = self._inspect() if any(saved.distribution for saved in record.tensors[""]) else []  # for their meshes
+        return RecordLoad(snapshot, record, FlatState(holder, {}), Targets(states, self.device, {})).read()[""]
+
+    def _plan(self, snapshot: Snapshot) -> list[RecordLoad]:
+        states, is_new = self._inspect(), self._rank >= snapshot.world_size
+        is_resized = snapshot.world_size != self._world_size
+        own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
+        records = self._records_of(snapshot, 0 if is_new else self._rank)
+        if unused := records.keys() - {holder.name for holder in (*self._holders, self._own, self._replicated)}:
+            warn_once(f"the snapshot has {quoted_names(sorted(unused))}, which the program no longer names")
+        targets, loads = Targets(states, self.device, self._frozen.checksums), []
+        for state in states:
+            holder = state.holder
+            source = self._records_of(snapshot, 0) if is_resized and holder.resizes_itself else records
+            if holder.name not in source:
+                if is_new and not holder.is_trained:  # only some ranks have it
+                    continue
+                raise Misfit(f"the snapshot has nothing named `{holder.name}`")
+            kept: set[str] = set()
+            if is_new and not isinstance(holder, Generator):
+                kept = {entry.key for entry in own_entries if entry.holder == holder.name}
+            if "" not in kept:
+                loads.append(RecordLoad(snapshot, source[holder.name], state, targets, kept))
+        return loads
+
+    def _find_own_entries(self, snapshot: Snapshot, states: list[FlatState]) -> set[Entry]:
+        if snapshot not in self._own_entries:
+            records_of = functools.partial(self._records_of, snapshot)
+            resizing = Resizing(snapshot, records_of, states, self._rank, self._world_size)
+            if resizing.misfit:
+                raise Misfit(resizing.misfit)
+            resizing.announce()
+            self._own_entries[snapshot] = resizing.own
+        return self._own_entries[snapshot]
+
+    def _carry_out(self, load: RecordLoad, snapshot: Snapshot) -> None:
+        holder, entries = load.holder, load.read()
+        if holder.resizes_itself and snapshot.world_size != self._world_size:
+            holder.load_resized(entries)
+        else:
+            holder.load(entries)
+        is_new = self._rank >= snapshot.world_size
+        if is_new and isinstance(holder, Generator) and Entry(holder.name, "") in self._own_entries[snapshot]:
+            holder.branch(snapshot.step, self._rank)
+
+
+def _note_first_state(state: FlatState, unpickles_anything: bool) -> None:
+    """A restarted program will have this state again, so its classes are those that a load can count on."""
+    holder = state.holder
+    holder.permits = Permits(unpickles_anything or holder.permits.allows_anything, state.named_globals())
+    holder.first_tensors = {name: FirstTensor(leaf.local.data_ptr(), torch.Size(leaf.value.shape), leaf.local.dtype)
+                            for name, leaf in state.leaves.items()}
+
+
+def _warn_of_what_will_not_load(state: FlatState) -> None:
+    permits = state.holder.permits
+    for one in () if permits.allows_anything else state.named_globals():
+        if not permits.allows(one):
+            warn_once(f"`{state.holder.name}` now holds a {one}, so a resume will be refused unless {ALLOWING}")

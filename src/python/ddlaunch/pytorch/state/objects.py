@@ -1,0 +1,146 @@
+"""The holders of everything that is no model, optimizer or engine."""
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+from ..data import random_state
+from .holder import Holder, InPlace, Section
+
+_MAX_ENTRIES = 100  # a larger dict is one entry, since each costs time
+
+
+def has_state(value: Any) -> bool:
+    value = getattr(value, "base_dataloader", value)  # Accelerate's wrapper has the methods even if they cannot work
+    has_methods = all(callable(getattr(value, name, None)) for name in ("state_dict", "load_state_dict"))
+    return random_state.is_generator(value) or (has_methods and not isinstance(value, type))
+
+
+def get_state(value: Any) -> Any:
+    return random_state.get_state(value) if random_state.is_generator(value) else value.state_dict()
+
+
+def set_state(value: Any, state: Any) -> None:
+    if random_state.is_generator(value):
+        random_state.set_state(value, state)
+    else:
+        value.load_state_dict(state)
+
+
+class Stateful(Holder):
+    """An object with state_dict() and load_state_dict()."""
+
+    def __init__(self, name: str, value: Any) -> None:
+        super().__init__(name, value)
+        self.fixed_size_cause = getattr(value, "fixed_size_cause", None)
+        self.resizes_itself = hasattr(value, "load_resized")
+        self.permits.allows_anything = getattr(value, "unpickles_anything", False) is True
+        is_loader = isinstance(value, torch.utils.data.DataLoader)  # its state_dict() may start its workers
+        if is_loader and not self.resizes_itself:
+            self.fixed_size_cause = f"the position of the loader `{name}`"
+        if is_loader or self.resizes_itself:
+            self.section, self.is_inspected = Section.VARYING, False
+
+    def capture(self) -> dict[str, Any]:
+        return {"": self.value.state_dict()}
+
+    def capture_before_training(self) -> dict[str, Any]:
+        try:
+            return super().capture_before_training()
+        except Exception:  # some objects have no state before their first use
+            return {}
+
+    def load(self, entries: dict[str, Any]) -> None:
+        self.value.load_state_dict(entries[""])
+
+    def load_resized(self, entries: dict[str, Any]) -> None:
+        self.value.load_resized(entries[""])
+
+
+class Generator(Holder):
+    """A random generator of PyTorch, NumPy or Python."""
+
+    kind = "a random generator"
+
+    def capture(self) -> dict[str, Any]:
+        return {"": get_state(self.value)}
+
+    def load(self, entries: dict[str, Any]) -> None:
+        set_state(self.value, entries[""])
+
+    def branch(self, step: int, rank: int) -> None:
+        """Turns the present stream into one that no other rank has."""
+        random_state.branch_generator(self.value, step, rank)
+
+
+class BareTensor(Holder):
+    """A tensor or an array that the program changes in place."""
+
+    kind = "a tensor"
+
+    def capture(self) -> dict[str, Any]:
+        return {"": self.value}
+
+    def in_place(self, _key: str) -> InPlace:
+        return InPlace.ALWAYS
+
+    def load(self, entries: dict[str, Any]) -> None:
+        if entries[""] is self.value:
+            return
+        if isinstance(self.value, torch.Tensor):
+            self.value.detach().copy_(entries[""])
+        elif self.value.flags.writeable:
+            self.value[...] = entries[""]
+
+
+class Container(Holder):
+    """A dict or a list of values. The members in `skipped`, such as a model, have holders of their own."""
+
+    def __init__(self, name: str, value: Any, skipped: Collection[Any]) -> None:
+        super().__init__(name, value)
+        self.kind = "a list" if isinstance(value, list) else "a dict"
+        self._skipped = skipped
+
+    def capture(self) -> dict[str, Any]:
+        if isinstance(self.value, list):
+            return {"": [None if number in self._skipped else one for number, one in enumerate(self.value)]}
+        members = {key: one for key, one in self.value.items() if key not in self._skipped}
+        has_names = all(type(key) is str and key.isidentifier() for key in members)
+        return members if has_names and len(members) <= _MAX_ENTRIES else {"": members}
+
+    def load(self, entries: dict[str, Any]) -> None:
+        members = entries.get("", entries)
+        if isinstance(self.value, list):
+            self.value[:] = [self.value[number] if number in self._skipped else one
+                             for number, one in enumerate(members)]
+            return
+        for key in self.value.keys() - members.keys() - set(self._skipped):
+            del self.value[key]
+        for key, member in members.items():
+            self.value[key] = member
+
+
+class Attribute(Holder):
+    """One attribute of another package's object."""
+
+    def __init__(self, name: str, value: Any, attribute: str) -> None:
+        super().__init__(f"{name}.{attribute}", value)
+        self._attribute = attribute
+
+    def capture(self) -> dict[str, Any]:
+        return {"": getattr(self.value, self._attribute)}
+
+    def load(self, entries: dict[str, Any]) -> None:
+        setattr(self.value, self._attribute, entries[""])
+
+
+class CallerValues(Holder):
+    """The values that are passed to NamedState.take(). They are handed back, and not loaded into anything."""
+
+    section = Section.VARYING
+
+    def __init__(self, name: str, is_replicated: bool) -> None:
+        super().__init__(name, None)
+        self.replicated = ("",) if is_replicated else ()

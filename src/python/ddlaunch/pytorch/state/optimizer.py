@@ -1,0 +1,187 @@
+"""The holder of a torch.optim.Optimizer. Its state is saved under the names of the parameters, not their numbers."""
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Collection
+from typing import Any
+
+import torch
+
+from ..._pieces import Misfit
+from .holder import LAYOUT, Holder, InPlace, Section, is_a
+from .model import Model
+
+
+def unwrapped(optimizer: Any) -> Any:
+    """The wrappers of Accelerate and Fabric have no state of their own, but subclasses of Accelerate's may."""
+    is_of_fabric = any(kind.__name__ == "_FabricOptimizer" for kind in type(optimizer).__mro__)
+    is_wrapper = is_of_fabric or type(optimizer).__module__ == "accelerate.optimizer"
+    return unwrapped(optimizer.optimizer) if is_wrapper else optimizer
+
+
+class Optimizer(Holder):
+    """The models are captured first. Only PyTorch's own optimizers are known to do the same on each rank.
+
+    The layout has the names of each group's parameters. A state_dict() of another form is one entry, without one."""
+
+    kind = "an optimizer"
+    section = Section.TRAINED
+    is_trained = True
+
+    def __init__(self, name: str, optimizer: Any, models: list[Model]) -> None:
+        super().__init__(name, unwrapped(optimizer))
+        self.outermost, self._models = optimizer, models
+        self.is_of_pytorch = type(self.value).__module__.startswith("torch.optim.")
+        self._parameters: dict[str, Any] = {}  # of the models and the optimizer at the last capture, by name
+        self._groups: list[list[str]] = []
+
+    def parameters(self) -> list[Any]:
+        return [one for group in self.value.param_groups for one in group["params"]]
+
+    def capture(self) -> dict[str, Any]:
+        self._name_parameters()
+        state = self.value.state_dict()
+        names = [name for group in self._groups for name in group]
+        if not _is_numbered(state, len(names)):
+            return {"": state}
+        by_name = {names[key]: one for key, one in state["state"].items()}
+        settings = [{**group, "params": None} for group in state["param_groups"]]
+        return {**state, "state": by_name, "param_groups": settings, LAYOUT: self._groups}
+
+    def check(self, _keys: Collection[str], _live: dict[str, Any], layout: list[list[str]] | None) -> None:
+        if layout is None:
+            return
+        if len(self._groups) > len(layout):
+            raise Misfit(f"`{self.name}` has {len(self._groups)} parameter groups, but {len(layout)} in the snapshot")
+        for number, saved in enumerate(layout):
+            is_present = number < len(self._groups)
+            odd = set(saved) ^ set(self._groups[number]) if is_present else set(saved) - self._parameters.keys()
+            if odd:
+                where = "the snapshot" if min(odd) in saved else "the program"
+                raise Misfit(f"group {number} of `{self.name}` has the parameter `{min(odd)}` only in {where}")
+
+    def load(self, entries: dict[str, Any]) -> None:
+        if LAYOUT not in entries:
+            self.value.load_state_dict(entries[""])
+            return
+        state = dict(entries)
+        self._add_groups(state.pop(LAYOUT)[len(self._groups):])
+        numbers = {name: number for number, name in enumerate(name for group in self._groups for name in group)}
+        state["state"] = {numbers[name]: one for name, one in entries["state"].items()}
+        state["param_groups"] = [{**group, "params": [numbers[name] for name in self._groups[number]]}
+                                 for number, group in enumerate(entries["param_groups"])]
+        load_without_copies(self.value, state)
+
+    def in_place(self, _key: str) -> InPlace:
+        return InPlace.IF_IT_FITS
+
+    def parameter_of(self, name: str) -> Any:
+        path = name[len(self.name_of("state.")):]
+        while path and path not in self._parameters:
+            path = path.rpartition(".")[0]
+        return self._parameters.get(path)
+
+    def _name_parameters(self) -> None:
+        names: dict[int, str] = {}
+        self._parameters, replicated = {}, set()
+        for model in self._models:
+            for key, parameter in model.parameters.items():
+                name = key if len(self._models) == 1 else model.name_of(key)
+                self._parameters[names.setdefault(id(parameter), name)] = parameter
+                if key in model.replicated:
+                    replicated.add(id(parameter))
+        parameters = self.parameters()
+        for number, parameter in enumerate(parameters):
+            if id(parameter) not in names:
+                names[id(parameter)] = f"#{number}"
+                self._parameters[f"#{number}"] = parameter
+        self._groups = [[names[id(one)] for one in group["params"]] for group in self.value.param_groups]
+        self.replicated = ("state",) if self.is_of_pytorch and replicated.issuperset(map(id, parameters)) else ()
+
+    def _add_groups(self, groups: list[list[str]]) -> None:
+        """Adds the groups that the program had added while it trained."""
+        for names in groups:
+            parameters = [self._parameters[name] for name in names]
+            has_names = "param_names" in self.value.param_groups[0]
+            named = [(name, self._parameters[name]) for name in names]
+            self.value.add_param_group({"params": named if has_names else parameters})
+            _ignore_repeated_group(self.value, parameters)
+        self._groups = self._groups + groups
+
+
+class ZeroOptimizer(Optimizer):
+    """A ZeroRedundancyOptimizer, whose own state_dict() would gather the shards."""
+
+    kind = "a ZeroRedundancyOptimizer"
+
+    def __init__(self, name: str, optimizer: Any, models: list[Model]) -> None:
+        super().__init__(name, optimizer, models)
+        self.fixed_size_cause = "the partitions of ZeroRedundancyOptimizer"
+
+    @staticmethod
+    def holds(optimizer: Any) -> bool:
+        return is_a(unwrapped(optimizer), "torch.distributed.optim", "ZeroRedundancyOptimizer")
+
+    def capture(self) -> dict[str, Any]:
+        self._name_parameters()
+        settings = [{**group, "params": None} for group in self.value.param_groups]
+        return {"partition": self.value.optim.state_dict(), "param_groups": settings, LAYOUT: self._groups}
+
+    def load(self, entries: dict[str, Any]) -> None:
+        self._add_groups(entries[LAYOUT][len(self._groups):])
+        load_without_copies(self.value.optim, entries["partition"])
+        for number, group in enumerate(self.value.param_groups):
+            group.update(entries["param_groups"][number], params=group["params"])
+
+
+def _is_numbered(state: Any, count: int) -> bool:
+    """Whether a state_dict() has the form that torch.optim.Optimizer gives it."""
+    try:
+        numbers = [number for group in state["param_groups"] for number in group["params"]]
+        has_names = all(isinstance(key, str) for key in state)
+        return has_names and numbers == list(range(count)) and state["state"].keys() <= set(numbers)
+    except (KeyError, TypeError, AttributeError):
+        return False
+
+
+class _Disposable(dict):
+    """A state that nobody else uses. Some optimizers begin their load with a deep copy, which would double it."""
+
+    def __deepcopy__(self, _memo: Any) -> dict[str, Any]:
+        return dict(self)
+
+
+def load_without_copies(optimizer: Any, state: dict[str, Any]) -> None:
+    """The optimizer keeps the given tensors, whose addresses a CUDA graph may know, with their types."""
+    with getattr(torch.optim, "preserve_state_dtype_on_load", contextlib.nullcontext)():
+        optimizer.load_state_dict(_Disposable(state))
+    parameters = []
+    for number, group in enumerate(optimizer.param_groups):
+        parameters += group["params"]
+        _undo_copies(group, state["param_groups"][number], only_casts=False)
+    for number, saved in state["state"].items():
+        _undo_copies(optimizer.state.get(parameters[number]), saved, only_casts=True)
+
+
+def _undo_copies(loaded: Any, saved: Any, only_casts: bool) -> None:
+    if not (isinstance(loaded, dict) and isinstance(saved, dict)):
+        return
+    for key, tensor in saved.items():
+        copy = loaded.get(key)
+        are_tensors = isinstance(tensor, torch.Tensor) and isinstance(copy, torch.Tensor)
+        if are_tensors and (not only_casts or loaded[key].dtype != tensor.dtype):
+            loaded[key] = tensor.to(loaded[key].device)
+
+
+def _ignore_repeated_group(optimizer: Any, parameters: list[Any]) -> None:
+    """The top of a resumed epoch runs again. If it adds this group once more, PyTorch would raise an error."""
+    add, restored = optimizer.add_param_group, set(map(id, parameters))
+
+    def add_param_group(param_group: dict[str, Any]) -> None:
+        given = param_group["params"]
+        members = [given] if isinstance(given, torch.Tensor) else list(given)
+        if {id(one[1] if isinstance(one, tuple) else one) for one in members} != restored:
+            param_group["params"] = members
+            add(param_group)
+
+    optimizer.add_param_group = add_param_group

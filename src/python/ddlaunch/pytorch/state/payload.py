@@ -1,0 +1,159 @@
+"""Picklable state as a part without pieces, as release 0.3.0 and the trainers write it. Reading it can run code.
+
+A part holds the sizes of two pickles, the pickles, and then the tensors' memory, which is copied once, from where it
+lies. The first pickle describes the tensors; the second is the state, with a number in place of each tensor.
+"""
+from __future__ import annotations
+
+import ctypes
+import hashlib
+import io
+import pickle
+import struct
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from ..._snapshots import REPLICATED, PartReader, PartWriter
+from .shards import wrap_shard
+from .tensors import ADDRESSABLE, device_type, is_addressable, is_dtensor, is_strided, span_of
+
+_MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
+_SIZES = struct.Struct("<QQ")
+
+
+def write_state(part: PartWriter, state: Any,
+                write_memory: Callable[[list[tuple[int, int]]], None] | None = None) -> None:
+    """Once for a part. Equal states give equal bytes in the replicated part, which nodes compare.
+
+    `write_memory` appends the tensors' memory in place of the part's method."""
+    with torch.no_grad():
+        try:
+            pickler = _Pickler(state, without_memo=part._part == REPLICATED)
+        except (ValueError, RecursionError):  # the state refers to itself
+            pickler = _Pickler(state, without_memo=False)
+    layout, memory = _layout(pickler.tensors)
+    table = _Pickler(layout, without_memo=True).data
+    part.write(_SIZES.pack(len(table), len(pickler.data)) + table + pickler.data)
+    (write_memory or part.write_memory)(memory)
+
+
+def read_state(part: PartReader, device: torch.device | None = None,
+               on_host: Callable[[Any], Any] | None = None) -> Any:
+    """The state, in memory of its own. An accelerator's tensors go to `device`, or else to the current one.
+
+    `on_host` selects the members of the state whose tensors stay on the host, because the caller copies them."""
+    table_size, state_size = _SIZES.unpack_from(part.data)
+    state_start = _SIZES.size + table_size
+    shapes, views = pickle.loads(part.data[_SIZES.size:state_start])
+    pickled = part.data[state_start:state_start + state_size]
+    places = [device if device and device.type == kind else torch.device(kind) for _, kind, _ in shapes]
+    blocks = []
+    for number, (dtype, kind, size) in enumerate(shapes):
+        is_direct = kind in ADDRESSABLE and not on_host
+        blocks.append(torch.empty(size, dtype=getattr(torch, dtype), device=places[number] if is_direct else "cpu"))
+    memory = [(one.data_ptr(), one.numel() * one.element_size()) for one in blocks if one.numel()]
+    part.read_memory(state_start + state_size, memory)
+    staying = set()
+    if on_host:
+        selected = _Pickler(on_host(_unpickle(pickled, blocks, views)), without_memo=False)
+        staying = {one.untyped_storage().data_ptr() for one in selected.tensors}
+    blocks = [one if one.data_ptr() in staying else one.to(places[number]) for number, one in enumerate(blocks)]
+    return _unpickle(pickled, blocks, views)
+
+
+def _unpickle(pickled: memoryview, blocks: list[torch.Tensor], views: Any) -> Any:
+    tensors = [blocks[block].as_strided(shape, stride, offset).detach().requires_grad_(requires_grad)
+               for block, offset, shape, stride, requires_grad in views]
+
+    class Unpickler(pickle.Unpickler):
+        def find_class(self, module: str, name: str) -> Any:
+            module = __name__ if module == _MODULE_IN_RELEASE_0_3 else module
+            is_tensor = (module, name) == (__name__, _tensor.__name__)
+            return tensors.__getitem__ if is_tensor else super().find_class(module, name)
+
+    try:
+        return Unpickler(io.BytesIO(pickled)).load()
+    finally:
+        tensors.clear()  # a class is only freed by the garbage collector
+
+
+def digest(state: Any) -> str | None:
+    """Equal for equal small states, such as batches. None for what cannot be pickled."""
+    try:
+        pickler = _Pickler(state, without_memo=True)
+    except (pickle.PicklingError, AttributeError, TypeError, ValueError, RecursionError):
+        return None
+    copies = [tensor.detach().cpu().contiguous() for tensor in pickler.tensors]
+    memory = [ctypes.string_at(one.data_ptr(), one.numel() * one.element_size()) for one in copies]
+    return hashlib.sha256(b"".join([pickler.data, *memory])).hexdigest()
+
+
+def _tensor(number: int) -> torch.Tensor:
+    raise pickle.UnpicklingError(f"tensor {number} can only be loaded by read_state()")
+
+
+def _dtensor(local: torch.Tensor, mesh: Any, placements: Any, shape: Any, stride: Any) -> torch.Tensor:
+    return wrap_shard(local, mesh, placements, shape, stride)
+
+
+class _Pickler(pickle.Pickler):
+    """Leaves the plain tensors out of `data`. With a memo, the bytes depend on which equal values are one object."""
+
+    def __init__(self, state: Any, without_memo: bool) -> None:
+        file = io.BytesIO()
+        super().__init__(file, protocol=4)
+        self.fast = without_memo
+        self.tensors: list[torch.Tensor] = []
+        self.dump(state)
+        self.data = file.getvalue()
+
+    def reducer_override(self, value: Any) -> Any:
+        if type(value) is torch.Tensor:
+            if not is_strided(value):
+                return NotImplemented
+            self.tensors.append(value)
+            return _tensor, (len(self.tensors) - 1,)
+        if is_dtensor(value):
+            return _dtensor, (value.to_local(), value.device_mesh, value.placements, tuple(value.shape), value.stride())
+        return NotImplemented
+
+
+def _layout(tensors: list[torch.Tensor]) -> tuple[Any, list[tuple[int, int]]]:
+    """Blocks of memory and the tensors' places in them, and the blocks' addresses. Overlapping tensors share a block.
+
+    A tensor that cannot be copied from where it lies is replaced in the list, which keeps its copy alive."""
+    extents = []
+    for number, tensor in enumerate(tensors):
+        kind = (str(tensor.dtype).partition(".")[2], device_type(tensor.device))
+        span = span_of(tensor)
+        if span > tensor.numel() or not is_addressable(tensor):
+            copy = tensor.detach().resolve_conj().resolve_neg().contiguous()
+            copy = copy if kind[1] in ADDRESSABLE else copy.cpu()
+            tensor = tensors[number] = copy.requires_grad_(tensor.requires_grad)
+            span = tensor.numel()
+        extents.append((kind, tensor.data_ptr(), span * tensor.element_size(), number))
+
+    block_of: dict[int, list[Any]] = {}
+    block: list[Any] = [None, 0, 0]  # kind, start, end
+    for kind, start, size, number in sorted(extents):
+        if size and kind == block[0] and start < block[2]:
+            block[2] = max(block[2], start + size)
+        elif size:
+            block = [kind, start, start + size]
+        block_of[number] = block if size else [kind, start, start]
+
+    # Addresses differ between nodes, so blocks go by size and then by the order of the state. This also puts the large
+    # blocks, which may be copied later, next to each other.
+    distinct = {id(block_of[number]): block_of[number] for number in range(len(tensors))}
+    blocks = sorted(distinct.values(), key=lambda one: one[2] - one[1])
+    numbers = {id(one): number for number, one in enumerate(blocks)}
+    shapes: list[Any] = [None] * len(blocks)
+    views = []
+    for number, tensor in enumerate(tensors):
+        kind, start, end = block = block_of[number]
+        shapes[numbers[id(block)]] = (*kind, (end - start) // tensor.element_size())
+        offset = (tensor.data_ptr() - start) // tensor.element_size()
+        views.append((numbers[id(block)], offset, tuple(tensor.shape), tensor.stride(), tensor.requires_grad))
+    return (shapes, views), [(start, end - start) for _, start, end in blocks if end > start]

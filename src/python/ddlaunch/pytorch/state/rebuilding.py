@@ -1,0 +1,62 @@
+"""The functions that a snapshot's pickles may call, with any arguments, to make values of NumPy and PyTorch.
+
+Snapshots name this module and its functions, so they keep their names. Those that raise are replaced by the loader.
+"""
+from __future__ import annotations
+
+import importlib
+import pickle
+from typing import Any
+
+import torch
+
+
+def tensor(name: str) -> Any:
+    """Stands for the tensor in the piece of that name."""
+    raise pickle.UnpicklingError(f"the tensor `{name}` is not loaded")
+
+
+def distributed(name: str, _local: Any, _distribution: dict[str, Any]) -> Any:
+    """Stands for a DTensor whose shard wraps other tensors."""
+    raise pickle.UnpicklingError(f"the tensor `{name}` has no mesh")
+
+
+def serialized(_data: bytes) -> Any:
+    """Stands for a tensor that only torch.save() can write, such as a sparse one."""
+    raise pickle.UnpicklingError("a tensor is not loaded")
+
+
+def wrapper(kind: Any, inner: dict[str, Any], context: Any, shape: Any, stride: Any) -> Any:
+    return kind.__tensor_unflatten__(inner, context, shape, stride)
+
+
+def subclass(kind: Any, plain: torch.Tensor, attributes: dict[str, Any]) -> Any:
+    result = torch.Tensor.as_subclass(plain, kind)
+    vars(result).update(attributes)
+    return result
+
+
+def torch_constant(name: str) -> Any:
+    value = vars(torch).get(name)
+    if not isinstance(value, (torch.dtype, torch.layout, torch.memory_format, torch.qscheme)):
+        raise pickle.UnpicklingError(f"torch.{name} is no type or layout")
+    return value
+
+
+def numpy_dtype(description: Any) -> Any:
+    return importlib.import_module("numpy.lib.format").descr_to_dtype(description)
+
+
+def numpy_array(dtype: Any, shape: tuple[int, ...], data: bytes | list[Any]) -> Any:
+    """NumPy refuses to make objects from bytes, so an array of objects comes as a list."""
+    numpy = importlib.import_module("numpy")
+    if isinstance(data, bytes) and data:
+        return numpy.frombuffer(data, dtype).reshape(shape).copy()
+    array = numpy.zeros(shape, dtype)
+    for index, item in enumerate(data):
+        array.reshape(-1)[index] = item
+    return array
+
+
+def numpy_scalar(dtype: Any, data: bytes) -> Any:
+    return numpy_array(dtype, (), data)[()]

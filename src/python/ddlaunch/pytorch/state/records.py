@@ -1,0 +1,95 @@
+"""What a rank's own part says about each named object: a list of its tensors, and the pickles of its entries.
+
+The piece `.state.tensors.NAME` has the list as JSON. `.state.entries.NAME` is a pickle of the holder's kind and a dict
+of pickles.
+"""
+from __future__ import annotations
+
+import collections
+import dataclasses
+import functools
+import json
+import pickle
+from collections.abc import Sequence
+from typing import Any
+
+import torch
+
+from ..._pieces import Kind, Misfit, Piece, load_bytes
+from ..._snapshots import Snapshot
+from .flattening import FlatState
+from .rebuilding import torch_constant
+from .shards import Box
+from .unpickling import Permits, unpickle
+
+_PREFIX = ".state."
+_FORMAT = 1
+_SAFETENSORS_TYPES = {
+    "bool": "BOOL", "uint8": "U8", "int8": "I8", "uint16": "U16", "int16": "I16", "uint32": "U32", "int32": "I32",
+    "uint64": "U64", "int64": "I64", "float16": "F16", "bfloat16": "BF16", "float32": "F32", "float64": "F64",
+    "float8_e4m3fn": "F8_E4M3", "float8_e5m2": "F8_E5M2", "float8_e8m0fnu": "F8_E8M0", "complex64": "C64"}
+
+
+@dataclasses.dataclass
+class SavedTensor:
+    name: str
+    entry: str
+    kind: int  # a Kind
+    dtype: str
+    shape: list[int]  # the global shape of its piece
+    order: list[int]
+    device: str  # without an index
+    form: str  # "tensor", "parameter" or "array"
+    requires_grad: bool
+    distribution: dict[str, Any] | None  # see shards.distribution_of()
+    follows_its_parameter: bool  # it is placed as Holder.parameter_of() is, or there is no such parameter
+    same_as: str | None  # an earlier tensor of the record that has the same memory
+    was_never_replaced: bool
+    has_first_shape: bool  # its shape and type were those that it had when the program began
+    checksum: int | None  # of a frozen tensor, which has no piece
+
+    def piece(self, box: Box | None, order: Sequence[int], position: int = 0) -> Piece:
+        kind = Kind.SHARD if box else self.kind
+        return Piece(self.name, _SAFETENSORS_TYPES.get(self.dtype, self.dtype), element_bytes(self.dtype), kind,
+                     self.shape, box.shape if box else None, box.offsets if box else None, order, position)
+
+
+@functools.lru_cache
+def element_bytes(dtype: str) -> int:
+    return int(torch.empty(0, dtype=torch_constant(dtype), device="cpu").element_size())
+
+
+def encode_tensors(tensors: list[SavedTensor]) -> bytes:
+    return json.dumps([list(vars(one).values()) for one in tensors], separators=(",", ":")).encode()
+
+
+def encode_record(state: FlatState, tensors: bytes) -> dict[str, bytes]:
+    """The record's pieces by name."""
+    entries = pickle.dumps((_FORMAT, state.holder.kind, state.pickles), protocol=4)
+    return {f"{_PREFIX}tensors.{state.holder.name}": tensors, f"{_PREFIX}entries.{state.holder.name}": entries}
+
+
+class Record:
+    """The saved state of one object on the rank `owner`."""
+
+    def __init__(self, owner: int, tensors: bytes, entries: bytes) -> None:
+        version, *content = unpickle(entries, Permits())
+        if version != _FORMAT:
+            raise Misfit(f"its state has format {version}, which needs a newer ddlaunch package")
+        self.owner = owner
+        self.kind: str = content[0]
+        self.pickles: dict[str, bytes] = content[1]
+        self.tensors: dict[str, list[SavedTensor]] = collections.defaultdict(list)  # by entry
+        for row in json.loads(tensors):
+            saved = SavedTensor(*row)
+            self.tensors[saved.entry].append(saved)
+
+
+def read_records(snapshot: Snapshot, owner: int) -> dict[str, Record]:
+    """By the objects' names."""
+    data, records = load_bytes(snapshot, owner, _PREFIX), {}
+    for key in sorted(data):
+        what, _, name = key.partition(".")
+        if what == "entries":
+            records[name] = Record(owner, data[f"tensors.{name}"], data[key])
+    return records

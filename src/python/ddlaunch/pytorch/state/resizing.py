@@ -1,0 +1,147 @@
+"""Decides at another world size which entries of the old ranks' own state go to new ranks.
+
+An entry does if it was equal on all old ranks, and does not differ between the ranks that have just started. Each rank
+reads the records of old rank 0 and of its share of the others, and all combine their digests.
+"""
+from __future__ import annotations
+
+import dataclasses
+import math
+from collections.abc import Callable, Iterator
+
+import torch
+
+from ..._collectives import all_reduce
+from ..._lines import quoted_names, say, warn
+from ..._pieces import Kind, load_pieces
+from ..._snapshots import Snapshot
+from .checksums import digest_of, memory_checksum
+from .flattening import FlatState
+from .objects import Generator
+from .rebuilding import torch_constant
+from .records import Record, SavedTensor, element_bytes
+from .tensors import is_dtensor
+from .unpickling import canonical_text
+
+_BATCH_BYTES = 32 << 20  # about so much of another rank's state is in memory at a time
+_MAX_NAMES = 4  # in a line
+_ABSENT = 0  # the digest of an entry that a rank lacks
+
+
+@dataclasses.dataclass(frozen=True)
+class Entry:
+    holder: str
+    key: str
+
+
+class Resizing:
+    """The constructor is collective. `own` then has the entries that no other rank gets."""
+
+    def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, Record]], states: list[FlatState],
+                 rank: int, world_size: int) -> None:
+        self._snapshot, self._grows = snapshot, world_size > snapshot.world_size
+        self._states = {state.holder.name: state for state in states}
+        self.own: set[Entry] = set()
+        self.misfit: str | None = None
+        first = records_of(0)
+        entries = [Entry(name, key) for name, record in first.items() for key in record.pickles]
+        in_doubt = _maxima([int(self._is_in_doubt(entry, first[entry.holder])) for entry in entries])
+        entries = [entry for number, entry in enumerate(entries) if in_doubt[number]]
+        share = range(rank, snapshot.world_size, world_size)
+        differed = _differing(entries, [self._saved_digests(records_of(owner), entries) for owner in share])
+        differ_now = _differing(entries, [list(map(self._fresh_digest, entries))]) if self._grows else set()
+        for entry in entries:
+            if entry.holder in self._states:
+                self._decide(entry, entry in differed, entry in differ_now)
+
+    def announce(self) -> None:
+        holders = {name: state.holder for name, state in self._states.items()}
+        streams = sorted(entry.holder for entry in self.own if isinstance(holders[entry.holder], Generator))
+        if streams and self._grows:
+            say(f"new ranks get random streams of their own for {quoted_names(streams)}")
+        for name in sorted({entry.holder for entry in self.own} - set(streams)):
+            names = sorted(holders[name].name_of(entry.key) for entry in self.own if entry.holder == name)
+            more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+            effect = "new ranks keep what they began with" if self._grows else "that of the ranks that left is dropped"
+            warn(f"each rank has its own {quoted_names(names[:_MAX_NAMES])}{more}, so {effect}")
+
+    def _is_in_doubt(self, entry: Entry, record: Record) -> bool:
+        if entry.holder not in self._states:
+            return False
+        holder = self._states[entry.holder].holder
+        if holder.resizes_itself or holder.follows_rank_0(entry.key):
+            return False
+        kinds = {saved.kind for saved in record.tensors[entry.key]}
+        is_one_shard = kinds == {Kind.SHARD} and not record.pickles[entry.key]
+        return not is_one_shard and (Kind.OWN in kinds or entry.key not in holder.replicated)
+
+    def _decide(self, entry: Entry, has_differed: bool, differs_now: bool) -> None:
+        holder, was_alone = self._states[entry.holder].holder, self._snapshot.world_size == 1
+        if isinstance(holder, Generator):
+            is_own = has_differed or differs_now or was_alone
+        elif holder.must_be_equal(entry.key):  # a model need not be seeded, since it is about to be loaded
+            is_own = has_differed or (differs_now and was_alone)
+        else:
+            is_own = has_differed or differs_now
+        if is_own:
+            self.own.add(entry)
+        if is_own and holder.must_be_equal(entry.key) and not self.misfit:
+            self.misfit = (f"`{holder.name_of(entry.key)}` differs between ranks, so it loads only at world size "
+                           f"{self._snapshot.world_size}")
+
+    def _fresh_digest(self, entry: Entry) -> int:
+        state = self._states.get(entry.holder)
+        if state is None or entry.key not in state.pickles:
+            return _ABSENT
+        whole = [leaf for leaf in state.leaves_by_entry[entry.key] if not is_dtensor(leaf.value)]
+        return _digest(state.pickles[entry.key], {leaf.name: memory_checksum(leaf.local) for leaf in whole})
+
+    def _saved_digests(self, records: dict[str, Record], entries: list[Entry]) -> list[int]:
+        digests = dict.fromkeys(entries, _ABSENT)
+        if self._snapshot.world_size == 1:  # there is nothing to compare with
+            return list(digests.values())
+        for name, record in records.items():
+            keys = [key for key in record.pickles if Entry(name, key) in digests]
+            own = [saved for key in keys for saved in record.tensors[key] if saved.kind == Kind.OWN]
+            checksums = self._checksums(record.owner, [saved for saved in own if saved.checksum is None])
+            for key in keys:
+                sums = {saved.name: checksums.get(saved.name, saved.checksum or 0) for saved in record.tensors[key]}
+                digests[Entry(name, key)] = _digest(record.pickles[key], sums)
+        return list(digests.values())
+
+    def _checksums(self, owner: int, tensors: list[SavedTensor]) -> dict[str, int]:
+        checksums = {}
+        for batch in _batches(tensors):
+            copies = {one.name: torch.empty(one.shape, dtype=torch_constant(one.dtype), device="cpu") for one in batch}
+            load_pieces(self._snapshot, owner, [one.piece(None, one.order) for one in batch],
+                        [copy.data_ptr() for copy in copies.values()])
+            checksums.update({name: memory_checksum(copy) for name, copy in copies.items()})
+        return checksums
+
+
+def _digest(pickled: bytes, checksums: dict[str, int]) -> int:
+    return digest_of(pickled and canonical_text(pickled), sorted(checksums.items()))
+
+
+def _batches(tensors: list[SavedTensor]) -> Iterator[list[SavedTensor]]:
+    batch, size = [], 0
+    for saved in tensors:
+        batch.append(saved)
+        size += math.prod(saved.shape) * element_bytes(saved.dtype)
+        if size >= _BATCH_BYTES or saved is tensors[-1]:
+            yield batch
+            batch, size = [], 0
+
+
+def _maxima(numbers: list[int]) -> list[int]:
+    return all_reduce(numbers, "max") if numbers else []
+
+
+def _differing(entries: list[Entry], rows: list[list[int]]) -> set[Entry]:
+    """Each row has a digest for each entry. Returns those that are not the same in all rows of all ranks."""
+    bounds = []
+    for number in range(len(entries)):
+        digests = [row[number] for row in rows]
+        bounds += [max(digests, default=0), -min(digests, default=2**62)]
+    bounds = _maxima(bounds)
+    return {entry for number, entry in enumerate(entries) if bounds[2 * number] != -bounds[2 * number + 1]}

@@ -1,0 +1,163 @@
+"""Writes flat states into a snapshot. Describing a tensor costs far more than seeing that it is as it was."""
+from __future__ import annotations
+
+import dataclasses
+from typing import Any
+
+import torch
+
+from ..._pieces import Kind, Piece, bytes_piece, set_pieces
+from ..._snapshots import PartWriter, SnapshotWriter
+from .flattening import FlatState, Leaf
+from .holder import Holder, Section
+from .overlap import Overlap
+from .records import SavedTensor, encode_record, encode_tensors
+from .shards import Box, box_of, distribution_of
+from .tensors import as_dense, device_type, dtype_name, is_dtensor, order_of
+
+
+@dataclasses.dataclass
+class Rules:
+    """What the checks before a snapshot have found."""
+
+    left_out: dict[str, int]  # the checksums of the frozen tensors that get no piece, by name
+    smallest_mesh: int  # a shard on a mesh with fewer ranks is own state, since the other meshes hold other values
+
+
+class _Tensors:
+    """One section's tensors at one snapshot. The lists have an item for each."""
+
+    def __init__(self, states: list[FlatState]) -> None:
+        self.leaves = [(state.holder, leaf) for state in states for leaf in state.leaves.values()]
+        self.dense: list[torch.Tensor] = []  # keeps copies alive until they are written
+        self.memory: list[tuple[int, int]] = []  # addresses and sizes
+        self.twins: list[int] = []  # the number of the first tensor with the same memory
+        self.signature: list[Any] = []  # all that the layout depends on
+        first_users: dict[Any, int] = {}
+        for number, (holder, leaf) in enumerate(self.leaves):
+            local, dense = leaf.local, as_dense(leaf.local)
+            memory = (dense.data_ptr(), dense.numel() * dense.element_size())
+            twin = first_users.setdefault(memory if memory[1] and dense is local else id(leaf.value), number)
+            spec = None if leaf.value is local else getattr(leaf.value, "_spec", None)
+            self.dense.append(dense)
+            self.memory.append(memory)
+            self.twins.append(twin)
+            self.signature.append((leaf.name, type(leaf.value), local.dtype, local.shape, local.stride(), local.device,
+                                   local.requires_grad, spec, twin, leaf.entry in holder.replicated,
+                                   holder.has_first_memory(leaf.name, local)))
+
+
+class _PartLayout:
+    """Where one section's tensors lie in one part."""
+
+    def __init__(self) -> None:
+        self.blocks: list[int] = []  # the numbers of the tensors that are written, in that order
+        self._pieces: list[Piece] = []  # with positions from the section's start
+        self._positions: dict[int, int] = {}  # of the blocks
+        self._size = 0
+        self._published_start: int | None = None
+
+    def add(self, piece: Piece, block: int, size: int) -> None:
+        if size and block not in self._positions:
+            self.blocks.append(block)
+            self._positions[block] = self._size
+            self._size += size
+        piece.position = self._positions.get(block, 0)
+        self._pieces.append(piece)
+
+    def publish(self, part: PartWriter, section: Section) -> None:
+        """Call it before the blocks are written. The library keeps the table for later snapshots."""
+        start = part.tell()
+        if start != self._published_start:
+            set_pieces(part, section, [dataclasses.replace(one, position=start + one.position) for one in self._pieces])
+            self._published_start = start
+
+
+class _Layout:
+    """One section's description. It holds no tensor, and is valid as long as the signature and the rules are."""
+
+    def __init__(self, tensors: _Tensors, rules: Rules) -> None:
+        self.signature, self.rules = tensors.signature, rules
+        self.own, self.replicated = _PartLayout(), _PartLayout()
+        lists: dict[str, list[SavedTensor]] = {}
+        pieces = {}
+        for number, (holder, leaf) in enumerate(tensors.leaves):
+            is_shared = is_dtensor(leaf.value) and leaf.value.device_mesh.size() >= rules.smallest_mesh
+            box = box_of(leaf.value) if is_shared else None
+            saved = _describe(holder, leaf, tensors.dense[number], box)
+            saved.checksum = rules.left_out.get(leaf.name)
+            twin_holder, twin = tensors.leaves[tensors.twins[number]]
+            if twin is not leaf and twin_holder is holder and _view_of(twin) == _view_of(leaf):
+                saved.same_as = twin.name
+            lists.setdefault(holder.name, []).append(saved)
+            if saved.checksum is None:
+                pieces[number] = saved.piece(box, saved.order)
+        self.lists = {name: encode_tensors(some) for name, some in lists.items()}
+        # Sorting by size puts the large blocks, which may be copied later, next to each other.
+        for number in sorted(pieces, key=lambda one: tensors.memory[one][1]):
+            part = self.replicated if pieces[number].kind == Kind.REPLICATED else self.own
+            part.add(pieces[number], tensors.twins[number], tensors.memory[number][1])
+
+
+def _view_of(leaf: Leaf) -> Any:
+    return type(leaf.value), leaf.local.dtype, leaf.local.shape, leaf.local.stride()
+
+
+def _placing_of(tensor: Any) -> Any:
+    return (tensor.device_mesh, tensor.placements) if is_dtensor(tensor) else None
+
+
+def _describe(holder: Holder, leaf: Leaf, dense: torch.Tensor, box: Box | None) -> SavedTensor:
+    value, local = leaf.value, leaf.local
+    if is_dtensor(value):
+        kind = Kind.SHARD if box else Kind.OWN
+    else:
+        kind = Kind.REPLICATED if leaf.entry in holder.replicated else Kind.OWN
+    if isinstance(value, torch.nn.Parameter):
+        form = "parameter"
+    else:
+        form = "tensor" if isinstance(value, torch.Tensor) else "array"
+    shape, first = list(value.shape if box else local.shape), holder.first_tensors.get(leaf.name)
+    parameter = holder.parameter_of(leaf.name)
+    return SavedTensor(
+        name=leaf.name, entry=leaf.entry, kind=kind, dtype=dtype_name(local.dtype), shape=shape,
+        order=order_of(dense) if dense.numel() else list(range(len(shape))), device=device_type(local.device),
+        form=form, requires_grad=getattr(value, "requires_grad", False),
+        distribution=distribution_of(value) if is_dtensor(value) else None,
+        follows_its_parameter=parameter is None or _placing_of(parameter) == _placing_of(value), same_as=None,
+        was_never_replaced=holder.has_first_memory(leaf.name, local),
+        has_first_shape=first is not None and (first.shape, first.dtype) == (value.shape, local.dtype), checksum=None)
+
+
+class StateWriter:
+    """For all snapshots of one training."""
+
+    def __init__(self, overlap: Overlap) -> None:
+        self._overlap = overlap
+        self._layouts: dict[Section, _Layout] = {}
+
+    def write(self, writer: SnapshotWriter, states: list[FlatState], rules: Rules) -> None:
+        records: dict[str, bytes] = {}
+        for section in (Section.TRAINED, Section.OBJECTS, Section.VARYING):
+            members = [state for state in states if state.holder.section is section]
+            lists = self._write_section(writer, section, _Tensors(members), rules)
+            for state in members:
+                records.update(encode_record(state, lists.get(state.holder.name, b"[]")))
+        pieces, position = [], writer.own.tell()
+        for name, data in records.items():
+            pieces.append(bytes_piece(name, len(data), position))
+            position += len(data)
+        set_pieces(writer.own, Section.RECORDS, pieces)
+        writer.own.write(b"".join(records.values()))
+
+    def _write_section(self, writer: SnapshotWriter, section: Section, tensors: _Tensors,
+                       rules: Rules) -> dict[str, bytes]:
+        """Returns each holder's list of tensors."""
+        layout = self._layouts.get(section)
+        if layout is None or layout.signature != tensors.signature or layout.rules != rules:
+            layout = self._layouts[section] = _Layout(tensors, rules)
+        for part, placed in ((writer.replicated, layout.replicated), (writer.own, layout.own)):
+            if self._overlap.has_work_in(part):
+                placed.publish(part, section)
+                self._overlap.write_memory(part, [tensors.memory[number] for number in placed.blocks])
+        return layout.lists

@@ -1,0 +1,64 @@
+"""PyTorch's objects as named pieces: what comes back at the same and at another world size, and what is refused."""
+from pathlib import Path
+
+import pytest
+from harness.fixtures import python_package
+from harness.launching import agent
+from harness.simulated_gpu import on_nccl
+
+SCRIPT = Path(__file__).resolve().parent / "scripts/named_state_cases.py"
+ELASTIC = ["Ddp", "Fsdp", "ForeignOptimizer", "Frozen"]
+MESHES = ["Hsdp", "FsdpWithTensorParallel"]
+OF_FIXED_SIZE = ["Stages", "PartialSums", "Zero", "FlatParameters", "FlatOriginalParameters", "OptimizerThatDiffers"]
+
+
+@pytest.fixture
+def launch(run, ddlaunch, trainer_python):
+    """Returns the launch's standard error."""
+
+    def start(action, ranks, cases, device="cpu", **env):
+        env.update(PYTHONPATH=python_package(), PYTHON_EXEC=trainer_python, OMP_NUM_THREADS="1",
+                   GLOO_SOCKET_IFNAME="lo", DDL_PRELOAD="torch._dynamo,torch.distributed.fsdp")
+        job = run(agent(ddlaunch, [SCRIPT, action, device, *cases], workers_here=ranks), env=env).expect(0, 120)
+        assert sorted(job.out.split()) == sorted(ranks * cases), job.err
+        return job.err
+
+    return start
+
+
+def test_kinds_of_state_on_one_rank(launch):
+    cases = ["AddedGroup", "OddLayers", "Values", "Accelerated", "AllowedClass", "OtherShape", "FewerLayers",
+             "FrozenWithoutSeed", "CallInThePickle"]
+    saving = launch("save", 1, cases)
+    assert saving.count("add_safe_globals") == 1 and "mkdir" in saving and "`model.average`" in saving
+    launch("load", 1, cases)
+
+
+def test_from_four_ranks_to_four_and_to_three(launch):
+    elastic = [*ELASTIC, *MESHES, "OwnAndShared"]
+    cases = [*elastic, *OF_FIXED_SIZE, "PartialSumsOnAnotherMesh", "OtherTypeOnOneRank"]
+    launch("save", 4, cases)
+    launch("load", 4, cases)
+    assert "`reader`" in launch("load", 3, elastic)
+
+
+def test_new_ranks_get_only_what_all_ranks_shared(launch):
+    cases = [*ELASTIC, *MESHES, "OwnAndShared"]
+    launch("save", 2, cases)
+    lines = launch("load", 4, cases)
+    assert all(f"`{name}`" in lines for name in ("reader", "counts.seen", "began_differently", "own.0"))
+    assert not any(f"`{name}" in lines for name in ("scheduler", "counts.tokens", "average", "common", "model"))
+
+
+@pytest.mark.tier("release")
+@pytest.mark.parametrize(("before", "after"), [(1, 3), (3, 1)])
+def test_a_program_that_wraps_its_model_only_on_several_ranks(launch, before, after):
+    launch("save", before, ELASTIC)
+    launch("load", after, ELASTIC)
+
+
+@on_nccl("installed")
+def test_a_load_needs_no_more_of_the_gpu_than_the_training(launch, gpus):
+    for action in ("save", "load"):
+        launch(action, 1, ["Offloaded", "MostlyFrozen", "MostlyOptimizer", "Frozen", "OfRelease03"], "cuda",
+               **gpus.environment())
