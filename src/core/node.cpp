@@ -125,6 +125,10 @@ void Node::route(const NodeEvent& event) {
             resized_to_ = e.nodes;
             to_coordinator(e);
         },
+        [this](const SnapshotNeeds& e) {
+            snapshot_needs_ = e;
+            to_coordinator(e);
+        },
         [this](const RoundWritten& e) { to_coordinator(e); },
         [this](const auto& decision_of_a_service) { to_election(decision_of_a_service); },
     };
@@ -416,6 +420,7 @@ void Node::lead(Lead office) {
     if (resized_to_) {
         to_coordinator(Resized{*resized_to_});
     }
+    to_coordinator(snapshot_needs_);
     to_coordinator(PeerArrived{PeerId::kLocal, ""});
     to_agent(SessionUp{"", true});
     if (!office.predecessor.rounds.empty()) {

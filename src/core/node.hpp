@@ -127,6 +127,7 @@ private:
     Instant suspended_until_{};  // a lease from when this process went on after it had been stopped
     Chronicle chronicle_;
     std::optional<int> resized_to_;  // also for a later coordinator here
+    SnapshotNeeds snapshot_needs_;   // likewise
     Link link_;
     std::map<PeerId, Caller> callers_;
     std::vector<NodeEffect> when_idle_;  // ends the connections of a coordinator that has stepped down

@@ -65,9 +65,10 @@ struct LinkInterrupted {  // its connection has failed; the session is resumed o
     std::string why;
 };
 struct NodeTime {};
-struct NodeEvent : OneOf<AgentEvent, OwnsEndpoint, PortOpened, EndpointElsewhere, PortTaken, PortArrived, PortSaid,
-                         PortGone, LinkUp, LinkSaid, LinkDown, LinkInterrupted, CallUp, CallSaid, CallDown, WonElection,
-                         FollowLeader, MayLeadUntil, LeadLost, RoundWritten, Resized, StuckRanksFound, NodeTime> {
+struct NodeEvent
+    : OneOf<AgentEvent, OwnsEndpoint, PortOpened, EndpointElsewhere, PortTaken, PortArrived, PortSaid, PortGone, LinkUp,
+            LinkSaid, LinkDown, LinkInterrupted, CallUp, CallSaid, CallDown, WonElection, FollowLeader, MayLeadUntil,
+            LeadLost, RoundWritten, Resized, SnapshotNeeds, StuckRanksFound, NodeTime> {
     using OneOf::OneOf;
     NodeEvent() = default;
     NodeEvent(const NodeEvent&);
@@ -95,9 +96,9 @@ struct Dial {                             // end the link, if there is one, and 
 struct StopDialling {};
 struct MayLeave {};  // no other agent needs this process any more
 struct NodeEffect : OneOf<PrepareStore, CheckHardware, CloseStore, StartWorkers, BreakRound, TakeTraces, OrderSteps,
-                          SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves, LookAtStore, SweepFamilies, Say,
-                          Report, Finish, ToPort, DropAtPort, ToLink, Dial, StopDialling, Call, HangUp, SayTo,
-                          CommitRound, StandDown, LeaderGone, FindStuckRanks, MayLeave> {
+                          SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves, LookAtStore, WriteSnapshots,
+                          SweepFamilies, Say, Report, Finish, ToPort, DropAtPort, ToLink, Dial, StopDialling, Call,
+                          HangUp, SayTo, CommitRound, StandDown, LeaderGone, FindStuckRanks, MayLeave> {
     using OneOf::OneOf;
     NodeEffect() = default;
     NodeEffect(const NodeEffect&);

@@ -71,6 +71,13 @@ void plan_job_settings(Asked& asked, const RendezvousPlan& rendezvous, JobSettin
     const bool is_default = rendezvous.nodes_are_replaced && !asked.given(Flag::kMaxRestarts);
     job.free_node_loss = asked.given(Flag::kFreeNodeLoss) ? asked.on(Flag::kFreeNodeLoss) : is_default;
     const bool may_grow = rendezvous.kind == Rendezvous::kDynamic || rendezvous.kind == Rendezvous::kEtcd;
+    if (rendezvous.max_nodes - rendezvous.max_nodes % job.node_multiple < rendezvous.min_nodes) {
+        const std::string multiple = std::to_string(job.node_multiple);
+        const std::string from =
+            rendezvous.min_nodes < rendezvous.max_nodes ? std::to_string(rendezvous.min_nodes) + ":" : "";
+        asked.refuse("--node-multiple " + multiple + ": --nnodes " + from + std::to_string(rendezvous.max_nodes) +
+                     " allows no multiple of " + multiple + "; change one of the two");
+    }
     if (!may_grow) {
         asked.note_no_effect(Flag::kScaleUp);
     }

@@ -525,6 +525,10 @@ void Driver::perform(const core::TakeTraces& /*effect*/) {
     tracer_.take(workers_.targets(), {});
 }
 
+void Driver::perform(const core::WriteSnapshots& /*effect*/) {
+    snapshots_.on_notice(plan_.supervision.shutdown_timeout);
+}
+
 void Driver::perform(const core::OrderSteps& effect) {
     if (effect.order.action == wire::StepAction::kAsk) {
         snapshots_.on_notice(effect.order.left);

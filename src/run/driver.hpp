@@ -107,6 +107,7 @@ private:
     void perform(const core::LookAtWorker& effect);
     void perform(const core::LookForSaves& effect);
     void perform(const core::LookAtStore& effect);
+    void perform(const core::WriteSnapshots& effect);
     void perform(const core::SweepFamilies& effect);
     void perform(const core::Say& effect);
     void perform(const core::Report& effect);

@@ -345,8 +345,9 @@ struct Welcome {
     std::string job_id;
     Term term = 0;
     Contact coordinator;
-    bool opened = false;   // it has opened a round
-    bool interim = false;  // it is not elected yet: the term is the one that it would ask for
+    bool opened = false;    // it has opened a round
+    bool interim = false;   // it is not elected yet: the term is the one that it would ask for
+    int node_multiple = 1;  // that it observes; releases up to 0.3.0 know none
 
     friend bool operator==(const Welcome&, const Welcome&) = default;
 };
@@ -370,6 +371,7 @@ struct Notice {
     std::string excluded{};             // the node whose exclusion it announces
     bool is_recipient = false;          // that node
     std::optional<JobSettings> settings{};  // of the job, for a node that has others
+    bool wants_snapshots = false;           // to a spare: the round may need the parts that it holds
 
     friend bool operator==(const Notice&, const Notice&) = default;
 };

@@ -245,6 +245,7 @@ void fields(Archive& archive, Welcome& v) {
     archive("coordinator", v.coordinator);
     archive.since("opened", v.opened);
     archive.since("interim", v.interim);
+    archive.since("node_multiple", v.node_multiple);
 }
 
 template <class Archive>
@@ -264,6 +265,7 @@ void fields(Archive& archive, Notice& v) {
     archive.since("excluded", v.excluded);
     archive.since("is_recipient", v.is_recipient);
     archive.since("settings", v.settings);
+    archive.since("wants_snapshots", v.wants_snapshots);
 }
 
 template <class Archive>

@@ -272,10 +272,10 @@ with probe.snapshots.taking(3) as writer:
 
 
 def test_memory_is_reused_and_stays_within_four_times_the_state(probes, cluster):
-    """A node leaves and comes back, so the ranks are reshuffled. The shards outlast the smaller round in between."""
+    """A node leaves and comes back, so the ranks are reshuffled. The parts outlast the smaller round in between."""
     size = 4 << 20
     probes.launch_on(cluster(3), f"""
-probe = Probe(own={size})
+probe = Probe(own={size}, any_world_size=True)
 probe.resume()
 for _ in range(2 if probe.world.world_size == 3 else 0):
     assert probe.take_all(*range(probe.step + 1, probe.step + 6))

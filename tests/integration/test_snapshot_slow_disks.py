@@ -89,15 +89,15 @@ def test_a_resume_waits_for_leavers_that_still_write(probes, cluster, ddlaunch, 
     assert {step for _, step in found(probes.next_round(3, "resumed"))} == {1}
 
 
-def test_shards_outlive_a_smaller_round_that_takes_snapshots(probes, cluster, ddlaunch):
-    script = holding(steps="*([50] if probe.world.world_size == 3 else [1, 2])")
+def test_shards_wait_for_a_lost_node_above_the_minimum(probes, cluster, ddlaunch):
+    script = holding(steps="50")
     probes.launch_on(cluster(3), script, "--shutdown-timeout=1", nodes="2:3", workers=[1, 1, 1])
     probes.next_round(3)
     victim = (coordinator(probes.job, ddlaunch) + 1) % 3
     probes.lose(victim)
-    probes.next_round(2)
+    wait_until(lambda: probes.lines_with("missing", "keeps its size"), probes.describe, 60)
     probes.agents.append(probes.job.start(victim))
-    assert {step for _, step in found(probes.next_round(3))} == {50}
+    assert found(probes.next_round(3)) == {("memory", 50)}
 
 
 def test_a_slow_write_takes_no_memory_and_is_named_and_shown(probes, cluster, ddlaunch, gated_disk, gate):

@@ -279,7 +279,7 @@ def test_replicated_state_loads_at_any_world_size(probes, ranks):
 @pytest.mark.parametrize("ranks", [1, 3])
 def test_own_parts_load_at_another_world_size_only_on_request(probes, ranks):
     probes.save("replicated=1000, any_world_size=True")
-    assert probes.load("replicated=1000", ranks) == {("nothing", 0)}
+    assert probes.load("replicated=1000", ranks, at_least=1) == {("nothing", 0)}
     assert probes.lines_with("step 2", "size 2", str(ranks))
     assert probes.load("replicated=1000, any_world_size=True", ranks) == {("disk", 2)}
 

@@ -490,6 +490,9 @@ void Cluster::perform(Node& node, const core::LookForSaves& /*effect*/) {
     put(node, core::SavesSeen{.may_save = true});
 }
 
+void Cluster::perform(Node& /*node*/, const core::WriteSnapshots& /*effect*/) {
+}
+
 void Cluster::perform(Node& node, const core::LookAtStore& /*effect*/) {
     put(node, core::StoreUsed{store_users_});
 }

@@ -129,6 +129,7 @@ private:
     void perform(Node& node, const core::LookAtWorker& effect);
     void perform(Node& node, const core::LookForSaves& effect);
     void perform(Node& node, const core::LookAtStore& effect);
+    void perform(Node& node, const core::WriteSnapshots& effect);
     void perform(Node& /*node*/, const core::PauseWorkers& /*effect*/) {  // nothing is leased here
     }
     void perform(Node& /*node*/, const core::CheckHardware& /*effect*/) {  // no node has GPUs here

@@ -339,6 +339,9 @@ void World::perform(int slot, const core::LookAtWorker& effect) {
 void World::perform(int /*slot*/, const core::LookForSaves& /*effect*/) {
 }
 
+void World::perform(int /*slot*/, const core::WriteSnapshots& /*effect*/) {
+}
+
 void World::perform(int /*slot*/, const core::LookAtStore& /*effect*/) {
 }
 

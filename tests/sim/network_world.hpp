@@ -175,6 +175,7 @@ private:
     void perform(int slot, const core::LookAtWorker& effect);
     void perform(int slot, const core::LookForSaves& effect);
     void perform(int slot, const core::LookAtStore& effect);
+    void perform(int slot, const core::WriteSnapshots& effect);
     void perform(int slot, const core::SweepFamilies& effect);
     void perform(int slot, const core::Say& effect);
     void perform(int slot, const core::Report& effect);

@@ -133,7 +133,8 @@ std::vector<worker::ResumeTask> SnapshotWorld::plan() {
     }
     const wire::SnapshotId next{
         .generation = generation_, .nonce = generation_ << 16U, .world_size = offers.size(), .training = 1};
-    return worker::plan_resume(offers, {.directory = "snapshots", .next = next});
+    // Only a program with a checkpoint of its own trains in a round that is too small for its shards.
+    return worker::plan_resume(offers, {.directory = "snapshots", .next = next, .has_own_checkpoint = true});
 }
 
 void SnapshotWorld::start_round() {

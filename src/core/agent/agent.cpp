@@ -230,7 +230,11 @@ void Agent::on_join_forbidden(const JoinForbidden& event) {
 }
 
 void Agent::on_welcome(const wire::Welcome& welcome) {
-    if (state_ == State::kJoining) {
+    if (welcome.node_multiple != context_.settings.terms.node_multiple) {  // a newer one would have refused this node
+        finish_with(
+            own_verdict(kExitUsage, "the coordinator at " + context_.settings.endpoint_text +
+                                        " has a release without --node-multiple; upgrade it, or drop the flag"));
+    } else if (state_ == State::kJoining) {
         state_ = State::kPreparing;
         job_.id = welcome.job_id;
         search_.end();
@@ -482,6 +486,9 @@ void Agent::on_notice(const wire::Notice& notice) {
     }
     if (notice.settings) {
         context_.settings.terms.adopt(*notice.settings);
+    }
+    if (notice.wants_snapshots) {
+        context_.emit(WriteSnapshots{});
     }
     if (notice.is_recipient) {
         fault_ = notice.text;

@@ -210,6 +210,7 @@ struct EndingWorker {
 struct LookForSaves {  // answered by SavesSeen
     std::vector<EndingWorker> workers;
 };
+struct WriteSnapshots {};      // to disk, since the job's round cannot read the memory of a spare
 struct LookAtStore {};         // who has used the workers' store of this node? Answered by StoreUsed
 struct SweepFamilies {         // look for what the workers left, spare those that have stayed; answered by Swept
     int signal = 0;            // for who has had none with its worker's process group, or KILL; 0: only look
@@ -225,7 +226,7 @@ struct Finish {
 };
 struct AgentEffect : OneOf<ToCoordinator, DropSession, PrepareStore, CheckHardware, CloseStore, StartWorkers,
                            BreakRound, OrderSteps, TakeTraces, SignalWorkers, PauseWorkers, LookAtWorker, LookForSaves,
-                           LookAtStore, SweepFamilies, Say, Report, Finish> {
+                           LookAtStore, WriteSnapshots, SweepFamilies, Say, Report, Finish> {
     using OneOf::OneOf;
     AgentEffect() = default;
     AgentEffect(const AgentEffect&);

@@ -107,7 +107,8 @@ void Succession::hold_for_spares(const Job& job, Gathering& gathering) const {
 
 Turnout Succession::turnout(const Job& job, const RoundHistory& history) const {
     const wire::JobConfig& terms = job.settings.terms;
-    Turnout turnout{job.roster.counts().ready, job.roster.counts().present, terms.min_nodes, terms.max_nodes};
+    const JobSizes sizes = job.sizes();
+    Turnout turnout{job.roster.counts().ready, job.roster.counts().present, sizes.min, sizes.max};
     turnout.survivors_missing = survivors_missing(job, history);
     turnout.more_expected = !job.has_opened() && expected_ == 0;
     if (!job.has_opened() || turnout.survivors_missing) {

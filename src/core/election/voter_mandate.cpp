@@ -51,6 +51,9 @@ Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const
     constexpr Duration kListen = std::chrono::seconds(3);
     Turnout turnout = Mandate::turnout(job, history);
     if (interim_) {
+        // Enough nodes for a size that is kept do not show that no round runs elsewhere.
+        const wire::JobConfig& terms = job.settings.terms;
+        turnout.max = job_sizes(terms.min_nodes, terms.max_nodes, terms.node_multiple).max;
         turnout.more_expected = true;
         const std::vector<wire::RoundConfig>& known = quorum_.rounds();
         const Duration listen = job.settings.terms.nodes_are_replaced && known.empty() ? kStaleNameLasts : kListen;

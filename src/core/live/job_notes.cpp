@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/text.hpp"
+#include "wire/size_note.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -43,6 +46,21 @@ std::vector<wire::JobNote> JobNotes::with_prefix(std::string_view prefix) const 
         }
     }
     return found;
+}
+
+// If trainings need different sizes, the latest note decides.
+SnapshotNeeds JobNotes::snapshot_needs() const {
+    std::vector<wire::JobNote> notes = with_prefix(wire::kSizeNotePrefix);
+    std::ranges::sort(notes, {}, time_of_note);
+    SnapshotNeeds needs;
+    for (const wire::JobNote& note : notes) {
+        const auto size = wire::decode_fields<wire::SizeNote>(note.text);
+        needs.takes_snapshots = needs.takes_snapshots || (size && !size->is_finished);
+        if (size && size->world_size > 0) {
+            needs = {needs.takes_snapshots, size->world_size, size->nodes, printable(size->cause)};
+        }
+    }
+    return needs;
 }
 
 void JobNotes::forget_oldest() {

@@ -9,6 +9,7 @@
 #include <string_view>
 #include <vector>
 
+#include "core/rounds/job_sizes.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::core {
@@ -24,6 +25,7 @@ public:
     bool merge(const wire::JobNote& note);
 
     [[nodiscard]] std::vector<wire::JobNote> with_prefix(std::string_view prefix) const;
+    [[nodiscard]] SnapshotNeeds snapshot_needs() const;
 
 private:
     void forget_oldest();

@@ -26,6 +26,11 @@ Result<Steering::Decision> decide_size(const control::Request& request, const Ov
         return fail(std::to_string(nodes) + " is outside the job's --nnodes " + std::to_string(job.min_nodes) + ":" +
                     std::to_string(job.max_nodes));
     }
+    if (!view.sizes.contains(nodes)) {
+        return fail(view.sizes.is_kept() ? view.sizes.why_kept
+                                         : std::to_string(nodes) + " is not a multiple of the job's --node-multiple " +
+                                               std::to_string(view.sizes.multiple));
+    }
     std::string text = "the job is resized to " + std::to_string(nodes) + (nodes == 1 ? " node" : " nodes");
     text += asked_by(request);
     if (nodes > std::ssize(view.peers)) {
@@ -79,9 +84,10 @@ Result<Steering::Decision> Steering::drain(const control::Request& request, cons
                                   : "several nodes are called " + wanted + "; give an address or a node rank");
     }
     const wire::NodeStatus& node = view.status.nodes[found.front()];
-    if (others < view.status.min_nodes) {
+    if (others < view.sizes.min) {
         return fail("without " + node.name + " the job has fewer nodes than its minimum of " +
-                    std::to_string(view.status.min_nodes) + "; add another node first, or try ddlaunch stop");
+                    std::to_string(view.sizes.min) + as_hint(view.sizes.why_kept) +
+                    "; add another node first, or try ddlaunch stop");
     }
     if (node.coordinator && !view.can_hand_over) {
         return fail(node.name + " coordinates the job, and no other node can take over");

@@ -30,7 +30,7 @@ std::string missing_ranks_text(const Job& job) {
         wishes.insert(*peer.node().requested_rank);
     }
     std::vector<int> ranks;
-    for (int rank = 0; rank < job.settings.terms.min_nodes; ++rank) {
+    for (int rank = 0; rank < job.sizes().min; ++rank) {
         if (!wishes.contains(rank)) {
             ranks.push_back(rank);
         }
@@ -61,7 +61,7 @@ std::optional<wire::JobOver> Absences::give_up(const Job& job) {
     constexpr auto kAllHaveCome = std::chrono::seconds(10);
     const std::vector<std::string>& started = job.settings.node_names;
     const auto able = static_cast<int>(started.size() - unable_.size());
-    if (started.empty() || able >= job.settings.terms.min_nodes) {
+    if (started.empty() || able >= job.sizes().min) {
         give_up_at_.reset();
         return std::nullopt;
     }
@@ -82,7 +82,7 @@ std::string Absences::roster_text(const Job& job, const std::vector<FormerPlace>
 
 // Who is missing is known from the scheduler, from the last round, from a node's own word, or from the ranks asked for.
 std::string Absences::missing_text(const Job& job, const std::vector<FormerPlace>& last_round) const {
-    const int missing = job.settings.terms.min_nodes - job.roster.counts().present;
+    const int missing = job.sizes().min - job.roster.counts().present;
     if (missing <= 0) {
         return "";
     }
@@ -141,8 +141,8 @@ std::string Absences::why_missing(const std::vector<std::string>& names) const {
 }
 
 std::string count_text(const Job& job) {
-    const int min = job.settings.terms.min_nodes;
-    const int max = job.settings.terms.max_nodes;
+    const int min = job.sizes().min;
+    const int max = job.sizes().max;
     const int present = job.roster.counts().present;
     if (present > max) {
         return std::to_string(present) + " nodes present (" + std::to_string(present - max) + " spare)";

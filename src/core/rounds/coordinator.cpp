@@ -51,6 +51,8 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         on_gone(gone->peer, gone->why);
     } else if (const auto* resized = std::get_if<Resized>(&event)) {
         on_resized(resized->nodes);
+    } else if (const auto* needs = std::get_if<SnapshotNeeds>(&event)) {
+        on_snapshot_needs(*needs);
     } else if (const auto* stuck = std::get_if<StuckRanksFound>(&event)) {
         if (auto* round = in<Running>()) {
             round->standstill.on_stuck_ranks(job_, stuck->ranks);
@@ -115,8 +117,39 @@ std::optional<PeerId> Coordinator::member_at(const std::string& address) const {
 void Coordinator::on_resized(int nodes) {
     job_.resized_to = nodes;
     if (auto* round = in<Running>()) {
-        round->growth.on_resized(job_, round->checkpoint);
+        round->growth.reconsider(job_, round->checkpoint);
     }
+}
+
+void Coordinator::on_snapshot_needs(const SnapshotNeeds& needs) {
+    const SnapshotNeeds before = std::exchange(job_.snapshot_needs, needs);
+    const bool is_new_size = needs.world_size != before.world_size || needs.nodes != before.nodes;
+    auto* const round = in<Running>();
+    if (round == nullptr) {
+        if (is_new_size && is<Gathering>() && job_.roster.counts().ready > 0) {
+            withdraw_proposal();
+            advance();
+        }
+        return;
+    }
+    const JobSizes sizes = job_.sizes();
+    if (is_round_of_wrong_size()) {
+        stop_round(StopReason::kMembership, sizes.why_kept);
+        return;
+    }
+    // A program that has finished its training may be writing its results, so spares wait for its next training.
+    if (needs.takes_snapshots) {
+        round->growth.reconsider(job_, round->checkpoint);
+    }
+    if (is_new_size && sizes.is_kept() && job_.settings.terms.min_nodes < job_.settings.terms.max_nodes) {
+        job_.notify_all(sizes.why_kept);
+    }
+}
+
+// The last round cannot load the job's snapshot, but one with another number of nodes can.
+bool Coordinator::is_round_of_wrong_size() const {
+    const JobSizes sizes = job_.sizes();
+    return sizes.is_kept() && !sizes.contains(static_cast<int>(history_.places().size()));
 }
 
 // ---- messages ---------------------------------------------------------------------------------------------------
@@ -273,7 +306,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());
     job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
-                                mandate_->is_interim()});
+                                mandate_->is_interim(), job_.settings.terms.node_multiple});
     admission_.correct_settings(job_, id, hello.terms);
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
@@ -313,10 +346,10 @@ void Coordinator::on_ready(PeerId id, const wire::Ready& ready) {
     if (auto* gathering = in<Gathering>(); gathering != nullptr && peer.excluded && !job_.has_opened()) {
         // After a takeover a healthy spare may still be on its way.
         const int excluded = job_.roster.counts().ready - job_.roster.counts().ready_and_healthy;
-        gathering->hold(job_.now + job_.settings.terms.lease, job_.settings.terms.min_nodes + excluded);
+        gathering->hold(job_.now + job_.settings.terms.lease, job_.sizes().min + excluded);
     }
     if (auto* round = in<Running>()) {
-        round->growth.on_newcomer(job_, round->checkpoint);
+        round->growth.reconsider(job_, round->checkpoint);
         tell_spare(id);
     }
     advance();
@@ -356,7 +389,7 @@ void Coordinator::wait_for_teardown(PeerId id) {
     teardown_heard_until_ = job_.now + job_.settings.farewell_timeout;
     if (auto* stopping = in<Stopping>()) {
         const int needed =
-            terms.scale_up == ScaleUp::kNever ? static_cast<int>(history_.places().size()) : terms.min_nodes;
+            terms.scale_up == ScaleUp::kNever ? static_cast<int>(history_.places().size()) : job_.sizes().min;
         if (id == PeerId::kLocal || !settlement_.is_failure() || settlement_.ends_the_job() ||
             job_.roster.counts().ready_and_healthy < needed) {
             stopping->limit = teardown_heard_until_;
@@ -406,8 +439,9 @@ void Coordinator::on_progress(PeerId id, const wire::RoundProgress& progress) {
     }
 }
 
+// Workers refuse to resume in a round of the wrong size, which the next round mends.
 void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
-    if (is_over() || verdict.generation != job_.generation) {
+    if (is_over() || verdict.generation != job_.generation || is_round_of_wrong_size()) {
         return;
     }
     wire::JobOver over = launcher_verdict(
@@ -445,7 +479,7 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     const std::string how = "was stopped by " + signal_name(leaving.signal);
     const std::string why = "node " + job_.name_of(peer) + " " + how;
     const bool begun = history_.has_begun();
-    const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.settings.terms.min_nodes;
+    const bool enough = !begun || peer.survivor_of < 0 || job_.roster.counts().present >= job_.sizes().min;
     // An orderly reboot sends SIGTERM, too. A job that would wait long enough for a lost node waits for this one.
     constexpr auto kShortestReboot = std::chrono::seconds(60);
     const bool may_reboot =
@@ -689,7 +723,7 @@ void Coordinator::advance() {
     if (auto* gathering = in<Gathering>()) {
         mandate_->on_turnout(job_);
         const bool allowed = !proposal_ && !retiring_ && mandate_->is_backed(job_);
-        if (gathering->is_complete(mandate_->turnout(job_, history_), allowed, job_.now)) {
+        if (gathering->is_complete(mandate_->turnout(job_, history_), allowed, job_.now) && has_enough_ready()) {
             propose_round();
         }
     }
@@ -717,12 +751,25 @@ void Coordinator::gather(Duration pause) {
     notice_at_ = job_.now + (!begun && has_hint ? kAloneNotice : kNoticeInterval);
 }
 
+Proposal Coordinator::draft(Generation generation) const {
+    const auto former_size = static_cast<int>(history_.places().size());
+    return draft_round(job_, history_, generation, policy_.restart_count(),
+                       nodes_to_leave_out(job_, ledger_.record(job_.now), former_size));
+}
+
+// In a job that keeps its size, a node with another number of workers is no replacement.
+bool Coordinator::has_enough_ready() const {
+    const JobSizes sizes = job_.sizes();
+    if (job_.roster.counts().ready < sizes.min) {
+        return false;
+    }
+    return !sizes.is_kept() || assign_ranks(draft({}).order).front().world_size == job_.snapshot_needs.world_size;
+}
+
 void Coordinator::propose_round() {
     count_loss(mandate_->succession().on_complete(job_));
     if (!is_over() && mandate_->win_election(job_)) {
-        const auto former_size = static_cast<int>(history_.places().size());
-        proposal_ = draft_round(job_, history_, history_.next_generation(mandate_->term()), policy_.restart_count(),
-                                nodes_to_leave_out(job_, ledger_.record(job_.now), former_size));
+        proposal_ = draft(history_.next_generation(mandate_->term()));
         const wire::JobConfig& terms = job_.settings.terms;
         proposal_->config.is_final = terms.interruption > Duration::zero() && terms.min_nodes == terms.max_nodes &&
                                      policy_.is_used_up_for_good(job_.now);
@@ -753,7 +800,7 @@ void Coordinator::open_round() {
     history_.note_opened(round.config, round.order);
     settlement_ = Settlement(job_.now);
     phase_.emplace<Running>(Running{round.config,
-                                    Growth(job_, static_cast<int>(round.order.size()), history_.largest_round()),
+                                    Growth(static_cast<int>(round.order.size()), history_.largest_round()),
                                     RoundSilence(job_.now), RoundStandstill(job_)});
     job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
     members_by_address_ = members_by_address(job_, round);
@@ -876,7 +923,7 @@ void Coordinator::end_if_too_few_can_come() {
 void Coordinator::give_up_gathering() {
     const CoordinatorSettings& settings = job_.settings;
     const bool backed = mandate_->is_backed(job_);
-    if (job_.roster.counts().ready >= settings.terms.min_nodes && backed) {
+    if (has_enough_ready() && backed) {
         // Enough are here. What is left takes a lease at most: the wait for survivors, or the agreement.
         std::get<Gathering>(phase_).extend(job_.now + settings.terms.lease);
         if (const Turnout turnout = mandate_->turnout(job_, history_);
@@ -899,6 +946,9 @@ void Coordinator::give_up_gathering() {
         history_.has_begun()
             ? launcher_verdict(kExitTooFewNodes, "lost nodes were not replaced within " + limit + where)
             : launcher_verdict(kExitJoinTimeout, "too few nodes joined within " + limit + where);
+    if (job_.sizes().is_kept() && settings.terms.min_nodes < settings.terms.max_nodes) {
+        verdict.why += "; launch again at that size, or start anew with --resume=never";
+    }
     verdict.without_quorum = !backed;
     end_job(std::move(verdict));
 }
@@ -951,7 +1001,7 @@ void Coordinator::say_farewell() {
 std::string Coordinator::roster_text() const {
     const auto* gathering = std::get_if<Gathering>(&phase_);
     return absences_.roster_text(job_, history_.places(), gathering != nullptr && history_.has_begun()) +
-           (gathering != nullptr ? gathering->time_text(job_.now) : "");
+           (gathering != nullptr ? gathering->time_text(job_.now) + as_hint(job_.sizes().why_kept) : "");
 }
 
 std::string Coordinator::progress_text() const {
@@ -965,12 +1015,12 @@ std::string Coordinator::progress_text() const {
     const int present = job_.roster.counts().present;
     const auto* gathering = std::get_if<Gathering>(&phase_);
     const Instant pause_end = (gathering != nullptr ? gathering->pause_end() : std::nullopt).value_or(job_.now);
-    if (history_.has_begun() && present >= settings.terms.min_nodes && pause_end > job_.now) {
+    if (history_.has_begun() && present >= job_.sizes().min && pause_end > job_.now) {
         return "the next round begins in " +
                whole_seconds(std::chrono::ceil<std::chrono::seconds>(pause_end - job_.now));
     }
     const std::string lack =
-        present >= settings.terms.min_nodes && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
+        present >= job_.sizes().min && !mandate_->is_backed(job_) ? mandate_->lack_text(job_.now) : "";
     const bool alone = !history_.has_begun() && present < 2;
     return "waiting for nodes at " + settings.endpoint_text + ": " + roster_text() + as_hint(lack) +
            (alone ? as_hint(settings.line_for_others) + as_hint(settings.inference) : "");

@@ -109,6 +109,7 @@ private:
     void on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict);
     void on_gone(PeerId id, const std::string& how);
     void on_resized(int nodes);
+    void on_snapshot_needs(const SnapshotNeeds& needs);
     void on_time();
 
     [[nodiscard]] bool turn_away_other_user(PeerId id, const wire::Hello& hello);
@@ -123,6 +124,9 @@ private:
 
     void advance();
     void gather(Duration pause);
+    [[nodiscard]] Proposal draft(Generation generation) const;
+    [[nodiscard]] bool has_enough_ready() const;
+    [[nodiscard]] bool is_round_of_wrong_size() const;
     void propose_round();
     void withdraw_proposal();
     [[nodiscard]] bool awaits_beats() const;

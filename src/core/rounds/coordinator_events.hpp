@@ -8,6 +8,7 @@
 #include "base/one_of.hpp"
 #include "base/time.hpp"
 #include "core/election/office_events.hpp"
+#include "core/rounds/job_sizes.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "core/say.hpp"
 #include "wire/agent_message.hpp"
@@ -52,7 +53,7 @@ struct StuckRanksFound {  // answers FindStuckRanks
 };
 struct TimePassed {};
 struct CoordinatorEvent : OneOf<PeerArrived, PeerSaid, PeerGone, MayLeadUntil, RoundWritten, VoterEnded, Resized,
-                                StuckRanksFound, TimePassed> {
+                                SnapshotNeeds, StuckRanksFound, TimePassed> {
     using OneOf::OneOf;
 };
 

@@ -2,45 +2,35 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "base/text.hpp"
 #include "core/deadline.hpp"
 
 namespace ddl::core {
 
-Growth::Growth(const Job& job, int nodes, int largest_round) : nodes_(nodes) {
-    if (nodes >= job.most_nodes()) {
-        vacancy_ = Vacancy::kFull;
-    } else if (job.settings.terms.scale_up == ScaleUp::kNever && nodes >= largest_round && !job.resized_to) {
-        vacancy_ = Vacancy::kForbidden;
-    }
+Growth::Growth(int nodes, int largest_round) : nodes_(nodes), has_holes_(nodes < largest_round) {
 }
 
-void Growth::on_newcomer(Job& job, Checkpoint& checkpoint) {
-    if (vacancy_ == Vacancy::kFree) {
-        plan_change(job, checkpoint);
-    }
+bool Growth::is_forbidden(const Job& job) const {
+    return job.settings.terms.scale_up == ScaleUp::kNever && !has_holes_ && !job.resized_to;
 }
 
-void Growth::on_resized(Job& job, Checkpoint& checkpoint) {
-    if (vacancy_ == Vacancy::kFinishing) {
-        return;
-    }
-    vacancy_ = nodes_ < job.most_nodes() ? Vacancy::kFree : Vacancy::kFull;
-    if (shrinks(job) || (vacancy_ == Vacancy::kFree && job.roster.counts().ready_and_healthy > 0)) {
-        plan_change(job, checkpoint);
-    } else {
-        grow_at_.reset();
-    }
+bool Growth::wants_change(const Job& job) const {
+    const bool can_grow = job.size_with(nodes_ + job.roster.counts().ready_and_healthy) > nodes_;
+    return !is_finishing_ && (shrinks(job) || (can_grow && !is_forbidden(job)));
 }
 
-void Growth::plan_change(Job& job, Checkpoint& checkpoint) {
+void Growth::reconsider(Job& job, Checkpoint& checkpoint) {
     constexpr auto kDebounce = std::chrono::seconds(1);
     constexpr auto kPatience = std::chrono::seconds(5);
-    if (job.settings.terms.scale_up == ScaleUp::kAtCheckpoint) {
+    if (!wants_change(job)) {
+        grow_at_.reset();
+        awaits_snapshot_ = false;
+    } else if (job.settings.terms.scale_up == ScaleUp::kAtCheckpoint) {
         grow_at_ = grow_at_.value_or(job.now + job.settings.terms.scale_up_deadline);
         checkpoint.request(job, *grow_at_);
-    } else {
+    } else if (!awaits_snapshot_) {
         latest_ = grow_at_ ? latest_ : job.now + kPatience;
         grow_at_ = std::min(job.now + kDebounce, latest_);
     }
@@ -48,23 +38,29 @@ void Growth::plan_change(Job& job, Checkpoint& checkpoint) {
 
 void Growth::tell_newcomer(Job& job, PeerId id) const {
     const CoordinatorSettings& settings = job.settings;
+    const JobSizes sizes = job.sizes();
     const auto tell = [&job, id](const std::string& text) {
-        job.send(id, wire::Notice{text});
+        job.send(id, wire::Notice{.text = text, .wants_snapshots = job.snapshot_needs.takes_snapshots});
     };
     if (job.roster.at(id).excluded) {
         tell(
             "this node is excluded; it waits, and rejoins only if the job runs short of "
             "nodes");
-    } else if (vacancy_ == Vacancy::kFree) {
+    } else if (wants_change(job) && !shrinks(job)) {
         tell("the job is running: it will restart to add this node " +
              (settings.terms.scale_up != ScaleUp::kAtCheckpoint
                   ? "in a moment"
                   : "after the workers' next checkpoint, or in " + decimal(seconds(settings.terms.scale_up_deadline)) +
                         " s at the latest"));
-    } else if (vacancy_ == Vacancy::kFinishing) {
+    } else if (is_finishing_) {
         tell("the job is finishing: this node waits as a spare");
-    } else if (vacancy_ == Vacancy::kForbidden) {
+    } else if (sizes.is_kept() && sizes.max < settings.terms.max_nodes) {
+        tell(sizes.why_kept + ": this node waits as a spare");
+    } else if (nodes_ < job.most_nodes() && is_forbidden(job)) {
         tell("the job does not grow (--scale-up=never): this node waits as a spare");
+    } else if (nodes_ < job.resized_to.value_or(settings.terms.max_nodes)) {
+        tell("the job uses a multiple of " + std::to_string(sizes.multiple) +
+             " nodes (--node-multiple): this node waits as a spare");
     } else if (settings.terms.max_nodes == 1) {  // most often nobody has said how many there are
         const std::string advice = "; for a multi-node job, pass --nnodes 2 (or more) on every node";
         tell("the job has one node, " + settings.local_name + ": this node waits as a spare" + advice);
@@ -77,18 +73,19 @@ void Growth::tell_newcomer(Job& job, PeerId id) const {
 
 void Growth::on_checkpoint(const Job& job, Checkpoint::Outcome outcome) {
     constexpr auto kAskAgain = std::chrono::seconds(10);
-    if (!grow_at_ || job.settings.terms.scale_up != ScaleUp::kAtCheckpoint) {
+    if (!grow_at_ || outcome == Checkpoint::Outcome::kNone) {
         return;
     }
-    if (outcome == Checkpoint::Outcome::kWritten) {
+    const bool awaits_checkpoint = job.settings.terms.scale_up == ScaleUp::kAtCheckpoint;
+    if (awaits_snapshot_ || (awaits_checkpoint && outcome == Checkpoint::Outcome::kWritten)) {
         grow_at_ = job.now;
-    } else if (outcome == Checkpoint::Outcome::kFailed) {
+    } else if (awaits_checkpoint) {
         ask_again_at_ = job.now + kAskAgain;
     }
 }
 
 void Growth::freeze() {
-    vacancy_ = Vacancy::kFinishing;
+    is_finishing_ = true;
     grow_at_.reset();
 }
 
@@ -97,8 +94,21 @@ bool Growth::on_time(Job& job, Checkpoint& checkpoint) {
     if (take_if_due(ask_again_at_, job.now) && grow_at_) {
         checkpoint.request(job, *grow_at_);
     }
-    // The newcomers may have left again.
-    return take_if_due(grow_at_, job.now) && (shrinks(job) || job.roster.counts().ready_and_healthy > 0);
+    if (!take_if_due(grow_at_, job.now)) {
+        return false;
+    }
+    const bool has_waited =
+        std::exchange(awaits_snapshot_, false) || job.settings.terms.scale_up == ScaleUp::kAtCheckpoint;
+    if (!wants_change(job)) {  // the newcomers have left again
+        return false;
+    }
+    if (has_waited || !job.snapshot_needs.takes_snapshots) {
+        return true;
+    }
+    awaits_snapshot_ = true;
+    grow_at_ = job.now + job.settings.farewell_timeout;
+    checkpoint.request(job, *grow_at_);
+    return false;
 }
 
 std::optional<Instant> Growth::next_deadline() const {

@@ -1,7 +1,8 @@
 // When a running round ends to take in nodes that came later (--scale-up), and what these nodes are told meanwhile.
 //
-// Part of a running round. Nodes that trickle in cost one change of round. A job that may not grow still fills the
-// holes that lost nodes have left. Once a worker has exited 0 nobody is taken in.
+// Part of a running round. It ends only for another of the sizes that the job can take, and workers that take snapshots
+// take one first. Nodes that trickle in cost one change of round. A job that may not grow still fills the holes that
+// lost nodes have left. Once a worker has exited 0 nobody is taken in.
 // `ddlaunch resize` moves the limit: a round above it ends in the same way, and its last nodes become spares.
 #pragma once
 
@@ -14,10 +15,10 @@ namespace ddl::core {
 
 class Growth {
 public:
-    Growth(const Job& job, int nodes, int largest_round);
+    Growth(int nodes, int largest_round);
 
-    void on_newcomer(Job& job, Checkpoint& checkpoint);
-    void on_resized(Job& job, Checkpoint& checkpoint);
+    // Plans a change or calls it off, after a node has come or the job's sizes have changed.
+    void reconsider(Job& job, Checkpoint& checkpoint);
     void tell_newcomer(Job& job, PeerId id) const;
     void on_checkpoint(const Job& job, Checkpoint::Outcome outcome);
     void freeze();
@@ -29,12 +30,13 @@ public:
     [[nodiscard]] std::optional<Instant> next_deadline() const;
 
 private:
-    enum class Vacancy : std::uint8_t { kFree, kFull, kForbidden, kFinishing };
-
-    void plan_change(Job& job, Checkpoint& checkpoint);
+    [[nodiscard]] bool is_forbidden(const Job& job) const;
+    [[nodiscard]] bool wants_change(const Job& job) const;
 
     int nodes_;
-    Vacancy vacancy_ = Vacancy::kFree;
+    bool has_holes_;
+    bool is_finishing_ = false;
+    bool awaits_snapshot_ = false;  // with --scale-up=now; `grow_at_` is then the limit of that wait
     std::optional<Instant> grow_at_;
     Instant latest_{};                     // however many nodes still trickle in
     std::optional<Instant> ask_again_at_;  // workers that could not write a checkpoint may be able to later

@@ -10,6 +10,19 @@
 
 namespace ddl::core {
 
+JobSizes Job::sizes() const {
+    return job_sizes(settings.terms.min_nodes, settings.terms.max_nodes, settings.terms.node_multiple, snapshot_needs);
+}
+
+int Job::most_nodes() const {
+    const JobSizes all = sizes();
+    return std::max(all.min, all.largest_with(resized_to.value_or(all.max)));
+}
+
+int Job::size_with(int nodes) const {
+    return std::min(sizes().largest_with(nodes), most_nodes());
+}
+
 void Job::emit(CoordinatorEffect effect) {
     effects.push_back(std::move(effect));
 }

@@ -25,10 +25,11 @@ struct Job {
     std::vector<CoordinatorEffect> effects{};
     std::vector<wire::JobEvent> news{};  // of this step, for the node's chronicle
     std::optional<int> resized_to{};
+    SnapshotNeeds snapshot_needs{};
 
-    [[nodiscard]] int most_nodes() const {  // in a round
-        return resized_to.value_or(settings.terms.max_nodes);
-    }
+    [[nodiscard]] JobSizes sizes() const;
+    [[nodiscard]] int most_nodes() const;          // in a round: the largest size that `ddlaunch resize` leaves
+    [[nodiscard]] int size_with(int nodes) const;  // of a round for which so many are there; 0: they are too few
     [[nodiscard]] bool has_opened() const {
         return generation.counter > 0;
     }

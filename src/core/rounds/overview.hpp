@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/ids.hpp"
+#include "core/rounds/job_sizes.hpp"
 #include "wire/job_status.hpp"
 
 namespace ddl::core {
@@ -18,6 +19,7 @@ struct Overview {
     wire::JobStatus status;
     std::vector<PeerId> peers;  // of the first of status.nodes; the rest are gone
     bool can_hand_over = false;
+    JobSizes sizes{};
 };
 
 // `places`: of the current or last round.

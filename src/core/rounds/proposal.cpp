@@ -71,9 +71,9 @@ std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& 
 
 Proposal draft_round(const Job& job, const RoundHistory& history, Generation generation, int restart_count,
                      const std::set<PeerId>& left_out) {
-    std::vector<Candidate> order =
-        place(ready_candidates(job, left_out), history.places(), static_cast<std::size_t>(job.most_nodes()));
-    const auto size = static_cast<int>(order.size());
+    std::vector<Candidate> candidates = ready_candidates(job, left_out);
+    const int size = job.size_with(static_cast<int>(candidates.size()));
+    std::vector<Candidate> order = place(std::move(candidates), history.places(), static_cast<std::size_t>(size));
     const bool takes_part =
         std::any_of(order.begin(), order.end(), [](const Candidate& node) { return node.peer == PeerId::kLocal; });
     return {{generation, {}, takes_part ? size : size + 1, std::max(history.largest_round(), size)},

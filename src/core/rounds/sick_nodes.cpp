@@ -100,13 +100,13 @@ void blame_hardware(const Job& job, const std::vector<FormerPlace>& places, std:
 }
 
 bool can_do_without_a_node(const Job& job, int size) {
-    const int needed = job.settings.terms.shrink_on_sick_node ? job.settings.terms.min_nodes : size;
+    const int needed = job.settings.terms.shrink_on_sick_node ? job.sizes().min : size;
     return job.roster.counts().present > needed;
 }
 
 std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size) {
     const JobSettings& rules = job.settings.terms;
-    const int fewest = job.settings.terms.min_nodes;
+    const int fewest = job.sizes().min;
     std::set<PeerId> left_out;
     const auto leave_out = [&job, &left_out](const std::vector<PeerId>& agents, int needed) {
         // The static backend has rank 0 at the endpoint.
@@ -141,7 +141,7 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
     for (const auto& [id, peer] : job.roster) {  // a broken spare is the last choice
         if (peer.ready && peer.survivor_of < 0 && !peer.hardware.text.empty() && !left_out.contains(id) &&
             rules.node_failure_limit > 0) {
-            leave_out({id}, job.most_nodes());
+            leave_out({id}, job.size_with(job.roster.counts().ready - static_cast<int>(left_out.size())));
         }
     }
     return left_out;

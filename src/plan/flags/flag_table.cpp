@@ -46,6 +46,8 @@ constexpr FlagInfo kRows[] = {
      "When to add newly arrived nodes to a running elastic job [now]"},
     {Flag::kScaleUpDeadline, "scale-up-deadline", '\0', "DURATION", kRendezvous, kUsed, kOurs,
      "With --scale-up at-checkpoint, add the nodes anyway after this long [30m]"},
+    {Flag::kByName, "node-multiple", '\0', "N", kRendezvous, kUsed, kOurs,
+     "Use only a multiple of N nodes; the others wait as spares [1]"},
     {Flag::kModule, "module", 'm', "", kWorkers, kUsed, kTorchrun,
      "Run the program as a Python module, like python -m"},
     {Flag::kNoPython, "no-python", '\0', "", kWorkers, kUsed, kTorchrun, "Run the program directly, without Python"},

@@ -6,8 +6,11 @@
 
 namespace ddl::run {
 
-NoteRelay::NoteRelay(Send send, std::function<bool()> follows, Say say)
-    : send_(std::move(send)), follows_(std::move(follows)), say_(std::move(say)) {
+NoteRelay::NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed)
+    : send_(std::move(send)),
+      follows_(std::move(follows)),
+      say_(std::move(say)),
+      needs_changed_(std::move(needs_changed)) {
 }
 
 std::string NoteRelay::on_request(std::string_view request) {
@@ -23,6 +26,7 @@ std::string NoteRelay::on_request(std::string_view request) {
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kPut:
             spread({notes_.put(decoded->note)});
+            update_needs();
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kList:
             if (decoded->note.key == wire::kFaultHistoryKey) {
@@ -44,6 +48,7 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     if (from != core::kRemoteCoordinator) {
         spread(news);
     }
+    update_needs();
 }
 
 void NoteRelay::on_round(const wire::JobAccount& account) {
@@ -75,6 +80,13 @@ std::vector<wire::ResumeNote> NoteRelay::resumes() const {
         }
     }
     return resumes;
+}
+
+void NoteRelay::update_needs() {
+    if (core::SnapshotNeeds needs = notes_.snapshot_needs(); needs != needs_) {
+        needs_ = std::move(needs);
+        needs_changed_(needs_);
+    }
 }
 
 void NoteRelay::spread(const std::vector<wire::JobNote>& news) {

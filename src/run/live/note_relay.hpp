@@ -21,9 +21,10 @@ class NoteRelay {
 public:
     using Send = std::function<void(core::Party, control::Message)>;
     using Say = std::function<void(LogLevel, const std::string&)>;
+    using NeedsChanged = std::function<void(const core::SnapshotNeeds&)>;
 
     // `follows`: whether another node coordinates.
-    NoteRelay(Send send, std::function<bool()> follows, Say say);
+    NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed);
 
     // A worker's request without its magic. Returns the answer; empty: the request is damaged.
     [[nodiscard]] std::string on_request(std::string_view request);
@@ -37,12 +38,15 @@ public:
     [[nodiscard]] std::vector<wire::ResumeNote> resumes() const;
 
 private:
+    void update_needs();
     void spread(const std::vector<wire::JobNote>& news);
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
     Send send_;
     std::function<bool()> follows_;
     Say say_;
+    NeedsChanged needs_changed_;
+    core::SnapshotNeeds needs_;
     core::JobNotes notes_;
     wire::JobNote fault_history_;
     std::set<PeerId> nodes_;  // the nodes that this node coordinates

@@ -1,5 +1,7 @@
 #include "worker/snapshots/resume.hpp"
 
+#include <poll.h>
+
 #include <algorithm>
 #include <filesystem>
 #include <map>
@@ -119,8 +121,23 @@ bool check_parts(const SnapshotSession& session, Resumed& resumed, ResumeOffer& 
     return true;
 }
 
+// The coordinator ends this round if the job can take that size, and otherwise the job. The ranks wait for that, since
+// their errors would count as a failure if they came first.
+void ask_for_needed_size(SnapshotSession& session, const ResumeTask& task, const WaitLimit& limit) {
+    constexpr int kLookAtRoundMs = 20;
+    if (session.world.rank == 0) {
+        session.size_notes.ask_for(task.needed);
+        ddlaunch::do_not_retry("snapshots: " + task.error);
+    }
+    const Deadline end(std::chrono::seconds(10));
+    while (!end.passed() && ::poll(nullptr, 0, kLookAtRoundMs) == 0) {  // a signal that the program handles ends it
+        limit.check_round();
+    }
+}
+
 void conclude(SnapshotSession& session, Resumed& resumed) {
     const ResumeTask& task = resumed.task;
+    session.size_notes.on_newest(task.chosen);
     for (const std::string& line : task.warnings) {
         warn_of_snapshots(line);
     }
@@ -166,7 +183,9 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan_resume, rules)};
         const ResumeTask& task = resumed.task;
         if (!task.error.empty()) {
-            if (rules.exact_step) {
+            if (task.needed.nodes > 0) {
+                ask_for_needed_size(session, task, limit);
+            } else if (rules.exact_step || task.needed.world_size > 0) {
                 ddlaunch::do_not_retry("snapshots: " + task.error);
             }
             throw_checkpoint_error(task.error);

@@ -15,6 +15,7 @@ namespace ddl::worker {
 DDL_FIELDS(PartRange, snapshot, first, end)
 DDL_FIELDS(Contact, secret, socket_name, port, address, named_address)
 DDL_FIELDS(Location, host, rack)
+DDL_FIELDS(NeededSize, world_size, nodes)
 DDL_FIELDS(Peer, rank, contact, uses_disk)
 DDL_FIELDS(HolderMap::Range, first, end, is_on_disk, nodes)
 DDL_FIELDS(HolderMap::Node, rank, contact)
@@ -24,7 +25,7 @@ DDL_FIELDS(ResumeTask::Fetch, source, contact)
 DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_identity, mark,
            location)
 DDL_FIELDS(ResumeTask, secret, chosen, next, on_disk, older, rejected, incomplete, misses_parts, fetches, stays, holder,
-           heirs, checks, error, warnings, outcome, holders)
+           heirs, checks, error, needed, warnings, outcome, holders)
 
 std::string encode_resume_offer(const ResumeOffer& offer) {
     return wire::encode_fields(offer);

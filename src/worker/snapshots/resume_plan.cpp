@@ -183,10 +183,17 @@ private:
         return id.step >= rules_.at_least && (rules_.exact_step ? id.step == *rules_.exact_step : !is_abandoned(id));
     }
 
+    [[nodiscard]] bool fits(const SnapshotId& id) const {
+        return id.world_size == offers_.size() || loads_at_any_size(id, rules_);
+    }
+
+    [[nodiscard]] std::string misfit_text(const SnapshotId& id) const {
+        return concat({snapshot_text(id), " loads only in a world of size ", std::to_string(id.world_size), " (",
+                       cause_of_fixed_size(rules_), "), but the world size is now ", std::to_string(offers_.size())});
+    }
+
     [[nodiscard]] bool can_load(const SnapshotId& id, const Copies& copies) const {
-        const bool fits = id.world_size == offers_.size() || !id.has(SnapshotId::kHasOwnParts) ||
-                          (id.has(SnapshotId::kAnyWorldSize) && rules_.any_world_size);
-        return fits && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
+        return fits(id) && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
     }
 
     // Says why a snapshot cannot be loaded, unless a fault has merely cut it short.
@@ -203,8 +210,7 @@ private:
             say({"the program has failed twice after loading ", snapshot_text(id), ", which is moved to ",
                  rules_.directory, "/", wire::kRejectedFolder});
         } else {
-            say({snapshot_text(id), " has the shards of a world of size ", std::to_string(id.world_size),
-                 ", but the world size is now ", std::to_string(offers_.size())});
+            say({misfit_text(id)});
         }
     }
 
@@ -236,7 +242,9 @@ private:
             }
         }
         common_.older = thin_out(common_.on_disk, std::move(common_.older));
-        if (rules_.exact_step && !common_.chosen) {
+        if (const SnapshotId misfit = snapshot_of_another_size(); misfit && common_.error.empty()) {
+            refuse_size(misfit);
+        } else if (rules_.exact_step && !common_.chosen) {
             refuse_exact_step();
         } else if (std::max(common_.chosen.step, rules_.at_least) < job_.step) {
             say({"this job had reached a snapshot of step ", std::to_string(job_.step), ", and has to go back"});
@@ -255,6 +263,41 @@ private:
         } else if (id.step < (common_.older.empty() ? common_.on_disk : common_.older.back()).step) {
             common_.older.push_back(id);
         }
+    }
+
+    // The newest snapshot whose steps would be lost only because of this round's size. A program with a checkpoint of
+    // its own goes on from that, as it would without snapshots.
+    [[nodiscard]] SnapshotId snapshot_of_another_size() const {
+        if (!rules_.exact_step && (rules_.at_least > 0 || rules_.has_own_checkpoint)) {
+            return {};
+        }
+        for (const auto& [id, copies] : catalogue_) {
+            const bool is_further = id > common_.chosen && id.step > common_.chosen.step;
+            // A new launch may still lack the nodes whose disks have the other parts.
+            const bool may_be_whole = job_.training == 0 && !common_.chosen && id.world_size > offers_.size();
+            if (is_further && is_wanted(id) && !fits(id) && !rejected_.contains(id) &&
+                (may_be_whole || !missing_part(id, copies.in_memory, copies.on_disk))) {
+                return id;
+            }
+        }
+        return {};
+    }
+
+    // A smaller round has the first nodes of this one. Further nodes are expected to be like the last.
+    [[nodiscard]] std::uint64_t nodes_for(std::uint64_t world_size) const {
+        if (world_size < offers_.size()) {
+            return first_on_node_of(world_size) == world_size ? index_of_node_.at(offers_[world_size].node) : 0;
+        }
+        const std::uint64_t further = world_size - offers_.size();
+        const std::uint64_t per_node = nodes_.back().ranks.size();
+        return further % per_node == 0 ? nodes_.size() + further / per_node : 0;
+    }
+
+    void refuse_size(const SnapshotId& id) {
+        common_.needed = {static_cast<int>(id.world_size), static_cast<int>(nodes_for(id.world_size))};
+        common_.error = concat({misfit_text(id), "; it stays in ", rules_.directory, ". Launch at world size ",
+                                std::to_string(id.world_size),
+                                ", have the program load a checkpoint of its own, or start anew with --resume=never"});
     }
 
     void refuse_exact_step() {
@@ -406,6 +449,16 @@ std::vector<PartRange> ranges_of(const std::set<PartName>& parts) {
         ranges.back().end = index + 1;
     }
     return ranges;
+}
+
+bool loads_at_any_size(const SnapshotId& id, const ResumeRules& rules) {
+    return !id.has(SnapshotId::kHasOwnParts) || (id.has(SnapshotId::kAnyWorldSize) && rules.any_world_size);
+}
+
+std::string cause_of_fixed_size(const ResumeRules& rules) {
+    constexpr std::size_t kMaxCauseBytes = 500;
+    return rules.fixed_size_cause.empty() ? "each rank has a part of its own"
+                                          : rules.fixed_size_cause.substr(0, kMaxCauseBytes);
 }
 
 std::string kept_on_disk(const SnapshotId& newest, const std::vector<SnapshotId>& older) {

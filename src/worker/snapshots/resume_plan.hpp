@@ -61,7 +61,18 @@ struct ResumeRules {
     std::uint64_t went_back_to = 0;
     std::string fixed_size_cause{};  // why the state loads only at its own world size; empty: the program has not said
     bool uses_pieces = false;
-    wire::SnapshotId unreadable{};  // a rank could not read a range of this snapshot in an earlier round
+    wire::SnapshotId unreadable{};    // a rank could not read a range of this snapshot in an earlier round
+    bool has_own_checkpoint = false;  // the program has loaded one, whose step it may not have told
+    bool has_ended = false;           // as in TrainingHistory
+};
+
+[[nodiscard]] bool loads_at_any_size(const wire::SnapshotId& id, const ResumeRules& rules);
+[[nodiscard]] std::string cause_of_fixed_size(const ResumeRules& rules);  // for messages; never empty
+
+// The size of a round that could load the newest snapshot.
+struct NeededSize {
+    int world_size = 0;
+    int nodes = 0;  // 0: no number of nodes like this round's has so many ranks
 };
 
 // A rank that takes copies of parts.
@@ -93,6 +104,7 @@ struct ResumeTask {
     std::vector<Peer> heirs{};
     std::vector<PartSource> checks{};  // copies on this node that the rank verifies, because no rank fetches them whole
     std::string error{};               // if not empty, nothing else counts
+    NeededSize needed{};               // with an error that is due to the size of this round
     // Only for rank 0.
     std::vector<std::string> warnings{};
     std::string outcome{};  // a line on where the round starts; empty: at the start of a new training

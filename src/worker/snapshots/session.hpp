@@ -11,6 +11,7 @@
 #include "worker/snapshots/agent_parts.hpp"
 #include "worker/snapshots/link_pace.hpp"
 #include "worker/snapshots/part_pool.hpp"
+#include "worker/snapshots/size_notes.hpp"
 #include "worker/state/agent_memory.hpp"
 
 namespace ddl::worker {
@@ -40,6 +41,7 @@ struct SnapshotSession {
     bool uses_pieces = false;  // is set before the threads start
     PartPool pool{agent};
     LinkPace link;
+    SizeNotes size_notes{world};
     std::atomic<bool> is_closing = false;
     std::atomic<std::uint64_t> observed_steps = 0;  // counts the steps that were observed for the check of a resume
 };

@@ -319,7 +319,9 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
         state.server ? state.server->contact() : worker::Contact{worker::random_word(), 0, 0, {}};
     worker::ResumeRules rules{session.agent.directory(), at_least, session.options.any_world_size};
     rules.fixed_size_cause = state.fixed_size_cause;
+    rules.has_own_checkpoint = state.program.has_loaded_checkpoint;
     state.training->restrict(rules);
+    session.size_notes.open(state.training->series(), rules);
     worker::Resumed resumed = resume_snapshot(session, contact, store, std::move(rules), limit);
     state.training->commit(resumed.task, store);
     state.resume_store.reset();
@@ -509,6 +511,7 @@ void Snapshots::finish() {
         ddl::wire::ProgressPage& page = worker::progress_page();
         page.snapshot.finished = page.steps.asked.load();
         state_->session.agent.ask(PartAction::kFinish, ddl::wire::to_text(state_->next));
+        state_->session.size_notes.on_finished();
         if (worker::TrainingLead* const lead = state_->training->lead()) {
             lead->on_ended();
         }

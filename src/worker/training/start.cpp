@@ -121,6 +121,7 @@ void TrainingStart::restrict(ResumeRules& rules) const {
         rules.abandoned_run = lead_->record().history.abandoned_run;
         rules.went_back_run = lead_->record().history.went_back_run;
         rules.went_back_to = lead_->record().history.went_back_to;
+        rules.has_ended = lead_->record().history.has_ended && !rules.exact_step;
     }
 }
 

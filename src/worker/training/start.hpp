@@ -25,6 +25,9 @@ public:
     [[nodiscard]] TrainingLead* lead() {  // null except on rank 0
         return lead_ ? &*lead_ : nullptr;
     }
+    [[nodiscard]] std::uint64_t series() const {
+        return decision_.series;
+    }
     // Adds what the record and --resume say about the choice of a snapshot.
     void restrict(ResumeRules& rules) const;
 

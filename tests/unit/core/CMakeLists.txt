@@ -52,3 +52,5 @@ ddl_unit_test(node_decisions_test
 ddl_unit_test(memory_policy_test SOURCES memory_policy_test.cpp LINKS ddl_core)
 
 ddl_unit_test(snapshot_keeper_test SOURCES snapshot_keeper_test.cpp LINKS ddl_core)
+
+ddl_unit_test(job_sizes_test SOURCES job_sizes_test.cpp LINKS ddl_core)

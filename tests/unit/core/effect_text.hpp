@@ -174,6 +174,9 @@ inline std::string text_of(const AgentEffect& effect) {
         std::string operator()(const LookForSaves&) const {
             return "look for saves";
         }
+        std::string operator()(const WriteSnapshots&) const {
+            return "write snapshots";
+        }
         std::string operator()(const LookAtStore&) const {
             return "look at store";
         }

@@ -40,7 +40,7 @@ TEST(JobSettings, EachCrossesTheWireAndTheDebugLog) {
     }
 }
 
-TEST(JobSettings, EachDifferenceIsNamedAndOnlyTheReleasedOnesRefuseANode) {
+TEST(JobSettings, EachDifferenceIsNamedAndOnlyAFewRefuseANode) {
     std::vector<std::string_view> refusing;
     for (const auto& [info, settings] : variations_of(job_of(2).settings.terms)) {
         Job job = job_of(2);
@@ -58,8 +58,8 @@ TEST(JobSettings, EachDifferenceIsNamedAndOnlyTheReleasedOnesRefuseANode) {
         }
         EXPECT_THAT(text, ::testing::HasSubstr(std::string(info.name)));
     }
-    EXPECT_THAT(refusing,
-                ::testing::ElementsAre("max_restarts", "hang_timeout_ns", "auto_hang_timeout", "lease_ns", "takeover"));
+    EXPECT_THAT(refusing, ::testing::ElementsAre("max_restarts", "hang_timeout_ns", "auto_hang_timeout",
+                                                 "node_multiple", "lease_ns", "takeover"));
 }
 
 TEST(JobSettings, ANewHostTakesThoseOfTheSurvivors) {

@@ -16,6 +16,7 @@ constexpr Party kAsker{Party::Way::kLocal, PeerId{1}};
 Overview three_nodes() {
     Overview view{{.state = wire::JobState::kRunning, .generation = 2, .min_nodes = 2, .max_nodes = 4},
                   {PeerId{0}, PeerId{5}, PeerId{6}}};
+    view.sizes = job_sizes(2, 4, 1);
     for (const char* name : {"head.cluster", "twin", "twin"}) {
         const auto place = static_cast<int>(view.status.nodes.size());
         view.status.nodes.push_back({name, "", wire::NodeState::kRunning, false, place == 0, place});

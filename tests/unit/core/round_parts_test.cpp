@@ -136,26 +136,32 @@ TEST(Checkpoint, IsSharedAndFailsWithoutAnswers) {
 }
 
 TEST(Growth, IsPutOffByEachNewcomerButNotForEver) {
-    Job job = job_of(2, true);
+    Job job = job_of(3, true);
+    job.roster.update(kN2, [](PeerState& peer) {
+        peer.member.reset();
+        peer.ready = true;
+    });
     Checkpoint checkpoint;
-    Growth growth(job, 2, 2);
+    Growth growth(2, 2);
     for (; job.now < second(5); job.now += 500ms) {
-        growth.on_newcomer(job, checkpoint);
+        growth.reconsider(job, checkpoint);
         EXPECT_EQ(growth.next_deadline(), std::min(job.now + 1s, second(5)));
     }
+    job.roster.update(kN2, [](PeerState& peer) { peer.ready = false; });
     EXPECT_FALSE(growth.on_time(job, checkpoint)) << "they have left again";
+    job.roster.update(kN2, [](PeerState& peer) { peer.ready = true; });
     growth.freeze();
-    growth.on_newcomer(job, checkpoint);
+    growth.reconsider(job, checkpoint);
     EXPECT_FALSE(growth.next_deadline());
 }
 
 TEST(Growth, AResizeEndsTheRoundUnlessItIsTakenBack) {
     Job job = job_of(3, true);
     Checkpoint checkpoint;
-    Growth growth(job, 3, 3);
+    Growth growth(3, 3);
     for (const int nodes : {2, 3, 4, 2}) {
         job.resized_to = nodes;
-        growth.on_resized(job, checkpoint);
+        growth.reconsider(job, checkpoint);
         EXPECT_EQ(growth.next_deadline().has_value(), nodes == 2);
     }
     job.now = second(1);

@@ -257,6 +257,14 @@ TEST(ScaleUpPlan, IsAtOnceUnlessAskedOtherwise) {
     EXPECT_EQ(plan.scale_up_deadline, Duration(2h));
 }
 
+TEST(NodeMultiplePlan, NeedsAMultipleWithinTheRange) {
+    const Flag flag = flag_named("--node-multiple");
+    EXPECT_EQ(plan_of(dynamic({{Flag::kNnodes, "3:5"}, {flag, "4"}})).job.node_multiple, 4);
+    EXPECT_EQ(error_of(dynamic({{Flag::kNnodes, "5:7"}, {flag, "4"}})),
+              "--node-multiple 4: --nnodes 5:7 allows no multiple of 4; change one of the two");
+    EXPECT_THAT(error_of(dynamic({{flag, "0"}})), HasSubstr("--node-multiple"));
+}
+
 TEST(ScaleUpPlan, SaysWhatIsWrongOrUseless) {
     EXPECT_EQ(error_of(dynamic({{Flag::kScaleUp, "later"}})),
               "--scale-up: \"later\" is not one of now, at-checkpoint, never");

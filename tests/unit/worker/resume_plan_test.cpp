@@ -148,6 +148,35 @@ TEST(ResumePlan, LoadsOnlyReplicatedStateAtAnotherWorldSize) {
     EXPECT_TRUE(is_loaded(kBoth | SnapshotId::kAnyWorldSize, true));
 }
 
+TEST(ResumePlan, RefusesToLoseStepsToAnotherWorldSizeUnlessTheProgramHasACheckpoint) {
+    auto offers = nodes_of(3);
+    put_on_shared_disk(offers, snapshot_of(5, 3));
+    put_on_shared_disk(offers, snapshot_of(10, 2));
+    EXPECT_THAT(plan_resume(offers, {.fixed_size_cause = "flat buffers"}).back().error,
+                AllOf(HasSubstr("step 10"), HasSubstr("(flat buffers)"), HasSubstr("--resume=never")));
+    EXPECT_EQ(first_task(offers, 7).error, "");
+    EXPECT_EQ(plan_resume(offers, {.has_own_checkpoint = true}).front().error, "");
+    EXPECT_EQ(plan_resume(offers, {.exact_step = 5}).front().error, "");
+    EXPECT_EQ(plan_resume(offers, {.exact_step = 10}).front().needed.nodes, 2);
+}
+
+TEST(ResumePlan, CountsTheNodesThatASnapshotNeeds) {
+    std::vector<int> nodes;
+    for (const std::uint64_t ranks : {1U, 2U, 4U, 5U}) {
+        auto offers = nodes_of(3);
+        offers[2].node = 1;
+        put_on_shared_disk(offers, snapshot_of(10, ranks));
+        nodes.push_back(first_task(offers).needed.nodes);
+    }
+    EXPECT_THAT(nodes, ElementsAre(1, 0, 0, 3));
+}
+
+TEST(ResumePlan, ASmallerLaunchExpectsMissingPartsOnTheMissingNodes) {
+    auto offers = nodes_of(1);
+    offers[0].on_disk = {{snapshot_of(10, 3), 0, 2}};
+    EXPECT_EQ(first_task(offers).needed.nodes, 3);
+}
+
 TEST(ResumePlan, TriesAnotherCopyOfADamagedPartBeforeAnOlderSnapshot) {
     auto offers = nodes_of(3, 10);
     const wire::PartName part{snapshot_of(10, 3), 0};

@@ -1,0 +1,30 @@
+#include "core/rounds/job_sizes.hpp"
+
+#include <algorithm>
+
+#include "base/concat.hpp"
+#include "base/plural.hpp"
+
+namespace ddl::core {
+
+bool JobSizes::contains(int nodes) const {
+    return nodes >= min && nodes <= max && nodes % multiple == 0;
+}
+
+int JobSizes::largest_with(int nodes) const {
+    return nodes < min ? 0 : std::min(nodes - nodes % multiple, max);
+}
+
+JobSizes job_sizes(int min_nodes, int max_nodes, int multiple, const SnapshotNeeds& needs) {
+    multiple = std::max(multiple, 1);  // it may come from a message
+    JobSizes sizes{(min_nodes + multiple - 1) / multiple * multiple, max_nodes - max_nodes % multiple, multiple};
+    if (sizes.contains(needs.nodes)) {
+        sizes.min = sizes.max = needs.nodes;
+        sizes.why_kept = concat({"the job keeps its size of ", counted_text(needs.nodes, "node"),
+                                 ", because its snapshot loads only at world size ", std::to_string(needs.world_size),
+                                 " (", needs.cause, ")"});
+    }
+    return sizes;
+}
+
+}  // namespace ddl::core

@@ -1,0 +1,26 @@
+// What a training's snapshots ask of the job's size, as a job note (job_note.hpp). Pure.
+//
+// Workers put it when they resume, when their snapshots begin or cease to need one world size, and when they finish.
+// Every agent reads it, since any may coordinate next.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "wire/fields.hpp"
+
+namespace ddl::wire {
+
+inline constexpr std::string_view kSizeNotePrefix = "size/";  // each training has one note
+
+struct SizeNote {
+    bool is_finished = false;
+    int world_size = 0;   // the only one at which its snapshot loads; 0: any
+    int nodes = 0;        // that have so many ranks; 0: no number of this job's nodes has
+    std::string cause{};  // what ties the snapshot to that size
+
+    friend bool operator==(const SizeNote&, const SizeNote&) = default;
+};
+DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause)
+
+}  // namespace ddl::wire

@@ -1,0 +1,48 @@
+#include "worker/snapshots/size_notes.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/concat.hpp"
+#include "worker/agent_notes.hpp"
+
+namespace ddl::worker {
+
+void SizeNotes::open(std::uint64_t training, const ResumeRules& rules) {
+    key_ = concat({wire::kSizeNotePrefix, std::to_string(training)});
+    rules_ = rules;
+}
+
+// A job that keeps another size already is not asked, or it would go back and forth between the two.
+void SizeNotes::ask_for(const NeededSize& size) {
+    const auto needs_another_size = [&size](const wire::JobNote& note) {
+        const int kept = wire::decode_fields<wire::SizeNote>(note.text).value_or(wire::SizeNote()).world_size;
+        return kept != 0 && kept != size.world_size;
+    };
+    const auto notes = notes_with_prefix(wire::kSizeNotePrefix);
+    if (notes && std::ranges::none_of(*notes, needs_another_size)) {
+        put({false, size.world_size, size.nodes, cause_of_fixed_size(rules_)});
+    }
+}
+
+void SizeNotes::on_newest(const wire::SnapshotId& id) {
+    put(loads_at_any_size(id, rules_)
+            ? wire::SizeNote()
+            : wire::SizeNote{false, world_.world_size, world_.nodes, cause_of_fixed_size(rules_)});
+}
+
+// A program that has resumed a finished training would do so after the next restart too, and need its size again.
+void SizeNotes::on_finished() {
+    wire::SizeNote note = rules_.has_ended ? last_.value_or(wire::SizeNote()) : wire::SizeNote();
+    note.is_finished = true;
+    put(note);
+}
+
+void SizeNotes::put(const wire::SizeNote& note) {
+    if (world_.rank == 0 && std::exchange(last_, note) != note) {
+        put_note(world_.generation, key_, wire::encode_fields(note));
+    }
+}
+
+}  // namespace ddl::worker

@@ -1,0 +1,39 @@
+// Tells the job's agents which world size a training's snapshots need (wire/size_note.hpp).
+//
+// Owned by SnapshotSession. All ranks make the calls, and rank 0 puts the notes. The copier's thread calls
+// on_newest() only between the resume and the finish, so no two calls overlap.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "ddlaunch/worker.hpp"
+#include "wire/size_note.hpp"
+#include "worker/snapshots/resume_plan.hpp"
+
+namespace ddl::worker {
+
+class SizeNotes {
+public:
+    explicit SizeNotes(const ddlaunch::World& world) : world_(world) {
+    }
+
+    // Before the resume. `training` is the same number in each round.
+    void open(std::uint64_t training, const ResumeRules& rules);
+    // The resume has failed for the size of this round. The coordinator ends the round if the job can take that size.
+    void ask_for(const NeededSize& size);
+    // That snapshot was loaded or counts now. An empty id: the round has begun without one.
+    void on_newest(const wire::SnapshotId& id);
+    void on_finished();
+
+private:
+    void put(const wire::SizeNote& note);
+
+    const ddlaunch::World& world_;
+    std::string key_;
+    ResumeRules rules_;
+    std::optional<wire::SizeNote> last_;
+};
+
+}  // namespace ddl::worker
