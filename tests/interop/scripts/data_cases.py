@@ -172,7 +172,7 @@ def at_one_size(make):
 def with_workers(make):
     gives_the_loaders_batches(make)
     resumes_exactly(make, epochs, slice(10, None, 8))
-    resumes_exactly(make, short_epochs, slice(7, 8))
+    resumes_exactly(make, short_epochs, slice(4, None, 3))
 
 
 @case
@@ -355,12 +355,38 @@ def accelerate_skips_first_batches():
 
 
 @case
-def an_iterator_from_before_a_load_is_refused():
-    data = Batches(range(5))
-    batches = iter(data)
-    data.load_state_dict(data.state_dict())
-    with refused("after Training"):
-        next(batches)
+def an_iterator_outlives_a_load_but_not_another_pass():
+    old, data = Batches(range(5)), Batches(range(5))
+    old_batches, batches = iter(old), iter(data)
+    next(old_batches)
+    data.load_state_dict(old.state_dict())
+    assert (list(batches), data.epoch) == ([1, 2, 3, 4], 1)
+    with torch.no_grad():
+        list(old)
+    assert "without gradients" in lines[0]
+    with refused("during this one"):
+        next(old_batches)
+
+
+class Continuing:
+    """Goes on with one iterator in all its passes."""
+
+    def __init__(self, loader):
+        self.loader, self.batches = loader, iter(loader)
+
+    def __len__(self):
+        return len(self.loader)
+
+    def __iter__(self):
+        return itertools.islice(self.batches, 3)
+
+
+@case
+def a_wrapper_keeps_its_iterator():
+    gives_the_loaders_batches(lambda: Continuing(loaders.shuffled(timeout=60, **loaders.PERSISTENT)))
+    _, state = launch(loaders.distributed, 24, 2, 3, 1, None, False)
+    with refused("keeps an iterator"):
+        launch(lambda *place: Continuing(loaders.distributed(*place)), 24, 2, 2, 1, state, True)
 
 
 @case

@@ -137,6 +137,7 @@ AT_ONE_SIZE = {
     "torchdata": lambda: shuffled(StatefulDataLoader),
     "torchdata's sampler": lambda: distributed(Augmented(), 1, 1, 2, StatefulDataLoader, StatefulDistributedSampler),
     "stream": lambda: DataLoader(Stream(), 2),
+    "stream in torchdata": lambda: StatefulDataLoader(Stream(), 2),
     "stateful stream": lambda: DataLoader(StatefulStream(), 2),
     "datasets": rows,
     "datasets with a buffer": lambda: rows(buffer=4),

@@ -1,13 +1,16 @@
 """ddlaunch.Batches: a loader that counts its epochs and batches, and continues where it was."""
 from __future__ import annotations
 
+import contextlib
 import copy
 import itertools
 from collections.abc import Callable, Iterator
 from typing import Any, NoReturn
 
+import torch
+
 from ..._library import Error
-from ..._lines import warn
+from ..._lines import warn, warn_once
 from ..._report import do_not_retry
 from . import own_state, random_state, resize, start
 from .loader import Loader, is_of_datasets
@@ -35,6 +38,7 @@ class Batches(StandIn):
     _pass: Pass | None = None
     _pending: Position | None = None  # where the next pass begins, if not at its start
     _resumed: Position | None = None  # where the current pass began
+    _is_just_loaded = False           # no pass has begun since a state was loaded
     _has_trained = False              # whether a pass has ended that was no mere look at the first batch
     _looks = _expected_looks = 0      # such looks before the first epoch: in this process, and before the restart
 
@@ -62,6 +66,9 @@ class Batches(StandIn):
 
     def __iter__(self) -> Iterator[Any]:
         self._end_pass(is_complete=False)
+        self._is_just_loaded = False
+        if not torch.is_grad_enabled():
+            warn_once("a pass over Batches without gradients counts as an epoch too; to evaluate, use its `.loader`")
         loader = Loader(self.loader)
         current = Pass(loader)
         if not self._pending:
@@ -160,8 +167,11 @@ class Batches(StandIn):
             if self._pass is current:
                 self._end_pass(is_complete=False)
         else:
-            raise Error("Batches: this iterator is from before another pass or a load; make it after Training(), and "
-                        "use `.loader` for passes that do not train")
+            if self._pass or not self._is_just_loaded:
+                raise Error("Batches: a pass has begun during this one; use `.loader` for passes that do not train")
+            with random_state.preserved() if self._pending else contextlib.nullcontext():
+                batches = iter(self)  # the program has made its iterator before the load
+            yield from batches
 
     def _continue(self, current: Pass, position: Position) -> None:
         with random_state.preserved():
@@ -203,6 +213,7 @@ class Batches(StandIn):
     def _load(self, loader: Loader, state: dict[str, Any], position: Position) -> None:
         self.epoch, self._expected_looks = state["epoch"], state["looks"]
         self._pass = self._pending = None
+        self._is_just_loaded = True
         if state["is_in_pass"]:
             self._pending = position
             if loader.sampler and "sampler" in position["start"]:

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import copy
+import inspect
 import itertools
 from collections.abc import Iterator
 from typing import Any
@@ -12,6 +13,9 @@ from .loader import Loader, has_state, is_of_datasets, is_of_fabric
 
 def keeper(loader: Loader) -> Any:
     """Returns the object whose state_dict() has the position of the program's next batch, or None."""
+    is_generator = loader.is_stream and inspect.isgeneratorfunction(loader.dataset.__iter__)
+    if loader.is_of_torchdata and is_generator and not has_state(loader.dataset):
+        return None  # torchdata would read it again too, but without heartbeats or a comparison
     for layer in [*loader.wrappers, loader.base]:
         if has_state(layer):
             return layer

@@ -7,6 +7,7 @@ have used them to load batches that are still to come.
 from __future__ import annotations
 
 import copy
+import functools
 import itertools
 import os
 from collections.abc import Iterable, Iterator
@@ -14,6 +15,7 @@ from typing import Any, TypedDict
 
 import torch
 
+from ..._library import Error
 from . import own_state, random_state, start
 from .division import Division, Order, samples_in
 from .fingerprint import Fingerprint
@@ -74,6 +76,22 @@ def index_of(position: Position) -> int:
 def skipping(batches: int) -> Position:
     """Returns the position of a new pass without its first batches."""
     return Position(batch=0, start=Start(), layout=Layout(first=batches, is_skipping=True))
+
+
+def _indices(loader: Loader, layout: Layout) -> Iterable[Any]:
+    if "done" in layout and (division := Division.of(loader)):
+        return division.batches(samples_in(layout["order"])[layout["done"]:])
+    if "is_skipping" in layout:
+        return itertools.islice(loader.batch_sampler, layout["first"], None)
+    return loader.batch_sampler
+
+
+def _made_of(indices: Indices, batches: Iterator[Any]) -> Iterator[Any]:
+    for batch in batches:
+        if not indices.was_read:
+            raise Error("the rest of the epoch cannot be divided anew, since the loader's wrapper keeps an iterator "
+                        "from before; let its __iter__() start the loader, or go back to the old world size")
+        yield batch
 
 
 class Pass:
@@ -195,13 +213,6 @@ class Pass:
     def _has_other_indices(self) -> bool:
         return self._loader.is_indexed() and ("done" in self.layout or "is_skipping" in self.layout)
 
-    def _indices(self) -> Iterable[Any]:
-        if "done" in self.layout and (division := Division.of(self._loader)):
-            return division.batches(samples_in(self.layout["order"])[self.layout["done"]:])
-        if "is_skipping" in self.layout:
-            return itertools.islice(self._loader.batch_sampler, self.layout["first"], None)
-        return self._loader.batch_sampler
-
     def _shortcut(self) -> Shortcut:
         loader = self._loader
         if not loader.is_indexed() or self._keeper is not None:  # a loader that counts its batches must see them all
@@ -213,11 +224,13 @@ class Pass:
 
     def _replay(self, shortcut: Shortcut) -> bool:
         self._rewind()
-        indices = Indices(self._loader.batch_sampler, self._indices)
+        indices = Indices(self._loader.batch_sampler, functools.partial(_indices, self._loader, self.layout))
         if self.layout.get("is_empty"):
             return True
         if shortcut in (Shortcut.JUMP, Shortcut.EXACT_JUMP):
             self._batches = self._loader.iterate_with(indices)
+            if self._has_other_indices():
+                self._batches = _made_of(indices, self._batches)
         else:
             self._batches = iter(self._loader.outer)
             if "is_skipping" in self.layout:

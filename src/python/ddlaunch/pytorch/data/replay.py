@@ -35,6 +35,7 @@ class Indices:
     def __init__(self, batch_sampler: Any, batches: Callable[[], Iterable[Any]]) -> None:
         self._batch_sampler, self._batches = batch_sampler, batches
         self.first = self.left_out = 0
+        self.was_read = False
 
     def __getattr__(self, name: str) -> Any:
         return getattr(vars(self).get("_batch_sampler"), name)
@@ -43,6 +44,7 @@ class Indices:
         return len(self._batch_sampler)
 
     def __iter__(self) -> Iterator[Any]:
+        self.was_read = True
         return self._wanted(enumerate(self._batches()))
 
     def _wanted(self, numbered: Iterator[tuple[int, Any]]) -> Iterator[Any]:
@@ -81,7 +83,7 @@ def replay(count: int, fetch: Callable[[int], None], indices: Indices, shortcut:
 
 
 _CONSEQUENCES = {
-    Shortcut.NONE: "the job waits for that, since this loader cannot jump. To go on at once, give the stream "
+    Shortcut.NONE: "the job waits for that, since this loader cannot jump. To go on at once, give its data set "
                    "state_dict() and load_state_dict(), and load it with torchdata's StatefulDataLoader",
     Shortcut.JUMP: "the job skips them without loading them, so loader workers will draw other random numbers",
     Shortcut.OWN_STATE: "the job uses the data's state_dict() instead, which may lack the workers' random numbers and "

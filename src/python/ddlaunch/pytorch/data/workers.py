@@ -21,6 +21,7 @@ from torch.utils.data._utils import worker
 from . import random_state
 from .loader import Generators, Loader, parts_of
 
+_REFERENCES_WHEN_UNUSED = 2  # the loader's, and the argument of getrefcount()
 _TWISTER_WORDS = 624  # a Mersenne Twister has this position until it is first used
 
 
@@ -81,6 +82,8 @@ def _can_be_asked(loader: Loader) -> bool:
         return False
     if loader.is_stream and not inspect.isgeneratorfunction(loader.dataset.__iter__):
         return False
+    if loader.has_unknown_wrapper() and sys.getrefcount(loader.base._iterator) > _REFERENCES_WHEN_UNUSED:
+        return False  # the wrapper may go on with this pass, and would wait for the dropped batches
     iterator = loader.base._iterator
     has_message = hasattr(getattr(worker, "_ResumeIteration", None), "seed")
     has_queues = len(getattr(iterator, "_index_queues", ())) == loader.base.num_workers
