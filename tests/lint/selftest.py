@@ -45,6 +45,21 @@ def run(rule: str, sources: dict[str, str], released: dict[str, str] | None = No
         return done.returncode, done.stdout + done.stderr
 
 
+class PythonImports(unittest.TestCase):
+    def findings(self, sources: dict[str, str]) -> str:
+        return run("python_imports", {f"src/python/ddlaunch/{name}.py": text for name, text in sources.items()})[1]
+
+    def test_circles(self):
+        chain = {"__init__": "from . import a", "a": "from .sub.b import f", "sub/b": "import os"}
+        self.assertEqual(self.findings(chain), "clean\n")
+        for back in ("def f():\n    from .. import a", "import ddlaunch.a", "from .. import version"):
+            self.assertIn("ddlaunch.a -> ddlaunch.sub.b", self.findings({**chain, "sub/b": back}))
+
+    def test_layers(self):
+        self.assertEqual(self.findings({"pytorch/training/a": "from ..state.b import f"}), "clean\n")
+        self.assertIn("lower layer", self.findings({"pytorch/state/b": "from ..training.a import f"}))
+
+
 class IncludeRules(unittest.TestCase):
     def refused(self, name: str, *includes: str) -> str:
         status, out = run("include_rules", {name: "".join(f"#include {include}\n" for include in includes)})

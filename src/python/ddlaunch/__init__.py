@@ -16,11 +16,21 @@ from .pytorch.resumable.entry import (
 )
 from .pytorch.resumable.entry import resumable
 from .pytorch.trainers.entry import fit, train
+from .pytorch.training.entry import Fields, Training
 
 __all__ = [
-    "Checkpoint", "Checkpoints", "Error", "Round", "Sampler", "Snapshot", "Snapshots", "Store", "Timeout", "World",
-    "all_gather", "all_reduce", "barrier", "broadcast", "checkpoint_requested", "do_not_retry", "exclude_this_node",
-    "expect_heartbeats", "fit", "heartbeat", "report_error", "resumable", "run_elastic", "section", "train", "version",
+    "Checkpoint", "Checkpoints", "Error", "Fields", "Round", "Sampler", "Snapshot", "Snapshots", "Store", "Timeout",
+    "Training", "World", "all_gather", "all_reduce", "barrier", "broadcast", "checkpoint_requested", "do_not_retry",
+    "exclude_this_node", "expect_heartbeats", "fit", "heartbeat", "report_error", "resumable", "run_elastic", "section",
+    "train", "version",
 ]
 __version__ = version()
 cmake_prefix_path = _installed_prefix()  # for CMAKE_PREFIX_PATH, and after `pip install` for PKG_CONFIG_PATH too
+
+
+def __getattr__(name: str) -> type:
+    """Batches needs PyTorch. So it is imported at its first use, and is not in __all__."""
+    if name != "Batches":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from .pytorch.data.batches import Batches
+    return Batches

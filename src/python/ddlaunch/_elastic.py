@@ -19,10 +19,13 @@ from ._world import World
 class Round:
     """One entry of the training function. After that has left, the calls raise Error."""
 
+    _present: Round | None = None  # the round whose function is running
+
     def __init__(self, handle):
         self._handle = handle
         self._store = None
         self._callbacks = []  # ctypes frees a callback that nobody holds
+        self._until_left = contextlib.ExitStack()  # closes what the package has opened for this round
         self.world = World.of(library.ddl_round_world(handle).contents)
 
     def store(self, timeout=None):
@@ -134,6 +137,7 @@ class _Run:
         entered.on_broken(connections.sever_until_left)
         entered.on_broken(results.before_abort)  # the last one is called first
         results.begin_round()
+        Round._present = entered
         connections.left.clear()
         left_well, process = False, os.getpid()
         try:
@@ -147,6 +151,8 @@ class _Run:
                 connections.sever()
                 _torch.leave()
                 flush_output()
+            Round._present = None
+            entered._until_left.close()
             results.end_round()
             entered._handle = None
 

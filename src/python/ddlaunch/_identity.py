@@ -15,7 +15,7 @@ from typing import Any
 from . import _program_files
 from ._snapshots import Fact, Snapshots
 
-_calls: collections.Counter[tuple[str, str, str]] = collections.Counter()
+_calls: collections.Counter[tuple[str, ...]] = collections.Counter()
 
 
 def digest(*values: Any) -> str:
@@ -25,7 +25,8 @@ def digest(*values: Any) -> str:
 def open_training(directory: str | os.PathLike, identity: str | None, model: str, **options: Any) -> Snapshots:
     """`model` describes the names and shapes of the state. Without an `identity`, the command names the training."""
     snapshots = Snapshots(directory, identity=identity or "", **options)
-    training = (os.path.abspath(directory), identity or "", model)
+    generation = os.environ.get("DDLAUNCH_GENERATION", "")  # under run_elastic, each round counts its calls anew
+    training = (generation, os.path.abspath(directory), identity or "", model)
     snapshots._describe(Fact.MODEL, digest(model))
     snapshots._describe(Fact.CALL, str(_calls[training]))
     _calls[training] += 1

@@ -46,8 +46,10 @@ class Resumed:
         for host in self.hosts:
             host.mount_own_shm()
 
-    def survives_faults(self, count, seed=None):
-        """With a snapshot in every step. The first five faults are one of each kind."""
+    def survives_faults(self, count, seed=None, steps_put_off=0):
+        """With a snapshot in every step. The first five faults are one of each kind.
+
+        `steps_put_off` is the number of steps in a row after which the program takes no snapshot."""
         seed = int(os.environ.get("DDLAUNCH_FAULT_FIRST", "1")) if seed is None else seed
         chance = random.Random(seed)
         self._prepare(STEPS_PER_FAULT * (count + 1), {"disk_interval": 1}, TRAINING_EVERY_STEP="1")
@@ -62,7 +64,8 @@ class Resumed:
         self._await_steps(generation, 0)
         (self.folder / "hold").unlink()
         self._expect_the_same_bits()
-        assert len(self.repeated_steps()) >= count and max(self.repeated_steps()) <= MAX_REPEATED_STEPS, self._story()
+        assert len(self.repeated_steps()) >= count, self._story()
+        assert max(self.repeated_steps()) <= MAX_REPEATED_STEPS + steps_put_off, self._story()
 
     def survives_sigterm(self):
         """All agents get SIGTERM, and a new launch resumes from the disk."""

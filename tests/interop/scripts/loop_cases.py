@@ -1,20 +1,13 @@
-"""Loops of many shapes under resumable(), in one process with snapshots in a list.
-
-Each loop is resumed from every one of its snapshots, and must then do exactly what it does without resumable().
-Prints {case: "" or its traceback} as JSON.
-"""
+"""Loops of many shapes under resumable(). loop_harness.py resumes each from every one of its snapshots."""
 import builtins
 import contextlib
-import ctypes
 import importlib
 import itertools
-import json
 import os
 import pickle
 import random
 import sys
 import time
-import traceback
 import types
 import weakref
 from pathlib import Path
@@ -22,152 +15,14 @@ from unittest import mock
 
 import ddlaunch
 import torch
-from ddlaunch import _lines, resumable
-from ddlaunch._buffers import Sink
+from ddlaunch import resumable
 from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch.data import replay as _replay
-from ddlaunch.pytorch.resumable import loop as _loop_run
-from ddlaunch.pytorch.resumable.progress import Progress
+from ddlaunch.pytorch.state import NamedState
 from ddlaunch.pytorch.state import payload as _tensors
+from loop_harness import Noisy, Part, case, exact, lines, main, note, refused, run, taken, train, verdicts
 from torch import nn
 from torch.utils.data import DataLoader
-
-CASES, taken, log, finished, lines, verdicts = [], [], [], [], [], []
-
-
-class Part(Sink):
-    def __init__(self, number=0):
-        super().__init__(lambda raw: self.data.extend(b"".join(ctypes.string_at(one.data, one.size) for one in raw)))
-        self._part, self.data, self.is_wanted = number, bytearray(), True
-
-    def read_memory(self, offset, buffers):
-        for address, size in buffers:
-            ctypes.memmove(address, bytes(self.data[offset:offset + size]), size)
-            offset += size
-
-
-class Snapshots:
-    enabled, newest, _handle = True, None, None
-    _describe = _delay_stop = _allow_stop = close = lambda *_: None
-
-    def __init__(self, *_, **__):
-        pass
-
-    def mark_loaded(self):
-        pass
-
-    def resume(self, at_least):
-        return self.newest if self.newest and self.newest.step >= at_least else None
-
-    def due(self, _step):
-        return True
-
-    @contextlib.contextmanager
-    def taking(self, step):
-        assert not taken or step > taken[-1].step
-        taken.append(types.SimpleNamespace(step=step, world_size=1, own=Part(0), replicated=Part(1), logged=len(log),
-                                           observed=[]))
-        yield taken[-1]
-
-    def finish(self):
-        finished[:] = [True]
-
-
-class Library:
-    """The calls of the check, and the route of the lines."""
-
-    ddl_is_launch_strict = bool
-
-    def ddl_tell_user(_is_warning, line):  # noqa: N805
-        lines.append(line.decode() + "\n")
-
-    def ddl_snapshots_observe(_handle, line):  # noqa: N805
-        taken[-1].observed.append(line)
-
-    def ddl_snapshots_observed(_handle):  # noqa: N805
-        return b"\n".join(Snapshots.newest.observed)
-
-    def ddl_snapshots_report_check(_handle, verdict, line):  # noqa: N805
-        verdicts.append((verdict, line.decode()))
-
-
-def run(loop, snapshot=None, launched=True):
-    """What the loop has logged, its snapshots, and what ddlaunch has said."""
-    for one in (taken, log, finished, lines, verdicts):
-        one.clear()
-    Snapshots.newest, Progress.has_begun = snapshot, False
-    _lines.warn_once.cache_clear()
-    os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
-    if not launched:
-        del os.environ["DDLAUNCH_GENERATION"]
-    torch.manual_seed(0)
-    random.seed(0)
-    model = nn.Sequential(nn.Linear(2, 4), nn.Dropout(0.5), nn.Linear(4, 1))
-    loop(model, torch.optim.Adam(model.parameters(), 0.1))
-    note(model, "end")
-    return list(log), list(taken), "".join(lines)
-
-
-def note(model, *values):
-    log.append((*values, [one.tolist() for one in model.parameters()]))
-
-
-def train(model, optimizer, batch, *values, ends_step=True):
-    model(batch).square().mean().backward()
-    if ends_step:
-        optimizer.step()
-        optimizer.zero_grad()
-    note(model, *values)
-
-
-def case(function):
-    CASES.append(function)
-    return function
-
-
-def exact(snapshots, finishes=True):
-    def decorate(loop):
-        def check():
-            expected, _, _ = run(loop, launched=False)
-            logged, points, said = run(loop)
-            assert (logged, len(points), said, any(finished)) == (expected, snapshots, "", finishes), said
-            resumed = [(point, run(loop, point), list(verdicts)) for point in points]
-            for point, (logged, _, said), given in resumed:
-                assert (logged, said) == (expected[point.logged:], ""), (point.step, said)
-                has_inputs = any(json.loads(line)["inputs"] for line in point.observed)
-                wanted = _check.Verdict.EXACT if has_inputs else _check.Verdict.UNCHECKED
-                assert [verdict for verdict, _ in given] in ([wanted], [wanted] * finishes), (point.step, given)
-
-        check.__name__ = loop.__name__
-        case(check)
-        return loop
-    return decorate
-
-
-def refused(words):
-    def decorate(loop):
-        def check():
-            try:
-                run(loop)
-            except ddlaunch.Error as error:
-                assert words in str(error) and not log, error
-            else:
-                raise AssertionError("not refused")
-
-        check.__name__ = loop.__name__
-        return case(check)
-    return decorate
-
-
-class Noisy(torch.utils.data.Dataset):
-    loads = 0
-
-    def __len__(self):
-        return 8
-
-    def __getitem__(self, index):
-        Noisy.loads += 1
-        return torch.rand(2) + index + random.random()
 
 
 class Cursor:
@@ -639,24 +494,14 @@ def a_wrapped_optimizer_keeps_the_identity_and_the_state_of_release_0_3():
 
     model = nn.Linear(2, 1, bias=False)
     optimizer = accelerate.Accelerator(cpu=True).prepare(torch.optim.Adam(model.parameters(), 0.1))
-    state = _loop_run.State((model, optimizer), 1)
-    assert state.describe() == "['Linear', 'AcceleratedOptimizer'] False [('weight', (1, 2), torch.float32)]"
-    (weights, of_optimizer), (buffers, _) = state.capture()
+    state = NamedState({"model": model, "optimizer": optimizer}, unpickles_anything=True)
+    assert state.describe_as_0_3() == "['Linear', 'AcceleratedOptimizer'] False [('weight', (1, 2), torch.float32)]"
+    snapshot = types.SimpleNamespace(has_pieces=False, replicated=written((model.state_dict(), None)),
+                                     own=written({"state": (({}, [True], [True], None), optimizer.state_dict())}))
     optimizer.param_groups[0]["lr"] = 0.5
-    state.load((weights, None), (buffers, of_optimizer))
+    state.load(snapshot)
     assert optimizer.param_groups[0]["lr"] == 0.1
 
 
-def outcome(function):
-    try:
-        function()
-    except Exception:
-        return traceback.format_exc()
-    return ""
-
-
 if __name__ == "__main__":
-    _loop_run.open_training, _check.all_reduce = Snapshots, lambda values, _reduction: values
-    _check.library = _lines.library = Library
-    _loop_run.atexit = types.SimpleNamespace(register=lambda *_: None)
-    print(json.dumps({function.__name__: outcome(function) for function in CASES}))
+    main()

@@ -87,7 +87,7 @@ def fsdp():
     step_log.note("end", *model.state_dict().values())
 
 
-def zero(stage):
+def make_engine(stage):
     import deepspeed
     deepspeed.ops.__compatible_ops__["deepspeed_shm_comm"] = False  # compiling it would take a minute
     model = make_model(width=16).to(torch.bfloat16 if stage == 2 else torch.float32)
@@ -96,7 +96,12 @@ def zero(stage):
               "zero_optimization": {"stage": stage, "reduce_bucket_size": 1000, "allgather_bucket_size": 1000,
                                     "stage3_param_persistence_threshold": 20}}
     optimizer = torch.optim.AdamW([one for one in model.parameters() if one.requires_grad])
-    engine, *_ = deepspeed.initialize(model=model, optimizer=optimizer, config=config)
+    return deepspeed.initialize(model=model, optimizer=optimizer, config=config)[0]
+
+
+def zero(stage):
+    engine = make_engine(stage)
+    model = engine.module
     for epoch, batches in resumable(range(step_log.STEPS // STEPS_PER_EPOCH), engine, loader=make_loader()):
         batches.sampler.set_epoch(epoch)
         for index, batch in enumerate(batches):

@@ -124,12 +124,13 @@ class ResumeCheck:
     def wants_inputs(self) -> bool:
         return self._since_snapshot < _CHECKED_STEPS or bool(self._expected.get(self._since_resume, {}).get("inputs"))
 
-    def observe(self, inputs: dict[str, list[Any]], rates: list[float]) -> None:
+    def observe(self, inputs: dict[str, list[Any]], rates: list[float], random: int | None = None) -> None:
+        """`random` is a checksum of the random state from which the model has drawn."""
         if self._since_snapshot < _CHECKED_STEPS:
-            line = json.dumps({"step": self._since_snapshot, "inputs": inputs, "rates": rates})
+            line = json.dumps({"step": self._since_snapshot, "inputs": inputs, "rates": rates, "random": random})
             library.ddl_snapshots_observe(self._snapshots._handle, line.encode())
         if expected := self._expected.get(self._since_resume):
-            self._compare(expected, inputs, rates)
+            self._compare(expected, inputs, rates, random)
 
     def conclude(self) -> None:
         """Gives the verdict, unless that is done. All ranks call it at the end of a training."""
@@ -157,8 +158,12 @@ class ResumeCheck:
                 self._report(Verdict.UNCHECKED, f"could not be checked: {self._obstacle}")
         self._resumed_step, self._expected = None, {}
 
-    def _compare(self, expected: dict[str, Any], inputs: dict[str, list[Any]], rates: list[float]) -> None:
+    def _compare(self, expected: dict[str, Any], inputs: dict[str, list[Any]], rates: list[float],
+                 random: int | None) -> None:
         differences = {}
+        if random is not None and expected.get("random") not in (None, random):
+            differences["inputs"] = ("the model draws other random numbers (make the Training just before the loop, "
+                                     "and wrap its loader in ddlaunch.Batches)")
         if inputs and expected["inputs"]:
             self._has_compared_inputs = True
             if self._since_resume > 0:

@@ -5,7 +5,7 @@ from .._library import Error
 from .._report import do_not_retry
 
 
-def refuse(reason: str) -> NoReturn:
+def refuse(caller: str, reason: str) -> NoReturn:
     """A restart would meet the same set-up."""
-    do_not_retry(f"resumable(): {reason}")
-    raise Error(f"resumable(): {reason}")
+    do_not_retry(f"{caller}: {reason}")
+    raise Error(f"{caller}: {reason}") from None

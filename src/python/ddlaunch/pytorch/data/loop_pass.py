@@ -70,7 +70,8 @@ class LoopPass:
         layout, begin = describe(self._loader), position["start"].copy()
         length, old_length = layout["length"], position["layout"]["length"]
         if length is None or not old_length:
-            refuse(f"the position in data without a length holds only for world size {old_world_size} and the batch "
+            refuse("resumable()",
+                   f"the position in data without a length holds only for world size {old_world_size} and the batch "
                    "size that it had; launch with those, or start anew with --resume=never")
         batch = index_of(position) * length // old_length
         warn_once(f"the data is divided differently now, so this pass continues at batch {batch}; an unknown sampler "

@@ -11,7 +11,7 @@ import os
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ..._torch_results import results
+from ..._elastic import Round
 from ..refusal import refuse
 from .progress import Progress
 
@@ -33,12 +33,13 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     if "DDLAUNCH_GENERATION" not in os.environ:
         return steps if loader is None else ((epoch, loader) for epoch in steps)
     if Progress.has_begun:
-        refuse("it was called a second time; wrap the outermost loop, and give the batches as loader=")
-    if results._in_round:
-        refuse("it does not work under run_elastic; use ddlaunch.Snapshots there")
+        refuse("resumable()", "it was called a second time; wrap the outermost loop, and give the batches as loader=")
+    if Round._present:
+        refuse("resumable()", "it does not work under run_elastic; use ddlaunch.Training there")
+    from ..training.session import Options
     from .loop import Loop
     Progress.has_begun = Progress.may_skip = True
-    return Loop(steps, state, loader).run(directory, identity, stall_budget=stall_budget, disk_interval=disk_interval)
+    return Loop(steps, state, loader).run(Options(os.fspath(directory), identity, stall_budget, disk_interval))
 
 
 def enumerate(iterable: Iterable[Any], start: int = 0) -> Iterator[tuple[int, Any]]:

@@ -1,40 +1,54 @@
-"""The loop behind resumable(): where it continues, and when it takes a snapshot."""
+"""The loop behind resumable(): where it continues, and when its Session takes a snapshot."""
 from __future__ import annotations
 
 import atexit
+import collections
 import functools
 import itertools
-import os
 import sys
 from collections.abc import Iterable, Iterator
-from typing import Any
+from typing import Any, NoReturn
 
 import torch
 
-from ..._identity import open_training
-from ..._lines import quoted_names, say, warn, warn_once
-from ..._snapshots import Fact, Snapshot, identity_text
+from ..._lines import say, warn_once
+from ..._snapshots import Fact, identity_text
 from .. import release_0_3
-from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
-from ..data import random_state
-from ..data.loop_pass import LoopPass
+from ..data.loop_pass import LoopPass, fixed_size_cause
 from ..refusal import refuse
-from ..state.holders import State
-from ..state.overlap import Overlap
-from ..state.payload import read_state
-from ..step_watch import StepWatch
+from ..state import NamedState, Unsupported, has_state
+from ..state.payload import digest
+from ..training.session import MAX_ITERATIONS_WITHOUT_STEP, Options, Session, Start, say_that_snapshots_stay
+from .lost import LostVariables
 from .progress import Progress
 from .source import Statement
+from .steps import StepCounter
 
-_MAX_ITEMS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
 _EARLY_SNAPSHOTS = 16
 
 
-def _say_that_snapshots_stay(directory: str) -> None:
-    """A break and sys.exit() may mean the end of the training, or only the end of this job's time."""
-    if not hasattr(sys, "last_value"):  # after an exception the job's report says more
-        say(f"the loop was left before its end, so its snapshots stay in {directory}, and the same command goes on "
-            "from them; --resume=never starts anew")
+def _refuse(reason: str) -> NoReturn:
+    refuse("resumable()", reason)
+
+
+def _named(objects: tuple[Any, ...]) -> dict[str, Any]:
+    """Names the objects after their kind: model, model_2, optimizer, StepLR."""
+    if not objects or not hasattr(torch.optim.Optimizer, "register_step_post_hook"):
+        _refuse("it needs PyTorch 2.0 or later, and the model and the optimizer as arguments")
+    named = {}
+    counts: collections.Counter[str] = collections.Counter()
+    for value in objects:
+        kind = type(value).__name__
+        if isinstance(value, torch.nn.Module):
+            kind = "model"
+        elif isinstance(value, torch.optim.Optimizer):
+            kind = "optimizer"
+        elif isinstance(value, torch.utils.data.DataLoader) and not has_state(value):
+            _refuse(f"a {kind} has no state_dict() and load_state_dict(); give it as loader=")
+        counts[kind] += 1
+        if value is not None:
+            named[kind if counts[kind] == 1 else f"{kind}_{counts[kind]}"] = value
+    return named
 
 
 class _Loader:
@@ -61,27 +75,29 @@ class Loop:
 
     def __init__(self, steps: Iterable[Any], objects: tuple[Any, ...], loader: Any) -> None:
         self._steps, self._loader = steps, loader
-        self._rank, self._world_size = int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
-        self._state = State(objects, self._world_size)
+        named = _named(objects)
+        try:
+            self._state = NamedState(named, unpickles_anything=True)
+        except Unsupported as error:
+            _refuse(str(error))
+        self._names = sorted(named)
         self._is_numbered = isinstance(getattr(steps, "iterable", steps), (range, itertools.count))  # also in tqdm
         if loader is not None and not self._is_numbered:
-            refuse("with loader=, the epochs must be a range or an itertools.count")
+            _refuse("with loader=, the epochs must be a range or an itertools.count")
         self._statements: list[Statement] = []  # the outer loop's, and the inner loop's while that runs
-        self._pending: Snapshot | None = None   # until the loop has reached its position
+        self._pending: Start | None = None      # until the loop has reached its position
         self._saved: dict[str, Any] = {}        # that position
         self._number = self._passes = self._items_without_step = 0
         self._step = -1  # the last at which a snapshot could be taken
         self._taken = 0  # the number of snapshots that this process has taken
-        self._lost: list[str] = []  # the loop's variables that snapshots do not bring back
-        # The ids of the loops' `self` objects, whose attributes are compared one by one.
-        self._owner_ids: set[int] = set()
+        self._lost = LostVariables(self._state, objects, [steps, loader])
         self._legacy: release_0_3.Record | None = None
 
-    def run(self, directory: str | os.PathLike, identity: str | None, **options: Any) -> Iterator[Any]:
-        self._statements = [self._consumer() or refuse("its result must be used by a for statement")]
+    def run(self, options: Options) -> Iterator[Any]:
+        self._statements = [self._consumer() or _refuse("its result must be used by a for statement")]
         if not self._is_numbered and self._statements[0].is_in_a_loop():
-            refuse("it is called inside another loop; wrap that one, and give the batches as loader=")
-        self._open(os.fspath(directory), identity, options)
+            _refuse("it is called inside another loop; wrap that one, and give the batches as loader=")
+        self._open(options)
         try:
             yield from self._numbers() if self._is_numbered else self._items()
             self._passes, self._number = 0, self._number + 1
@@ -91,32 +107,33 @@ class Loop:
             self._snapshots.finish()
         except GeneratorExit:
             if self._taken:
-                atexit.register(_say_that_snapshots_stay, os.fspath(directory))
+                atexit.register(say_that_snapshots_stay, options.directory)
             raise
         finally:
-            self._overlap.close()
-            self._watch.cancel()
-            self._state.call_after_steps(None)
+            self._session.detach()
+            self._counter.close()
             self._statements, Progress.may_skip = [], False
-            del self._state, self._watch  # the program may want to free its model
+            del self._state, self._session, self._counter, self._lost  # the program may want to free its model
 
-    def _open(self, directory: str, identity: str | None, options: dict[str, float]) -> None:
-        state = self._state
-        model = f"{state.describe()} {self._is_numbered} {self._loader is None}"
-        self._snapshots = open_training(directory, identity, model, any_world_size=state.fits_any_world_size, **options)
+    def _open(self, options: Options) -> None:
+        state, form = self._state, f"{self._is_numbered} {self._loader is None}"
+        data = self._loader if self._is_numbered else self._steps
+        if data is not None:
+            state.fixed_size_cause = state.fixed_size_cause or fixed_size_cause(data)
+        self._session = Session(state, options, f"{state.describe()} {self._names} {form}")
+        self._snapshots, self._check = self._session.snapshots, self._session.check
         atexit.register(self._snapshots.close)  # keeps it alive, so that the last snapshot is completed
-        if identity is not None:
-            self._snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{identity} {model}"))
-        elif self._rank == 0:
-            self._legacy = release_0_3.find(directory, lambda: release_0_3.loop_request(model, state.held_values()))
+        self._counter = StepCounter(self._session)
+        self._look_for_release_0_3(options, f"{state.describe_as_0_3()} {form}")
+
+    def _look_for_release_0_3(self, options: Options, model: str) -> None:
+        if options.identity is not None:
+            self._snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{options.identity} {model}"))
+        elif self._session.rank == 0:
+            objects = self._state.held_values()
+            self._legacy = release_0_3.find(options.directory, lambda: release_0_3.loop_request(model, objects))
         if self._legacy:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, self._legacy.identity)
-        self._check = ResumeCheck(self._snapshots, self._rank, self._world_size)
-        self._overlap = Overlap(self._snapshots)
-        if not state.has_engine:  # DeepSpeed moves and rewrites its parameters outside the optimizer's step
-            self._overlap.watch(state.models, state.optimizers)
-        has_step_hooks = state.call_after_steps(lambda: self._watch.on_optimizer_step())  # noqa: PLW0108 (made below)
-        self._watch = StepWatch(self._check, self._snapshots, state.models, state.optimizers, has_step_hooks)
 
     def batches(self) -> Iterator[Any]:
         """One pass over the loader. Evaluations and looks at a first batch are no part of the position."""
@@ -135,7 +152,7 @@ class Loop:
     def _numbers(self) -> Iterator[Any]:
         numbers = iter(self._steps)
         for first in itertools.islice(numbers, 1):
-            self._resume(max(first, 0) if self._loader is None else self._state.steps, first)
+            self._resume(max(first, 0) if self._loader is None else self._counter.steps, first)
             for number in itertools.chain([first], numbers):
                 if self._pending and number < self._saved["number"]:
                     Progress.skipped += 1
@@ -154,12 +171,12 @@ class Loop:
         self._restore(for_good=not self._saved.get("data"))
         yield self._number, _Loader(self._loader, self)
         if self._pending:
-            refuse(f"the snapshot is from the middle of epoch {self._number}, but the loop has not gone there")
+            _refuse(f"the snapshot is from the middle of epoch {self._number}, but the loop has not gone there")
         if not self._passes:
             warn_once("an epoch got no snapshots: a for statement must read the loader that resumable() yields")
 
     def _items(self) -> Iterator[Any]:
-        self._resume(self._state.steps, 0)
+        self._resume(self._counter.steps, 0)
         if self._pending and not self._saved["data"]:  # a snapshot of the end
             self._restore()
         else:
@@ -168,7 +185,9 @@ class Loop:
     def _pass(self, data: Iterable[Any]) -> Iterator[Any]:
         position = LoopPass(data, self._state.device)
         if self._pending:
-            items = position.resume(self._saved["data"], self._pending.world_size, self._world_size)
+            if self._pending.is_new_rank:  # its loader's workers need seeds of their own too
+                self._session.load_random_state(self._pending)
+            items = position.resume(self._saved["data"], self._pending.snapshot.world_size, self._session.world_size)
             Progress.skipped += position.index
             if position.mismatch:
                 self._check.on_replay_mismatch(position.mismatch, is_lasting=position.has_workers)
@@ -180,90 +199,78 @@ class Loop:
             yield item
 
     def _resume(self, at_least: int, first: int) -> None:
-        snapshot = self._snapshots.resume(at_least)
+        if first > 1:  # a loop may count its epochs from 1
+            self._snapshots._describe(Fact.CHECKPOINT, "")
+        start = self._session.find(at_least)
         if self._legacy and self._snapshots._choose().is_of_release_0_3:
             self._legacy.remove()
-        if snapshot:
-            own = read_state(snapshot.own, self._state.device)
-            self._state.steps = snapshot.step
-            if own["position"]["number"] >= first:
-                self._pending, self._saved = snapshot, own["position"]
-                self._check.on_resume(snapshot, own.get("lost", ()))
-                if snapshot.world_size == self._world_size:  # a script may adapt its rate to the world size
-                    warn_of_overruled_rates(own.get("rates"), configured_rates(self._state.optimizers))
-            else:
-                say(f"the program's own checkpoint of epoch {first} is newer than the snapshot, and stands")
+        if not start:
+            return
+        self._counter.on_loaded(start.snapshot.step)
+        if start.values["position"]["number"] >= first:
+            self._pending, self._saved = start, start.values["position"]
+            self._session.accept(start)
+        else:
+            self._snapshots.mark_loaded()
+            say(f"the program's own checkpoint of epoch {first} is newer than the snapshot, and stands")
 
     def _restore(self, for_good: bool = True) -> None:
-        snapshot, device = self._pending, self._state.device
-        if snapshot:
-            own = read_state(snapshot.own, device)
-            self._state.load(read_state(snapshot.replicated, device), own["state"])
-            self._state.steps = snapshot.step
-            for statement, variables in zip(self._statements, own["variables"]):  # noqa: B905 (either may be longer)
-                statement.assign(variables)
-            if self._rank < snapshot.world_size:  # a further rank would repeat another's random numbers
-                random_state.restore(own["random"], device)
-            self._snapshots.mark_loaded()
+        if start := self._pending:
+            self._session.load(start)
+            self._counter.on_loaded(start.snapshot.step)
+            self._assign_variables(start)
+            if for_good or start.snapshot.world_size == self._session.world_size:  # or the next load needs the peers
+                self._snapshots.mark_loaded()
         if for_good:
             self._pending, self._saved, Progress.may_skip = None, {}, False
 
+    def _assign_variables(self, start: Start) -> None:
+        """They are read anew for each load, since the program may have changed the last ones in place.
+
+        A new rank gets those of rank 0. But it keeps its own value where the last old rank had another."""
+        snapshot = start.snapshot
+        saved = self._session.read_values(snapshot)["variables"]
+        others = None
+        if start.is_new_rank and snapshot.has_pieces:
+            others = self._state.own_values(snapshot, snapshot.world_size - 1)["variables"]
+        for number, statement in enumerate(self._statements[:len(saved)]):
+            variables = saved[number]
+            if others:
+                for name in variables.keys() & statement.variables().keys() & others[number].keys():
+                    if digest(variables[name]) != digest(others[number][name]):
+                        del variables[name]
+            statement.assign(variables)
+
     def _step_now(self) -> int:
-        return max(self._number, 0) if self._is_numbered and self._loader is None else self._state.steps
+        return max(self._number, 0) if self._is_numbered and self._loader is None else self._counter.steps
 
     def _offer(self, data_position: Any) -> None:
-        if (self._state.has_ended_a_step() or self._step < 0) and self._step_now() > self._step:
+        self._session.refuse_uneven_steps("resumable()")
+        if (self._counter.has_ended_a_step() or self._step < 0) and self._step_now() > self._step:
             self._step, self._items_without_step = self._step_now(), 0
-            self._overlap.settle()
-            self._check.begin_step()
+            self._session.end_step()
             if self._snapshots.due(self._step):
                 self._take(self._step, data_position())
             if self._looks_for_lost_variables():
-                for statement in self._statements:
-                    statement.note_objects(self._restored_ids)
-            self._watch.begin()
+                self._lost.note_objects(self._statements)
+            self._session.begin_step()
         else:
             self._items_without_step += 1
-            if self._items_without_step == _MAX_ITEMS_WITHOUT_STEP:
+            if self._items_without_step == MAX_ITERATIONS_WITHOUT_STEP:
                 warn_once("no snapshots are taken: no iteration ends with a step that uses up all gradients")
 
     def _take(self, step: int, data_position: Any, is_last: bool = False) -> None:
         if self._looks_for_lost_variables() or is_last:
-            self._name_lost_variables()
+            self._lost.search(self._statements)
         self._taken += 1
-        if self._state.optimizers and not is_last:
-            self._snapshots._delay_stop()
-        with self._overlap.taking(step, at_once=is_last) as writer:
-            replicated, own = self._state.capture()
-            self._overlap.write(writer.replicated, replicated)
-            self._overlap.write(writer.own, {
-                "state": own, "random": random_state.capture(self._state.device),
-                "variables": [statement.variables(is_last) for statement in self._statements],
-                "lost": self._lost, "rates": configured_rates(self._state.optimizers),
-                "position": {"number": self._number, "passes": self._passes, "data": data_position}})
-        self._check.on_snapshot()
-
-    def _name_lost_variables(self) -> None:
-        """Most objects that change in place are meters, which do not affect the training. So they get no warning."""
-        restored = self._restored_ids()
-        for statement in self._statements:
-            for name in statement.left_out(self._state.lacks, restored):
-                if name not in self._lost:
-                    self._lost.append(name)
-                    warn(f"the loop changes `{name}`, which a snapshot does not bring back")
-            if changed := [name for name in statement.changed_in_place(restored) if name not in self._lost]:
-                self._lost += changed
-                say(f"the loop changes {quoted_names(changed)} in place, which a snapshot does not bring back")
+        values = {"variables": [statement.variables(is_last) for statement in self._statements],
+                  "position": {"number": self._number, "passes": self._passes, "data": data_position},
+                  "lost": self._lost.names}
+        self._session.take(step, values, expects_step=bool(self._state.optimizers) and not is_last)
 
     def _looks_for_lost_variables(self) -> bool:
         """Whether the next snapshot searches for them. That takes about 1 ms, so later ones do it at powers of two."""
-        return self._rank == 0 and (self._taken < _EARLY_SNAPSHOTS or self._taken & (self._taken - 1) == 0)
-
-    def _restored_ids(self) -> set[int]:
-        data = [self._steps, self._loader]
-        data += [getattr(one, name, None) for one in data for name in ("dataset", "sampler", "batch_sampler")]
-        self._owner_ids.update(id(statement.owner()) for statement in self._statements)
-        return self._state.restored_ids() | set(map(id, data)) | self._owner_ids
+        return self._session.rank == 0 and (self._taken < _EARLY_SNAPSHOTS or self._taken & (self._taken - 1) == 0)
 
     def _consumer(self) -> Statement | None:
         statement = Statement.that_iterates(sys._getframe(1))
@@ -272,5 +279,5 @@ class Loop:
                       "bring back its variables, such as counters")
         if statement and (name := statement.counter()):
             remedy = "add `from ddlaunch import enumerate` there" if name == "enumerate" else "move it into the loader"
-            refuse(f"{name}() at {statement.place} would count from 0 after a resume; {remedy}")
+            _refuse(f"{name}() at {statement.place} would count from 0 after a resume; {remedy}")
         return statement

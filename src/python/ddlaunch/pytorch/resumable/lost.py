@@ -1,0 +1,48 @@
+"""Names the variables that a loop changes, and that no snapshot brings back."""
+from __future__ import annotations
+
+from typing import Any
+
+from ..._lines import quoted_names, say, warn
+from ..state import NamedState
+from .source import Statement
+
+
+class LostVariables:
+    """`given` has the objects that resumable() was given, and `data` its steps and its loader."""
+
+    def __init__(self, state: NamedState, given: tuple[Any, ...], data: list[Any]) -> None:
+        self.names: list[str] = []
+        self._state, self._data = state, data
+        parts = [part for one in state.engines for part in (one.module, one.optimizer, one.lr_scheduler)]
+        self._known_ids = set(map(id, [*given, *parts]))
+        self._owner_ids: set[int] = set()  # of the loops' `self` objects, whose attributes are compared one by one
+
+    def note_objects(self, statements: list[Statement]) -> None:
+        """Call it before the loop changes them."""
+        for statement in statements:
+            statement.note_objects(lambda: self._restored_ids(statements))
+
+    def search(self, statements: list[Statement]) -> None:
+        """Most objects that change in place are meters, which do not affect the training. So they get no warning."""
+        restored = self._restored_ids(statements)
+        for statement in statements:
+            for name in statement.left_out(self._is_forgotten, restored):
+                if name not in self.names:
+                    self.names.append(name)
+                    warn(f"the loop changes `{name}`, which a snapshot does not bring back")
+            if changed := [name for name in statement.changed_in_place(restored) if name not in self.names]:
+                self.names += changed
+                say(f"the loop changes {quoted_names(changed)} in place, which a snapshot does not bring back")
+
+    def _restored_ids(self, statements: list[Statement]) -> set[int]:
+        restored = [getattr(one, name, None) for one in self._data for name in ("dataset", "sampler", "batch_sampler")]
+        restored += [getattr(one, "param_groups", None) for one in self._state.optimizers]
+        for model in self._state.models:
+            restored += [*model.modules(), *model.parameters(), *model.buffers()]
+        self._owner_ids.update(id(statement.owner()) for statement in statements)
+        return self._known_ids | set(map(id, restored + self._data)) | self._owner_ids
+
+    def _is_forgotten(self, value: Any) -> bool:
+        kinds = {kind.__name__ for kind in type(value).__mro__} & {"Optimizer", "LRScheduler", "GradScaler"}
+        return bool(kinds) and id(value) not in self._known_ids and getattr(value, "is_enabled", lambda: True)()

@@ -1,0 +1,1 @@
+"""Training, with which a program names its state, and the core that resumable() shares with it."""

@@ -1,0 +1,150 @@
+"""The public classes Training and Fields. PyTorch is imported only when a Training is made under ddlaunch."""
+from __future__ import annotations
+
+import enum
+import importlib.util
+import numbers
+import os
+import weakref
+from collections.abc import MutableMapping
+from typing import Any
+
+from ..._elastic import Round
+from ..._library import Error, unsigned
+from ..._world import World
+from ..refusal import refuse
+
+
+class Training:
+    """Names a training's state, and loads its newest snapshot into it. All ranks make it, just before their loop.
+
+        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, tokens=0)
+        for step in range(training.step, steps):
+            training.tokens += train_one_step()
+            training.step_done()
+        training.finish()
+
+    Objects with state_dict(), tensors, arrays, generators, dicts and lists are loaded in place. Numbers, texts and None
+    cannot be, so the program reads and assigns them as attributes. The global random state comes back too.
+
+    `step` is that of the program's own checkpoint, if it has loaded one; an older snapshot is then ignored. `identity`
+    names the training in place of its arguments and files. With frozen_weights="check", snapshots hold only checksums
+    of frozen parameters. `place` is the present round under run_elastic, also if it is left out. `stall_budget` and
+    `disk_interval` are those of Snapshots. Without ddlaunch, the object only counts steps and holds its attributes.
+    """
+
+    def __init__(self, directory: str | os.PathLike, place: Round | World | None = None, *, step: int | None = None,
+                 identity: str | None = None, stall_budget: float | None = None, disk_interval: float = 300,
+                 frozen_weights: str = "keep", **state: Any) -> None:
+        _check_arguments(place, frozen_weights, state)
+        directory = os.fsdecode(directory)
+        self._state = state
+        self._assignable = {name for name, value in state.items() if _is_immutable(value)}
+        self._step = unsigned("step", step or 0)
+        self._resumed = self._finished = self._is_closed = False
+        self._loop = None
+        if "DDLAUNCH_GENERATION" not in os.environ:
+            return
+        if importlib.util.find_spec("torch") is None:
+            refuse("Training", "it needs PyTorch; ddlaunch.Snapshots keeps arrays and bytes without it")
+        from .loop import NamedLoop
+        from .session import Options
+        objects = {**state, **{name: Fields(state, name) for name in self._assignable}}
+        options = Options(directory, identity, stall_budget, disk_interval, place or Round._present)
+        self._loop = NamedLoop(objects, frozen_weights, options)
+        close = weakref.finalize(self, self._loop.close)
+        if isinstance(options.place, Round):
+            options.place._until_left.callback(close)
+        if loaded := self._loop.start(None if step is None else self._step):
+            self._step, self._resumed, self._finished = loaded.step, True, loaded.is_finished
+
+    @property
+    def step(self) -> int:
+        """The number of steps that are done, also those before a resume."""
+        return self._step
+
+    @property
+    def resumed(self) -> bool:
+        """Whether the state has come from a snapshot."""
+        return self._resumed
+
+    @property
+    def finished(self) -> bool:
+        """Whether finish() was called, also before a resume. A loop that ends by `break` must then be skipped."""
+        return self._finished
+
+    def step_done(self) -> None:
+        """Counts a step, and takes a snapshot if one is due. All ranks call it as the last statement of each step."""
+        if self._is_closed:
+            raise Error("Training: step_done() was called after finish(); make a new Training for a further loop")
+        self._step += 1
+        self._finished = False
+        if self._loop:
+            self._loop.on_step_done(self._step)
+
+    def finish(self) -> None:
+        """Takes a last snapshot; if the job then succeeds, all are removed. All ranks call it right after the loop."""
+        if self._loop:
+            self._loop.finish(self._step)
+        self._loop = None
+        self._finished = self._is_closed = True
+
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_") or name not in self._state:
+            raise AttributeError(f"this Training has no state named `{name}`")
+        return self._state[name]
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        """Refuses each assignment that a snapshot would miss."""
+        if name.startswith("_"):
+            super().__setattr__(name, value)
+        elif name in self._assignable:
+            self._state[name] = value
+        elif hasattr(Training, name):
+            raise AttributeError(f"`{name}` cannot be assigned; step_done() counts, from Training(..., step=N) on")
+        elif name not in self._state:
+            raise AttributeError(f"no snapshot would hold `{name}`; name it first, as in Training(..., {name}=0)")
+        elif value is not self._state[name]:
+            raise AttributeError(f"`{name}` is loaded in place, so change it in place; to replace a value as a whole, "
+                                 f"begin with Training(..., {name}=None)")
+
+
+class Fields:
+    """Gives state_dict() and load_state_dict() to some attributes of an object, or to some keys of a dict.
+
+        training = ddlaunch.Training("snapshots", model=model, reader=ddlaunch.Fields(reader, "shard", "position"))
+    """
+
+    def __init__(self, owner: Any, *names: str) -> None:
+        if not names:
+            raise TypeError('Fields needs the names to keep, as in Fields(reader, "position")')
+        self._owner, self._names = owner, names
+        self.state_dict()  # a misspelt name fails here, and not at the first snapshot
+
+    def state_dict(self) -> dict[str, Any]:
+        if isinstance(self._owner, MutableMapping):
+            return {name: self._owner[name] for name in self._names}
+        return {name: getattr(self._owner, name) for name in self._names}
+
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        for name, value in state.items():
+            if isinstance(self._owner, MutableMapping):
+                self._owner[name] = value
+            else:
+                setattr(self._owner, name, value)
+
+
+def _check_arguments(place: Any, frozen_weights: str, state: dict[str, Any]) -> None:
+    if not isinstance(place, (Round, World, type(None))):
+        raise TypeError("Training takes its state by name, as in Training(directory, model=model)")
+    if frozen_weights not in ("keep", "check"):
+        raise ValueError('frozen_weights must be "keep" or "check"')
+    for name in state:
+        if name.startswith(("_", ".")) or hasattr(Training, name):
+            raise TypeError(f"Training reserves the name `{name}`; give that state another")
+
+
+def _is_immutable(value: Any) -> bool:
+    if isinstance(value, tuple):
+        return all(map(_is_immutable, value))
+    return value is None or isinstance(value, (numbers.Number, str, bytes, enum.Enum))

@@ -1,0 +1,107 @@
+"""The loaders among a Training's objects: where their epochs end, and what happens when a resumed one goes on."""
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ..._collectives import all_reduce
+from ..check import ResumeCheck
+from ..data import random_state
+from ..data.batches import Batches
+from ..state import NamedState, is_a
+
+
+class _BareLoader:
+    """Tells of torchdata's StatefulDataLoader what Batches tells of itself. That loader draws a seed from the global
+    generator for each iterator, also for one that continues a pass."""
+
+    mismatch = ""
+    on_continue: Callable[[], None] | None = None
+
+    def __init__(self, loader: Any) -> None:
+        self._loader = loader
+
+    def __len__(self) -> int:
+        return len(self._loader)
+
+    @property
+    def is_at_last_batch(self) -> bool:
+        return getattr(self._loader._iterator, "_num_yielded", None) == _length(self)
+
+    def watch_next_iterator(self) -> None:
+        self._loader._get_iterator = self._continue
+
+    def _continue(self) -> Any:
+        del self._loader._get_iterator
+        iterator = self._loader._get_iterator()
+        if self.on_continue:
+            self.on_continue()
+        return iterator
+
+
+class Loaders:
+    """The code between a Training and the inner loop runs again after a resume, and may draw random numbers. So the
+    random state is restored once more when the first loader goes on."""
+
+    def __init__(self, objects: dict[str, Any], state: NamedState, check: ResumeCheck) -> None:
+        named = {id(one): one for one in _flattened(objects)}.values()
+        self._bare = [_BareLoader(one) for one in named
+                      if is_a(one, "torchdata.stateful_dataloader", "StatefulDataLoader")]
+        self._batches: list[Any] = [*self._bare, *(one for one in named if isinstance(one, Batches))]
+        self._generators, self._device, self._check = state.generators, state.device, check
+        self._in_lockstep: list[Any] = []  # those that have the same length on all ranks
+        self._restorers: list[Callable[[], None]] = []  # these bring back the loaded random state, until the first step
+        for batches in self._batches:
+            batches.on_continue = functools.partial(self._on_continue, batches)
+
+    def on_loaded(self) -> None:
+        for loader in self._bare:
+            loader.watch_next_iterator()
+        self._restorers = [functools.partial(random_state.restore, random_state.capture(self._device), self._device)]
+        for generator in self._generators:
+            state = random_state.get_state(generator)
+            self._restorers.append(functools.partial(random_state.set_state, generator, state))
+
+    def compare_lengths(self) -> None:
+        """All ranks call it. They must agree on the steps at which an epoch ends."""
+        is_on_all_ranks = _is_equal_on_all_ranks(len(self._batches))
+        for batches in self._batches if is_on_all_ranks else ():
+            if _is_equal_on_all_ranks(_length(batches)):
+                self._in_lockstep.append(batches)
+
+    def on_step_done(self) -> None:
+        self._restorers = []
+
+    def is_at_last_batch(self) -> bool:
+        return any(one.is_at_last_batch for one in self._in_lockstep)
+
+    def detach(self) -> None:
+        for batches in self._batches:
+            batches.on_continue = None
+
+    def _on_continue(self, batches: Batches | _BareLoader) -> None:
+        while self._restorers:
+            self._restorers.pop()()
+        if batches.mismatch:
+            self._check.on_replay_mismatch(batches.mismatch, is_lasting=True)
+
+
+def _flattened(value: Any, depth: int = 4) -> Iterator[Any]:
+    if depth and isinstance(value, (dict, list, tuple)):
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _flattened(item, depth - 1)
+    else:
+        yield value
+
+
+def _is_equal_on_all_ranks(number: int) -> bool:
+    most, negated_least = all_reduce([number, -number], "max")
+    return bool(most == -negated_least)
+
+
+def _length(batches: Batches | _BareLoader) -> int:
+    try:
+        return len(batches)
+    except (TypeError, NotImplementedError):
+        return 0

@@ -1,0 +1,101 @@
+"""Sees the steps of optimizers, and knows when it cannot: a CUDA graph replays a step without calling any hook."""
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+
+from ..state.tensors import is_dtensor
+
+is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda: False)
+
+
+def is_capturing_a_graph() -> bool:
+    return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
+
+
+def parameters_of(optimizer: Any) -> Iterator[Any]:
+    return (parameter for group in optimizer.param_groups for parameter in group["params"])
+
+
+def steps_made(optimizer: Any) -> int:
+    """As the optimizer's state counts them. Plain SGD counts none."""
+    local = getattr(optimizer, "optim", optimizer)  # ZeroRedundancyOptimizer has its shard there
+    states = [state for state in local.state.values() if isinstance(state, dict)]
+    return int(next((state["step"] for state in states if "step" in state), 0))
+
+
+def unwrapped(optimizer: Any) -> Any:
+    """The optimizer that calls the hooks, inside a wrapper such as Accelerate's or Fabric's."""
+    inner = getattr(optimizer, "optimizer", None)
+    return inner if isinstance(inner, torch.optim.Optimizer) else optimizer
+
+
+class OptimizerWatch:
+    """Calls `after_step` after each step of an optimizer that runs as Python code. DeepSpeed's engines only count."""
+
+    def __init__(self, optimizers: list[Any], engines: list[Any], after_step: Callable[[], None]) -> None:
+        of_engines = {id(engine.optimizer) for engine in engines}
+        self.optimizers = [one for one in optimizers if id(one) not in of_engines]
+        self._engines, self._after_step = engines, after_step
+        self._hooks = []
+        for optimizer in self.optimizers:
+            with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
+                self._hooks.append(unwrapped(optimizer).register_step_post_hook(self._on_step))
+        # Whether steps may be replayed as a CUDA graph, which may have been captured before the hooks were there.
+        self._may_be_replayed = any(group.get("capturable") for one in self.optimizers for group in one.param_groups)
+        self._has_ever_stepped = False
+        # These three describe the time since the last call of poll().
+        self._has_stepped = False
+        self._engine_steps = 0
+        self._gradient_version: int | None = None  # None: unknown
+
+    @property
+    def has_hooks(self) -> bool:
+        return bool(self._hooks)
+
+    @property
+    def sees_steps(self) -> bool:
+        """Whether the next step can be expected to run as Python code."""
+        return bool(self._engines) or (self._has_ever_stepped and not self._may_be_replayed)
+
+    def steps_made(self) -> int:
+        """As the first engine or optimizer counts them."""
+        if self._engines:
+            return int(self._engines[0].global_steps)
+        return steps_made(self.optimizers[0]) if self.optimizers else 0
+
+    def poll(self) -> bool:
+        """Whether a step has ended since the last call. False: gradients are being accumulated."""
+        engine_steps = sum(engine.global_steps for engine in self._engines)
+        has_stepped = self._has_stepped or engine_steps != self._engine_steps
+        self._has_stepped, self._engine_steps = False, engine_steps
+        if has_stepped or self.sees_steps:
+            self._gradient_version = None
+            return has_stepped
+        return not (self._hooks and self._may_have_accumulated())
+
+    def close(self) -> None:
+        while self._hooks:
+            self._hooks.pop().remove()
+
+    def _may_have_accumulated(self) -> bool:
+        """A backward pass that adds to a gradient raises its version, and the replay of a graph does not."""
+        parameters = [one for optimizer in self.optimizers for one in parameters_of(optimizer)]
+        versions = [one.grad._version for one in parameters if one.grad is not None]
+        before, self._gradient_version = self._gradient_version, sum(versions) if versions else None
+        if any(map(is_dtensor, parameters)):  # FSDP accumulates in tensors of its own
+            return not self._may_be_replayed
+        return bool(versions) and self._gradient_version != before
+
+    def _on_step(self, *_: Any) -> None:
+        """Compiled code only sets flags here, since a counter would make each step compile again."""
+        self._has_stepped = self._has_ever_stepped = True
+        if is_compiling():
+            return
+        if is_capturing_a_graph():
+            self._may_be_replayed = True
+        else:
+            self._after_step()

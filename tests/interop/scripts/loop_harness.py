@@ -1,0 +1,209 @@
+"""Runs loops in one process, with their snapshots in a list.
+
+An exact() loop is resumed from every one of its snapshots, and must then do what it does without ddlaunch. main()
+prints {case: "" or its traceback} as JSON.
+"""
+import contextlib
+import ctypes
+import json
+import math
+import os
+import random
+import traceback
+
+import ddlaunch
+import torch
+from ddlaunch import _lines, _pieces
+from ddlaunch._buffers import Sink
+from ddlaunch.pytorch import check as _check
+from ddlaunch.pytorch.resumable.progress import Progress
+from ddlaunch.pytorch.training import loaders, session
+from ddlaunch.pytorch.training import loop as named_loop
+from torch import nn
+
+CASES, taken, log, finished, lines, verdicts = [], [], [], [], [], []
+
+
+class Part(Sink):
+    def __init__(self, number=0):
+        super().__init__(lambda raw: self.data.extend(b"".join(ctypes.string_at(one.data, one.size) for one in raw)))
+        self._part, self.data, self.is_wanted = number, bytearray(), True
+        self._snapshots = Snapshots
+
+    def read_memory(self, offset, buffers):
+        for address, size in buffers:
+            ctypes.memmove(address, bytes(self.data[offset:offset + size]), size)
+            offset += size
+
+
+class Snapshot:
+    world_size, has_pieces = 1, True
+
+    def __init__(self, step):
+        self.step, self.own, self.replicated, self.logged, self.observed = step, Part(0), Part(1), len(log), []
+        self._handle, self.tables = self, {}
+
+
+class Snapshots:
+    enabled, newest, _handle = True, None, None
+    _describe = _delay_stop = _allow_stop = close = lambda *_: None
+
+    def __init__(self, *_, **__):
+        Library.tables.clear()
+
+    def mark_loaded(self):
+        pass
+
+    def resume(self, at_least):
+        return self.newest if self.newest and self.newest.step >= at_least else None
+
+    def due(self, _step):
+        return True
+
+    @contextlib.contextmanager
+    def taking(self, step):
+        assert not taken or step > taken[-1].step
+        taken.append(Snapshot(step))
+        yield taken[-1]
+        taken[-1].tables.update(Library.tables)
+
+    def finish(self):
+        finished[:] = [True]
+
+
+class Library:
+    """The calls for whole pieces and for the check, and the route of the lines."""
+
+    tables = {}  # by part and section
+    ddl_is_launch_strict = bool
+    ddl_snapshots_use_pieces = ddl_snapshots_explain_fixed_size = ddl_snapshot_check = lambda *_: 0
+
+    def ddl_snapshots_agree_on_fit(_handle, misfit):  # noqa: N805
+        assert misfit is None, misfit
+        return 0
+
+    def ddl_snapshots_set_pieces(_handle, part, section, table, count):  # noqa: N805
+        table.rows = table._as_parameter_[:count]
+        Library.tables[part, section] = table
+        return 0
+
+    def ddl_snapshot_pieces(snapshot, _rank, pointer, count):  # noqa: N805
+        own = [one for (part, _), table in snapshot.tables.items() if part == 0 for one in table.rows]
+        snapshot.listed = (_pieces.RawPiece * len(own))(*own)
+        pointer.contents, count.value = snapshot.listed[0], len(own)
+        return 0
+
+    def ddl_snapshot_load(snapshot, _owner, wanted, targets, count):  # noqa: N805
+        places = {one.name: ((snapshot.own, snapshot.replicated)[part], one.position)
+                  for (part, _), table in snapshot.tables.items() for one in table.rows}
+        for number, piece in enumerate(wanted._as_parameter_[:count]):
+            shape = (ctypes.c_uint64 * piece.dimensions).from_address(piece.global_shape or 0)
+            part, position = places[piece.name]
+            part.read_memory(position, [(targets[number], math.prod(shape) * piece.element_bytes)])
+        return 0
+
+    def ddl_tell_user(_is_warning, line):  # noqa: N805
+        lines.append(line.decode() + "\n")
+
+    def ddl_snapshots_observe(_handle, line):  # noqa: N805
+        taken[-1].observed.append(line)
+
+    def ddl_snapshots_observed(_handle):  # noqa: N805
+        return b"\n".join(Snapshots.newest.observed)
+
+    def ddl_snapshots_report_check(_handle, verdict, line):  # noqa: N805
+        verdicts.append((verdict, line.decode()))
+
+
+def run(loop, snapshot=None, launched=True):
+    """What the loop has logged, its snapshots, and what ddlaunch has said."""
+    for one in (taken, log, finished, lines, verdicts):
+        one.clear()
+    Snapshots.newest, Progress.has_begun = snapshot, False
+    _lines.warn_once.cache_clear()
+    os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
+    if not launched:
+        del os.environ["DDLAUNCH_GENERATION"]
+    torch.manual_seed(0)
+    random.seed(0)
+    model = nn.Sequential(nn.Linear(2, 4), nn.Dropout(0.5), nn.Linear(4, 1))
+    loop(model, torch.optim.Adam(model.parameters(), 0.1))
+    note(model, "end")
+    return list(log), list(taken), "".join(lines)
+
+
+def note(model, *values):
+    log.append((*values, [one.tolist() for one in model.parameters()]))
+
+
+def train(model, optimizer, batch, *values, ends_step=True):
+    model(batch).square().mean().backward()
+    if ends_step:
+        optimizer.step()
+        optimizer.zero_grad()
+    note(model, *values)
+
+
+def case(function):
+    CASES.append(function)
+    return function
+
+
+def exact(snapshots, finishes=True):
+    def decorate(loop):
+        def check():
+            expected, _, _ = run(loop, launched=False)
+            logged, points, said = run(loop)
+            assert (logged, len(points), said, any(finished)) == (expected, snapshots, "", finishes), said
+            resumed = [(point, run(loop, point), list(verdicts)) for point in points]
+            for point, (logged, _, said), given in resumed:
+                assert (logged, said) == (expected[point.logged:], ""), (point.step, said)
+                has_inputs = any(json.loads(line)["inputs"] for line in point.observed)
+                wanted = _check.Verdict.EXACT if has_inputs else _check.Verdict.UNCHECKED
+                assert [verdict for verdict, _ in given] in ([wanted], [wanted] * finishes), (point.step, given)
+
+        check.__name__ = loop.__name__
+        case(check)
+        return loop
+    return decorate
+
+
+def refused(words):
+    def decorate(loop):
+        def check():
+            try:
+                run(loop)
+            except ddlaunch.Error as error:
+                assert words in str(error) and not log, error
+            else:
+                raise AssertionError("not refused")
+
+        check.__name__ = loop.__name__
+        return case(check)
+    return decorate
+
+
+class Noisy(torch.utils.data.Dataset):
+    loads = 0
+
+    def __len__(self):
+        return 8
+
+    def __getitem__(self, index):
+        Noisy.loads += 1
+        return torch.rand(2) + index + random.random()
+
+
+def outcome(function):
+    try:
+        function()
+    except Exception:
+        return traceback.format_exc()
+    return ""
+
+
+def main():
+    session.open_training = Snapshots
+    _check.all_reduce = loaders.all_reduce = named_loop.all_reduce = lambda values, _reduction: values
+    _check.library = _lines.library = _pieces.library = Library
+    print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -1,0 +1,210 @@
+"""Loops of many shapes under ddlaunch.Training. loop_harness.py resumes each from every one of its snapshots."""
+import contextlib
+import copy
+import gc
+import math
+import random
+import types
+import weakref
+from unittest import mock
+
+import ddlaunch
+import torch
+from ddlaunch import Batches, Fields, Training
+from ddlaunch.pytorch.check import Verdict
+from ddlaunch.pytorch.state import NamedState
+from ddlaunch.pytorch.training import optimizer_watch, step_watch
+from loop_harness import Noisy, case, exact, main, note, refused, run, train, verdicts
+from torch.utils.data import DataLoader
+
+ROWS = torch.arange(16.0).reshape(8, 2)
+
+
+@exact(5)
+def plain_values_and_containers(model, optimizer):
+    state, losses, reader = {"model": model, "count": 0}, [], types.SimpleNamespace(position=0)
+    average = torch.zeros(4)
+    training = Training("", state=state, optimizer=optimizer, losses=losses, reader=Fields(reader, "position"),
+                        average=average, scaler=None, best=math.inf, best_weights=None, is_late=False)
+    for step in range(training.step, 4):
+        state["count"] += 1
+        reader.position += 2
+        train(model, optimizer, ROWS[reader.position - 1], step, state["count"], training.is_late)
+        losses.append(random.random())
+        average.lerp_(model[0].bias.detach(), 0.5)
+        if step == 1:
+            training.best, training.is_late = model(ROWS).sum(), True
+            training.best_weights = copy.deepcopy(model.state_dict())
+        training.step_done()
+    training.finish()
+    note(model, training.step, losses, average.tolist(), training.best.item(), training.best_weights["0.bias"].tolist())
+
+
+@exact(7)
+def epochs_with_random_numbers_at_their_top_and_evaluation_at_their_end(model, optimizer):
+    scheduler, generator = torch.optim.lr_scheduler.StepLR(optimizer, 1, 0.5), torch.Generator().manual_seed(3)
+    batches = Batches(DataLoader(Noisy(), 2, shuffle=True))
+    training = Training("", model=model, optimizer=optimizer, scheduler=scheduler, data=batches, generator=generator,
+                        total=0.0)
+    torch.rand(3)
+    for epoch in range(batches.epoch, 2):
+        torch.rand(1, generator=generator).add(random.random())
+        if batches.index == 0:
+            training.total = 0.0
+        for index, batch in enumerate(batches, batches.index):
+            training.total += batch.sum().item()
+            train(model, optimizer, batch + torch.rand(2, generator=generator), epoch, index)
+            training.step_done()
+        with torch.no_grad():
+            note(model, model(batch).tolist(), training.total / (index + 1))
+        scheduler.step()
+    training.finish()
+
+
+@exact(3)
+def epochs_of_one_step(model, optimizer):
+    batches = Batches([ROWS])
+    training = Training("", model=model, optimizer=optimizer, data=batches)
+    for epoch in range(batches.epoch, 4):
+        for batch in batches:
+            train(model, optimizer, batch, epoch)
+            training.step_done()
+        note(model, epoch)
+    training.finish()
+
+
+with contextlib.suppress(ImportError):
+    from torchdata.stateful_dataloader import StatefulDataLoader
+
+    @exact(7)
+    def a_bare_loader_with_a_state(model, optimizer):
+        loader = StatefulDataLoader(Noisy(), 2, shuffle=True)
+        training = Training("", model=model, optimizer=optimizer, loader=loader)
+        for epoch in range(training.step // len(loader), 2):
+            for batch in loader:
+                train(model, optimizer, batch, epoch)
+                training.step_done()
+        training.finish()
+
+
+@refused("ddlaunch.Batches")
+def a_bare_loader_without_a_state(model, optimizer):
+    Training("", model=model, optimizer=optimizer, loader=DataLoader(ROWS))
+
+
+@exact(4)
+def a_call_for_each_micro_batch(model, optimizer):
+    training = Training("", model=model, optimizer=optimizer)
+    for step in range(training.step, 12):
+        train(model, optimizer, torch.rand(1, 2), ends_step=step % 4 == 3)
+        training.step_done()
+    training.finish()
+
+
+@exact(4)
+def updates_by_hand(model, _optimizer):
+    training = Training("", model=model)
+    for _ in range(training.step, 3):
+        model.zero_grad()
+        train(model, None, torch.rand(1, 2), ends_step=False)
+        model[0].bias.data -= model[0].bias.grad
+        training.step_done()
+    training.finish()
+
+
+@contextlib.contextmanager
+def capturing_a_graph():
+    with mock.patch.object(optimizer_watch, "is_capturing_a_graph", lambda: True), \
+            mock.patch.object(step_watch, "is_capturing_a_graph", lambda: True), \
+            mock.patch.object(torch.Tensor, "tolist", side_effect=AssertionError("a read would end the capture")):
+        yield
+
+
+@case
+def replayed_steps_get_their_snapshots_at_once():
+    def loop(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer)
+        train(model, optimizer, ROWS)
+        training.step_done()
+        with capturing_a_graph():
+            model(ROWS).sum().backward()
+            optimizer.step()
+        for _ in range(4):
+            model[0].bias.data += 1  # as a replay, this calls no hook and raises no version
+            training.step_done()
+
+    with mock.patch.object(NamedState, "take", autospec=True, side_effect=NamedState.take) as take:
+        run(loop)
+    at_once = {call.args[1]: call.kwargs["at_once"] for call in take.call_args_list}
+    assert at_once == {1: False, 2: True, 4: True, 5: True}
+
+
+def six_steps(before=lambda *_: None, between=lambda: None, **options):
+    def loop(model, optimizer):
+        before(model, optimizer)
+        training = Training("", model=model, optimizer=optimizer, **options)
+        note(model, "start", training.step, training.resumed)
+        between()
+        for _ in range(training.step, 6):
+            train(model, optimizer, ROWS)
+            training.step_done()
+        training.finish()
+    return loop
+
+
+@case
+def the_newer_of_checkpoint_and_snapshot_wins():
+    def load_step_3(model, optimizer):
+        for _ in range(3):
+            model(ROWS).sum().backward()
+            optimizer.step()
+
+    _, points, _ = run(six_steps())
+    older, newer = points[1], points[3]
+    assert [run(six_steps(step=3), point)[0][0][1:3] for point in (older, newer)] == [(3, False), (4, True)]
+    assert [run(six_steps(load_step_3), point)[0][0][2] for point in (older, newer)] == [False, True]
+    assert "step=" in run(six_steps(load_step_3))[2]
+
+
+@case
+def random_numbers_that_were_shifted_before_the_loop_are_reported():
+    loop = six_steps(between=lambda: torch.rand(1))
+    run(loop, run(loop)[1][1])
+    ((verdict, line),) = verdicts
+    assert verdict == Verdict.DIFFERED and "random" in line, line
+
+
+@case
+def steps_after_a_resume_from_the_end_are_reported():
+    def loop(model, optimizer):
+        training = Training("", model=model, optimizer=optimizer)
+        train(model, optimizer, ROWS)
+        training.step_done()
+        training.finish()
+
+    assert "training.finished" in run(loop, run(loop)[1][-1])[2]
+
+
+@case
+def a_training_that_has_ended_or_was_dropped_frees_its_objects():
+    def loop(*_):
+        for finishes in (True, False):
+            model = torch.nn.Linear(2, 1)
+            optimizer = torch.optim.Adam(model.parameters())
+            training = ddlaunch.Training("", step=10 * (not finishes), model=model, optimizer=optimizer)
+            train(model, optimizer, ROWS)
+            training.step_done()
+            if finishes:
+                training.finish()
+            del training
+            assert not (model._forward_pre_hooks or optimizer._optimizer_step_post_hooks)
+            weight = weakref.ref(model.weight)
+            del model, optimizer
+            gc.collect()
+            assert weight() is None
+
+    run(loop)
+
+
+if __name__ == "__main__":
+    main()

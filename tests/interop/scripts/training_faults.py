@@ -1,0 +1,77 @@
+"""Trainings that kill their own rank. The argument names one. Rank 0 prints where each started, and its result."""
+import json
+import os
+import signal
+import sys
+from pathlib import Path
+
+import ddlaunch
+import step_log
+import torch
+import torch.distributed as dist
+
+
+def die_once(place):
+    if "DDLAUNCH_GENERATION" in os.environ and not Path(place).exists():
+        Path(place).touch()
+        os.kill(os.getpid(), signal.SIGKILL)
+
+
+def tell(**values):
+    if step_log.RANK == 0:
+        print(json.dumps(values), flush=True)
+
+
+def make_state(seed):
+    torch.manual_seed(seed)
+    model = torch.nn.Linear(2, int(os.environ.get("WIDTH", "3")))
+    return model, torch.optim.Adam(model.parameters(), 0.1)
+
+
+def folds():
+    """Each fold ends by `break`. One fault is in the second fold, and one behind the last."""
+    results = []
+    for fold in range(3):
+        model, optimizer = make_state(fold)
+        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, identity=os.environ.get("IDENTITY"))
+        tell(start=training.step)
+        while not training.finished:
+            model(torch.rand(2)).square().sum().backward()
+            optimizer.step()
+            optimizer.zero_grad()
+            if (fold, training.step) == (1, 4):
+                die_once("in a fold")
+            if training.step == 6:
+                break
+            training.step_done()
+        training.finish()
+        results.append(step_log.digest(model.parameters()))
+    die_once("after the end")
+    tell(result=results)
+
+
+def elastic():
+    """The state outlives the rounds, and rank 1 dies while rank 0 holds gradients."""
+    network, optimizer = make_state(0)
+
+    def train(_round):
+        dist.init_process_group("gloo")
+        model = torch.nn.parallel.DistributedDataParallel(network)
+        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer)
+        tell(start=training.step, pid=os.getpid())
+        for step in range(training.step, 8):
+            model(torch.rand(2) + step_log.RANK).square().sum().backward()
+            if step_log.RANK == 1 and step in (0, 5):
+                die_once(f"step {step}")
+            dist.barrier()
+            optimizer.step()
+            optimizer.zero_grad()
+            training.step_done()
+        training.finish()
+        dist.destroy_process_group()
+
+    ddlaunch.run_elastic(train)
+    tell(result=step_log.digest(network.parameters()))
+
+
+globals()[sys.argv[1]]()

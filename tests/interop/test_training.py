@@ -1,0 +1,117 @@
+"""ddlaunch.Training with DDP, FSDP2, DeepSpeed and Accelerate."""
+import collections
+import json
+import signal
+from pathlib import Path
+
+import pytest
+from harness.elastic import Job, Log
+from harness.fixtures import python_package
+from harness.launching import agent
+from harness.repeats import in_release
+from harness.waiting import TIME_SCALE, wait_until
+
+SCRIPTS = Path(__file__).resolve().parent / "scripts"
+RELEASE = pytest.mark.tier("release")
+
+
+@pytest.fixture
+def env(deepspeed_python):
+    return {"PYTHONPATH": python_package(), "PYTHON_EXEC": str(deepspeed_python), "OMP_NUM_THREADS": "1",
+            "TRAINING_STEPS": "0", "TRAINING_EVERY_STEP": "1"}
+
+
+@pytest.fixture
+def training(request, resumed, kind):
+    python = request.getfixturevalue("trainer_python" if kind == "accelerate" else "deepspeed_python")
+    return resumed(python, [SCRIPTS / "training_train.py", kind])
+
+
+@RELEASE
+@pytest.mark.parametrize("kind", ["ddp", "accelerate", "zero1", "zero2", "zero3"])
+def test_the_same_bits_after_faults(training):
+    training.survives_faults(3, steps_put_off=1)
+
+
+@RELEASE
+@pytest.mark.parametrize("kind", ["ddp", "zero1"])
+def test_a_planned_stop_loses_no_step(training):
+    training.survives_sigterm()
+
+
+@pytest.mark.parametrize("python", ["trainer_python", in_release("older_python")])
+def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, env, python):
+    cases = run([request.getfixturevalue(python), SCRIPTS / "training_cases.py"], env=env)
+    outcomes = json.loads(cases.expect(0, 120).out)
+    assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
+
+
+def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_path):
+    hosts, log = cluster(4), Log(tmp_path / "notes")
+    job = Job(hosts, ddlaunch, tmp_path, "2:4", workers=1, lease=3 * TIME_SCALE, agents=0,
+              program=[SCRIPTS / "training_sizes.py"])
+
+    def await_steps(ranks):
+        wait_until(lambda: sum(one["ranks"] == ranks for one in log.lines("step")) >= 5, job.said, 120)
+
+    for index in range(3):
+        job.start(index, env=env)
+    await_steps(3)
+    job.agents[1].signal(signal.SIGKILL)
+    await_steps(2)
+    for index in (1, 3):
+        job.start(index, env=env)
+    for one in job.agents.values():
+        one.expect(0, 120)
+
+    starts, steps = log.lines("start"), log.lines("step")
+    assert [one["ranks"] for one in starts] == [3, 2, 4], job.said()
+    assert job.agents[0].err.count("from memory") == 2, job.said()
+    states = {(one["ranks"], one["step"]): one["state"] for one in steps}
+    for earlier_ranks, start in ((3, starts[1]), (2, starts[2])):
+        assert start["state"] == states[earlier_ranks, start["step"]]
+        assert len(set(start["random"])) == start["ranks"]
+    epochs = collections.defaultdict(list)
+    for kept in {one["step"]: one for one in steps}.values():
+        epochs[kept["epoch"]] += kept["samples"]
+    assert len(epochs) >= 2 and all(sorted(samples) == list(range(120)) for samples in epochs.values()), epochs
+
+
+@pytest.fixture
+def launch(run, ddlaunch, env):
+    def start(case, restarts=0, ranks=1, **variables):
+        command = agent(ddlaunch, [SCRIPTS / "training_faults.py", case], f"--max-restarts={restarts}",
+                        "--restart-backoff=0", "--crash-loop-window=0", workers_here=ranks)
+        return run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo", "DDL_PRELOAD": "torch._dynamo", **variables})
+
+    return start
+
+
+def told(job, key):
+    lines = map(json.loads, job.expect(0, 120).out.splitlines())
+    return [line[key] for line in lines if key in line]
+
+
+def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(launch, run, env, tmp_path):
+    job = launch("folds", restarts=2)
+    assert told(job, "start") in ([0, 0, 6, step, 0, 6, 6, 6] for step in (3, 4)), job.err
+    plain = run([env["PYTHON_EXEC"], SCRIPTS / "training_faults.py", "folds"], env=env)
+    assert told(job, "result") == told(plain, "result")
+    assert [path.suffix for path in tmp_path.glob("snapshots/*")] == [".finished"] * 3
+
+
+@RELEASE
+def test_another_shape_under_an_identity_is_named_and_leaves_the_snapshots(launch, tmp_path):
+    def parts():
+        return {path: path.read_bytes() for path in tmp_path.glob("snapshots/run*")}
+
+    launch("folds", IDENTITY="one").wait(120)
+    before = parts()
+    assert "model.weight" in launch("folds", restarts=2, IDENTITY="one", WIDTH="4").expect(67, 120).err
+    assert before and parts() == before
+
+
+def test_survivors_of_run_elastic_go_back_to_the_snapshot(launch):
+    job = launch("elastic", restarts=2, ranks=2)
+    assert told(job, "start") in ([0, 0, 4], [0, 0, 5]) and len(set(told(job, "pid"))) == 1, job.err
+    assert told(job, "result") == told(launch("elastic", ranks=2), "result")  # each fault comes only once
