@@ -32,18 +32,20 @@ METHOD = f"""One rank saves {SIZE // MIB} MiB in 64 pieces, unless a row says ot
 multiple of a memcpy of that size into warm memory, with which it takes {TURNS} turns. The first saves, which get new
 memory, are left out."""
 NOTES = ["""In the rows with Adam, the state is a model's parameters and their two moments. A sleep that is longer than
-the copy stands for the forward and backward pass. The stall includes the wait before the optimiser's step.""",
+the copy stands for the forward and backward pass. The stall includes the wait before the optimiser's step. The rows
+with 1,164 tensors are the same with AdamW on two ranks, each with half that size.""",
          f"""The last rows are for two nodes, network namespaces with one rank each and no token. Each rank has
 buffers of its own, which are copied to the other node. For the share of the time, steps sleep for {PACING_SECONDS} s
 in all, with `stall_budget=0.03`. The memory is the peak of what they add to a node."""]
 
 
 @contextlib.contextmanager
-def job(nodes, *arguments, worker="state_worker.py"):
+def job(nodes, *arguments, worker="state_worker.py", ranks=1):
     """Yields {host: agent}."""
     with sandbox() as (folder, environment), hosts(nodes, folder, environment) as cluster:
         command = [launcher(), f"--nnodes={nodes}", "--rdzv-backend=c10d", "--rdzv-endpoint=h0:29400",
-                   f"--python={os.environ['TORCH_PYTHON']}", ROOT / "tests/bench" / worker, *arguments]
+                   f"--nproc-per-node={ranks}", f"--python={os.environ['TORCH_PYTHON']}",
+                   ROOT / "tests/bench" / worker, *arguments]
         for host in cluster:
             host.mount_own_shm()
         variables = {"PYTHONPATH": str(python_package()), "PYTHONDONTWRITEBYTECODE": "1", "OMP_NUM_THREADS": "1"}
@@ -91,6 +93,12 @@ def growth_rows():
             ratio("The same with ten times the state", large, small, at_most=12)]
 
 
+def named_rows():
+    turns = {way: measure(1, SIZE // 2, TURNS, way, worker="state_named.py", ranks=2) for way in ("DDP", "FSDP2")}
+    return [median(f"ddlaunch, 1,164 tensors under {way}", [stall / memcpy for stall, memcpy in some], "memcpys")
+            for way, some in turns.items()]
+
+
 def main():
     trained = measure(1, SIZE, TURNS, worker="state_training.py")
     turns = {name: trained[way] for name, (way, _) in TRAININGS.items()}
@@ -98,7 +106,7 @@ def main():
     stalls = {name: [stall / memcpy for stall, memcpy in some] for name, some in turns.items()}
     rows = [median("One memcpy", [1000 * memcpy for some in turns.values() for _, memcpy in some], "ms"),
             *(median(name, stalls[name], "memcpys", at_most=goal) for name, (_, goal) in (TRAININGS | WAYS).items()),
-            *pacing_rows(), *growth_rows()]
+            *named_rows(), *pacing_rows(), *growth_rows()]
     bars = {name.replace("`", ""): some for name, some in stalls.items()}
     finish("Cost of a snapshot", METHOD, rows, [chart("Stall of a rank", "memcpys", bars)], NOTES)
 

@@ -1,4 +1,5 @@
 """PyTorch's objects as named pieces: what comes back at the same and at another world size, and what is refused."""
+import re
 from pathlib import Path
 
 import pytest
@@ -9,18 +10,20 @@ from harness.simulated_gpu import on_nccl
 SCRIPT = Path(__file__).resolve().parent / "scripts/named_state_cases.py"
 ELASTIC = ["Ddp", "Fsdp", "ForeignOptimizer", "Frozen"]
 MESHES = ["Hsdp", "FsdpWithTensorParallel"]
-OF_FIXED_SIZE = ["Stages", "PartialSums", "Zero", "FlatParameters", "FlatOriginalParameters", "OptimizerThatDiffers"]
+OF_FIXED_SIZE = ["Stages", "PartialSums", "Zero", "FlatParameters", "FlatOriginalParameters"]
 
 
 @pytest.fixture
 def launch(run, ddlaunch, trainer_python):
     """Returns the launch's standard error."""
 
-    def start(action, ranks, cases, device="cpu", **env):
-        env.update(PYTHONPATH=python_package(), PYTHON_EXEC=trainer_python, OMP_NUM_THREADS="1",
-                   GLOO_SOCKET_IFNAME="lo", DDL_PRELOAD="torch._dynamo,torch.distributed.fsdp")
-        job = run(agent(ddlaunch, [SCRIPT, action, device, *cases], workers_here=ranks), env=env).expect(0, 120)
-        assert sorted(job.out.split()) == sorted(ranks * cases), job.err
+    def start(action, ranks, cases, device="cpu", status=0, **env):
+        env.setdefault("PYTHON_EXEC", trainer_python)
+        env.update(PYTHONPATH=python_package(), OMP_NUM_THREADS="1", GLOO_SOCKET_IFNAME="lo",
+                   DDL_PRELOAD="torch._dynamo,torch.distributed.fsdp")
+        job = run(agent(ddlaunch, [SCRIPT, action, device, *cases], workers_here=ranks), env=env).expect(status, 180)
+        passed = re.findall(r"^passed (\w+)$", job.out, re.MULTILINE)
+        assert sorted(passed) == ([] if status else sorted(ranks * cases)), job.err
         return job.err
 
     return start
@@ -34,6 +37,7 @@ def test_kinds_of_state_on_one_rank(launch):
     launch("load", 1, cases)
 
 
+@pytest.mark.tier("release")
 def test_from_four_ranks_to_four_and_to_three(launch):
     elastic = [*ELASTIC, *MESHES, "OwnAndShared"]
     cases = [*elastic, *OF_FIXED_SIZE, "PartialSumsOnAnotherMesh", "OtherTypeOnOneRank"]
@@ -48,6 +52,20 @@ def test_new_ranks_get_only_what_all_ranks_shared(launch):
     lines = launch("load", 4, cases)
     assert all(f"`{name}`" in lines for name in ("reader", "counts.seen", "began_differently", "own.0"))
     assert not any(f"`{name}" in lines for name in ("scheduler", "counts.tokens", "average", "common", "model"))
+
+
+def test_state_that_turns_out_to_differ_fixes_the_size(launch):
+    cases = ["OptimizerThatDiffers", "FrozenThatDiffers", "Zero", "FlatParameters"]
+    launch("save", 2, cases)
+    refusal = launch("load", 1, cases[:1], status=67)
+    assert "world size 2" in refusal and "`optimizer" not in refusal  # it comes before any load
+    launch("load", 2, cases)
+
+
+@pytest.mark.tier("release")
+def test_deepspeed_loads_with_the_classes_that_it_begins_with(launch, deepspeed_python):
+    for action in ("save", "load"):
+        launch(action, 2, ["DeepSpeed", "DeepSpeedStage3"], PYTHON_EXEC=deepspeed_python, DS_ACCELERATOR="cpu")
 
 
 @pytest.mark.tier("release")

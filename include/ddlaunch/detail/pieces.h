@@ -36,7 +36,8 @@ typedef struct ddl_piece {
  * are returned as before. After a snapshot of pieces, ddl_snapshots_mark_loaded() waits until all ranks have called
  * it, because they read from each other. */
 DDL_API void ddl_snapshots_use_pieces(ddl_snapshots* snapshots);
-/* Before resume, for state without `any_world_size`: the cause for messages, such as "DeepSpeed's flat buffers". */
+/* Says why the state loads only at its own world size, such as "DeepSpeed's flat buffers", and overrules
+ * `any_world_size` from here on. All ranks call it before resume, or between the same begin and done. */
 DDL_API void ddl_snapshots_explain_fixed_size(ddl_snapshots* snapshots, const char* cause);
 
 /* The bytes go in through ddl_snapshots_write and write_async. The table that is set here describes them, in the

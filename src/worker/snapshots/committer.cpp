@@ -132,7 +132,7 @@ Committer::Action Committer::on_draft_vote(const Values& greatest) {
     candidate_.nonce += ++drafts_;
     candidate_.layout = (all.has_own || !all.has_replicated ? SnapshotId::kHasOwnParts : 0) |
                         (all.has_replicated ? SnapshotId::kHasReplicatedPart : 0) |
-                        (place_.any_world_size ? SnapshotId::kAnyWorldSize : 0) |
+                        (place_.any_world_size && !draft_.has_fixed_size ? SnapshotId::kAnyWorldSize : 0) |
                         (place_.uses_pieces ? SnapshotId::kHasPieces : 0);
     if (place_.rank == 0 && !all.step.is_unanimous()) {
         warn_once("steps",

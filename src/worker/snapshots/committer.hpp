@@ -52,6 +52,7 @@ public:
         std::uint64_t replicated_checksum = 0;
         Duration stall{};
         std::string failure{};
+        bool has_fixed_size = false;  // the same on all ranks; it overrules Place::any_world_size
     };
     struct DiskState {
         bool is_due = false;

@@ -118,7 +118,9 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
                                  .is_before_stop = draft.is_before_stop,
                                  .replicated_checksum = replicated.checksum.value(),
                                  .stall = draft.stall,
-                                 .failure = draft.failure};
+                                 .failure = draft.failure,
+                                 .has_fixed_size = !draft.fixed_size_cause.empty()};
+    session_.size_notes.set_cause(draft.fixed_size_cause);
     carry_out(committer_.on_draft(facts, os::now()), &draft);
     progress.stall = stall_.add(committer_.longest_stall());
     progress.counts = committer_.counts();

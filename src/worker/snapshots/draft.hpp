@@ -41,6 +41,7 @@ struct SnapshotDraft {
     std::chrono::nanoseconds stall{};
     std::array<Part, 2> parts{};  // by SnapshotPart
     std::string failure{};
+    std::string fixed_size_cause{};
     const std::atomic<bool>* is_closing = nullptr;   // ends the wait for the node's other ranks
     std::atomic<bool>* is_overlap_unsafe = nullptr;  // outlives the draft; null: nobody takes a later one
 };

@@ -1,7 +1,7 @@
 // Tells the job's agents which world size a training's snapshots need (wire/size_note.hpp).
 //
 // Owned by SnapshotSession. All ranks make the calls, and rank 0 puts the notes. The copier's thread calls
-// on_newest() only between the resume and the finish, so no two calls overlap.
+// set_cause() and on_newest() only between the resume and the finish, so no two calls overlap.
 #pragma once
 
 #include <cstdint>
@@ -23,6 +23,10 @@ public:
     void open(std::uint64_t training, const ResumeRules& rules);
     // The resume has failed for the size of this round. The coordinator ends the round if the job can take that size.
     void ask_for(const NeededSize& size);
+    // Why the next snapshots need this world size. A program may find that out only while it trains.
+    void set_cause(const std::string& cause) {
+        rules_.fixed_size_cause = cause;
+    }
     // That snapshot was loaded or counts now. An empty id: the round has begun without one.
     void on_newest(const wire::SnapshotId& id);
     void on_finished();

@@ -205,6 +205,7 @@ struct __attribute__((visibility("hidden"))) Snapshots::State {
     // The first use of each buffer pays for its pages, which says nothing about later ones.
     void submit() {
         worker::SnapshotDraft whole = std::move(open_draft());
+        whole.fixed_size_cause = fixed_size_cause;
         draft.reset();
         ignored_folders.clear();
         if (!is_enabled) {
@@ -317,7 +318,8 @@ std::optional<Snapshot> Snapshots::resume(std::uint64_t at_least, Store::Timeout
     }
     const worker::Contact contact =
         state.server ? state.server->contact() : worker::Contact{worker::random_word(), 0, 0, {}};
-    worker::ResumeRules rules{session.agent.directory(), at_least, session.options.any_world_size};
+    worker::ResumeRules rules{session.agent.directory(), at_least,
+                              session.options.any_world_size && state.fixed_size_cause.empty()};
     rules.fixed_size_cause = state.fixed_size_cause;
     rules.has_own_checkpoint = state.program.has_loaded_checkpoint;
     state.training->restrict(rules);

@@ -243,6 +243,18 @@ class OptimizerThatDiffers(Case):
         return Momentum(self.model.parameters(), noise=RANK)
 
 
+class FrozenThatDiffers(Case):
+    cause = "`model`"
+
+    def make_layers(self):
+        layers = super().make_layers()
+        layers.codes = nn.Parameter(torch.zeros(3), False)
+        return layers
+
+    def change(self, step):
+        self.layers.codes.data += RANK * step
+
+
 class OwnAndShared(Case):
     def more(self):
         return {"average": copy.deepcopy(self.layers).requires_grad_(False), "reader": Box(position=RANK),
@@ -386,6 +398,32 @@ class Accelerated(Case):
 
     def observe(self):
         return plain([self.model, self.optimizer, self.accelerator.scaler, self.box])
+
+
+class DeepSpeed(Case):
+    cause, stage = "DeepSpeed", 2
+
+    def wrap(self, layers):
+        import deepspeed
+        deepspeed.ops.__compatible_ops__["deepspeed_shm_comm"] = False  # compiling it would take a minute
+        settings = {"train_micro_batch_size_per_gpu": 4, "zero_allow_untested_optimizer": True,
+                    "zero_optimization": {"stage": self.stage, "reduce_bucket_size": 1000}}
+        return deepspeed.initialize(model=layers, optimizer=torch.optim.AdamW(layers.parameters()), config=settings)[0]
+
+    def make_optimizer(self):
+        return self.model.optimizer
+
+    def train(self, step):
+        self.model.backward(self.model(self.batch(step)).square().mean())
+        self.model.step()
+
+    def observe(self):
+        with torch.no_grad():
+            return plain([self.model(self.batch(0)), self.model.global_steps])
+
+
+class DeepSpeedStage3(DeepSpeed):
+    stage = 3
 
 
 class Frozen(Case):
@@ -590,7 +628,7 @@ def main():
         try:
             with HostKernels() if DEVICE == "cuda" and name != "Offloaded" else contextlib.nullcontext():
                 run(name)
-            os.write(1, f"{name}\n".encode())
+            os.write(1, f"passed {name}\n".encode())
         except Exception:
             os.write(2, f"{name}: {traceback.format_exc()}".encode())
     assert DEVICE != "cuda" or torch.cuda.max_memory_allocated(0) == 0

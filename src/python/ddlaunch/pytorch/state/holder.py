@@ -60,6 +60,7 @@ class Holder:
         self.name, self.value = name, value
         self.fixed_size_cause: str | None = None
         self.replicated: Collection[str] = ()  # the last capture's entries whose tensors are equal on all ranks
+        self.assumed: Collection[str] = ()  # those of them that nothing keeps equal, so that the ranks compare them
         self.permits = Permits()
         self.first_tensors: dict[str, FirstTensor] = {}
 
@@ -96,6 +97,9 @@ class Holder:
     def must_be_equal(self, _key: str) -> bool:
         """Whether the world size can change only if the entry is sharded, or equal on all ranks."""
         return self.is_trained
+
+    def stop_assuming(self) -> None:
+        """The entries in `assumed` differ between ranks, and are own state from now on."""
 
     def parameter_of(self, _name: str) -> Any:
         """The parameter whose device and mesh a new tensor of that name gets, or None."""

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import collections
+import functools
 import inspect
 from collections.abc import Collection
 from typing import Any
@@ -10,8 +11,10 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 from torch.nn.parameter import is_lazy
 
+from ..._lines import warn_once
 from ..._pieces import Misfit
 from .buckets import BucketOrder
+from .checksums import memory_checksum
 from .holder import LAYOUT, Holder, InPlace, Section, Unsupported, is_a
 from .tensors import get_modes, set_modes
 
@@ -43,11 +46,13 @@ class Model(Holder):
             raise Unsupported(f"`{name}` is partitioned by DeepSpeed; give its engine")
         self.outermost = model
         self._ddp: Any = next((one for one in wrappers if isinstance(one, DistributedDataParallel)), None)
-        self._buckets = self._ddp and BucketOrder(self._ddp)
+        self._buckets: Any = self._ddp and BucketOrder(self._ddp)
         is_in_ddp = self._ddp and self._ddp.process_group.size() == world_size and not self._ddp.parameters_to_ignore
         self._is_copy = world_size == 1 or bool(is_in_ddp)
+        self._has_own_frozen_weights = False
         self._keeps_variables = _accepts(inner.state_dict, "keep_vars")
         self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
+        self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
         self.parameters: dict[str, Any] = {}  # those of the last capture, by key
         self._buffers: set[str] = set()  # the keys of the buffers, before a load
         self._metadata = None
@@ -60,6 +65,10 @@ class Model(Holder):
         if not self.parameters:  # the model has a state_dict() of its own, which detaches them
             self.parameters = {key: one for key, one in self.value.named_parameters() if key in entries}
         self.replicated = self.parameters.keys() if self._is_copy else ()
+        # DDP copies frozen weights once, and does nothing to keep them equal.
+        self.assumed = {key for key in self.replicated if not self.parameters[key].requires_grad}
+        if self._has_own_frozen_weights:
+            self.stop_assuming()
         for key, parameter in self._quantized.items():
             # bitsandbytes cannot load a 4-bit layer's scales. Its state_dict() has their tensors, except this one.
             if getattr(parameter.quant_state, "nested", False):
@@ -93,7 +102,9 @@ class Model(Holder):
         for key in filter(self._is_unset_buffer, state.keys() - self.parameters.keys()):
             setattr(self._owner(key), key.rpartition(".")[2], state[key])
         options = {"strict": False} if _accepts(self.value.load_state_dict, "strict") else {}
-        self.value.load_state_dict(state, **options)
+        result = self.value.load_state_dict(state, **options)
+        if refused := getattr(result, "unexpected_keys", None):
+            self._warn_of_lost_tensors({key: entries.get(key) for key in refused})
         set_modes(self.value, training, requires_grad)
 
     def in_place(self, key: str) -> InPlace:
@@ -103,25 +114,40 @@ class Model(Holder):
 
     def follows_rank_0(self, key: str) -> bool:
         is_broadcast = self._is_copy and getattr(self._ddp, "broadcast_buffers", True)
-        is_scale = self._is_copy and any(key.startswith(f"{weight}.") for weight in self._quantized)
+        is_scale = self._is_copy and key.startswith(self._scale_prefixes)
         return key == LAYOUT or (is_broadcast and key in self._buffers) or is_scale
 
     def must_be_equal(self, key: str) -> bool:
         return self.is_trained and key in self.parameters
 
+    def stop_assuming(self) -> None:
+        self.replicated = set(self.replicated) - set(self.assumed)
+        self.assumed, self._has_own_frozen_weights = (), True
+
+    def _warn_of_lost_tensors(self, refused: dict[str, Any]) -> None:
+        """What load_state_dict() has no place for has come back only if state_dict() gives it without a copy."""
+        present = self.capture()
+        for key, saved in refused.items():
+            now = present.get(key)
+            are_two_tensors = type(saved) is type(now) is torch.Tensor and saved is not now
+            if are_two_tensors and memory_checksum(saved) != memory_checksum(now):
+                warn_once(f"`{self.name_of(key)}` is not what it was, and the model's load_state_dict() refuses it")
+                return
+
     def _owner(self, key: str) -> Any:
         try:
-            return self.value.get_submodule(key.rpartition(".")[0])
+            return functools.reduce(getattr, key.split(".")[:-1], self.value)
         except AttributeError:
             return None
 
     def _is_unset_buffer(self, key: str) -> bool:
-        return getattr(self._owner(key), "_buffers", {}).get(key.rpartition(".")[2], False) is None
+        buffers, name = getattr(self._owner(key), "_buffers", {}), key.rpartition(".")[2]
+        return name in buffers and buffers[name] is None
 
     def _has_own_loading(self, key: str) -> bool:
         """Such a module may adapt itself to what it loads, as lazy modules and observers do."""
         owner = self._owner(key)
-        if owner is None:
+        if not isinstance(owner, torch.nn.Module):
             return False
         methods = [owner._load_from_state_dict, self.value.load_state_dict]
         is_custom = any(not getattr(one, "__module__", "").startswith("torch.nn.") for one in methods)

@@ -32,6 +32,8 @@ from .tensors import shape_of
 from .unpickling import Permits
 from .writer import Rules, StateWriter
 
+_world_sizes: set[int] = set()  # at which this process has trained
+
 
 class NamedState:
     """All ranks call attach(), take() and load() together.
@@ -56,6 +58,7 @@ class NamedState:
             raise ValueError(f'the choice for frozen weights must be "keep" or "check", not {frozen!r}')
         self._is_checked = frozen if callable(frozen) else lambda _name: frozen == "check"
         self._rank, self._world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
+        _world_sizes.add(self._world_size)
         self._holders = find_holders(objects, self._world_size)
         self._unnamed = UnnamedState(list(objects.values()), self._holders, self._world_size)
         self._own, self._replicated = CallerValues(".own", False), CallerValues(".replicated", True)
@@ -208,7 +211,8 @@ class NamedState:
     def _find_own_entries(self, snapshot: Snapshot, states: list[FlatState]) -> set[Entry]:
         if snapshot not in self._own_entries:
             records_of = functools.partial(self._records_of, snapshot)
-            resizing = Resizing(snapshot, records_of, states, self._rank, self._world_size)
+            resizing = Resizing(snapshot, records_of, states, self._rank, self._world_size,
+                                is_survivor=len(_world_sizes) > 1)
             if resizing.misfit:
                 raise Misfit(resizing.misfit)
             resizing.announce()

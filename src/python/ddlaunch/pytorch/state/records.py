@@ -15,6 +15,7 @@ from typing import Any
 
 import torch
 
+from ..._library import Error
 from ..._pieces import Kind, Misfit, Piece, load_bytes
 from ..._snapshots import Snapshot
 from .flattening import FlatState
@@ -47,6 +48,12 @@ class SavedTensor:
     was_never_replaced: bool
     has_first_shape: bool  # its shape and type were those that it had when the program began
     checksum: int | None  # of a frozen tensor, which has no piece
+
+    def is_consistent(self) -> bool:
+        """If not, the piece could be larger than the memory that is chosen for it."""
+        if self.distribution and self.kind != Kind.OWN and self.distribution["shape"] != self.shape:
+            return False
+        return sorted(self.order) == list(range(len(self.shape)))
 
     def piece(self, box: Box | None, order: Sequence[int], position: int = 0) -> Piece:
         kind = Kind.SHARD if box else self.kind
@@ -82,6 +89,8 @@ class Record:
         self.tensors: dict[str, list[SavedTensor]] = collections.defaultdict(list)  # by entry
         for row in json.loads(tensors):
             saved = SavedTensor(*row)
+            if not saved.is_consistent():
+                raise Error(f"the snapshot's description of `{saved.name}` is damaged")
             self.tensors[saved.entry].append(saved)
 
 

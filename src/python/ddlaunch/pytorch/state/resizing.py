@@ -38,7 +38,7 @@ class Resizing:
     """The constructor is collective. `own` then has the entries that no other rank gets."""
 
     def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, Record]], states: list[FlatState],
-                 rank: int, world_size: int) -> None:
+                 rank: int, world_size: int, is_survivor: bool) -> None:
         self._snapshot, self._grows = snapshot, world_size > snapshot.world_size
         self._states = {state.holder.name: state for state in states}
         self.own: set[Entry] = set()
@@ -49,7 +49,9 @@ class Resizing:
         entries = [entry for number, entry in enumerate(entries) if in_doubt[number]]
         share = range(rank, snapshot.world_size, world_size)
         differed = _differing(entries, [self._saved_digests(records_of(owner), entries) for owner in share])
-        differ_now = _differing(entries, [list(map(self._fresh_digest, entries))]) if self._grows else set()
+        # A survivor under run_elastic may have trained objects, which say nothing about how a rank begins.
+        is_compared = self._grows and (not is_survivor or snapshot.world_size == 1)
+        differ_now = _differing(entries, [list(map(self._fresh_digest, entries))] if is_compared else [])
         for entry in entries:
             if entry.holder in self._states:
                 self._decide(entry, entry in differed, entry in differ_now)
@@ -144,4 +146,4 @@ def _differing(entries: list[Entry], rows: list[list[int]]) -> set[Entry]:
         digests = [row[number] for row in rows]
         bounds += [max(digests, default=0), -min(digests, default=2**62)]
     bounds = _maxima(bounds)
-    return {entry for number, entry in enumerate(entries) if bounds[2 * number] != -bounds[2 * number + 1]}
+    return {entry for number, entry in enumerate(entries) if bounds[2 * number] > -bounds[2 * number + 1]}

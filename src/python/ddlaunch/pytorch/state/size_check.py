@@ -1,14 +1,15 @@
 """Finds out, while a program trains, whether its state could be loaded at another world size.
 
-Nothing says whether a model without DDP, another package's optimizer or a tensor on a part of the ranks is the same
-everywhere. So the ranks compare checksums of these before the first, second, fourth, eighth... snapshot. If they
-differ, the job keeps its size. A load at another size compares own state once more.
+Nothing says whether a model without DDP, a frozen weight under DDP, another package's optimizer or a tensor on some of
+the ranks is the same everywhere. So the ranks compare checksums of these before the first, second, fourth, eighth...
+snapshot. If they differ, the job keeps its size. A load at another size compares own state once more.
 """
 from __future__ import annotations
 
 from ..._collectives import all_reduce, broadcast
 from .checksums import digest_of, memory_checksum
 from .flattening import FlatState, Leaf
+from .holder import Holder
 from .optimizer import Optimizer
 from .shards import box_of
 from .tensors import is_dtensor
@@ -42,32 +43,37 @@ class SizeCheck:
 
     def before_snapshot(self, states: list[FlatState]) -> None:
         self._snapshots += 1
-        if self.cause or not self._is_needed or self._snapshots & (self._snapshots - 1):
+        if not self._is_needed or self._snapshots & (self._snapshots - 1):
             return
-        terms, names = [0] * _SLOTS, {}
+        terms, slots = [0] * _SLOTS, {}
         for state in states:
             slot = digest_of(state.holder.name) % _SLOTS
             for leaf in self._unproven(state):
                 terms[slot] = (terms[slot] + self._term(leaf)) % _MODULUS
-                names.setdefault(slot, state.holder.name)
+                slots[state.holder] = slot
         sums = all_reduce(terms, "sum")
-        differing = [name for slot, name in names.items() if sums[slot] % _MODULUS]
-        cause = f"the state of `{differing[0]}`, which differs between ranks" if differing else cause_in(states)
-        self._agree(cause, is_needed=True)
+        cause = self.cause or cause_in(states)
+        for holder, slot in slots.items():
+            if sums[slot] % _MODULUS:
+                holder.stop_assuming()
+                cause = cause or f"the state of `{holder.name}`, which differs between ranks"
+        self._agree(cause, is_needed=not cause or any(state.holder.assumed for state in states))
 
     def _agree(self, cause: str | None, is_needed: bool) -> None:
         last, self._is_needed = all_reduce([self._rank if cause else -1, int(is_needed)], "max")
         self.cause = broadcast(cause, last) if last >= 0 else None
 
     def _unproven(self, state: FlatState) -> list[Leaf]:
-        holder, leaves = state.holder, []
-        for leaf in state.leaves.values():
-            if is_dtensor(leaf.value):
-                if leaf.value.device_mesh.size() < self._world_size:
-                    leaves.append(leaf)
-            elif holder.must_be_equal(leaf.entry) and leaf.entry not in holder.replicated:
-                leaves.append(leaf)
-        return leaves
+        return [leaf for leaf in state.leaves.values() if self._is_unproven(state.holder, leaf)]
+
+    def _is_unproven(self, holder: Holder, leaf: Leaf) -> bool:
+        if leaf.entry in holder.assumed:
+            return True
+        if self.cause:
+            return False
+        if is_dtensor(leaf.value):
+            return bool(leaf.value.device_mesh.size() < self._world_size)
+        return holder.must_be_equal(leaf.entry) and leaf.entry not in holder.replicated
 
     def _term(self, leaf: Leaf) -> int:
         """The terms of all ranks add up to zero if each copy of the tensor equals the one that rank 0 has a part in."""

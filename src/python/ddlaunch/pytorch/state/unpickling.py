@@ -58,7 +58,7 @@ class Permits:
 
 
 def _safe_globals() -> set[str]:
-    listed = getattr(torch.serialization, "get_safe_globals", list)()
+    listed: list[Any] = getattr(torch.serialization, "get_safe_globals", list)()
     return {one[1] if isinstance(one, tuple) else f"{one.__module__}.{one.__qualname__}" for one in listed}
 
 
@@ -87,8 +87,8 @@ class _Unpickler(pickle._Unpickler):
     def _set_attributes(self: Any) -> None:
         target = self.stack[-2]
         kind = Global(type(target).__module__, type(target).__qualname__)
-        is_plain = str(kind) in _PLAIN or kind.module in ("builtins", "torch", "numpy", "numpy.dtypes")
-        is_protected = isinstance(target, type) or (is_plain and not isinstance(target, torch.Generator))
+        is_plain = str(kind) in _PLAIN or kind.module in ("builtins", "numpy", "numpy.dtypes")
+        is_protected = is_plain or isinstance(target, (type, torch.Tensor))
         if is_protected and str(kind) not in _PLAIN_WITH_ATTRIBUTES and not self._permits.is_of_the_program(kind):
             raise pickle.UnpicklingError(f"the attributes of a {kind} may not be set")
         self.load_build()
