@@ -5,6 +5,8 @@ lies. The first pickle describes the tensors; the second is the state, with a nu
 """
 from __future__ import annotations
 
+import ctypes
+import hashlib
 import io
 import pickle
 import struct
@@ -75,6 +77,17 @@ def _unpickle(pickled: memoryview, blocks: list[torch.Tensor], views: Any) -> An
         return Unpickler(io.BytesIO(pickled)).load()
     finally:
         tensors.clear()  # a class is only freed by the garbage collector
+
+
+def digest(state: Any) -> str | None:
+    """Equal for equal small states, such as batches. None for what cannot be pickled."""
+    try:
+        pickler = _Pickler(state, without_memo=True)
+    except (pickle.PicklingError, AttributeError, TypeError, ValueError, RecursionError):
+        return None
+    copies = [tensor.detach().cpu().contiguous() for tensor in pickler.tensors]
+    memory = [ctypes.string_at(one.data_ptr(), one.numel() * one.element_size()) for one in copies]
+    return hashlib.sha256(b"".join([pickler.data, *memory])).hexdigest()
 
 
 def _tensor(number: int) -> torch.Tensor:
