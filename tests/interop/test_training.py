@@ -9,6 +9,7 @@ from harness.elastic import Job, Log
 from harness.fixtures import python_package
 from harness.launching import agent
 from harness.repeats import in_release
+from harness.simulated_gpu import on_nccl
 from harness.waiting import TIME_SCALE, wait_until
 
 SCRIPTS = Path(__file__).resolve().parent / "scripts"
@@ -66,7 +67,7 @@ def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_p
 
     starts, steps = log.lines("start"), log.lines("step")
     assert [one["ranks"] for one in starts] == [3, 2, 4], job.said()
-    assert job.agents[0].err.count("from memory") == 2, job.said()
+    assert job.agents[0].err.count(" in memory") == 2, job.said()
     states = {(one["ranks"], one["step"]): one["state"] for one in steps}
     for earlier_ranks, start in ((3, starts[1]), (2, starts[2])):
         assert start["state"] == states[earlier_ranks, start["step"]]
@@ -109,6 +110,13 @@ def test_another_shape_under_an_identity_is_named_and_leaves_the_snapshots(launc
     before = parts()
     assert "model.weight" in launch("folds", restarts=2, IDENTITY="one", WIDTH="4").expect(67, 120).err
     assert before and parts() == before
+
+
+@on_nccl("installed")
+def test_a_training_on_a_gpu_resumes_and_checks_itself(launch, gpus):
+    job = launch("gpu", restarts=1, **gpus.environment())
+    assert told(job, "start") == [0, 4] and "was exact" in job.err, job.err
+    assert told(job, "result") == told(launch("gpu", **gpus.environment()), "result")  # the fault comes only once
 
 
 def test_survivors_of_run_elastic_go_back_to_the_snapshot(launch):

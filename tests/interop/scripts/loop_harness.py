@@ -149,7 +149,7 @@ def case(function):
     return function
 
 
-def exact(snapshots, finishes=True):
+def exact(snapshots, finishes=True, checks_the_end=True):
     def decorate(loop):
         def check():
             expected, _, _ = run(loop, launched=False)
@@ -160,7 +160,8 @@ def exact(snapshots, finishes=True):
                 assert (logged, said) == (expected[point.logged:], ""), (point.step, said)
                 has_inputs = any(json.loads(line)["inputs"] for line in point.observed)
                 wanted = _check.Verdict.EXACT if has_inputs else _check.Verdict.UNCHECKED
-                assert [verdict for verdict, _ in given] in ([wanted], [wanted] * finishes), (point.step, given)
+                is_checked = finishes and (checks_the_end or point is not points[-1])
+                assert [verdict for verdict, _ in given] in ([wanted], [wanted] * is_checked), (point.step, given)
 
         check.__name__ = loop.__name__
         case(check)

@@ -9,6 +9,7 @@ import ddlaunch
 import step_log
 import torch
 import torch.distributed as dist
+from host_kernels import HostKernels
 
 
 def die_once(place):
@@ -72,6 +73,27 @@ def elastic():
 
     ddlaunch.run_elastic(train)
     tell(result=step_log.digest(network.parameters()))
+
+
+def gpu():
+    """The fault comes while the large tensors may still be copied."""
+    with HostKernels():
+        torch.manual_seed(0)
+        model = torch.nn.Linear(256, 256).cuda()
+        optimizer = torch.optim.Adam(model.parameters(), foreach=False)
+        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, total=0)
+        tell(start=training.step)
+        for step in range(training.step, 8):
+            loss = model(torch.rand(2, 256).cuda()).square().mean()
+            loss.backward()
+            if step == 5:
+                die_once("on the GPU")
+            optimizer.step()
+            optimizer.zero_grad()
+            training.total = training.total + loss.detach()
+            training.step_done()
+        training.finish()
+        tell(result=step_log.digest([*model.parameters(), training.total]))
 
 
 globals()[sys.argv[1]]()

@@ -47,10 +47,11 @@ class NamedLoop:
         session = self._session
         start = self._choose(own_step)
         if start:
-            session.accept(start)
+            self._loaded_step, self._is_finished = start.snapshot.step, start.values["is_finished"]
+            if not self._is_finished:  # otherwise no step follows that could be checked
+                session.accept(start)
             session.load(start)
             self._loaders.on_loaded()
-            self._loaded_step, self._is_finished = start.snapshot.step, start.values["is_finished"]
         session.snapshots.mark_loaded()
         self._loaders.compare_lengths()
         session.end_step()

@@ -23,8 +23,9 @@ def parameters_of(optimizer: Any) -> Iterator[Any]:
 def steps_made(optimizer: Any) -> int:
     """As the optimizer's state counts them. Plain SGD counts none."""
     local = getattr(optimizer, "optim", optimizer)  # ZeroRedundancyOptimizer has its shard there
-    states = [state for state in local.state.values() if isinstance(state, dict)]
-    return int(next((state["step"] for state in states if "step" in state), 0))
+    states = (state for state in local.state.values() if isinstance(state, dict))
+    count = next((state["step"] for state in states if "step" in state), 0)
+    return 0 if isinstance(count, torch.Tensor) and count.numel() != 1 else int(count)
 
 
 def unwrapped(optimizer: Any) -> Any:

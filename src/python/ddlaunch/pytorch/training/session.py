@@ -24,6 +24,7 @@ from typing import Any
 from ..._elastic import Round
 from ..._identity import open_training
 from ..._lines import say
+from ..._pieces import Misfit, agree_on_fit
 from ..._snapshots import Snapshot
 from ..._world import World
 from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
@@ -82,7 +83,11 @@ class Session:
         snapshot = self.snapshots.resume(at_least)
         if not snapshot:
             return None
-        return Start(snapshot, self.read_values(snapshot), self.rank >= snapshot.world_size)
+        try:
+            return Start(snapshot, self.read_values(snapshot), self.rank >= snapshot.world_size)
+        except Misfit as misfit:
+            agree_on_fit(self.snapshots, str(misfit))  # ends the job, and holds nothing against the snapshot
+            raise
 
     def read_values(self, snapshot: Snapshot) -> Any:
         if not snapshot.has_pieces:
