@@ -90,6 +90,22 @@ with contextlib.suppress(ImportError):
         training.finish()
 
 
+@exact(7)
+def the_objects_of_accelerate(model, optimizer):
+    from accelerate import Accelerator
+
+    accelerator = Accelerator(cpu=True, gradient_accumulation_steps=2)
+    model, optimizer, loader = accelerator.prepare(model, optimizer, DataLoader(Noisy(), 1, shuffle=True))
+    batches = Batches(loader)
+    training = Training("", accelerator=accelerator, model=model, optimizer=optimizer, data=batches)
+    for epoch in range(batches.epoch, 2):
+        for batch in batches:
+            with accelerator.accumulate(model):
+                train(model, optimizer, batch, epoch)
+            training.step_done()
+    training.finish()
+
+
 @refused("ddlaunch.Batches")
 def a_bare_loader_without_a_state(model, optimizer):
     Training("", model=model, optimizer=optimizer, loader=DataLoader(ROWS))

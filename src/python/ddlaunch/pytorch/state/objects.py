@@ -13,7 +13,8 @@ _MAX_ENTRIES = 100  # a larger dict is one entry, since each costs time
 
 
 def has_state(value: Any) -> bool:
-    value = getattr(value, "base_dataloader", value)  # Accelerate's wrapper has the methods even if they cannot work
+    # Accelerate's wrapper has the methods even if they cannot work. Batches only forwards this attribute.
+    value = getattr(value, "__dict__", {}).get("base_dataloader", value)
     has_methods = all(callable(getattr(value, name, None)) for name in ("state_dict", "load_state_dict"))
     return random_state.is_generator(value) or (has_methods and not isinstance(value, type))
 
