@@ -32,7 +32,7 @@
 #include <string_view>
 #include <vector>
 
-#include <ddlaunch/detail/parts.hpp>
+#include <ddlaunch/detail/saved_values.hpp>
 #include <ddlaunch/elastic.hpp>
 #include <ddlaunch/export.hpp>
 #include <ddlaunch/state.hpp>
@@ -46,7 +46,7 @@ struct SnapshotsAccess;
 // A snapshot has one part for each rank, and one for the state that is the same on all ranks.
 enum class SnapshotPart { kOwn, kReplicated };
 
-// Memory of the host or of a CUDA device. It can stand wherever a value or a vector can.
+// Memory of the host or of a CUDA device. It can stand wherever a value can, and so can a vector of Buffers.
 class Buffer {
 public:
     Buffer(void* start, std::size_t bytes) noexcept : start_(static_cast<char*>(start)), bytes_(bytes) {
@@ -94,7 +94,12 @@ public:
     // Fills what take() or take_replicated() was given. If the sum of the sizes differs, throws and changes nothing.
     template <class... Values>
     void copy_to(Values&&... values) const {
-        fill({Buffer(detail::first_value(values), detail::bytes_of_part(values).size())...});
+        std::vector<Buffer> buffers;
+        [[maybe_unused]] const auto add = [&buffers](void* start, std::size_t size) {
+            buffers.emplace_back(start, size);
+        };
+        (detail::visit_memory(values, add), ...);
+        fill(buffers);
     }
 
 private:
@@ -135,14 +140,14 @@ public:
     template <class... Values>
     void take(std::uint64_t step, const Values&... values) {
         begin(step);
-        write(SnapshotPart::kOwn, {detail::bytes_of_part(values)...});
+        write(SnapshotPart::kOwn, detail::bytes_to_save(values...));
         done();
     }
     // The same for state that is equal on all ranks. One rank of each node writes it, and it loads at any world size.
     template <class... Values>
     void take_replicated(std::uint64_t step, const Values&... values) {
         begin(step);
-        write(SnapshotPart::kReplicated, {detail::bytes_of_part(values)...});
+        write(SnapshotPart::kReplicated, detail::bytes_to_save(values...));
         done();
     }
 
@@ -158,13 +163,13 @@ public:
     template <class... Values>
     void take_async(std::uint64_t step, Values&&... values) {
         begin(step);
-        write_async(SnapshotPart::kOwn, {lasting_bytes<Values>(values)...});
+        write_async(SnapshotPart::kOwn, lasting_bytes<Values...>(values...));
         done();
     }
     template <class... Values>
     void take_replicated_async(std::uint64_t step, Values&&... values) {
         begin(step);
-        write_async(SnapshotPart::kReplicated, {lasting_bytes<Values>(values)...});
+        write_async(SnapshotPart::kReplicated, lasting_bytes<Values...>(values...));
         done();
     }
     // Waits for the copy, and confirms that the values have not changed. Without a copy it costs some nanoseconds.
@@ -198,11 +203,12 @@ public:
     void finish();
 
 private:
-    template <class Value>
-    static std::string_view lasting_bytes(const std::remove_reference_t<Value>& value) {
-        static_assert(std::is_lvalue_reference_v<Value> || !detail::kOwnsItsValues<std::decay_t<Value>>,
-                      "a temporary would be gone before wait_copied(): pass a variable, or a Buffer");
-        return detail::bytes_of_part(value);
+    template <class... Values>
+    static std::vector<std::string_view> lasting_bytes(const std::remove_reference_t<Values>&... values) {
+        static_assert(
+            ((std::is_lvalue_reference_v<Values> || !detail::owns_saved_memory<std::decay_t<Values>>()) && ...),
+            "a temporary would be gone before wait_copied(): pass a variable, or a Buffer");
+        return detail::bytes_to_save(values...);
     }
 
     friend struct detail::SnapshotsAccess;

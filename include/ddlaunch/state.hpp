@@ -25,7 +25,7 @@
 #include <type_traits>
 #include <vector>
 
-#include <ddlaunch/detail/parts.hpp>
+#include <ddlaunch/detail/saved_values.hpp>
 #include <ddlaunch/elastic.hpp>
 #include <ddlaunch/export.hpp>
 
@@ -50,11 +50,17 @@ public:
     // Fills the parts, which must have the sizes they were saved with. If their sum differs, throws and changes none.
     template <class... Parts>
     void copy_to(Parts&&... parts) const {
-        expect_size((detail::bytes_of_part(parts).size() + ...));
-        std::size_t offset = 0;
-        ((offset += bytes().copy(reinterpret_cast<char*>(detail::first_value(parts)),
-                                 detail::bytes_of_part(parts).size(), offset)),
-         ...);
+        std::size_t total = 0;
+        const auto count = [&total](void*, std::size_t size) {
+            total += size;
+        };
+        (detail::visit_memory(parts, count), ...);
+        expect_size(total);
+        std::string_view rest = bytes();
+        const auto fill = [&rest](void* start, std::size_t size) {
+            rest.remove_prefix(rest.copy(static_cast<char*>(start), size));
+        };
+        (detail::visit_memory(parts, fill), ...);
     }
 
 private:
@@ -88,7 +94,7 @@ public:
     DDLAUNCH_VECTORS void save(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void save(std::uint64_t step, const Parts&... parts) {
-        save(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
+        save(step, detail::bytes_to_save(parts...));
     }
 
     // For state of which each rank has its own part. All ranks call it for the same step, and each writes a file. It
@@ -97,7 +103,7 @@ public:
     DDLAUNCH_VECTORS void save_shard(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void save_shard(std::uint64_t step, const Parts&... parts) {
-        save_shard(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
+        save_shard(step, detail::bytes_to_save(parts...));
     }
 
     // In place of load(), for any world size. Returns the number of shards in the newest complete checkpoint: 0 if
@@ -112,7 +118,7 @@ public:
     DDLAUNCH_VECTORS void keep(std::uint64_t step, const std::vector<std::string_view>& parts);
     template <class... Parts>
     void keep(std::uint64_t step, const Parts&... parts) {
-        keep(step, std::vector<std::string_view>{detail::bytes_of_part(parts)...});
+        keep(step, detail::bytes_to_save(parts...));
     }
 
 private:

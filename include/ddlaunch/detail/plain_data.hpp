@@ -1,0 +1,136 @@
+// Finds out at compile time whether a type holds pointers, which would mean nothing to the process that loads them.
+//
+// C++ shows the members of an aggregate only through its initialisation. So this header asks whether `Type{a, b, ...}`
+// compiles with arguments that convert only to harmless types. It cannot see into unions, into classes with
+// constructors or private members, or beyond the first kMaxInspectedMembers members and array elements.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <functional>
+#include <iterator>
+#include <optional>
+#include <type_traits>
+#include <utility>
+
+#include <ddlaunch/detail/parts.hpp>
+
+namespace ddlaunch {
+
+// Declares that a type's bytes are its whole value:
+//
+//   template <>
+//   inline constexpr bool ddlaunch::kIsPlainData<Meter> = true;
+template <class Type>
+inline constexpr bool kIsPlainData = false;
+
+namespace detail {
+
+enum class Contents { kPlain, kUnknown, kPointers };  // from best to worst
+
+inline constexpr std::size_t kMaxInspectedMembers = 64;
+
+template <class Type>
+constexpr Contents contents_of();
+
+// A span, string_view or Buffer: it is a pointer and a size, and its constness does not reach its elements.
+template <class Type>
+constexpr bool is_view() {
+    if constexpr (kIsContiguous<const Type> && std::is_trivially_copyable_v<Type> && !std::is_array_v<Type>) {
+        using Data = decltype(std::data(std::declval<Type&>()));
+        using ConstData = decltype(std::data(std::declval<const Type&>()));
+        return std::is_same_v<Data, ConstData> && alignof(Type) == alignof(void*) && sizeof(Type) <= 2 * sizeof(void*);
+    } else {
+        return false;
+    }
+}
+
+template <class Type, class = void>
+inline constexpr bool kIsLikePointer = std::is_pointer_v<Type> || std::is_member_function_pointer_v<Type>;
+template <class Type>
+inline constexpr bool kIsLikePointer<std::reference_wrapper<Type>> = true;
+template <class Type>
+inline constexpr bool kIsLikePointer<Type, std::void_t<typename Type::iterator_category, typename Type::reference>> =
+    std::is_reference_v<typename Type::reference>;
+
+// The element of an array or an optional; void for other types.
+template <class Type>
+struct Wrapped {
+    using Element = std::conditional_t<std::is_array_v<Type>, std::remove_extent_t<Type>, void>;
+};
+template <class Type, std::size_t kSize>
+struct Wrapped<std::array<Type, kSize>> {
+    using Element = Type;
+};
+template <class Type>
+struct Wrapped<std::optional<Type>> {
+    using Element = Type;
+};
+
+// Initialises a member of `Owner` whose contents are no worse than `kWorst`. The other conversions are deleted, not
+// absent, or the compiler would go on to try that member's own first member.
+template <class Owner, Contents kWorst, std::size_t kIndex>
+struct MemberProbe {
+    template <class Member>
+    using IfMember = std::enable_if_t<!std::is_same_v<std::remove_cv_t<Member>, Owner>, int>;
+
+    template <class Member, IfMember<Member> = 0, std::enable_if_t<(contents_of<Member>() <= kWorst), int> = 0>
+    operator Member() const;
+    template <class Member, IfMember<Member> = 0, std::enable_if_t<(contents_of<Member>() > kWorst), long> = 0>
+    operator Member() const = delete;
+};
+
+#pragma GCC diagnostic push
+#pragma GCC diagnostic ignored "-Wmissing-field-initializers"
+#pragma GCC diagnostic ignored "-Wmissing-braces"
+#pragma GCC diagnostic ignored "-Wconversion"
+template <class Type, Contents kWorst, class Indexes, class = void>
+inline constexpr bool kTakesMembers = false;
+template <class Type, Contents kWorst, std::size_t... kIndex>
+inline constexpr bool kTakesMembers<Type, kWorst, std::index_sequence<kIndex...>,
+                                    std::void_t<decltype(Type{MemberProbe<Type, kWorst, kIndex>()...})>> = true;
+
+template <class Type, class Indexes, class = void>
+inline constexpr bool kHasFurtherMembers = false;
+template <class Type, std::size_t... kIndex>
+inline constexpr bool
+    kHasFurtherMembers<Type, std::index_sequence<kIndex...>,
+                       std::void_t<decltype(Type{MemberProbe<Type, Contents::kPointers, kIndex>()..., {}})>> = true;
+#pragma GCC diagnostic pop
+
+// Counts down to the number of members that can be initialised, and judges those.
+template <class Type, std::size_t kCount = kMaxInspectedMembers>
+constexpr Contents contents_of_members() {
+    using Members = std::make_index_sequence<kCount>;
+    if constexpr (kCount == 0) {
+        return std::is_empty_v<Type> ? Contents::kPlain : Contents::kUnknown;
+    } else if constexpr (!kTakesMembers<Type, Contents::kPointers, Members>) {
+        return contents_of_members<Type, kCount - 1>();
+    } else if constexpr (!kTakesMembers<Type, Contents::kUnknown, Members>) {
+        return Contents::kPointers;
+    } else {
+        constexpr bool kMayHoldReferences = !std::is_copy_assignable_v<Type>;
+        constexpr bool kIsAllSeen = !kHasFurtherMembers<Type, Members> && !kMayHoldReferences;
+        return kIsAllSeen && kTakesMembers<Type, Contents::kPlain, Members> ? Contents::kPlain : Contents::kUnknown;
+    }
+}
+
+template <class Qualified>
+constexpr Contents contents_of() {
+    using Type = std::remove_cv_t<Qualified>;
+    if constexpr (std::is_arithmetic_v<Type> || std::is_enum_v<Type> ||
+                  (kIsPlainData<Type> && std::is_trivially_copyable_v<Type>)) {
+        return Contents::kPlain;
+    } else if constexpr (!std::is_trivially_copyable_v<Type> || kIsLikePointer<Type>) {
+        return Contents::kPointers;
+    } else if constexpr (!std::is_void_v<typename Wrapped<Type>::Element>) {
+        return contents_of<typename Wrapped<Type>::Element>();
+    } else if constexpr (std::is_aggregate_v<Type> && std::is_class_v<Type>) {
+        return contents_of_members<Type>();
+    } else {
+        return is_view<Type>() ? Contents::kPointers : Contents::kUnknown;
+    }
+}
+
+}  // namespace detail
+}  // namespace ddlaunch
