@@ -19,6 +19,11 @@
 
 namespace ddlaunch {
 
+namespace detail {
+template <class Value, class Condition>
+struct StateAdapter;
+}
+
 class Sampler {
 public:
     // `batch_size` counts the samples of all ranks in one step.
@@ -64,6 +69,7 @@ public:
     }
 
 private:
+    friend struct detail::StateAdapter<Sampler, void>;
     ddl_sampler state_;
 };
 

@@ -5,8 +5,8 @@ foreach(file ${files})
 endforeach()
 
 # These import PyTorch in several processes at once, on all cores.
-foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch numa_binding
-             own_master_port preloaded_programs ray released_snapshots results resumable resumable_faults
+foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch libtorch_training
+             numa_binding own_master_port preloaded_programs ray released_snapshots results resumable resumable_faults
              store_clients store_tls tools torch_culprits torch_faults torch_nccl torch_state trainer_snapshots
              overlapped_copies slow_ranks world)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)

@@ -54,7 +54,8 @@ LAYERS = {
                      libraries={"curl@etcd_http.cpp", "hwloc@topology.cpp", "yaml-cpp@yaml.cpp",
                                 "elfutils@unwind.cpp", "dwarf@unwind.cpp"}),
     "main.cpp": Layer({"base", "cli", "commands", "plan", "run", "net", "os"}),
-    "ddlaunch": Layer(libraries={"nccl@nccl*", "cuda_runtime_api@nccl*", "gloo@gloo.hpp", "torch@c10d*.hpp"}),
+    "ddlaunch": Layer(libraries={"nccl@nccl*", "cuda_runtime_api@nccl*", "gloo@gloo.hpp", "torch@c10d*.hpp",
+                                 "torch@libtorch*.hpp"}),
 }
 
 # The core is told the time and draws no numbers; a log line there would be an effect nobody sees.

@@ -33,8 +33,8 @@ def files(top: Path) -> list[Path]:
 
 
 def needs_libtorch(name: Path) -> bool:
-    """No build has flags for these; tests/interop/test_libtorch.py compiles them, with warnings as errors."""
-    return name.name.startswith("c10d") or name.parent == Path("examples/libtorch")
+    """No build has flags for these; tests/interop/test_libtorch*.py compile them, with warnings as errors."""
+    return name.name.startswith(("c10d", "libtorch")) or name.parent == Path("examples/libtorch")
 
 
 def code_files(top: Path, *folders: str) -> list[Path]:

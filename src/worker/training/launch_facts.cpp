@@ -263,6 +263,16 @@ bool names_a_path(const std::string& argument) {
     return ::access(path_in_argument(argument).c_str(), F_OK) == 0;
 }
 
+std::vector<std::string> paths_in_process_arguments() {
+    std::vector<std::string> paths;
+    for (const std::string& argument : arguments_of_process()) {
+        if (names_a_path(argument)) {
+            paths.push_back(path_in_argument(argument));
+        }
+    }
+    return paths;
+}
+
 Result<std::string> read_start_of_file(const std::string& path, std::size_t max_bytes) {
     const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
     std::string text;

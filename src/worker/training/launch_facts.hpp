@@ -42,6 +42,7 @@ struct ProgramFacts {
 [[nodiscard]] bool is_newer_than_process(const std::string& path);
 // Whether the argument, or its value after "=", is the path of a file or a folder.
 [[nodiscard]] bool names_a_path(const std::string& argument);
+[[nodiscard]] std::vector<std::string> paths_in_process_arguments();
 [[nodiscard]] Result<std::string> read_start_of_file(const std::string& path, std::size_t max_bytes);
 
 }  // namespace ddl::worker

@@ -1,4 +1,4 @@
-"""tests/interop/c10d_probe.cpp, which no build makes because it needs a PyTorch wheel."""
+"""Programs with libtorch, which no build makes because they need a PyTorch wheel."""
 import os
 import re
 import subprocess
@@ -15,13 +15,17 @@ def compile_probe(ddlaunch, torch_python, folder):
     """Compiled by the manual's command, unless C10D_PROBE_BIN names one."""
     if "C10D_PROBE_BIN" in os.environ:
         return os.environ["C10D_PROBE_BIN"]
+    source = named_block("docs/library/cpp.md", "usage").text + f'#include "{ROOT}/tests/interop/c10d_probe.cpp"\n'
+    return compile_with_libtorch(source, ddlaunch, torch_python, folder)
+
+
+def compile_with_libtorch(source, ddlaunch, torch_python, folder):
     library = Path(ddlaunch).absolute().parent / "src/worker"
     (folder / "examples").symlink_to(ROOT / "examples")
     (folder / "ddlaunch.pc").write_text(f"Name: ddlaunch\nDescription: as built\nVersion: 0\n"
                                         f"Cflags: -I{ROOT}/include -Wall -Wextra -Wshadow -Wconversion -Werror\n"
                                         f"Libs: -L{library} -Wl,-rpath,{library} -lddlaunch_worker\n")
-    source = ROOT / "tests/interop/c10d_probe.cpp"
-    (folder / "all.cpp").write_text(named_block("docs/library/cpp.md", "usage").text + f'#include "{source}"\n')
+    (folder / "all.cpp").write_text(source)
     command = named_block("docs/library/cpp.md", "compile").text.replace("examples/libtorch/train.cpp", "all.cpp")
     path = f"{Path(torch_python).parent}:{os.environ['PATH']}"
     subprocess.run(["bash", "-ec", command], cwd=folder, check=True,

@@ -31,6 +31,7 @@ ddl_unit_test(overlap_test SOURCES overlap_test.cpp LINKS ddlaunch::worker_stati
 ddl_unit_test(part_copies_test
   SOURCES committer_test.cpp holder_choice_test.cpp part_transfer_test.cpp
   LINKS ddlaunch::worker_static ddl_base Threads::Threads)
+ddl_unit_test(named_state_test SOURCES named_state_test.cpp LINKS ddlaunch::worker_static ddl_base)
 ddl_unit_test(report_test SOURCES report_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(checkpoint_test SOURCES checkpoint_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
 target_include_directories(checkpoint_test PRIVATE ${PROJECT_SOURCE_DIR}/src)

@@ -1,0 +1,80 @@
+// Describes a tensor of libtorch as a piece of a training's state.
+//
+// Programs include <ddlaunch/libtorch.hpp> instead.
+#pragma once
+
+#include <torch/types.h>
+
+#include <algorithm>
+#include <memory>
+#include <numeric>
+#include <stdexcept>
+#include <string>
+#include <utility>
+
+#include <ddlaunch/detail/piece_list.hpp>
+
+namespace ddlaunch::detail {
+
+inline std::string name_of_scalar_type(at::ScalarType type) {
+    constexpr std::pair<at::ScalarType, const char*> kSafetensorsNames[] = {{at::kFloat, "F32"},
+                                                                            {at::kBFloat16, "BF16"},
+                                                                            {at::kHalf, "F16"},
+                                                                            {at::kDouble, "F64"},
+                                                                            {at::kFloat8_e4m3fn, "F8_E4M3"},
+                                                                            {at::kFloat8_e5m2, "F8_E5M2"},
+                                                                            {at::kChar, "I8"},
+                                                                            {at::kShort, "I16"},
+                                                                            {at::kInt, "I32"},
+                                                                            {at::kLong, "I64"},
+                                                                            {at::kByte, "U8"},
+                                                                            {at::kUInt16, "U16"},
+                                                                            {at::kUInt32, "U32"},
+                                                                            {at::kUInt64, "U64"},
+                                                                            {at::kBool, "BOOL"}};
+    for (const auto& [known, name] : kSafetensorsNames) {
+        if (known == type) {
+            return name;
+        }
+    }
+    return c10::toString(type);
+}
+
+inline Shape order_of_axes(const at::Tensor& dense) {
+    Shape order(dense.is_contiguous() ? 0 : dense.sizes().size());
+    std::iota(order.begin(), order.end(), 0);
+    std::stable_sort(order.begin(), order.end(), [strides = dense.strides()](std::uint64_t one, std::uint64_t other) {
+        return strides[one] > strides[other];
+    });
+    return order;
+}
+
+// A tensor with gaps, or on another kind of device, goes through a copy on the host.
+inline StatePiece piece_of_tensor(const std::string& name, const at::Tensor& tensor, PieceList& pieces) {
+    if (!tensor.defined() || tensor.layout() != at::kStrided || tensor.is_quantized() || tensor.is_nested() ||
+        tensor.is_meta()) {
+        throw std::invalid_argument("training: `" + name +
+                                    "` is an undefined, sparse, quantized, nested or meta tensor; name a dense one");
+    }
+    StatePiece piece;
+    at::Tensor dense = tensor;
+    const bool is_stored_as_seen = tensor.is_non_overlapping_and_dense() && !tensor.is_conj() && !tensor.is_neg();
+    if (!is_stored_as_seen || !(tensor.is_cpu() || tensor.is_cuda())) {
+        dense = at::empty(tensor.sizes(), at::dtype(tensor.scalar_type())).copy_(tensor.detach());
+        piece.copy = std::make_shared<at::Tensor>(dense);
+        pieces.after_load([tensor, dense] {
+            if (!tensor.cpu().equal(dense)) {  // an expanded constant cannot be written to
+                tensor.detach().copy_(dense);
+            }
+        });
+    }
+    piece.name = name;
+    piece.data = dense.data_ptr();
+    piece.type = name_of_scalar_type(dense.scalar_type());
+    piece.element_bytes = dense.itemsize();
+    piece.shape.assign(dense.sizes().begin(), dense.sizes().end());
+    piece.order = order_of_axes(dense);
+    return piece;
+}
+
+}  // namespace ddlaunch::detail

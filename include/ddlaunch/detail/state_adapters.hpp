@@ -1,0 +1,188 @@
+// Lists the pieces of plain data, containers, random engines and samplers for ddlaunch::Training.
+//
+// StateAdapter<Type> knows one kind of object; <ddlaunch/libtorch.hpp> adds further ones. A type that may hold
+// pointers is refused at compile time.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <random>
+#include <string>
+#include <type_traits>
+#include <utility>
+
+#include <ddlaunch/detail/piece_list.hpp>
+#include <ddlaunch/detail/plain_data.hpp>
+#include <ddlaunch/sampler.hpp>
+
+namespace ddlaunch::detail {
+
+template <class Type, class... Others>
+inline constexpr bool kIsOneOf = (std::is_same_v<Type, Others> || ...);
+
+template <class Type>
+inline constexpr bool kIsRandomEngine =
+    kIsOneOf<Type, std::mt19937, std::mt19937_64, std::minstd_rand, std::minstd_rand0, std::ranlux24, std::ranlux48,
+             std::ranlux24_base, std::ranlux48_base, std::knuth_b>;
+
+// A normal distribution is state too, because it draws two numbers at a time.
+template <class Type>
+inline constexpr bool kIsKnownAsPlain =
+    kIsRandomEngine<Type> || kIsOneOf<Type, std::normal_distribution<float>, std::normal_distribution<double>>;
+
+template <class Element>
+std::string type_name() {
+    if constexpr (std::is_same_v<Element, bool>) {
+        return "BOOL";
+    } else if constexpr (kIsOneOf<Element, char, std::byte>) {  // the sign of char depends on the platform
+        return "U8";
+    } else if constexpr (std::is_floating_point_v<Element>) {
+        return "F" + std::to_string(8 * sizeof(Element));
+    } else if constexpr (std::is_integral_v<Element>) {
+        return (std::is_signed_v<Element> ? "I" : "U") + std::to_string(8 * sizeof(Element));
+    } else {
+        return "BYTES" + std::to_string(sizeof(Element));
+    }
+}
+
+// An element that is an array adds an axis.
+template <class Element>
+StatePiece piece_of(const std::string& name, const void* data, Shape shape) {
+    using Inner = typename Wrapped<Element>::Element;
+    if constexpr (kIsContiguous<Element> && !std::is_void_v<Inner>) {
+        shape.push_back(sizeof(Element) / sizeof(Inner));
+        return piece_of<Inner>(name, data, std::move(shape));
+    } else {
+        static_assert(contents_of<Element>() != Contents::kPointers,
+                      "this type holds pointers, which mean nothing after a restart: name its members one by one, and "
+                      "ddlaunch::View(pointer, shape) for what they point to; libtorch's types need "
+                      "<ddlaunch/libtorch.hpp>");
+        static_assert(contents_of<Element>() != Contents::kUnknown || kIsKnownAsPlain<Element>,
+                      "ddlaunch cannot see whether this type holds pointers: name its members one by one, or if it "
+                      "has none, write `template <> inline constexpr bool ddlaunch::kIsPlainData<Type> = true;`");
+        return {name, const_cast<void*>(data), type_name<Element>(), sizeof(Element), std::move(shape)};
+    }
+}
+
+// How a name holds on to its object.
+enum class Holding {
+    kReference,       // the object has the state, so it must be a variable
+    kCopy,            // the object only points to the state
+    kCopyOfTemporary  // the same, but programs assign to such variables, so those are held by reference
+};
+
+// The general case is one value of plain data.
+template <class Value, class = void>
+struct StateAdapter {
+    static constexpr Holding kHolding = Holding::kReference;
+
+    static void list(const std::string& name, Value& value, PieceList& pieces) {
+        pieces.add(piece_of<Value>(name, std::addressof(value), {}));
+        if constexpr (kIsRandomEngine<Value>) {
+            pieces.seed_on_new_rank([&value](std::uint64_t unique) {
+                std::seed_seq seeds{static_cast<std::uint64_t>(value()), unique, unique >> 32U};
+                value.seed(seeds);
+            });
+        }
+    }
+};
+
+template <class Value>
+void list_pieces(const std::string& name, const Value& value, PieceList& pieces) {
+    StateAdapter<Value>::list(name, const_cast<Value&>(value), pieces);
+}
+
+template <class Value, class = void>
+inline constexpr bool kIsSequence = false;
+template <class Value>
+inline constexpr bool kIsSequence<
+    Value, std::void_t<decltype(*std::data(std::declval<Value&>())), decltype(std::size(std::declval<Value&>()))>> =
+    true;
+
+// A vector, array, string, span or Buffer. Plain elements make one tensor, and others are named NAME.0, NAME.1, ...
+template <class Sequence>
+struct StateAdapter<Sequence, std::enable_if_t<kIsSequence<Sequence>>> {
+    using Element = std::remove_cv_t<ElementOf<Sequence>>;
+
+    static constexpr Holding kHoldingOfContainer =
+        StateAdapter<Element>::kHolding == Holding::kReference ? Holding::kReference : Holding::kCopyOfTemporary;
+    static constexpr Holding kHolding = is_view<Sequence>() ? Holding::kCopy : kHoldingOfContainer;
+
+    static void list(const std::string& name, Sequence& values, PieceList& pieces) {
+        if constexpr (contents_of<Element>() != Contents::kPlain) {
+            for (std::size_t index = 0; index < std::size(values); ++index) {
+                detail::list_pieces(name + "." + std::to_string(index), std::data(values)[index], pieces);
+            }
+        } else if constexpr (kIsResizable<Sequence> && std::is_default_constructible_v<Element>) {
+            list_resizable(name, values, pieces);
+        } else {
+            pieces.add(whole(name, values));
+        }
+    }
+
+private:
+    static StatePiece whole(const std::string& name, Sequence& values) {
+        return piece_of<Element>(name, std::data(values), {static_cast<std::uint64_t>(std::size(values))});
+    }
+
+    static void list_resizable(const std::string& name, Sequence& values, PieceList& pieces) {
+        StatePiece piece = whole(name, values);
+        if (const auto length = pieces.resized_length(name)) {
+            const auto resized = std::make_shared<Sequence>(values);
+            resized->resize(*length);
+            piece = whole(name, *resized);
+            pieces.after_load([&values, resized] { values = *resized; });  // a move would lose the reserved memory
+        }
+        piece.is_resizable = true;
+        pieces.add(std::move(piece));
+    }
+};
+
+template <>
+struct StateAdapter<Sampler> {
+    static constexpr Holding kHolding = Holding::kReference;
+
+    static void list(const std::string& name, Sampler& sampler, PieceList& pieces) {
+        const ddl_sampler& state = sampler.state_;
+        const char* const other_order = "so this epoch repeats some samples and leaves out others";
+        list_pieces(name + ".position", state.position, pieces);
+        pieces.add_setting(name + ".samples", static_cast<double>(state.samples), other_order);
+        pieces.add_setting(name + ".seed", static_cast<double>(state.seed), other_order);
+        pieces.add_setting(name + ".batch_size", static_cast<double>(state.batch_size),
+                           "so the global batch changes, and an epoch has another number of steps");
+    }
+};
+
+template <class Value>
+constexpr bool can_be_loaded() {
+    if constexpr (kIsSequence<Value>) {
+        return can_be_loaded<ElementOf<Value>>();
+    } else {
+        return !std::is_const_v<Value> || StateAdapter<std::remove_cv_t<Value>>::kHolding != Holding::kReference;
+    }
+}
+
+template <class Value>
+PieceLister lister_by_reference(const Value& value) {
+    return [&value](const std::string& name, PieceList& pieces) {
+        detail::list_pieces(name, value, pieces);
+    };
+}
+
+template <class Argument>
+PieceLister lister_of(Argument&& value) {
+    using Value = std::remove_cv_t<std::remove_reference_t<Argument>>;
+    constexpr Holding kHolding = StateAdapter<Value>::kHolding;
+    static_assert(can_be_loaded<std::remove_reference_t<Argument>>(), "a resume writes to state: it cannot be const");
+    if constexpr (std::is_lvalue_reference_v<Argument> && kHolding != Holding::kCopy) {
+        return detail::lister_by_reference(value);
+    } else {
+        static_assert(kHolding != Holding::kReference, "a temporary is gone before the first step: name a variable");
+        return [copy = Value(std::forward<Argument>(value))](const std::string& name, PieceList& pieces) mutable {
+            detail::list_pieces(name, copy, pieces);
+        };
+    }
+}
+
+}  // namespace ddlaunch::detail

@@ -1,0 +1,75 @@
+// Names for the state of a ddlaunch::Training: replicated(), shard() and own().
+//
+// Each takes a number, a struct of plain data, a random engine of the standard library, a Sampler, a View, a Buffer,
+// or a vector, array, string or span of those. <ddlaunch/libtorch.hpp> adds libtorch's types.
+//
+// A variable is held by reference, and must outlive the Training. Its memory is looked up for each snapshot, so a
+// vector may be reallocated or swapped. If the program resizes a vector of plain data that is no shard, a resume does
+// so too. A View, Buffer or span is copied, so its memory must stay where it is.
+#pragma once
+
+#include <string>
+#include <utility>
+
+#include <ddlaunch/detail/state_adapters.hpp>
+
+namespace ddlaunch {
+
+// A dense tensor in the memory of the host or of a CUDA device, with its last axis innermost.
+class View {
+public:
+    template <class Element>
+    View(Element* data, Shape shape) : piece_(detail::piece_of<Element>("", data, std::move(shape))) {
+        static_assert(!std::is_const_v<Element>, "a resume writes to a View: its elements cannot be const");
+    }
+    // `type` is a name of safetensors, such as "BF16", "F16" or "F8_E4M3".
+    View(void* data, Shape shape, std::string type) : piece_{"", data, std::move(type), 0, std::move(shape)} {
+    }
+
+private:
+    friend struct detail::StateAdapter<View>;
+    detail::StatePiece piece_;
+};
+
+template <>
+struct detail::StateAdapter<View> {
+    static constexpr Holding kHolding = Holding::kCopy;
+
+    static void list(const std::string& name, const View& view, PieceList& pieces) {
+        StatePiece piece = view.piece_;
+        piece.name = name;
+        pieces.add(std::move(piece));
+    }
+};
+
+// What the three functions below return. A name is unique in its Training, and does not begin with a dot.
+struct NamedState {
+    std::string name;
+    detail::StateKind kind;
+    detail::PieceLister list;
+    Shape global_shape{};
+    Shape offsets{};
+};
+
+// State that is equal on all ranks. Each node keeps it once, and every rank gets it, at any world size.
+template <class Value>
+[[nodiscard]] NamedState replicated(std::string name, Value&& value) {
+    return {std::move(name), detail::StateKind::kReplicated, detail::lister_of(std::forward<Value>(value))};
+}
+
+// This rank's box of a larger tensor; a flat value stands for whole rows. A resume may divide the tensor in another
+// way. The boxes must cover it, and may be empty or equal. For another world size, all ranks must name the tensor.
+template <class Value>
+[[nodiscard]] NamedState shard(std::string name, Value&& value, Shape global_shape, Shape offsets) {
+    return {std::move(name), detail::StateKind::kShard, detail::lister_of(std::forward<Value>(value)),
+            std::move(global_shape), std::move(offsets)};
+}
+
+// State that only this rank gets back. A rank that the snapshot does not have keeps what the program has made, except
+// that its random engines get streams of their own.
+template <class Value>
+[[nodiscard]] NamedState own(std::string name, Value&& value) {
+    return {std::move(name), detail::StateKind::kOwn, detail::lister_of(std::forward<Value>(value))};
+}
+
+}  // namespace ddlaunch

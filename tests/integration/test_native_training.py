@@ -1,0 +1,196 @@
+"""ddlaunch::Training and <ddlaunch/training.h> under the real launcher.
+
+A program that fails after finish() leaves a snapshot of a known step, from which the next launch goes on."""
+import json
+import re
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+from harness.fixtures import ROOT, need
+from harness.launching import agent
+from harness.waiting import wait_until
+
+sys.path.append(str(ROOT / "tests/docs"))
+from pages import named_block
+
+FAILED, NOT_RETRIED = 3, 67
+
+
+def states(process, when):
+    """In the order of the ranks."""
+    return [json.loads(state) for _, state in sorted(re.findall(rf"{when} (\d+): (.*)", process.out))]
+
+
+def has_line(process, *words):
+    return any(all(word in line for word in words) for line in process.err.splitlines())
+
+
+@pytest.fixture
+def launch(run, ddlaunch, tmp_path):
+    program = shutil.copy2(Path(ddlaunch).parent / "tests/integration/training_probe", tmp_path)
+
+    def start(steps, *flags, ranks=2, variant="", code=FAILED, arguments=(), first_step=0):
+        env = {"STEPS": str(steps), "EXIT": str(code), "VARIANT": variant, "FIRST_STEP": str(first_step)}
+        command = agent(ddlaunch, ["--no-python", program, *arguments], *flags, workers_here=ranks)
+        return run(command if ranks else [program], env=env)
+
+    return start
+
+
+def stopped(process):
+    """Stops the job, and returns the number of its steps."""
+    wait_until(lambda: "step 2\n" in process.out, process.describe, 60, 0.02)
+    process.signal(signal.SIGTERM)
+    process.wait(60)
+    return max(map(int, re.findall(r"step (\d+)\n", process.out))) + 1
+
+
+def test_a_resumed_training_ends_like_one_without_a_launcher(launch, tmp_path):
+    alone = launch(7, ranks=0, code=0).expect(0, 60)
+    assert not alone.err and not (tmp_path / "snapshots").exists()
+    first = launch(3, ranks=1).expect(FAILED, 60)
+    second = launch(7, ranks=1, code=0).expect(0, 60)
+    assert states(second, "begin") == states(first, "end")
+    assert states(second, "end") == states(alone, "end")
+    assert not launch(7, "--resume=latest", ranks=1).expect(0, 60).out
+
+
+def test_each_kind_of_state_at_other_world_sizes(launch):
+    three = launch(3, ranks=3).expect(FAILED, 60)
+    two = launch(6, ranks=2, variant="overlap").expect(FAILED, 60)
+    four = launch(9, ranks=4, variant="other-batch", code=0).expect(0, 60)
+    for before, after, step in [(three, two, 3), (two, four, 6)]:
+        loaded = states(after, "begin")
+        assert {(one["step"], one["weight"], one["position"]) for one in loaded} == {(step, step, 10 * step)}
+        assert [value for one in loaded for value in one["rows"]] == [step * index for index in range(6)]
+        for rank in (0, 1):
+            assert loaded[rank]["history"] == [rank] * step
+            assert loaded[rank]["random"] == states(before, "end")[rank]["random"]
+    assert [one["history"] for one in loaded[2:]] == [[], []]
+    assert len({one["random"] for one in [*loaded[1:], states(three, "begin")[0]]}) == 4
+    assert has_line(two, "rank 2", "dropped", "`history`"), two.err
+    assert has_line(four, "ranks 2 to 3", "stays", "`history`") and has_line(four, "streams", "`random`"), four.err
+    assert has_line(four, "`sampler.batch_size` was 10 and is 20"), four.err
+
+
+def test_a_misfit_on_one_rank_names_the_tensor_and_changes_nothing(launch):
+    first = launch(3).expect(FAILED, 60)
+    for variant, name in {"other-shape": "weights", "other-type": "weights", "more-names": "extra",
+                          "fewer-names": "rows"}.items():
+        process = launch(5, "--max-restarts=3", variant=f"{variant} outlasts").expect(NOT_RETRIED, 60)
+        assert len(re.findall(f"refused: .*{name}", process.out)) == 2, process.describe()
+        assert states(process, "refused") == states(first, "begin")
+    assert states(launch(3, code=0).expect(0, 60), "begin") == states(first, "end")
+
+
+def test_a_training_that_keeps_its_size_is_refused_at_another(launch):
+    first = launch(3, variant="keep-size").expect(FAILED, 60)
+    refused = launch(5, ranks=3, variant="keep-size").expect(NOT_RETRIED, 60)
+    assert "keep_world_size" in refused.err and not states(refused, "begin"), refused.describe()
+    assert states(launch(3, variant="keep-size", code=0).expect(0, 60), "begin") == states(first, "end")
+
+
+def test_a_stop_loses_no_step_and_the_resume_checks_itself(launch):
+    steps = stopped(launch(10**6, variant="overlap"))
+    process = launch(steps + 3, "--strict", code=0).expect(0, 60)
+    assert has_line(process, f"step {steps} was exact"), process.describe()
+
+
+def test_the_check_finds_state_that_is_not_named(launch):
+    steps = stopped(launch(10**6, variant="unnamed"))
+    for flags, code in [(["--strict"], NOT_RETRIED), ([], 0)]:
+        process = launch(steps + 3, *flags, variant="unnamed", code=0).expect(code, 60)
+        assert has_line(process, "differs", "rank 1", "`counter`"), process.describe()
+
+
+def test_arguments_settings_and_the_program_name_the_training_but_its_log_does_not(launch, tmp_path):
+    def first_step(*flags, arguments=("log.txt", "settings.txt"), **options):
+        return states(launch(3, *flags, ranks=1, arguments=arguments, **options).expect(FAILED, 60), "begin")[0]["step"]
+
+    (tmp_path / "settings.txt").write_text("one")
+    assert [first_step(), first_step(), first_step(first_step=2), first_step(first_step=9)] == [0, 3, 3, 9]
+    assert first_step(arguments=()) == 0
+    (tmp_path / "settings.txt").write_text("two")
+    assert first_step() == 0
+    for flag, step in [("--resume=auto", 0), ("--resume=latest", 3)]:
+        with open(tmp_path / "training_probe", "ab") as program:
+            program.write(b"recompiled")
+        assert first_step(flag) == step
+
+
+def test_c_goes_on_with_other_columns(run, ddlaunch):
+    program = Path(ddlaunch).absolute().parent / "tests/integration/training_c_probe"
+    run(agent(ddlaunch, ["--no-python", program, 3], workers_here=2)).expect(FAILED, 60)
+    process = run(agent(ddlaunch, ["--no-python", program, 6], workers_here=3)).expect(FAILED, 60)
+    assert sorted(process.out.splitlines()) == [f"{rank} begins at 3 after {own}" for rank, own in enumerate([3, 3, 0])]
+
+
+C_MAIN = """
+#include <stdio.h>
+void train_one_step(float* weights) { printf("step %g\\n", weights[0]++); }
+int main(void) {
+    ddl_world world;
+    float weights[1] = {0};
+    ddl_exit_on_error(ddl_world_from_environment(&world, NULL, 0));
+    train(&world, weights, 1, world.restart_count ? 3 : 2);
+    return world.restart_count == 0;
+}
+"""
+
+
+@pytest.mark.release_only
+def test_the_manuals_c_example_resumes(run, ddlaunch, tmp_path):
+    library = Path(ddlaunch).absolute().parent / "src/worker"
+    subprocess.run(["cc", "-std=c99", "-Wall", "-Wpedantic", "-Werror", f"-I{ROOT}/include", "-xc", "-", "-o", "train",
+                    f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"], cwd=tmp_path, text=True, check=True,
+                   input=named_block("docs/library/training.md", "c").text + C_MAIN)
+    process = run(agent(ddlaunch, ["--no-python", tmp_path / "train"], "--max-restarts=1", workers_here=1))
+    assert process.expect(0, 60).out == "step 0\nstep 1\nstep 2\n"
+
+
+TYPES = """
+#include <ddlaunch/collectives.hpp>
+#include <ddlaunch/training.hpp>
+using namespace ddlaunch;
+template <int> struct Layer { int shape[2]; float* data; };
+struct Counts { long seen; double sums[2]; std::optional<int> best; };
+class Meter { public: Meter(); double sum; };
+template <> inline constexpr bool ddlaunch::kIsPlainData<Layer<0>> = true;
+template <class Type> extern Type some;
+"""
+ACCEPTED = [
+    'own("x", some<Counts>)', 'own("x", some<Layer<0>>)', 'own("x", some<std::vector<std::mt19937>>)',
+    'own("x", some<const std::vector<Buffer>>)', "all_gather(some<Layer<1>>)",
+    "some<Snapshots>.take(1, some<Meter>, some<Counts>, some<std::mt19937>, some<Sampler>, some<Layer<0>>)",
+    "some<Snapshots>.take_async(1, std::vector<Buffer>(), some<float[3]>)", "some<Snapshots>.take(1)",
+    "some<Snapshot>.copy_to(some<const std::vector<Buffer>>, some<int>)",
+    "some<Checkpoint>.copy_to(some<std::vector<std::vector<float>>>)",
+]
+REFUSED = {  # each with a word of its remedy
+    'own("x", some<Layer<1>>)': "View", 'own("x", some<float*>)': "View",
+    'own("x", some<std::vector<Layer<2>>>)': "View", 'own("x", some<Meter>)': "kIsPlainData<Type>",
+    'own("x", std::vector<int>())': "name a variable", 'own("x", some<const std::vector<int>>)': "cannot be const",
+    "some<Snapshots>.take(1, some<Layer<3>>)": "Buffer(", "some<Checkpoints>.keep(1, some<Layer<4>[2]>)": "Buffer(",
+    "some<Snapshots>.take_async(1, std::vector<std::string>())": "pass a variable",
+}
+
+
+@pytest.mark.tier("full")
+@pytest.mark.release_only
+@pytest.mark.parametrize("compiler, string_abi", [("g++", 0), ("clang++", 1)])
+def test_state_that_cannot_be_saved_does_not_compile(compiler, string_abi):
+    def diagnostics(calls):
+        source = TYPES + "void calls() {\n" + "".join(f"(void){call};\n" for call in calls) + "}"
+        return subprocess.run([compiler, "-std=c++17", f"-D_GLIBCXX_USE_CXX11_ABI={string_abi}", "-fsyntax-only",
+                               "-Wall", "-Wextra", "-Wconversion", "-Wno-undefined-var-template", f"-I{ROOT}/include",
+                               "-xc++", "-"], input=source, text=True, capture_output=True, check=False).stderr
+
+    need(compiler)
+    assert diagnostics(ACCEPTED) == ""
+    errors = re.findall(r"error: .*", diagnostics(REFUSED))
+    remedies = [remedy for error in errors for remedy in set(REFUSED.values()) if remedy in error]
+    assert len(errors) == len(REFUSED) and sorted(remedies) == sorted(REFUSED.values()), errors

@@ -1,0 +1,126 @@
+// A Training with each kind of state. It prints that state at its start and at its end, as "begin|end RANK: JSON".
+//
+// Variables steer it, because arguments would name another training. STEPS is the last step, EXIT the exit code
+// after finish(), and VARIANT has words that change the program. The first argument, if any, is a log file.
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <ddlaunch/collectives.hpp>
+#include <ddlaunch/training.hpp>
+#include <fstream>
+#include <sstream>
+#include <thread>
+
+namespace {
+
+constexpr std::size_t kRows = 3;  // so that one of four ranks has none
+constexpr std::size_t kColumns = 2;
+
+std::string variable(const char* name) {
+    const char* const value = std::getenv(name);
+    return value != nullptr ? value : "0";
+}
+
+bool is_variant(const char* word) {
+    return variable("VARIANT").find(word) != std::string::npos;
+}
+
+struct Program {
+    const ddlaunch::World world = ddlaunch::World::from_environment();
+    const bool is_last_rank = world.rank == world.world_size - 1;
+    std::vector<std::uint64_t> weights = std::vector<std::uint64_t>(20'000);
+    std::vector<std::uint64_t> rows =
+        std::vector<std::uint64_t>((first_row(world.rank + 1) - first_row(world.rank)) * kColumns);
+    std::vector<int> history;
+    std::mt19937 engine;
+    ddlaunch::Sampler sampler{1000, is_variant("other-batch") ? 20U : 10U};
+
+    [[nodiscard]] std::size_t first_row(int rank) const {
+        return kRows * static_cast<std::size_t>(rank) / static_cast<std::size_t>(world.world_size);
+    }
+
+    // Only the last rank has a misfit.
+    std::vector<ddlaunch::NamedState> state() {
+        std::vector named{ddlaunch::replicated("weights", weights), ddlaunch::replicated("sampler", sampler),
+                          ddlaunch::own("history", history), ddlaunch::own("random", engine),
+                          ddlaunch::shard("rows", rows, {kRows, kColumns}, {first_row(world.rank), 0})};
+        if (is_last_rank && is_variant("other-shape")) {
+            weights.push_back(0);
+        } else if (is_last_rank && is_variant("other-type")) {
+            named.front() = ddlaunch::replicated("weights", ddlaunch::View(weights.data(), {weights.size()}, "F64"));
+        } else if (is_last_rank && is_variant("more-names")) {
+            named.push_back(ddlaunch::own("extra", engine));
+        } else if (is_last_rank && is_variant("fewer-names")) {
+            named.pop_back();
+        }
+        return named;
+    }
+
+    void update() {
+        std::vector moved = weights;
+        ++moved.back();
+        weights.swap(moved);
+        for (std::size_t index = 0; index < rows.size(); ++index) {
+            rows[index] += first_row(world.rank) * kColumns + index;
+        }
+        history.push_back(world.rank);
+        sampler.advance();
+    }
+
+    template <class Number>
+    static std::string listed(const std::vector<Number>& numbers) {
+        std::string text;
+        for (const Number number : numbers) {
+            text.append(text.empty() ? "" : ",").append(std::to_string(number));
+        }
+        return text;
+    }
+
+    void print(const char* when, std::uint64_t step) const {
+        std::ostringstream line;
+        line << when << " " << world.rank << R"(: {"step":)" << step << R"(,"weight":)" << weights.back()
+             << R"(,"position":)" << sampler.position() << R"(,"random":)" << std::mt19937(engine)() << R"(,"rows":[)"
+             << listed(rows) << R"(],"history":[)" << listed(history) << "]}";
+        std::puts(line.str().c_str());
+    }
+};
+
+void train(Program& program, const char* log_path) {
+    ddlaunch::TrainingOptions options;
+    options.overlap = is_variant("overlap");
+    options.keep_world_size = is_variant("keep-size");
+    options.first_step = std::stoull(variable("FIRST_STEP"));
+    ddlaunch::Training training(program.world, "snapshots", program.state(), options);
+    std::ofstream log(log_path);
+    program.print("begin", training.step());
+    int unnamed = 0;
+    for (; training.step() < std::stoull(variable("STEPS")); training.step_done()) {
+        training.observe("noise", program.engine());
+        training.observe("counter", is_variant("unnamed") && program.is_last_rank ? unnamed++ : 0);
+        std::printf("step %d\n", static_cast<int>(training.step()));
+        log << training.step() << std::endl;
+        std::this_thread::sleep_for(std::chrono::milliseconds(10));
+        ddlaunch::barrier();
+        training.wait_copied();
+        program.update();
+    }
+    training.finish();
+    program.print("end", training.step());
+}
+
+}  // namespace
+
+int main(int argc, char** argv) {
+    std::setvbuf(stdout, nullptr, _IOLBF, 0);
+    std::signal(SIGTERM, is_variant("outlasts") ? SIG_IGN : SIG_DFL);
+    Program program;
+    try {
+        train(program, argc > 1 ? argv[1] : "/dev/null");
+    } catch (const std::invalid_argument& error) {
+        std::printf("refused: %s\n", error.what());
+        program.print("refused", 0);
+        return 1;
+    }
+    ddlaunch::barrier();
+    return std::stoi(variable("EXIT"));
+}
