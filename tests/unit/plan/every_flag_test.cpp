@@ -29,6 +29,7 @@ std::optional<LaunchPlan> plan_with(const FlagInfo& entry) {
     if (entry.takes_value()) {
         values = {"7",
                   "0",
+                  "2",
                   "h1",
                   "SIGUSR1",
                   "last_call_timeout=7",
