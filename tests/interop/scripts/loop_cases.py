@@ -99,6 +99,18 @@ with contextlib.suppress(ImportError):
         exact(9)(made)
 
 
+@exact(8)
+def accelerate_skips_the_batches_of_the_programs_own_checkpoint(model, optimizer):
+    import accelerate
+
+    accelerator = accelerate.Accelerator(cpu=True)
+    prepared = accelerator.prepare(LOADERS["shuffled"]())
+    for epoch, loader in resumable(range(2), model, optimizer, accelerator, loader=prepared):
+        batches = accelerator.skip_first_batches(loader, 1) if epoch == 0 else loader
+        for index, batch in ddlaunch.enumerate(batches):
+            train(model, optimizer, batch, index, len(batches), accelerator.gradient_state.end_of_dataloader)
+
+
 @exact(4)
 def arrays_that_the_loop_fills(model, optimizer):
     draws, steps = torch.zeros(3), torch.zeros(3).numpy()

@@ -64,6 +64,18 @@ def epochs_with_random_numbers_at_their_top_and_evaluation_at_their_end(model, o
     training.finish()
 
 
+@exact(7)
+def a_look_at_the_first_batch_is_no_epoch(model, optimizer):
+    batches = Batches(DataLoader(Noisy(), 2, shuffle=True))
+    training = Training("", model=model, optimizer=optimizer, data=batches)
+    next(iter(batches))
+    for epoch in range(batches.epoch, 2):
+        for index, batch in enumerate(batches, batches.index):
+            train(model, optimizer, batch, epoch, index)
+            training.step_done()
+    training.finish()
+
+
 @exact(3)
 def epochs_of_one_step(model, optimizer):
     batches = Batches([ROWS])

@@ -5,13 +5,13 @@ import contextlib
 import copy
 import itertools
 from collections.abc import Callable, Iterator
-from typing import Any, NoReturn
+from typing import Any
 
 import torch
 
 from ..._library import Error
 from ..._lines import warn, warn_once
-from ..._report import do_not_retry
+from ..refusal import refuse
 from . import own_state, random_state, resize, start
 from .loader import Loader, is_of_datasets
 from .position import Layout, Pass, Position, describe, index_of, skipping
@@ -128,7 +128,7 @@ class Batches(StandIn):
         position = resize.carried_over(loader, state["position"])
         if position is None:
             cause = resize.obstacle(loader) or "the sampler or the number of samples has changed too"
-            _refuse(f"the position in the data does not load at another world size or batch size: {cause}")
+            refuse("Batches", f"the position does not load at another world size or batch size: {cause}")
         resize.announce_global_batch(loader, state["position"])
         self._load(loader, state, position)
 
@@ -144,8 +144,8 @@ class Batches(StandIn):
 
     def __getattr__(self, name: str) -> Any:
         if name == "worker_init_fn":  # only code that copies a loader reads it
-            _refuse("a loader that is built from its attributes would lose the position; to skip batches, call its "
-                    "skip_first_batches(), and otherwise wrap the finished loader")
+            refuse("Batches", "a loader that is built from its attributes would lose the position; to skip batches, "
+                   "call its skip_first_batches(), and otherwise wrap the finished loader")
         if name.startswith("__"):
             raise AttributeError(name)
         return getattr(self.loader, name)
@@ -229,8 +229,3 @@ def _move_sampler(loader: Loader, current: Pass, batches: int | None) -> None:
     """Does what advance() does, whether or not the program calls that too."""
     if loader.sampler:
         loader.sampler.seek(resize.sampler_position(loader, current.start, current.layout, batches))
-
-
-def _refuse(reason: str) -> NoReturn:
-    do_not_retry(f"Batches: {reason}")
-    raise Error(f"Batches: {reason}")

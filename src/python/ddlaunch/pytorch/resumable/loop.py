@@ -15,6 +15,7 @@ from ..._lines import say, warn_once
 from ..._snapshots import Fact, identity_text
 from .. import release_0_3
 from ..data.loop_pass import LoopPass, fixed_size_cause
+from ..data.skipping import StandIn, serve_accelerate
 from ..refusal import refuse
 from ..state import NamedState, Unsupported, has_state
 from ..state.payload import digest
@@ -51,17 +52,21 @@ def _named(objects: tuple[Any, ...]) -> dict[str, Any]:
     return named
 
 
-class _Loader:
+class _Loader(StandIn):
     """Stands in for the program's loader."""
 
-    def __init__(self, loader: Any, loop: Loop) -> None:
-        vars(self).update(_loader=loader, _loop=loop)
+    def __init__(self, loader: Any, loop: Loop, skipped: int = 0) -> None:
+        vars(self).update(_loader=loader, _loop=loop, _skipped=skipped)
+        serve_accelerate()
+
+    def skip_first_batches(self, count: int) -> _Loader:
+        return _Loader(self._loader, self._loop, self._skipped + count)
 
     def __iter__(self) -> Iterator[Any]:
-        return self._loop.batches()
+        return self._loop.batches(self._skipped)
 
     def __len__(self) -> int:
-        return len(self._loader)
+        return len(self._loader) - self._skipped
 
     def __getattr__(self, name: str) -> Any:
         return getattr(vars(self).get("_loader"), name)
@@ -135,17 +140,19 @@ class Loop:
         if self._legacy:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, self._legacy.identity)
 
-    def batches(self) -> Iterator[Any]:
+    def batches(self, skipped: int) -> Iterator[Any]:
         """One pass over the loader. Evaluations and looks at a first batch are no part of the position."""
         statement = self._statements and torch.is_grad_enabled() and self._consumer()
         if not statement:
-            yield from self._loader
+            yield from itertools.islice(self._loader, skipped, None)
             return
         self._passes += 1
         self._statements.append(statement)
         try:
-            is_earlier = self._pending and self._passes < self._saved["passes"]
-            yield from self._loader if is_earlier else self._pass(self._loader)
+            if self._pending and self._passes < self._saved["passes"]:
+                yield from itertools.islice(self._loader, skipped, None)
+            else:
+                yield from self._pass(self._loader, skipped)
         finally:
             del self._statements[1:]
 
@@ -182,17 +189,17 @@ class Loop:
         else:
             yield from self._pass(self._steps)
 
-    def _pass(self, data: Iterable[Any]) -> Iterator[Any]:
+    def _pass(self, data: Iterable[Any], skipped: int = 0) -> Iterator[Any]:
         position = LoopPass(data, self._state.device)
         if self._pending:
             if self._pending.is_new_rank:  # its loader's workers need seeds of their own too
                 self._session.load_random_state(self._pending)
             items = position.resume(self._saved["data"], self._pending.snapshot.world_size, self._session.world_size)
-            Progress.skipped += position.index
+            Progress.skipped += position.index - skipped
             if position.mismatch:
                 self._check.on_replay_mismatch(position.mismatch, is_lasting=position.has_workers)
         else:
-            items = position.begin()
+            items = position.begin(skipped)
         self._restore()
         for item in items:
             self._offer(functools.partial(position.capture, item))

@@ -52,6 +52,7 @@ class Loaders:
         self._generators, self._device, self._check = state.generators, state.device, check
         self._in_lockstep: list[Any] = []  # those that have the same length on all ranks
         self._restorers: list[Callable[[], None]] = []  # these bring back the loaded random state, until the first step
+        self._first: Any = None  # the first to go on; it does so again if the program has only looked at a batch
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
 
@@ -81,8 +82,10 @@ class Loaders:
             batches.on_continue = None
 
     def _on_continue(self, batches: Batches | _BareLoader) -> None:
-        while self._restorers:
-            self._restorers.pop()()
+        if self._first is None or self._first is batches:
+            self._first = batches
+            for restore in self._restorers:
+                restore()
         if batches.mismatch:
             self._check.on_replay_mismatch(batches.mismatch, is_lasting=True)
 
