@@ -45,7 +45,8 @@ def summarize_inputs(inputs: Any) -> dict[str, list[Any]]:
         elements = tensor.numel()
         stride = (elements // _SAMPLE_SIZE) | 1  # odd, so that it does not keep to one column
         count = min(_SAMPLE_SIZE, (elements + stride - 1) // stride)
-        sample = tensor.contiguous().as_strided((count,), (stride,)).tolist()  # one operation costs less than a slice
+        view = tensor.contiguous().as_strided((count,), (stride,))  # one operation costs less than a slice
+        sample = (view.contiguous() if view.is_cuda else view).tolist()  # gathers it on the device, for one plain copy
         size, weighted = sum(map(abs, sample)), sum(map(operator.mul, sample, _WEIGHTS))
         is_coarse = tensor.device.type != "cpu" or tensor.element_size() < 4
         rounding = (_COARSE_ROUNDING if is_coarse else _ROUNDING) if tensor.is_floating_point() else 1e-12
