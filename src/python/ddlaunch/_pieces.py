@@ -16,14 +16,14 @@ class Misfit(Error):
 
 
 class Kind(enum.IntEnum):
-    """As ddl_piece_kind."""
+    """Whether a piece is equal on all ranks, a block of a larger tensor, or one rank's own. Mirrors ddl_piece_kind."""
 
     REPLICATED, SHARD, OWN = range(3)
 
 
 @dataclasses.dataclass
 class Piece:
-    """As ddl_piece."""
+    """Describes a named tensor, or one block of it, in a part. The fields are those of ddl_piece."""
 
     name: str
     type: str
@@ -69,6 +69,7 @@ def set_pieces(part: PartWriter, section: int, pieces: Sequence[Piece]) -> None:
 
 
 def agree_on_fit(snapshots: Snapshots, misfit: str | None) -> None:
+    """Raises Error on all ranks if any rank passes a reason why its state does not fit. All ranks call it."""
     _check(library.ddl_snapshots_agree_on_fit(snapshots._handle, _encoded(misfit) if misfit else None))
 
 

@@ -183,11 +183,12 @@ class Batches(StandIn):
             warn(f"the data has changed since its state was saved: {self.mismatch}")
 
     def _end_pass(self, is_complete: bool) -> None:
+        """Ends the current pass and counts an epoch, unless the program only peeked at the first batch (a "look")."""
         ended, self._pass = self._pass, None
         if ended is None:
             return
         fetches = ended.fetches - (self._resumed["batch"] if self._resumed else 0)
-        # A resumed pass can be left after one batch in earnest, so it is a look only if the program has had one before.
+        # A resumed pass may really train on just one batch. It counts as a look only if the earlier run looked too.
         may_be_look = not self._resumed or self._looks < self._expected_looks
         is_look = not is_complete and (fetches == 0 or (fetches == 1 and may_be_look))
         if "sampler" in ended.start:
@@ -226,6 +227,6 @@ class Batches(StandIn):
 
 
 def _move_sampler(loader: Loader, current: Pass, batches: int | None) -> None:
-    """Does what advance() does, whether or not the program calls that too."""
+    """Moves ddlaunch's Sampler past `batches` of this pass (None: all), whether or not the program calls advance()."""
     if loader.sampler:
         loader.sampler.seek(resize.sampler_position(loader, current.start, current.layout, batches))

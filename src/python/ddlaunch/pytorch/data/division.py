@@ -71,11 +71,13 @@ class Division:
         return self.batch_sampler.batch_size * (1 if is_split else self.ranks)
 
     def knows_the_order(self) -> bool:
-        """torchdata may have drawn the order when the loader was made."""
+        """Whether the samples are divided among the ranks in an order that order() can predict.
+
+        torchdata may have drawn the order when the loader was made."""
         return self.is_by_rank and not (self.loader.is_of_torchdata and type(self.sampler) is RandomSampler)
 
     def order(self, starts_workers: bool) -> Order:
-        """Call this just before the pass's first fetch."""
+        """Predicts the order of this epoch's samples. Call it just before the pass's first fetch."""
         generator = torch.Generator()
         if isinstance(self.sampler, SequentialSampler) or not getattr(self.sampler, "shuffle", True):
             return Order(samples=self.samples, shuffle=None)
@@ -113,7 +115,7 @@ class Division:
 
 
 def _iterates_as(sampler: Any, module: str, name: str) -> bool:
-    """A subclass with its own __iter__() may have any order."""
+    """Whether the sampler uses the named class's __iter__(). A subclass that overrides it may have any order."""
     method = getattr(type(sampler), "__iter__", None)
     return (getattr(method, "__module__", ""), getattr(method, "__qualname__", "")) == (module, f"{name}.__iter__")
 

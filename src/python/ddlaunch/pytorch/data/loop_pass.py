@@ -17,7 +17,9 @@ from .start import Start
 
 
 def fixed_size_cause(data: Any) -> str | None:
-    """Data with a length can at least go on at the same share of its epoch."""
+    """Returns why the position loads only at this world size, or None.
+
+    Data with a length always loads, since it can at least continue at the same fraction of its epoch."""
     loader = Loader(data)
     return resize.obstacle(loader) if loader.length() is None else None
 
@@ -45,7 +47,7 @@ class LoopPass:
         return {"item": item, "after": self._pass.position()}
 
     def resume(self, saved: dict[str, Any], old_world_size: int, world_size: int) -> Iterator[Any]:
-        """Changes the random state."""
+        """Returns the remaining items of the saved pass, and sets `index`. Changes the global random state."""
         loader, current = self._loader, self._pass
         after = saved["after"] if "after" in saved else release_0_3.loop_position(loader, saved)
         before = after.copy()

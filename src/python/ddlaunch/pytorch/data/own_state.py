@@ -26,7 +26,7 @@ def keeper(loader: Loader) -> Any:
 
 
 def is_complete(loader: Loader) -> bool:
-    """False: a replay brings back more, and should be tried first."""
+    """Whether to rely on the loader's own state. False: a replay restores more, and should be tried first."""
     if loader.accelerate is not None:
         return True  # its ranks start a pass together, so one of them cannot give up a replay and start again
     if _has_shuffle_buffer(loader):
@@ -45,13 +45,17 @@ def load(loader: Loader, state: Any, is_prepared: bool = False) -> None:
 
 
 def end_pass(loader: Loader, state: Any) -> None:
-    """With a state from after the last batch, some loaders give an empty pass, and others begin the next epoch."""
+    """Lets a restored loader finish its pass, and loads `state` again if it yields a batch instead.
+
+    With a state from after the last batch, some loaders give an empty pass, and others begin the next epoch."""
     if list(itertools.islice(loader.outer, 1)):
         load(loader, state)
 
 
 def forget(loader: Loader) -> None:
-    """A stream of `datasets` would begin each later pass of the same epoch at the state that it has loaded."""
+    """Clears the loaded state of each stream of the `datasets` library.
+
+    A stream of `datasets` would begin each later pass of the same epoch at the state that it has loaded."""
     for stream in filter(is_of_datasets, loader.parts.values()):
         stream.load_state_dict(None)
 

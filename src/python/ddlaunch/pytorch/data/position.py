@@ -160,7 +160,7 @@ class Pass:
         return position
 
     def resume(self, position: Position) -> None:
-        """Changes the global random state."""
+        """Moves to `position`, by the loader's own state or by a replay. Changes the global random state."""
         self._saved, self.start = position, position["start"]
         self.layout = position.get("layout", Layout()).copy()
         if self._has_other_indices():

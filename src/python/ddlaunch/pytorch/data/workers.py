@@ -77,7 +77,9 @@ def _call_in_workers(loader: Loader, function: Callable[..., Any], arguments: li
 
 
 def _can_be_asked(loader: Loader) -> bool:
-    """The message makes a worker call its stream's __iter__(), which has no effect only if that is a generator."""
+    """Whether a _Call can be sent to the workers without disturbing the data.
+
+    The message makes a worker call its stream's __iter__(), which has no effect only if that is a generator."""
     if not loader.is_standard() or isinstance(loader.dataset, IterDataPipe):
         return False
     if loader.is_stream and not inspect.isgeneratorfunction(loader.dataset.__iter__):

@@ -232,9 +232,10 @@ class Loop:
             self._pending, self._saved, Progress.may_skip = None, {}, False
 
     def _assign_variables(self, start: Start) -> None:
-        """They are read anew for each load, since the program may have changed the last ones in place.
+        """Assigns the saved variables in the frames of the program's loops.
 
-        A new rank gets those of rank 0. But it keeps its own value where the last old rank had another."""
+        They are read anew for each load, since the program may have changed the last ones in place. A new rank gets
+        those of rank 0, but keeps its own value where rank 0 and the last old rank differed."""
         snapshot = start.snapshot
         saved = self._session.read_values(snapshot)["variables"]
         others = None
@@ -252,6 +253,7 @@ class Loop:
         return max(self._number, 0) if self._is_numbered and self._loader is None else self._counter.steps
 
     def _offer(self, data_position: Any) -> None:
+        """Takes a snapshot if the loop is between two steps and one is due."""
         self._session.refuse_uneven_steps("resumable()")
         if (self._counter.has_ended_a_step() or self._step < 0) and self._step_now() > self._step:
             self._step, self._items_without_step = self._step_now(), 0

@@ -19,12 +19,14 @@ class LostVariables:
         self._owner_ids: set[int] = set()  # of the loops' `self` objects, whose attributes are compared one by one
 
     def note_objects(self, statements: list[Statement]) -> None:
-        """Call it before the loop changes them."""
+        """Records the loops' objects for search() to compare. Call it before the loop changes them."""
         for statement in statements:
             statement.note_objects(lambda: self._restored_ids(statements))
 
     def search(self, statements: list[Statement]) -> None:
-        """Most objects that change in place are meters, which do not affect the training. So they get no warning."""
+        """Reports each changed variable that no snapshot restores, and adds it to `names`.
+
+        Most objects that change in place are meters, which do not affect the training. So they get no warning."""
         restored = self._restored_ids(statements)
         for statement in statements:
             for name in statement.left_out(self._is_forgotten, restored):

@@ -52,7 +52,9 @@ class StepCounter:
             engine.poll()
 
     def has_ended_a_step(self) -> bool:
-        """Once in each iteration. Between the micro-batches of a step, gradients would be lost."""
+        """Updates `steps`, and returns whether a step was made and no gradients are pending.
+
+        Call it once in each iteration. A snapshot between the micro-batches of a step would lose the gradients."""
         counters: list[Any] = [*self._engines, *self._optimizers]
         polled = [counter.poll() for counter in counters] or [(1, False)]
         steps = max(steps for steps, _ in polled)

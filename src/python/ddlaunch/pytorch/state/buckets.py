@@ -12,7 +12,7 @@ import torch
 
 
 class BucketOrder:
-    """Make it before the first backward pass. `order` is for the snapshot."""
+    """Records in `order` how the gradients arrive in the first backward pass. Create it before that pass."""
 
     def __init__(self, ddp: Any) -> None:
         self._ddp, self._parameters = ddp, [one for one in ddp.parameters() if one.requires_grad]
@@ -22,7 +22,7 @@ class BucketOrder:
                        for number, one in enumerate(self._parameters) if matters]
 
     def replay(self, order: list[int]) -> None:
-        """A backward pass without the model. All ranks call it; it leaves no gradients."""
+        """Feeds DDP dummy gradients in the saved order, and then clears them. All ranks call it."""
         if not self._hooks or self.order or len(order) != len(self._parameters):
             return
         ddp, module = self._ddp, self._ddp.module

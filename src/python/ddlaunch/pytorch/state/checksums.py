@@ -39,7 +39,9 @@ def memory_checksum(tensor: torch.Tensor) -> int:
 
 
 def box_checksum(tensor: torch.Tensor, box: Box) -> int:
-    """The checksums of a tensor's boxes add up to the same number modulo 2**64, however it is cut.
+    """Returns the checksum of one block of a larger tensor.
+
+    The checksums of a tensor's boxes add up to the same number modulo 2**64, however it is cut.
 
     Each element counts with a weight that depends on its index in the whole tensor."""
     if not tensor.numel():

@@ -16,7 +16,9 @@ _UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers"
 
 
 class Engine(Holder):
-    """The entry `module` has the parameters if all ranks have them whole, and `local` the rest of the module."""
+    """Holds an engine's module, optimizer, scheduler and counters.
+
+    The entry `module` has the parameters if all ranks have them whole, and `local` the rest of the module."""
 
     kind = "a DeepSpeed engine"
     section = Section.TRAINED

@@ -18,7 +18,7 @@ _PREPARED = ("_models", "_optimizers", "_schedulers", "_custom_objects")
 
 
 def find_holders(objects: dict[str, Any], world_size: int) -> list[Holder]:
-    """In the order in which they are captured and loaded: engines, models, optimizers, and then the rest."""
+    """Returns the holders in the order of capture and load: engines, models, optimizers, and then the rest."""
     named = [member for name, value in objects.items() for member in _members(name, value)]
     hidden = [member for name, value in named for member in _hidden_in(name, value)]
     found = _distinct(named + hidden)
@@ -40,7 +40,9 @@ def find_holders(objects: dict[str, Any], world_size: int) -> list[Holder]:
 
 
 def mark_trained(holders: list[Holder]) -> None:
-    """Call it after a capture. Without a named optimizer, whatever has gradients may be trained."""
+    """Sets `is_trained` on the models and tensors that a named optimizer updates.
+
+    Call it after a capture. Without a named optimizer, whatever has gradients may be trained."""
     optimized = {id(one) for holder in holders if isinstance(holder, Optimizer) for one in holder.parameters()}
     for holder in holders:
         if isinstance(holder, (Model, BareTensor)):
@@ -105,7 +107,7 @@ def _members(name: str, value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _hidden_in(name: str, value: Any) -> Iterator[tuple[str, Any]]:
-    """What Accelerate's save_state() would save too."""
+    """Yields the objects inside an Accelerator or its optimizer that Accelerate's save_state() would save."""
     is_accelerator = is_a(value, "accelerate", "Accelerator")
     if is_accelerator or is_a(value, "accelerate.optimizer", "AcceleratedOptimizer"):
         yield from _members(f"{name}.scaler", value.scaler)
@@ -114,7 +116,9 @@ def _hidden_in(name: str, value: Any) -> Iterator[tuple[str, Any]]:
 
 
 def _distinct(named: list[tuple[str, Any]]) -> list[tuple[str, Any]]:
-    """An object that is found twice keeps its first name. A model keeps its outermost wrapper."""
+    """Removes duplicates.
+
+    An object that is found twice keeps its first name. A model keeps its outermost wrapper."""
     by_core: dict[int, tuple[str, Any]] = {}
     for name, value in named:
         first_name, first = by_core.setdefault(id(core_of(value)), (name, value))

@@ -135,7 +135,7 @@ class _Pickler(pickle.Pickler):
         return _reduce_numpy(value)
 
     def _reduce_tensor(self, tensor: Any) -> Any:
-        """For a tensor inside another kind of object than a container, and for one that is no leaf."""
+        """Pickles a tensor that name_members() did not make a leaf, such as an attribute or a sparse tensor."""
         self._unnamed += 1
         path = self._paths.get(id(tensor)) or f"{self._state.holder.name_of(self._entry)}.{self._unnamed}"
         if name := self._state.add_leaf(path, self._entry, tensor):
@@ -162,7 +162,9 @@ class _Pickler(pickle.Pickler):
 
 
 def _reduce_numpy(value: Any) -> Any:
-    """NumPy's own pickles set an array's inner state, which no file should be able to do."""
+    """Pickles a NumPy value as a call into rebuilding.py. Returns NotImplemented for other values.
+
+    NumPy's own pickles set an array's inner state, which no file should be able to do."""
     numpy = sys.modules.get("numpy")
     if numpy is None:
         return NotImplemented

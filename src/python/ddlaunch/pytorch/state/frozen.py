@@ -17,7 +17,9 @@ from .tensors import is_dtensor
 
 
 class FrozenWeights:
-    """With sharded weights, the constructor and left_out() are collective."""
+    """Tracks which frozen weights still have their initial values.
+
+    With sharded weights, the constructor and left_out() are collective."""
 
     def __init__(self, states: list[FlatState], is_chosen: Callable[[str], bool], world_size: int) -> None:
         self._world_size = world_size

@@ -28,7 +28,7 @@ class InPlace(enum.Enum):
 
     ALWAYS = enum.auto()  # another shape or type is a misfit
     IF_IT_FITS = enum.auto()
-    # Only if the program had never replaced the tensor. Else its first value may be something else's, such as data.
+    # Only if the program had never replaced the tensor. Otherwise the initial one may alias, say, the data set.
     IF_NEVER_REPLACED = enum.auto()
 
 
@@ -48,7 +48,9 @@ class FirstTensor:
 
 
 class Holder:
-    """A state is a dict of entries. At another world size, each entry goes to new ranks as a whole or not at all."""
+    """The base class of the adapters that capture and load one kind of object.
+
+    A state is a dict of entries. At another world size, each entry goes to new ranks as a whole or not at all."""
 
     kind = "an object"  # snapshots hold this text, so that no state is loaded into another kind of holder
     section = Section.OBJECTS

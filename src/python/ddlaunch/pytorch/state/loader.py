@@ -19,7 +19,9 @@ ALLOWING = "torch.serialization.add_safe_globals() allows it"
 
 
 class RecordLoad:
-    """The constructor checks, and raises Misfit. The entries in `kept` stay as the program has them."""
+    """A planned load of one object, which read() carries out.
+
+    The constructor checks, and raises Misfit. The entries in `kept` stay as the program has them."""
 
     def __init__(self, snapshot: Snapshot, record: Record, state: FlatState, targets: Targets,
                  kept: Collection[str] = ()) -> None:

@@ -125,7 +125,7 @@ class Model(Holder):
         self.assumed, self._has_own_frozen_weights = (), True
 
     def _warn_of_lost_tensors(self, refused: dict[str, Any]) -> None:
-        """What load_state_dict() has no place for has come back only if state_dict() gives it without a copy."""
+        """Warns if load_state_dict() rejected a tensor, and the model's value differs from the saved one."""
         present = self.capture()
         for key, saved in refused.items():
             now = present.get(key)
@@ -145,7 +145,9 @@ class Model(Holder):
         return name in buffers and buffers[name] is None
 
     def _has_own_loading(self, key: str) -> bool:
-        """Such a module may adapt itself to what it loads, as lazy modules and observers do."""
+        """Whether the module that owns `key` is lazy, or is loaded by code from outside torch.nn.
+
+        Such a module may adapt itself to what it loads, as lazy modules and observers do."""
         owner = self._owner(key)
         if not isinstance(owner, torch.nn.Module):
             return False

@@ -36,7 +36,9 @@ _world_sizes: set[int] = set()  # at which this process has trained
 
 
 class NamedState:
-    """All ranks call attach(), take() and load() together.
+    """Saves and loads the state of a dict of named objects.
+
+    All ranks call attach(), take() and load() together.
 
         state = NamedState({"model": model, "optimizer": optimizer})
         snapshots = Snapshots(directory, any_world_size=state.fixed_size_cause is None)
@@ -99,7 +101,7 @@ class NamedState:
         return self._unnamed.values
 
     def attach(self, snapshots: Snapshots) -> None:
-        """Call it before Snapshots.resume()."""
+        """Binds the state to `snapshots`, and installs the optimizer hooks. Call it before Snapshots.resume()."""
         self._snapshots, self._overlap = snapshots, Overlap(snapshots)
         self._writer = StateWriter(self._overlap)
         use_pieces(snapshots)
@@ -112,7 +114,7 @@ class NamedState:
             self._overlap.watch(self.models, self.optimizers)
 
     def settle(self) -> None:
-        """Call it before each Snapshots.due()."""
+        """Waits for the last snapshot's background copy. Call it before each Snapshots.due()."""
         self._overlap.settle()
 
     def take(self, step: int, own: dict[str, Any] | None = None, replicated: dict[str, Any] | None = None,
@@ -143,7 +145,9 @@ class NamedState:
         return read_state(snapshot.own, self.device, on_host=lambda part: part["state"])
 
     def load(self, snapshot: Snapshot) -> None:
-        """Raises Error on all ranks, and changes nothing, if the state of any rank does not fit."""
+        """Loads the snapshot into the named objects.
+
+        Raises Error on all ranks, and changes nothing, if the state of any rank does not fit."""
         if not snapshot.has_pieces:
             self._refuse_unasked_pickles()
             self._unnamed.load(snapshot, self.device, self._rank)
@@ -231,7 +235,9 @@ class NamedState:
 
 
 def _note_first_state(state: FlatState, unpickles_anything: bool) -> None:
-    """A restarted program will have this state again, so its classes are those that a load can count on."""
+    """Records the initial tensors in the holder, and permits loading the classes that the initial state contains.
+
+    A restarted program will have this state again, so its classes are those that a load can count on."""
     holder = state.holder
     holder.permits = Permits(unpickles_anything or holder.permits.allows_anything, state.named_globals())
     holder.first_tensors = {name: FirstTensor(leaf.local.data_ptr(), torch.Size(leaf.value.shape), leaf.local.dtype)

@@ -20,7 +20,9 @@ def unwrapped(optimizer: Any) -> Any:
 
 
 class Optimizer(Holder):
-    """The models are captured first. Only PyTorch's own optimizers are known to do the same on each rank.
+    """Holds an optimizer's state, keyed by the names that the models give to its parameters.
+
+    The models are captured first. Only PyTorch's own optimizers are known to do the same on each rank.
 
     The layout has the names of each group's parameters. A state_dict() of another form is one entry, without one."""
 
@@ -152,7 +154,9 @@ class _Disposable(dict):
 
 
 def load_without_copies(optimizer: Any, state: dict[str, Any]) -> None:
-    """The optimizer keeps the given tensors, whose addresses a CUDA graph may know, with their types."""
+    """Calls load_state_dict(), and prevents or undoes its copies and casts.
+
+    The optimizer keeps the given tensors, whose addresses a CUDA graph may know, with their types."""
     with getattr(torch.optim, "preserve_state_dtype_on_load", contextlib.nullcontext)():
         optimizer.load_state_dict(_Disposable(state))
     parameters = []
@@ -174,7 +178,9 @@ def _undo_copies(loaded: Any, saved: Any, only_casts: bool) -> None:
 
 
 def _ignore_repeated_group(optimizer: Any, parameters: list[Any]) -> None:
-    """The top of a resumed epoch runs again. If it adds this group once more, PyTorch would raise an error."""
+    """Patches add_param_group() to ignore a group that the load has already added.
+
+    The top of a resumed epoch runs again. If it adds this group once more, PyTorch would raise an error."""
     add, restored = optimizer.add_param_group, set(map(id, parameters))
 
     def add_param_group(param_group: dict[str, Any]) -> None:

@@ -72,7 +72,7 @@ class Overlap:
         self._guards: list[StateGuard] = []
 
     def watch(self, models: list[Any], optimizers: list[Any]) -> None:
-        """Until this is called, all state is copied at once."""
+        """Hooks the optimizers' steps to allow background copies. Until then, all state is copied at once."""
         self._models = models
         for optimizer in map(_innermost, optimizers):
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
@@ -146,7 +146,9 @@ class Overlap:
         self._models, self._stepping = [], {}
 
     def _before_step(self, optimizer: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
-        """PyTorch's optimisers call a closure before they change anything. Lightning computes the step in one."""
+        """Waits for the copy before the optimizer changes anything, after the step's closure if possible.
+
+        PyTorch's optimisers call a closure before they change anything. Lightning computes the step in one."""
         if _is_compiling():
             self._is_step_compiled = True
             return None

@@ -25,9 +25,10 @@ _SIZES = struct.Struct("<QQ")
 
 def write_state(part: PartWriter, state: Any,
                 write_memory: Callable[[list[tuple[int, int]]], None] | None = None) -> None:
-    """Once for a part. Equal states give equal bytes in the replicated part, which nodes compare.
+    """Writes `state` into the part. Call it only once for each part.
 
-    `write_memory` appends the tensors' memory in place of the part's method."""
+    Equal states give equal bytes in the replicated part, which nodes compare. If given, `write_memory` appends the
+    tensors' memory in place of the part's method."""
     with torch.no_grad():
         try:
             pickler = _Pickler(state, without_memo=part._part == REPLICATED)

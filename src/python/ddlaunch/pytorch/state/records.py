@@ -50,7 +50,7 @@ class SavedTensor:
     checksum: int | None  # of a frozen tensor, which has no piece
 
     def is_consistent(self) -> bool:
-        """If not, the piece could be larger than the memory that is chosen for it."""
+        """Whether shape, order and distribution agree. If not, a load could overrun the tensor's memory."""
         if self.distribution and self.kind != Kind.OWN and self.distribution["shape"] != self.shape:
             return False
         return sorted(self.order) == list(range(len(self.shape)))
@@ -95,7 +95,7 @@ class Record:
 
 
 def read_records(snapshot: Snapshot, owner: int) -> dict[str, Record]:
-    """By the objects' names."""
+    """Returns the records that the rank `owner` saved, by object name."""
     data, records = load_bytes(snapshot, owner, _PREFIX), {}
     for key in sorted(data):
         what, _, name = key.partition(".")

@@ -35,7 +35,9 @@ class Entry:
 
 
 class Resizing:
-    """The constructor is collective. `own` then has the entries that no other rank gets."""
+    """Compares the ranks' entries to find those that belong to one rank only.
+
+    The constructor is collective. `own` then has the entries that no other rank gets."""
 
     def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, Record]], states: list[FlatState],
                  rank: int, world_size: int, is_survivor: bool) -> None:

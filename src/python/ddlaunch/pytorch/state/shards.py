@@ -18,7 +18,9 @@ class Box:
 
 
 def box_of(tensor: Any) -> Box | None:
-    """None if the DTensor's shard is no box of its values, or has another size than its placements say."""
+    """Returns the offsets and the shape of this rank's shard within the whole tensor.
+
+    None if the DTensor's shard is no box of its values, or has another size than its placements say."""
     box, local = box_in(tensor.shape, tensor.device_mesh, tensor.placements), local_of(tensor)
     if box is None or not has_own_memory(local):
         return None
@@ -27,7 +29,9 @@ def box_of(tensor: Any) -> Box | None:
 
 
 def box_in(shape: Sequence[int], mesh: Any, placements: Sequence[Any]) -> Box | None:
-    """Each cut is that of torch.chunk, so the last shards may be short or empty."""
+    """Returns the block that these placements give to this rank, or None if they give it no single block.
+
+    Each cut is that of torch.chunk, so the last shards may be short or empty."""
     coordinate, cuts = mesh.get_coordinate(), _cuts_by_axis(len(shape), mesh, placements)
     if coordinate is None or cuts is None:
         return None
@@ -80,7 +84,7 @@ def _plain_placement(placement: Any) -> list[Any]:
 
 
 def placements_in(distribution: dict[str, Any]) -> list[Any] | None:
-    """None if one is of a kind that cannot be made again."""
+    """Rebuilds the placements that distribution_of() saved. Returns None if one has an unknown type."""
     from torch.distributed.tensor import placement_types
     placements = distribution["placements"]
     if any(kind not in ("Replicate", "Shard", "_StridedShard", "Partial") for kind, _ in placements):
@@ -89,7 +93,9 @@ def placements_in(distribution: dict[str, Any]) -> list[Any] | None:
 
 
 def wrap_shard(local: torch.Tensor, mesh: Any, placements: Any, shape: Sequence[int], stride: Any = None) -> Any:
-    """DTensor.from_local() would move a shard that is offloaded to the host. It leaves a meta tensor alone."""
+    """Returns a DTensor around `local`, without copying or moving it.
+
+    DTensor.from_local() would move a shard that is offloaded to the host. It leaves a meta tensor alone."""
     from torch.distributed.tensor import DTensor
     stand_in = torch.empty(local.shape, dtype=local.dtype, device="meta")
     described = DTensor.from_local(stand_in, mesh, placements, run_check=False, shape=torch.Size(shape),

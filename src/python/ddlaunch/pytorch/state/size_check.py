@@ -19,7 +19,7 @@ _SLOTS = 61  # the ranks may have named different objects, so a checksum's place
 
 
 def cause_in(states: list[FlatState]) -> str | None:
-    """What this rank can see alone."""
+    """Returns why this rank's state loads only at the present world size, or None. It asks no other rank."""
     for state in states:
         if state.holder.fixed_size_cause:
             return state.holder.fixed_size_cause
@@ -31,7 +31,9 @@ def cause_in(states: list[FlatState]) -> str | None:
 
 
 class SizeCheck:
-    """The constructor and before_snapshot() are collective. `cause` is then the same on all ranks."""
+    """Keeps in `cause` the reason why the world size must not change, or None.
+
+    The constructor and before_snapshot() are collective. `cause` is then the same on all ranks."""
 
     def __init__(self, states: list[FlatState], cause: str | None, rank: int, world_size: int) -> None:
         self._rank, self._world_size, self._snapshots = rank, world_size, 0

@@ -24,7 +24,7 @@ class Target:
 
 
 class Targets:
-    """For one load of all objects. It raises Misfit, and changes no tensor."""
+    """Chooses the destination of each tensor in one load. It may raise Misfit, and changes no tensor."""
 
     def __init__(self, states: list[FlatState], device: torch.device | None, frozen: dict[str, int]) -> None:
         self._device, self._frozen = device, frozen
@@ -90,7 +90,9 @@ class Targets:
         return Target(leaf.value, leaf.local, box_of(leaf.value) if is_shard else None)
 
     def _allocate(self, saved: SavedTensor, like: Any) -> Target:
-        """`like` is the program's tensor of that name, or the parameter that the tensor belongs to, or None."""
+        """Creates a new tensor or array for the saved values.
+
+        `like` is the program's tensor of that name, or the parameter that the tensor belongs to, or None."""
         placing = self._placing(saved, like)
         box = box_in(saved.shape, *placing) if placing else None
         if placing and not box:
@@ -141,7 +143,7 @@ def empty_like(saved: SavedTensor, shape: Sequence[int], device: torch.device | 
 
 
 def _check_first_shape(saved: SavedTensor, holder: Holder) -> None:
-    """A tensor may grow during a training. If it had not, and now begins with another shape, that is a misfit."""
+    """Raises Misfit if a tensor kept its initial shape and type until the snapshot, but now starts with others."""
     first = holder.first_tensors.get(saved.name)
     if first and saved.has_first_shape and holder.in_place(saved.entry) is InPlace.IF_NEVER_REPLACED:
         difference = _other_shape(saved, first.shape, first.dtype)

@@ -1,4 +1,4 @@
-"""Writes flat states into a snapshot. Describing a tensor costs far more than seeing that it is as it was."""
+"""Writes flat states into a snapshot. Tensor descriptions are cached, since making them is slow."""
 from __future__ import annotations
 
 import dataclasses
@@ -130,7 +130,7 @@ def _describe(holder: Holder, leaf: Leaf, dense: torch.Tensor, box: Box | None) 
 
 
 class StateWriter:
-    """For all snapshots of one training."""
+    """Writes one training's snapshots, and reuses a section's layout while its tensors' descriptions stay the same."""
 
     def __init__(self, overlap: Overlap) -> None:
         self._overlap = overlap

@@ -13,8 +13,9 @@ from ..state import NamedState, is_a
 
 
 class _BareLoader:
-    """Tells of torchdata's StatefulDataLoader what Batches tells of itself. That loader draws a seed from the global
-    generator for each iterator, also for one that continues a pass."""
+    """Gives torchdata's StatefulDataLoader the attributes of Batches that Loaders uses.
+
+    That loader draws a seed from the global generator for each iterator, even for one that continues a pass."""
 
     mismatch = ""
     on_continue: Callable[[], None] | None = None
@@ -41,7 +42,9 @@ class _BareLoader:
 
 
 class Loaders:
-    """The code between a Training and the inner loop runs again after a resume, and may draw random numbers. So the
+    """Detects the last batch of an epoch, and the moment at which a resumed loader continues.
+
+    The code between a Training and the inner loop runs again after a resume, and may draw random numbers. So the
     random state is restored once more when the first loader goes on."""
 
     def __init__(self, objects: dict[str, Any], state: NamedState, check: ResumeCheck) -> None:
@@ -65,7 +68,7 @@ class Loaders:
             self._restorers.append(functools.partial(random_state.set_state, generator, state))
 
     def compare_lengths(self) -> None:
-        """All ranks call it. They must agree on the steps at which an epoch ends."""
+        """Finds the loaders of equal length on all ranks; only those may put off a snapshot. All ranks call it."""
         is_on_all_ranks = _is_equal_on_all_ranks(len(self._batches))
         for batches in self._batches if is_on_all_ranks else ():
             if _is_equal_on_all_ranks(_length(batches)):

@@ -100,9 +100,10 @@ class NamedLoop:
             atexit.unregister(self._say_that_snapshots_stay)
 
     def _choose(self, own_step: int | None) -> Start | None:
-        """Without `own_step`, only the optimizer's count shows that the program has loaded a checkpoint.
+        """Returns the snapshot to load, or None if there is none or the program's own checkpoint is newer.
 
-        Under run_elastic it does not, since a survivor's optimizer has made steps too."""
+        Without `own_step`, the optimizer's step count stands for the checkpoint's step. Under run_elastic that count is
+        ignored, since a surviving process has made steps without loading a checkpoint."""
         session = self._session
         if own_step is not None or isinstance(self._options.place, Round):
             return session.find(own_step or 0)
@@ -119,7 +120,9 @@ class NamedLoop:
         return start
 
     def _prepare_for_survivors(self, start: Start | None, step: int) -> None:
-        """Objects may outlive a round. So each later round needs a snapshot, and drops a broken step's gradients."""
+        """Clears an interrupted step's gradients after a load, or else takes an initial snapshot.
+
+        Under run_elastic, objects may outlive a round, so the next round needs a snapshot to reset them from."""
         if start:
             for model in self._session.state.models:
                 model.zero_grad()

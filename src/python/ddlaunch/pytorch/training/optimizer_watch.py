@@ -21,7 +21,7 @@ def parameters_of(optimizer: Any) -> Iterator[Any]:
 
 
 def steps_made(optimizer: Any) -> int:
-    """As the optimizer's state counts them. Plain SGD counts none."""
+    """Returns the step count in the optimizer's state, or 0 if it has none, as with plain SGD."""
     local = getattr(optimizer, "optim", optimizer)  # ZeroRedundancyOptimizer has its shard there
     states = (state for state in local.state.values() if isinstance(state, dict))
     count = next((state["step"] for state in states if "step" in state), 0)
@@ -83,7 +83,9 @@ class OptimizerWatch:
             self._hooks.pop().remove()
 
     def _may_have_accumulated(self) -> bool:
-        """A backward pass that adds to a gradient raises its version, and the replay of a graph does not."""
+        """Whether a backward pass may have added to the gradients since the last poll().
+
+        A backward pass that adds to a gradient raises its version, and the replay of a graph does not."""
         parameters = [one for optimizer in self.optimizers for one in parameters_of(optimizer)]
         versions = [one.grad._version for one in parameters if one.grad is not None]
         before, self._gradient_version = self._gradient_version, sum(versions) if versions else None

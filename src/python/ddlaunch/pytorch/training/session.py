@@ -57,14 +57,18 @@ class Start:
 
 
 def say_that_snapshots_stay(directory: str) -> None:
-    """A break and sys.exit() may mean the end of the training, or only the end of this job's time."""
+    """Tells the user that the snapshots of an unfinished loop are kept.
+
+    A break and sys.exit() may mean the end of the training, or only the end of this job's time."""
     if not hasattr(sys, "last_value"):  # after an exception the job's report says more
         say(f"the loop was left before its end, so its snapshots stay in {directory}, and the same command goes on "
             "from them; --resume=never starts anew")
 
 
 class Session:
-    """`model` is the text by which a launch tells this training's model from others."""
+    """Opens a training's snapshots, and connects them to its state and to the check of a resume.
+
+    `model` is the text by which a launch tells this training's model from others."""
 
     def __init__(self, state: NamedState, options: Options, model: str, checks_random_state: bool = False) -> None:
         self.state = state
@@ -95,7 +99,7 @@ class Session:
         return self.state.own_values(snapshot, self.rank if self.rank < snapshot.world_size else 0)
 
     def accept(self, start: Start) -> None:
-        """The training goes on from there, so its next steps are compared with the earlier ones."""
+        """Starts the check of a resume from `start`, and warns if the snapshot overrides a new learning rate."""
         self.check.on_resume(start.snapshot, start.values.get("lost", ()))
         if start.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
             warn_of_overruled_rates(start.values.get("rates"), configured_rates(self.state.optimizers))
@@ -120,7 +124,9 @@ class Session:
         self.check.begin_step()
 
     def take(self, step: int, values: dict[str, Any], expects_step: bool) -> None:
-        """With `expects_step`, the copy and a planned stop may both wait until the optimizer's next step."""
+        """Takes a snapshot of the named state, `values`, the random state and the learning rates.
+
+        With `expects_step`, the copy and a planned stop may both wait until the optimizer's next step."""
         if expects_step:
             self.snapshots._delay_stop()
         own = {**values, "random": random_state.capture(self.state.device),

@@ -45,7 +45,7 @@ class StepWatch:
         self._inputs: dict[str, list[Any]] | None = None  # None: no step is being watched
 
     def begin(self, ends_at_optimizer: bool) -> None:
-        """At the start of each step."""
+        """Starts observing a step, if the check wants it. Call it at the start of each step."""
         self.cancel()
         if not self._check.is_watched:
             return
@@ -81,7 +81,7 @@ class StepWatch:
         self._snapshots._allow_stop()
 
     def _random_checksum(self) -> int | None:
-        """Of the generator from which the model's dropout draws."""
+        """Returns a checksum of the generator that the model's dropout uses, or None if it is not checked."""
         device = self._state.device
         if not self._checks_random_state or (device and device.type != "cuda"):
             return None
