@@ -29,8 +29,11 @@ cmake_prefix_path = _installed_prefix()  # for CMAKE_PREFIX_PATH, and after `pip
 
 
 def __getattr__(name: str) -> type:
-    """Batches needs PyTorch. So it is imported at its first use, and is not in __all__."""
-    if name != "Batches":
-        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from .pytorch.data.batches import Batches
-    return Batches
+    """These classes need PyTorch. So they are imported at their first use, and are not in __all__."""
+    if name == "Batches":
+        from .pytorch.data.batches import Batches
+        return Batches
+    if name == "PersistentWorkers":
+        from .pytorch.data.persistent import PersistentWorkers
+        return PersistentWorkers
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

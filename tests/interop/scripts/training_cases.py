@@ -76,6 +76,27 @@ def a_look_at_the_first_batch_is_no_epoch(model, optimizer):
     training.finish()
 
 
+@exact(4)
+def validation_with_persistent_workers(model, optimizer, is_named=True):
+    loader = DataLoader(ROWS, 4, shuffle=True, num_workers=1, persistent_workers=True)
+    training = Training("", model=model, optimizer=optimizer,
+                        validation=ddlaunch.PersistentWorkers(loader if is_named else None))
+    for step in range(training.step, 3):
+        if step > 0:
+            note(model, [batch.tolist() for batch in loader])
+        train(model, optimizer, torch.rand(2, 2))
+        training.step_done()
+    training.finish()
+
+
+@case
+def unnamed_persistent_workers_get_a_line():
+    loop = functools.partial(validation_with_persistent_workers, is_named=False)
+    expected, snapshots, said = run(loop)
+    assert "a loader of Tensor has persistent workers" in said, said
+    assert run(loop, snapshots[1])[0][-1] != expected[-1]
+
+
 @exact(3)
 def epochs_of_one_step(model, optimizer):
     batches = Batches([ROWS])

@@ -2,13 +2,15 @@
 from __future__ import annotations
 
 import functools
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 from ..._collectives import all_reduce
+from ..._lines import say
 from ..check import ResumeCheck
 from ..data import random_state
 from ..data.batches import Batches
+from ..data.persistent import PersistentWorkers, find_unnamed
 from ..state import NamedState, is_a
 
 
@@ -58,6 +60,7 @@ class Loaders:
         self._first: Any = None  # the first to go on; it does so again if the program has only looked at a batch
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
+        _mention_unnamed_workers(named)
 
     def on_loaded(self) -> None:
         for loader in self._bare:
@@ -91,6 +94,15 @@ class Loaders:
                 restore()
         if batches.mismatch:
             self._check.on_replay_mismatch(batches.mismatch, is_lasting=True)
+
+
+def _mention_unnamed_workers(named: Iterable[Any]) -> None:
+    """The check of a resume would miss their effect, which begins only with their next pass."""
+    loaders = [one.loader for one in named if isinstance(one, (Batches, PersistentWorkers))]
+    loaders += [one for one in named if is_a(one, "torch.utils.data", "DataLoader")]
+    for kind in sorted({type(one.dataset).__name__ for one in find_unnamed(loaders)}):
+        say(f"a loader of {kind} has persistent workers and is not named, so its first pass after a resume can shift "
+            "the training's random numbers; if it only evaluates, give Training ddlaunch.PersistentWorkers(loader)")
 
 
 def _flattened(value: Any, depth: int = 4) -> Iterator[Any]:

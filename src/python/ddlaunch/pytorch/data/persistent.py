@@ -1,0 +1,66 @@
+"""ddlaunch.PersistentWorkers: keeps a validation loader from shifting the training's random numbers after a resume.
+
+A DataLoader draws a seed from the global generator whenever it starts its workers. Persistent workers start only in
+the first pass of a process, so a resumed training would draw one number more than an undisturbed one.
+"""
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+from torch.utils.data import DataLoader
+
+from . import random_state, workers
+from .loader import Loader
+
+
+class PersistentWorkers:
+    """The state of a loader that does not train: whether its workers run, and its generators.
+
+        training = ddlaunch.Training("run", model=model, validation=ddlaunch.PersistentWorkers(validation_loader))
+
+    The program goes on using the loader itself. It may also be None, or have no persistent workers.
+    """
+
+    def __init__(self, loader: Any) -> None:
+        self.loader = loader
+
+    def state_dict(self) -> dict[str, Any]:
+        loader = Loader(self.loader)
+        return {"are_running": workers.are_running(loader), "generators": loader.generators.capture()}
+
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        self.load_resized(state)
+        Loader(self.loader).generators.restore(state["generators"])
+
+    def load_resized(self, state: dict[str, Any]) -> None:
+        """Only starts the workers, since the generators in this state are rank 0's."""
+        base = Loader(self.loader).base
+        if state["are_running"] and _has_unstarted_workers(base):
+            with random_state.preserved():
+                iter(base)
+
+
+def find_unnamed(named_loaders: Iterable[Any]) -> Iterator[Any]:
+    """Yields this process's other loaders that have yet to draw the seed of persistent workers.
+
+    Loaders are told apart by their data sets, because Accelerate and Fabric leave the program's originals unused."""
+    named = {id(Loader(one).dataset) for one in named_loaders}
+    classes = set(_with_subclasses(DataLoader))
+    for one in gc.get_referrers(*classes):  # an instance refers to its class
+        if type(one) in classes and _has_unstarted_workers(one):
+            draws_globally = getattr(one, "generator", None) is None
+            if draws_globally and id(one.dataset) not in named:
+                yield one
+
+
+def _has_unstarted_workers(base: Any) -> bool:
+    attributes = getattr(base, "__dict__", {})
+    return attributes.get("persistent_workers", False) and attributes.get("_iterator") is None
+
+
+def _with_subclasses(root: type[Any]) -> Iterator[type]:
+    yield root
+    for subclass in root.__subclasses__():
+        yield from _with_subclasses(subclass)
