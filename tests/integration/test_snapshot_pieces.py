@@ -1,11 +1,12 @@
 """Snapshots of named pieces at other world sizes and on other meshes: where the ranges come from, and what fails."""
 import pytest
 from harness.repeats import in_release
+from harness.simulated_gpu import on_nccl
 from harness.snapshots import coordinator, damage, found, memory_files, parts_on_disk
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
 
-IMPORT = "from piece_probe import PieceProbe\n"
+IMPORT = "from piece_probe import DeviceProbe, PieceProbe\n"
 HOLDING = IMPORT + "probe = PieceProbe()\nassert probe.resume() or probe.take_all(2)\nprobe.idle()"
 
 
@@ -28,6 +29,17 @@ def test_files_load_at_any_size_and_on_any_mesh(probes, ddlaunch, run):
     assert "intact" in run([ddlaunch, "snapshots", "verify", probes.directory]).expect(0).out
     for ranks, column_shards in [(4, 2), (4, 1), (1, 1), (3, 3), (5, 1)]:
         assert load(probes, ranks, f"column_shards={column_shards}") == {("disk", 2)}
+
+
+@on_nccl("installed")
+def test_rows_and_columns_load_into_a_device_with_few_copies(probes, gpus):
+    save(probes, 2, 3, "rows=100")
+    for column_shards in (1, 2):
+        script = IMPORT + f"DeviceProbe(rows=100, column_shards={column_shards}).resume()"
+        probes.launch(script, env=gpus.environment()).expect(0, 60)
+        notes = probes.log.lines("resumed")
+        assert found(notes) == {("disk", 2)}
+        assert 3 <= gpus.copy_calls()[notes[0]["pid"]].count("to_device") < 30
 
 
 def test_a_damaged_file_leads_to_the_older_snapshot_without_a_restart(probes):

@@ -26,6 +26,10 @@ struct PartStretch {
     char* target = nullptr;
 };
 
+inline void fill_host_memory(char* target, std::string_view bytes) {
+    bytes.copy(target, bytes.size());
+}
+
 class PartReader {
 public:
     using Fill = std::function<void(char* target, std::string_view bytes)>;

@@ -13,10 +13,6 @@ namespace {
 constexpr std::size_t kMaxStretchesAtOnce = std::size_t{1} << 18U;
 constexpr std::uint64_t kHostSlabBytes = std::uint64_t{32} << 20U;
 
-void fill_host_memory(char* target, std::string_view bytes) {
-    bytes.copy(target, bytes.size());
-}
-
 bool is_one_run_per_source(const Piece& wanted, const std::vector<PieceSource>& sources) {
     return std::ranges::all_of(sources, [&wanted](const PieceSource& source) {
         return run_length(source.region, source.stored->layout(), wanted.layout()) == source.region.elements();

@@ -2,41 +2,14 @@
 
 #include <algorithm>
 #include <bit>
-#include <cmath>
 #include <span>
-#include <utility>
 
 namespace ddl::worker {
 namespace {
 
 constexpr std::size_t kShardsToLearnFrom = 16;
-
-using BoxShift = std::vector<double>;  // by axis
-
-// Going on by so many ranks has moved the box by that shift.
-struct MeshStep {
-    std::int64_t ranks = 0;
-    BoxShift shift;
-};
-
-// Returns how many boxes of this size lie between the element and the box, once that is shifted `times` times.
-double distance_to_element(const Extents& element, const Box& box, const BoxShift& shift = {}, double times = 0) {
-    double distance = 0;
-    for (std::size_t axis = 0; axis < element.size(); ++axis) {
-        const double first = static_cast<double>(box.offsets[axis]) + (shift.empty() ? 0 : times * shift[axis]);
-        const double place = static_cast<double>(element[axis]) - first;
-        distance += std::abs(std::floor(place / static_cast<double>(box.shape[axis])));
-    }
-    return distance;
-}
-
-BoxShift shift_between(const Box& from, const Box& to) {
-    BoxShift shift;
-    for (std::size_t axis = 0; axis < from.offsets.size(); ++axis) {
-        shift.push_back(static_cast<double>(to.offsets[axis]) - static_cast<double>(from.offsets[axis]));
-    }
-    return shift;
-}
+// A search that has seen so many shards needs most of the others too, or they follow no mesh.
+constexpr std::size_t kMaxShardsToExtrapolate = 256;
 
 }  // namespace
 
@@ -57,12 +30,13 @@ ShardSearch::Rank ShardSearch::next_rank(const Extents& element) {
     if (shards_.empty()) {
         return look_for_any_shard();
     }
-    for (SeenShard& shard : shards_) {
-        shard.distance = distance_to_element(element, *shard.box);
+    if (shards_.size() == 1 || shards_.size() > kMaxShardsToExtrapolate) {
+        return nearest_unread(shards_.front().rank);
     }
-    std::ranges::stable_sort(shards_, {}, &SeenShard::distance);
+    std::ranges::stable_sort(shards_, {},
+                             [&element](const SeenShard& shard) { return distance_in_boxes(*shard.box, element); });
     const Rank likely = extrapolate(element);
-    return likely ? likely : neighbour_of(shards_.front().rank);
+    return likely ? likely : nearest_unread(shards_.front().rank);
 }
 
 ShardSearch::Rank ShardSearch::if_unread(std::int64_t rank) const {
@@ -75,60 +49,39 @@ ShardSearch::Rank ShardSearch::unread_around(std::int64_t rank, std::int64_t dis
     return above ? above : if_unread(rank - distance);
 }
 
-// Neighbours on a mesh are a divisor of the world size apart.
-std::vector<std::int64_t> ShardSearch::mesh_strides() const {
-    std::vector<std::int64_t> strides;
-    for (std::int64_t stride = 1; stride <= std::ssize(is_read_); ++stride) {
-        if (std::ssize(is_read_) % stride == 0) {
-            strides.push_back(stride);
+// Returns the divisors of the world size in ascending order.
+std::vector<std::int64_t> ShardSearch::mesh_sizes() const {
+    std::vector<std::int64_t> sizes;
+    for (std::int64_t size = 1; size <= std::ssize(is_read_); ++size) {
+        if (std::ssize(is_read_) % size == 0) {
+            sizes.push_back(size);
         }
     }
-    return strides;
+    return sizes;
 }
 
-// Repeats a step between two known shards, starting from the closest shard, and takes the result that comes closest.
+// Of the meshes that fit equally well, the simplest comes first.
 ShardSearch::Rank ShardSearch::extrapolate(const Extents& element) const {
-    const SeenShard& closest = shards_.front();
-    const auto known = std::span(shards_).first(std::min(shards_.size(), kShardsToLearnFrom));
-    std::vector<MeshStep> steps;
-    for (const SeenShard& from : known) {
-        for (const SeenShard& to : known) {
-            if (from.rank < to.rank) {
-                steps.push_back({to.rank - from.rank, shift_between(*from.box, *to.box)});
+    const auto closest = std::span(shards_).first(std::min(shards_.size(), kShardsToLearnFrom));
+    const std::vector<std::int64_t> sizes = mesh_sizes();
+    std::vector<MeshFit> meshes;
+    for (const std::int64_t inner_size : sizes) {
+        for (auto group_size = sizes.rbegin(); *group_size > inner_size; ++group_size) {
+            if (*group_size % inner_size == 0) {
+                meshes.emplace_back(*group_size, inner_size, closest);
             }
         }
     }
-    for (std::size_t axis = 0; known.size() == 1 && axis < element.size(); ++axis) {
-        steps.push_back({1, BoxShift(element.size())});  // most often the next rank has the next box
-        steps.back().shift[axis] = static_cast<double>(closest.box->shape[axis]);
-    }
-    Rank best;
-    std::pair<double, std::int64_t> best_cost{closest.distance, 0};
-    for (const MeshStep& step : steps) {
-        for (std::size_t axis = 0; axis < element.size(); ++axis) {
-            const double centre = static_cast<double>(closest.box->offsets[axis] + closest.box->end(axis) - 1) / 2;
-            const double gap = static_cast<double>(element[axis]) - centre;
-            const double times = step.shift[axis] == 0 ? 0 : std::round(gap / step.shift[axis]);
-            if (std::abs(times) >= static_cast<double>(is_read_.size())) {
-                continue;
-            }
-            const Rank rank = if_unread(closest.rank + static_cast<std::int64_t>(times) * step.ranks);
-            const std::pair cost{distance_to_element(element, *closest.box, step.shift, times), step.ranks};
-            if (rank && cost < best_cost) {
-                best = rank;
-                best_cost = cost;
-            }
+    std::ranges::stable_sort(meshes, {}, &MeshFit::error);
+    for (const MeshFit& mesh : meshes) {
+        if (const Rank rank = if_unread(mesh.closest_rank(element, is_read_))) {
+            return rank;
         }
     }
-    return best;
+    return std::nullopt;
 }
 
-ShardSearch::Rank ShardSearch::neighbour_of(std::int64_t rank) const {
-    for (const std::int64_t stride : mesh_strides()) {
-        if (const Rank found = unread_around(rank, stride)) {
-            return found;
-        }
-    }
+ShardSearch::Rank ShardSearch::nearest_unread(std::int64_t rank) const {
     for (std::int64_t distance = 1; distance < std::ssize(is_read_); ++distance) {
         if (const Rank found = unread_around(rank, distance)) {
             return found;
@@ -141,7 +94,7 @@ ShardSearch::Rank ShardSearch::neighbour_of(std::int64_t rank) const {
 // belongs to another stage of a pipeline, which ever finer samples of the ranks find.
 ShardSearch::Rank ShardSearch::look_for_any_shard() const {
     if (empty_rank_) {
-        const std::vector<std::int64_t> sizes = mesh_strides();
+        const std::vector<std::int64_t> sizes = mesh_sizes();
         for (auto size = sizes.rbegin(); size != sizes.rend(); ++size) {
             if (const Rank first = if_unread(*empty_rank_ - *empty_rank_ % *size)) {
                 return first;

@@ -1,14 +1,14 @@
 // Chooses which rank's table to read next in the search for an element of one tensor.
 //
-// Pure, and used by PieceFinder. On a mesh, ranks that are equally far apart have boxes that are equally far apart, so
-// the search extrapolates from the boxes that it has seen. That only orders the search: it names every rank in the end.
+// Pure, and used by PieceFinder. It asks the meshes that best explain the boxes seen so far. That only orders
+// the search: it names every rank in the end.
 #pragma once
 
 #include <cstdint>
 #include <optional>
 #include <vector>
 
-#include "worker/pieces/box.hpp"
+#include "worker/pieces/mesh_fit.hpp"
 
 namespace ddl::worker {
 
@@ -23,17 +23,12 @@ public:
 
 private:
     using Rank = std::optional<std::uint64_t>;
-    struct SeenShard {
-        std::int64_t rank = 0;
-        const Box* box = nullptr;
-        double distance = 0;  // from the element
-    };
 
     [[nodiscard]] Rank if_unread(std::int64_t rank) const;
     [[nodiscard]] Rank unread_around(std::int64_t rank, std::int64_t distance) const;
-    [[nodiscard]] std::vector<std::int64_t> mesh_strides() const;
+    [[nodiscard]] std::vector<std::int64_t> mesh_sizes() const;
     [[nodiscard]] Rank extrapolate(const Extents& element) const;
-    [[nodiscard]] Rank neighbour_of(std::int64_t rank) const;
+    [[nodiscard]] Rank nearest_unread(std::int64_t rank) const;
     [[nodiscard]] Rank look_for_any_shard() const;
 
     std::int64_t start_;

@@ -104,3 +104,20 @@ class PieceProbe(Probe):
 
     def read_back(self, place, size):
         return ctypes.string_at(place, size)
+
+
+class DeviceProbe(PieceProbe):
+    """Loads into the memory of a CUDA device."""
+
+    def allocate(self, size):
+        self.cuda, context, place = ctypes.CDLL("libcuda.so.1"), c_void_p(), c_void_p()
+        assert self.cuda.cuInit(0) == 0
+        assert self.cuda.cuDevicePrimaryCtxRetain(ctypes.byref(context), 0) == 0
+        assert self.cuda.cuCtxSetCurrent(context) == 0
+        assert self.cuda.cuMemAlloc_v2(ctypes.byref(place), c_size_t(size)) == 0
+        return place
+
+    def read_back(self, place, size):
+        copy = ctypes.create_string_buffer(size)
+        assert self.cuda.cuMemcpyDtoH_v2(copy, place, c_size_t(size)) == 0
+        return copy.raw

@@ -26,6 +26,9 @@ ddl_unit_test(snapshots_test
   SOURCES buffer_test.cpp exchange_test.cpp resume_plan_test.cpp snapshot_format_test.cpp training_choice_test.cpp
           training_record_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads)
+ddl_unit_test(pieces_test
+  SOURCES box_test.cpp part_reader_test.cpp piece_finder_test.cpp
+  LINKS ddlaunch::worker_static ddl_wire)
 ddl_unit_test(pacing_test SOURCES pacing_test.cpp LINKS ddlaunch::worker_static ddl_wire)
 ddl_unit_test(overlap_test SOURCES overlap_test.cpp LINKS ddlaunch::worker_static ddl_base Threads::Threads)
 ddl_unit_test(part_copies_test

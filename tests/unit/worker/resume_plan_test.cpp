@@ -62,6 +62,36 @@ ResumeTask task_for_step(std::uint64_t step, std::uint64_t at_least = 0) {
     return plan_resume(offers, {.directory = "/dir", .at_least = at_least, .exact_step = step}).front();
 }
 
+TEST(ResumePlan, AtAnotherSizeRanksFetchNoPiecesAndShareTheChecksOfFiles) {
+    const SnapshotId id =
+        snapshot_of(10, 1024, SnapshotId::kHasOwnParts | SnapshotId::kAnyWorldSize | SnapshotId::kHasPieces);
+    auto offers = nodes_of(1000);
+    put_on_shared_disk(offers, id);
+    offers[5].in_memory = offers[9].in_memory = {{id, 0, 24}};
+    ResumeRules rules{.directory = "/dir", .any_world_size = true, .uses_pieces = true};
+    const auto checked_parts = [&offers, &rules] {
+        std::size_t count = 0;
+        for (const ResumeTask& task : plan_resume(offers, rules)) {
+            EXPECT_TRUE(task.fetches.empty());
+            EXPECT_LE(std::ranges::count_if(task.checks, &PartSource::is_on_disk), 2);
+            count += task.checks.size();
+        }
+        return count;
+    };
+    EXPECT_EQ(checked_parts(), 1000U);
+    rules.unreadable = id;
+    EXPECT_EQ(checked_parts(), 1024U);
+
+    const std::vector<ResumeTask> tasks = plan_resume(offers, rules);
+    EXPECT_TRUE(tasks[1].holders.nodes.empty());
+    EXPECT_LT(encode_holder_map(tasks[0].holders).size(), 100 * offers.size());
+    std::vector<std::string> order;
+    for (const HolderMap::Copy& copy : tasks[0].holders.copies_of(3, 9, 1)) {
+        order.push_back((copy.is_on_disk ? "disk " : "memory ") + std::to_string(copy.node.rank));
+    }
+    EXPECT_THAT(order, ElementsAre("memory 9", "memory 5", "disk 9", "disk 1", "disk 2", "disk 3"));
+}
+
 TEST(ResumePlan, GoesBackToTheStepThatTheUserNames) {
     const ResumeTask task = task_for_step(20);
     EXPECT_EQ(task.chosen.step, 20U);
