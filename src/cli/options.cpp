@@ -110,15 +110,16 @@ void declare(CLI::App& app, plan::WriteTimeline& request) {
 }
 
 void declare(CLI::App& app, plan::ManageSnapshots& request) {
-    app.add_option("VERB", request.verb, "list, verify or discard")
+    app.add_option("VERB", request.verb, "list, verify, export or discard")
         ->required()
-        ->check(CLI::IsMember({"list", "verify", "discard"}));
+        ->check(CLI::IsMember({"list", "verify", "export", "discard"}));
     app.add_option("DIRECTORY", request.directory, "The directory that the program gives for its snapshots")
         ->required();
     app.add_option("WHICH", request.selection, "Only this step, or the training with this name in the list")
         ->check([](const std::string& text) {  // else an unset "$STEP" would discard all
             return std::string(text.empty() ? "is empty" : "");
         });
+    app.add_option("FILE", request.output, "The safetensors file that export writes");
 }
 
 void declare(CLI::App& app, plan::MakeToken& request) {
@@ -272,6 +273,26 @@ Result<Command> parse_config(const std::vector<std::string>& words, const std::v
 Result<Command> parse_plain(auto request, const std::vector<std::string>& words, const std::string& name) {
     std::optional<Result<Command>> other = read_into(request, words, name);
     return other ? std::move(*other) : Result<Command>(std::move(request));
+}
+
+// The last argument of `export` is its file, whether or not a selection comes before it.
+Result<Command> parse_snapshots(const std::vector<std::string>& args) {
+    plan::ManageSnapshots request;
+    if (std::optional<Result<Command>> other = read_into(request, args, "snapshots")) {
+        return std::move(*other);
+    }
+    const bool exports = request.verb == "export";
+    if (exports && request.output.empty()) {
+        std::swap(request.selection, request.output);
+    }
+    const bool is_step_or_empty = request.output.find_first_not_of("0123456789") == std::string::npos;
+    if (exports && is_step_or_empty) {
+        return fail("snapshots: name the file last: ddlaunch snapshots export DIRECTORY [WHICH] FILE");
+    }
+    if (!exports && !request.output.empty()) {
+        return fail("snapshots: unexpected argument " + request.output);
+    }
+    return Command(std::move(request));
 }
 
 // A launch whose program is ddlaunch itself: on every host the one that runs there.
@@ -450,7 +471,7 @@ Result<Command> parse(const std::vector<std::string>& all, const std::vector<std
         return parse_plain(plan::WriteTimeline{}, {words.begin() + 1, words.end()}, "timeline");
     }
     if (!words.empty() && words.front() == "snapshots" && is_no_program(words.front(), environment)) {
-        return parse_plain(plan::ManageSnapshots{}, {words.begin() + 1, words.end()}, "snapshots");
+        return parse_snapshots({words.begin() + 1, words.end()});
     }
     if (!words.empty() && words.front() == "token" && is_no_program(words.front(), environment)) {
         return parse_plain(plan::MakeToken{}, {words.begin() + 1, words.end()}, "token");

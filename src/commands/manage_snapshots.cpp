@@ -1,4 +1,4 @@
-// `ddlaunch snapshots`: lists, verifies and discards the snapshots in a directory, without a running job.
+// `ddlaunch snapshots`: lists, verifies, exports and discards the snapshots in a directory, without a running job.
 #include <fcntl.h>
 #include <sys/stat.h>
 
@@ -14,6 +14,7 @@
 #include "base/concat.hpp"
 #include "base/plural.hpp"
 #include "base/text.hpp"
+#include "commands/export_snapshot.hpp"
 #include "commands/subcommands.hpp"
 #include "run/views/view_text.hpp"
 #include "worker/snapshots/part_file.hpp"
@@ -45,11 +46,30 @@ std::string size_text(std::uint64_t bytes) {
     return unit == 0 ? run::filled("{} B", {bytes}) : run::filled("{}.{} {}", {tenths / 10, tenths % 10, kUnits[unit]});
 }
 
+std::uint64_t parts_needed(const wire::SnapshotId& id) {
+    return (id.has(wire::SnapshotId::kHasOwnParts) ? id.world_size : 0) +
+           (id.has(wire::SnapshotId::kHasReplicatedPart) ? 1 : 0);
+}
+
 // "complete", or how many of its parts the directory has.
 std::string completeness(const wire::SnapshotId& id, std::size_t present) {
-    const std::uint64_t needed = (id.has(wire::SnapshotId::kHasOwnParts) ? id.world_size : 0) +
-                                 (id.has(wire::SnapshotId::kHasReplicatedPart) ? 1 : 0);
-    return present >= needed ? "complete" : run::filled("{} of {} parts", {present, needed});
+    return present >= parts_needed(id) ? "complete" : run::filled("{} of {} parts", {present, parts_needed(id)});
+}
+
+bool is_abandoned(const wire::SnapshotId& id, const std::optional<worker::TrainingRecord>& record) {
+    return record && id.run <= record->history.abandoned_run &&
+           (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
+}
+
+int export_and_report(const std::string& directory, const wire::SnapshotId& id, const std::string& output) {
+    const std::string step = std::to_string(id.step);
+    const Result<std::size_t> tensors = export_snapshot(directory, id, output);
+    if (!tensors) {
+        static_cast<void>(complain({concat({"snapshots: cannot export step ", step, ": ", tensors.error().message})}));
+        return 1;
+    }
+    return print(
+        concat({"Wrote ", counted_text(*tensors, "tensor"), " of step ", step, " to ", printable(output), "\n"}));
 }
 
 std::string table_text(const std::vector<SnapshotRow>& rows) {
@@ -103,12 +123,10 @@ public:
                 rows.push_back({"-", age_of(files.record), "-", "-", "finished", name, command});
             }
             for (const auto& [id, parts] : snapshots_of(files)) {
-                const bool is_abandoned =
-                    record && id.run <= record->history.abandoned_run &&
-                    (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
                 rows.push_back({std::to_string(id.step), age_of(wire::to_text(parts.front())), size_of(parts),
                                 std::to_string(id.world_size),
-                                completeness(id, parts.size()) + (is_abandoned ? ", abandoned" : ""), name, command});
+                                completeness(id, parts.size()) + (is_abandoned(id, record) ? ", abandoned" : ""), name,
+                                command});
             }
         }
         return finish(rows.size() > 1 ? table_text(rows) : nothing_found());
@@ -128,6 +146,34 @@ public:
         }
         has_found_fault_ = has_found_fault_ || trainings_.empty();  // probably the wrong directory
         return finish(text.empty() ? nothing_found() : text);
+    }
+
+    [[nodiscard]] int export_newest(const std::string& output) {
+        const bool has_finished =
+            std::ranges::any_of(trainings_, [](const auto& one) { return one.second.is_finished; });
+        std::erase_if(trainings_, [](const auto& one) { return one.second.parts.empty(); });
+        if (trainings_.empty()) {
+            report_fault(has_finished ? "the training has finished, which removes its snapshots"
+                                      : "nothing is exported");
+            return finish(nothing_found());
+        }
+        if (trainings_.size() > 1) {
+            return complain({concat({"snapshots: ", path_,
+                                     " has several trainings; put a name from `ddlaunch snapshots list`, or a file of "
+                                     "the snapshot, before ",
+                                     output})});
+        }
+        const worker::TrainingFiles& files = trainings_.begin()->second;
+        const std::optional<worker::TrainingRecord> record = read_record(files);
+        for (const auto& [id, parts] : snapshots_of(files)) {
+            if (parts.size() < parts_needed(id)) {
+                report_fault(run::filled("step {} has only {}", {id.step, completeness(id, parts.size())}));
+            } else if (is_one_step_ || !is_abandoned(id, record)) {
+                return export_and_report(path_, id, output);
+            }
+        }
+        report_fault("none is complete; with a disk on each node, copy their files into one directory");
+        return 1;
     }
 
     [[nodiscard]] int discard() {
@@ -254,6 +300,10 @@ int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*
         return complain(
             {concat({"snapshots: ", request.directory, ": ", error ? error.message() : "Not a directory"})});
     }
+    const auto named = wire::snapshot_in_name(std::filesystem::path(request.selection).filename().native());
+    if (request.verb == "export" && named) {
+        return export_and_report(request.directory, *named, request.output);
+    }
     Result<StoredTrainings> trainings = worker::list_trainings(request.directory);
     if (!trainings) {
         return complain({"snapshots: " + trainings.error().message});
@@ -262,6 +312,9 @@ int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*
     if (!request.selection.empty() && !directory.select(request.selection)) {
         return complain({concat({"snapshots: ", request.directory, " has no step or training ", request.selection,
                                  "; `ddlaunch snapshots list` shows what it has"})});
+    }
+    if (request.verb == "export") {
+        return directory.export_newest(request.output);
     }
     if (request.verb == "list") {
         return directory.list();

@@ -24,11 +24,13 @@ inline constexpr std::array<SubcommandInfo, 14> kSubcommands = {{
      "Removes a node from a running job. The job continues on the other nodes.", "ddlaunch drain h3 h0:29400"},
     {"resize", "N [ENDPOINT]", "Change how many nodes a running job uses",
      "Changes how many nodes a running job uses. The other nodes wait as spares.", "ddlaunch resize 4 h0:29400"},
-    {"snapshots", "list|verify|discard DIRECTORY", "List, check or remove the snapshots in a directory",
+    {"snapshots", "VERB DIRECTORY [WHICH] [FILE]", "List, verify, export or discard snapshots",
      "Lists the snapshots in a directory, checks all their bytes, or removes them. Needs no running job.\n"
-     "`verify` exits with 1 if a snapshot is damaged or incomplete.",
+     "`verify` exits with 1 if a snapshot is damaged or incomplete.\n"
+     "`export` writes the tensors of the newest complete snapshot to a safetensors file.",
      "ddlaunch snapshots list ddlaunch-snapshots\n"
      "ddlaunch snapshots verify out/_snapshots\n"
+     "ddlaunch snapshots export ddlaunch-snapshots state.safetensors\n"
      "ddlaunch snapshots discard out/_snapshots 5000"},
     {"test", "[flags] [PROGRAM]", "Check the nodes and the network between them",
      "Checks that a launch works, without Python, GPUs or your program. Built-in workers connect to the store,\n"

@@ -35,11 +35,12 @@ struct WriteTimeline {
     std::string output = "timeline";  // without ".json" and ".svg"
 };
 
-// `ddlaunch snapshots`: look at a directory of snapshots, or remove some.
+// `ddlaunch snapshots`: look at a directory of snapshots, export one, or remove some.
 struct ManageSnapshots {
-    std::string verb;  // list, verify or discard
+    std::string verb;  // list, verify, export or discard
     std::string directory;
     std::string selection;  // a step, or the name of a training; empty: all
+    std::string output;     // the file that export writes
 };
 
 // `ddlaunch token`: make a token file.

@@ -40,7 +40,8 @@ LAYERS = {
     "commands": Layer({"base", "wire", "plan", "core", "os", "net", "run", "ddlaunch"},
                       {"worker/store_service.hpp", "worker/tls_keys.hpp", "worker/snapshots/part_file.hpp",
                        "worker/snapshots/round_trip.hpp", "worker/training/directory.hpp",
-                       "worker/training/ownership.hpp"}, posix=True),
+                       "worker/training/ownership.hpp", "worker/pieces/piece.hpp", "worker/pieces/part_reader.hpp"},
+                      posix=True),
     "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
     # Of net the store's server alone, which rank 0 serves where no launcher does.
     "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",

@@ -1,0 +1,44 @@
+// Decides which tensors a snapshot becomes in a safetensors file, where they lie, and which piece supplies what.
+//
+// Pure. The caller goes through the parts twice in the same order, so that it never holds more than one table: first
+// with add(), and after finish() with claim(). An own piece keeps its name on the first rank that has it, so that a
+// model has all its buffers. On later ranks its name is "rankN.NAME". Names that begin with a dot are left out.
+#pragma once
+
+#include <map>
+
+#include "worker/pieces/piece.hpp"
+
+namespace ddl::commands {
+
+class ExportPlan {
+public:
+    // The regions of a piece that no earlier piece has supplied.
+    struct Claim {
+        std::uint64_t position = 0;  // of the whole tensor, counted from the header's end
+        std::vector<worker::Box> regions{};
+    };
+
+    // Errors name a tensor.
+    [[nodiscard]] Result<void> add(std::uint64_t part, const worker::Piece& piece);
+    // Returns the file's header, with its length in front.
+    [[nodiscard]] Result<std::string> finish(std::map<std::string, std::string> metadata);
+    [[nodiscard]] Claim claim(std::uint64_t part, const worker::Piece& piece);
+
+    [[nodiscard]] std::size_t tensors() const {
+        return tensors_.size();
+    }
+
+private:
+    struct Tensor {
+        worker::Piece whole;  // its position is that in the file
+        std::uint64_t first_part = 0;
+        std::vector<worker::Box> missing{};
+    };
+
+    [[nodiscard]] std::string name_in_file(std::uint64_t part, const worker::Piece& piece) const;
+
+    std::map<std::string, Tensor> tensors_;
+};
+
+}  // namespace ddl::commands
