@@ -92,7 +92,7 @@ class PieceProbe(Probe):
             memory = [self.allocate(len(data)) for _, data in state]
             targets = (c_void_p * len(state))(*map(pointer, memory))
             check(library.ddl_snapshot_load(snapshot, owner, table_of(state), targets, c_size_t(len(state))))
-            if any(self.read_back(place, len(data)) != data for place, (_, data) in zip(memory, state)):
+            if any(self.read_back(memory[index], len(data)) != data for index, (_, data) in enumerate(state)):
                 source = "garbage"
             self.note("loaded")
             self.snapshots.mark_loaded()

@@ -84,6 +84,21 @@ TEST_F(Committing, AFailedCopyIsReportedOnceAndTriedAgainAfterAMinute) {
     EXPECT_EQ(committer_.take_warnings().size(), 1U);
 }
 
+TEST_F(Committing, PartsOfAnotherWorldSizeStayAndAreAllHandedOver) {
+    ResumeTask resized = task();
+    resized.chosen = {.run = 1, .world_size = 6, .layout = wire::SnapshotId::kHasOwnParts};
+    resized.heirs = {{3}};
+    committer_ = Committer({.rank = 1, .first_on_node = 1, .ranks_on_node = 2}, resized);
+    const std::vector<wire::PartName> held{{resized.chosen, 2}, {resized.chosen, 5}};
+    EXPECT_EQ(run(committer_.adopt_resumed()), "");
+    take(1, "no room");
+    EXPECT_FALSE(committer_.is_unwanted(held[1]));
+    committer_.on_leaving();
+    EXPECT_EQ(run(committer_.hand_over(held)), "2>3 5>3 ");
+    take(2);
+    EXPECT_TRUE(committer_.is_unwanted(held[1]));
+}
+
 TEST_F(Committing, ALeavingRankGivesEachPartToARankThatStays) {
     take(1);
     const std::vector<wire::PartName> held{{sealed_.snapshot, 0}, sealed_};
