@@ -182,12 +182,12 @@ TEST(ResumePlan, RefusesToLoseStepsToAnotherWorldSizeUnlessTheProgramHasACheckpo
     auto offers = nodes_of(3);
     put_on_shared_disk(offers, snapshot_of(5, 3));
     put_on_shared_disk(offers, snapshot_of(10, 2));
-    EXPECT_THAT(plan_resume(offers, {.fixed_size_cause = "flat buffers"}).back().error,
+    EXPECT_THAT(plan_resume(offers, {.directory = "/dir", .fixed_size_cause = "flat buffers"}).back().error,
                 AllOf(HasSubstr("step 10"), HasSubstr("(flat buffers)"), HasSubstr("--resume=never")));
     EXPECT_EQ(first_task(offers, 7).error, "");
-    EXPECT_EQ(plan_resume(offers, {.has_own_checkpoint = true}).front().error, "");
-    EXPECT_EQ(plan_resume(offers, {.exact_step = 5}).front().error, "");
-    EXPECT_EQ(plan_resume(offers, {.exact_step = 10}).front().needed.nodes, 2);
+    EXPECT_EQ(plan_resume(offers, {.directory = "/dir", .has_own_checkpoint = true}).front().error, "");
+    EXPECT_EQ(plan_resume(offers, {.directory = "/dir", .exact_step = 5}).front().error, "");
+    EXPECT_EQ(plan_resume(offers, {.directory = "/dir", .exact_step = 10}).front().needed.nodes, 2);
 }
 
 TEST(ResumePlan, CountsTheNodesThatASnapshotNeeds) {
