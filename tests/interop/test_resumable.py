@@ -48,11 +48,11 @@ def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(run, python):
 def launch(run, ddlaunch, deepspeed_python):
     """launch(ranks, arguments…): the steps of one launch of resumable_sizes.py"""
 
-    def start(ranks, *arguments, fail_after=0):
+    def start(ranks, *arguments, fail_after=0, exit_code=0):
         env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": deepspeed_python, "FAIL_AFTER": str(fail_after),
                "TRAINING_STEPS": "0", "TRAINING_EVERY_STEP": "1"}
         job = run(agent(ddlaunch, [SCRIPTS / "resumable_sizes.py", *arguments], workers_here=ranks), env=env)
-        return [json.loads(line) for line in job.expect(7 if fail_after else 0, 120).out.splitlines()]
+        return [json.loads(line) for line in job.expect(7 if fail_after else exit_code, 120).out.splitlines()]
 
     return start
 
@@ -74,7 +74,7 @@ def test_shards_load_only_at_their_world_size_and_in_their_training(launch):
     assert launch(2, "sharded", "--other-setting", fail_after=1)[0]["step"] == 1
     rest = launch(2, "sharded", fail_after=12)
     assert rest[0]["step"] >= 9 and rest == whole[-len(rest):]
-    assert launch(1, "sharded")[0]["step"] == 1
+    assert launch(1, "sharded", exit_code=67) == []
 
 
 OWN_READER = """
