@@ -40,7 +40,8 @@ def test_kinds_of_state_on_one_rank(launch):
 @pytest.mark.tier("release")
 def test_from_four_ranks_to_four_and_to_three(launch):
     elastic = [*ELASTIC, *MESHES, "OwnAndShared"]
-    cases = [*elastic, *OF_FIXED_SIZE, "PartialSumsOnAnotherMesh", "OtherTypeOnOneRank"]
+    cases = [*elastic, *OF_FIXED_SIZE, "PartialSumsOnAnotherMesh", "WrappedShardsOnAnotherMesh", "OtherTypeOnOneRank",
+             "StepsInBackward"]
     launch("save", 4, cases)
     launch("load", 4, cases)
     assert "`reader`" in launch("load", 3, elastic)

@@ -35,7 +35,7 @@ def test_the_same_bits_after_faults(training):
 
 
 @RELEASE
-@pytest.mark.parametrize("kind", ["ddp", "zero1"])
+@pytest.mark.parametrize("kind", ["ddp", "uneven", "zero1"])
 def test_a_planned_stop_loses_no_step(training):
     training.survives_sigterm()
 

@@ -411,8 +411,13 @@ void Snapshots::begin(std::uint64_t step) {
         state.folder_bytes = folder_bytes > 0 ? std::optional(folder_bytes) : state.folder_bytes;
         state.pacer->on_begin();
     }
+    const bool is_stop_put_off = state.stop_step && state.due_step == state.stop_step && step > *state.stop_step;
     const bool was_due = std::exchange(state.due_step, std::nullopt) == step;
     state.stalled_since = SnapshotClock::now() - (called - (was_due ? state.stalled_since : called));
+    if (is_stop_put_off) {
+        state.stop_step = step;
+        static_cast<void>(worker::planned_stop_at(step));  // tells the agent the step
+    }
     state.next.step = step;
     state.is_due_at_once = false;
     state.observed_snapshot = state.next;

@@ -17,7 +17,7 @@ from ddlaunch import _lines, _pieces
 from ddlaunch._buffers import Sink
 from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch.resumable.progress import Progress
-from ddlaunch.pytorch.training import loaders, session
+from ddlaunch.pytorch.training import loaders, session, timing
 from ddlaunch.pytorch.training import loop as named_loop
 from torch import nn
 
@@ -205,6 +205,7 @@ def outcome(function):
 
 def main():
     session.open_training = Snapshots
-    _check.all_reduce = loaders.all_reduce = named_loop.all_reduce = lambda values, _reduction: values
+    for module in (_check, loaders, named_loop, timing):
+        module.all_reduce = lambda values, _reduction: values
     _check.library = _lines.library = _pieces.library = Library
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -185,6 +185,32 @@ class PartialSumsOnAnotherMesh(PartialSums):
         return (1, WORLD) if IS_LOADING else super().mesh_shape()
 
 
+class WrappedShardsOnAnotherMesh(PartialSumsOnAnotherMesh):
+    def more(self):
+        from torch.testing._internal.two_tensor import TwoTensor
+        pair, mesh = TwoTensor(torch.zeros(3), torch.zeros(3)), init_device_mesh("cpu", self.mesh_shape())
+        return {"sums": DTensor.from_local(pair, mesh, 2 * [Partial()])}
+
+    def observe(self):
+        return plain(self.model)
+
+
+class StepsInBackward(Case):
+    """DDP's communication hook runs an optimizer, and the program has gradient hooks of its own."""
+
+    def wrap(self, layers):
+        self.calls = []
+        layers[0].bias.register_hook(self.calls.append)
+        layers[0].bias.register_post_accumulate_grad_hook(self.calls.append)
+        model = super().wrap(layers)
+        model._register_fused_optim(torch.optim.SGD, 0.1, weight_decay=0.1)
+        return model
+
+    def change(self, _step):
+        assert len(self.calls) == 2
+        self.calls.clear()
+
+
 class Zero(Case):
     cause = "ZeroRedundancyOptimizer"
 

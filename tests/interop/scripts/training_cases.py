@@ -15,7 +15,7 @@ import torch
 from ddlaunch import Batches, Fields, Training
 from ddlaunch.pytorch.check import Verdict
 from ddlaunch.pytorch.state import NamedState
-from ddlaunch.pytorch.training import optimizer_watch, step_watch
+from ddlaunch.pytorch.training import gradients, optimizer_watch, step_watch
 from loop_harness import Noisy, case, main, note, refused, run, train, verdicts
 from torch.utils.data import DataLoader
 
@@ -41,6 +41,86 @@ def plain_values_and_containers(model, optimizer):
         training.step_done()
     training.finish()
     note(model, training.step, losses, average.tolist(), training.best.item(), training.best_weights["0.bias"].tolist())
+
+
+@exact(4)
+def a_sum_of_losses_and_a_parameter_outside_the_model(model, optimizer):
+    temperature = torch.nn.Parameter(torch.ones(1))
+    optimizer.add_param_group({"params": [temperature]})
+    training = Training("", model=model, optimizer=optimizer, total=0)
+    for _ in range(training.step, 3):
+        train(model, optimizer, ROWS * temperature)
+        training.total += model(ROWS).sum()
+        training.step_done()
+    training.finish()
+    note(model, training.total.item(), temperature.item())
+
+
+@exact(5)
+def fields_and_nested_containers_keep_their_identity(model, optimizer):
+    losses, seen, defaults, center = [], set(), [1], torch.zeros(1)
+    owner = types.SimpleNamespace(model=model, scheduler=torch.optim.lr_scheduler.StepLR(optimizer, 1, 0.5),
+                                  noise=random.Random(0), seen=seen, center=center)
+    history = {"train": {"pair": (losses, 1)}, "order": defaults}
+    training = Training("", optimizer=optimizer, owner=Fields(owner, *vars(owner)), history=history)
+    for step in range(training.step, 4):
+        train(model, optimizer, ROWS, owner.noise.random())
+        owner.scheduler.step()
+        losses.append(step)
+        seen.add(step)
+        center += 1
+        if step == 1:
+            owner.noise, history["order"] = random.Random(1), [2, 3]
+        training.step_done()
+    training.finish()
+    note(model, history, losses, seen, defaults, center.item(), owner.model is model)
+
+
+@case
+def a_replaced_model_is_reported():
+    def loop(model, _optimizer):
+        state = {"best": model}
+        training = Training("", state=state)
+        state["best"] = copy.deepcopy(model)
+        training.finish()
+
+    assert "`state.best` was replaced" in run(loop)[2]
+
+
+def two_optimizers(model):
+    return [torch.optim.SGD(model[number].parameters(), 0.001) for number in (0, 2)]
+
+
+@exact(3)
+def one_optimizer_accumulates_while_another_steps(model, _optimizer):
+    fast, slow = two_optimizers(model)
+    training = Training("", model=model, fast=fast, slow=slow)
+    for step in range(training.step, 8):
+        train(model, fast, ROWS)
+        if step % 4 == 3:
+            slow.step()
+            slow.zero_grad()
+        training.step_done()
+    training.finish()
+
+
+@exact(4)
+def optimizers_take_turns_and_discard_stale_gradients(model, _optimizer, set_to_none=True):
+    optimizers = two_optimizers(model)
+    training = Training("", model=model, optimizers=optimizers)
+    for step in range(training.step, 8):
+        optimizers[step % 2].zero_grad(set_to_none)
+        train(model, None, ROWS, ends_step=False)
+        optimizers[step % 2].step()
+        training.step_done()
+    training.finish()
+
+
+@case
+def the_wait_for_gradients_has_an_end():
+    with mock.patch.object(gradients, "MAX_WAIT", 5):
+        _, points, said = run(functools.partial(optimizers_take_turns_and_discard_stale_gradients, set_to_none=False))
+    assert [point.step for point in points] == [6, 7, 8, 9] and "unused gradients" in said
 
 
 @exact(7)

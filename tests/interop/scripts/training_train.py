@@ -1,4 +1,4 @@
-"""The trainings of resumable_train.py with named state. Its argument is ddp, accelerate, or zero and a stage."""
+"""Trainings as in resumable_train.py, with named state. It takes ddp, uneven, accelerate, or zero and a stage."""
 import math
 import os
 import sys
@@ -49,6 +49,24 @@ def ddp():
     step_log.note("end", training.best, *shards(model))
 
 
+def uneven():
+    """A second optimizer steps rarely, and only rank 0 reads the validation data. So the ranks vote on snapshots."""
+    model, scale = torch.nn.parallel.DistributedDataParallel(make_model()), torch.nn.Parameter(torch.ones(1))
+    fast, slow = torch.optim.AdamW(model.parameters(), 0.01), torch.optim.SGD([scale], 0.01)
+    validation = ddlaunch.Batches(DataLoader(range(3)))
+    training = ddlaunch.Training(model=model, fast=fast, slow=slow, validation=validation, **step_log.OPTIONS)
+    samples = validation.endless() if step_log.RANK == 0 else iter(())
+    for step in range(training.step, step_log.STEPS):
+        model(torch.rand(4, 8) * scale).square().mean().backward()
+        for optimizer in (fast, slow) if step % 4 == 3 else (fast,):
+            optimizer.step()
+            optimizer.zero_grad()
+        step_log.note(step + 1, int(next(samples, 0)), scale.item(), *shards(model))
+        training.step_done()
+    training.finish()
+    step_log.note("end", *shards(model))
+
+
 def accelerate():
     """As is usual with Accelerate, the loop does not tell micro-batches from steps."""
     from accelerate import Accelerator
@@ -97,5 +115,5 @@ def zero(stage):
 if __name__ == "__main__":
     os.environ.update(DS_ACCELERATOR="cpu")
     dist.init_process_group("gloo")
-    {"ddp": ddp, "accelerate": accelerate}.get(sys.argv[1], lambda: zero(int(sys.argv[1][-1])))()
+    {"ddp": ddp, "uneven": uneven, "accelerate": accelerate}.get(sys.argv[1], lambda: zero(int(sys.argv[1][-1])))()
     dist.destroy_process_group()

@@ -5,7 +5,9 @@ sum's rounding depends on its place in a bucket, so the first step of a new proc
 """
 from __future__ import annotations
 
+import contextlib
 import functools
+from collections.abc import Iterator
 from typing import Any
 
 import torch
@@ -30,9 +32,23 @@ class BucketOrder:
         ddp(torch.zeros(()))
         ddp.module = module
         for number in order:
-            self._parameters[number].sum().backward()
+            parameter = self._parameters[number]
+            with _without_hooks(parameter):
+                parameter.sum().mul(0).backward()
+            self._on_gradient(number, None)
         module.zero_grad()
 
     def _on_gradient(self, number: int, _gradient: Any) -> None:
         self.order.append(number)
         self._hooks[number].remove()
+
+
+@contextlib.contextmanager
+def _without_hooks(parameter: Any) -> Iterator[None]:
+    """Suspends the program's gradient hooks. DDP's own are on the autograd node, and stay."""
+    tables = (getattr(parameter, name, None) for name in ("_backward_hooks", "_post_accumulate_grad_hooks"))
+    with contextlib.ExitStack() as stack:
+        for table in filter(None, tables):
+            stack.callback(table.update, table.copy())
+            table.clear()
+        yield

@@ -7,13 +7,16 @@ from typing import Any
 import torch
 
 from ..data import random_state
+from ..fields import Fields
 from .deepspeed_engine import Engine
+from .flattening import FlatState
 from .holder import Holder, Unsupported, is_a
 from .model import FlatModel, Model, has_flat_parameters, wrappers_of
-from .objects import Attribute, BareTensor, Container, Generator, Stateful, has_state
+from .nesting import MAX_DEPTH, items_of
+from .objects import Attribute, BareTensor, Generator, NamedDict, NamedFields, NamedList, Stateful, has_state
 from .optimizer import Optimizer, ZeroOptimizer, unwrapped
+from .tensors import local_of
 
-_MAX_DEPTH = 4  # of containers that are searched for objects
 _PREPARED = ("_models", "_optimizers", "_schedulers", "_custom_objects")
 
 
@@ -51,6 +54,24 @@ def mark_trained(holders: list[Holder]) -> None:
             holder.is_trained = not optimized.isdisjoint(map(id, tensors)) if optimized else has_gradients
 
 
+def assign_loose_parameters(states: list[FlatState]) -> None:
+    """Has each optimizer keep those of its parameters that are in no named object's state."""
+    holders = [state.holder for state in states]
+    covered = {id(one) for holder in holders if isinstance(holder, Model) for one in holder.parameters.values()}
+    covered.update(id(one) for holder in holders if isinstance(holder, (FlatModel, Engine))
+                   for one in holder.value.parameters())
+    memory = {(leaf.local.data_ptr(), tuple(leaf.value.shape)) for state in states for leaf in state.leaves.values()}
+
+    def is_loose(parameter: Any) -> bool:
+        if id(parameter) in covered or torch.nn.parameter.is_lazy(parameter):
+            return False
+        return (local_of(parameter).data_ptr(), tuple(parameter.shape)) not in memory
+
+    for holder in holders:
+        if isinstance(holder, Optimizer):
+            holder.loose = {f"#{number}": one for number, one in enumerate(holder.parameters()) if is_loose(one)}
+
+
 def core_of(value: Any) -> Any:
     """The object inside wrappers that have no state of their own."""
     if isinstance(value, torch.nn.Module):
@@ -82,26 +103,25 @@ def _is_container(value: Any) -> bool:
     return isinstance(value, (dict, list, tuple)) and not hasattr(type(value), "load_state_dict")
 
 
-def _items(container: Any) -> Any:
-    return container.items() if isinstance(container, dict) else enumerate(container)
-
-
-def _needs_a_holder(value: Any, depth: int = _MAX_DEPTH) -> bool:
+def _needs_a_holder(value: Any, depth: int = MAX_DEPTH) -> bool:
     """Whether a container's member is, or contains, an object that a load must not replace."""
     if _is_container(value):
-        return depth > 0 and any(_needs_a_holder(one, depth - 1) for _, one in _items(value))
+        return depth > 0 and any(_needs_a_holder(one, depth - 1) for _, one in items_of(value))
     is_known = isinstance(value, (torch.nn.Parameter, torch.utils.data.DataLoader))
     return is_known or is_a(value, "accelerate", "Accelerator") or has_state(value)
 
 
 def _members(name: str, value: Any) -> Iterator[tuple[str, Any]]:
-    if _is_container(value):
-        is_tuple = isinstance(value, tuple)
-        objects = {key: one for key, one in _items(value) if is_tuple or _needs_a_holder(one)}
+    is_fields = type(value) is Fields
+    if is_fields or _is_container(value):
+        is_tuple, members = isinstance(value, tuple), value.state_dict() if is_fields else value
+        objects = {key: one for key, one in items_of(members) if is_tuple or _needs_a_holder(one)}
         for key, member in objects.items():
             yield from _members(f"{name}.{key}", member)
-        if not is_tuple:
-            yield name, Container(name, value, set(objects))
+        if is_fields:
+            yield name, NamedFields(name, value, objects)
+        elif not is_tuple:
+            yield name, (NamedList if isinstance(value, list) else NamedDict)(name, value, objects)
     elif value is not None:
         yield name, value
 

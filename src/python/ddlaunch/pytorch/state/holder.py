@@ -83,6 +83,9 @@ class Holder:
     def check(self, keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
         """Raises Misfit if the saved entries with these keys cannot be loaded. `layout` is the entry LAYOUT."""
 
+    def prepare(self, layout: Any) -> None:
+        """Does the part of a load that may disturb state. It is called when all fits, before any object is loaded."""
+
     def load(self, entries: dict[str, Any]) -> None:
         raise NotImplementedError
 

@@ -8,14 +8,16 @@ import torch
 
 from ..._pieces import Misfit, Piece, check_pieces, load_pieces
 from ..._snapshots import Snapshot
+from . import rebuilding
 from .flattening import FlatState
 from .holder import LAYOUT
 from .records import Record, SavedTensor
 from .targets import Targets, empty_like
 from .tensors import as_plain, is_dense, order_of
-from .unpickling import globals_in, unpickle
+from .unpickling import Global, globals_in, unpickle
 
 ALLOWING = "torch.serialization.add_safe_globals() allows it"
+_DISTRIBUTED = Global(rebuilding.__name__, "distributed")
 
 
 class RecordLoad:
@@ -36,8 +38,9 @@ class RecordLoad:
         if record.kind != self.holder.kind:
             raise Misfit(f"`{self.holder.name}` is {self.holder.kind} now, but {record.kind} in the snapshot")
         for key in self._keys:
-            self._check_globals(key)
-        self.holder.check(record.pickles, state.entries, self._entry(LAYOUT) if LAYOUT in self._keys else None)
+            self._check_pickle(key)
+        self.layout = self._entry(LAYOUT) if LAYOUT in self._keys else None
+        self.holder.check(record.pickles, state.entries, self.layout)
         for key in self._keys:
             for saved in record.tensors[key]:
                 self._plan(saved)
@@ -53,15 +56,18 @@ class RecordLoad:
             as_plain(tensor)[distinct].copy_(values[distinct])
         return {**{key: self._entry(key) for key in self._keys}, **self._kept}
 
-    def _check_globals(self, key: str) -> None:
+    def _check_pickle(self, key: str) -> None:
         pickled, name = self._record.pickles[key], self.holder.name_of(key)
-        for one in globals_in(pickled) if pickled else ():
+        calls = globals_in(pickled) if pickled else {}
+        for one in calls:
             if not self.holder.permits.allows(one):
                 raise Misfit(f"loading `{name}` would call {one}; if you trust the snapshot, {ALLOWING}")
             try:
                 one.find()
             except (ImportError, AttributeError) as error:
                 raise Misfit(f"`{name}` needs {one}, which the program lacks") from error
+        for path, _local, distribution in calls.get(_DISTRIBUTED, ()):
+            self._targets.saved_placing(path, distribution, self._like(path))
 
     def _plan(self, saved: SavedTensor) -> None:
         target = self._targets.choose(saved, self._state)
@@ -81,5 +87,7 @@ class RecordLoad:
         return unpickle(pickled, self.holder.permits, tensor=self._values.__getitem__, distributed=self._distributed)
 
     def _distributed(self, name: str, local: torch.Tensor, distribution: dict[str, Any]) -> Any:
-        like = self._state.wrapping_dtensors.get(name, self.holder.parameter_of(name))
-        return self._targets.wrap(name, local, distribution, like)
+        return self._targets.wrap(name, local, distribution, self._like(name))
+
+    def _like(self, name: str) -> Any:
+        return self._state.wrapping_dtensors.get(name, self.holder.parameter_of(name))

@@ -91,13 +91,17 @@ class Model(Holder):
             if key not in live and not self._has_own_loading(key) and not self._is_unset_buffer(key):
                 raise Misfit(f"the snapshot has `{self.name_of(key)}`, which the program lacks")
 
+    def prepare(self, layout: Any) -> None:
+        """An optimizer in DDP's communication hook makes a step during the replay, which the load then overwrites."""
+        if self._ddp and layout[2]:
+            self._buckets.replay(layout[2][0])
+
     def load(self, entries: dict[str, Any]) -> None:
         """Most tensors are in place by now. The model's own method takes the others, and runs its hooks."""
         state: Any = collections.OrderedDict(entries)
         state._metadata = self._metadata
         training, requires_grad, ddp = state.pop(LAYOUT)
         if self._ddp and ddp:
-            self._buckets.replay(ddp[0])
             self._ddp.require_forward_param_sync = ddp[1]
         for key in filter(self._is_unset_buffer, state.keys() - self.parameters.keys()):
             setattr(self._owner(key), key.rpartition(".")[2], state[key])
@@ -179,6 +183,9 @@ class FlatModel(Model):
     def in_place(self, key: str) -> InPlace:
         """With mixed precision, the first forward pass changes the type of the buffers."""
         return InPlace.IF_IT_FITS if key in self._buffers or key.endswith("_extra_state") else InPlace.ALWAYS
+
+    def prepare(self, layout: Any) -> None:
+        """Its layout has no order of buckets."""
 
     def load(self, entries: dict[str, Any]) -> None:
         for key, value in entries.items():

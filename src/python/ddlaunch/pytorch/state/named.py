@@ -13,13 +13,13 @@ from ..._lines import quoted_names, warn_once
 from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, use_pieces
 from ..._snapshots import Snapshot, Snapshots
 from .deepspeed_engine import Engine
-from .discovery import find_holders, mark_trained
+from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
 from .frozen import FrozenWeights
 from .holder import FirstTensor, Holder
 from .loader import ALLOWING, RecordLoad
 from .model import FlatModel, Model
-from .objects import CallerValues, Generator
+from .objects import CallerValues, Container, Generator
 from .optimizer import Optimizer
 from .overlap import Overlap
 from .payload import read_state
@@ -69,6 +69,7 @@ class NamedState:
         self._records: weakref.WeakKeyDictionary[Snapshot, dict[int, dict[str, Record]]] = weakref.WeakKeyDictionary()
         self._own_entries: weakref.WeakKeyDictionary[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
 
+        assign_loose_parameters(self._inspect())
         states = self._inspect()
         mark_trained(self._holders)
         for state in states:
@@ -120,6 +121,9 @@ class NamedState:
     def take(self, step: int, own: dict[str, Any] | None = None, replicated: dict[str, Any] | None = None,
              at_once: bool = False) -> None:
         """Takes a snapshot, with further values of the caller. With `at_once`, nothing is copied after the call."""
+        for holder in self._holders:
+            if isinstance(holder, Container):
+                holder.follow_replacements(self._holders)
         with self._overlap.taking(step, at_once) as writer:
             states = [FlatState(holder, holder.capture()) for holder in self._holders]
             self._size_check.before_snapshot(states)
@@ -158,6 +162,7 @@ class NamedState:
         except Misfit as error:
             misfit = str(error)
         agree_on_fit(self._snapshots, misfit)
+        _prepare(loads)
         while loads:  # each is dropped after its turn, with the tensors that its object has replaced
             self._carry_out(loads.pop(0), snapshot)
 
@@ -232,6 +237,11 @@ class NamedState:
         is_new = self._rank >= snapshot.world_size
         if is_new and isinstance(holder, Generator) and Entry(holder.name, "") in self._own_entries[snapshot]:
             holder.branch(snapshot.step, self._rank)
+
+
+def _prepare(loads: list[RecordLoad]) -> None:
+    for load in loads:
+        load.holder.prepare(load.layout)
 
 
 def _note_first_state(state: FlatState, unpickles_anything: bool) -> None:

@@ -1,13 +1,14 @@
 """The holders of everything that is no model, optimizer or engine."""
 from __future__ import annotations
 
-from collections.abc import Collection
 from typing import Any
 
 import torch
 
+from ..._lines import warn_once
 from ..data import random_state
-from .holder import Holder, InPlace, Section
+from .holder import LAYOUT, Holder, InPlace, Section
+from .nesting import items_of, nested_in, refill_nested
 
 _MAX_ENTRIES = 100  # a larger dict is one entry, since each costs time
 
@@ -97,30 +98,82 @@ class BareTensor(Holder):
 
 
 class Container(Holder):
-    """A dict or a list of values. The members in `skipped`, such as a model, have holders of their own."""
+    """The base of the holders of several values. The members in `skipped`, such as a model, have holders of their own.
 
-    def __init__(self, name: str, value: Any, skipped: Collection[Any]) -> None:
+    The layout has the paths of the nested containers that the program has replaced. The others are loaded in place."""
+
+    def __init__(self, name: str, value: Any, skipped: dict[Any, Any]) -> None:
         super().__init__(name, value)
-        self.kind = "a list" if isinstance(value, list) else "a dict"
         self._skipped = skipped
+        self._first_ids = {path: id(one) for path, one in nested_in(self._plain_members())}
+
+    def follow_replacements(self, holders: list[Holder]) -> None:
+        """Points a member's holder to the object that has taken the member's place, or warns if that cannot be done."""
+        members = dict(items_of(self._members())) if self._skipped else {}
+        for key, known in self._skipped.items():
+            name, present = f"{self.name}.{key}", members.get(key)
+            if present is known:
+                continue
+            holder = next((one for one in holders if one.name == name), None)
+            if isinstance(holder, (Stateful, Generator)) and type(present) is type(known):
+                holder.value = self._skipped[key] = present
+            else:
+                warn_once(f"`{name}` was replaced, but snapshots still hold the earlier object; change it in place")
 
     def capture(self) -> dict[str, Any]:
-        if isinstance(self.value, list):
-            return {"": [None if number in self._skipped else one for number, one in enumerate(self.value)]}
-        members = {key: one for key, one in self.value.items() if key not in self._skipped}
+        members = self._plain_members()
+        nested = nested_in(members) if self._first_ids else ()
+        replaced = [path for path, one in nested if self._first_ids.get(path, id(one)) != id(one)]
+        return {**self._entries_of(members), LAYOUT: replaced}
+
+    def load(self, entries: dict[str, Any]) -> None:
+        members = entries.get("", {key: one for key, one in entries.items() if key != LAYOUT})
+        refill_nested(self._plain_members(), members, set(entries.get(LAYOUT, ())))
+        self._assign(members)
+
+    def _members(self) -> Any:
+        return self.value
+
+    def _plain_members(self) -> Any:
+        return {key: one for key, one in self._members().items() if key not in self._skipped}
+
+    def _entries_of(self, members: Any) -> dict[str, Any]:
+        return {"": members}
+
+    def _assign(self, members: Any) -> None:
+        raise NotImplementedError
+
+
+class NamedList(Container):
+    kind = "a list"
+
+    def _plain_members(self) -> Any:
+        return [None if number in self._skipped else one for number, one in enumerate(self.value)]
+
+    def _assign(self, members: Any) -> None:
+        self.value[:] = [self._skipped.get(number, one) for number, one in enumerate(members)]
+
+
+class NamedDict(Container):
+    kind = "a dict"
+
+    def _entries_of(self, members: Any) -> dict[str, Any]:
         has_names = all(type(key) is str and key.isidentifier() for key in members)
         return members if has_names and len(members) <= _MAX_ENTRIES else {"": members}
 
-    def load(self, entries: dict[str, Any]) -> None:
-        members = entries.get("", entries)
-        if isinstance(self.value, list):
-            self.value[:] = [self.value[number] if number in self._skipped else one
-                             for number, one in enumerate(members)]
-            return
+    def _assign(self, members: Any) -> None:
         for key in self.value.keys() - members.keys() - set(self._skipped):
             del self.value[key]
         for key, member in members.items():
             self.value[key] = member
+
+
+class NamedFields(Container):
+    def _members(self) -> Any:
+        return self.value.state_dict()
+
+    def _assign(self, members: Any) -> None:
+        self.value.load_state_dict(members)
 
 
 class Attribute(Holder):

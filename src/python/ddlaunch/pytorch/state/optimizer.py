@@ -36,12 +36,16 @@ class Optimizer(Holder):
         self.is_of_pytorch = type(self.value).__module__.startswith("torch.optim.")
         self._parameters: dict[str, Any] = {}  # of the models and the optimizer at the last capture, by name
         self._groups: list[list[str]] = []
+        self.loose: dict[str, Any] = {}  # the parameters that no other holder has; each is an entry such as "#3"
 
     def parameters(self) -> list[Any]:
         return [one for group in self.value.param_groups for one in group["params"]]
 
     def capture(self) -> dict[str, Any]:
         self._name_parameters()
+        return {**self._capture_state(), **self.loose}
+
+    def _capture_state(self) -> dict[str, Any]:
         state = self.value.state_dict()
         names = [name for group in self._groups for name in group]
         if not _is_numbered(state, len(names)):
@@ -63,6 +67,12 @@ class Optimizer(Holder):
                 raise Misfit(f"group {number} of `{self.name}` has the parameter `{min(odd)}` only in {where}")
 
     def load(self, entries: dict[str, Any]) -> None:
+        for key, parameter in self.loose.items():
+            if entries.get(key, parameter) is not parameter:  # a tensor that wraps others is not in place yet
+                parameter.detach().copy_(entries[key])
+        self._load_state({key: one for key, one in entries.items() if key not in self.loose})
+
+    def _load_state(self, entries: dict[str, Any]) -> None:
         if LAYOUT not in entries:
             self.value.load_state_dict(entries[""])
             return
@@ -74,8 +84,8 @@ class Optimizer(Holder):
                                  for number, group in enumerate(entries["param_groups"])]
         load_without_copies(self.value, state)
 
-    def in_place(self, _key: str) -> InPlace:
-        return InPlace.IF_IT_FITS
+    def in_place(self, key: str) -> InPlace:
+        return InPlace.ALWAYS if key in self.loose else InPlace.IF_IT_FITS
 
     def parameter_of(self, name: str) -> Any:
         path = name[len(self.name_of("state.")):]
@@ -124,12 +134,11 @@ class ZeroOptimizer(Optimizer):
     def holds(optimizer: Any) -> bool:
         return is_a(unwrapped(optimizer), "torch.distributed.optim", "ZeroRedundancyOptimizer")
 
-    def capture(self) -> dict[str, Any]:
-        self._name_parameters()
+    def _capture_state(self) -> dict[str, Any]:
         settings = [{**group, "params": None} for group in self.value.param_groups]
         return {"partition": self.value.optim.state_dict(), "param_groups": settings, LAYOUT: self._groups}
 
-    def load(self, entries: dict[str, Any]) -> None:
+    def _load_state(self, entries: dict[str, Any]) -> None:
         self._add_groups(entries[LAYOUT][len(self._groups):])
         load_without_copies(self.value.optim, entries["partition"])
         for number, group in enumerate(self.value.param_groups):

@@ -47,7 +47,9 @@ class UnnamedState:
         for number, value in enumerate(self.values):
             holder = self._holders.get(id(core_of(value)))
             if holder:
-                holder.load(_entries(holder, replicated[number], own[number]))
+                entries = _entries(holder, replicated[number], own[number])
+                holder.prepare(entries.get(LAYOUT))
+                holder.load(entries)
             if isinstance(holder, Generator) and rank >= snapshot.world_size:
                 holder.branch(snapshot.step, rank)
 

@@ -54,10 +54,14 @@ class Targets:
 
     def wrap(self, name: str, local: torch.Tensor, distribution: dict[str, Any], like: Any) -> Any:
         """Makes a DTensor of a shard that fits only the mesh that it was saved on."""
+        return wrap_shard(local, *self.saved_placing(name, distribution, like), distribution["shape"])
+
+    def saved_placing(self, name: str, distribution: dict[str, Any], like: Any) -> tuple[Any, Any]:
+        """Returns the mesh and the placements for wrap(), or raises Misfit."""
         mesh, placements = self._mesh_for(name, distribution, like), placements_in(distribution)
         if list(mesh.shape) != distribution["mesh"] or placements is None:
             raise Misfit(_needs_its_mesh(name, distribution))
-        return wrap_shard(local, mesh, placements, distribution["shape"])
+        return mesh, placements
 
     def _check_frozen(self, saved: SavedTensor, leaf: Leaf | None) -> Target:
         if leaf is None or saved.name not in self._frozen:

@@ -100,10 +100,13 @@ class _Call:
     """Stands for an object, and only records what a pickle does to it."""
 
     received: list[Any]
+    calls: list[Any] | None = None  # in a class that stands for a global: the arguments of each call
 
     def __new__(cls, *arguments: Any, **keywords: Any) -> Any:
         call = super().__new__(cls)
         call.received = [arguments, keywords]
+        if cls.calls is not None:
+            cls.calls.append(arguments)
         return call
 
     def __call__(self, *arguments: Any) -> _Call:
@@ -118,20 +121,20 @@ class _Call:
 class _Inspector(pickle.Unpickler):
     def __init__(self, data: bytes) -> None:
         super().__init__(io.BytesIO(data))
-        self.classes: dict[Global, type] = {}
+        self.classes: dict[Global, Any] = {}
 
-    def find_class(self, module: str, name: str) -> type:
+    def find_class(self, module: str, name: str) -> Any:
         key = Global(module, name)
         if key not in self.classes:
-            self.classes[key] = type(str(key), (_Call,), {})
+            self.classes[key] = type(str(key), (_Call,), {"calls": []})
         return self.classes[key]
 
 
-def globals_in(data: bytes) -> list[Global]:
-    """What the pickle names. Nothing of it is imported or called."""
+def globals_in(data: bytes) -> dict[Global, list[Any]]:
+    """What the pickle names, with the arguments of each call to it. Nothing of it is imported or called."""
     inspector = _Inspector(data)
     inspector.load()
-    return list(inspector.classes)
+    return {name: stand_in.calls for name, stand_in in inspector.classes.items()}
 
 
 def canonical_text(data: bytes) -> str:

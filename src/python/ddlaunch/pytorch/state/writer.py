@@ -43,7 +43,7 @@ class _Tensors:
             self.memory.append(memory)
             self.twins.append(twin)
             self.signature.append((leaf.name, type(leaf.value), local.dtype, local.shape, local.stride(), local.device,
-                                   local.requires_grad, spec, twin, leaf.entry in holder.replicated,
+                                   _collects_gradients(leaf.value), spec, twin, leaf.entry in holder.replicated,
                                    holder.has_first_memory(leaf.name, local)))
 
 
@@ -103,6 +103,11 @@ def _view_of(leaf: Leaf) -> Any:
     return type(leaf.value), leaf.local.dtype, leaf.local.shape, leaf.local.stride()
 
 
+def _collects_gradients(value: Any) -> bool:
+    """A computed tensor, such as a sum of losses, loads detached. As a leaf with gradients it would refuse `+=`."""
+    return bool(getattr(value, "requires_grad", False) and value.is_leaf)
+
+
 def _placing_of(tensor: Any) -> Any:
     return (tensor.device_mesh, tensor.placements) if is_dtensor(tensor) else None
 
@@ -122,7 +127,7 @@ def _describe(holder: Holder, leaf: Leaf, dense: torch.Tensor, box: Box | None) 
     return SavedTensor(
         name=leaf.name, entry=leaf.entry, kind=kind, dtype=dtype_name(local.dtype), shape=shape,
         order=order_of(dense) if dense.numel() else list(range(len(shape))), device=device_type(local.device),
-        form=form, requires_grad=getattr(value, "requires_grad", False),
+        form=form, requires_grad=_collects_gradients(value),
         distribution=distribution_of(value) if is_dtensor(value) else None,
         follows_its_parameter=parameter is None or _placing_of(parameter) == _placing_of(value), same_as=None,
         was_never_replaced=holder.has_first_memory(leaf.name, local),

@@ -1,4 +1,4 @@
-"""The public classes Training and Fields. PyTorch is imported only when a Training is made under ddlaunch."""
+"""The public class Training. PyTorch is imported only when a Training is made under ddlaunch."""
 from __future__ import annotations
 
 import enum
@@ -6,12 +6,12 @@ import importlib.util
 import numbers
 import os
 import weakref
-from collections.abc import MutableMapping
 from typing import Any
 
 from ..._elastic import Round
 from ..._library import Error, unsigned
 from ..._world import World
+from ..fields import Fields
 from ..refusal import refuse
 
 
@@ -107,31 +107,6 @@ class Training:
         elif value is not self._state[name]:
             raise AttributeError(f"`{name}` is loaded in place, so change it in place; to replace a value as a whole, "
                                  f"begin with Training(..., {name}=None)")
-
-
-class Fields:
-    """Gives state_dict() and load_state_dict() to some attributes of an object, or to some keys of a dict.
-
-        training = ddlaunch.Training("snapshots", model=model, reader=ddlaunch.Fields(reader, "shard", "position"))
-    """
-
-    def __init__(self, owner: Any, *names: str) -> None:
-        if not names:
-            raise TypeError('Fields needs the names to keep, as in Fields(reader, "position")')
-        self._owner, self._names = owner, names
-        self.state_dict()  # a misspelt name fails here, and not at the first snapshot
-
-    def state_dict(self) -> dict[str, Any]:
-        if isinstance(self._owner, MutableMapping):
-            return {name: self._owner[name] for name in self._names}
-        return {name: getattr(self._owner, name) for name in self._names}
-
-    def load_state_dict(self, state: dict[str, Any]) -> None:
-        for name, value in state.items():
-            if isinstance(self._owner, MutableMapping):
-                self._owner[name] = value
-            else:
-                setattr(self._owner, name, value)
 
 
 def _check_arguments(place: Any, frozen_weights: str, state: dict[str, Any]) -> None:

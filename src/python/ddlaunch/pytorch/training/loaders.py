@@ -11,6 +11,7 @@ from ..check import ResumeCheck
 from ..data import random_state
 from ..data.batches import Batches
 from ..data.persistent import PersistentWorkers, find_unnamed
+from ..fields import Fields
 from ..state import NamedState, is_a
 
 
@@ -29,8 +30,13 @@ class _BareLoader:
         return len(self._loader)
 
     @property
+    def index(self) -> int:
+        iterator = self._loader._iterator
+        return 0 if getattr(iterator, "_finished", False) else getattr(iterator, "_num_yielded", 0)
+
+    @property
     def is_at_last_batch(self) -> bool:
-        return getattr(self._loader._iterator, "_num_yielded", None) == _length(self)
+        return 0 < self.index == _length(self)
 
     def watch_next_iterator(self) -> None:
         self._loader._get_iterator = self._continue
@@ -55,7 +61,6 @@ class Loaders:
                       if is_a(one, "torchdata.stateful_dataloader", "StatefulDataLoader")]
         self._batches: list[Any] = [*self._bare, *(one for one in named if isinstance(one, Batches))]
         self._generators, self._device, self._check = state.generators, state.device, check
-        self._in_lockstep: list[Any] = []  # those that have the same length on all ranks
         self._restorers: list[Callable[[], None]] = []  # these bring back the loaded random state, until the first step
         self._first: Any = None  # the first to go on; it does so again if the program has only looked at a batch
         for batches in self._batches:
@@ -70,18 +75,17 @@ class Loaders:
             state = random_state.get_state(generator)
             self._restorers.append(functools.partial(random_state.set_state, generator, state))
 
-    def compare_lengths(self) -> None:
-        """Finds the loaders of equal length on all ranks; only those may put off a snapshot. All ranks call it."""
-        is_on_all_ranks = _is_equal_on_all_ranks(len(self._batches))
-        for batches in self._batches if is_on_all_ranks else ():
-            if _is_equal_on_all_ranks(_length(batches)):
-                self._in_lockstep.append(batches)
+    def are_in_lockstep(self) -> bool:
+        """Whether all ranks are reading each loader, and will reach its end together. All call it after a step."""
+        numbers = [number for one in self._batches for number in (_length(one), one.index)]
+        are_equal = all(map(_is_equal_on_all_ranks, [len(numbers), *numbers]))
+        return are_equal and all(one.index for one in self._batches)
 
     def on_step_done(self) -> None:
         self._restorers = []
 
     def is_at_last_batch(self) -> bool:
-        return any(one.is_at_last_batch for one in self._in_lockstep)
+        return any(one.is_at_last_batch for one in self._batches)
 
     def detach(self) -> None:
         for batches in self._batches:
@@ -106,6 +110,8 @@ def _mention_unnamed_workers(named: Iterable[Any]) -> None:
 
 
 def _flattened(value: Any, depth: int = 4) -> Iterator[Any]:
+    if isinstance(value, Fields):
+        value = value.state_dict()
     if depth and isinstance(value, (dict, list, tuple)):
         for item in value.values() if isinstance(value, dict) else value:
             yield from _flattened(item, depth - 1)

@@ -13,8 +13,10 @@ from ..._lines import say, warn, warn_once
 from ..._snapshots import Fact
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
+from .gradients import PendingGradients
 from .loaders import Loaders
 from .session import MAX_ITERATIONS_WITHOUT_STEP, Options, Session, Start, say_that_snapshots_stay
+from .timing import Timing
 
 
 @dataclasses.dataclass
@@ -35,11 +37,12 @@ class NamedLoop:
         model = "named state" if options.identity else state.describe()
         self._session = Session(state, options, model, checks_random_state=True)
         self._loaders = Loaders(objects, state, self._session.check)
+        gradients = PendingGradients(self._session.optimizer_watch.optimizers)
+        self._timing = Timing(self._session.snapshots, self._loaders, gradients)
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # the step under which this process has taken its last snapshot
         self._loaded_step = 0  # the step under which the loaded snapshot was taken
         self._calls_without_step = 0
-        self._has_put_off = False  # whether the last step's snapshot was put off for the end of an epoch
         self._is_finished = self._is_closed = False
 
     def start(self, own_step: int | None) -> Position | None:
@@ -53,7 +56,6 @@ class NamedLoop:
             session.load(start)
             self._loaders.on_loaded()
         session.snapshots.mark_loaded()
-        self._loaders.compare_lengths()
         session.end_step()
         if isinstance(self._options.place, Round):
             self._prepare_for_survivors(start, own_step or 0)
@@ -73,9 +75,7 @@ class NamedLoop:
         self._calls_without_step = 0
         session.snapshots._allow_stop()  # in case no hook has done so in this step
         session.end_step()
-        # After a resume at an epoch's last batch, the code behind the inner loop would miss variables such as `loss`.
-        self._has_put_off = not self._has_put_off and self._loaders.is_at_last_batch()
-        if not self._has_put_off and session.snapshots.due(step):
+        if self._timing.is_due(step):
             self._take(step, step, expects_step=session.optimizer_watch.sees_steps)
         session.begin_step()
 
@@ -92,10 +92,11 @@ class NamedLoop:
         if self._is_closed or os.getpid() != self._pid:
             return
         self._is_closed = True
+        self._timing.close()
         self._loaders.detach()
         self._session.detach()
         self._session.snapshots.close()
-        del self._session, self._loaders  # the program may want to free its model
+        del self._session, self._loaders, self._timing  # the program may want to free its model
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
 

@@ -1,0 +1,32 @@
+"""The public class Fields. It does not import PyTorch."""
+from __future__ import annotations
+
+from collections.abc import MutableMapping
+from typing import Any
+
+
+class Fields:
+    """Gives state_dict() and load_state_dict() to some attributes of an object, or to some keys of a dict.
+
+        training = ddlaunch.Training("snapshots", model=model, reader=ddlaunch.Fields(reader, "shard", "position"))
+
+    A snapshot treats them as the members of a named dict, so a model or a scheduler among them is loaded in place.
+    """
+
+    def __init__(self, owner: Any, *names: str) -> None:
+        if not names:
+            raise TypeError('Fields needs the names to keep, as in Fields(reader, "position")')
+        self._owner, self._names = owner, names
+        self.state_dict()  # a misspelt name fails here, and not at the first snapshot
+
+    def state_dict(self) -> dict[str, Any]:
+        if isinstance(self._owner, MutableMapping):
+            return {name: self._owner[name] for name in self._names}
+        return {name: getattr(self._owner, name) for name in self._names}
+
+    def load_state_dict(self, state: dict[str, Any]) -> None:
+        for name, value in state.items():
+            if isinstance(self._owner, MutableMapping):
+                self._owner[name] = value
+            else:
+                setattr(self._owner, name, value)

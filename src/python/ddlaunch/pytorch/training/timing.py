@@ -1,0 +1,46 @@
+"""Decides after which steps a Training takes a snapshot, with the same answer on all ranks."""
+from __future__ import annotations
+
+from ..._collectives import all_reduce
+from ..._snapshots import Snapshots
+from .gradients import PendingGradients
+from .loaders import Loaders
+
+
+class Timing:
+    """Puts a snapshot off while gradients are pending, and at an epoch's last batch.
+
+    After a resume at that batch, the code behind the inner loop would miss variables such as `loss`. With one optimizer
+    and loaders in lockstep, each rank knows the answer. Otherwise the ranks vote, but only while a snapshot is due."""
+
+    def __init__(self, snapshots: Snapshots, loaders: Loaders, gradients: PendingGradients) -> None:
+        self._snapshots, self._loaders, self._gradients = snapshots, loaders, gradients
+        self._needs_votes: bool | None = None  # None: no step has ended yet
+        self._waited = 0  # the steps for which a snapshot has been due
+        self._has_passed_an_epoch = False  # whether the present snapshot was put off for the end of an epoch
+
+    def is_due(self, step: int) -> bool:
+        """All ranks call it after each step of an optimizer."""
+        if self._needs_votes is None:
+            self._needs_votes = self._snapshots.enabled and self._may_ranks_differ()
+        if not self._needs_votes:
+            return not self._waits_for_epoch(self._loaders.is_at_last_batch()) and self._snapshots.due(step)
+        self._gradients.on_step_done()
+        if not self._waited and not self._snapshots.due(step):
+            return False
+        votes = [int(self._gradients.put_off(self._waited)), int(self._loaders.is_at_last_batch())]
+        has_gradients, is_at_last_batch = all_reduce(votes, "max")
+        waits = has_gradients or self._waits_for_epoch(bool(is_at_last_batch))
+        self._waited = self._waited + 1 if waits else 0
+        return not waits
+
+    def close(self) -> None:
+        self._gradients.close()
+
+    def _may_ranks_differ(self) -> bool:
+        return bool(all_reduce(int(self._gradients.are_possible), "max")) or not self._loaders.are_in_lockstep()
+
+    def _waits_for_epoch(self, is_at_last_batch: bool) -> bool:
+        """A snapshot never waits twice in a row, since each step may be an epoch's last."""
+        self._has_passed_an_epoch = is_at_last_batch and not self._has_passed_an_epoch
+        return self._has_passed_an_epoch
