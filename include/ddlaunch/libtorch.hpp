@@ -24,7 +24,7 @@ namespace ddlaunch::detail {
 template <class Base, class Type>
 using IfDerived = std::enable_if_t<std::is_base_of_v<Base, Type>>;
 
-// A variable is held by reference, so `weights = weights - update` is followed.
+// A variable is held by reference, so a snapshot sees the new tensor after `weights = weights - update`.
 template <>
 struct StateAdapter<at::Tensor> {
     static constexpr Holding kHolding = Holding::kCopyOfTemporary;
@@ -34,7 +34,7 @@ struct StateAdapter<at::Tensor> {
     }
 };
 
-// Replicas get their own buffers back, since batch norm's statistics differ between them. A new one gets rank 0's.
+// Each rank gets its own buffers back, since batch norm's statistics differ between ranks. A new rank gets rank 0's.
 template <class Module>
 struct StateAdapter<Module, IfDerived<torch::nn::Module, Module>> {
     static constexpr Holding kHolding = Holding::kReference;

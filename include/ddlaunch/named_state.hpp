@@ -57,16 +57,17 @@ template <class Value>
     return {std::move(name), detail::StateKind::kReplicated, detail::lister_of(std::forward<Value>(value))};
 }
 
-// This rank's box of a larger tensor; a flat value stands for whole rows. A resume may divide the tensor in another
-// way. The boxes must cover it, and may be empty or equal. For another world size, all ranks must name the tensor.
+// Names this rank's rectangular region of a larger tensor. A value with one axis is read as whole rows of that tensor.
+// The ranks' regions must cover the tensor, and may be empty or equal. A resume may divide it in another way. To resume
+// at another world size, every rank must name the tensor.
 template <class Value>
 [[nodiscard]] NamedState shard(std::string name, Value&& value, Shape global_shape, Shape offsets) {
     return {std::move(name), detail::StateKind::kShard, detail::lister_of(std::forward<Value>(value)),
             std::move(global_shape), std::move(offsets)};
 }
 
-// State that only this rank gets back. A rank that the snapshot does not have keeps what the program has made, except
-// that its random engines get streams of their own.
+// State that only this rank gets back. A rank that was added after the snapshot keeps its initial values, except that
+// its random engines are seeded anew.
 template <class Value>
 [[nodiscard]] NamedState own(std::string name, Value&& value) {
     return {std::move(name), detail::StateKind::kOwn, detail::lister_of(std::forward<Value>(value))};

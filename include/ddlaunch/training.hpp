@@ -37,7 +37,7 @@ struct TrainingOptions {
     std::uint64_t first_step = 0;
     // Copy the state while the next step computes. The program must then call wait_copied() in each step.
     bool overlap = false;
-    // The own state is of no use at another world size, so the job does not grow, and waits for a lost node.
+    // Set this if own() state is valid only at one world size. The job then does not grow, and waits for a lost node.
     bool keep_world_size = false;
     Store::Timeout timeout = Store::kDefault;  // limits the constructor's wait for the other ranks (300 s)
 };
@@ -62,10 +62,10 @@ public:
     // resume waits for the other ranks, to conclude the check. Otherwise it costs some nanoseconds.
     void step_done();
 
-    // Hands the check of a resume something that must be the same when this step is repeated, such as its batch or
-    // its learning rate. It takes what can be named, and compares up to 64 KiB of it bit by bit. Only the first four
-    // calls in the two steps after a snapshot read the value. Before a planned stop, the program runs on to the next
-    // step's last such call. Under --strict, a difference throws CheckpointError.
+    // Records a value that must be the same when a resume repeats this step, such as the batch or the learning rate. It
+    // accepts the types of named_state.hpp, and compares up to 64 KiB bit by bit. The value is read only in the two
+    // steps after a snapshot, by the first four calls of each. A planned stop waits until the step after its snapshot
+    // has made those calls. Under --strict, a difference throws CheckpointError.
     template <class Value>
     void observe(const std::string& name, const Value& value) {
         observe_pieces(name, detail::lister_by_reference(value));

@@ -24,7 +24,7 @@
 namespace ddlaunch::detail {
 
 struct StateMembers {
-    std::vector<std::pair<const char*, at::Tensor*>> tensors;  // a state has the first whatever the options are
+    std::vector<std::pair<const char*, at::Tensor*>> tensors;  // only the first exists with all options
     std::int64_t* step = nullptr;
 };
 

@@ -51,7 +51,7 @@ Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const
     constexpr Duration kListen = std::chrono::seconds(3);
     Turnout turnout = Mandate::turnout(job, history);
     if (interim_) {
-        // Enough nodes for a size that is kept do not show that no round runs elsewhere.
+        // Use the flags' maximum. A snapshot may fix a smaller size, at which other nodes could be running a round.
         const wire::JobConfig& terms = job.settings.terms;
         turnout.max = job_sizes(terms.min_nodes, terms.max_nodes, terms.node_multiple).max;
         turnout.more_expected = true;

@@ -439,7 +439,8 @@ void Coordinator::on_progress(PeerId id, const wire::RoundProgress& progress) {
     }
 }
 
-// Workers refuse to resume in a round of the wrong size, which the next round mends.
+// The verdict is ignored if the round has the wrong size for the snapshot, because the next round will have the right
+// one.
 void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
     if (is_over() || verdict.generation != job_.generation || is_round_of_wrong_size()) {
         return;

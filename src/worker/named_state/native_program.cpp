@@ -33,7 +33,7 @@ bool is_open_for_writing(const fs::path& path) {
 
 }  // namespace
 
-// The state's shapes do not name the training: one that has changed gets an error, and no new start.
+// The shapes are not part of the training's identity, so a changed shape causes an error instead of a new training.
 ProgramFacts describe_native_program(std::uint64_t generation, const std::string& directory,
                                      const std::string& identity) {
     ProgramFacts program{.is_named_by_command = true, .outputs = outputs_named_by_arguments(), .model = "named state"};

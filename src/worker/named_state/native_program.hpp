@@ -11,11 +11,12 @@
 
 namespace ddl::worker {
 
-// Each call with the same arguments stands for the process's next training.
+// Counts its calls, so that a process's second Training with the same arguments is a separate training.
 [[nodiscard]] ProgramFacts describe_native_program(std::uint64_t generation, const std::string& directory,
                                                    const std::string& identity);
 
-// The files that an argument names and that the process has open for writing. They are no settings.
+// Returns the files on the command line that the process has open for writing. They are outputs, so their contents must
+// not count as settings of the training.
 [[nodiscard]] std::set<std::string> outputs_named_by_arguments();
 
 }  // namespace ddl::worker

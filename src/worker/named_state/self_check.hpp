@@ -42,7 +42,7 @@ private:
     std::optional<std::uint64_t> resumed_step_;  // reset when the verdict is given
     int resumed_world_size_ = 0;
     bool has_compared_ = false;
-    std::string difference_;  // this rank's first
+    std::string difference_;  // describes the first difference that this rank has found
 };
 
 }  // namespace ddl::worker

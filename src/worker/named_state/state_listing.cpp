@@ -53,7 +53,7 @@ std::string_view memory_of(const StatePiece& piece) {
     return {static_cast<const char*>(piece.data), static_cast<std::size_t>(bytes)};
 }
 
-// A flat shape stands for whole rows of the tensor.
+// Reads a shape with one axis as whole rows of the tensor: [12] in a tensor of [8, 3] becomes [4, 3].
 Extents shape_as_rows(const Extents& shape, Extents global_shape) {
     if (shape.size() > 1 || global_shape.empty()) {
         return shape;

@@ -68,7 +68,7 @@ public:
         }
     }
 
-    // One rank speaks for all.
+    // Each message is printed once, by rank 0 or by the first new rank.
     void report() const {
         if (world_.rank == old_world_size_) {
             report_new_ranks();

@@ -71,7 +71,7 @@ void StateWriter::take(ddlaunch::Snapshots& snapshots, std::uint64_t step, CopyT
         write_listed_part(snapshots, SnapshotPart::kReplicated, listing.pieces, timing);
         write_listed_part(snapshots, SnapshotPart::kOwn, listing.pieces, timing);
     } catch (const std::invalid_argument& error) {
-        snapshots.abandon(error.what());  // the program would have gone on without ddlaunch
+        snapshots.abandon(error.what());  // only the snapshot fails; the training continues
         return;
     }
     snapshots.done();

@@ -123,7 +123,7 @@ void Training::wait_copied() {
     state_->snapshots.wait_copied();
 }
 
-// The last snapshot saves the steps from being repeated if the program then fails, for example while it saves.
+// Takes a final snapshot, so that no step is repeated if the program fails later, for example while it saves its model.
 void Training::finish() {
     State& state = *state_;
     if (std::exchange(state.is_finished, true)) {

@@ -75,7 +75,7 @@ Result<void> PartReader::try_copies(const std::function<Result<void>(const PartC
     return unexpected(all);
 }
 
-// A copy that has failed gets another turn after each progress, so copies with different damage complete each other.
+// A failed copy is tried again once another has made progress. So a part is readable if each range is intact somewhere.
 Result<void> PartReader::read_ranges(std::span<const ByteRange> ranges, const IndexedConsumer& consume) {
     std::size_t done = 0;
     const RangeConsumer consume_next = [&done, &consume](std::string_view bytes) {

@@ -13,7 +13,7 @@ namespace ddl::worker {
 // One way to get at a part's bytes.
 struct PartCopy {
     std::string place;  // names the copy in messages
-    // An error is_missing if the copy could not be reached, and so may well be intact.
+    // Sets Error::is_missing if the copy could not be reached. Such a copy may still be intact.
     std::function<Result<void>(std::span<const ByteRange>, const RangeConsumer&)> read;
 };
 
@@ -35,12 +35,12 @@ public:
     using Fill = std::function<void(char* target, std::string_view bytes)>;
     using Warn = std::function<void(const std::string& line)>;
 
-    // The copies are tried in their order. `warn` hears of a damaged one for which another has stood in.
+    // The copies are tried in their order. `warn` is called the first time that another copy replaces a damaged one.
     PartReader(const wire::PartName& name, std::vector<PartCopy> copies, Warn warn = {})
         : name_(name), copies_(std::move(copies)), warn_(std::move(warn)) {
     }
 
-    // The errors of both say what is wrong with each copy. One is_missing if a copy could not be reached.
+    // If one of these two fails, the error lists each copy's fault, and has is_missing set if any was unreachable.
     [[nodiscard]] Result<PieceTable> read_table();
     // The stretches are not empty, and belong to pieces of that table. They may overlap.
     [[nodiscard]] Result<void> read(std::vector<PartStretch> stretches, const Fill& fill);

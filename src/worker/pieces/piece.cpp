@@ -31,7 +31,7 @@ const char* fault_of_piece(const Piece& piece) {
     if (!std::ranges::is_permutation(piece.order, row_major(dimensions))) {
         return "needs an order that names each axis once";
     }
-    // An empty shard may have any offsets, as those behind the last row have.
+    // An empty shard may have any offsets, because an uneven split can place the last ranks past the tensor's end.
     const bool is_empty = std::ranges::count(piece.box.shape, 0U) > 0;
     std::uint64_t room = kMaxTensorBytes / piece.element_bytes;
     for (std::size_t axis = 0; axis < dimensions; ++axis) {

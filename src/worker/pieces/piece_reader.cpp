@@ -104,7 +104,7 @@ void PieceReader::fill_targets(std::span<const Target> targets, const PartReader
     read_pending();
 }
 
-// A copy to the device for each row of a matrix would take far longer than the bytes do.
+// Assembles the piece in slabs on the host, because one small copy to the device for each row would be far slower.
 void PieceReader::fill_through_host(int owner, const Target& target, DeviceMemory& device) {
     const Piece& whole = *target.piece;
     Piece slab = whole;

@@ -12,7 +12,7 @@ namespace ddl::worker {
 
 class DeviceMemory;
 
-// The snapshot is intact, but it is not of this state. The text names a tensor.
+// The snapshot is intact, but its names, types or shapes do not match the program's. The message names the tensor.
 struct Misfit : ddlaunch::CheckpointError {
     using CheckpointError::CheckpointError;
 };

@@ -90,8 +90,9 @@ ShardSearch::Rank ShardSearch::nearest_unread(std::int64_t rank) const {
     return std::nullopt;
 }
 
-// The empty shards of a group of ranks are its last ones, so its first rank has elements. A tensor that is absent
-// belongs to another stage of a pipeline, which ever finer samples of the ranks find.
+// Chooses a rank while no shard with elements is known. An uneven split leaves the last ranks of a group empty, so
+// after an empty shard it tries the first rank of each possible group. Otherwise the tensor probably belongs to another
+// pipeline stage, so it probes the ranks at a spacing that halves with each pass.
 ShardSearch::Rank ShardSearch::look_for_any_shard() const {
     if (empty_rank_) {
         const std::vector<std::int64_t> sizes = mesh_sizes();

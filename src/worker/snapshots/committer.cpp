@@ -288,8 +288,8 @@ Committer::Action Committer::fail() {
     return Idle{};
 }
 
-// Every node has the replicated part, and the node's other ranks see to their own parts. In a snapshot of another world
-// size they have none.
+// Skips the replicated part, which every node has, and the parts that this node's other ranks hand over themselves. If
+// the snapshot is of another world size, those ranks own no parts, so no part is left to them.
 Committer::Action Committer::hand_over(const std::vector<wire::PartName>& held) {
     if (!is_leaving_ || std::exchange(handed_over_, newest_) == newest_) {
         return Idle{};

@@ -1,7 +1,7 @@
-// The time between a resume and the moment when the program goes on from the snapshot.
+// Tracks a load from the return of resume() until the program confirms that it has loaded the snapshot.
 //
-// The agent holds a worker's failure in that time against the snapshot. Snapshots owns the object, and calls it from
-// the training thread.
+// If a worker fails in that time, the agent counts a failed load; after two, the snapshot is rejected. Snapshots owns
+// the object, and calls it from the training thread.
 #pragma once
 
 #include <optional>

@@ -11,7 +11,7 @@
 namespace ddl::worker {
 namespace {
 
-// A silent holder is left after this time for the next one. Only the last attempt waits as long as the resume may.
+// A reader tries the next holder if one is silent for this long. Only the last attempt uses the resume's full timeout.
 constexpr std::chrono::milliseconds kSilentHolderTimeout(10000);
 constexpr int kRangeAttempts = 3;
 constexpr std::chrono::milliseconds kRangeRetryPause(500);

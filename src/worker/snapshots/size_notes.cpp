@@ -14,7 +14,7 @@ void SizeNotes::open(std::uint64_t training, const ResumeRules& rules) {
     rules_ = rules;
 }
 
-// A job that keeps another size already is not asked, or it would go back and forth between the two.
+// Does nothing if a note already requires another world size, because the job would then alternate between the two.
 void SizeNotes::ask_for(const NeededSize& size) {
     const auto needs_another_size = [&size](const wire::JobNote& note) {
         const int kept = wire::decode_fields<wire::SizeNote>(note.text).value_or(wire::SizeNote()).world_size;
@@ -32,7 +32,8 @@ void SizeNotes::on_newest(const wire::SnapshotId& id) {
             : wire::SizeNote{false, world_.world_size, world_.nodes, cause_of_fixed_size(rules_)});
 }
 
-// A program that has resumed a finished training would do so after the next restart too, and need its size again.
+// Normally this lifts the size requirement. It stays if the training had already finished before this resume, because
+// the program will load the same snapshot again after each restart.
 void SizeNotes::on_finished() {
     wire::SizeNote note = rules_.has_ended ? last_.value_or(wire::SizeNote()) : wire::SizeNote();
     note.is_finished = true;

@@ -21,13 +21,13 @@ public:
 
     // Before the resume. `training` is the same number in each round.
     void open(std::uint64_t training, const ResumeRules& rules);
-    // The resume has failed for the size of this round. The coordinator ends the round if the job can take that size.
+    // Requests the size that the snapshot needs. The coordinator restarts the round if the job's flags allow that size.
     void ask_for(const NeededSize& size);
     // Why the next snapshots need this world size. A program may find that out only while it trains.
     void set_cause(const std::string& cause) {
         rules_.fixed_size_cause = cause;
     }
-    // That snapshot was loaded or counts now. An empty id: the round has begun without one.
+    // Call it when a snapshot is chosen for a resume or committed. `id` is empty if the round begins without one.
     void on_newest(const wire::SnapshotId& id);
     void on_finished();
 

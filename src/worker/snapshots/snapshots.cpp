@@ -592,7 +592,7 @@ void SnapshotsAccess::set_pieces(Snapshots& snapshots, SnapshotPart part, unsign
     }
 }
 
-// After the load is closed, the ranks have agreed once already.
+// Once the load is closed, the call is no longer collective: a rank with a misfit ends the job by itself.
 void SnapshotsAccess::agree_on_fit(Snapshots& snapshots, const std::string& misfit) {
     if (snapshots.state_->loading) {
         snapshots.state_->loading->agree_on_fit(misfit);
