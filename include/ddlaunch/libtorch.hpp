@@ -55,7 +55,8 @@ struct StateAdapter<Module, IfDerived<torch::nn::Module, Module>> {
 template <class Holder>
 struct StateAdapter<Holder,
                     IfDerived<torch::nn::Module, std::remove_pointer_t<decltype(std::declval<Holder&>().get())>>> {
-    static constexpr Holding kHolding = std::is_copy_constructible_v<Holder> ? Holding::kCopy : Holding::kReference;
+    static constexpr Holding kHolding =
+        std::is_copy_constructible_v<Holder> ? Holding::kCopyOfTemporary : Holding::kReference;
 
     static void list(const std::string& name, Holder& holder, PieceList& pieces) {
         StateAdapter<torch::nn::Module>::list(name, *holder, pieces);

@@ -94,6 +94,14 @@ def test_a_training_that_keeps_its_size_is_refused_at_another(launch):
     assert states(launch(3, variant="keep-size", code=0).expect(0, 60), "begin") == states(first, "end")
 
 
+@pytest.mark.parametrize("variant, cause", [("keep-size only-replicated", "keep_world_size"),
+                                            ("fewer-names", "do not name all shards")])
+def test_the_size_is_also_kept_without_own_state_and_with_shards_of_some_ranks(launch, variant, cause):
+    launch(3, variant=variant).expect(FAILED, 60)
+    refused = launch(5, ranks=3, variant=variant).expect(NOT_RETRIED, 60)
+    assert cause in refused.err and not states(refused, "begin"), refused.describe()
+
+
 def test_a_stop_loses_no_step_and_the_resume_checks_itself(launch):
     steps = stopped(launch(10**6, variant="overlap"))
     process = launch(steps + 3, "--strict", code=0).expect(0, 60)

@@ -63,7 +63,9 @@ inline StatePiece piece_of_tensor(const std::string& name, const at::Tensor& ten
         dense = at::empty(tensor.sizes(), at::dtype(tensor.scalar_type())).copy_(tensor.detach());
         piece.copy = std::make_shared<at::Tensor>(dense);
         pieces.after_load([tensor, dense] {
-            if (!tensor.cpu().equal(dense)) {  // an expanded constant cannot be written to
+            const at::IntArrayRef strides = tensor.strides();
+            const bool is_expanded = std::count(strides.begin(), strides.end(), 0) > 0;
+            if (!is_expanded || !tensor.cpu().equal(dense)) {  // an expanded constant cannot be written to
                 tensor.detach().copy_(dense);
             }
         });

@@ -74,7 +74,8 @@ Box box_of_shard(const NamedState& state, const StatePiece& piece) {
     const Extents& whole = state.global_shape;
     Box box{state.offsets, shape_as_rows(piece.shape, whole)};
     bool is_inside = box.shape.size() == whole.size() && box.offsets.size() == whole.size();
-    for (std::size_t axis = 0; is_inside && axis < whole.size(); ++axis) {
+    const bool is_empty = std::ranges::count(box.shape, 0) > 0;  // its offsets may lie behind the tensor's end
+    for (std::size_t axis = 0; is_inside && !is_empty && axis < whole.size(); ++axis) {
         is_inside = box.offsets[axis] <= whole[axis] && box.shape[axis] <= whole[axis] - box.offsets[axis];
     }
     if (!is_inside) {

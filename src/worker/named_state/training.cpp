@@ -1,16 +1,19 @@
 #include "ddlaunch/training.hpp"
 
+#include <array>
 #include <optional>
 #include <stdexcept>
 #include <utility>
 
 #include "base/concat.hpp"
+#include "ddlaunch/collectives.hpp"
 #include "worker/named_state/native_program.hpp"
 #include "worker/named_state/self_check.hpp"
 #include "worker/named_state/state_loader.hpp"
 #include "worker/named_state/state_writer.hpp"
 #include "worker/rounds.hpp"
 #include "worker/snapshots/access.hpp"
+#include "worker/state/checksum.hpp"
 
 namespace ddlaunch {
 namespace {
@@ -20,6 +23,17 @@ using detail::SnapshotsAccess;
 
 SnapshotOptions snapshot_options_of(const TrainingOptions& options) {
     return {options.identity, options.stall_budget, options.disk_interval, !options.keep_world_size};
+}
+
+// All ranks call it. Where their names differ, as with pipeline stages, a load at another world size could not tell a
+// shard that has moved to another rank from one that the program has dropped.
+bool do_all_ranks_name_the_same_shards(const std::vector<NamedState>& state, Store::Timeout timeout) {
+    std::uint64_t digest = 0;
+    for (const NamedState& one : state) {
+        digest += one.kind == detail::StateKind::kShard ? worker::checksum_of(one.name) : 0;
+    }
+    const auto [greatest, inverted_least] = all_reduce(std::array{digest, ~digest}, Reduction::kMax, timeout);
+    return greatest == ~inverted_least;
 }
 
 }  // namespace
@@ -37,6 +51,8 @@ struct __attribute__((visibility("hidden"))) Training::State {
         SnapshotsAccess::use_pieces(snapshots);
         if (options.keep_world_size) {
             SnapshotsAccess::explain_fixed_size(snapshots, "the program's option keep_world_size");
+        } else if (snapshots.enabled() && !do_all_ranks_name_the_same_shards(named, options.timeout)) {
+            SnapshotsAccess::explain_fixed_size(snapshots, "some ranks do not name all shards, not even as empty ones");
         }
         if (snapshots.enabled() && world.rank == 0) {
             SnapshotsAccess::program(snapshots) =

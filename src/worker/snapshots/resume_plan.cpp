@@ -452,7 +452,8 @@ std::vector<PartRange> ranges_of(const std::set<PartName>& parts) {
 }
 
 bool loads_at_any_size(const SnapshotId& id, const ResumeRules& rules) {
-    return !id.has(SnapshotId::kHasOwnParts) || (id.has(SnapshotId::kAnyWorldSize) && rules.any_world_size);
+    const bool needs_consent = id.has(SnapshotId::kHasOwnParts) || id.has(SnapshotId::kHasPieces);
+    return !needs_consent || (id.has(SnapshotId::kAnyWorldSize) && rules.any_world_size);
 }
 
 std::string cause_of_fixed_size(const ResumeRules& rules) {

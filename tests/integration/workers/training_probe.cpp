@@ -52,6 +52,10 @@ struct Program {
             named.push_back(ddlaunch::own("extra", engine));
         } else if (is_last_rank && is_variant("fewer-names")) {
             named.pop_back();
+        } else if (is_variant("only-replicated")) {
+            named = {ddlaunch::replicated("weights", weights)};
+        } else if (rows.empty()) {  // chunks of a fixed size put an empty shard behind the tensor's end
+            named.back() = ddlaunch::shard("rows", rows, {kRows, kColumns}, {kRows + 1, 0});
         }
         return named;
     }
