@@ -67,8 +67,8 @@ struct Wrapped<std::optional<Type>> {
     using Element = Type;
 };
 
-// Initialises a member of `Owner` whose contents are no worse than `kWorst`. The other conversions are deleted, not
-// absent, or the compiler would go on to try that member's own first member.
+// Initialises a member of `Owner` whose contents are no worse than `kWorst`. The other conversions are private. If they
+// were absent, or under Clang deleted, the compiler would go on to try that member's own first member.
 template <class Owner, Contents kWorst, std::size_t kIndex>
 struct MemberProbe {
     template <class Member>
@@ -76,8 +76,10 @@ struct MemberProbe {
 
     template <class Member, IfMember<Member> = 0, std::enable_if_t<(contents_of<Member>() <= kWorst), int> = 0>
     operator Member() const;
+
+private:
     template <class Member, IfMember<Member> = 0, std::enable_if_t<(contents_of<Member>() > kWorst), long> = 0>
-    operator Member() const = delete;
+    operator Member() const;
 };
 
 #pragma GCC diagnostic push
