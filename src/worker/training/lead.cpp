@@ -11,6 +11,7 @@
 
 #include "base/concat.hpp"
 #include "worker/agent_notes.hpp"
+#include "worker/quiet_thread.hpp"
 #include "worker/snapshots/session.hpp"
 #include "worker/state/checksum.hpp"
 #include "worker/training/directory.hpp"
@@ -116,6 +117,7 @@ std::optional<LaunchedTraining> TrainingLead::find_restarted(const std::vector<w
 
 // The record may be missing: rank 0 may now be on a node with a disk of its own.
 TrainingDecision TrainingLead::restart(const LaunchedTraining& known) {
+    is_restart_ = true;
     const bool has_moved = known.directory != launched_.directory;
     launched_ = known;
     const std::vector<StoredTraining> stored = read_stored().value_or(std::vector<StoredTraining>());
@@ -277,7 +279,12 @@ void TrainingLead::on_resumed(const wire::SnapshotId& loaded, std::uint64_t run)
     history.resumed_step = loaded.step;
     history.used_at = unix_time_in_ms();
     has_resumed_ = true;
-    save();
+    begin_save();
+    // The disk may be busy with the last round's snapshot. A restart that has made progress does not wait behind that,
+    // since its record has nothing new that decides what a later launch loads.
+    if (!is_restart_ || step_to_go_back_to_ || history.resumes != 1) {
+        await_save();
+    }
     mark_predecessor();
     for (const std::uint64_t key : superseded_) {
         ::unlink(record_path(launched_.directory, key, wire::kFinishedSuffix).c_str());
@@ -339,18 +346,35 @@ void TrainingLead::set_remarks(std::string remarks) {
 
 // Nothing is written before the resume has succeeded, so a launch that is refused changes no file.
 void TrainingLead::save() {
-    if (!has_resumed_) {
-        return;
+    if (has_resumed_) {
+        begin_save();
+        await_save();
     }
+}
+
+void TrainingLead::begin_save() {
     launched_.history = record_.history;
     put_note(generation_, concat({kTrainingNotePrefix, std::to_string(launched_.series)}),
              wire::encode_fields(launched_));
-    const Result<void> written =
-        write_training_record(launched_.directory, record_.history.key, encode_training_record(record_));
-    if (!written && !std::exchange(has_warned_, true)) {
-        warn_of_snapshots(concat({"cannot write the training's record to ", launched_.directory, ": ",
-                                  written.error().message, "; a new launch may not recognise this training"}));
+    await_save();
+    writer_ = start_quiet_thread(
+        [this, directory = launched_.directory, key = record_.history.key, text = encode_training_record(record_)] {
+            const Result<void> written = write_training_record(directory, key, text);
+            if (!written && !std::exchange(has_warned_, true)) {
+                warn_of_snapshots(concat({"cannot write the training's record to ", directory, ": ",
+                                          written.error().message, "; a new launch may not recognise this training"}));
+            }
+        });
+}
+
+void TrainingLead::await_save() {
+    if (writer_.joinable()) {
+        writer_.join();
     }
+}
+
+TrainingLead::~TrainingLead() {
+    await_save();
 }
 
 }  // namespace ddl::worker

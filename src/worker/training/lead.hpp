@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "wire/job_note.hpp"
@@ -42,6 +43,9 @@ class TrainingLead {
 public:
     // `directory` is absolute.
     TrainingLead(std::uint64_t generation, std::string directory, const std::string& identity, ProgramFacts program);
+    TrainingLead(const TrainingLead&) = delete;
+    TrainingLead& operator=(const TrainingLead&) = delete;
+    ~TrainingLead();
 
     // Claims the training, and tells the user about it. Writes no record yet.
     [[nodiscard]] TrainingDecision decide();
@@ -83,6 +87,8 @@ private:
     void continue_record(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
     void mark_predecessor() const;
     void save();
+    void begin_save();
+    void await_save();
 
     const std::uint64_t generation_;
     const ProgramFacts program_;
@@ -94,11 +100,13 @@ private:
     std::vector<std::uint64_t> superseded_;
     std::optional<std::uint64_t> step_to_go_back_to_;
     bool has_notes_ = false;  // the agent keeps notes and owner files, as it does since 0.4.0
+    bool is_restart_ = false;
     bool has_resumed_ = false;
-    bool has_warned_ = false;
+    bool has_warned_ = false;  // only `writer_` uses it
     bool is_new_ = false;
     bool is_of_release_0_3_ = false;
     bool is_directory_used_by_others_ = false;
+    std::thread writer_;  // writes the record, from begin_save() to await_save()
 };
 
 }  // namespace ddl::worker
