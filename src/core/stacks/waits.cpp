@@ -55,7 +55,7 @@ bool is_native_wait(const wire::Frame& frame) {
                name, {"c10d::", "gloo::", "torch::cuda::nccl::", "ddlaunch::nccl::", "ddl::worker::nccl::", "ddl_nccl_",
                       "ddl_barrier", "ddl_store_barrier", "ddl_all_", "ddl_broadcast", "ddlaunch::barrier",
                       "ddlaunch::all_", "ddlaunch::broadcast", "ddlaunch::Store::barrier", "ddlaunch::Snapshots::begin",
-                      "ddlaunch::Snapshots::wait"}) ||
+                      "ddlaunch::Snapshots::wait", "ddlaunch::Snapshots::mark_loaded"}) ||
            is_device_wait(name);
 }
 
@@ -64,12 +64,14 @@ bool is_collective(const wire::Frame& frame) {
         std::to_array<std::string_view>({"torch.distributed.rpc.api", "torch.distributed.elastic.utils.store",
                                          "horovod.torch.mpi_ops", "ddlaunch._world"});
     // `taking` is a generator, so it is on no stack while the program writes its part.
-    static constexpr auto kSnapshotWaits = std::to_array<std::string_view>({"resume", "taking", "wait", "finish"});
+    static constexpr auto kSnapshotWaits =
+        std::to_array<std::string_view>({"resume", "mark_loaded", "taking", "wait", "finish"});
     if (!frame.is_python()) {
         return is_native_wait(frame);
     }
     return frame.module == "torch.distributed.distributed_c10d" || frame.module == "ddlaunch._collectives" ||
            (frame.module == "ddlaunch._snapshots" && std::ranges::count(kSnapshotWaits, bare_function(frame)) > 0) ||
+           (frame.module == "ddlaunch._pieces" && bare_function(frame) == "agree_on_fit") ||
            (frame.function.ends_with("barrier") && std::ranges::count(kWithBarriers, frame.module) > 0);
 }
 

@@ -274,6 +274,8 @@ TEST(Stacks, TheNamesOfAUsersCodeAreNoWait) {
     for (const char* library : {"0x12 (libnccl.so.2)", "pncclAllReduce (train)", "void gloo::ring<...> (train)",
                                 "PMPI_Barrier (libmpi.so.40)", "ddlaunch::Store::barrier (train)",
                                 "taking (/v/site-packages/ddlaunch/_snapshots.py:1)",
+                                "mark_loaded (/v/site-packages/ddlaunch/_snapshots.py:1)",
+                                "agree_on_fit (/v/site-packages/ddlaunch/_pieces.py:1)",
                                 "all_gather (/v/site-packages/ddlaunch/_collectives.py:1)",
                                 "all_reduce (/torch/lib/site-packages/torch/distributed/distributed_c10d.py:1)"}) {
         EXPECT_EQ(wait_in(wire::parse_stack(library).frames), Wait::kForOthers) << library;
