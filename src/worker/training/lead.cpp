@@ -117,13 +117,13 @@ std::optional<LaunchedTraining> TrainingLead::find_restarted(const std::vector<w
 
 // The record may be missing: rank 0 may now be on a node with a disk of its own.
 TrainingDecision TrainingLead::restart(const LaunchedTraining& known) {
-    is_restart_ = true;
     const bool has_moved = known.directory != launched_.directory;
     launched_ = known;
     const std::vector<StoredTraining> stored = read_stored().value_or(std::vector<StoredTraining>());
     if (const auto earlier =
             read_training_record(record_path(known.directory, known.history.key, wire::kRecordSuffix))) {
         continue_record(*earlier, stored);
+        is_restart_with_record_ = true;
     }
     record_.history = known.history;
     return {.first_directory = has_moved ? known.directory : ""};
@@ -279,12 +279,10 @@ void TrainingLead::on_resumed(const wire::SnapshotId& loaded, std::uint64_t run)
     history.resumed_step = loaded.step;
     history.used_at = unix_time_in_ms();
     has_resumed_ = true;
-    begin_save();
     // The disk may be busy with the last round's snapshot. A restart that has made progress does not wait behind that,
     // since its record has nothing new that decides what a later launch loads.
-    if (!is_restart_ || step_to_go_back_to_ || history.resumes != 1) {
-        await_save();
-    }
+    const bool has_progressed = history.resumes == 1 && !step_to_go_back_to_;
+    save(is_restart_with_record_ && has_progressed ? Writing::kInBackground : Writing::kAtOnce);
     mark_predecessor();
     for (const std::uint64_t key : superseded_) {
         ::unlink(record_path(launched_.directory, key, wire::kFinishedSuffix).c_str());
@@ -345,26 +343,27 @@ void TrainingLead::set_remarks(std::string remarks) {
 }
 
 // Nothing is written before the resume has succeeded, so a launch that is refused changes no file.
-void TrainingLead::save() {
-    if (has_resumed_) {
-        begin_save();
-        await_save();
+void TrainingLead::save(Writing writing) {
+    if (!has_resumed_) {
+        return;
     }
-}
-
-void TrainingLead::begin_save() {
     launched_.history = record_.history;
     put_note(generation_, concat({kTrainingNotePrefix, std::to_string(launched_.series)}),
              wire::encode_fields(launched_));
+    const auto write = [this, directory = launched_.directory, key = record_.history.key,
+                        text = encode_training_record(record_)] {
+        const Result<void> written = write_training_record(directory, key, text);
+        if (!written && !std::exchange(has_warned_, true)) {
+            warn_of_snapshots(concat({"cannot write the training's record to ", directory, ": ",
+                                      written.error().message, "; a new launch may not recognise this training"}));
+        }
+    };
     await_save();
-    writer_ = start_quiet_thread(
-        [this, directory = launched_.directory, key = record_.history.key, text = encode_training_record(record_)] {
-            const Result<void> written = write_training_record(directory, key, text);
-            if (!written && !std::exchange(has_warned_, true)) {
-                warn_of_snapshots(concat({"cannot write the training's record to ", directory, ": ",
-                                          written.error().message, "; a new launch may not recognise this training"}));
-            }
-        });
+    if (writing == Writing::kInBackground) {
+        writer_ = start_quiet_thread(write);
+    } else {
+        write();
+    }
 }
 
 void TrainingLead::await_save() {

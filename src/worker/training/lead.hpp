@@ -76,6 +76,8 @@ public:
     void set_remarks(std::string remarks);
 
 private:
+    enum class Writing : std::uint8_t { kAtOnce, kInBackground };
+
     [[nodiscard]] std::optional<LaunchedTraining> find_restarted(const std::vector<wire::JobNote>& notes) const;
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored() const;
     [[nodiscard]] TrainingDecision restart(const LaunchedTraining& known);
@@ -86,8 +88,7 @@ private:
                                           std::uint64_t key);
     void continue_record(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
     void mark_predecessor() const;
-    void save();
-    void begin_save();
+    void save(Writing writing = Writing::kAtOnce);
     void await_save();
 
     const std::uint64_t generation_;
@@ -100,13 +101,13 @@ private:
     std::vector<std::uint64_t> superseded_;
     std::optional<std::uint64_t> step_to_go_back_to_;
     bool has_notes_ = false;  // the agent keeps notes and owner files, as it does since 0.4.0
-    bool is_restart_ = false;
+    bool is_restart_with_record_ = false;
     bool has_resumed_ = false;
-    bool has_warned_ = false;  // only `writer_` uses it
+    bool has_warned_ = false;
     bool is_new_ = false;
     bool is_of_release_0_3_ = false;
     bool is_directory_used_by_others_ = false;
-    std::thread writer_;  // writes the record, from begin_save() to await_save()
+    std::thread writer_;  // writes the record in the background, and owns `has_warned_` until it is joined
 };
 
 }  // namespace ddl::worker
