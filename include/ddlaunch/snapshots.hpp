@@ -73,7 +73,7 @@ struct SnapshotOptions {
     double stall_budget = 0;
     std::chrono::seconds disk_interval{300};  // stretched so that the disk is written a tenth of the time at most
     // If both launches set it, rank r of another world size gets the own part of rank r % Snapshot::world_size().
-    // Otherwise only snapshots without own parts load there.
+    // Otherwise a snapshot with own parts makes the job keep its size, and a launch that cannot reach it is refused.
     bool any_world_size = false;
 };
 

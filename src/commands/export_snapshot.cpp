@@ -19,7 +19,7 @@ namespace {
 using worker::Box;
 using worker::Piece;
 
-// This also limits the list of stretches, in which each element may have an entry.
+// So many bytes are copied at a time. That also bounds the list of reads, which may have an entry for each element.
 constexpr std::uint64_t kExportSlabBytes = std::uint64_t{1} << 20U;
 
 unexpected<Error> cannot_write_export(const std::string& output, int error) {
@@ -158,11 +158,11 @@ Result<std::size_t> export_snapshot(const std::string& directory, const wire::Sn
     if (exists(present) && !is_regular_file(present)) {
         return fail(output + " is not a regular file");
     }
-    // The parts decide the order of the writes, so this fails where a file system takes them only in order.
+    // The export seeks, so it fails on file systems that allow only sequential writes.
     Result<std::size_t> tensors = std::size_t{0};
     const int error =
         os::DurableWriter().write(output, [&tensors, &directory, &id, &output](int file, bool /*in_order*/) {
-            if (tensors) {
+            if (tensors) {  // the writer may try again, but the first error stands
                 tensors = SafetensorsExport(directory, id, output, file).run();
             }
             return tensors ? 0 : ECANCELED;

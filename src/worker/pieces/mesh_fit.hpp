@@ -17,7 +17,7 @@ struct SeenShard {
     const Box* box = nullptr;  // has elements
 };
 
-// Returns how many boxes of its size lie between a box and the element.
+// Returns the distance to the element in lengths of the box, summed over the axes; 0 if the box contains it.
 [[nodiscard]] double distance_in_boxes(const Box& box, const Extents& element);
 
 class MeshFit {
@@ -31,7 +31,7 @@ public:
         return error_;
     }
     // Returns the rank of the first shard's group whose box should be closest. If several should have the element, it
-    // prefers one that is not read.
+    // prefers one whose table has not been read.
     [[nodiscard]] std::int64_t closest_rank(const Extents& element, const std::vector<bool>& is_read) const;
 
 private:

@@ -19,7 +19,7 @@ class _Gradients:
         self.optimizer = optimizer
         self.hook = unwrapped(optimizer).register_step_post_hook(self._on_step)
         self.idle_steps = 0  # the training's steps since the optimizer's last one
-        self.are_discarded = False  # whether those from its idle steps were gone at its last step
+        self.are_discarded = False  # whether the program dropped the accumulated gradients before its last step
         self._has_stepped = False
         self._carried: Any = None  # a weak reference to a gradient that it had after the last step, if it was idle
         self._note_used()

@@ -17,7 +17,7 @@ class Timing:
         self._snapshots, self._loaders, self._gradients = snapshots, loaders, gradients
         self._needs_votes: bool | None = None  # None: no step has ended yet
         self._waited = 0  # the steps for which a snapshot has been due
-        self._has_passed_an_epoch = False  # whether the present snapshot was put off for the end of an epoch
+        self._was_put_off_for_epoch = False
 
     def is_due(self, step: int) -> bool:
         """All ranks call it after each step of an optimizer."""
@@ -42,5 +42,5 @@ class Timing:
 
     def _waits_for_epoch(self, is_at_last_batch: bool) -> bool:
         """A snapshot never waits twice in a row, since each step may be an epoch's last."""
-        self._has_passed_an_epoch = is_at_last_batch and not self._has_passed_an_epoch
-        return self._has_passed_an_epoch
+        self._was_put_off_for_epoch = is_at_last_batch and not self._was_put_off_for_epoch
+        return self._was_put_off_for_epoch
