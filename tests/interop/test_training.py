@@ -101,14 +101,14 @@ def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(l
     assert [path.suffix for path in tmp_path.glob("snapshots/*")] == [".finished"] * 3
 
 
-@RELEASE
-def test_another_shape_under_an_identity_is_named_and_leaves_the_snapshots(launch, tmp_path):
+@pytest.mark.parametrize("named", [{}, in_release({"IDENTITY": "one"})], ids=["by_command", "by_identity"])
+def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named):
     def parts():
         return {path: path.read_bytes() for path in tmp_path.glob("snapshots/run*")}
 
-    launch("folds", IDENTITY="one").wait(120)
+    launch("folds", **named).wait(120)
     before = parts()
-    assert "model.weight" in launch("folds", restarts=2, IDENTITY="one", WIDTH="4").expect(67, 120).err
+    assert "model.weight" in launch("folds", restarts=2, WIDTH="4", **named).expect(67, 120).err
     assert before and parts() == before
 
 

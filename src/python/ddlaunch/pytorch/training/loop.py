@@ -33,9 +33,8 @@ class NamedLoop:
             state = NamedState(objects, frozen_weights)
         except Unsupported as error:
             refuse("Training", str(error))
-        # An identity says that this is the same training, so other shapes are an error and start no new one.
-        model = "named state" if options.identity else state.describe()
-        self._session = Session(state, options, model, checks_random_state=True)
+        # Shapes do not name the training: one that differs is an error of the load, which names the tensor.
+        self._session = Session(state, options, "named state", checks_random_state=True)
         self._loaders = Loaders(objects, state, self._session.check)
         gradients = PendingGradients(self._session.optimizer_watch.optimizers)
         self._timing = Timing(self._session.snapshots, self._loaders, gradients)
