@@ -19,10 +19,13 @@ extern "C" void thrown(ddlaunch::StoreError, ddlaunch::EnvironmentError error, d
 """
 
 # Programs have only pointers to these. Their members are of the namespace ddl, which no installed header names,
-# or standard templates that hold such a type.
+# or types nested in them, or standard templates that hold either.
 OPAQUE = """
 [suppress_type]
 name_regexp = ^(ddl_(round|store|checkpoints?|snapshots?)|ddlaunch::.*::(State|Connection)|ddl::.*|std::.*<ddl::.*)$
+
+[suppress_type]
+name_regexp = ^(std::.*<)?ddlaunch::[A-Za-z]+::State::
 """
 
 # Exported, but members of private classes that no installed header defines.
