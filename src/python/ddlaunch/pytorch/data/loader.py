@@ -97,7 +97,7 @@ class Loader:
         self.sampler: Any = self.batch_sampler._sampler if isinstance(self.batch_sampler, SamplerBatches) else None
 
     def length(self) -> int | None:
-        return _length(self.outer)
+        return length_of(self.outer)
 
     def is_standard(self) -> bool:
         """Whether the base iterates with the code of PyTorch or torchdata."""
@@ -115,7 +115,7 @@ class Loader:
         if is_a(self.accelerate, "accelerate.data_loader", "DataLoaderDispatcher"):
             return False
         length = self.length()
-        return not self.has_unknown_wrapper() or (length is not None and length == _length(self.base))
+        return not self.has_unknown_wrapper() or (length is not None and length == length_of(self.base))
 
     def iterate_with(self, batch_sampler: Any) -> Iterator[Any]:
         """Starts a pass with another batch sampler. A wrapper may start the base only when it gets its first batch."""
@@ -155,7 +155,7 @@ def _attributes(value: Any) -> dict[str, Any]:
     return getattr(value, "__dict__", {})
 
 
-def _length(value: Any) -> int | None:
+def length_of(value: Any) -> int | None:
     try:
         return len(value)
     except (TypeError, NotImplementedError):

@@ -28,7 +28,7 @@ class LoopPass:
     def __init__(self, data: Any, device: torch.device | None) -> None:
         self._loader = Loader(data)
         self._pass = Pass(self._loader, device)
-        self.index = 0  # of the first item that the loop gets
+        self.index = 0  # the index of the first item that the loop gets
         self.has_workers = self._loader.has_workers
 
     @property

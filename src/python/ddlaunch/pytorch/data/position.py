@@ -23,7 +23,7 @@ from .loader import Loader, iterable
 from .replay import Indices, Shortcut, replay
 from .start import Start
 
-_MAX_FETCHED_AHEAD = 3  # by wrappers that load random batches in this process
+_MAX_FETCHED_AHEAD = 3  # the most batches that a wrapper in this process may have fetched ahead
 # Accelerate's state lacks the batch that it has fetched ahead. So an older state is kept, and these fetches repeated.
 _FETCHES_AFTER_ACCELERATES_STATE = 3
 
@@ -49,7 +49,7 @@ class Position(TypedDict, total=False):
     start: Start
     layout: Layout
     before: dict[int, Any]      # the random state before the first fetch and the last ones
-    digests: dict[int, str]     # of the first batch and the last
+    digests: dict[int, str]     # the digests of the first batch and the last
     generators: dict[str, Any]  # the loader's own, at the time of the snapshot
     loader: Any                 # the loader's own state, or None
     repeated: int               # the fetches between that state and `batch`
@@ -112,7 +112,7 @@ class Pass:
         self._saved = Position()  # what resume() was given
         self.start = Start()
         self.layout = Layout()
-        self.fetches = 0    # including one that has found the end
+        self.fetches = 0    # the number of fetches, including one that has found the end
         self.mismatch = ""  # says what resume() has found changed; empty: nothing
 
     @property

@@ -90,10 +90,10 @@ class Loop:
         if loader is not None and not self._is_numbered:
             _refuse("with loader=, the epochs must be a range or an itertools.count")
         self._statements: list[Statement] = []  # the outer loop's, and the inner loop's while that runs
-        self._pending: Start | None = None      # until the loop has reached its position
-        self._saved: dict[str, Any] = {}        # that position
+        self._pending: Start | None = None      # the snapshot to resume, until the loop has reached its position
+        self._saved: dict[str, Any] = {}        # the loop's position in that snapshot
         self._number = self._passes = self._items_without_step = 0
-        self._step = -1  # the last at which a snapshot could be taken
+        self._step = -1  # the last step at which a snapshot could be taken
         self._taken = 0  # the number of snapshots that this process has taken
         self._lost = LostVariables(self._state, objects, [steps, loader])
         self._legacy: release_0_3.Record | None = None

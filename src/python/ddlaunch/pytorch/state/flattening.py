@@ -98,8 +98,8 @@ class _Pickler(pickle.Pickler):
     def __init__(self, file: io.BytesIO, state: FlatState, entry: str) -> None:
         super().__init__(file, protocol=4)
         self._state, self._entry = state, entry
-        self._paths: dict[int, str] = {}  # of the values that name_members() has met, by id
-        self._leaves: dict[int, str] = {}  # the same for those that are leaves
+        self._paths: dict[int, str] = {}  # the path of each value that name_members() has met, by id
+        self._leaves: dict[int, str] = {}  # the name of each value that is a leaf, by id
         self._unnamed = 0
         self.has_met_objects = False
 

@@ -23,7 +23,7 @@ class FrozenWeights:
 
     def __init__(self, states: list[FlatState], is_chosen: Callable[[str], bool], world_size: int) -> None:
         self._world_size = world_size
-        self.checksums: dict[str, int] = {}  # of the first values of the whole tensors, by name
+        self.checksums: dict[str, int] = {}  # the checksum of each whole tensor's initial value, by name
         self._unchanged: dict[str, int] = {}  # the faster checksums of this rank's memory
         self._sharded: list[str] = []
         for state in states:

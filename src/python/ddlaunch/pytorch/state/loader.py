@@ -33,7 +33,7 @@ class RecordLoad:
         self._kept = {key: state.entries[key] for key in kept if key in state.entries}
         self._values: dict[str, Any] = {}  # the tensors, by name
         self._pieces: list[Piece] = []
-        self._memory: list[torch.Tensor] = []  # for each piece
+        self._memory: list[torch.Tensor] = []  # the tensor that receives each piece
         self._staged: list[tuple[torch.Tensor, torch.Tensor]] = []  # a tensor with gaps, and its values on the host
         if record.kind != self.holder.kind:
             raise Misfit(f"`{self.holder.name}` is {self.holder.kind} now, but {record.kind} in the snapshot")

@@ -53,7 +53,7 @@ class Model(Holder):
         self._keeps_variables = _accepts(inner.state_dict, "keep_vars")
         self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
         self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
-        self.parameters: dict[str, Any] = {}  # those of the last capture, by key
+        self.parameters: dict[str, Any] = {}  # the parameters at the last capture, by key
         self._buffers: set[str] = set()  # the keys of the buffers, before a load
         self._metadata = None
 

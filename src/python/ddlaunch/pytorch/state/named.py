@@ -32,7 +32,7 @@ from .tensors import shape_of
 from .unpickling import Permits
 from .writer import Rules, StateWriter
 
-_world_sizes: set[int] = set()  # at which this process has trained
+_world_sizes: set[int] = set()  # the world sizes at which this process has trained
 
 
 class NamedState:

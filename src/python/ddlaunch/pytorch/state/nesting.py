@@ -5,7 +5,7 @@ import collections
 from collections.abc import Collection, Iterator
 from typing import Any
 
-MAX_DEPTH = 4  # of containers that are searched
+MAX_DEPTH = 4  # nested containers are searched to this depth
 _MUTABLE = {list, set, dict, collections.deque, collections.OrderedDict, collections.defaultdict, collections.Counter}
 
 

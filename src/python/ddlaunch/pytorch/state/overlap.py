@@ -133,7 +133,7 @@ class Overlap:
         with self._lock:
             while self._guards:
                 self._guards.pop().remove()
-            if not _is_capturing_a_graph():  # the device cannot be read then, and runs nothing that is captured
+            if not is_capturing_a_graph():  # the device cannot be read then, and runs nothing that is captured
                 self._end_trial()
                 self._end_copy()
 
@@ -217,7 +217,7 @@ def _innermost(optimizer: Any) -> Any:
     return optimizer
 
 
-def _is_capturing_a_graph() -> bool:
+def is_capturing_a_graph() -> bool:
     return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
 
 

@@ -47,7 +47,7 @@ class SavedTensor:
     same_as: str | None  # an earlier tensor of the record that has the same memory
     was_never_replaced: bool
     has_first_shape: bool  # its shape and type were those that it had when the program began
-    checksum: int | None  # of a frozen tensor, which has no piece
+    checksum: int | None  # the checksum of a frozen tensor, which has no piece
 
     def is_consistent(self) -> bool:
         """Whether shape, order and distribution agree. If not, a load could overrun the tensor's memory."""

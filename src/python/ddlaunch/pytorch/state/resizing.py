@@ -24,7 +24,7 @@ from .tensors import is_dtensor
 from .unpickling import canonical_text
 
 _BATCH_BYTES = 32 << 20  # about so much of another rank's state is in memory at a time
-_MAX_NAMES = 4  # in a line
+_MAX_NAMES = 4  # a message lists at most this many names
 _ABSENT = 0  # the digest of an entry that a rank lacks
 
 

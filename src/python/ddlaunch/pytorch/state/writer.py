@@ -53,7 +53,7 @@ class _PartLayout:
     def __init__(self) -> None:
         self.blocks: list[int] = []  # the numbers of the tensors that are written, in that order
         self._pieces: list[Piece] = []  # with positions from the section's start
-        self._positions: dict[int, int] = {}  # of the blocks
+        self._positions: dict[int, int] = {}  # each block's position in the section
         self._size = 0
         self._published_start: int | None = None
 

@@ -59,7 +59,7 @@ class PendingGradients:
 
     def __init__(self, optimizers: list[Any]) -> None:
         self._watched: list[_Gradients] = []
-        self._has_given_up = False  # until a snapshot finds no gradients
+        self._has_given_up = False  # a wait has reached MAX_WAIT; a snapshot without gradients resets this
         for optimizer in optimizers if len(optimizers) > 1 else ():
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
                 self._watched.append(_Gradients(optimizer))

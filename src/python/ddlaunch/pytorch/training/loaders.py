@@ -10,6 +10,7 @@ from ..._lines import say
 from ..check import ResumeCheck
 from ..data import random_state
 from ..data.batches import Batches
+from ..data.loader import length_of
 from ..data.persistent import PersistentWorkers, find_unnamed
 from ..fields import Fields
 from ..state import NamedState, is_a
@@ -36,7 +37,7 @@ class _BareLoader:
 
     @property
     def is_at_last_batch(self) -> bool:
-        return 0 < self.index == _length(self)
+        return 0 < self.index == length_of(self)
 
     def watch_next_iterator(self) -> None:
         self._loader._get_iterator = self._continue
@@ -62,7 +63,7 @@ class Loaders:
         self._batches: list[Any] = [*self._bare, *(one for one in named if isinstance(one, Batches))]
         self._generators, self._device, self._check = state.generators, state.device, check
         self._restorers: list[Callable[[], None]] = []  # these bring back the loaded random state, until the first step
-        self._first: Any = None  # the first to go on; it does so again if the program has only looked at a batch
+        self._first: Any = None  # the first loader to continue; it continues again after a mere look at a batch
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
         _mention_unnamed_workers(named)
@@ -77,7 +78,7 @@ class Loaders:
 
     def are_in_lockstep(self) -> bool:
         """Whether all ranks are reading each loader, and will reach its end together. All call it after a step."""
-        numbers = [number for one in self._batches for number in (_length(one), one.index)]
+        numbers = [number for one in self._batches for number in (length_of(one) or 0, one.index)]
         are_equal = all(map(_is_equal_on_all_ranks, [len(numbers), *numbers]))
         return are_equal and all(one.index for one in self._batches)
 
@@ -122,10 +123,3 @@ def _flattened(value: Any, depth: int = 4) -> Iterator[Any]:
 def _is_equal_on_all_ranks(number: int) -> bool:
     most, negated_least = all_reduce([number, -number], "max")
     return bool(most == -negated_least)
-
-
-def _length(batches: Batches | _BareLoader) -> int:
-    try:
-        return len(batches)
-    except (TypeError, NotImplementedError):
-        return 0

@@ -7,13 +7,10 @@ from typing import Any
 
 import torch
 
+from ..state.overlap import is_capturing_a_graph
 from ..state.tensors import is_dtensor
 
 is_compiling = getattr(getattr(torch, "compiler", None), "is_compiling", lambda: False)
-
-
-def is_capturing_a_graph() -> bool:
-    return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
 
 
 def parameters_of(optimizer: Any) -> Iterator[Any]:

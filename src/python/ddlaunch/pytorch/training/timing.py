@@ -15,7 +15,7 @@ class Timing:
 
     def __init__(self, snapshots: Snapshots, loaders: Loaders, gradients: PendingGradients) -> None:
         self._snapshots, self._loaders, self._gradients = snapshots, loaders, gradients
-        self._needs_votes: bool | None = None  # None: no step has ended yet
+        self._needs_votes: bool | None = None  # whether the ranks must vote; None until the first step has ended
         self._waited = 0  # the steps for which a snapshot has been due
         self._was_put_off_for_epoch = False
 
