@@ -594,7 +594,7 @@ def save(case, state, snapshots, name):
         if isinstance(case, OfRelease03):
             case.take(snapshots, step + 1)
         else:
-            state.take(step + 1, own={"rank": torch.tensor(RANK)}, replicated={"size": WORLD})
+            state.take(step + 1, own=lambda: {"rank": torch.tensor(RANK)})
             state.settle()
         assert snapshots.wait()
     assert case.cause in state.fixed_size_cause if case.cause else not state.fixed_size_cause, state.fixed_size_cause
@@ -620,7 +620,6 @@ def load(case, state, snapshots, snapshot, name):
         assert loaded == (case.expected_on_new_rank(saved, fresh, loaded) if is_new else saved)
     if snapshot.has_pieces:
         assert state.own_values(snapshot) == (None if is_new else {"rank": RANK})
-        assert state.replicated_values(snapshot) == {"size": snapshot.world_size}
     snapshots.mark_loaded()
     case.verify(snapshot)
     case.train(STEPS)

@@ -5,7 +5,7 @@ each snapshot compares the weights with their first values, and a load compares 
 """
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Collection
 
 from ..._collectives import all_reduce
 from ..._lines import say
@@ -16,20 +16,29 @@ from .shards import Box, box_of, is_first_copy
 from .tensors import is_dtensor
 
 
+def without_gradients(states: list[FlatState]) -> list[str]:
+    """The names of the models' parameters that need no gradient."""
+    names = []
+    for state in states:
+        parameters = state.holder.parameters if isinstance(state.holder, Model) else {}
+        frozen = {key for key, one in parameters.items() if not one.requires_grad}
+        names += [leaf.name for leaf in state.leaves.values() if leaf.entry in frozen]
+    return names
+
+
 class FrozenWeights:
     """Tracks which frozen weights still have their initial values.
 
     With sharded weights, the constructor and left_out() are collective."""
 
-    def __init__(self, states: list[FlatState], is_chosen: Callable[[str], bool], world_size: int) -> None:
-        self._world_size = world_size
+    def __init__(self, states: list[FlatState], chosen: Collection[str], world_size: int) -> None:
+        self._world_size, self._chosen = world_size, set(chosen)
         self.checksums: dict[str, int] = {}  # the checksum of each whole tensor's initial value, by name
         self._unchanged: dict[str, int] = {}  # the faster checksums of this rank's memory
         self._sharded: list[str] = []
         for state in states:
-            parameters = state.holder.parameters if isinstance(state.holder, Model) else {}
             for leaf in state.leaves.values():
-                if leaf.entry in parameters and not parameters[leaf.entry].requires_grad and is_chosen(leaf.name):
+                if leaf.name in self._chosen:
                     self._add(leaf)
         halves = self._sum([half for name in self._sharded for half in divmod(self.checksums[name], 2**32)])
         for number, name in enumerate(self._sharded):
@@ -49,9 +58,23 @@ class FrozenWeights:
         if changed:
             others = f" and {len(changed) - 1} more" if len(changed) > 1 else ""
             say(f"frozen weights have changed, and are kept from now on: `{min(changed)}`{others}")
-            self._sharded = [name for name in self._sharded if name not in changed]
-            self._unchanged = {name: one for name, one in self._unchanged.items() if name not in changed}
+            self._keep(changed)
         return {name: self.checksums[name] for name in self._unchanged}
+
+    def accept(self, saved: dict[str, int]) -> list[str]:
+        """Returns the weights whose checksums are not the saved ones on some rank, and keeps them from now on.
+
+        A load then leaves them as they are. All ranks call it, and must have chosen the same names."""
+        names = sorted(self._chosen)
+        counts = self._sum([int(name in saved and saved[name] != self.checksums.get(name)) for name in names])
+        differing = [name for number, name in enumerate(names) if counts[number]]
+        self.checksums.update(saved)
+        self._keep({*differing, *(self._chosen - saved.keys())})
+        return differing
+
+    def _keep(self, names: set[str]) -> None:
+        self._sharded = [name for name in self._sharded if name not in names]
+        self._unchanged = {name: one for name, one in self._unchanged.items() if name not in names}
 
     def _add(self, leaf: Leaf) -> None:
         if not is_dtensor(leaf.value):

@@ -4,7 +4,7 @@ from __future__ import annotations
 import functools
 import os
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any
 
 import torch
@@ -15,8 +15,8 @@ from ..._snapshots import Snapshot, Snapshots
 from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
-from .frozen import FrozenWeights
-from .holder import FirstTensor, Holder
+from .frozen import FrozenWeights, without_gradients
+from .holder import FirstTensor
 from .loader import ALLOWING, RecordLoad
 from .model import FlatModel, Model
 from .objects import CallerValues, Container, Generator
@@ -24,7 +24,7 @@ from .optimizer import Optimizer
 from .overlap import Overlap
 from .payload import read_state
 from .records import Record, read_records
-from .release_0_3 import UnnamedState
+from .release_0_3 import UnnamedState, load_trainer_state
 from .resizing import Entry, Resizing
 from .size_check import SizeCheck, cause_in
 from .targets import Targets
@@ -50,21 +50,20 @@ class NamedState:
         if snapshots.due(step):
             state.take(step)
 
-    `frozen` is "keep", "check", or a function that says by a frozen weight's name whether it is only checked. With
+    `frozen` is "keep", "check", or a function that chooses the tensors that are only checked. With
     `unpickles_anything`, a load runs whatever code the snapshot names.
     """
 
-    def __init__(self, objects: dict[str, Any], frozen: str | Callable[[str], bool] = "keep",
+    def __init__(self, objects: dict[str, Any], frozen: str | Callable[[list[FlatState]], Collection[str]] = "keep",
                  unpickles_anything: bool = False) -> None:
         if not callable(frozen) and frozen not in ("keep", "check"):
             raise ValueError(f'the choice for frozen weights must be "keep" or "check", not {frozen!r}')
-        self._is_checked = frozen if callable(frozen) else lambda _name: frozen == "check"
+        self._choose_checked = without_gradients if frozen == "check" else frozen
         self._rank, self._world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
         _world_sizes.add(self._world_size)
         self._holders = find_holders(objects, self._world_size)
         self._unnamed = UnnamedState(list(objects.values()), self._holders, self._world_size)
-        self._own, self._replicated = CallerValues(".own", False), CallerValues(".replicated", True)
-        self._own.permits = self._replicated.permits = Permits(unpickles_anything)
+        self._own = CallerValues(unpickles_anything)
         # What has been read of a snapshot, and decided for it, stays for further loads of the same one.
         self._records: weakref.WeakKeyDictionary[Snapshot, dict[int, dict[str, Record]]] = weakref.WeakKeyDictionary()
         self._own_entries: weakref.WeakKeyDictionary[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
@@ -107,7 +106,8 @@ class NamedState:
         self._writer = StateWriter(self._overlap)
         use_pieces(snapshots)
         states, ranks = (self._inspect(), self._world_size) if snapshots.enabled else ([], 1)
-        self._frozen = FrozenWeights(states, self._is_checked, ranks)
+        checked = self._choose_checked(states) if callable(self._choose_checked) else ()
+        self._frozen = FrozenWeights(states, checked, ranks)
         self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks)
         self._pass_on_cause()
         # DeepSpeed and FullyShardedDataParallel move and rewrite their parameters outside the optimizer's step.
@@ -118,9 +118,10 @@ class NamedState:
         """Waits for the last snapshot's background copy. Call it before each Snapshots.due()."""
         self._overlap.settle()
 
-    def take(self, step: int, own: dict[str, Any] | None = None, replicated: dict[str, Any] | None = None,
-             at_once: bool = False) -> None:
-        """Takes a snapshot, with further values of the caller. With `at_once`, nothing is copied after the call."""
+    def take(self, step: int, own: Callable[[], dict[str, Any]] = dict, at_once: bool = False) -> None:
+        """Takes a snapshot, with the further values that `own` returns. If that raises, the snapshot fails.
+
+        With `at_once`, nothing is copied after the call."""
         for holder in self._holders:
             if isinstance(holder, Container):
                 holder.follow_replacements(self._holders)
@@ -130,7 +131,7 @@ class NamedState:
             if self._size_check.cause != self.fixed_size_cause:
                 self._pass_on_cause()
             rules = Rules(self._frozen.left_out(states), self._world_size if self.fixed_size_cause else 1)
-            states += [FlatState(self._own, {"": own or {}}), FlatState(self._replicated, {"": replicated or {}})]
+            states.append(FlatState(self._own, {"": own()}))
             self._writer.write(writer, states, rules)
             for state in states:
                 _warn_of_what_will_not_load(state)
@@ -138,18 +139,21 @@ class NamedState:
     def own_values(self, snapshot: Snapshot, rank: int | None = None) -> Any:
         """What this rank, or the old `rank`, has passed to take() as `own`. None for a new rank."""
         owner = self._rank if rank is None else rank
-        return self._read_values(snapshot, self._own, owner) if owner < snapshot.world_size else None
+        return self._read_values(snapshot, owner) if owner < snapshot.world_size else None
 
-    def replicated_values(self, snapshot: Snapshot) -> Any:
-        return self._read_values(snapshot, self._replicated, self._rank if self._rank < snapshot.world_size else 0)
+    def accept_other_frozen_weights(self, snapshot: Snapshot) -> list[str]:
+        """Lets load() go on although tensors that were only checked have other values now. Returns their names."""
+        records = self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0)
+        tensors = (one for record in records.values() for some in record.tensors.values() for one in some)
+        return self._frozen.accept({one.name: one.checksum for one in tensors if one.checksum is not None})
 
     def read_0_3(self, snapshot: Snapshot) -> Any:
         """The own part of a snapshot without pieces. The objects' tensors stay on the host."""
         self._refuse_unasked_pickles()
         return read_state(snapshot.own, self.device, on_host=lambda part: part["state"])
 
-    def load(self, snapshot: Snapshot) -> None:
-        """Loads the snapshot into the named objects.
+    def load(self, snapshot: Snapshot, only: Collection[str] | None = None) -> None:
+        """Loads the snapshot into the named objects, or `only` into those of these names.
 
         Raises Error on all ranks, and changes nothing, if the state of any rank does not fit."""
         if not snapshot.has_pieces:
@@ -158,13 +162,16 @@ class NamedState:
             return
         loads, misfit = [], None
         try:
-            loads = self._plan(snapshot)
+            loads = [one for one in self._plan(snapshot) if only is None or one.holder.name in only]
         except Misfit as error:
             misfit = str(error)
         agree_on_fit(self._snapshots, misfit)
         _prepare(loads)
         while loads:  # each is dropped after its turn, with the tensors that its object has replaced
             self._carry_out(loads.pop(0), snapshot)
+
+    def load_trainer_of_0_3(self, state: dict[str, Any]) -> None:
+        load_trainer_state(state, self._holders)
 
     def close(self) -> None:
         self._overlap.close()
@@ -188,19 +195,19 @@ class NamedState:
             known[owner] = records
         return records
 
-    def _read_values(self, snapshot: Snapshot, holder: Holder, owner: int) -> Any:
-        record = self._records_of(snapshot, owner).get(holder.name)
+    def _read_values(self, snapshot: Snapshot, owner: int) -> Any:
+        record = self._records_of(snapshot, owner).get(self._own.name)
         if record is None:
             raise Misfit("the snapshot was not taken by a Python program")
         states = self._inspect() if any(saved.distribution for saved in record.tensors[""]) else []  # for their meshes
-        return RecordLoad(snapshot, record, FlatState(holder, {}), Targets(states, self.device, {})).read()[""]
+        return RecordLoad(snapshot, record, FlatState(self._own, {}), Targets(states, self.device, {})).read()[""]
 
     def _plan(self, snapshot: Snapshot) -> list[RecordLoad]:
         states, is_new = self._inspect(), self._rank >= snapshot.world_size
         is_resized = snapshot.world_size != self._world_size
         own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
         records = self._records_of(snapshot, 0 if is_new else self._rank)
-        if unused := records.keys() - {holder.name for holder in (*self._holders, self._own, self._replicated)}:
+        if unused := records.keys() - {holder.name for holder in (*self._holders, self._own)}:
             warn_once(f"the snapshot has {quoted_names(sorted(unused))}, which the program no longer names")
         targets, loads = Targets(states, self.device, self._frozen.checksums), []
         for state in states:

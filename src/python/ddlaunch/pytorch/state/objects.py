@@ -195,6 +195,6 @@ class CallerValues(Holder):
 
     section = Section.VARYING
 
-    def __init__(self, name: str, is_replicated: bool) -> None:
-        super().__init__(name, None)
-        self.replicated = ("",) if is_replicated else ()
+    def __init__(self, unpickles_anything: bool) -> None:
+        super().__init__(".own", None)
+        self.permits.allows_anything = unpickles_anything

@@ -1,4 +1,4 @@
-"""Describes and loads the objects of resumable() as release 0.3.0 did. Its snapshots have no names and no pieces."""
+"""Loads what resumable() and the trainers of release 0.3.0 have saved. Those snapshots have no names and no pieces."""
 from __future__ import annotations
 
 from typing import Any
@@ -65,6 +65,26 @@ class UnnamedState:
             return False
         groups = [group for optimizer in self._optimizers for group in optimizer.param_groups]
         return bool(replicated) and all(id(one) in replicated for group in groups for one in group["params"])
+
+
+def read_trainer_state(snapshot: Snapshot, device: torch.device) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Returns a trainer's small values, and the state for load_trainer_state(), which stays on the host."""
+    values = read_state(snapshot.own, device, on_host=lambda part: part["model"])
+    replicated = read_state(snapshot.replicated, device, on_host=lambda part: part)
+    values["model"].update(replicated["parameters"])
+    for number, optimizer in enumerate(values["optimizers"]):
+        optimizer["state"] = replicated["optimizers"][number]
+    return values, {key: values.pop(key, None) for key in ("model", "optimizers", "modes", "buckets")}
+
+
+def load_trainer_state(state: dict[str, Any], holders: list[Holder]) -> None:
+    """The trained model is the first one."""
+    model = next(one for one in holders if isinstance(one, Model))
+    layout = (*(state["modes"] or ([], [])), (state["buckets"] or [], True))
+    model.prepare(layout)
+    model.load({**state["model"], LAYOUT: layout})
+    for number, optimizer in enumerate(one for one in holders if isinstance(one, Optimizer)):
+        optimizer.load({"": state["optimizers"][number]})
 
 
 def _wrappers(model: Any) -> list[Any]:

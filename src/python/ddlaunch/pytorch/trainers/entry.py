@@ -2,7 +2,16 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Callable
 from typing import Any
+
+
+def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
+    """What --snapshots calls in place of `plain`, which is the train() or fit() of the package `framework`."""
+    if "DDLAUNCH_GENERATION" not in os.environ:
+        return plain(trainer, *args, **kwargs)
+    from . import dispatch
+    return dispatch.run(framework, plain, trainer, args, kwargs, None)
 
 
 def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, identity: str | None = None,
@@ -14,10 +23,10 @@ def train(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, 
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return trainer.train(*args, **kwargs)
-    from . import hugging_face
+    from . import dispatch
     options = {"directory": directory, "identity": identity, "stall_budget": stall_budget,
                "disk_interval": disk_interval}
-    return hugging_face.train(trainer, args, kwargs, options)
+    return dispatch.run_method("train", trainer, args, kwargs, options)
 
 
 def fit(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, identity: str | None = None,
@@ -29,7 +38,7 @@ def fit(trainer: Any, *args: Any, directory: str | os.PathLike | None = None, id
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return trainer.fit(*args, **kwargs)
-    from . import lightning
+    from . import dispatch
     options = {"directory": directory, "identity": identity, "stall_budget": stall_budget,
                "disk_interval": disk_interval}
-    return lightning.fit(trainer, args, kwargs, options)
+    return dispatch.run_method("fit", trainer, args, kwargs, options)

@@ -131,7 +131,7 @@ class Session:
             self.snapshots._delay_stop()
         own = {**values, "random": random_state.capture(self.state.device),
                "rates": configured_rates(self.state.optimizers)}
-        self.state.take(step, own=own, at_once=not expects_step)
+        self.state.take(step, own=lambda: own, at_once=not expects_step)
         self.check.on_snapshot()
 
     def begin_step(self) -> None:

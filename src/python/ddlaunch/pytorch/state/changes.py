@@ -1,7 +1,7 @@
 """Notices the objects that a loop changes in place, such as a reader, a meter or a dict with a counter.
 
-No snapshot brings them back, so resumable() names them. It compares a summary of each object, down to its
-members' members.
+No snapshot brings them back, so resumable() and the trainers name them. They compare a summary of each object, down to
+its members' members.
 """
 from __future__ import annotations
 

@@ -1,0 +1,91 @@
+"""Gives a trainer's call to its framework's adapter, or lets it run as it is if snapshots cannot serve it."""
+from __future__ import annotations
+
+import contextlib
+import functools
+import importlib
+import threading
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from ..._collectives import barrier
+from ..._library import Error
+from ..state.holder import Unsupported, is_a
+from .start import Call, job_size
+from .training import Training, agreed, decline
+
+_FRAMEWORKS = {"train": ("transformers",), "fit": ("lightning.pytorch", "pytorch_lightning")}
+_SECONDS_IN_A_GROUP = 9 * 60  # PyTorch's default limit is 10 minutes for a collective of NCCL
+_SECONDS_BEFORE_A_GROUP = 28 * 60  # the frameworks wait 30 minutes for their ranks
+_CONFIRMATION_SECONDS = 30
+_running = threading.Lock()  # held during the outermost call of a trainer
+
+
+def run_method(method: str, trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any],
+               options: dict[str, Any]) -> Any:
+    """Serves ddlaunch.train() and ddlaunch.fit(), which call the method that a subclass may have overridden."""
+    def plain(trainer: Any, /, *args: Any, **kwargs: Any) -> Any:
+        return getattr(trainer, method)(*args, **kwargs)
+
+    frameworks = [name for name in _FRAMEWORKS[method] if is_a(trainer, f"{name}.trainer", "Trainer")]
+    if not frameworks:
+        needed = " or ".join(_FRAMEWORKS[method])
+        decline(f"{type(trainer).__name__} in ddlaunch.{method}(), which needs the Trainer of {needed}", True)
+    return run(frameworks[0], plain, trainer, args, kwargs, options)
+
+
+def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any],
+        options: dict[str, Any] | None) -> Any:
+    """`options` is None under --snapshots. A call inside another one is part of the outer training."""
+    if not _running.acquire(blocking=False):
+        return plain(trainer, *args, **kwargs)
+    try:
+        call = None
+        try:
+            call = _describe(framework, plain, trainer, args, kwargs, is_required=options is not None)
+        except Unsupported as reason:
+            decline(str(reason), is_required=options is not None)
+        if call is None:
+            return plain(trainer, *args, **kwargs)
+        if callable(call):
+            return call(trainer, args, kwargs, options or {"directory": None, "identity": None})
+        with contextlib.closing(Training(call, options)) as training:
+            return call.run(training)
+    finally:
+        _running.release()
+
+
+def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *arguments: Any,
+              is_required: bool) -> Call | None:
+    """Returns None for a call that is no training, such as a search for a rate. All ranks raise Unsupported alike."""
+    is_hugging_face = framework == "transformers"
+    ranks = getattr(trainer.args if is_hugging_face else trainer, "world_size", 1)
+    if ranks != job_size():  # the other ranks may never call a trainer, so they are not asked
+        raise Unsupported(f"a trainer with world size {ranks} in a job of {job_size()} ranks")
+    call, reason = None, None
+    try:
+        adapter = importlib.import_module(".hugging_face" if is_hugging_face else ".lightning", __package__)
+        call = getattr(adapter, "train", None) or getattr(adapter, "fit", None)
+        if hasattr(adapter, "describe"):
+            call = adapter.describe(framework, plain, trainer, *arguments)
+    except Unsupported as error:
+        reason = str(error)
+    except Exception as error:  # an unknown version may lack anything that its adapter uses
+        reason = f"this use or version of {framework}: {error!r}"
+    absence = None if is_required else _find_absent_ranks()
+    if reason := absence or agreed(reason):
+        raise Unsupported(reason)
+    return call
+
+
+@functools.lru_cache
+def _find_absent_ranks() -> str | None:
+    """A wrapper may hide --snapshots from some ranks. Those wait in PyTorch, so this wait must end before theirs."""
+    try:
+        barrier(_SECONDS_IN_A_GROUP if torch.distributed.is_initialized() else _SECONDS_BEFORE_A_GROUP)
+        barrier(_CONFIRMATION_SECONDS)  # a late rank passes the first barrier although the others have given up
+    except Error as error:
+        return f"a trainer that not all ranks have reached ({error})"
+    return None

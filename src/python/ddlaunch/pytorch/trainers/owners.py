@@ -1,0 +1,124 @@
+"""Finds the attributes that a program has added to its trainer and callbacks, and the models among them."""
+from __future__ import annotations
+
+import collections
+import contextlib
+from collections.abc import Collection, Iterator
+from typing import Any, NamedTuple
+
+import torch
+
+from ..state.discovery import core_of, find_holders
+from ..state.holder import Unsupported
+from ..state.nesting import MAX_DEPTH, items_of
+from ..state.objects import has_state
+from . import values
+from .start import job_size
+
+_MAX_MEMBERS = 64  # a larger container is only taken as a whole
+
+
+class Place(NamedTuple):
+    """An attribute, or a member of a container."""
+
+    parent: str  # the path of the object that has it, such as "Average.meters"
+    key: Any
+
+    def __str__(self) -> str:
+        return f"{self.parent}.{self.key}"
+
+
+class Owners:
+    """`models` has the models beside the trained one, by path. They need holders of their own, as `objects` have.
+
+    The first owner is the trainer. `saved_models` has those paths in the snapshot that will be loaded, or is None."""
+
+    def __init__(self, owners: list[Any], objects: dict[str, Any], saved_models: Collection[str] | None) -> None:
+        self._held = {id(one): one for one in owners if one is not None}
+        self._roots: dict[str, Any] = {}
+        for owner in self._held.values():
+            name = type(owner).__name__
+            while name in self._roots:
+                name += "'"
+            if not values.is_of_a_framework(owner):
+                self._roots[name] = owner
+        self.inspector = values.Inspector(self._held, [values.package_of(type(one)) for one in self._roots.values()])
+        self.parents: dict[str, Any] = {}  # the objects that the last walk() has looked into, by path
+        self._hold(tuple(objects.values()))
+        self.trained, self.trainer_name = objects["model"], type(owners[0]).__name__
+        self.models: dict[str, Any] = {}
+        for place, value in self.walk():
+            if self.is_separate_model(value) and (saved_models is None or str(place) in saved_models):
+                with contextlib.suppress(Unsupported):
+                    find_holders({str(place): value}, job_size())
+                    self.models[str(place)] = value
+                    self._hold(value)
+        self._roots.update({path: one for path, one in self.models.items() if self.inspector.is_helper(one)})
+
+    def walk(self, opened: dict[str, type] | None = None) -> Iterator[tuple[Place, Any]]:
+        """Yields the attributes. Given the paths and types of earlier `parents`, it looks into only those."""
+        self.parents = dict(self._roots)
+        for name, owner in self._roots.items():
+            yield from self._walk(name, owner, opened, MAX_DEPTH)
+
+    def assign(self, place: Place, value: Any) -> None:
+        parent = self.parents[place.parent]
+        if isinstance(parent, (dict, list)):
+            parent[place.key] = value
+        else:
+            setattr(parent, place.key, value)
+
+    def is_held_elsewhere(self, value: Any) -> bool:
+        if id(value) in self._held or any(value is one for one in self.parents.values()):
+            return True
+        return values.is_of_a_framework(value) and not isinstance(value, (torch.nn.Module, collections.UserDict))
+
+    def is_separate_model(self, value: Any) -> bool:
+        if not isinstance(value, torch.nn.Module) or id(value) in self._held:
+            return False
+        tensors = [*value.parameters(), *value.buffers()]
+        return bool(tensors) and self._held.keys().isdisjoint(map(id, tensors))
+
+    def _hold(self, value: Any) -> None:
+        if isinstance(value, (tuple, list)):
+            for member in value:
+                self._hold(member)
+        elif isinstance(value, torch.nn.Module):
+            self._held.update({id(one): one for one in (*value.modules(), *value.parameters(), *value.buffers())})
+        elif value is not None:
+            parameters = [one for group in getattr(value, "param_groups", ()) for one in group["params"]]
+            self._held.update({id(one): one for one in (value, core_of(value), *parameters)})
+        if values.is_of_a_framework(value):  # an engine, or an optimizer's wrapper
+            self._hold(getattr(value, "optimizer", None))
+
+    def _walk(self, path: str, parent: Any, opened: dict[str, type] | None, depth: int) -> Iterator[tuple[Place, Any]]:
+        self.parents[path] = parent
+        for key, value in self._members_of(parent).items():
+            place = Place(path, key)
+            if opened is None:
+                is_opened = depth > 0 and self._has_members(value)
+            else:
+                is_opened = opened.get(str(place)) is type(value) and str(place) not in self._roots
+            if is_opened and not self.is_held_elsewhere(value):
+                yield from self._walk(str(place), value, opened, depth - 1)
+            else:
+                yield place, value
+
+    def _has_members(self, value: Any) -> bool:
+        """Whether the value cannot be kept as a whole, but may have members that can."""
+        if isinstance(value, torch.nn.Module):
+            return not self.is_separate_model(value)
+        if type(value) in (dict, list, tuple):
+            is_small = len(value) <= _MAX_MEMBERS and all(type(key) in (str, int) for key, _ in items_of(value))
+            return is_small and self.inspector.parts_of(value) is None
+        return self.inspector.is_helper(value) and not has_state(value)
+
+    def _members_of(self, parent: Any) -> dict[Any, Any]:
+        if type(parent) in (dict, list, tuple):
+            return dict(items_of(parent))
+        kind: Any = type(parent)
+        inherited = values.inherited_names(kind)
+        members = {name: one for name, one in getattr(parent, "__dict__", {}).items() if name not in inherited}
+        if isinstance(parent, torch.nn.Module) and id(parent) not in self._held:
+            members.update({**parent._modules, **parent._parameters, **parent._buffers})
+        return members

@@ -1,0 +1,121 @@
+"""Opens the snapshots of a trainer's call, and chooses its start: a snapshot, a checkpoint of its own, or nothing."""
+from __future__ import annotations
+
+import dataclasses
+import itertools
+import json
+import os
+from collections.abc import Callable
+from typing import Any
+
+import torch
+
+from ..._collectives import broadcast
+from ..._identity import open_training
+from ..._lines import say
+from ..._pieces import use_pieces
+from ..._snapshots import Fact, Snapshot
+from .. import release_0_3
+from ..state.tensors import shape_of
+from . import own_checkpoints
+from .own_checkpoints import OwnCheckpoint, Remarks, Start
+
+ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
+_FOLDER = "_snapshots"  # Trainer uploads no name that begins with an underscore
+_calls = itertools.count()  # numbers this process's trainer calls as release 0.3.0 did
+
+
+@dataclasses.dataclass
+class Call:
+    """One call of a trainer, as its adapter describes it."""
+
+    output: str  # the trainer's output directory
+    model: torch.nn.Module | None
+    checkpoint: Any  # the path that the script names, or None
+    wants_newest: bool  # the script asks for the folder's newest checkpoint
+    # Takes Remarks.notes; returns each checkpoint's time by its path, the newest first.
+    list_checkpoints: Callable[[dict[str, Any]], dict[str, int]]
+    inspect: Callable[[str, Remarks], OwnCheckpoint | None]
+    describe_for_0_3: Callable[[], release_0_3.Request]
+    device: torch.device  # this rank's device
+    run: Callable[[Any], Any]  # takes the Training, and calls the framework with the adapter's hooks
+
+
+def own_rank() -> int:
+    return int(os.environ["RANK"])
+
+
+def job_size() -> int:
+    return int(os.environ["WORLD_SIZE"])
+
+
+class Record:
+    """A training's snapshots, and what its record remembers between rounds. All ranks create it together."""
+
+    def __init__(self, call: Call, options: dict[str, Any]) -> None:
+        named = os.fspath(call.checkpoint) if call.checkpoint else None
+        output = broadcast(os.fspath(call.output), 0)  # a folder that is named by the time may differ between ranks
+        self.directory = os.fspath(options.get("directory") or os.path.join(output, _FOLDER))
+        options = {"identity": None, **options, "directory": self.directory}
+        parameters = () if call.model is None else call.model.named_parameters()
+        # Whether the state fits other world sizes shows once the model is wrapped. Each snapshot records that.
+        self.snapshots = open_training(**options, model=repr([(name, shape_of(one)) for name, one in parameters]),
+                                       any_world_size=True)
+        use_pieces(self.snapshots)
+        self._remarks: Remarks | None = None  # only rank 0 has the remarks
+        self._legacy: release_0_3.Record | None = None  # only rank 0 has the old record
+        choice = None
+        if own_rank() == 0:
+            start = self._choose_start(call, named)
+            choice = self._remarks and self._remarks.notes, start.checkpoint, start.at_least
+        else:
+            self.snapshots._choose(ARRIVAL_SECONDS)
+        self.notes, self.checkpoint, self._at_least = broadcast(choice, 0, ARRIVAL_SECONDS)
+        self.is_continued = self.checkpoint != named  # the checkpoint is not simply the script's choice
+
+    def resume(self) -> Snapshot | None:
+        """The snapshot to start from. Without one, the start is `checkpoint`."""
+        snapshot = self.snapshots.resume(self._at_least)
+        if not snapshot and self.checkpoint and self.is_continued:
+            say(f"resuming from {self.checkpoint}; a resume from a checkpoint cannot be checked")
+        if self._legacy:
+            self._legacy.remove()
+        return snapshot
+
+    def note(self, foreign: dict[str, int] | None = None, **notes: Any) -> None:
+        self.notes.update(notes)
+        if self._remarks:
+            self._remarks.notes = self.notes
+            self._remarks.foreign.update(foreign or {})
+            self._save_remarks(self._remarks)
+
+    def _choose_start(self, call: Call, named: str | None) -> Start:
+        snapshots = self.snapshots
+        chosen_by_user = None if own_checkpoints.is_newest(named, call.list_checkpoints({})) else named
+        if named:
+            snapshots._describe(Fact.CHECKPOINT, chosen_by_user or "")
+        folder = os.path.join(call.output, _FOLDER)
+        legacy = release_0_3.find(folder, call.describe_for_0_3, next(_calls), chosen_by_user)
+        if legacy:
+            snapshots._describe(Fact.LEGACY_IDENTITY, legacy.identity)
+        choice = snapshots._choose(ARRIVAL_SECONDS)
+
+        if legacy and choice.is_of_release_0_3:
+            self._legacy, remarks = legacy, Remarks(legacy.foreign, {}, legacy.notes, legacy.world_size)
+        elif choice.remarks:
+            remarks = Remarks(**json.loads(choice.remarks))
+        else:
+            remarks = Remarks(foreign=call.list_checkpoints({}))
+        present = call.list_checkpoints(remarks.notes)
+        if choice.is_directory_used_by_others or remarks.notes.get("is_unsupported"):
+            remarks.foreign = present
+        if choice.goes_back:
+            remarks.abandoned = present
+        wants_newest = call.wants_newest or own_checkpoints.is_newest(named, present)
+        start = own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
+        remarks.world_size, self._remarks = job_size(), remarks
+        self._save_remarks(remarks)
+        return start
+
+    def _save_remarks(self, remarks: Remarks) -> None:
+        self.snapshots._describe(Fact.REMARKS, json.dumps(dataclasses.asdict(remarks)))

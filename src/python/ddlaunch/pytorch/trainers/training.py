@@ -1,0 +1,224 @@
+"""One call of a trainer, as both adapters use it. All ranks make the same calls, in this order:
+
+    training.values or training.checkpoint    before the framework wraps the model
+    training.attach(objects, owners)          after that
+    training.load()
+    training.mark_loaded()
+    training.complete_resume()                after the hooks of the training's and the epoch's start
+    training.offer(step, inputs, collect)     before each step, and at the end
+    training.finish()
+"""
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+
+from ..._collectives import all_reduce, broadcast
+from ..._library import Error
+from ..._lines import warn, warn_once
+from ..._report import do_not_retry
+from ..._snapshots import Snapshot
+from ..check import ResumeCheck, configured_rates, learning_rates, summarize_inputs, warn_of_overruled_rates
+from ..state import NamedState
+from ..state.flattening import FlatState
+from ..state.holder import Unsupported
+from ..state.release_0_3 import read_trainer_state
+from ..state.tensors import get_modes, set_modes
+from . import pretrained
+from .attributes import MAX_NAMES, Attributes, some_names
+from .owners import Owners
+from .start import ARRIVAL_SECONDS, Call, Record, job_size, own_rank
+
+
+def length(data: Any) -> int | None:
+    try:
+        return len(data)
+    except (TypeError, NotImplementedError):
+        return None
+
+
+@contextlib.contextmanager
+def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
+    """Overrides a method for one object, or changes an attribute."""
+    before = {name: vars(owner)[name]} if name in vars(owner) else {}
+    vars(owner)[name] = value
+    try:
+        yield
+    finally:
+        del vars(owner)[name]
+        vars(owner).update(before)
+
+
+def agreed(reason: str | None) -> str | None:
+    """The reason of the first rank that has one. All ranks call it."""
+    first = all_reduce(own_rank() if reason else job_size(), "min", ARRIVAL_SECONDS)
+    return broadcast(reason, first) if first < job_size() else None
+
+
+def decline(what: str, is_required: bool) -> None:
+    """Ends the job if it requires snapshots, and otherwise says that this training has none."""
+    if is_required:
+        line = f"snapshots do not support {what}"
+        do_not_retry(line)
+        raise Error(line)
+    warn_once(f"this training runs without them, since they do not support {what}")
+
+
+class Training:
+    """It starts from a snapshot, whose small state is in `values`, or else from `checkpoint`, or else from nothing.
+
+    `options` are those of train() and fit(), which require snapshots. They are None under --snapshots."""
+
+    def __init__(self, call: Call, options: dict[str, Any] | None) -> None:
+        record = Record(call, options or {})
+        self.directory, self.checkpoint, self.is_continued = record.directory, record.checkpoint, record.is_continued
+        self.notes, self.note = record.notes, record.note
+        self._snapshots, self.is_required = record.snapshots, options is not None
+        self._check = ResumeCheck(self._snapshots, own_rank(), job_size())
+        self._snapshot = snapshot = record.resume()  # until the resume is complete
+        self.has_snapshot, self.is_of_release_0_3 = bool(snapshot), bool(snapshot and not snapshot.has_pieces)
+        self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
+        self._reader = NamedState({}, unpickles_anything=True)  # reads small values before the state has been named
+        self._reader.device = call.device
+        self.values = self._read_values(snapshot, call.device) if snapshot else {}
+        self._saved = self.values.pop("(training)", {})  # what _collect() has added to the adapter's values
+        self._modes: list[Any] = []  # each model with its modes, as they were loaded
+        self._differing: list[str] = []  # the frozen weights that the snapshot lacks, and that have other values now
+        self._offered = -1
+        self._is_loaded = self._has_begun = False
+        self.is_active = True
+
+    def _read_values(self, snapshot: Snapshot, device: torch.device) -> Any:
+        if not snapshot.has_pieces:
+            values, self._old_state = read_trainer_state(snapshot, device)
+            return values
+        return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
+
+    def values_of_rank_0(self) -> Any:
+        """Call it before mark_loaded()."""
+        snapshot = self._snapshot
+        return self._reader.own_values(snapshot, 0) if snapshot and snapshot.has_pieces else self.values
+
+    def attach(self, objects: dict[str, Any], owners: list[Any], unsupported: str | None = None) -> bool:
+        """Names the large state, and the objects whose attributes are kept. Returns `is_active`."""
+        if not self.is_active:
+            return False
+        if not unsupported:
+            try:
+                found = Owners(owners, objects, self._saved.get("models"))
+                self._attributes, self._side_models = Attributes(found), list(found.models)
+                named = {**objects, **found.models, self._attributes.name: self._attributes}
+                self._state = NamedState(named, self._choose_checked, unpickles_anything=True)
+            except Exception as error:
+                unsupported = f"this state: {error if isinstance(error, Unsupported) else repr(error)}"
+        if reason := agreed(unsupported):
+            vars(self).pop("_state", None)
+            self.give_up(reason)
+            return False
+        self._state.attach(self._snapshots)
+        if self.old_world_size == job_size():  # a script may adapt its rate to the world size
+            warn_of_overruled_rates(self._saved.get("rates"), configured_rates(self._state.optimizers))
+        return True
+
+    def _choose_checked(self, states: list[FlatState]) -> list[str]:
+        names = self._saved.get("checked")
+        if names is None and own_rank() == 0:
+            names = pretrained.reloaded_weights(states, self._side_models)
+        self._checked: list[str] = broadcast(names, 0, ARRIVAL_SECONDS)
+        return self._checked
+
+    def give_up(self, reason: str) -> None:
+        """Goes on without snapshots. That is not possible while the trainer is resuming from one."""
+        decline(reason, self.is_required or self._snapshot is not None)
+        self.is_active = False
+        self.note(is_unsupported=True)  # so that a restart loads only the checkpoint that the script asks for
+
+    def load(self) -> None:
+        """Loads the large state into place. It may be repeated until mark_loaded()."""
+        if not self._snapshot:
+            return
+        if self.is_of_release_0_3:
+            self._state.load_trainer_of_0_3(self._old_state)
+        else:
+            self._differing += self._state.accept_other_frozen_weights(self._snapshot)
+            self._state.load(self._snapshot)
+        self._modes = [(model, get_modes(model)) for model in self._state.models]
+
+    def mark_loaded(self) -> None:
+        """Call it before the data is opened, whose failures are not the snapshot's.
+
+        It loads the models in attributes once more, since a hook of the start may have reset an average."""
+        if self._snapshot and not self._is_loaded and all_reduce(len(self._saved.get("models", ())), "max"):
+            self._state.load(self._snapshot, only=self._side_models)
+        self._is_loaded = True
+        self._snapshots.mark_loaded()
+
+    def complete_resume(self) -> None:
+        """Sets the modes and attributes that the hooks of a start may have reset. A new training calls it too."""
+        if self._has_begun or not self.is_active:
+            return
+        self.mark_loaded()
+        for model, modes in self._modes:
+            set_modes(model, *modes)
+        lost = self._attributes.begin(is_resized=self.old_world_size != job_size())
+        if self._differing:
+            warn(f"frozen weights have other values than before the resume: {some_names(self._differing)}; the "
+                 "training goes on with the new ones, and keeps them from now on")
+        if self._snapshot:
+            self._check.on_resume(self._snapshot, (self._differing[:1] + lost)[:MAX_NAMES])
+        self._has_begun, self._snapshot, self._old_state, self._modes = True, None, {}, []
+
+    def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False) -> bool:
+        """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.
+
+        `collect` returns the small state. A forced snapshot is copied at once."""
+        is_new, self._offered = step > self._offered, step
+        if not is_new or not self.is_active:
+            return False
+        self.complete_resume()
+        self._state.settle()
+        self._check.begin_step()
+        if not (self._snapshots.due(step) or (force and self._snapshots.enabled)):
+            self.observe(inputs)
+            return False
+        try:
+            self._state.take(step, functools.partial(self._collect, collect, inputs), at_once=force)
+        except Exception as error:  # a script that never saves may have state or hooks that cannot be saved
+            if self.is_required or isinstance(error, Error):
+                raise
+            return False  # the library reports the failed snapshot with this error
+        return True
+
+    def _collect(self, collect: Callable[[], dict[str, Any]], inputs: Any) -> dict[str, Any]:
+        self._check.on_snapshot()
+        self.observe(inputs)  # here, since a planned stop may follow the snapshot at once
+        own = {"rates": configured_rates(self._state.optimizers), "checked": self._checked,
+               "models": self._side_models}
+        return {**collect(), "(training)": own}
+
+    def observe(self, inputs: Any) -> None:
+        if self.is_active and inputs is not None and self._check.is_watched:
+            self._check.observe(summarize_inputs(inputs), learning_rates(self._state.optimizers))
+
+    def wait(self) -> None:
+        if self.is_active:
+            self._state.settle()
+            self._snapshots.wait()
+
+    def finish(self) -> None:
+        if self.is_active:
+            self._state.settle()
+            self._check.conclude()
+            self._snapshots.finish()
+
+    def close(self) -> None:
+        """Also lets go of the program's objects, since its next training may need their memory."""
+        if state := vars(self).pop("_state", None):
+            state.close()
+        vars(self).pop("_attributes", None)
+        self.is_active, self._snapshot, self.values = False, None, {}
+        self._snapshots.close()

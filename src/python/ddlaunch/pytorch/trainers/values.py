@@ -1,0 +1,185 @@
+"""Tells what an attribute of a trainer or a callback holds: data, a part of the framework, or a part of the process."""
+from __future__ import annotations
+
+import collections
+import dis
+import enum
+import functools
+import inspect
+import io
+import pickle
+import re
+import sys
+import sysconfig
+import time
+import types
+import zlib
+from collections.abc import Collection, Iterator
+from typing import Any
+
+import torch
+
+from ..state.checksums import digest_of, memory_checksum
+from ..state.holder import is_a
+from ..state.tensors import has_own_memory, local_of
+
+_FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning", "lightning_fabric",
+               "pytorch_lightning", "ddlaunch"}
+_STANDARD_LIBRARY = sysconfig.get_path("stdlib")
+_MAX_PARTS = 50_000  # a value with more is taken for a data set
+_CLOCKS = {name: getattr(time, name)() for name in ("time", "monotonic", "time_ns", "monotonic_ns")}  # at the import
+_DURATION = re.compile(r"(^|_)(time|timer|elapsed|duration|seconds|secs)(_(?!step)|$)")
+# TRL's `_last_loaded_step` says which weights its inference server has.
+_OF_THE_PROCESS = re.compile(r"(^|_)(pid|deadline|loaded)(_|$)")
+_STOP_REQUEST = re.compile(r"stop|exit|sig(nal|term|usr|int)|preempt|interrupt")
+_CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
+_ATOMS = (type(None), bool, int, float, complex, str, bytes, enum.Enum, torch.dtype)
+
+
+def package_of(kind: type) -> str:
+    return str(kind.__module__).partition(".")[0]
+
+
+def is_of_a_framework(value: Any) -> bool:
+    """The frameworks save their own objects, and the adapters keep the position in the data."""
+    data = torch.utils.data
+    is_data = isinstance(value, (data.Dataset, data.DataLoader, data.Sampler))
+    return is_data or package_of(type(value)) in _FRAMEWORKS
+
+
+@functools.lru_cache(maxsize=256)
+def inherited_names(kind: Any) -> set[str]:
+    """The attributes that a class's bases in PyTorch and in the frameworks assign."""
+    names = set(vars(torch.nn.Module())) if issubclass(kind, torch.nn.Module) else set()
+    for base in kind.__mro__:
+        for member in vars(base).values() if package_of(base) in _FRAMEWORKS else ():
+            function = member.fset if isinstance(member, property) else member
+            if inspect.isfunction(function):
+                instructions = dis.get_instructions(inspect.unwrap(function))
+                names.update(one.argval for one in instructions if one.opname == "STORE_ATTR")
+    return names
+
+
+def clock_of(value: Any) -> str | None:
+    """The function of the module `time` that may have returned this number during the training."""
+    for name, first in _CLOCKS.items():
+        if type(value) is type(first) and first <= value <= getattr(time, name)():
+            return name
+    return None
+
+
+def is_duration(name: Any, value: Any) -> bool:
+    return type(value) is float and bool(_DURATION.search(str(name)))
+
+
+def is_of_the_process(name: Any, value: Any) -> bool:
+    is_request = type(value) is bool and _STOP_REQUEST.search(str(name))
+    return isinstance(value, (int, float)) and bool(is_request or _OF_THE_PROCESS.search(str(name)))
+
+
+def is_array(value: Any) -> bool:
+    return isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray")
+
+
+def fingerprint(parts: list[Any]) -> int:
+    return digest_of([_checksum(one) if is_array(one) else one for one in parts])
+
+
+def _checksum(array: Any) -> int:
+    return memory_checksum(local_of(array)) if isinstance(array, torch.Tensor) else zlib.crc32(array.ravel().data)
+
+
+def refill(present: Any, saved: Any, with_tensors: bool) -> Any:
+    """Returns `present` with the data of `saved`, or `saved` if that does not fit into it."""
+    if type(present) is not type(saved):
+        return saved
+    if is_array(saved) and with_tensors and (present.shape, present.dtype) == (saved.shape, saved.dtype):
+        with torch.no_grad():
+            local_of(present)[...] = local_of(saved)
+    elif isinstance(saved, dict):
+        members = {key: refill(present.get(key), one, with_tensors) for key, one in saved.items()}
+        present.clear()
+        present.update(members)
+    elif isinstance(saved, list):
+        earlier = dict(enumerate(present if with_tensors and all(map(is_array, present)) else ()))
+        present[:] = [refill(earlier.get(number), one, with_tensors) for number, one in enumerate(saved)]
+    elif isinstance(saved, (set, collections.deque)):
+        present.clear()
+        (present.update if isinstance(saved, set) else present.extend)(saved)
+    else:
+        return saved
+    return present
+
+
+class Inspector:
+    """`held` has the objects that a snapshot holds elsewhere, by id. `packages` count as the program's own."""
+
+    def __init__(self, held: dict[int, Any], packages: Collection[str]) -> None:
+        self.held, self._packages = held, set(packages) - _FRAMEWORKS
+
+    def is_helper(self, value: Any) -> bool:
+        """Whether it is an object of one of the program's classes, whose attributes are examined too."""
+        kind = type(value)
+        if not kind.__dictoffset__ or isinstance(value, (type, *_ATOMS, *_CONTAINERS)) or is_array(value):
+            return False
+        path = getattr(sys.modules.get(kind.__module__), "__file__", None)
+        is_installed = not path or "-packages/" in path or path.startswith(_STANDARD_LIBRARY)
+        return not is_installed or package_of(kind) in self._packages or kind is types.SimpleNamespace
+
+    def parts_of(self, value: Any) -> list[Any] | None:
+        """The numbers, texts and tensors that a value consists of, or None if it is not plain data."""
+        parts = []
+        try:
+            for part in self._parts(value):
+                parts.append(part)
+                if len(parts) > _MAX_PARTS:
+                    return None
+        except Exception:  # beside the TypeError below, a cycle or an odd object may raise anything
+            return None
+        return parts
+
+    def _parts(self, value: Any) -> Iterator[Any]:
+        if id(value) in self.held or (type(value) is int and value in self.held):  # an id() is valid in one process
+            raise TypeError
+        if isinstance(value, _ATOMS) or is_a(value, "numpy", "generic") or _is_readable_array(value):
+            yield value
+        elif isinstance(value, _CONTAINERS) and len(value) < _MAX_PARTS:
+            yield len(value)
+            if isinstance(value, dict) and any(clock_of(one) for one in value.values()):
+                raise TypeError
+            for member in value.items() if isinstance(value, dict) else value:
+                yield from self._parts(member)
+        elif isinstance(value, torch.nn.Module):
+            raise TypeError
+        elif isinstance(value, collections.UserDict) or (self.is_helper(value) and not is_of_a_framework(value)):
+            yield from self._parts(vars(value))
+        else:
+            raise TypeError
+
+    def can_pickle(self, value: Any) -> bool:
+        """Whether the value can be pickled without an object that is held elsewhere. It reads no tensor."""
+        try:
+            _TrialPickler(self.held).dump(value)
+        except Exception:
+            return False
+        return True
+
+
+def _is_readable_array(value: Any) -> bool:
+    if isinstance(value, torch.Tensor):
+        local = local_of(value)
+        if not has_own_memory(local) or hasattr(value, "ds_id"):
+            return False
+        return bool(local.untyped_storage().size() or not local.numel())  # FSDP frees the memory under its tensors
+    return is_array(value) and type(value).__name__ == "ndarray" and value.dtype.kind in "biufc"
+
+
+class _TrialPickler(pickle.Pickler):
+    def __init__(self, held: dict[int, Any]) -> None:
+        super().__init__(io.BytesIO(), protocol=4)
+        self.held = held
+
+    def reducer_override(self, value: Any) -> Any:
+        if id(value) in self.held:
+            raise TypeError
+        return (int, ()) if is_array(value) else NotImplemented
