@@ -16,6 +16,15 @@ from harness.resumed import Resumed  # noqa: E402
 from harness.ssh import why_no_sshd  # noqa: E402
 
 
+def python_of(name, tier):
+    """The variable NAME_PYTHON, or else the Python of .venvs/name, which that tier installs."""
+    variable = f"{name.upper()}_PYTHON"
+    python = os.environ.get(variable) or str(ROOT / ".venvs" / name / "bin" / "python")
+    if not os.access(python, os.X_OK):
+        pytest.skip(f"no {python} (set {variable}, or run tests/run --{tier})")
+    return python
+
+
 def torch_version(python):
     code = "from importlib.metadata import version; print(version('torch'))"
     asked = subprocess.run([python, "-c", code], capture_output=True, text=True, check=False)
@@ -40,30 +49,33 @@ def torch_python(request):
 @pytest.fixture(scope="session")
 def deepspeed_python():
     """A Python with PyTorch 2.16, DeepSpeed and Megatron-core (DEEPSPEED_PYTHON, else .venvs/deepspeed)."""
-    python = os.environ.get("DEEPSPEED_PYTHON") or str(ROOT / ".venvs" / "deepspeed" / "bin" / "python")
-    if not os.access(python, os.X_OK):
-        pytest.skip(f"no {python} (set DEEPSPEED_PYTHON, or run tests/run --full)")
-    return python
+    return python_of("deepspeed", "full")
 
 
 @pytest.fixture(scope="session")
 def trainer_python():
     """A Python with PyTorch 2.16, transformers, accelerate, datasets, Lightning, Hydra and JAX (TRAINER_PYTHON, else
     .venvs/trainer)."""
-    python = os.environ.get("TRAINER_PYTHON") or str(ROOT / ".venvs" / "trainer" / "bin" / "python")
-    if not os.access(python, os.X_OK):
-        pytest.skip(f"no {python} (set TRAINER_PYTHON, or run tests/run --full)")
-    return python
+    return python_of("trainer", "full")
 
 
 @pytest.fixture(scope="session")
 def older_python():
     """A Python with PyTorch, transformers, accelerate, Lightning and DeepSpeed of a year earlier (OLDER_PYTHON, else
     .venvs/older)."""
-    python = os.environ.get("OLDER_PYTHON") or str(ROOT / ".venvs" / "older" / "bin" / "python")
-    if not os.access(python, os.X_OK):
-        pytest.skip(f"no {python} (set OLDER_PYTHON, or run tests/run --release)")
-    return python
+    return python_of("older", "release")
+
+
+@pytest.fixture(scope="session")
+def earliest_python():
+    """A Python with transformers 4.46, Lightning 2.1 under both names, and PyTorch, DeepSpeed and PEFT of their time."""
+    return python_of("earliest", "release")
+
+
+@pytest.fixture(scope="session")
+def finetuning_python():
+    """A Python with PEFT, and all that trainer_python and deepspeed_python have."""
+    return python_of("finetuning", "full")
 
 
 @pytest.fixture

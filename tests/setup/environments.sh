@@ -14,9 +14,16 @@ pip_into() { # NAME ARGUMENT…
     "$venvs/$1/bin/pip" install --disable-pip-version-check --no-input "${@:2}"
 }
 
-# Lets an environment see PyTorch's, so that pip does not fetch it once more.
+# Lets an environment see the packages of others, so that pip does not fetch them once more. An earlier one goes first.
+share() { # NAME OTHER…
+    local other
+    for other in "${@:2}"; do
+        echo "$venvs/$other"/lib/python3*/site-packages
+    done >"$(echo "$venvs/$1"/lib/python3*/site-packages)/shared.pth"
+}
+
 share_torch() { # NAME
-    echo "$venvs"/torch/lib/python3*/site-packages >"$(echo "$venvs/$1"/lib/python3*/site-packages)/torch.pth"
+    share "$1" torch
 }
 
 fill_torch() {
@@ -46,11 +53,24 @@ fill_trainer() {
             jax==0.10.2 jaxlib==0.10.2 torchdata==0.11.0
 }
 
+# Trainer and Lightning with DeepSpeed and PEFT. They import both where they find them, which would slow other tests.
+fill_finetuning() {
+    share finetuning torch trainer deepspeed && pip_into finetuning --no-deps peft==0.22.0
+}
+
 # The frameworks that snapshots serve, a year older than the others.
 fill_older() {
     pip_into older torch==2.9.1 numpy transformers==4.57.3 accelerate==1.12.0 lightning==2.5.6 torchdata==0.11.0 \
-        setuptools wheel einops hjson msgpack ninja psutil py-cpuinfo pydantic &&
+        peft==0.18.0 pytorch-lightning==2.5.6 setuptools wheel einops hjson msgpack ninja psutil py-cpuinfo pydantic &&
         pip_into older --no-deps --no-build-isolation deepspeed==0.18.3
+}
+
+# The first transformers and Lightning that snapshots serve, with packages of their time.
+fill_earliest() {
+    pip_into earliest torch==2.5.1 'numpy<2' transformers==4.46.1 accelerate==1.0.1 peft==0.13.2 lightning==2.1.0 \
+        pytorch-lightning==2.1.0 torchmetrics==1.5.1 'setuptools<76' wheel hjson msgpack ninja psutil py-cpuinfo \
+        'pydantic==2.9.*' &&
+        pip_into earliest --no-deps --no-build-isolation deepspeed==0.15.4
 }
 
 # NVIDIA's ft_launcher, and torchrun's etcd client. The wheel asks for a newer glibc, which only its profiler needs.
@@ -64,7 +84,7 @@ fill_resiliency() {
 # DLRover for the goodput benchmark, whose script also needs the packages of `trainer`.
 fill_dlrover() {
     share_torch dlrover && pip_into dlrover dlrover==0.6.1 grpcio protobuf kubernetes tornado &&
-        echo "$venvs"/trainer/lib/python3*/site-packages >"$(echo "$venvs"/dlrover/lib/python3*/site-packages)/trainer.pth"
+        share dlrover torch trainer
 }
 
 # Its Python files alone: its library takes minutes to build.
