@@ -1,0 +1,60 @@
+"""Lists Trainer's own checkpoints, and tells the whole ones from those that are half written."""
+from __future__ import annotations
+
+import json
+import os
+import re
+import zipfile
+from pathlib import Path
+from typing import Any
+
+import safetensors
+import torch
+
+from ..own_checkpoints import OwnCheckpoint, Remarks, modified
+
+STATE_FILE = "trainer_state.json"
+_TORCH_FILES = r"(optimizer|scheduler|scaler)\.(pt|bin)|rng_state.*\.pth|.*_model.*\.bin|.*_(model|optim)_states\.pt"
+
+# On several CPU ranks, transformers 4 loads its checkpoints to a device that torch.load does not know.
+torch.serialization.register_package(987, lambda _: None, lambda storage, to: storage if to == "cpu:0" else None)
+
+
+def list_checkpoints(output: str) -> dict[str, int]:
+    folders = [str(path) for path in Path(output).glob("checkpoint-*") if re.fullmatch(r"checkpoint-\d+", path.name)]
+    folders.sort(key=lambda path: int(path.rpartition("-")[2]), reverse=True)
+    return {os.path.abspath(path): max(modified([f"{path}/{STATE_FILE}"]).values(), default=0) for path in folders}
+
+
+def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckpoint | None:
+    """Rank 0 writes the counters last, but other ranks write their own files, and a folder may be written twice."""
+    try:
+        step = json.loads(Path(folder, STATE_FILE).read_bytes())["global_step"]
+        paths = list(Path(folder).rglob("*"))
+        for path in paths:
+            _open(path)
+    except Exception:  # each format has its own errors for a file that is cut short
+        return None
+    names = [path.name for path in paths]
+    ranks = sum(name.startswith("rng_state") for name in names)
+    has_optimizer = not {"optimizer.pt", "optimizer.bin", "optimizer_0"}.isdisjoint(names)
+    if trainer.is_deepspeed_enabled:
+        shards = sum(name.endswith("_optim_states.pt") for name in names)  # there are none without ZeRO
+        has_optimizer = not {"latest", "latest_universal"}.isdisjoint(names) and not 0 < shards < ranks
+    if not has_optimizer and (trainer.is_deepspeed_enabled or trainer.is_fsdp_enabled):
+        return None  # these load even the weights from files that are written with the optimizer's
+    return OwnCheckpoint(step, has_optimizer and ranks >= remarks.world_size)
+
+
+def _open(path: Path) -> None:
+    """Raises an error if a file of a known format, or a folder of FSDP's shards, is incomplete."""
+    if path.suffix == ".safetensors":
+        safetensors.safe_open(str(path), "pt")
+    elif re.fullmatch(_TORCH_FILES, path.name):
+        zipfile.ZipFile(path).close()
+    elif path.name in ("pytorch_model_fsdp_0", "optimizer_0"):
+        from torch.distributed.checkpoint import FileSystemReader
+        sizes = {file.name: file.stat().st_size for file in path.iterdir()}
+        for part in FileSystemReader(path).read_metadata().storage_data.values():
+            if sizes[part.relative_path] < part.offset + part.length:
+                raise EOFError(part.relative_path)

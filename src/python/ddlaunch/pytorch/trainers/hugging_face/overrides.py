@@ -1,0 +1,123 @@
+"""Runs a subclass's save and load methods on a private folder, without the large tensors.
+
+An override that names its own method, as in super()._save(), extends Trainer's: it runs, and its files go into the
+snapshot. Any other override replaces Trainer's, and so handles the weights or the optimizer: it is left out, as
+Trainer's own method is.
+"""
+from __future__ import annotations
+
+import contextlib
+import copy
+import inspect
+import os
+import tempfile
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+from unittest import mock
+
+import transformers
+
+from ...._lines import warn_once
+from ...data import random_state
+from ..training import replaced
+
+_SAVERS = ("_save_optimizer_and_scheduler", "_save_scaler", "_save_rng_state")
+LOADERS = ("_load_from_checkpoint", "_load_optimizer_and_scheduler", "_load_scaler")
+_SIDE_EFFECTS = ("create_model_card", "push_to_hub", "_push_from_checkpoint", "log")
+
+
+def owners_of(trainer: Any, name: str) -> list[Any]:
+    """The classes that define a method, after the trainer itself if the program has patched it."""
+    return [owner for owner in (trainer, *type(trainer).__mro__) if name in vars(owner)]
+
+
+def reads_own_files(trainer: Any, is_train_called: bool) -> bool:
+    """Whether any override will be given the snapshot's folder."""
+    names = [*LOADERS, "_load_rng_state", "_inner_training_loop", *(["train"] if is_train_called else [])]
+    return any(_extends(owner, name) for name in names for owner in owners_of(trainer, name))
+
+
+def save_files(trainer: Any) -> dict[str, bytes]:
+    """What the overrides add to a checkpoint on this rank, by path."""
+    with tempfile.TemporaryDirectory(prefix="ddlaunch-snapshot-") as output, contextlib.ExitStack() as stack:
+        folder = Path(output, f"checkpoint-{trainer.state.global_step}")
+
+        def save_checkpoint(*_: Any, **__: Any) -> None:
+            folder.mkdir(exist_ok=True)
+            trainer.save_model(str(folder), _internal_call=True)
+            for name in _SAVERS:
+                getattr(trainer, name, _nothing)(str(folder))
+
+        def save_model(*_: Any, **__: Any) -> None:
+            if trainer.args.should_save:
+                trainer._save(str(folder), state_dict={})
+
+        takes_metrics = "metrics" in inspect.signature(trainer._save_checkpoint).parameters  # as in 4.46
+        keywords = {"metrics": None} if takes_metrics else {}
+        stand_ins = {"_save_checkpoint": save_checkpoint, "save_model": save_model}
+        for name in (*stand_ins, "_save", *_SAVERS):
+            _leave_out(stack, trainer, name, stand_ins.get(name, _nothing))
+        for name in _SIDE_EFFECTS:
+            stack.enter_context(replaced(trainer, name, _nothing))
+        stack.enter_context(replaced(trainer, "_get_output_dir", lambda *_, **__: output))
+        stack.enter_context(replaced(trainer, "state", copy.copy(trainer.state)))
+        stack.enter_context(replaced(trainer.args, "output_dir", output))
+        stack.enter_context(replaced(trainer.args, "push_to_hub", False))
+        with random_state.preserved():
+            _tolerant(trainer, "_save_checkpoint")(trainer.model_wrapped, None, **keywords)
+        return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+
+
+@contextlib.contextmanager
+def folder_with(files: dict[str, bytes], step: int) -> Iterator[str]:
+    with tempfile.TemporaryDirectory(prefix="ddlaunch-snapshot-") as output:
+        folder = os.path.join(output, f"checkpoint-{step}")
+        os.makedirs(os.path.join(folder, f"global_step{step}"))  # Trainer looks for it before it calls DeepSpeed
+        for name, data in files.items():
+            Path(folder, name).parent.mkdir(parents=True, exist_ok=True)
+            Path(folder, name).write_bytes(data)
+        yield folder
+
+
+@contextlib.contextmanager
+def loading_only_own_files(trainer: Any, names: tuple[str, ...]) -> Iterator[None]:
+    with contextlib.ExitStack() as stack:
+        for name in names:
+            if hasattr(trainer, name):
+                _leave_out(stack, trainer, name, _nothing)
+                stack.enter_context(replaced(trainer, name, _tolerant(trainer, name)))
+        yield
+
+
+def without_deepspeeds_load(folder: str) -> contextlib.AbstractContextManager[Any]:
+    return mock.patch("deepspeed.DeepSpeedEngine.load_checkpoint", lambda *_, **__: (folder, {}))
+
+
+def _extends(owner: Any, name: str) -> bool:
+    code = getattr(inspect.unwrap(vars(owner)[name]), "__code__", None)
+    return owner is not transformers.Trainer and code is not None and name in code.co_names
+
+
+def _leave_out(stack: contextlib.ExitStack, trainer: Any, name: str, stand_in: Callable[..., None]) -> None:
+    for owner in owners_of(trainer, name):
+        if not _extends(owner, name):
+            stack.enter_context(mock.patch.object(owner, name, stand_in))
+
+
+def _tolerant(trainer: Any, name: str) -> Callable[..., None]:
+    """An override may count on the files that are left out. That must not end a training."""
+    method = getattr(trainer, name)
+
+    def call(*args: Any, **kwargs: Any) -> None:
+        try:
+            method(*args, **kwargs)
+        except Exception as error:
+            warn_once(f"{type(trainer).__name__}.{name}() raises {type(error).__name__} without the files of weights "
+                      "and optimiser; of what it keeps, only the trainer's attributes come back from a snapshot")
+
+    return call
+
+
+def _nothing(*_: Any, **__: Any) -> None:
+    pass

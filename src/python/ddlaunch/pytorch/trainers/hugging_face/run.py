@@ -1,0 +1,201 @@
+"""One call of Trainer.train() with snapshots.
+
+A snapshot is taken where a step's batches are fetched, since the last step's logging, evaluation and saving are over
+by then. To resume, Trainer is given a checkpoint without tensors. These are loaded once it has wrapped the model.
+"""
+from __future__ import annotations
+
+import contextlib
+import functools
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import torch
+import transformers
+
+from ...._lines import warn
+from ...._progress import heartbeat
+from ..training import Training, replaced
+from . import counters, overrides
+from .epochs import Epochs
+
+Method = Callable[..., Any]
+
+
+class Run:
+    """Wraps methods of the trainer and of its callback handler. Each wrapper is first given the plain method."""
+
+    def __init__(self, trainer: Any, training: Training) -> None:
+        self._trainer, self._training, self._kept = trainer, training, training.values
+        self._epochs, self._history = Epochs(trainer.args, self._kept), counters.History()
+        self._has_files = overrides.reads_own_files(trainer, is_train_called=training.is_required)
+        self._has_own_fetch = len(overrides.owners_of(trainer, "get_batch_samples")) > 1
+        self._until_begun, self._until_first_step = contextlib.ExitStack(), contextlib.ExitStack()
+        self._until_end = contextlib.ExitStack()
+        self._has_ended = False  # the training had ended before this start
+        self._has_fetched = self._has_saved = self._has_gradients = False
+        self._loss = self._kept.get("loss", 0.0)  # the sum since the last log
+        self._earlier_loss = self._loss  # the part of it that Trainer has yet to be given
+
+    def train(self, train_from: Callable[[str | None], Any]) -> Any:
+        with self._until_end, self._until_first_step, self._until_begun:
+            self._until_end.callback(self._epochs.restore_length)
+            self._wrap(self._trainer.callback_handler, on_train_begin=self._on_train_begin)
+            return train_from(self._make_checkpoint() if self._training.has_snapshot else self._training.checkpoint)
+
+    def _wrap(self, owner: Any, **wrappers: Method) -> None:
+        for name, wrapper in wrappers.items():
+            self._until_end.enter_context(replaced(owner, name, functools.partial(wrapper, getattr(owner, name))))
+
+    def _make_checkpoint(self) -> str:
+        trainer, step, files = self._trainer, self._training.step, {}
+        if "files" in self._kept:
+            files = {**self._training.values_of_rank_0()["files"], **self._kept["files"]}
+        folder = self._until_first_step.enter_context(overrides.folder_with(files, step))
+        counters.write_state_file(trainer, self._kept, folder, self._epochs.step_to_tell(step))
+        self._until_begun.enter_context(overrides.loading_only_own_files(trainer, overrides.LOADERS))
+        if trainer.is_deepspeed_enabled:
+            self._until_begun.enter_context(overrides.without_deepspeeds_load(folder))
+        self._until_first_step.enter_context(overrides.loading_only_own_files(trainer, ("_load_rng_state",)))
+        self._until_first_step.enter_context(replaced(trainer.args, "eval_on_start", False))
+        return folder
+
+    def _on_train_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
+        trainer, training, told_step = self._trainer, self._training, state.global_step
+        self._until_begun.close()
+        if not self._attach():
+            return plain(args, state, control, **named)
+        if training.has_snapshot:
+            training.load()
+            counters.restore(trainer, self._kept)
+        control = plain(args, state, control, **named)
+        training.mark_loaded()
+
+        handler = trainer.callback_handler
+        self._wrap(handler, on_epoch_begin=self._on_epoch_begin, on_epoch_end=self._on_epoch_end,
+                   call_event=self._on_event, on_train_end=self._on_train_end)
+        self._wrap(trainer, get_batch_samples=self._fetch, training_step=self._training_step,
+                   _maybe_log_save_evaluate=self._note_loss)
+        self._epochs.open(handler.train_dataloader)
+        if training.has_snapshot or training.checkpoint:
+            self._restore_callbacks()
+            self._has_ended = self._kept.get("has_ended") or self._has_reached_its_end()
+            if self._has_ended:
+                training.complete_resume()
+            else:
+                counters.start_validation_workers(trainer, self._kept)
+                self._epochs.resume(state.global_step, told_step)
+        return control
+
+    def _attach(self) -> bool:
+        trainer, model = self._trainer, self._trainer.model_wrapped
+        self._optimizer = trainer.optimizer
+        objects = {"model": trainer.model if isinstance(model, torch.nn.DataParallel) else model}
+        if not trainer.is_deepspeed_enabled:  # an engine has its optimizer inside
+            objects["optimizers"] = (trainer.optimizer,)
+        return self._training.attach(objects, [trainer, *trainer.callback_handler.callbacks])
+
+    def _restore_callbacks(self) -> None:
+        of_checkpoint = self._trainer.state.stateful_callbacks if self._training.is_continued else {}
+        counters.restore_callbacks(self._trainer, self._kept.get("callbacks", of_checkpoint))
+
+    def _on_epoch_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
+        self._epochs.restore_length()
+        if not self._has_ended:
+            control = plain(args, state, control, **named)
+            self._epochs.begin(state.global_step)
+        return control
+
+    def _on_epoch_end(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
+        if not self._has_ended:
+            return plain(args, state, control, **named)
+        control.should_log = control.should_evaluate = control.should_save = False
+        return control
+
+    def _on_event(self, plain: Method, event: str, *more: Any, **named: Any) -> Any:
+        if event == "on_prediction_step":
+            heartbeat()
+        elif event == "on_save":
+            self._has_saved = True
+        elif event == "on_step_end":
+            self._has_gradients = False
+            self._epochs.correct(self._trainer.state)
+            if not self._has_fetched:
+                self._training.give_up("a Trainer whose loop does not call get_batch_samples()")
+        return plain(event, *more, **named)
+
+    def _fetch(self, plain: Method, epoch_iterator: Iterator[Any], *more: Any, **named: Any) -> Any:
+        if self._has_ended:
+            self._trainer.control.should_training_stop = True
+            return [], None
+        # At a checkpoint's first fetch, Trainer has yet to load the random state.
+        is_complete = self._has_fetched or self._training.has_snapshot or not self._training.checkpoint
+        if not self._has_fetched:
+            self._complete_resume()
+        self._has_fetched = True
+        self._epochs.prepare_fetch(epoch_iterator)
+        batches = self._epochs.batches
+        # A resume repeats the fetch. An override may change state in it, so there the snapshot comes first.
+        if self._has_own_fetch and is_complete and not self._epochs.is_used_up():
+            self._offer(None, unused=0)
+        before = batches.fetches
+        fetched = plain(batches, *more, **named)
+        if fetched[0] and is_complete:
+            if not self._has_own_fetch:
+                self._offer(fetched[0][0], unused=batches.fetches - before)
+            elif isinstance(fetched[0], list) and not self._has_gradients:
+                self._training.observe(fetched[0][0])
+        return fetched
+
+    def _complete_resume(self) -> None:
+        self._training.complete_resume()
+        if self._training.has_snapshot or self._training.checkpoint:
+            self._restore_callbacks()  # they have seen this epoch begin twice
+        if self._kept.get("has_gradients"):
+            warn("the resume loses the gradients of part of a step, since this Trainer has carried them over the end "
+                 "of an epoch; use transformers 4.47 or later")
+
+    def _offer(self, inputs: Any, unused: int) -> None:
+        def collect() -> dict[str, Any]:
+            return {**self._collect(), **self._epochs.capture(unused), "loss": float(self._loss),
+                    "has_gradients": self._has_gradients}
+
+        if self._trainer.optimizer is not self._optimizer:
+            self._training.give_up("a Trainer whose optimiser is replaced during the training")
+        # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
+        if self._training.offer(self._trainer.state.global_step, inputs, collect, force=self._has_saved):
+            self._has_saved = False
+
+    def _collect(self) -> dict[str, Any]:
+        values = counters.capture(self._trainer, self._history)
+        if self._has_files:
+            values["files"] = overrides.save_files(self._trainer)
+        return values
+
+    def _training_step(self, plain: Method, *args: Any, **named: Any) -> Any:
+        """In transformers 4 the loss's sum is a local variable, which only this method's result can reach."""
+        self._until_first_step.close()
+        loss, self._has_gradients = plain(*args, **named), True
+        earlier, self._earlier_loss = self._earlier_loss, 0.0
+        return loss.float() + earlier if earlier else loss
+
+    def _note_loss(self, plain: Method, tr_loss: Any, *more: Any, **named: Any) -> Any:
+        self._loss = tr_loss  # Trainer clears this tensor when it logs
+        return plain(tr_loss, *more, **named)
+
+    def _on_train_end(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
+        self._until_first_step.close()
+        if self._kept.get("has_ended"):
+            counters.restore(self._trainer, self._kept)  # Trainer has logged its summary for a second time
+        control = plain(args, state, control, **named)
+        if self._has_ended or self._has_reached_its_end() or not control.should_training_stop:
+            self._training.offer(state.global_step, None, lambda: {**self._collect(), "has_ended": True}, force=True)
+            self._training.finish()
+        return control
+
+    def _has_reached_its_end(self) -> bool:
+        """Any other stop may be a callback's answer to a signal or a time limit."""
+        return self._trainer.state.global_step >= self._trainer.state.max_steps or any(
+            isinstance(one, transformers.EarlyStoppingCallback)
+            and one.early_stopping_patience_counter >= max(1, one.early_stopping_patience)
+            for one in self._trainer.callback_handler.callbacks)
