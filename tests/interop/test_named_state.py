@@ -56,7 +56,8 @@ def test_new_ranks_get_only_what_all_ranks_shared(launch):
 
 
 def test_state_that_turns_out_to_differ_fixes_the_size(launch):
-    cases = ["OptimizerThatDiffers", "FrozenThatDiffers", "Zero", "FlatParameters"]
+    cases = ["OptimizerThatDiffers", "FrozenThatDiffers", "Zero", "FlatParameters", "EvaluatedFlatParameters",
+             "EvaluatedOriginalParameters", "EvaluatedFsdp"]
     launch("save", 2, cases)
     refusal = launch("load", 1, cases[:1], status=67)
     assert "world size 2" in refusal and "`optimizer" not in refusal  # it comes before any load
@@ -65,8 +66,9 @@ def test_state_that_turns_out_to_differ_fixes_the_size(launch):
 
 @pytest.mark.tier("release")
 def test_deepspeed_loads_with_the_classes_that_it_begins_with(launch, deepspeed_python):
+    cases = ["DeepSpeed", "DeepSpeedStage3", "DeepSpeedReference"]
     for action in ("save", "load"):
-        launch(action, 2, ["DeepSpeed", "DeepSpeedStage3"], PYTHON_EXEC=deepspeed_python, DS_ACCELERATOR="cpu")
+        launch(action, 2, cases, PYTHON_EXEC=deepspeed_python, DS_ACCELERATOR="cpu")
 
 
 @pytest.mark.tier("release")

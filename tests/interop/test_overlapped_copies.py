@@ -54,4 +54,5 @@ def test_a_compiled_optimizer_gets_its_snapshots_at_once(check):
 
 
 def test_all_ranks_copy_replicated_state_and_their_own_shards(check):
-    check("cpu", {"Ddp": (LAST, [0, 6]), "Accelerated": (LAST, [0, 6]), "Fsdp": (LAST, [6, 0])}, ranks=2)
+    check("cpu", {"Ddp": (LAST, [0, 6]), "Accelerated": (LAST, [0, 6]), "Fsdp": (LAST, [6, 0]),
+                  "FlatShard": (LAST, [3, 0])}, ranks=2)

@@ -238,6 +238,30 @@ class FlatOriginalParameters(FlatParameters):
     original_parameters = True
 
 
+class Evaluated(Case):
+    """A forward pass without a backward pass leaves the root's weights gathered, before each snapshot and load."""
+
+    def change(self, _step):
+        self.observe()
+
+    def observe(self):
+        with torch.no_grad():
+            return plain(self.model(self.batch(0)))
+
+
+class EvaluatedFlatParameters(Evaluated, FlatParameters):
+    pass
+
+
+class EvaluatedOriginalParameters(Evaluated, FlatOriginalParameters):
+    pass
+
+
+class EvaluatedFsdp(Evaluated):
+    def wrap(self, layers):
+        return fully_shard(layers, mesh=init_device_mesh(DEVICE, (WORLD,)), reshard_after_forward=False)
+
+
 class Momentum(torch.optim.Optimizer):
     """Another package's optimizer. Its state has another type than the parameters, and its load makes a deep copy."""
 
@@ -450,6 +474,26 @@ class DeepSpeed(Case):
 
 class DeepSpeedStage3(DeepSpeed):
     stage = 3
+
+
+class DeepSpeedReference(DeepSpeedStage3):
+    """Engines without an optimizer. In bfloat16 or stage 3, DeepSpeed gives them a stand-in."""
+
+    def more(self):
+        import deepspeed
+        settings = [{}, {"bf16": {"enabled": True}}, {"zero_optimization": {"stage": 3}}]
+        configs = [{"train_micro_batch_size_per_gpu": 4, **one} for one in settings]
+        return {"references": [deepspeed.initialize(model=self.make_layers(), config=one)[0] for one in configs]}
+
+    def observe(self):
+        with torch.no_grad():
+            return plain([one(self.batch(0).to(one.module[0].weight.dtype)) for one in self.objects["references"]])
+
+    def verify(self, _snapshot):
+        """An engine that really offloads would need DeepSpeed's compiled extension."""
+        for option in ("zero_offload_optimizer", "zero_offload_param"):
+            with mock.patch.object(self.model, option, lambda: Box(device="nvme")):
+                assert "NVMe" in raises(TypeError, NamedState, self.objects)
 
 
 class Frozen(Case):

@@ -190,6 +190,14 @@ class Fsdp(Plain):
         return fully_shard(model)
 
 
+class FlatShard(Plain):
+    """On two ranks, the one shard has an odd length, and so ends in half a word."""
+
+    def wrap(self, model):
+        from torch.distributed.fsdp import FullyShardedDataParallel
+        return FullyShardedDataParallel(model.append(nn.Linear(WIDTH, 1)), device_id=torch.device(DEVICE))
+
+
 def hold_file():
     return Path(os.environ.get("SIMULATED_GPU_COPY_FOLDER", "."), f"hold{os.getpid()}")
 

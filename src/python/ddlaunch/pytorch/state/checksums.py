@@ -13,6 +13,7 @@ from .tensors import as_dense, as_plain
 
 _ROW_BYTES = 8 * 1021  # an odd number of words, so that a sign that changes in all of them changes their sum
 _CHUNK_ELEMENTS = 1 << 17  # bounds the temporary memory of box_checksum()
+_DEVICE_CHUNK_ELEMENTS = 1 << 20  # on a GPU, launching the kernels of smaller chunks takes longer than they run
 _INTEGERS = {1: torch.uint8, 2: torch.int16, 4: torch.int32, 8: torch.int64}
 
 
@@ -50,20 +51,21 @@ def box_checksum(tensor: torch.Tensor, box: Box) -> int:
     values = torch.view_as_real(values) if values.is_complex() else values
     bits = torch.atleast_1d(values).view(_INTEGERS[values.element_size()])
     offsets = [*box.offsets, 0]
-    inner = [_weights(axis, offsets[axis], bits.size(axis)).to(bits.device) for axis in range(1, bits.dim())]
-    rows = max(1, _CHUNK_ELEMENTS // math.prod(bits.shape[1:]))
+    inner = [_weights(axis, offsets[axis], bits.size(axis), bits.device) for axis in range(1, bits.dim())]
+    chunk_elements = _DEVICE_CHUNK_ELEMENTS if bits.is_cuda else _CHUNK_ELEMENTS
+    rows = max(1, chunk_elements // math.prod(bits.shape[1:]))
     total: Any = 0
     for start in range(0, len(bits), rows):
         chunk = bits[start:start + rows]
         for weight in reversed(inner):
             chunk = (chunk * weight).sum(-1)
-        total = total + (chunk * _weights(0, offsets[0] + start, len(chunk)).to(bits.device)).sum()
+        total = total + (chunk * _weights(0, offsets[0] + start, len(chunk), bits.device)).sum()
     return int(total) % 2**64
 
 
-def _weights(axis: int, start: int, count: int) -> torch.Tensor:
+def _weights(axis: int, start: int, count: int, device: torch.device) -> torch.Tensor:
     """Odd numbers that look random. Snapshots hold checksums made with them, so they must never change."""
-    numbers = torch.arange(start + 1, start + 1 + count, device="cpu")
+    numbers = torch.arange(start + 1, start + 1 + count, device=device)
     for turn in range(3):
         numbers *= digest_of(axis, turn) | 1
         numbers ^= numbers >> 29

@@ -1,56 +1,76 @@
 """The holder of a DeepSpeed engine. Its state is what save_checkpoint() would write, without files or barriers."""
 from __future__ import annotations
 
+import math
 from collections.abc import Collection
 from typing import Any
 
+import torch
+
+from ..._lines import warn_once
 from ..._pieces import Misfit
 from .holder import LAYOUT, Holder, InPlace, Section, Unsupported
+from .model import state_with_parameters
 from .tensors import get_modes, set_modes
 
 _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
 _UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers": "mixture of experts",
-                "zero_nvme_offload_optimizer": "offloading to NVMe", "zero_elastic_checkpoint": "elastic_checkpoint",
-                "curriculum_learning_enabled": "curriculum learning", "random_ltd_enabled": "random_ltd",
-                "zenflow": "ZenFlow", "super_offload": "SuperOffload"}
+                "zero_elastic_checkpoint": "elastic_checkpoint", "curriculum_learning_enabled": "curriculum learning",
+                "random_ltd_enabled": "random_ltd", "zenflow": "ZenFlow", "super_offload": "SuperOffload"}
+_PARTITIONS = "single_partition_of_fp32_groups"  # the master weights of stages 1 and 2, as an attribute and as a key
 
 
 class Engine(Holder):
     """Holds an engine's module, optimizer, scheduler and counters.
 
-    The entry `module` has the parameters if all ranks have them whole, and `local` the rest of the module."""
+    The entry `module` has the parameters if all ranks have them whole, and `local` the rest of the module. In stage 3,
+    `frozen` has the shards of those parameters of which the optimizer has no master copy."""
 
     kind = "a DeepSpeed engine"
     section = Section.TRAINED
-    is_trained = True
 
     def __init__(self, name: str, engine: Any, world_size: int) -> None:
         super().__init__(name, engine)
-        for option, feature in _UNSUPPORTED.items():
-            setting = getattr(engine, option, False)
-            if setting() if callable(setting) else setting:
-                raise Unsupported(f"DeepSpeed with {feature} is not supported")
-        if getattr(engine.zero_offload_param(), "device", None) == "nvme":
-            raise Unsupported("DeepSpeed with parameters on NVMe is not supported")
-        if not hasattr(engine.optimizer, "state_dict"):
-            raise Unsupported("a DeepSpeed engine without an optimizer is not supported")
+        _check_features(engine)
+        # The engine of a reference model has no optimizer, but may have a stand-in for one.
+        self.is_trained = engine.basic_optimizer is not None
         self.parts = (engine, engine.module, engine.optimizer, engine.lr_scheduler)
         self.fixed_size_cause, self.replicated = "DeepSpeed's flat buffers", ("module",)
         self._is_stage_3 = engine.zero_optimization_partition_weights()
         self._is_replicated = not self._is_stage_3 and engine.dp_world_size == world_size
-        self._shapes = {key: list(getattr(one, "ds_shape", one.shape))
-                        for key, one in engine.module.named_parameters(remove_duplicate=False)}
+        self._parameters = dict(engine.module.named_parameters(remove_duplicate=False))
+        self._shapes = {key: list(getattr(one, "ds_shape", one.shape)) for key, one in self._parameters.items()}
+        self._untrained = self._find_untrained() if self._is_stage_3 else {}
 
     def capture(self) -> dict[str, Any]:
-        engine, parameters = self.value, {}
-        local = engine.module.state_dict()
+        engine, parameters, scaler = self.value, {}, self._autocast_scaler()
+        local = state_with_parameters(engine.module)
         if self._is_replicated or self._is_stage_3:
             parameters = {key: local.pop(key) for key in self._shapes if key in local}
         return {"module": parameters if self._is_replicated else {}, "local": local, "frozen": self._frozen_shards(),
-                "optimizer": engine.optimizer.state_dict(),
+                "optimizer": self._capture_optimizer() if self.is_trained else None,
                 "scheduler": engine.lr_scheduler and engine.lr_scheduler.state_dict(),
+                "scaler": scaler and scaler.state_dict(),
                 "counters": {key: getattr(engine, key) for key in _COUNTERS}, "training": get_modes(engine)[0],
                 LAYOUT: (int(engine.zero_optimization_stage()), self._shapes)}
+
+    def steady_tensors(self) -> dict[str, Any]:
+        """DeepSpeed writes master weights in the step of the optimizer that it wraps, and the parameters after it.
+
+        Below stage 3, safe_set_full_optimizer_state() bypasses that optimizer's `state`. So its moments are listed
+        here, to be checked as thoroughly as weights are."""
+        optimizer = self.value.optimizer
+        if self._is_stage_3:
+            masters = optimizer.fp32_partitioned_groups_flat if self.is_trained else []
+            shards = {key: one.ds_tensor for key, one in self._untrained.items()}
+            return {**shards, **{f"master.{number}": one for number, one in enumerate(masters)}}
+        tensors = dict(self._parameters)
+        if self.is_trained and hasattr(optimizer, "optimizer"):
+            masters = [one for group in optimizer.optimizer.param_groups for one in group["params"]]
+            for number, master in enumerate(masters):
+                state = {"master": master, **optimizer.optimizer.state.get(master, {})}
+                tensors.update({f"{key}.{number}": one for key, one in state.items()})
+        return tensors
 
     def check(self, _keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
         stage, shapes = layout
@@ -65,27 +85,82 @@ class Engine(Holder):
         return InPlace.ALWAYS if key in ("module", "frozen") else InPlace.IF_IT_FITS
 
     def load(self, entries: dict[str, Any]) -> None:
-        engine, optimizer = self.value, self.value.optimizer
-        if self._is_stage_3:  # the parameters come from the optimizer's shards
-            optimizer.checkpoint_event_prologue()
+        engine = self.value
+        if self._is_stage_3:
+            self._drop_gathered_parameters()
         entries["local"].update(entries["module"])
         engine.module.load_state_dict(entries["local"], strict=False)
         for key, shard in self._frozen_shards().items():
-            shard.copy_(entries["frozen"][key])
-        if hasattr(optimizer, "dp_process_group"):  # it takes the states of all ranks, and reads only its own
-            states = [entries["optimizer"]] * optimizer.dp_process_group.size()
-            optimizer.load_state_dict(states, load_from_fp32_weights=True)
-        else:
-            optimizer.load_state_dict(entries["optimizer"])
-        if self._is_stage_3:
-            optimizer.checkpoint_event_epilogue()
+            shard.copy_(entries["frozen"].get(key, shard)[:len(shard)])  # release 0.3.0 kept the padding
+        if self.is_trained:
+            self._load_optimizer(entries["optimizer"])
         if engine.lr_scheduler:
             engine.lr_scheduler.load_state_dict(entries["scheduler"])
+        if entries.get("scaler") and (scaler := self._autocast_scaler()):
+            scaler.load_state_dict(entries["scaler"])
         set_modes(engine, entries["training"], [])
         for key in _COUNTERS:
             setattr(engine, key, entries["counters"][key])
 
+    def _find_untrained(self) -> dict[str, Any]:
+        groups = self.value.optimizer.fp16_groups if self.is_trained else []
+        trained = {id(one) for group in groups for one in group}
+        return {key: one for key, one in self.value.module.named_parameters() if id(one) not in trained}
+
     def _frozen_shards(self) -> dict[str, Any]:
-        if not self._is_stage_3:
-            return {}
-        return {key: one.ds_tensor.data for key, one in self.value.module.named_parameters() if not one.requires_grad}
+        return {key: _without_padding(one) for key, one in self._untrained.items()}
+
+    def _autocast_scaler(self) -> Any:
+        """The loss scaler of the option torch_autocast, which no state_dict() of DeepSpeed has."""
+        of_stage_0 = vars(self.value).get("torch_autocast_z0_gradscaler")
+        return of_stage_0 or getattr(self.value.optimizer, "torch_autocast_gradscaler", None)
+
+    def _capture_optimizer(self) -> Any:
+        optimizer = self.value.optimizer
+        state = optimizer.state_dict()
+        state.pop("param_slice_mappings", None)  # it is slow to pickle, and only converters of checkpoints read it
+        if hasattr(optimizer, _PARTITIONS):  # with their padding they are whole tensors, which can be copied later
+            state[_PARTITIONS] = getattr(optimizer, _PARTITIONS)
+        return state
+
+    def _load_optimizer(self, state: Any) -> None:
+        optimizer = self.value.optimizer
+        if hasattr(optimizer, "dp_process_group"):  # it takes the states of all ranks, and reads only its own
+            optimizer.load_state_dict([state] * optimizer.dp_process_group.size(), load_from_fp32_weights=True)
+        else:
+            optimizer.load_state_dict(state)
+        if self._is_stage_3:  # the load has made the parameters' shards from the master weights
+            optimizer.checkpoint_event_epilogue()
+
+    def _drop_gathered_parameters(self) -> None:
+        """Stage 3 keeps small parameters whole, and with hpZ a second shard of each. A load would not reach these."""
+        optimizer = self.value.optimizer
+        if self.is_trained:
+            optimizer.checkpoint_event_prologue()
+        else:
+            optimizer.partition_all_parameters()
+        for parameter in self._parameters.values():
+            parameter.ds_secondary_tensor = None
+
+
+def _check_features(engine: Any) -> None:
+    for option, feature in _UNSUPPORTED.items():
+        setting = getattr(engine, option, False)
+        if setting() if callable(setting) else setting:
+            raise Unsupported(f"DeepSpeed with {feature} is not supported")
+    for offload in (engine.zero_offload_optimizer(), engine.zero_offload_param()):
+        if getattr(offload, "device", None) == "nvme" and engine.zero_optimization_partition_weights():
+            raise Unsupported("DeepSpeed with offloading to NVMe is not supported")
+    optimizer = engine.optimizer
+    if hasattr(optimizer, "backup_optimizer") and not hasattr(optimizer, "_add_backup_optimizer_state"):
+        warn_once("with an offload `ratio` below 1, this release of DeepSpeed saves only the offloaded part of the "
+                  "optimizer's state, and so do snapshots")
+
+
+def _without_padding(parameter: Any) -> torch.Tensor:
+    """This rank's shard in stage 3. Older releases leave the padding uninitialised, so it would spoil a checksum."""
+    shard, group = parameter.ds_tensor.data, parameter.ds_process_group
+    if shard.numel() != math.ceil(parameter.ds_numel / torch.distributed.get_world_size(group)):
+        return shard  # it is cut in another way, as under MiCS
+    start = shard.numel() * torch.distributed.get_rank(group)
+    return shard[:max(0, parameter.ds_numel - start)]

@@ -80,6 +80,10 @@ class Holder:
     def capture_before_training(self) -> dict[str, Any]:
         return self.capture() if self.is_inspected else {}
 
+    def steady_tensors(self) -> dict[str, Any]:
+        """The weights and the like that usually stay as they are until an optimizer's step, by a name for messages."""
+        return {}
+
     def check(self, keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
         """Raises Misfit if the saved entries with these keys cannot be loaded. `layout` is the entry LAYOUT."""
 

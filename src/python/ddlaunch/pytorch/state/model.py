@@ -27,8 +27,17 @@ def wrappers_of(model: Any) -> list[Any]:
     return [model, *wrappers_of(getattr(model, attribute))] if attribute else [model]
 
 
+def state_with_parameters(model: Any) -> Any:
+    """The state_dict(), if possible with the parameters themselves in place of detached views."""
+    return model.state_dict(keep_vars=True) if _accepts(model.state_dict, "keep_vars") else model.state_dict()
+
+
 def has_flat_parameters(model: Any) -> bool:
-    return any(is_a(one, "torch.distributed.fsdp", "FullyShardedDataParallel") for one in model.modules())
+    return any(map(_is_fsdp, model.modules()))
+
+
+def _is_fsdp(module: Any) -> bool:
+    return is_a(module, "torch.distributed.fsdp", "FullyShardedDataParallel")
 
 
 class Model(Holder):
@@ -50,7 +59,6 @@ class Model(Holder):
         is_in_ddp = self._ddp and self._ddp.process_group.size() == world_size and not self._ddp.parameters_to_ignore
         self._is_copy = world_size == 1 or bool(is_in_ddp)
         self._has_own_frozen_weights = False
-        self._keeps_variables = _accepts(inner.state_dict, "keep_vars")
         self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
         self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
         self.parameters: dict[str, Any] = {}  # the parameters at the last capture, by key
@@ -58,7 +66,7 @@ class Model(Holder):
         self._metadata = None
 
     def capture(self) -> dict[str, Any]:
-        state = self.value.state_dict(keep_vars=True) if self._keeps_variables else self.value.state_dict()
+        state = state_with_parameters(self.value)
         self._metadata = getattr(state, "_metadata", None)
         entries = {key: one for key, one in state.items() if not is_lazy(one)}
         self.parameters = {key: one for key, one in state.items() if isinstance(one, torch.nn.Parameter)}
@@ -82,6 +90,9 @@ class Model(Holder):
         buffers = set(map(id, self.value.buffers()))
         self._buffers = {key for key, one in entries.items() if id(one) in buffers}
         return entries
+
+    def steady_tensors(self) -> dict[str, Any]:
+        return self.parameters
 
     def check(self, keys: Collection[str], live: dict[str, Any], _layout: Any) -> None:
         for key in live:
@@ -168,24 +179,35 @@ class FlatModel(Model):
     def __init__(self, name: str, model: Any, world_size: int) -> None:
         super().__init__(name, model, world_size)
         self.fixed_size_cause = "the flat parameters of FullyShardedDataParallel"
+        self._weights: dict[str, Any] = {}  # the flat parameters and those that FSDP ignores, at the last capture
 
     def capture(self) -> dict[str, Any]:
-        entries = dict(self.value.named_buffers())
-        for prefix, module in self.value.named_modules():
-            parameters = {key: one for key, one in module._parameters.items() if _is_outside_fsdp(one)}
-            if is_a(module, "torch.distributed.fsdp", "FullyShardedDataParallel") and module._flat_param is not None:
-                parameters["flat_shard"] = getattr(module._flat_param, "_local_shard", module._flat_param.data)
+        entries, self._weights = dict(self.value.named_buffers()), {}
+        for path, module in self.value.named_modules():
+            prefix = f"{path}." if path else ""
+            for key, parameter in module._parameters.items():
+                if _is_outside_fsdp(parameter):
+                    self._weights[prefix + key] = parameter
+            if _is_fsdp(module) and module._flat_param is not None:
+                self._weights[f"{prefix}flat_shard"] = module._flat_param
             if type(module).get_extra_state is not torch.nn.Module.get_extra_state:
-                parameters["_extra_state"] = module.get_extra_state()
-            entries.update({f"{prefix}.{key}".lstrip("."): one for key, one in parameters.items()})
-        return {**entries, LAYOUT: get_modes(self.value)[0]}
+                entries[f"{prefix}_extra_state"] = module.get_extra_state()
+        return {**entries, **self.steady_tensors(), LAYOUT: get_modes(self.value)}
+
+    def steady_tensors(self) -> dict[str, Any]:
+        """From the first forward pass on, a flat parameter points to its shard only between two passes."""
+        return {key: getattr(one, "_local_shard", one) for key, one in self._weights.items()}
 
     def in_place(self, key: str) -> InPlace:
         """With mixed precision, the first forward pass changes the type of the buffers."""
         return InPlace.IF_IT_FITS if key in self._buffers or key.endswith("_extra_state") else InPlace.ALWAYS
 
     def prepare(self, layout: Any) -> None:
-        """Its layout has no order of buckets."""
+        """Frees the weights that an evaluation has left gathered, since the next forward pass would use them."""
+        for module in filter(_is_fsdp, self.value.modules()):
+            if hasattr(module._flat_param, "_local_shard"):
+                handle = module._handle
+                handle.reshard(handle.uses_sharded_strategy and not handle.needs_unshard())
 
     def load(self, entries: dict[str, Any]) -> None:
         for key, value in entries.items():
@@ -193,7 +215,7 @@ class FlatModel(Model):
                 self.value.get_buffer(key).data = value
             elif key.endswith("_extra_state"):
                 self._owner(key).set_extra_state(value)
-        set_modes(self.value, entries[LAYOUT], [])
+        set_modes(self.value, *entries[LAYOUT])
 
 
 def _is_outside_fsdp(parameter: Any) -> bool:

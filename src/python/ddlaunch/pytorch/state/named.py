@@ -18,7 +18,7 @@ from .flattening import FlatState
 from .frozen import FrozenWeights, without_gradients
 from .holder import FirstTensor
 from .loader import ALLOWING, RecordLoad
-from .model import FlatModel, Model
+from .model import Model
 from .objects import CallerValues, Container, Generator
 from .optimizer import Optimizer
 from .overlap import Overlap
@@ -74,8 +74,10 @@ class NamedState:
         for state in states:
             _note_first_state(state, unpickles_anything)
         self.fixed_size_cause = cause_in(states)
-        self.engines = [one.value for one in self._holders if isinstance(one, Engine)]
-        self.models = [one.outermost for one in self._holders if isinstance(one, Model)] + self.engines
+        engines = [one for one in self._holders if isinstance(one, Engine)]
+        self.engines = [one.value for one in engines if one.is_trained]
+        self.models = [one.outermost for one in self._holders if isinstance(one, Model)]
+        self.models += [one.value for one in engines]
         self.optimizers = [one.outermost for one in self._holders if isinstance(one, Optimizer)]
         self.optimizers += [engine.optimizer for engine in self.engines]
         self.generators = [one.value for one in self._holders if isinstance(one, Generator)]
@@ -110,9 +112,7 @@ class NamedState:
         self._frozen = FrozenWeights(states, checked, ranks)
         self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks)
         self._pass_on_cause()
-        # DeepSpeed and FullyShardedDataParallel move and rewrite their parameters outside the optimizer's step.
-        if not any(isinstance(one, (Engine, FlatModel)) for one in self._holders):
-            self._overlap.watch(self.models, self.optimizers)
+        self._overlap.watch(self._steady_tensors, self.optimizers)
 
     def settle(self) -> None:
         """Waits for the last snapshot's background copy. Call it before each Snapshots.due()."""
@@ -178,6 +178,9 @@ class NamedState:
 
     def _inspect(self) -> list[FlatState]:
         return [FlatState(holder, holder.capture_before_training()) for holder in self._holders]
+
+    def _steady_tensors(self) -> list[tuple[str, Any]]:
+        return [named for holder in self._holders for named in holder.steady_tensors().items()]
 
     def _pass_on_cause(self) -> None:
         self.fixed_size_cause = self._size_check.cause

@@ -18,7 +18,7 @@ import functools
 import itertools
 import os
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any
 
 import torch
@@ -60,7 +60,7 @@ class Overlap:
     def __init__(self, snapshots: Snapshots) -> None:
         self._snapshots, self._pid = snapshots, os.getpid()
         self._lock = threading.RLock()  # autograd's threads and signal handlers may use an optimiser too
-        self._models: list[Any] = []
+        self._named_weights: Callable[[], Iterable[tuple[str, Any]]] = list
         self._hooks: list[Any] = []
         self._stepping: dict[int, Any] = {}  # the optimisers that have been seen to call the hook, by id
         self._changing: set[tuple[int, str]] = set()  # the keys of the tensors that are always copied at once
@@ -71,9 +71,11 @@ class Overlap:
         self._copying: list[_Watched] = []
         self._guards: list[StateGuard] = []
 
-    def watch(self, models: list[Any], optimizers: list[Any]) -> None:
-        """Hooks the optimizers' steps to allow background copies. Until then, all state is copied at once."""
-        self._models = models
+    def watch(self, named_weights: Callable[[], Iterable[tuple[str, Any]]], optimizers: list[Any]) -> None:
+        """Hooks the optimizers' steps to allow background copies. Until then, all state is copied at once.
+
+        `named_weights` lists the parameters, or the shards and master copies that snapshots hold in their place."""
+        self._named_weights = named_weights
         for optimizer in map(_innermost, optimizers):
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
                 self._hooks.append(optimizer.register_step_pre_hook(self._before_step))
@@ -86,14 +88,14 @@ class Overlap:
         try:
             with self._snapshots.taking(step) as writer:
                 if may_overlap and self._has_had_trial and self._stepping:
-                    self._candidates = {one.memory: one for one in self._parameters() + self._optimizer_states()}
+                    self._candidates = {one.memory: one for one in self._watched(self._weights_and_states())}
                 yield writer
         finally:
             self._candidates = {}
         if self._copying:
             self._guards = [StateGuard(optimizer, self.settle) for optimizer in self._stepping.values()]
         elif may_overlap and not self._has_had_trial:
-            parameters = self._parameters()
+            parameters = self._watched(self._weights())
             self._trial = list(zip(parameters, _sums_of(parameters)))  # noqa: B905 (strict needs Python 3.10)
             self._has_had_trial = True
 
@@ -143,7 +145,7 @@ class Overlap:
             self.settle()
         while self._hooks:
             self._hooks.pop().remove()
-        self._models, self._stepping = [], {}
+        self._named_weights, self._stepping = list, {}
 
     def _before_step(self, optimizer: Any, arguments: tuple[Any, ...], keywords: dict[str, Any]) -> Any:
         """Waits for the copy before the optimizer changes anything, after the step's closure if possible.
@@ -165,16 +167,17 @@ class Overlap:
         self.settle()
         return loss
 
-    def _parameters(self) -> list[_Watched]:
-        return self._watched({(id(one), ""): one for model in self._models for one in model.parameters()})
+    def _weights(self) -> dict[tuple[int, str], Any]:
+        return {(id(one), ""): one for _, one in self._named_weights()}
 
-    def _optimizer_states(self) -> list[_Watched]:
-        tensors = {}
+    def _weights_and_states(self) -> dict[tuple[int, str], Any]:
+        tensors = self._weights()
         for optimizer in self._stepping.values():
             for parameter, state in optimizer.state.items():
-                if isinstance(state, dict):
-                    tensors.update({(id(parameter), name): value for name, value in state.items()})
-        return self._watched(tensors)
+                for name, value in state.items() if isinstance(state, dict) else ():
+                    if (id(value), "") not in tensors:
+                        tensors[id(parameter), name] = value
+        return tensors
 
     def _watched(self, tensors: dict[tuple[int, str], Any]) -> list[_Watched]:
         watched = []
@@ -203,7 +206,7 @@ class Overlap:
             self._copying = []
 
     def _describe(self, key: tuple[int, str]) -> str:
-        names = {id(one): f"`{name}`" for model in self._models for name, one in model.named_parameters()}
+        names = {id(one): f"`{name}`" for name, one in self._named_weights()}
         parameter = names.get(key[0], "a parameter")
         return f"the optimiser's `{key[1]}` of {parameter}" if key[1] else parameter
 
@@ -230,13 +233,21 @@ def _memory_of(value: Any) -> tuple[int, int] | None:
     if size < _MIN_BYTES or tensor.is_inference() or not fills_its_memory(tensor):
         return None
     address, offset = tensor.data_ptr(), tensor.storage_offset() * tensor.element_size()
-    return None if (address | offset | size) % _WORD_BYTES else (address, size)
+    return None if (address | offset) % _WORD_BYTES else (address, size)
 
 
 def _sums_of(watched: list[_Watched]) -> list[int]:
     """The wrapping sum of each tensor's 64-bit words. All are started before the first is read from its device."""
-    sums = []
-    for one in watched:
-        tensor = local_of(one.tensor).detach()
-        sums.append(tensor.as_strided((tensor.numel(),), (1,)).view(torch.int64).sum())
+    sums = [_sum_of_words(local_of(one.tensor).detach()) for one in watched]
     return [one.item() % 2**64 for one in sums]
+
+
+def _sum_of_words(tensor: torch.Tensor) -> torch.Tensor:
+    """A short last word is filled with zeros, as in the library. Flat shards have any length."""
+    flat, per_word = tensor.as_strided((tensor.numel(),), (1,)), max(1, _WORD_BYTES // tensor.element_size())
+    rest = len(flat) % per_word
+    if not rest:
+        return flat.view(torch.int64).sum()
+    last = flat.new_zeros(per_word)
+    last[:rest] = flat[-rest:]
+    return _sum_of_words(flat[:-rest]) + _sum_of_words(last)

@@ -159,7 +159,7 @@ class Training:
     def watch(self, model: Any, optimizers: list[Any]) -> None:
         """All ranks call it before the first step, with the model as the trainer has wrapped it."""
         self._optimizers = optimizers
-        self._overlap.watch([model], optimizers)
+        self._overlap.watch(model.named_parameters, optimizers)
         if self.state and self.old_world_size == job_size():  # a script may adapt its rate to the world size
             warn_of_overruled_rates(self.state.get("rates"), configured_rates(optimizers))
         ddp = getattr(model, "_orig_mod", model)  # torch.compile wraps it once more
