@@ -53,9 +53,9 @@ fill_trainer() {
             jax==0.10.2 jaxlib==0.10.2 torchdata==0.11.0
 }
 
-# Trainer and Lightning with DeepSpeed and PEFT. They import both where they find them, which would slow other tests.
+# Trainer and Lightning with DeepSpeed, PEFT and TRL. Trainer imports what it finds, which would slow other tests.
 fill_finetuning() {
-    share finetuning torch trainer deepspeed && pip_into finetuning --no-deps peft==0.22.0
+    share finetuning torch trainer deepspeed && pip_into finetuning --no-deps peft==0.22.0 trl==1.21.0
 }
 
 # The frameworks that snapshots serve, a year older than the others.

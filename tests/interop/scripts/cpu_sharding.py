@@ -43,6 +43,7 @@ def take_ranks_for_gpus():
 
 def prepare_deepspeed():
     os.environ["DS_ACCELERATOR"] = "cpu"
+    os.environ.setdefault("LOCAL_SIZE", os.environ.get("LOCAL_WORLD_SIZE", "1"))  # or older releases run numactl
     import deepspeed
     sys.modules["deepspeed.comm.torch"].build_shm_op = lambda: None  # it would compile an optional allreduce
     deepspeed.get_accelerator().is_fp16_supported = lambda: True  # PyTorch emulates it on any processor
