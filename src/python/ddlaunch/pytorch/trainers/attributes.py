@@ -15,7 +15,6 @@ import torch
 from ..._collectives import all_gather
 from ..._lines import quoted_names, say, warn
 from ..state.changes import has_changed, outline
-from ..state.discovery import core_of
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
 from ..state.objects import get_state, has_state, set_state
@@ -24,6 +23,7 @@ from .owners import Owners, Place
 from .start import ARRIVAL_SECONDS
 
 _MAX_CONSTANT_BYTES = 16 << 20  # tensors up to this size are kept even if unchanged, since a start may draw them anew
+_MAX_ARRAYS = 10_000  # each one is a piece, which costs time
 MAX_NAMES = 8
 
 
@@ -39,7 +39,7 @@ class Form(enum.IntEnum):
     MEMBERS = 1  # data for the attribute's own container, which the program may know by other names too
     CONTENT = 2  # data for the attribute's own container and tensors
     STATE = 3  # a state_dict(), and the object itself if the training has made it and it can be pickled
-    CONSTANT = 4  # a fingerprint of what the training has not changed, for comparison with the next start
+    CONSTANT = 4  # a fingerprint of what the training has not changed, and its data if that has small tensors
     CLOCK = 5  # the name of the clock that the attribute was read from
     DURATION = 6  # a number that is used only if the new process has none
     LOST = 7  # nothing
@@ -84,23 +84,18 @@ class Attributes(Holder):
     def begin(self, is_resized: bool) -> list[str]:
         """Notes the first values, and sets the loaded ones. Returns the names of what has not come back.
 
-        All ranks call it. The numbers in the layers of models are only watched, since many describe a cache."""
+        All ranks call it."""
         live = dict(self._owners.walk())
         self._first = {place: self._first_of(value) for place, value in live.items()}
         self._opened = {path: type(one) for path, one in self._owners.parents.items()}
-        self._numbers = []
-        walked = set(map(id, self._owners.parents.values()))
-        for name, model in {"model": self._owners.trained, **self._owners.models}.items():
-            for path, layer in core_of(model).named_modules(prefix=name):
-                members = {} if id(layer) in walked or values.package_of(type(layer)) == "deepspeed" else vars(layer)
-                self._numbers += [(Place(path, key), members, one) for key, one in members.items()
-                                  if type(one) in (int, float)]
+        self._watched = [(place, members, self._reading(members[place.key]))
+                         for place, members in self._owners.watched()]
         loaded, self._loaded = self._loaded, None
         return [] if loaded is None else self._restore(loaded, live, is_resized)
 
     def capture(self) -> dict[str, Any]:
-        found = {place: _Saved(Form.LOST) for place, members, first in self._numbers
-                 if repr(members.get(place.key)) != repr(first)}
+        found = {place: _Saved(Form.LOST) for place, members, first in self._watched
+                 if self._reading(members.get(place.key)) != first}
         for place, value in self._owners.walk(self._opened):
             try:
                 saved = self._save(place, value, self._first.get(place, _First()))
@@ -112,6 +107,11 @@ class Attributes(Holder):
             self._lost |= lost
             say(f"the training changes {some_names(sorted(map(str, lost)))}, which a snapshot does not bring back")
         return {str(place): (*place, int(saved.form), saved.data) for place, saved in found.items()}
+
+    def _reading(self, value: Any) -> Any:
+        if isinstance(value, torch.Tensor):
+            return values.fingerprint(self._inspector.parts_of(value.detach()) or [])
+        return repr(value)
 
     def _first_of(self, value: Any) -> _First:
         if self._owners.is_held_elsewhere(value):
@@ -139,16 +139,20 @@ class Attributes(Holder):
 
     def _save_data(self, place: Place, value: Any, parts: list[Any], first: _First) -> _Saved | None:
         arrays = list(filter(values.is_array, parts))
-        is_small = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES
-        if not is_small and place not in self._changed and values.fingerprint(parts) == first.summary:
-            return _Saved(Form.CONSTANT, first.summary) if arrays or type(value) is float else None
-        if values.is_of_the_process(place.key, value) or not self._inspector.can_pickle(value):
+        if place not in self._changed and values.fingerprint(parts) == first.summary:
+            is_kept = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES and self._can_keep(value, arrays)
+            is_compared = arrays or type(value) is float
+            return _Saved(Form.CONSTANT, (first.summary, value if is_kept else None)) if is_compared else None
+        if values.is_of_the_process(place.key, value) or not self._can_keep(value, arrays):
             return _Saved(Form.LOST)
         if value is not None:  # it may be a clock's reading at other times
             self._changed.add(place)
         if first.identity != id(value):
             return _Saved(Form.VALUE, value)
         return _Saved(Form.CONTENT if first.arrays == list(map(id, arrays)) else Form.MEMBERS, value)
+
+    def _can_keep(self, value: Any, arrays: list[Any]) -> bool:
+        return len(arrays) <= _MAX_ARRAYS and self._inspector.can_pickle(value)
 
     def _save_state(self, value: Any, is_replaced: bool) -> _Saved:
         if isinstance(value, torch.nn.Module):
@@ -167,7 +171,7 @@ class Attributes(Holder):
             left_alone.append(self._owners.trainer_name)
         for place, saved in loaded.items():
             if saved.form is Form.CONSTANT:
-                is_back = is_resized or self._first.get(place, _First()).summary == saved.data
+                is_back = self._restore_constant(place, saved, live.get(place), is_resized)
             elif saved.form is Form.LOST or place.parent in left_alone:
                 is_back = False
             else:
@@ -182,6 +186,17 @@ class Attributes(Holder):
             warn(f"the resume does not bring back {some_names(lost)}")
         return lost
 
+    def _restore_constant(self, place: Place, saved: _Saved, present: Any, is_resized: bool) -> bool:
+        """At another world size it stays as it is, since it may be this rank's share of something."""
+        summary, data = saved.data
+        if self._first.get(place, _First()).summary == summary:
+            return True
+        if data is None or is_resized or not self._put_back(place, _Saved(Form.CONTENT, data), present):
+            return False
+        self._first.setdefault(place, _First()).summary = summary
+        self._changed.discard(place)
+        return True
+
     def _incomplete_parents(self, loaded: dict[Place, _Saved], live: dict[Place, Any]) -> list[str]:
         """The objects that get nothing back, since they would then skip a set-up that this process has not had.
 
@@ -189,9 +204,12 @@ class Attributes(Holder):
         lacking: set[str] = set()
         with_flags: set[str] = set()
         with_data: set[str] = set()
+        watched = {place for place, _, _ in self._watched}
         for place, saved in loaded.items():
             cannot_be_made = saved.form is Form.LOST or (saved.form is Form.STATE and saved.data[1] is None)
-            if cannot_be_made and live.get(place) is None and str(place) not in self._opened:
+            present = live.get(place)
+            is_empty = present is None or (type(present) in (list, dict) and not present)
+            if cannot_be_made and is_empty and place not in watched and str(place) not in self._opened:
                 lacking.add(place.parent)
             elif saved.form <= Form.STATE:
                 (with_flags if type(saved.data) is bool else with_data).add(place.parent)

@@ -9,12 +9,14 @@ from typing import Any, NamedTuple
 import torch
 
 from ..state.discovery import core_of, find_holders
-from ..state.holder import Unsupported
+from ..state.holder import Unsupported, is_a
+from ..state.model import has_flat_parameters
 from ..state.nesting import MAX_DEPTH, items_of
 from ..state.objects import has_state
 from . import values
 from .start import job_size
 
+_MAX_WATCHED_ELEMENTS = 1 << 20
 _MAX_MEMBERS = 64  # a larger container is only taken as a whole
 
 
@@ -40,12 +42,12 @@ class Owners:
             name = type(owner).__name__
             while name in self._roots:
                 name += "'"
-            if not values.is_of_a_framework(owner):
+            if not values.is_of_a_framework(owner) or is_a(owner, "transformers.trainer", "Trainer"):
                 self._roots[name] = owner
         self.inspector = values.Inspector(self._held, [values.package_of(type(one)) for one in self._roots.values()])
         self.parents: dict[str, Any] = {}  # the objects that the last walk() has looked into, by path
         self._hold(tuple(objects.values()))
-        self.trained, self.trainer_name = objects["model"], type(owners[0]).__name__
+        self._trained, self._trainer, self.trainer_name = objects["model"], owners[0], type(owners[0]).__name__
         self.models: dict[str, Any] = {}
         for place, value in self.walk():
             if self.is_separate_model(value) and (saved_models is None or str(place) in saved_models):
@@ -60,6 +62,26 @@ class Owners:
         self.parents = dict(self._roots)
         for name, owner in self._roots.items():
             yield from self._walk(name, owner, opened, MAX_DEPTH)
+
+    def watched(self) -> Iterator[tuple[Place, dict[str, Any]]]:
+        """Yields the trainer's arguments, and the layers' numbers and tensors outside state_dict(), with their dicts.
+
+        These are never set, since many describe a cache."""
+        arguments = getattr(getattr(self._trainer, "args", None), "__dict__", {})
+        yield from ((Place("args", key), arguments) for key, one in arguments.items() if type(one) in (int, float))
+        for name, model in {"model": self._trained, **self.models}.items():
+            has_views = has_flat_parameters(model)  # FSDP puts views into the layers, and converts their buffers
+            for path, layer in core_of(model).named_modules(prefix=name):
+                if values.package_of(type(layer)) == "deepspeed" or is_a(layer, "torchmetrics", "Metric"):
+                    continue
+                is_walked = any(layer is one for one in self.parents.values())
+                tables = dict.fromkeys(() if is_walked else vars(layer), vars(layer))
+                tables.update(dict.fromkeys(layer._non_persistent_buffers_set, layer._buffers))
+                for key, table in tables.items():
+                    value: Any = table.get(key)
+                    is_tensor = type(value) is torch.Tensor and not value.requires_grad and not has_views
+                    if type(value) in (int, float) or (is_tensor and value.numel() <= _MAX_WATCHED_ELEMENTS):
+                        yield Place(path, key), table
 
     def assign(self, place: Place, value: Any) -> None:
         parent = self.parents[place.parent]

@@ -165,6 +165,8 @@ class Training:
         for model, modes in self._modes:
             set_modes(model, *modes)
         lost = self._attributes.begin(is_resized=self.old_world_size != job_size())
+        if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
+            warn(f"the trainer's checkpoint may not bring back {some_names(self._side_models)}")
         if self._differing:
             warn(f"frozen weights have other values than before the resume: {some_names(self._differing)}; the "
                  "training goes on with the new ones, and keeps them from now on")

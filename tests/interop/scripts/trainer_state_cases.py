@@ -1,0 +1,202 @@
+"""What the trainers' adapters share, under a small loop that stands for a framework. All cases run in one job."""
+import collections
+import contextlib
+import copy
+import gc
+import os
+import threading
+import time
+import types
+import weakref
+
+import torch
+import transformers
+from ddlaunch import _identity, _lines
+from ddlaunch.pytorch.trainers import entry
+from ddlaunch.pytorch.trainers.start import Call
+from ddlaunch.pytorch.trainers.training import Training
+
+RANK = int(os.environ["RANK"])
+lines = []
+_lines._tell = lambda line, is_warning: lines.append(line)
+
+
+class Callback:
+    def on_start(self, model):
+        pass
+
+    def on_step(self, model):
+        pass
+
+
+def opened(folder, model):
+    _identity._calls.clear()  # as in a new process
+    lines.clear()
+    call = Call(folder, model, None, False, lambda _: {}, None, None, torch.device("cpu"), None)
+    return contextlib.closing(Training(call, None))
+
+
+def train(folder, callback, steps, model=None):
+    """Goes on to that step, and takes a snapshot there."""
+    model = model or torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Dropout(0.5))
+    torch.nn.init.zeros_(model[0].bias)
+    with opened(folder, model) as training:
+        assert training.attach({"model": model}, [object(), callback]), lines
+        training.load()
+        callback.on_start(model)
+        training.complete_resume()
+        for _ in range(training.step, steps):
+            model[0].bias.data += 1
+            callback.on_step(model)
+        assert training.offer(steps, None, dict, force=True)
+        training.wait()
+    return callback
+
+
+def resumed(kind):
+    for steps in (2, 3, 5):
+        callback = train(kind.__name__, kind(), steps)
+    return callback
+
+
+def is_named(*names):
+    return all(any(f"{name}`" in line for line in lines) for name in names)
+
+
+class Meter:
+    total = 0
+
+
+class Averages(Callback):
+    def __init__(self):
+        self.count, self.late_model, self.meter = 0, None, Meter()
+        self.history, self.sums = collections.deque(maxlen=4), {"bias": torch.zeros(2)}
+        self.aliases = lambda kept=(self.history, self.sums["bias"]): kept
+        self.teachers, self.generator = [torch.nn.Linear(2, 2)], torch.Generator().manual_seed(RANK)
+
+    def on_start(self, model):
+        self.anchor = model[0].bias.detach().clone()
+        self.teachers[0].bias.data.zero_()
+
+    def on_step(self, model):
+        bias = model[0].bias.detach()
+        if not self.count:
+            self.late_model, self.late, self.late_meter = copy.deepcopy(model), [{"bias": bias.clone()}], Meter()
+        for average in (self.late_model[0].bias, self.late[0]["bias"], self.sums["bias"], self.teachers[0].bias):
+            average.data.lerp_(bias, 0.5)
+        self.count += 1
+        self.meter.total += RANK + 1
+        self.late_meter.total += 2
+        self.history.append(torch.rand((), generator=self.generator).item())
+
+    def __repr__(self):
+        return repr([self.count, self.late_model[0].bias, self.late, self.aliases(), self.teachers[0].bias,
+                     self.anchor, self.meter.total, self.late_meter.total])
+
+
+def test_counters_and_averages_come_back():
+    expected = repr(train("undisturbed", Averages(), 5))
+    assert repr(resumed(Averages)) == expected, lines
+    assert not lines, lines
+
+
+def test_what_belongs_to_the_process_stays():
+    class Timer(Callback):
+        count, began = 0, None
+
+        def on_start(self, model):
+            self.token = self.name = os.urandom(8).hex()
+            self.made, self.should_stop = [time.time(), self.token].copy, False
+
+        def on_step(self, model):
+            self.began = self.began if self.count else time.time()
+            self.count, self.should_stop = self.count + 1, True
+
+    train("timer", Timer(), 2)
+    timer = train("timer", Timer(), 2)
+    assert timer.count == 2 and timer.began >= timer.made()[0] and timer.name == timer.made()[1]
+    assert not timer.should_stop and is_named("Timer.began", "Timer.should_stop")
+
+
+def test_a_set_up_is_not_skipped():
+    class Writer(Callback):
+        count = 0
+
+        def on_step(self, model):
+            if not self.count and RANK == 1:
+                self.lock = threading.Lock()
+            self.count += 1
+
+    class Once(Callback):
+        is_done = False
+
+        def on_start(self, model):
+            model.register_buffer("queue", torch.zeros(2), persistent=False)
+
+        def on_step(self, model):
+            self.is_done, model[1].p, model.queue[1] = True, 0.1, 1
+
+    assert resumed(Writer).count == 2 and is_named("Writer.lock", "Writer.count")
+    train("once", Once(), 2)
+    assert not train("once", Once(), 2).is_done and is_named("Once.is_done", "model.1.p", "model.queue")
+
+
+def test_only_weights_from_files_are_left_out():
+    def start(steps):
+        base = transformers.GPT2Model.from_pretrained("base").requires_grad_(False)
+        base.wte.weight[-1].normal_()
+        train("frozen", Callback(), steps, torch.nn.Sequential(torch.nn.Linear(2, 2), base))
+        return base
+
+    def publish():
+        torch.distributed.barrier()
+        config = transformers.GPT2Config(vocab_size=1024, n_positions=8, n_embd=256, n_layer=1, n_head=1)
+        transformers.GPT2Model(config).save_pretrained("base")
+        torch.distributed.barrier()
+
+    publish()
+    assert torch.equal(start(1).wte.weight, start(2).wte.weight) and not lines
+    publish()
+    second = start(3).h[0].mlp.c_fc.weight.clone()
+    assert is_named("c_fc.weight", "c_proj.weight") and not is_named("wte.weight")
+    publish()
+    assert torch.equal(start(4).h[0].mlp.c_fc.weight, second) and not lines
+
+
+def test_one_ranks_reason_holds_for_all():
+    model = torch.nn.Linear(2, 2)
+    with opened("unsupported", model) as training:
+        assert not training.attach({"model": model}, [object()], "rank 1's hook" if RANK == 1 else None)
+        assert not training.offer(1, None, dict, force=True) and "rank 1's hook" in lines[0]
+
+
+def test_an_unknown_trainer_runs_as_it_is():
+    for world_size in (1, 2) if RANK == 0 else (2,):
+        lines.clear()
+        trainer = types.SimpleNamespace(args=types.SimpleNamespace(world_size=world_size))
+        assert entry.run("transformers", lambda _, asked: asked, trainer, ("path",), {}) == "path"
+        assert len(lines) == 1
+
+
+def test_a_failing_hook_costs_only_its_snapshot():
+    model = torch.nn.Linear(2, 2)
+    with opened("failing", model) as training:
+        training.attach({"model": model}, [object()])
+        training.offer(1, None, dict, force=True)
+        training.offer(2, None, lambda: {"share": 1 / RANK}, force=True)
+        training.wait()
+    with opened("failing", model) as training:
+        assert training.step == 1
+        training.attach({"model": model}, [object()])
+        training.load()
+        training.complete_resume()
+    model = weakref.ref(model)
+    gc.collect()
+    assert model() is None
+
+
+torch.distributed.init_process_group("gloo")
+for name, case in list(globals().items()):
+    if name.startswith("test_"):
+        case()
+torch.distributed.destroy_process_group()
