@@ -53,7 +53,7 @@ class Average(transformers.TrainerCallback):
 def trainer_for(sharding, kind, average):
     transformers.set_seed(0)
     arguments = trl.DPOConfig(f"{sharding}-{kind}", max_steps=5, learning_rate=0.01, per_device_train_batch_size=2,
-                              sync_ref_model=kind == "following", ref_model_sync_steps=3, save_strategy="no",
+                              sync_ref_model=kind == "following", ref_model_sync_steps=2, save_strategy="no",
                               report_to=[], disable_tqdm=True, gradient_checkpointing=False,
                               **cpu_sharding.arguments(sharding))
     words = tokenizers.Tokenizer(tokenizers.models.WordLevel({one: at for at, one in enumerate("?.abcd")}, "?"))

@@ -131,6 +131,9 @@ class Engine(Holder):
             optimizer.load_state_dict(state)
         if self._is_stage_3:  # the load has made the parameters' shards from the master weights
             optimizer.checkpoint_event_epilogue()
+            # The first step must find them partitioned, as at a new start. DeepSpeed then records which layers use
+            # the parameters of others, and fails if it learns that later.
+            self._drop_gathered_parameters()
 
     def _drop_gathered_parameters(self) -> None:
         """Stage 3 keeps small parameters whole, and with hpZ a second shard of each. A load would not reach these."""
