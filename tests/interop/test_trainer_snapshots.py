@@ -1,6 +1,7 @@
 """ddlaunch.train() and ddlaunch.fit(): Trainer and Lightning resume with the bits of an undisturbed run."""
 import itertools
 import json
+import shlex
 from pathlib import Path
 
 import pytest
@@ -35,7 +36,8 @@ class Folder:
 
     def launch(self, words="", ranks=2, restarts=20, status=0):
         (self.path / "steps").write_text("")
-        command = agent(self.ddlaunch, [self.script, *words.split()], f"--max-restarts={restarts}", workers_here=ranks)
+        command = agent(self.ddlaunch, [self.script, *shlex.split(words)], f"--max-restarts={restarts}",
+                        workers_here=ranks)
         self.err = self.run(command, env=self.env, cwd=self.path).expect(status, LIMIT_S).err
         return self
 

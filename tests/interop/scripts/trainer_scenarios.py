@@ -3,6 +3,8 @@
 A failure is an exception, and the next call stands for the next launch. Arguments: FRAMEWORK [a scenario's name…]
 """
 import contextlib
+import functools
+import gc
 import glob
 import importlib
 import itertools
@@ -17,14 +19,17 @@ import step_log
 import trainer_cases
 from ddlaunch import _identity
 from ddlaunch.pytorch.data import replay as _replay
-from ddlaunch.pytorch.trainers import common as _trainer_common
+from ddlaunch.pytorch.trainers.training import replaced
 
 FRAMEWORK = sys.argv[1]
 WANTED = sys.argv[2:]
 IS_TRAINER = FRAMEWORK == "trainer"
+LIGHTNING_HOOKS = ["averaging subclass logged", "ema validators", "swa epochs exporting", "unfreezing epochs",
+                   "replacing peeking noise", "pruning", "configure precision=bf16-mixed"]
 TOP = Path.cwd()
 script = importlib.import_module(f"snapshot_{FRAMEWORK}")
 names = itertools.count()
+gc.freeze()  # DeepSpeed collects garbage at each start
 
 
 class Folder:
@@ -79,6 +84,23 @@ def resumes_once(words):
     job.expect_an_undisturbed_run()
 
 
+def resumes_in_each_epoch(words):
+    job = Folder(words)
+    firsts = [job.train(f"fail={place}") for place in ("step3", "step8", "step11", "end", "never")]
+    expect(firsts, [1, 3, 8, 11, "end"])
+    job.expect_an_undisturbed_run()
+
+
+def sharded_checkpoints_count_if_whole(words):
+    job = Folder(f"{words} accumulation=1")
+    expect([job.train("fail=step10"), job.train("fail=step10")], [1, 9])
+    ddlaunch.barrier()
+    if step_log.RANK == 0:
+        (last_file,) = [*job.path.rglob("meta.pt"), *job.path.rglob("latest")]
+        last_file.unlink()
+    expect(job.train(), 1)
+
+
 def a_second_fault_keeps_a_checkpoints_random_state():
     job, reference = Folder(), Folder()
     for folder in (job, reference):
@@ -92,7 +114,7 @@ def skips_a_long_replay():
     job = Folder("workers")
     job.train("fail=step10")
     clock = itertools.count(1, 20)
-    with _trainer_common.replaced(_replay, "time", type("Clock", (), {"monotonic": clock.__next__})):
+    with replaced(_replay, "time", type("Clock", (), {"monotonic": clock.__next__})):
         expect(job.train(), 10)
     job.expect_an_undisturbed_run()
 
@@ -161,6 +183,10 @@ def main():
         scenarios["second fault"] = a_second_fault_keeps_a_checkpoints_random_state
     else:
         scenarios["sigterm"] = no_step_follows_the_snapshot_of_a_stop
+        scenarios.update({words: lambda words=words: resumes_in_each_epoch(words) for words in LIGHTNING_HOOKS})
+        for name in set(WANTED) - scenarios.keys():  # any words of the script
+            scenario = sharded_checkpoints_count_if_whole if "snapshots=none" in name else resumes_in_each_epoch
+            scenarios[name] = functools.partial(scenario, name)
     failed = []
     for name in WANTED or scenarios:
         try:

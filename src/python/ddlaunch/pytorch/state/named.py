@@ -10,7 +10,7 @@ from typing import Any
 import torch
 
 from ..._lines import quoted_names, warn_once
-from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, use_pieces
+from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, load_pieces, use_pieces
 from ..._snapshots import Snapshot, Snapshots
 from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
@@ -27,7 +27,7 @@ from .records import Record, read_records
 from .release_0_3 import UnnamedState, load_trainer_state
 from .resizing import Entry, Resizing
 from .size_check import SizeCheck, cause_in
-from .targets import Targets
+from .targets import Targets, empty_like
 from .tensors import shape_of
 from .unpickling import Permits
 from .writer import Rules, StateWriter
@@ -126,12 +126,15 @@ class NamedState:
             if isinstance(holder, Container):
                 holder.follow_replacements(self._holders)
         with self._overlap.taking(step, at_once) as writer:
-            states = [FlatState(holder, holder.capture()) for holder in self._holders]
-            self._size_check.before_snapshot(states)
-            if self._size_check.cause != self.fixed_size_cause:
-                self._pass_on_cause()
-            rules = Rules(self._frozen.left_out(states), self._world_size if self.fixed_size_cause else 1)
-            states.append(FlatState(self._own, {"": own()}))
+            try:
+                values = own()  # first, since it may change the named objects
+            finally:  # the other ranks wait for this one in the checks
+                states = [FlatState(holder, holder.capture()) for holder in self._holders]
+                self._size_check.before_snapshot(states)
+                if self._size_check.cause != self.fixed_size_cause:
+                    self._pass_on_cause()
+                rules = Rules(self._frozen.left_out(states), self._world_size if self.fixed_size_cause else 1)
+            states.append(FlatState(self._own, {"": values}))
             self._writer.write(writer, states, rules)
             for state in states:
                 _warn_of_what_will_not_load(state)
@@ -140,6 +143,16 @@ class NamedState:
         """What this rank, or the old `rank`, has passed to take() as `own`. None for a new rank."""
         owner = self._rank if rank is None else rank
         return self._read_values(snapshot, owner) if owner < snapshot.world_size else None
+
+    def read_tensor(self, snapshot: Snapshot, name: str, key: str) -> torch.Tensor | None:
+        """Reads the entry `key` of the object `name` onto the host. None if it was not saved as one tensor."""
+        record = self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0).get(name)
+        if not record or record.pickles.get(key) != b"" or (saved := record.tensors[key][0]).checksum is not None:
+            return None
+        tensor = empty_like(saved, saved.shape, "cpu")
+        if tensor.numel():
+            load_pieces(snapshot, record.owner, [saved.piece(None, saved.order)], [tensor.data_ptr()])
+        return tensor
 
     def accept_other_frozen_weights(self, snapshot: Snapshot) -> list[str]:
         """Lets load() go on although tensors that were only checked have other values now. Returns their names."""

@@ -94,7 +94,7 @@ class Training:
 
     def _read_values(self, snapshot: Snapshot, device: torch.device) -> Any:
         if not snapshot.has_pieces:
-            values, self._old_state = read_trainer_state(snapshot, device)
+            values, self.old_state = read_trainer_state(snapshot, device)
             return values
         return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
 
@@ -103,15 +103,25 @@ class Training:
         snapshot = self._snapshot
         return self._reader.own_values(snapshot, 0) if snapshot and snapshot.has_pieces else self.values
 
+    def saved_weight(self, key: str) -> torch.Tensor | None:
+        """A copy on the host of a tensor in the state_dict() of "model", unless the snapshot has only its checksum."""
+        return self._reader.read_tensor(self._snapshot, "model", key) if self._snapshot else None
+
     def attach(self, objects: dict[str, Any], owners: list[Any], unsupported: str | None = None) -> bool:
-        """Names the large state, and the objects whose attributes are kept. Returns `is_active`."""
+        """Names the large state, and the objects whose attributes are kept. Returns `is_active`.
+
+        A further call replaces the objects, and keeps the owners."""
         if not self.is_active:
             return False
+        if earlier := vars(self).pop("_state", None):
+            earlier.close()
+            self._saved["checked"] = []  # they may have been trained by now
         if not unsupported:
             try:
-                found = Owners(owners, objects, self._saved.get("models"))
-                self._attributes, self._side_models = Attributes(found), list(found.models)
-                named = {**objects, **found.models, self._attributes.name: self._attributes}
+                if not earlier:
+                    found = Owners(owners, objects, self._saved.get("models"))
+                    self._attributes, self._side_models = Attributes(found), found.models
+                named = {**objects, **self._side_models, self._attributes.name: self._attributes}
                 self._state = NamedState(named, self._choose_checked, unpickles_anything=True)
             except Exception as error:
                 unsupported = f"this state: {error if isinstance(error, Unsupported) else repr(error)}"
@@ -120,7 +130,7 @@ class Training:
             self.give_up(reason)
             return False
         self._state.attach(self._snapshots)
-        if self.old_world_size == job_size():  # a script may adapt its rate to the world size
+        if self.old_world_size == job_size() and not earlier:  # a script may adapt its rate to the world size
             warn_of_overruled_rates(self._saved.get("rates"), configured_rates(self._state.optimizers))
         return True
 
@@ -142,7 +152,7 @@ class Training:
         if not self._snapshot:
             return
         if self.is_of_release_0_3:
-            self._state.load_trainer_of_0_3(self._old_state)
+            self._state.load_trainer_of_0_3(self.old_state)
         else:
             self._differing += self._state.accept_other_frozen_weights(self._snapshot)
             self._state.load(self._snapshot)
@@ -166,13 +176,13 @@ class Training:
             set_modes(model, *modes)
         lost = self._attributes.begin(is_resized=self.old_world_size != job_size())
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
-            warn(f"the trainer's checkpoint may not bring back {some_names(self._side_models)}")
+            warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
         if self._differing:
             warn(f"frozen weights have other values than before the resume: {some_names(self._differing)}; the "
                  "training goes on with the new ones, and keeps them from now on")
         if self._snapshot:
             self._check.on_resume(self._snapshot, (self._differing[:1] + lost)[:MAX_NAMES])
-        self._has_begun, self._snapshot, self._old_state, self._modes = True, None, {}, []
+        self._has_begun, self._snapshot, self.old_state, self._modes = True, None, {}, []
 
     def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False) -> bool:
         """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.
@@ -199,7 +209,7 @@ class Training:
         self._check.on_snapshot()
         self.observe(inputs)  # here, since a planned stop may follow the snapshot at once
         own = {"rates": configured_rates(self._state.optimizers), "checked": self._checked,
-               "models": self._side_models}
+               "models": list(self._side_models)}
         return {**collect(), "(training)": own}
 
     def observe(self, inputs: Any) -> None:
@@ -222,5 +232,6 @@ class Training:
         if state := vars(self).pop("_state", None):
             state.close()
         vars(self).pop("_attributes", None)
+        vars(self).pop("_side_models", None)
         self.is_active, self._snapshot, self.values = False, None, {}
         self._snapshots.close()

@@ -50,7 +50,8 @@ def is_of_a_framework(value: Any) -> bool:
 @functools.lru_cache(maxsize=256)
 def inherited_names(kind: Any) -> set[str]:
     """The attributes that a class's bases in PyTorch and in the frameworks assign."""
-    names = set(vars(torch.nn.Module())) if issubclass(kind, torch.nn.Module) else set()
+    # Wrappers assign `forward` from outside.
+    names = {*vars(torch.nn.Module()), "forward"} if issubclass(kind, torch.nn.Module) else set()
     for base in kind.__mro__:
         for member in vars(base).values() if package_of(base) in _FRAMEWORKS else ():
             function = member.fset if isinstance(member, property) else member

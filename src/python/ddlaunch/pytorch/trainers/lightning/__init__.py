@@ -1,0 +1,79 @@
+"""Describes a call of Lightning's fit(): whether it can have snapshots, and how it is run with them."""
+from __future__ import annotations
+
+import functools
+import importlib
+import inspect
+import os
+from collections.abc import Callable
+from typing import Any
+
+from torch.torch_version import TorchVersion
+
+from ...._lines import warn_once
+from ... import release_0_3
+from ...state.holder import Unsupported
+from ..start import Call
+from ..training import Training
+from .checkpoint import SHARDED_STRATEGIES
+from .files import checkpoint_folders, inspect_checkpoint, list_checkpoints
+from .loop import Hooks
+
+_STRATEGIES = ("SingleDeviceStrategy", "DDPStrategy", *SHARDED_STRATEGIES)
+
+
+def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...],
+             kwargs: dict[str, Any]) -> Call | None:
+    """Returns None for a trial run, which is not worth resuming."""
+    lightning = importlib.import_module(framework)
+    if not (2, 1) <= TorchVersion(lightning.__version__) < (3,):
+        raise Unsupported(f"Lightning {lightning.__version__}, but only versions from 2.1 and before 3")
+    if trainer.fast_dev_run or _is_tuning(lightning, trainer):
+        return None
+    given = inspect.signature(lightning.Trainer.fit).bind(trainer, *args, **kwargs).arguments
+    del given["self"]
+    _check(lightning, trainer.strategy, given["model"])
+    asked = given.get("ckpt_path") or (trainer.ckpt_path if trainer._checkpoint_connector._user_managed else None)
+    data = given.get("datamodule") or given.get("train_dataloaders")
+
+    def listed(notes: dict[str, Any]) -> dict[str, int]:
+        return list_checkpoints([*checkpoint_folders(trainer).values(), *notes.get("folders", {}).values()])
+
+    def run(training: Training) -> Any:
+        if training.has_snapshot:
+            given["ckpt_path"] = os.path.join(training.directory, "snapshot")
+        elif training.is_continued or (asked == "last" and training.notes):  # at first, Lightning looks for "last"
+            given["ckpt_path"] = training.checkpoint
+        hooks = type("Snapshots", (Hooks, lightning.Callback), {})(lightning, trainer, training)
+        with hooks.installed():
+            return plain(trainer, **given)
+
+    return Call("." if "://" in trainer.default_root_dir else trainer.default_root_dir, given["model"],
+                None if asked == "last" else asked, asked == "last", listed,
+                functools.partial(inspect_checkpoint, bool(given.get("weights_only"))),
+                lambda: release_0_3.lightning_request(trainer, given["model"], data), trainer.strategy.root_device, run)
+
+
+def _is_tuning(lightning: Any, trainer: Any) -> bool:
+    """Tuner's calls end after the search. A finder among the program's callbacks makes Lightning unable to resume."""
+    kinds = (lightning.callbacks.LearningRateFinder, lightning.callbacks.BatchSizeFinder)
+    finders = [one for one in trainer.callbacks if isinstance(one, kinds)]
+    if finders and not finders[0]._early_exit:
+        warn_once(f"this training has no snapshots, since {type(finders[0]).__name__} would undo a resume; use Tuner")
+    return bool(finders)
+
+
+def _check(lightning: Any, strategy: Any, model: Any) -> None:
+    kind = type(strategy)
+    base: Any = next(one for one in kind.__mro__ if one.__module__.startswith(f"{lightning.__name__}."))
+    has_own_format = (kind.load_checkpoint is not base.load_checkpoint
+                      or kind.load_optimizer_state_dict is not base.load_optimizer_state_dict)
+    for what, is_used in {
+            kind.__name__: base.__name__ not in _STRATEGIES,
+            f"{kind.__name__}, which loads checkpoints in its own way": has_own_format,
+            "a strategy that spawns processes": "Multiprocessing" in type(strategy.launcher).__name__,
+            "a DDP communication hook that has state": getattr(strategy, "_ddp_comm_state", None) is not None,
+            f"the device {strategy.root_device}": strategy.root_device.type not in ("cpu", "cuda"),
+            "dataloader_iter": "dataloader_iter" in inspect.signature(model.training_step).parameters}.items():
+        if is_used:
+            raise Unsupported(f"Lightning with {what}")

@@ -1,0 +1,51 @@
+"""Finds the checkpoints that Lightning itself has written: files, and the folders of sharded strategies."""
+from __future__ import annotations
+
+import glob
+import os
+import zipfile
+from pathlib import Path
+from typing import Any
+
+import torch
+
+from ..own_checkpoints import OwnCheckpoint, Remarks, modified
+
+
+def checkpoint_folders(trainer: Any) -> dict[str, str]:
+    return {one.state_key: str(one.dirpath) for one in trainer.checkpoint_callbacks if getattr(one, "dirpath", None)}
+
+
+def list_checkpoints(folders: list[str]) -> dict[str, int]:
+    times = modified([path for folder in folders
+                      for path in glob.glob(os.path.join(glob.escape(folder), "**", "*.ckpt"), recursive=True)])
+    for path in filter(os.path.isdir, times):  # a sharded checkpoint that is saved again keeps its folder
+        times[path] = max(modified(glob.glob(os.path.join(glob.escape(path), "*"))).values(), default=times[path])
+    return dict(sorted(times.items(), key=lambda item: -item[1]))
+
+
+def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCheckpoint | None:
+    """A checkpoint has no random state, so the snapshot before it is better until the one after it has been tried."""
+    saving = remarks.notes.get("saving")
+    file = _main_file(Path(path), may_be_mixed=saving is not None) if os.path.isdir(path) else path
+    if not file or not zipfile.is_zipfile(file):
+        return None
+    checkpoint = torch.load(str(file), map_location="cpu", mmap=True, weights_only=weights_only)
+    if ("optimizer_states" if file == path else "lr_schedulers") not in checkpoint:  # it has only weights
+        return None
+    if 0 < len(list(Path(path).glob("checkpoint/*optim_states.pt"))) < checkpoint.get("dp_world_size", 0):
+        return None
+    return OwnCheckpoint(checkpoint["global_step"], checkpoint["global_step"] != saving)
+
+
+def _main_file(folder: Path, may_be_mixed: bool) -> Path | None:
+    """The file with Lightning's own state in a sharded checkpoint, or None if that is half written.
+
+    Rank 0 writes DeepSpeed's `latest` or FSDP's `meta.pt` last. In a mix of two saves, that file is the older one's."""
+    models = sorted(folder.glob("checkpoint/*model_states.pt"))
+    last, earlier = (folder / "latest", models[:1]) if models else (folder / "meta.pt", list(folder.glob("*.distcp")))
+    if not last.exists() or not all(map(zipfile.is_zipfile, folder.glob("checkpoint/*.pt"))):
+        return None
+    if may_be_mixed and any(one.stat().st_mtime_ns > last.stat().st_mtime_ns for one in earlier):
+        return None
+    return models[0] if models else last
