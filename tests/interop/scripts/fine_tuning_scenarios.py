@@ -266,6 +266,24 @@ def shortened_epoch():
     Job(lambda: Trainer(language_model(), settings(), train_dataset=ROWS, callbacks=[Shorten()])).survives([4, 8])
 
 
+def start_hook(change):
+    """A callback changes the weights or the optimiser when the training begins, and so again at each resume."""
+    def make():
+        class Change(transformers.TrainerCallback):
+            @torch.no_grad()
+            def on_train_begin(self, args, state, control, model, **_):
+                if change == "weights":
+                    model.lm_head.weight.mul_(0.5)
+                else:
+                    trainer.optimizer = torch.optim.SGD(model.parameters(), 0.1, momentum=0.9)
+                    trainer.lr_scheduler = torch.optim.lr_scheduler.StepLR(trainer.optimizer, 4)
+
+        trainer = Trainer(language_model(), settings(), train_dataset=ROWS, callbacks=[Change()])
+        return trainer
+
+    Job(make).survives([6])
+
+
 def stream():
     class Rows(torch.utils.data.IterableDataset):
         def __iter__(self):

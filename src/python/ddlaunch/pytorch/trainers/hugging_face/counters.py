@@ -72,6 +72,9 @@ def restore(trainer: Any, kept: dict[str, Any]) -> None:
     if "history" in kept:
         trainer.state.log_history = History.entries_of(kept["history"])
     vars(trainer).update(kept.get("sums") or {"current_flos": kept["flos"]})
+
+
+def restore_schedules(trainer: Any, kept: dict[str, Any]) -> None:
     trainer.lr_scheduler.load_state_dict(kept["scheduler"])
     if kept["scaler"]:
         trainer.accelerator.scaler.load_state_dict(kept["scaler"])

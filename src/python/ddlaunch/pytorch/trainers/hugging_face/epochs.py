@@ -6,7 +6,7 @@ before 4.52 if an epoch's last step has fewer batches. So it is told a step from
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 from unittest import mock
 
@@ -21,24 +21,27 @@ _VERSION = tuple(int(number) for number in transformers.__version__.split(".")[:
 
 
 class Epochs:
-    """Follows the epochs of one call of train(). `kept` has what capture() has returned, or is empty."""
+    """Follows the epochs of one call of train(). `kept` has what a capture has returned, or is empty."""
 
     def __init__(self, args: Any, kept: dict[str, Any]) -> None:
         self._args, self._kept, self._accumulation = args, kept, args.gradient_accumulation_steps
         self._batch_size = int(args.train_batch_size * self._accumulation * job_size())
         self._number = -1
-        self._first_step = 0  # the number of steps before the present epoch
+        self._steps = 0  # the steps of the present epoch whose batches have been fetched
         self._position: dict[str, Any] | None = None  # where the next fetch resumes
+        self.waiting: list[Any] = []  # the batches of the last fetch that Trainer has yet to use
+        self._before = self._given = 0  # the epoch's fetched batches, before and after the last fetch
         self._has_resumed = False
         self._hidden_steps = 0  # the steps of the resumed epoch that Trainer is not told of
+        self._is_miscounted = False  # Trainer's count of this epoch's batches is too low
         self._until_begun = contextlib.ExitStack()
         is_alike = (kept.get("batch_size"), kept.get("accumulation")) == (self._batch_size, self._accumulation)
-        self._is_exact = is_alike and "first_step" in kept and not args.ignore_data_skip
+        self._is_exact = is_alike and "steps" in kept and not args.ignore_data_skip
 
     def step_to_tell(self, step: int) -> int:
         if not self._is_exact:
             return step
-        batches, steps = self._kept["length"], step - self._kept["first_step"]
+        batches, steps = self._kept["length"], self._kept["steps"]
         # transformers 4 may miss the short last step of an epoch in which it has skipped batches.
         if _VERSION < (5, 0) and batches and batches % self._accumulation:
             self._hidden_steps = steps
@@ -46,6 +49,7 @@ class Epochs:
 
     def open(self, loader: Any) -> None:
         self._loader, self._length = loader, length(loader)
+        self._total: int = self._length or self._args.max_steps * self._accumulation  # what Trainer assumes
         self._sampler: Any = getattr(getattr(loader, "batch_sampler", None), "batch_sampler", None)
 
     def resume(self, step: int, told_step: int) -> None:
@@ -54,17 +58,19 @@ class Epochs:
         epoch, steps = divmod(told_step, self._steps_per_epoch(self._length))
         batch = steps * self._accumulation
         if position and self._is_exact and kept["length"] == self._length:
-            steps, batch = step - kept["first_step"], position["batch"]
+            steps, batch = kept["steps"], position["batch"]
         else:
             self._hidden_steps = 0
+            kept.pop("waiting", None)
             if position and not self._length:
                 epoch, steps = kept["epoch"], position["batch"] // kept["accumulation"]
                 batch = steps * self._accumulation
         if position and kept["batch_size"] != self._batch_size:
             warn(f"the global batch size was {kept['batch_size']} and is {self._batch_size}; the training goes on at "
                  f"step {step}, and so at another place in the data")
-        self._number, self._first_step, self._has_resumed = epoch - 1, step - steps, True
+        self._number, self._steps, self._has_resumed = epoch - 1, steps, True
         self._position = moved(position, 0 if self._args.ignore_data_skip else batch)
+        self._is_miscounted = bool(self._hidden_steps or kept.get("waiting"))
         if self._length and self._hidden_steps:  # Trainer takes the rest for a whole, shorter epoch
             rest = self._length - self._hidden_steps * self._accumulation
             if _VERSION < (4, 47) and rest < self._accumulation:  # it would make a step of so short an epoch
@@ -74,47 +80,82 @@ class Epochs:
     def restore_length(self) -> None:
         self._until_begun.close()
 
-    def begin(self, step: int) -> None:
+    def begin(self) -> None:
         self._number += 1
-        self.batches = Epoch(self._loader, self._accumulation)
+        self._batches = Epoch(self._loader, self._accumulation)
         self._is_open = False
         if self._position is None:
-            self._first_step, self._hidden_steps = step, 0
+            self._steps = self._hidden_steps = 0
+            self._is_miscounted = False
 
     def prepare_fetch(self, iterator: Iterator[Any]) -> None:
-        """Makes `batches` ready. They come from Trainer's iterator, unless the epoch is a resumed one."""
+        """Opens the epoch once. Its batches come from Trainer's iterator, unless the epoch is a resumed one."""
         if self._is_open:
             return
         self._is_open = True
         if self._has_resumed and hasattr(self._loader, "set_epoch"):
             self._loader.set_epoch(self._number)
         if self._position is None:
-            self.batches.begin(iterator)
+            self._batches.begin(iterator)
             return
         # Only later versions give this sampler its epoch.
         if hasattr(self._sampler, "set_epoch") and self._kept.get("sampler_epoch") != 0:
             self._sampler.set_epoch(self._number)
-        self.batches.resume_at(self._position, is_first_epoch=self._number == 0)
+        self._batches.resume_at(self._position, is_first_epoch=self._number == 0)
         self._position = None
         if self._kept.get("random_before_fetch"):
             random_state.restore(self._kept["random_before_fetch"])
 
     def is_used_up(self) -> bool:
         if self._length:
-            return self.batches.fetches >= self._length
-        return self.batches.fetches > 0 and getattr(self._loader, "end_of_dataloader", False)
+            return self._batches.fetches >= self._length
+        return self._batches.fetches > 0 and getattr(self._loader, "end_of_dataloader", False)
+
+    def is_amid_a_fetch(self) -> bool:
+        """Version 4.46 carries gradients over an epoch's end, so later steps may end while fetched batches wait."""
+        return _VERSION < (4, 47) and bool(self.waiting)
+
+    def fetch(self, get_batch_samples: Callable[[Iterator[Any]], Any]) -> Any:
+        """Returns a step's batches and their number of items."""
+        self._before = self._batches.fetches
+        kept = self._kept.pop("waiting", None)
+        if not kept and self._is_fetch_surplus():
+            return [], None
+        fetched = kept or get_batch_samples(self._batches)
+        self._steps += 1
+        self.waiting, self._items = list(fetched[0]) if isinstance(fetched[0], list) else [], fetched[1]
+        if kept or self.waiting:  # `fetches` also counts an attempt that has found the end
+            self._given = self._before + (0 if kept else len(self.waiting))
+        return fetched
+
+    def _is_fetch_surplus(self) -> bool:
+        """In a resumed epoch, transformers 4 fetches past the end once for each step that it has skipped."""
+        whole, rest = divmod(self._total, self._accumulation)
+        usual = whole + 1 if rest or _VERSION < (4, 52) else whole
+        return self._has_resumed and self._steps >= usual and self.is_used_up()
 
     def correct(self, state: Any) -> None:
         """Sets the fraction of the epoch that is done, if Trainer does not know it."""
-        if self._length and self._hidden_steps:
-            state.epoch = self._number + min(self.batches.fetches, self._length) / self._length
+        if self._is_miscounted:
+            state.epoch = self._number + (self._given - len(self.waiting)) / self._total
 
-    def capture(self, unused: int) -> dict[str, Any]:
-        """The position before the last `unused` fetches."""
-        return {"position": self.batches.position_before(unused), "epoch": self._number, "length": self._length,
-                "first_step": self._first_step, "batch_size": self._batch_size, "accumulation": self._accumulation,
-                "sampler_epoch": getattr(self._sampler, "epoch", None),
-                "random_before_fetch": None if unused else random_state.capture()}
+    def capture_before_fetch(self) -> dict[str, Any]:
+        return {**self._capture(self._batches.fetches, self._steps), "random_before_fetch": random_state.capture()}
+
+    def capture_after_fetch(self) -> dict[str, Any]:
+        """A resume repeats the fetch."""
+        return self._capture(self._before, self._steps - 1)
+
+    def capture_with_waiting(self) -> dict[str, Any]:
+        """A resume is given the waiting batches in place of the last fetch."""
+        kept = self._capture(self._given, self._steps - 1)
+        kept["position"]["before"].pop(self._given, None)
+        return {**kept, "waiting": (self.waiting, self._items), "random_before_fetch": random_state.capture()}
+
+    def _capture(self, batch: int, steps: int) -> dict[str, Any]:
+        return {"position": self._batches.position_before(self._batches.fetches - batch), "steps": steps,
+                "epoch": self._number, "sampler_epoch": getattr(self._sampler, "epoch", None), "length": self._length,
+                "batch_size": self._batch_size, "accumulation": self._accumulation}
 
     def _steps_per_epoch(self, batches: int | None) -> int:
         """As Trainer counts them."""

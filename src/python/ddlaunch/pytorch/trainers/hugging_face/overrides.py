@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import copy
 import inspect
+import logging
 import os
 import tempfile
 from collections.abc import Callable, Iterator
@@ -18,7 +19,7 @@ from unittest import mock
 
 import transformers
 
-from ...._lines import warn_once
+from ...._lines import say, warn_once
 from ...data import random_state
 from ..training import replaced
 
@@ -64,6 +65,8 @@ def save_files(trainer: Any) -> dict[str, bytes]:
         stack.enter_context(replaced(trainer, "state", copy.copy(trainer.state)))
         stack.enter_context(replaced(trainer.args, "output_dir", output))
         stack.enter_context(replaced(trainer.args, "push_to_hub", False))
+        stack.callback(logging.disable, logging.root.manager.disable)
+        logging.disable(max(logging.INFO, logging.root.manager.disable))  # overrides announce their checkpoints
         with random_state.preserved():
             _tolerant(trainer, "_save_checkpoint")(trainer.model_wrapped, None, **keywords)
         return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
@@ -84,6 +87,9 @@ def folder_with(files: dict[str, bytes], step: int) -> Iterator[str]:
 def loading_only_own_files(trainer: Any, names: tuple[str, ...]) -> Iterator[None]:
     with contextlib.ExitStack() as stack:
         for name in names:
+            if not all(_extends(owner, name) for owner in owners_of(trainer, name)[:-1]):
+                say(f"{type(trainer).__name__}.{name}() replaces Trainer's method and is not called for a snapshot, "
+                    "which has the weights, the optimiser and the trainer's attributes")
             if hasattr(trainer, name):
                 _leave_out(stack, trainer, name, _nothing)
                 stack.enter_context(replaced(trainer, name, _tolerant(trainer, name)))

@@ -13,8 +13,10 @@ from typing import Any
 import torch
 import transformers
 
-from ...._lines import warn
+from ...._collectives import all_reduce
 from ...._progress import heartbeat
+from ...check import learning_rates
+from ..start import ARRIVAL_SECONDS
 from ..training import Training, replaced
 from . import counters, overrides
 from .epochs import Epochs
@@ -32,8 +34,9 @@ class Run:
         self._has_own_fetch = len(overrides.owners_of(trainer, "get_batch_samples")) > 1
         self._until_begun, self._until_first_step = contextlib.ExitStack(), contextlib.ExitStack()
         self._until_end = contextlib.ExitStack()
+        self._optimizer = None  # the one that snapshots hold
         self._has_ended = False  # the training had ended before this start
-        self._has_fetched = self._has_saved = self._has_gradients = False
+        self._has_fetched = self._has_saved = self._has_gradients = self._has_other_optimizer = False
         self._loss = self._kept.get("loss", 0.0)  # the sum since the last log
         self._earlier_loss = self._loss  # the part of it that Trainer has yet to be given
 
@@ -63,19 +66,28 @@ class Run:
     def _on_train_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         trainer, training, told_step = self._trainer, self._training, state.global_step
         self._until_begun.close()
-        if not self._attach():
+        # Callbacks should see the loaded weights, but the state may fit only the optimizer that one of them makes.
+        loads_first = not self._kept.get("has_other_optimizer")
+        if loads_first and not self._attach():
             return plain(args, state, control, **named)
         if training.has_snapshot:
-            training.load()
             counters.restore(trainer, self._kept)
+        if loads_first:
+            training.load()
+        before = self._outline()
         control = plain(args, state, control, **named)
+        self._follow_optimizer()
+        if training.has_snapshot:
+            if all_reduce(int(not loads_first or self._outline() != before), "max", ARRIVAL_SECONDS):
+                training.load()
+            counters.restore_schedules(trainer, self._kept)
         training.mark_loaded()
 
         handler = trainer.callback_handler
         self._wrap(handler, on_epoch_begin=self._on_epoch_begin, on_epoch_end=self._on_epoch_end,
                    call_event=self._on_event, on_train_end=self._on_train_end)
         self._wrap(trainer, get_batch_samples=self._fetch, training_step=self._training_step,
-                   _maybe_log_save_evaluate=self._note_loss)
+                   _maybe_log_save_evaluate=self._after_step)
         self._epochs.open(handler.train_dataloader)
         if training.has_snapshot or training.checkpoint:
             self._restore_callbacks()
@@ -95,6 +107,18 @@ class Run:
             objects["optimizers"] = (trainer.optimizer,)
         return self._training.attach(objects, [trainer, *trainer.callback_handler.callbacks])
 
+    def _follow_optimizer(self) -> None:
+        if self._trainer.optimizer is not self._optimizer:
+            self._has_other_optimizer = True
+            if self._has_fetched and not self._training.is_required:  # its state may not fit a restart's optimizer
+                self._training.give_up("a Trainer whose optimiser is replaced during the training")
+            self._attach()
+
+    def _outline(self) -> Any:
+        """Changes when a callback writes to the weights, or replaces the optimizer or one of its rates."""
+        optimizer = self._trainer.optimizer
+        return id(optimizer), learning_rates([optimizer]), [one._version for one in self._trainer.model.parameters()]
+
     def _restore_callbacks(self) -> None:
         of_checkpoint = self._trainer.state.stateful_callbacks if self._training.is_continued else {}
         counters.restore_callbacks(self._trainer, self._kept.get("callbacks", of_checkpoint))
@@ -103,7 +127,7 @@ class Run:
         self._epochs.restore_length()
         if not self._has_ended:
             control = plain(args, state, control, **named)
-            self._epochs.begin(state.global_step)
+            self._epochs.begin()
         return control
 
     def _on_epoch_end(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
@@ -120,7 +144,7 @@ class Run:
         elif event == "on_step_end":
             self._has_gradients = False
             self._epochs.correct(self._trainer.state)
-            if not self._has_fetched:
+            if not self._has_fetched and self._training.is_active:
                 self._training.give_up("a Trainer whose loop does not call get_batch_samples()")
         return plain(event, *more, **named)
 
@@ -133,41 +157,38 @@ class Run:
         if not self._has_fetched:
             self._complete_resume()
         self._has_fetched = True
-        self._epochs.prepare_fetch(epoch_iterator)
-        batches = self._epochs.batches
+        epochs = self._epochs
+        epochs.prepare_fetch(epoch_iterator)
+        may_offer = is_complete and not self._has_gradients
+        is_kept = "waiting" in self._kept
         # A resume repeats the fetch. An override may change state in it, so there the snapshot comes first.
-        if self._has_own_fetch and is_complete and not self._epochs.is_used_up():
-            self._offer(None, unused=0)
-        before = batches.fetches
-        fetched = plain(batches, *more, **named)
-        if fetched[0] and is_complete:
-            if not self._has_own_fetch:
-                self._offer(fetched[0][0], unused=batches.fetches - before)
-            elif isinstance(fetched[0], list) and not self._has_gradients:
-                self._training.observe(fetched[0][0])
+        comes_first = self._has_own_fetch and not is_kept
+        if may_offer and comes_first and not epochs.is_used_up():
+            self._offer(None, epochs.capture_before_fetch)
+        fetched = epochs.fetch(lambda batches: plain(batches, *more, **named))
+        if may_offer and epochs.waiting:
+            if comes_first:
+                self._training.observe(epochs.waiting[0])
+            else:
+                self._offer(epochs.waiting[0], epochs.capture_with_waiting if is_kept else epochs.capture_after_fetch)
         return fetched
 
     def _complete_resume(self) -> None:
         self._training.complete_resume()
         if self._training.has_snapshot or self._training.checkpoint:
             self._restore_callbacks()  # they have seen this epoch begin twice
-        if self._kept.get("has_gradients"):
-            warn("the resume loses the gradients of part of a step, since this Trainer has carried them over the end "
-                 "of an epoch; use transformers 4.47 or later")
 
-    def _offer(self, inputs: Any, unused: int) -> None:
+    def _offer(self, inputs: Any, capture_position: Callable[[], dict[str, Any]]) -> None:
         def collect() -> dict[str, Any]:
-            return {**self._collect(), **self._epochs.capture(unused), "loss": float(self._loss),
-                    "has_gradients": self._has_gradients}
+            return {**self._collect(), **capture_position(), "loss": float(self._loss)}
 
-        if self._trainer.optimizer is not self._optimizer:
-            self._training.give_up("a Trainer whose optimiser is replaced during the training")
+        self._follow_optimizer()
         # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
         if self._training.offer(self._trainer.state.global_step, inputs, collect, force=self._has_saved):
             self._has_saved = False
 
     def _collect(self) -> dict[str, Any]:
-        values = counters.capture(self._trainer, self._history)
+        values = {**counters.capture(self._trainer, self._history), "has_other_optimizer": self._has_other_optimizer}
         if self._has_files:
             values["files"] = overrides.save_files(self._trainer)
         return values
@@ -176,12 +197,17 @@ class Run:
         """In transformers 4 the loss's sum is a local variable, which only this method's result can reach."""
         self._until_first_step.close()
         loss, self._has_gradients = plain(*args, **named), True
+        del self._epochs.waiting[:1]
         earlier, self._earlier_loss = self._earlier_loss, 0.0
         return loss.float() + earlier if earlier else loss
 
-    def _note_loss(self, plain: Method, tr_loss: Any, *more: Any, **named: Any) -> Any:
+    def _after_step(self, plain: Method, tr_loss: Any, *more: Any, **named: Any) -> Any:
         self._loss = tr_loss  # Trainer clears this tensor when it logs
-        return plain(tr_loss, *more, **named)
+        result = plain(tr_loss, *more, **named)
+        is_stopping = self._trainer.control.should_epoch_stop or self._trainer.control.should_training_stop
+        if self._epochs.is_amid_a_fetch() and not is_stopping:
+            self._offer(self._epochs.waiting[0], self._epochs.capture_with_waiting)
+        return result
 
     def _on_train_end(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         self._until_first_step.close()
