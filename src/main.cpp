@@ -23,6 +23,7 @@
 #include "run/output/termination_message.hpp"
 #include "run/own_address.hpp"
 #include "run/preload/preloader.hpp"
+#include "run/snapshots/trainer_hook.hpp"
 #include "run/unable.hpp"
 
 namespace {
@@ -52,6 +53,9 @@ int perform(const cli::Launch& command, commands::Orders& orders) {
     Result<plan::LaunchPlan> plan = plan::make_plan(command.requested, facts);
     if (plan) {
         plan = run::with_mpi(std::move(*plan), facts);
+    }
+    if (plan) {
+        plan = run::with_trainer_hook(std::move(*plan), facts);
     }
     if (!plan) {
         const int exit_code = commands::complain(plan.error());

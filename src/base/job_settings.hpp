@@ -39,6 +39,7 @@ struct JobSettings {
     bool auto_backoff = false;       // instead of restart_backoff: only when the same error returns soon
     bool auto_hang_timeout = false;  // instead of hang_timeout: see core/rounds/round_standstill.hpp
     int node_multiple = 1;           // see core/rounds/job_sizes.hpp
+    bool snapshots = false;          // the workers' trainers take snapshots; see run/snapshots/trainer_hook.hpp
 
     friend bool operator==(const JobSettings&, const JobSettings&) = default;
 };
@@ -82,6 +83,7 @@ void for_each_setting(const auto& visit) {
     row(&S::scale_up, {"scale_up", "--scale-up", kWarn, "now"});
     row(&S::scale_up_deadline, {"scale_up_deadline_ns", "--scale-up-deadline", kWarn, "30m", 365 * kDay, 1});
     row(&S::node_multiple, {"node_multiple", "--node-multiple", kRefuse, "1", 1e6, 1});
+    row(&S::snapshots, {"snapshots", "--snapshots", kRefuse, "off"});
     row(&S::last_call_timeout, {"last_call_timeout_ns", "last_call_timeout"});
     row(&S::rejoin_timeout, {"rejoin_timeout_ns", "rejoin_timeout"});
     row(&S::lease, {"lease_ns", "lease_timeout", kRefuse});

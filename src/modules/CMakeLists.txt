@@ -57,13 +57,16 @@ else()
   message(STATUS "libdw's headers are missing (package libdw-dev): building without stacks of native code")
 endif()
 
-# Workers load the shim, so it has neither a C++ runtime nor a sanitizer's.
+# Workers load these two, so they have neither a C++ runtime nor a sanitizer's.
 ddl_module(ddlaunch_shim ddlaunch-shim shim.cpp ${CMAKE_DL_LIBS})
-# Unoptimised, or with its assertions, the standard library's inline code would call into libstdc++.
-target_compile_options(ddlaunch_shim PRIVATE -O2 -U_GLIBCXX_ASSERTIONS -fno-exceptions -fno-sanitize=all)
-target_link_options(ddlaunch_shim PRIVATE -fno-sanitize=all)
-set_target_properties(ddlaunch_shim PROPERTIES LINKER_LANGUAGE C INSTALL_RPATH "")
-if(DDLAUNCH_SANITIZE OR DDLAUNCH_FUZZERS)
-  set_target_properties(ddlaunch_shim PROPERTIES LINK_LIBRARIES "${CMAKE_DL_LIBS}")
-  target_link_options(ddlaunch_shim PRIVATE LINKER:--as-needed)
-endif()
+ddl_module(ddlaunch_hook ddlaunch-hook hook.cpp)
+foreach(target ddlaunch_shim ddlaunch_hook)
+  # Unoptimised, or with its assertions, the standard library's inline code would call into libstdc++.
+  target_compile_options(${target} PRIVATE -O2 -U_GLIBCXX_ASSERTIONS -fno-exceptions -fno-sanitize=all)
+  target_link_options(${target} PRIVATE -fno-sanitize=all)
+  set_target_properties(${target} PROPERTIES LINKER_LANGUAGE C INSTALL_RPATH "")
+  if(DDLAUNCH_SANITIZE OR DDLAUNCH_FUZZERS)
+    set_target_properties(${target} PROPERTIES LINK_LIBRARIES "${CMAKE_DL_LIBS}")
+    target_link_options(${target} PRIVATE LINKER:--as-needed)
+  endif()
+endforeach()

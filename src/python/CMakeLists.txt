@@ -1,6 +1,5 @@
 # The Python package: plain files, with the worker library beside them so that the folder can be copied anywhere.
 # PYTHONPATH=build/python uses it from the build tree.
-set(DDLAUNCH_PYTHON_DIR lib/python3/dist-packages CACHE STRING "where the Python package goes, below the prefix")
 if(NOT TARGET ddlaunch_worker_shared)
   return()
 endif()

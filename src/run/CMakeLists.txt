@@ -6,6 +6,8 @@ target_link_libraries(ddl_run PRIVATE nlohmann_json::nlohmann_json)
 target_include_directories(ddl_run SYSTEM PRIVATE
   $<TARGET_PROPERTY:spdlog::spdlog_header_only,INTERFACE_INCLUDE_DIRECTORIES>)
 set_source_files_properties(output/console.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+set_source_files_properties(snapshots/trainer_hook.cpp PROPERTIES
+  COMPILE_DEFINITIONS DDLAUNCH_PYTHON_PATH="${ddl_python_path}" SKIP_PRECOMPILE_HEADERS ON)
 
 file(READ views/status_page.html page)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS views/status_page.html)

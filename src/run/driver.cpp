@@ -89,7 +89,10 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
         output->write_through([this](int file) { return files_.way_into(file); });
     }
     pump_.when_deadline_is_earlier([this] { arm(); });
-    channel_.when_asked_for_parts(std::bind_front(&HeldParts::answer, &snapshots_));
+    channel_.when_asked_for_parts([this](int connection, const wire::PartRequest& request, os::Fd passed) {
+        say_unless_empty(LogLevel::kInfo, trainer_wait_.on_snapshots_used());
+        snapshots_.answer(connection, request, std::move(passed));
+    });
     channel_.when_limits_change([this] {
         progress_.tick();
         arm();
@@ -265,6 +268,12 @@ bool Driver::speaks_for_job() const {
     return node_.coordinates() || !(plan_.rendezvous.one_console || parts_.lifeline);
 }
 
+void Driver::say_unless_empty(LogLevel level, const std::string& text) {
+    if (!text.empty()) {
+        perform(core::Say{level, text});
+    }
+}
+
 void Driver::say_once(const std::string& text) {
     if (speaks_for_job()) {
         pump_.end_line();
@@ -317,6 +326,7 @@ void Driver::arm() {
     consider(silence_.next_deadline());
     consider(pump_.usual_silence().next_deadline());
     consider(rendezvous_.next_deadline());
+    consider(trainer_wait_.next_deadline());
     consider(leave_by_);
     loop_.set_alarm(next, [this] { alarm(); });
 }
@@ -347,6 +357,9 @@ void Driver::alarm() {
         if (const auto news = usual.look(now)) {
             put(core::AgentEvent(core::WorkersQuiet{news->over, news->lasted, news->usual}));
         }
+    }
+    if (due(trainer_wait_.next_deadline())) {
+        say_unless_empty(LogLevel::kWarning, trainer_wait_.on_deadline(live_.has_note(core::kTrainerNote)));
     }
     rendezvous_.tick(now);
     work();
@@ -507,6 +520,7 @@ void Driver::perform(const core::StartWorkers& effect) {
     tracer_.forget();
     store_wait_.begin_round(plan_, round);
     progress_.begin_round();
+    trainer_wait_.begin_round(round.base_rank == 0, os::now());
     round_progress_.begin_round(round);
     silence_.begin_round(os::now());
     pump_.usual_silence().begin_round(os::now());
@@ -581,6 +595,9 @@ void Driver::perform(const core::Report& effect) {
     wire::JobOver over = effect.over;
     over.why = exit.why;
     pump_.close_round();
+    const bool has_worker_failed = !over.deaths.empty() && over.deaths.front().kind != wire::DeathKind::kNodeLost;
+    say_unless_empty(LogLevel::kWarning,
+                     trainer_wait_.on_job_end(live_.has_note(core::kTrainerNote), has_worker_failed));
     parts_.events.write({.event = wire::EventKind::kJobOver,
                          .exit_code = over.exit_code,
                          .restart_count = over.restart_count,
@@ -593,7 +610,6 @@ void Driver::perform(const core::Report& effect) {
     farewell_.settled = !over.without_quorum;
     const std::string served_store = plan_.worker_store == plan::WorkerStore::kAgent ? journal_.store() : "";
     const std::vector<wire::ResumeNote> resumes = live_.resumes();
-    const bool has_worker_failed = !over.deaths.empty() && over.deaths.front().kind != wire::DeathKind::kNodeLost;
     const std::string on_resumes = resume_report(resumes, has_worker_failed, plan_.typed_command);
     const std::string report = failure_report(over, exit.code, os::wall_now(), served_store, on_resumes);
     if (exit.output == Output::kReportToStarter) {

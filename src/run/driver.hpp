@@ -16,6 +16,7 @@
 #include "core/agent/output_watch.hpp"
 #include "core/agent/signal_policy.hpp"
 #include "core/node.hpp"
+#include "core/snapshots/trainer_wait.hpp"
 #include "net/loop.hpp"
 #include "os/cgroup.hpp"
 #include "os/fd.hpp"
@@ -83,6 +84,7 @@ private:
     [[nodiscard]] StoreAccess store_access();
     [[nodiscard]] std::function<void(const std::string&)> warner();
     [[nodiscard]] bool speaks_for_job() const;
+    void say_unless_empty(LogLevel level, const std::string& text);
     void say_once(const std::string& text);
     void arm();
     void alarm();
@@ -155,6 +157,7 @@ private:
     Hooks hooks_;
     os::TerminalSettings terminal_;
     core::SignalPolicy signal_policy_{plan_};
+    core::TrainerWait trainer_wait_{plan_.job.snapshots && plan_.test.when != plan::NodeTest::kOnly};
     core::ExitContext exit_context_{static_cast<bool>(parts_.lifeline)};
     std::unique_ptr<net::Watch> signal_watch_;
     std::unique_ptr<net::Watch> lifeline_watch_;

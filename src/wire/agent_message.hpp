@@ -345,9 +345,10 @@ struct Welcome {
     std::string job_id;
     Term term = 0;
     Contact coordinator;
-    bool opened = false;    // it has opened a round
-    bool interim = false;   // it is not elected yet: the term is the one that it would ask for
-    int node_multiple = 1;  // that it observes; releases up to 0.3.0 know none
+    bool opened = false;     // it has opened a round
+    bool interim = false;    // it is not elected yet: the term is the one that it would ask for
+    int node_multiple = 1;   // that it observes; releases up to 0.3.0 know none
+    bool snapshots = false;  // its --snapshots, which those releases do not know either
 
     friend bool operator==(const Welcome&, const Welcome&) = default;
 };

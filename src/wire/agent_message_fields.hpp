@@ -246,6 +246,7 @@ void fields(Archive& archive, Welcome& v) {
     archive.since("opened", v.opened);
     archive.since("interim", v.interim);
     archive.since("node_multiple", v.node_multiple);
+    archive.since("snapshots", v.snapshots);
 }
 
 template <class Archive>

@@ -9,6 +9,7 @@ import pytest
 from harness.builds import ccache_basedir, checked, compiled, current_sources, released_sources  # noqa: F401
 from harness.elf import weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
+from harness.hooked import HOOKED, write_program
 from harness.launching import agent
 from harness.repeats import in_release
 
@@ -183,6 +184,12 @@ def test_found_by_pkg_config(prefix, tmp_path, run, ddlaunch):
                env={"LD_LIBRARY_PATH": str(library(prefix).parent)})
     done.expect(0, 30)
     assert done.out.count("all squares are there") == 2, done.describe()
+
+
+def test_the_installed_launcher_finds_its_import_hook(prefix, run, tmp_path):
+    write_program(tmp_path)
+    program = ["--no-python", "env", "PYTHONPATH=other", PYTHON, "-B", "train.py"]
+    assert run(agent(prefix / "bin/ddlaunch", program, "--snapshots")).expect(0).out == 2 * HOOKED
 
 
 def test_the_python_package_stands_alone(prefix, run, ddlaunch):

@@ -7,6 +7,7 @@ import time
 import pytest
 
 from harness import messages
+from harness.hooked import HOOKED, write_program
 from harness.launching import ONE_REQUEST, wait_for_workers
 from harness.procfs import MARK_VARIABLE
 from harness.waiting import wait_until
@@ -43,6 +44,12 @@ def test_placeholders_are_filled_in_on_the_hosts(hosts, tmp_path):
     done = hosts().start("--env-file=extra.env", "--env=B=${ddlaunch.GROUP_RANK}", "--no-python", "sh", "-c",
                          "echo $A $B $0", "${ddlaunch.WORLD_SIZE}").expect(0, 60)
     assert sorted(done.out.splitlines()) == [f"h{rank // 2}: {rank} {rank // 2} 4" for rank in range(4)]
+
+
+@pytest.mark.release_only
+def test_the_variable_for_snapshots_reaches_the_hosts(hosts, tmp_path):
+    write_program(tmp_path)
+    assert hosts().start("train.py", env={"DDL_SNAPSHOTS": "1"}).expect(0, 60).out.count(HOOKED) == 4
 
 
 def test_programs_beside_python_are_found(hosts, tmp_path):

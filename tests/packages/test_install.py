@@ -23,6 +23,9 @@ IMPORT = """ddlaunch --standalone --nproc_per_node=2 --no-python python3 -c 'imp
 world = ddlaunch.World.from_environment()
 world.connect_store().barrier("all", 2)
 assert world.world_size == 2'
+ddlaunch --standalone --snapshots --no-python env PYTHONPATH=other python3 -c 'import sys
+assert "ddlaunch._trainer_hook" in sys.modules
+import ddlaunch'
 """
 TOKEN = "DDLAUNCH_TOKEN=the-same-on-both-nodes"
 TRAIN_AFTER_UPGRADE = ("exec ddlaunch --standalone --nproc_per_node=4 --no-python sh -c "
@@ -332,7 +335,8 @@ def test_a_clone_trains_and_installs_with_cmake(folder, bare):
     seconds_to_train("examples/run", root, manual("clone", page="docs/internals/testing.md"))
     root.shell(manual("cmake", page="docs/internals/testing.md") + IMPORT)
     modules = {file.stem for file in (root / "usr/local/lib/ddlaunch").glob("ddlaunch-*.so")}
-    assert modules == {"ddlaunch-etcd", "ddlaunch-shim", "ddlaunch-topology", "ddlaunch-unwind", "ddlaunch-yaml"}
+    assert modules == {"ddlaunch-etcd", "ddlaunch-hook", "ddlaunch-shim", "ddlaunch-topology", "ddlaunch-unwind",
+                       "ddlaunch-yaml"}
     root.shell(f"{TOKEN} {IMPORT}")
     root.shell("rm -r /usr/local/{bin,lib}; cmake --install build --prefix ~/.local")
     root.shell("PATH=~/.local/bin:$PATH\n" + IMPORT)

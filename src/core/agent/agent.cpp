@@ -230,10 +230,12 @@ void Agent::on_join_forbidden(const JoinForbidden& event) {
 }
 
 void Agent::on_welcome(const wire::Welcome& welcome) {
-    if (welcome.node_multiple != context_.settings.terms.node_multiple) {  // a newer one would have refused this node
-        finish_with(
-            own_verdict(kExitUsage, "the coordinator at " + context_.settings.endpoint_text +
-                                        " has a release without --node-multiple; upgrade it, or drop the flag"));
+    const bool ignores_multiple = welcome.node_multiple != context_.settings.terms.node_multiple;
+    const bool ignores_snapshots = welcome.snapshots != context_.settings.terms.snapshots;
+    if (ignores_multiple || ignores_snapshots) {  // a newer one would have refused this node
+        const std::string flag = ignores_multiple ? "--node-multiple" : "--snapshots";
+        finish_with(own_verdict(kExitUsage, "the coordinator at " + context_.settings.endpoint_text +
+                                                " has a release without " + flag + "; upgrade it, or drop the flag"));
     } else if (state_ == State::kJoining) {
         state_ = State::kPreparing;
         job_.id = welcome.job_id;

@@ -118,6 +118,11 @@ std::string Admission::objection(const Job& job, const wire::Hello& hello) const
     for (const auto& [info, of_node, of_job] : differences(theirs, ours)) {
         if (info.mismatch == Mismatch::kRefuse) {
             const std::string name(info.name);
+            if (info.is_flag() && info.default_text == "off") {  // a switch takes no value
+                const bool has_it = of_node != info.default_text;
+                return differs.about(name, has_it ? "given" : "missing", has_it ? "missing" : "given") +
+                       "; pass it on all nodes or on none";
+            }
             const std::string typed = of_job.substr(0, of_job.find(' '));  // without its unit
             return differs.settled(
                 name, of_node, of_job,

@@ -305,8 +305,9 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
         job_.note(wire::EventKind::kNodeJoined, job_.roster.at(id), "joined");
     }
     admission_.remark_on_newcomer(job_, id, !history_.has_begun());
-    job_.send(id, wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
-                                mandate_->is_interim(), job_.settings.terms.node_multiple});
+    job_.send(id,
+              wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
+                            mandate_->is_interim(), job_.settings.terms.node_multiple, job_.settings.terms.snapshots});
     admission_.correct_settings(job_, id, hello.terms);
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {

@@ -123,6 +123,8 @@ constexpr FlagInfo kRows[] = {
      "Send signals only to the workers, not to their child processes"},
     {Flag::kKeepChildren, "keep-children", '\0', "", kEnd, kUsed, kOurs,
      "Do not kill the processes that a successful worker leaves running"},
+    {Flag::kByName, "snapshots", '\0', "", kEnd, kUsed, kOurs,
+     "Take snapshots of Hugging Face's Trainer and Lightning, with no code change"},
     {Flag::kResume, "resume", '\0', "auto|never|latest|STEP", kEnd, kUsed, kOurs,
      "Which snapshot to start from; auto: the newest, if nothing has changed [auto]"},
     {Flag::kCrashStacks, "crash-stacks", '\0', "auto|trace|off", kEnd, kUsed, kOurs,
@@ -280,7 +282,8 @@ constexpr auto kInFullOnly = std::to_array<std::string_view>(
     {"test-first",       "test-fail-on", "metrics-port",       "status-page",         "no-live-line",     "verbose",
      "log-level",        "debug-log",    "keep-logs",          "gather-events",       "preload",          "mpi",
      "allow-users",      "store-tls",    "node-failure-limit", "shrink-on-sick-node", "same-error-limit", "node-check",
-     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks",        "teardown-timeout", "resume"});
+     "on-node-excluded", "on-job-end",   "hook-timeout",       "crash-stacks",        "teardown-timeout", "resume",
+     "snapshots"});
 
 constexpr auto kTable = [] {
     auto table = std::to_array(kRows);

@@ -73,6 +73,9 @@ public:
     [[nodiscard]] std::vector<wire::ResumeNote> resumes() const {
         return notes_.resumes();
     }
+    [[nodiscard]] bool has_note(std::string_view prefix) const {
+        return notes_.has_note(prefix);
+    }
     [[nodiscard]] wire::JobStatus whole_history() const;
     // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
     void flush_events(bool last = false);

@@ -36,6 +36,9 @@ public:
     void on_node_gone(PeerId node);
 
     [[nodiscard]] std::vector<wire::ResumeNote> resumes() const;
+    [[nodiscard]] bool has_note(std::string_view prefix) const {
+        return !notes_.with_prefix(prefix).empty();
+    }
 
 private:
     void update_needs();

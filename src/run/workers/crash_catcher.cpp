@@ -12,18 +12,6 @@
 namespace ddl::run {
 namespace {
 
-// The loader splits its list at blanks and colons, and expands words with a dollar.
-std::string shim_path() {
-    for (const std::string& folder : os::module_folders()) {
-        std::string path = folder + "/ddlaunch-shim.so";
-        if (path.starts_with('/') && path.find_first_of(" :$") == std::string::npos &&
-            ::access(path.c_str(), R_OK) == 0) {
-            return path;
-        }
-    }
-    return "";
-}
-
 void preload_shim(os::SpawnRequest& request, const std::string& shim, int record) {
     constexpr std::string_view kPreload = "LD_PRELOAD=";
     auto list =
@@ -59,8 +47,20 @@ std::string advice_for(stacks::ShimTarget target, int signal) {
 
 }  // namespace
 
+// The loader splits its list at blanks and colons, and expands words with a dollar.
+std::string preloadable_path(std::string_view module) {
+    for (const std::string& folder : os::module_folders()) {
+        std::string path = concat({folder, "/", module});
+        if (path.starts_with('/') && path.find_first_of(" :$") == std::string::npos &&
+            ::access(path.c_str(), R_OK) == 0) {
+            return path;
+        }
+    }
+    return "";
+}
+
 const std::string& ShimLookup::path() {
-    return path_ ? *path_ : path_.emplace(shim_path());
+    return path_ ? *path_ : path_.emplace(preloadable_path("ddlaunch-shim.so"));
 }
 
 stacks::ShimTarget ShimLookup::target_of(const std::vector<std::string>& arguments,

@@ -15,6 +15,9 @@
 
 namespace ddl::run {
 
+// The path of one of our modules for LD_PRELOAD. Empty if it is missing, or if that list cannot name it.
+[[nodiscard]] std::string preloadable_path(std::string_view module);
+
 // Where the shim is, and which programs can load it. Each file is read once, so a round needs a new object.
 class ShimLookup {
 public:

@@ -47,7 +47,7 @@ ddl_unit_test(mpi_test SOURCES mpi_world_test.cpp mpi_signs_test.cpp ../plan/mpi
   LINKS ddl_core ddl_plan)
 
 ddl_unit_test(node_decisions_test
-  SOURCES host_search_test.cpp job_exit_test.cpp job_settings_test.cpp signal_policy_test.cpp
+  SOURCES host_search_test.cpp job_exit_test.cpp job_settings_test.cpp signal_policy_test.cpp trainer_wait_test.cpp
   LINKS ddl_core)
 ddl_unit_test(memory_policy_test SOURCES memory_policy_test.cpp LINKS ddl_core)
 

@@ -1,6 +1,7 @@
 // Every job-wide setting reaches the hello, the comparison and the debug log.
 #include <gmock/gmock.h>
 
+#include "agent_harness.hpp"
 #include "core/replay/record.hpp"
 #include "core/rounds/admission.hpp"
 #include "job_fixture.hpp"
@@ -59,7 +60,15 @@ TEST(JobSettings, EachDifferenceIsNamedAndOnlyAFewRefuseANode) {
         EXPECT_THAT(text, ::testing::HasSubstr(std::string(info.name)));
     }
     EXPECT_THAT(refusing, ::testing::ElementsAre("max_restarts", "hang_timeout_ns", "auto_hang_timeout",
-                                                 "node_multiple", "lease_ns", "takeover"));
+                                                 "node_multiple", "snapshots", "lease_ns", "takeover"));
+}
+
+TEST(JobSettings, AnAgentWithSnapshotsLeavesACoordinatorThatDoesNotKnowThem) {
+    AgentSettings settings = agent_settings();
+    settings.terms.snapshots = true;
+    Agent agent(settings, Instant());
+    static_cast<void>(agent.step(SessionUp{"10.0.0.2", false}, Instant()));
+    EXPECT_THAT(text_of(agent.step(FromCoordinator{wire::Welcome{}}, Instant())), ::testing::HasSubstr("finish 2"));
 }
 
 TEST(JobSettings, ANewHostTakesThoseOfTheSurvivors) {

@@ -54,6 +54,7 @@ TEST(DryRun, OneNodeIsKnownCompletely) {
         "  --scale-up               now\n"
         "  --scale-up-deadline      1800 s\n"
         "  --node-multiple          1\n"
+        "  --snapshots              off\n"
         "flags given\n  --standalone             on\n  --master-port            6000\n"
         "worker 0: /usr/bin/python3 -u train.py "
         "'a b' 0\n  LOCAL_RANK=0  (index on this node)\n  RANK=0  (rendezvous)\n  GROUP_RANK=0  (rendezvous)\n  "

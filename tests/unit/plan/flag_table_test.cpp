@@ -126,6 +126,7 @@ TEST(Prefixes, OurFlagsDoNotTakeTorchrunsAbbreviationsAway) {
 }
 
 TEST(Prefixes, LaterFlagsTakeNoAbbreviationAway) {
+    EXPECT_THAT(flags_for_name("snapshot"), IsEmpty());
     EXPECT_THAT(flags_for_name("ver"), ElementsAre(Flag::kVersion));
     EXPECT_THAT(flags_for_name("de"), ElementsAre(Flag::kDevices));
     EXPECT_THAT(flags_for_name("log-l"), ElementsAre(Flag::kLogLinePrefixTemplate));

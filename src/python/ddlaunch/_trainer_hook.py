@@ -1,0 +1,122 @@
+"""--snapshots: wraps the trainers' methods when their modules are imported.
+
+_hook/sitecustomize.py loads this module without the rest of the package, also in wrappers, tools and the preloader.
+So nothing here reads a rank or talks to the agent before a trainer is called.
+"""
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import sys
+from collections.abc import Callable, Iterator
+from importlib.machinery import ModuleSpec
+from importlib.util import spec_from_file_location
+from typing import Any
+
+# The modules that define a class Trainer, and its method that trains.
+_METHODS = {"transformers.trainer": "train", "lightning.pytorch.trainer.trainer": "fit",
+            "pytorch_lightning.trainer.trainer": "fit"}
+_HOOK_VARIABLE = "DDLAUNCH_HOOK"
+_WARN, _PUT = 1, 2  # NoteRequest::Action in wire/job_note.hpp
+_TRAINER_NOTE = "trainer"  # kTrainerNote in core/snapshots/trainer_wait.hpp
+_AGENT_TIMEOUT_SECONDS = 5
+
+
+class _Finder:
+    """Leaves a trainer's module its usual loader, which the preloader and other import hooks look at."""
+
+    def __init__(self) -> None:
+        self._searched: set[str] = set()  # another import hook may ask all finders in its turn
+
+    def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
+        if name == __package__:  # this Python may have no such package, or that of another release
+            return spec_from_file_location(name, os.path.join(os.path.dirname(__file__), "__init__.py"))
+        if name not in _METHODS or name in self._searched:
+            return None
+        self._searched.add(name)
+        try:
+            specs = (finder.find_spec(name, path, target) for finder in sys.meta_path if hasattr(finder, "find_spec"))
+            spec = next(filter(None, specs), None)
+        finally:
+            self._searched.remove(name)
+        if spec:
+            with contextlib.suppress(AttributeError):  # the agent will say that no trainer has turned up
+                _wrap_after_loading(spec.loader)
+        return spec
+
+
+def install() -> None:
+    sys.meta_path.insert(0, _Finder())
+    for name in _METHODS.keys() & sys.modules.keys():  # a .pth file has imported it
+        _wrap_trainer(sys.modules[name])
+
+
+def _wrap_after_loading(loader: Any) -> None:
+    plain = loader.exec_module
+
+    def exec_module(module: Any) -> None:
+        plain(module)
+        if module.__name__ in _METHODS:  # an archive has one loader for many modules
+            _wrap_trainer(module)
+
+    loader.exec_module = exec_module
+
+
+def _wrap_trainer(module: Any) -> None:
+    framework, method = module.__name__.partition(".trainer")[0], _METHODS[module.__name__]
+    plain = getattr(vars(module).get("Trainer"), method, None)
+    if plain is None:
+        return
+
+    @functools.wraps(plain)
+    def with_snapshots(self: Any, *args: Any, **kwargs: Any) -> Any:
+        run = _load_entry() if "DDLAUNCH_GENERATION" in os.environ else None
+        with _no_hook_in_children():
+            return run(framework, plain, self, args, kwargs) if run else plain(self, *args, **kwargs)
+
+    setattr(module.Trainer, method, with_snapshots)
+
+
+@functools.lru_cache(maxsize=1)
+def _load_entry() -> Callable | None:
+    """None if this Python cannot load the package."""
+    _tell_agent(_PUT, key=_TRAINER_NOTE)
+    try:
+        from .pytorch.trainers.entry import run
+    except Exception as error:
+        _tell_agent(_WARN, text=f"snapshots: none are taken, because {sys.executable} cannot load ddlaunch: {error}")
+        return None
+    return run
+
+
+@contextlib.contextmanager
+def _no_hook_in_children() -> Iterator[None]:
+    """What a training starts is no rank of the job, although it inherits a rank's variables."""
+    folder = os.environ.pop(_HOOK_VARIABLE, None)
+    try:
+        yield
+    finally:
+        if folder is not None:
+            os.environ[_HOOK_VARIABLE] = folder
+
+
+def _tell_agent(action: int, key: str = "", text: str = "") -> None:
+    """Sends rank 0's NoteRequest without the worker library, which may be what does not load."""
+    import socket
+    import struct
+
+    if os.environ.get("RANK", "0") != "0":
+        return
+    request = b"DDLNOTE1" + struct.pack("<Q", action)
+    for field in (key.encode(), text.encode(errors="replace")[:1000]):
+        request += struct.pack("<Q", len(field)) + field
+    request += struct.pack("<QQ", 0, 0)  # the note's generation and sequence
+    path = os.environ.get("DDLAUNCH_AGENT_SOCKET", "")
+    for address in (path, "\0" + path) if path else ():
+        with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as agent:
+            agent.settimeout(_AGENT_TIMEOUT_SECONDS)
+            agent.connect(address)
+            agent.sendall(request)
+            agent.recv(64)
+            return

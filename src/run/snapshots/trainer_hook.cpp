@@ -1,0 +1,80 @@
+#include "run/snapshots/trainer_hook.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <string>
+#include <vector>
+
+#include "plan/worker_environment.hpp"
+#include "run/workers/crash_catcher.hpp"
+
+namespace ddl::run {
+namespace {
+
+// Lists where the package is in a build tree, after `pip install --target`, in an installation, and in a wheel's.
+std::vector<std::filesystem::path> package_places(const std::filesystem::path& bin) {
+    std::vector<std::filesystem::path> places = {bin / "python", bin / "..", bin / DDLAUNCH_PYTHON_PATH};
+    for (const char* const libraries : {"../lib", "../lib64"}) {
+        std::error_code error;
+        for (std::filesystem::directory_iterator entry(bin / libraries, error), end; !error && entry != end;
+             entry.increment(error)) {
+            if (entry->path().filename().string().starts_with("python")) {
+                places.push_back(entry->path() / "site-packages");
+                places.push_back(entry->path() / "dist-packages");
+            }
+        }
+    }
+    return places;
+}
+
+Result<std::string> find_hook_folder() {
+    std::error_code error;
+    const std::filesystem::path launcher = std::filesystem::read_symlink("/proc/self/exe", error);
+    for (const std::filesystem::path& place : package_places(launcher.parent_path())) {
+        const std::string folder = (place / "ddlaunch/_hook").lexically_normal();
+        if (!std::filesystem::exists(folder + "/sitecustomize.py", error)) {
+            continue;
+        }
+        if (folder.find(':') != std::string::npos) {
+            return fail("--snapshots: PYTHONPATH cannot name " + folder + "; install ddlaunch in a path without ':'");
+        }
+        return folder;
+    }
+    return fail("--snapshots: the Python package is not installed with " + launcher.string() +
+                "; install all of ddlaunch, or drop the flag");
+}
+
+}  // namespace
+
+Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::HostFacts& host) {
+    if (!plan.job.snapshots || plan.test.when == plan::NodeTest::kOnly) {
+        return plan;
+    }
+    const Result<std::string> folder = find_hook_folder();
+    if (!folder) {
+        return unexpected(folder.error());
+    }
+    const std::vector<plan::Variable> given = plan::worker_environment(plan, {}, host.environment);
+    const auto value_of = [&given](const char* name) {
+        const auto found = std::ranges::find(given, name, &plan::Variable::name);
+        return found == given.end() ? "" : found->value;
+    };
+    const auto set = [&plan](const char* name, const std::string& value) {
+        plan.fixed_environment.push_back({name, value, "--snapshots"});
+    };
+    set("DDLAUNCH_HOOK", *folder);
+
+    const std::string library = preloadable_path("ddlaunch-hook.so");
+    if (const std::string others = value_of("LD_PRELOAD"); !library.empty()) {
+        set("LD_PRELOAD", others.empty() ? library : others + ":" + library);
+    }
+    // A wrapper may act on whether PYTHONPATH is set, so the library is left to set it for the wrapper's Python.
+    if (const std::string others = value_of("PYTHONPATH"); !others.empty()) {
+        set("PYTHONPATH", *folder + ":" + others);
+    } else if (library.empty() || !plan.program.python_source.empty()) {
+        set("PYTHONPATH", *folder);
+    }
+    return plan;
+}
+
+}  // namespace ddl::run
