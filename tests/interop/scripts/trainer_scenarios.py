@@ -24,7 +24,7 @@ from ddlaunch.pytorch.trainers.training import replaced
 FRAMEWORK = sys.argv[1]
 WANTED = sys.argv[2:]
 IS_TRAINER = FRAMEWORK == "trainer"
-LIGHTNING_HOOKS = ["averaging subclass logged", "ema validators", "swa epochs exporting", "unfreezing epochs",
+LIGHTNING_HOOKS = ["averaging subclass logged", "ema validators", "swa epochs exporting", "unfreezing",
                    "replacing peeking noise", "pruning", "configure precision=bf16-mixed"]
 TOP = Path.cwd()
 script = importlib.import_module(f"snapshot_{FRAMEWORK}")

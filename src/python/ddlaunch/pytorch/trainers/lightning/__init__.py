@@ -40,9 +40,12 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
         return list_checkpoints([*checkpoint_folders(trainer).values(), *notes.get("folders", {}).values()])
 
     def run(training: Training) -> Any:
+        # Only Lightning finds "last" in a logger's folder that is not known yet, or in remote storage.
+        folders = training.notes.get("folders", {}).values()
+        has_sought_last = asked == "last" and folders and not any("://" in one for one in folders)
         if training.has_snapshot:
             given["ckpt_path"] = os.path.join(training.directory, "snapshot")
-        elif training.is_continued or (asked == "last" and training.notes):  # at first, Lightning looks for "last"
+        elif (training.is_continued or has_sought_last) and not training.notes.get("is_unsupported"):
             given["ckpt_path"] = training.checkpoint
         hooks = type("Snapshots", (Hooks, lightning.Callback), {})(lightning, trainer, training)
         with hooks.installed():

@@ -58,12 +58,14 @@ class Hooks:
                 self._training.finish()
         finally:
             trainer.callbacks = [one for one in trainer.callbacks if one is not self]
-            self._epoch = None  # the trainer keeps the loader, which would keep its workers alive
+            self._epoch = None  # it would keep the loader's workers alive
+            if (combined := trainer.fit_loop._combined_loader) is not None:
+                combined.flattened = list(map(_unwrapped, combined.flattened))
 
     def setup(self, trainer: Any, module: Any, stage: str) -> None:
         # A logger makes a new version_N in each round, and ModelCheckpoint forgets its best models in another folder.
         for callback in trainer.checkpoint_callbacks:
-            if getattr(callback, "dirpath", "") is None:
+            if getattr(callback, "dirpath", "") is None and not self._training.notes.get("is_unsupported"):
                 callback.dirpath = self._training.notes.get("folders", {}).get(callback.state_key)
 
     def _load_checkpoint(self, *_: Any, **__: Any) -> Any:
@@ -168,13 +170,14 @@ class Hooks:
                 one.on_iteration_done()
 
     def _process_dataloader(self, plain: Callable[[Any], Any], loader: Any) -> Any:
-        return _Loader(plain(loader), self._iterate) if self._trainer.training else plain(loader)
+        loader = plain(_unwrapped(loader))  # the program's own CombinedLoader keeps an earlier stand-in
+        return _Loader(loader, self._iterate) if self._trainer.training else loader
 
     def _iterate(self, loader: Any) -> Iterator[Any]:
         combined = self._trainer.fit_loop._combined_loader
         stand_ins = combined.flattened
         # trainer.train_dataloader becomes the program's own again, so that its passes are not taken for epochs.
-        combined.flattened = [one._loader if type(one) is _Loader else one for one in stand_ins]
+        combined.flattened = list(map(_unwrapped, stand_ins))
         if len(stand_ins) > 1 or not self._training.is_active:
             return iter(loader)
         combined._flattened = stand_ins
@@ -299,6 +302,10 @@ class _Loader:
 
     def __iter__(self) -> Iterator[Any]:
         return self._iterate(self._loader)  # type: ignore[no-any-return]
+
+
+def _unwrapped(loader: Any) -> Any:
+    return loader._loader if type(loader) is _Loader else loader
 
 
 def _wrapped(owner: Any, name: str, wrapper: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
