@@ -31,8 +31,10 @@ def tensors_of(size, count=64):
     return {f"layers.{index}.weight": torch.ones(size // count // 4) for index in range(count)}
 
 
-def opened():
+def opened(named=None):
     snapshots = ddlaunch.Snapshots("snapshots", stall_budget=0.03)
+    if named:
+        named.attach(snapshots)
     snapshots.resume()
     return snapshots
 
@@ -43,21 +45,22 @@ def settle(snapshots):
 
 def snapshot_way(way, size):
     """A function that saves a step, and one that waits for what is left to do in the background."""
-    snapshots = opened()
     if way == "buffers":
-        buffers = buffers_of(size)
+        snapshots, buffers = opened(), buffers_of(size)
         return lambda step: snapshots.take(step, *buffers), lambda: settle(snapshots)
     import torch
-    from ddlaunch.pytorch.state.payload import write_state
+    from ddlaunch.pytorch.state import NamedState
 
     state = tensors_of(size, 1024 if way == "many-tensors" else 64)
+    if way != "folder":
+        named = NamedState({"state": state})
+        snapshots = opened(named)
+        return named.take, lambda: settle(snapshots)
+    snapshots = opened()
 
     def save(step):
         with snapshots.taking(step) as writer:
-            if way == "folder":
-                torch.save(state, os.path.join(writer.own.folder(), "state.pt"))
-            else:
-                write_state(writer.own, state)
+            torch.save(state, os.path.join(writer.own.folder(), "state.pt"))
 
     return save, lambda: settle(snapshots)
 

@@ -21,6 +21,7 @@ from ddlaunch.pytorch.data import replay as _replay
 from ddlaunch.pytorch.state import NamedState
 from ddlaunch.pytorch.state import payload as _tensors
 from loop_harness import Noisy, Part, case, exact, lines, main, note, refused, run, taken, train, verdicts
+from release_0_3_parts import write_state
 from torch import nn
 from torch.utils.data import DataLoader
 
@@ -342,7 +343,7 @@ def loader_as_state(model, optimizer):
 
 def written(state, number=1):
     part = Part(number)
-    _tensors.write_state(part, state)
+    write_state(part, state)
     return part
 
 
@@ -365,11 +366,8 @@ def tensors_of_every_layout_come_back():
 
 
 @case
-def equal_states_have_equal_bytes():
-    word, first, second = "a long word", torch.ones(3), torch.zeros(3)
-    joined = torch.cat([second, first])
-    assert written([word, word, first, second]).data == written([word, word[:-1] + "d", joined[3:], joined[:3]]).data
-    cycle = [first]
+def a_state_that_refers_to_itself_comes_back():
+    cycle = [torch.ones(3)]
     cycle.append(cycle)
     back = _tensors.read_state(written(cycle))
     assert back[1] is back

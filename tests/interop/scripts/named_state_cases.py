@@ -18,8 +18,9 @@ from unittest import mock
 import ddlaunch
 import numpy as np
 import torch
-from ddlaunch.pytorch.state import NamedState, get_state, has_state, payload, unpickling
+from ddlaunch.pytorch.state import NamedState, get_state, has_state, unpickling
 from host_kernels import HostKernels
+from release_0_3_parts import write_state
 from torch import nn
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import CPUOffloadPolicy, FullyShardedDataParallel, fully_shard
@@ -618,8 +619,8 @@ class OfRelease03(MostlyFrozen):
 
     def take(self, snapshots, step):
         with snapshots.taking(step) as writer:
-            payload.write_state(writer.replicated, (self.model.state_dict(), self.optimizer.state_dict(), None))
-            payload.write_state(writer.own, {"state": (({}, [], [], None), None, self.objects["box"].state_dict())})
+            write_state(writer.replicated, (self.model.state_dict(), self.optimizer.state_dict(), None))
+            write_state(writer.own, {"state": (({}, [], [], None), None, self.objects["box"].state_dict())})
 
 
 def agree_on_fit(_snapshots, misfit):

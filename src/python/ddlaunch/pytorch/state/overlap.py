@@ -26,7 +26,6 @@ import torch
 from ..._library import Error
 from ..._snapshots import PartWriter, Snapshots, SnapshotWriter
 from .guard import StateGuard
-from .payload import write_state
 from .tensors import PLAIN_TYPES, fills_its_memory, local_of
 
 _MIN_BYTES = 64 * 1024  # checking a smaller tensor costs more than copying it
@@ -54,7 +53,7 @@ class Overlap:
     """Takes one training's snapshots. Call settle() before each Snapshots.due(), and close() at the end.
 
         with overlap.taking(step) as writer:
-            overlap.write(writer.own, model.state_dict())
+            overlap.write_memory(writer.own, blocks)
     """
 
     def __init__(self, snapshots: Snapshots) -> None:
@@ -102,11 +101,6 @@ class Overlap:
     def has_work_in(self, part: PartWriter) -> bool:
         """Whether this rank writes the part, or helps to copy it."""
         return part.is_wanted or bool(self._candidates)
-
-    def write(self, part: PartWriter, state: Any) -> None:
-        """As write_state(). All ranks call it for the replicated part too, and so share its copying."""
-        if self.has_work_in(part):
-            write_state(part, state, functools.partial(self.write_memory, part))
 
     def write_memory(self, part: PartWriter, blocks: Sequence[tuple[int, int]]) -> None:
         """Appends blocks, given as addresses and sizes. Those that are watched tensors are copied later."""

@@ -1,7 +1,7 @@
-"""Picklable state as a part without pieces, as release 0.3.0 and the trainers write it. Reading it can run code.
+"""Reads a part without pieces, as release 0.3.0 wrote it. That can run code.
 
-A part holds the sizes of two pickles, the pickles, and then the tensors' memory, which is copied once, from where it
-lies. The first pickle describes the tensors; the second is the state, with a number in place of each tensor.
+A part holds the sizes of two pickles, the pickles, and then the tensors' memory.
+The first pickle describes the tensors; the second is the state, with a number in place of each tensor.
 """
 from __future__ import annotations
 
@@ -15,29 +15,12 @@ from typing import Any
 
 import torch
 
-from ..._snapshots import REPLICATED, PartReader, PartWriter
+from ..._snapshots import PartReader
 from .shards import wrap_shard
-from .tensors import ADDRESSABLE, device_type, is_addressable, is_dtensor, is_strided, span_of
+from .tensors import ADDRESSABLE, is_dtensor, is_strided
 
 _MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
 _SIZES = struct.Struct("<QQ")
-
-
-def write_state(part: PartWriter, state: Any,
-                write_memory: Callable[[list[tuple[int, int]]], None] | None = None) -> None:
-    """Writes `state` into the part. Call it only once for each part.
-
-    Equal states give equal bytes in the replicated part, which nodes compare. If given, `write_memory` appends the
-    tensors' memory in place of the part's method."""
-    with torch.no_grad():
-        try:
-            pickler = _Pickler(state, without_memo=part._part == REPLICATED)
-        except (ValueError, RecursionError):  # the state refers to itself
-            pickler = _Pickler(state, without_memo=False)
-    layout, memory = _layout(pickler.tensors)
-    table = _Pickler(layout, without_memo=True).data
-    part.write(_SIZES.pack(len(table), len(pickler.data)) + table + pickler.data)
-    (write_memory or part.write_memory)(memory)
 
 
 def read_state(part: PartReader, device: torch.device | None = None,
@@ -119,42 +102,3 @@ class _Pickler(pickle.Pickler):
         if is_dtensor(value):
             return _dtensor, (value.to_local(), value.device_mesh, value.placements, tuple(value.shape), value.stride())
         return NotImplemented
-
-
-def _layout(tensors: list[torch.Tensor]) -> tuple[Any, list[tuple[int, int]]]:
-    """Blocks of memory and the tensors' places in them, and the blocks' addresses. Overlapping tensors share a block.
-
-    A tensor that cannot be copied from where it lies is replaced in the list, which keeps its copy alive."""
-    extents = []
-    for number, tensor in enumerate(tensors):
-        kind = (str(tensor.dtype).partition(".")[2], device_type(tensor.device))
-        span = span_of(tensor)
-        if span > tensor.numel() or not is_addressable(tensor):
-            copy = tensor.detach().resolve_conj().resolve_neg().contiguous()
-            copy = copy if kind[1] in ADDRESSABLE else copy.cpu()
-            tensor = tensors[number] = copy.requires_grad_(tensor.requires_grad)
-            span = tensor.numel()
-        extents.append((kind, tensor.data_ptr(), span * tensor.element_size(), number))
-
-    block_of: dict[int, list[Any]] = {}
-    block: list[Any] = [None, 0, 0]  # kind, start, end
-    for kind, start, size, number in sorted(extents):
-        if size and kind == block[0] and start < block[2]:
-            block[2] = max(block[2], start + size)
-        elif size:
-            block = [kind, start, start + size]
-        block_of[number] = block if size else [kind, start, start]
-
-    # Addresses differ between nodes, so blocks go by size and then by the order of the state. This also puts the large
-    # blocks, which may be copied later, next to each other.
-    distinct = {id(block_of[number]): block_of[number] for number in range(len(tensors))}
-    blocks = sorted(distinct.values(), key=lambda one: one[2] - one[1])
-    numbers = {id(one): number for number, one in enumerate(blocks)}
-    shapes: list[Any] = [None] * len(blocks)
-    views = []
-    for number, tensor in enumerate(tensors):
-        kind, start, end = block = block_of[number]
-        shapes[numbers[id(block)]] = (*kind, (end - start) // tensor.element_size())
-        offset = (tensor.data_ptr() - start) // tensor.element_size()
-        views.append((numbers[id(block)], offset, tuple(tensor.shape), tensor.stride(), tensor.requires_grad))
-    return (shapes, views), [(start, end - start) for _, start, end in blocks if end > start]

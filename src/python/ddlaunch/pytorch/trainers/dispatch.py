@@ -49,8 +49,6 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
             decline(str(reason), is_required=options is not None)
         if call is None:
             return plain(trainer, *args, **kwargs)
-        if callable(call):
-            return call(trainer, args, kwargs, options or {"directory": None, "identity": None})
         with contextlib.closing(Training(call, options)) as training:
             return call.run(training)
     finally:
@@ -67,9 +65,7 @@ def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *argument
     call, reason = None, None
     try:
         adapter = importlib.import_module(".hugging_face" if is_hugging_face else ".lightning", __package__)
-        call = getattr(adapter, "train", None) or getattr(adapter, "fit", None)
-        if hasattr(adapter, "describe"):
-            call = adapter.describe(framework, plain, trainer, *arguments)
+        call = adapter.describe(framework, plain, trainer, *arguments)
     except Unsupported as error:
         reason = str(error)
     except Exception as error:  # an unknown version may lack anything that its adapter uses
