@@ -71,6 +71,7 @@ class Averages(Callback):
     def __init__(self):
         self.count, self.late_model, self.meter = 0, None, Meter()
         self.history, self.sums = collections.deque(maxlen=4), {"bias": torch.zeros(2)}
+        self.logs = {"rewards": collections.defaultdict(lambda: [0])}
         self.aliases = lambda kept=(self.history, self.sums["bias"]): kept
         self.teachers, self.generator = [torch.nn.Linear(2, 2)], torch.Generator().manual_seed(RANK)
 
@@ -85,13 +86,14 @@ class Averages(Callback):
         for average in (self.late_model[0].bias, self.late[0]["bias"], self.sums["bias"], self.teachers[0].bias):
             average.data.lerp_(bias, 0.5)
         self.count += 1
+        self.logs["rewards"][self.count // 2].append(self.count)
         self.meter.total += RANK + 1
         self.late_meter.total += 2
         self.history.append(torch.rand((), generator=self.generator).item())
 
     def __repr__(self):
         return repr([self.count, self.late_model[0].bias, self.late, self.aliases(), self.teachers[0].bias,
-                     self.anchor, self.meter.total, self.late_meter.total])
+                     self.anchor, self.meter.total, self.late_meter.total, dict(self.logs["rewards"])])
 
 
 def test_counters_and_averages_come_back():

@@ -143,11 +143,13 @@ class Attributes(Holder):
             is_kept = 0 < sum(one.nbytes for one in arrays) <= _MAX_CONSTANT_BYTES and self._can_keep(value, arrays)
             is_compared = arrays or type(value) is float
             return _Saved(Form.CONSTANT, (first.summary, value if is_kept else None)) if is_compared else None
+        is_replaced = first.identity != id(value)
+        value = value if is_replaced else values.without_lambdas(value)
         if values.is_of_the_process(place.key, value) or not self._can_keep(value, arrays):
             return _Saved(Form.LOST)
         if value is not None:  # it may be a clock's reading at other times
             self._changed.add(place)
-        if first.identity != id(value):
+        if is_replaced:
             return _Saved(Form.VALUE, value)
         return _Saved(Form.CONTENT if first.arrays == list(map(id, arrays)) else Form.MEMBERS, value)
 

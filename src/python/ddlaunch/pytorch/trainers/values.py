@@ -90,15 +90,27 @@ def _checksum(array: Any) -> int:
     return memory_checksum(local_of(array)) if isinstance(array, torch.Tensor) else zlib.crc32(array.ravel().data)
 
 
+def without_lambdas(value: Any) -> Any:
+    """Replaces each defaultdict whose factory cannot be pickled by one without a factory, which only refill() takes."""
+    has_lambda = "<" in getattr(getattr(value, "default_factory", None), "__qualname__", "")
+    if not has_lambda and type(value) is not dict:
+        return value
+    members = {key: without_lambdas(one) for key, one in value.items()}
+    return collections.defaultdict(None, members) if has_lambda else members
+
+
 def refill(present: Any, saved: Any, with_tensors: bool) -> Any:
     """Returns `present` with the data of `saved`, or `saved` if that does not fit into it."""
     if type(present) is not type(saved):
-        return saved
+        if getattr(saved, "default_factory", dict) is None:
+            raise TypeError("the program has no defaultdict here")
+        return refill({}, saved, with_tensors) if type(saved) is dict else saved
     if is_array(saved) and with_tensors and (present.shape, present.dtype) == (saved.shape, saved.dtype):
         with torch.no_grad():
             local_of(present)[...] = local_of(saved)
     elif isinstance(saved, dict):
-        members = {key: refill(present.get(key), one, with_tensors) for key, one in saved.items()}
+        find = present.__getitem__ if getattr(present, "default_factory", None) else present.get
+        members = {key: refill(find(key), one, with_tensors) for key, one in saved.items()}
         present.clear()
         present.update(members)
     elif isinstance(saved, list):
