@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import collections
 import contextlib
+import re
 from collections.abc import Collection, Iterator
 from typing import Any, NamedTuple
 
@@ -16,6 +17,7 @@ from ..state.objects import has_state
 from . import values
 from .start import job_size
 
+_OF_DEEPSPEED = re.compile(r"ds_|applied_pre_backward|id$")  # what ZeRO-3's hooks note in each layer
 _MAX_WATCHED_ELEMENTS = 1 << 20
 _MAX_MEMBERS = 64  # a larger container is only taken as a whole
 
@@ -78,7 +80,7 @@ class Owners:
                 tables = dict.fromkeys(() if is_walked else vars(layer), vars(layer))
                 tables.update(dict.fromkeys(layer._non_persistent_buffers_set, layer._buffers))
                 for key, table in tables.items():
-                    value: Any = table.get(key)
+                    value: Any = None if _OF_DEEPSPEED.match(key) else table.get(key)
                     is_tensor = type(value) is torch.Tensor and not value.requires_grad and not has_views
                     if type(value) in (int, float) or (is_tensor and value.numel() <= _MAX_WATCHED_ELEMENTS):
                         yield Place(path, key), table
