@@ -284,6 +284,26 @@ def start_hook(change):
     Job(make).survives([6])
 
 
+def generation_engine():
+    """TRL notes the step whose weights vLLM has. A restart's engine has none of them."""
+    noted = []
+
+    class Generating(Trainer):
+        def training_step(self, *args):
+            noted.append(self._last_loaded_step)
+            self._last_loaded_step, self._buffered_inputs = self.state.global_step, torch.rand(2)
+            return super().training_step(*args)
+
+    def make():
+        noted.clear()
+        trainer = Generating(language_model(), settings(), train_dataset=ROWS)
+        trainer._last_loaded_step = -1
+        return trainer
+
+    job = Job(make)
+    expect([job.train(3), job.train(3), noted[0]], [1, 3, -1])
+
+
 def stream():
     class Rows(torch.utils.data.IterableDataset):
         def __iter__(self):

@@ -81,7 +81,7 @@ def restore_schedules(trainer: Any, kept: dict[str, Any]) -> None:
 
 
 def restore_callbacks(trainer: Any, states: dict[str, Any]) -> None:
-    """Restores them in place. Trainer itself would make new ones, and only if it is asked to."""
+    """Restores the callbacks in place. Trainer itself would make new ones, and only if it is asked to."""
     for name, callbacks in _stateful_callbacks(trainer).items():
         kept = states.get(name, [])
         for callback, state in zip(callbacks, kept[-len(callbacks):] if isinstance(kept, list) else [kept]):  # noqa: B905

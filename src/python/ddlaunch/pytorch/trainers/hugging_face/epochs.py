@@ -49,7 +49,7 @@ class Epochs:
 
     def open(self, loader: Any) -> None:
         self._loader, self._length = loader, length(loader)
-        self._total: int = self._length or self._args.max_steps * self._accumulation  # what Trainer assumes
+        self._total: int = self._length or self._args.max_steps * self._accumulation  # Trainer assumes this length
         self._sampler: Any = getattr(getattr(loader, "batch_sampler", None), "batch_sampler", None)
 
     def resume(self, step: int, told_step: int) -> None:
@@ -158,7 +158,7 @@ class Epochs:
                 "batch_size": self._batch_size, "accumulation": self._accumulation}
 
     def _steps_per_epoch(self, batches: int | None) -> int:
-        """As Trainer counts them."""
+        """Returns the number of steps that Trainer assumes for an epoch."""
         if not batches:
             return int(self._args.max_steps)
         whole, rest = divmod(batches, self._accumulation)

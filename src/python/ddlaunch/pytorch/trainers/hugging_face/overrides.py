@@ -29,7 +29,7 @@ _SIDE_EFFECTS = ("create_model_card", "push_to_hub", "_push_from_checkpoint", "l
 
 
 def owners_of(trainer: Any, name: str) -> list[Any]:
-    """The classes that define a method, after the trainer itself if the program has patched it."""
+    """Returns the classes that define a method, after the trainer itself if the program has patched it."""
     return [owner for owner in (trainer, *type(trainer).__mro__) if name in vars(owner)]
 
 
@@ -40,7 +40,7 @@ def reads_own_files(trainer: Any, is_train_called: bool) -> bool:
 
 
 def save_files(trainer: Any) -> dict[str, bytes]:
-    """What the overrides add to a checkpoint on this rank, by path."""
+    """Returns what the overrides add to a checkpoint on this rank, by path."""
     with tempfile.TemporaryDirectory(prefix="ddlaunch-snapshot-") as output, contextlib.ExitStack() as stack:
         folder = Path(output, f"checkpoint-{trainer.state.global_step}")
 
@@ -88,8 +88,8 @@ def loading_only_own_files(trainer: Any, names: tuple[str, ...]) -> Iterator[Non
     with contextlib.ExitStack() as stack:
         for name in names:
             if not all(_extends(owner, name) for owner in owners_of(trainer, name)[:-1]):
-                say(f"{type(trainer).__name__}.{name}() replaces Trainer's method and is not called for a snapshot, "
-                    "which has the weights, the optimiser and the trainer's attributes")
+                say(f"{type(trainer).__name__}.{name}() replaces Trainer's method and is not called for a snapshot; "
+                    "the weights and the optimiser come back without it")
             if hasattr(trainer, name):
                 _leave_out(stack, trainer, name, _nothing)
                 stack.enter_context(replaced(trainer, name, _tolerant(trainer, name)))
@@ -120,7 +120,7 @@ def _tolerant(trainer: Any, name: str) -> Callable[..., None]:
             method(*args, **kwargs)
         except Exception as error:
             warn_once(f"{type(trainer).__name__}.{name}() raises {type(error).__name__} without the files of weights "
-                      "and optimiser; of what it keeps, only the trainer's attributes come back from a snapshot")
+                      "and optimiser; what else it keeps may not come back from a snapshot")
 
     return call
 

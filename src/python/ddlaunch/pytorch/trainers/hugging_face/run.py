@@ -115,7 +115,7 @@ class Run:
             self._attach()
 
     def _outline(self) -> Any:
-        """Changes when a callback writes to the weights, or replaces the optimizer or one of its rates."""
+        """The result changes when a callback writes to the weights, or replaces the optimizer or one of its rates."""
         optimizer = self._trainer.optimizer
         return id(optimizer), learning_rates([optimizer]), [one._version for one in self._trainer.model.parameters()]
 
@@ -177,6 +177,8 @@ class Run:
         self._training.complete_resume()
         if self._training.has_snapshot or self._training.checkpoint:
             self._restore_callbacks()  # they have seen this epoch begin twice
+        if self._training.has_snapshot and hasattr(self._trainer, "_last_loaded_step"):
+            self._trainer._last_loaded_step = -1  # TRL must send the weights to its new vLLM engine
 
     def _offer(self, inputs: Any, capture_position: Callable[[], dict[str, Any]]) -> None:
         def collect() -> dict[str, Any]:
