@@ -104,7 +104,7 @@ class Checkpoints:
 
 
 def _view_of(value: Any) -> Any:
-    """Is the same for a tensor and for its detached form."""
+    """The result is the same for a tensor and for its detached form."""
     if type(value) not in PLAIN_TYPES or not is_strided(value):
         return id(value)
     return value.device, value.data_ptr(), value.dtype, value.shape, value.stride()

@@ -1,0 +1,108 @@
+"""Keeps the position in Lightning's training loader, and the state of its validation loaders."""
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ...data.persistent import PersistentWorkers
+from ...data.trainer_epoch import Epoch, moved
+from ..training import Training, length
+
+
+class Data:
+    """Follows the epochs through a stand-in for the loader, which only Lightning's fetcher sees."""
+
+    def __init__(self, trainer: Any, training: Training) -> None:
+        self._trainer, self._training, self._kept = trainer, training, training.values
+        self._epoch: Any = None
+        self.batches: int | None = None  # the length of the loader
+        self.is_resuming = bool(training.has_snapshot or training.checkpoint)  # the first batch clears it
+
+    def position(self) -> Any:
+        """Returns the position before the present batch, or None if the loader cannot go back to it."""
+        return self._epoch.position_before(self._unused)
+
+    def collect(self) -> dict[str, Any]:
+        loop, validation = self._trainer.fit_loop, self._trainer.fit_loop.epoch_loop.val_loop
+        return {"epoch": self._trainer.current_epoch, "batches": self.batches,
+                "validation": [one.state_dict() for one in _validation_workers(validation)],
+                "reloads": (loop._last_train_dl_reload_epoch, validation._last_val_dl_reload_epoch)}
+
+    def close(self) -> None:
+        self._epoch = None  # it would keep the loader's workers alive
+        if (combined := self._trainer.fit_loop._combined_loader) is not None:
+            combined.flattened = list(map(_unwrapped, combined.flattened))
+
+    def resume_validation(self) -> None:
+        """Starts the persistent workers that had drawn their seed, and keeps the epochs in which loaders are remade."""
+        trainer, loop = self._trainer, self._trainer.fit_loop.epoch_loop.val_loop
+        if states := self._kept.get("validation"):
+            trainer.validating = True
+            loop.setup_data()
+            trainer.training = True
+            for workers, state in zip(_validation_workers(loop), states):  # noqa: B905
+                is_resized = self._training.old_world_size != trainer.world_size
+                (workers.load_resized if is_resized else workers.load_state_dict)(state)
+        if reloads := self._kept.get("reloads"):
+            trainer.fit_loop._last_train_dl_reload_epoch, loop._last_val_dl_reload_epoch = reloads
+
+    def process_dataloader(self, plain: Callable[[Any], Any], loader: Any) -> Any:
+        loader = plain(_unwrapped(loader))  # the program's own CombinedLoader keeps an earlier stand-in
+        return _Loader(loader, self._iterate) if self._trainer.training else loader
+
+    def _iterate(self, loader: Any) -> Iterator[Any]:
+        combined = self._trainer.fit_loop._combined_loader
+        stand_ins = combined.flattened
+        # trainer.train_dataloader becomes the program's own again, so that its passes are not taken for epochs.
+        combined.flattened = list(map(_unwrapped, stand_ins))
+        if len(stand_ins) > 1 or not self._training.is_active:
+            return iter(loader)
+        combined._flattened = stand_ins
+        is_stateful = hasattr(loader, "state_dict") and hasattr(loader, "load_state_dict")
+        self._epoch, self.batches = Epoch(loader, 2, is_stateful), length(loader)
+        has_end = self.batches is not None or isinstance(self._trainer.limit_train_batches, int)
+        self._unused = 1 if has_end else 2  # otherwise Lightning fetches one batch ahead
+        if self._kept.get("position") or (self.is_resuming and self._unused == 1 and not is_stateful):
+            return self._resumed()
+        self._epoch.begin(iter(loader))
+        return iter(self._epoch)
+
+    def _resumed(self) -> Iterator[Any]:
+        """This is a generator, since Lightning asks for the iterator before it has told the sampler the epoch."""
+        trainer = self._trainer
+        position: Any = self._kept.get("position")
+        batch = trainer.fit_loop.epoch_loop.batch_progress.current.ready if self._unused == 1 else position["batch"]
+        if position and position["loader"] is not None and self._training.old_world_size != trainer.world_size:
+            position, batch = None, 0  # another rank's state would give wrong data
+        is_first_epoch = self._kept.get("epoch", trainer.current_epoch) == 0
+        self._epoch.resume_at(moved(position, batch), is_first_epoch)
+        yield from self._epoch
+
+
+class _Loader:
+    """Stands for the training's loader in every way but iteration."""
+
+    def __init__(self, loader: Any, iterate: Callable[[Any], Iterator[Any]]) -> None:
+        vars(self).update(_loader=loader, _iterate=iterate)
+        vars(self).update({name: getattr(loader, name) for name in ("state_dict", "load_state_dict")
+                           if hasattr(loader, name)})  # a protocol is checked without __getattr__
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._loader, name)
+
+    def __setattr__(self, name: str, value: Any) -> None:
+        setattr(self._loader, name, value)
+
+    def __len__(self) -> int:
+        return len(self._loader)
+
+    def __iter__(self) -> Iterator[Any]:
+        return self._iterate(self._loader)  # type: ignore[no-any-return]
+
+
+def _unwrapped(loader: Any) -> Any:
+    return loader._loader if type(loader) is _Loader else loader
+
+
+def _validation_workers(loop: Any) -> list[PersistentWorkers]:
+    return [PersistentWorkers(one) for one in getattr(loop._combined_loader, "flattened", ())]

@@ -1,0 +1,141 @@
+"""Saves and loads the state of a Lightning training, apart from its data.
+
+To resume, Lightning loads the snapshot's checkpoint, and announces the epoch again. Before the first batch the state is
+loaded once more, which undoes what the hooks have done twice.
+"""
+from __future__ import annotations
+
+import copy
+from collections.abc import Callable
+from typing import Any
+
+from torch.nn.utils import prune
+
+from ...data import random_state
+from ...state.holder import is_a
+from ..training import Training
+from .checkpoint import Checkpoints
+
+
+class State:
+    """A resume calls load_checkpoint(), attach_and_load(), resume_loop(), load_again() and end_resume()."""
+
+    def __init__(self, trainer: Any, training: Training, checkpoints: Checkpoints) -> None:
+        self._trainer, self._training, self._checkpoints, self._kept = trainer, training, checkpoints, training.values
+        self._optimizers: list[Any] | None = None  # the training is attached to these
+
+    def collect(self) -> dict[str, Any]:
+        trainer, module, loop = self._trainer, self._trainer.lightning_module, self._trainer.fit_loop
+        self._checkpoints.shards.clear()
+        with random_state.preserved():
+            state: dict[str, Any] = {"checkpoint": self._checkpoints.dump(), "metrics": dict(trainer.callback_metrics)}
+        # One optimiser's step may come while another one accumulates gradients.
+        state["gradients"] = [one.grad for one in module.parameters() if len(trainer.optimizers) > 1]
+        state["logged"] = {key: one for key, one in loop.epoch_loop._results.items() if _is_sum_of_epoch(one)}
+        state["torchmetrics"] = {name: {key: getattr(metric, key, 0) for key in (*metric._defaults, "_update_count")}
+                                 for name, metric in _torchmetrics(module).items()}
+        return {"packed": self._checkpoints.pack(state), "should_stop": trainer.should_stop, "masks": _masks(module)}
+
+    def attach(self) -> None:
+        """Does nothing, except at first and after the program has replaced its optimizers."""
+        trainer = self._trainer
+        if self._optimizers != list(trainer.optimizers):
+            self._optimizers = list(trainer.optimizers)
+            objects = {"model": trainer.strategy.model, "optimizers": tuple(self._optimizers),
+                       "shards": self._checkpoints.shards}
+            owners = [trainer, trainer.strategy, trainer.lightning_module, trainer.datamodule, *trainer.callbacks]
+            self._training.attach(objects, owners)
+
+    def load_checkpoint(self, *_: Any, **__: Any) -> Any:
+        kept = self._kept
+        self._trainer._checkpoint_connector._ckpt_path = self._training.checkpoint  # hooks may open trainer.ckpt_path
+        if self._checkpoints.is_sharded:  # only these strategies have wrapped the model by now
+            self.attach_and_load()
+        if self._training.is_of_release_0_3:
+            old = self._training.old_state
+            kept["checkpoint"].update(state_dict=copy.copy(old["model"]), optimizer_states=old["optimizers"])
+        else:
+            kept.update(self._checkpoints.unpack(*kept.pop("packed")))
+        checkpoint = kept.pop("checkpoint")
+        if not kept["has_ended"]:
+            _rewind(checkpoint["loops"]["fit_loop"])
+        kept["callbacks"] = checkpoint["callbacks"]  # Lightning gives the callbacks copies
+        kept["lr_schedulers"], kept["loops"] = copy.deepcopy((checkpoint["lr_schedulers"], checkpoint["loops"]))
+        return checkpoint
+
+    def attach_and_load(self) -> None:
+        if self._optimizers is not None:
+            return
+        for name in self._kept.get("masks", ()):
+            path, _, mask = name.rpartition(".")
+            if not hasattr(layer := self._trainer.lightning_module.get_submodule(path), mask):
+                prune.identity(layer, mask[:-len("_mask")])
+        self.attach()
+        self._training.load()
+
+    def resume_loop(self, begin: Callable[[], None], batches: Any) -> None:
+        """Sets the loop's counters, and ends its restart, in which each version repeats or leaves out other work."""
+        loop = self._trainer.fit_loop
+        loop.load_state_dict(self._kept.pop("loops")["fit_loop"])
+        if self._kept.get("batches") not in (None, batches):
+            # The global batch size has changed. The same share of the epoch is done.
+            progress, accumulation = loop.epoch_loop.batch_progress.current, self._trainer.accumulate_grad_batches
+            done = progress.ready * batches // self._kept["batches"] // accumulation * accumulation
+            progress.ready = progress.started = progress.processed = progress.completed = done
+        begin()
+        loop.epoch_progress.increment_started()
+        if loop.epoch_loop.batch_progress.current.ready:  # an epoch's first batch would reset the sums of log()
+            self._trainer._logger_connector._first_loop_iter = False
+        for one in (loop, loop.epoch_loop, loop.epoch_loop.val_loop):
+            one._restarting = False
+            if hasattr(one, "on_iteration_done"):  # from version 2.5
+                one.on_iteration_done()
+
+    def load_again(self, module: Any) -> None:
+        trainer, kept = self._trainer, self._kept
+        for callback in trainer.callbacks:
+            if callback.state_key in kept["callbacks"]:
+                callback.load_state_dict(kept["callbacks"][callback.state_key])
+        self._training.load()
+        loaded = () if self._checkpoints.is_sharded else module.state_dict()
+        kept["buffers"] = {name: one.to("cpu", copy=True) for name, one in module.named_buffers() if name in loaded}
+        for config, state in zip(trainer.lr_scheduler_configs, kept["lr_schedulers"]):  # noqa: B905 (needs Python 3.10)
+            config.scheduler.load_state_dict(state)
+        for parameter, gradient in zip(module.parameters(), kept.get("gradients", ())):  # noqa: B905
+            parameter.grad = gradient
+        for name, metric in _torchmetrics(module).items():
+            vars(metric).update(kept.get("torchmetrics", {}).get(name, {}))
+        if self._training.old_world_size == trainer.world_size:  # a logged value knows whether it is reduced
+            trainer._results.update(kept.get("logged", {}))
+        trainer.should_stop |= kept.get("should_stop", False)
+
+    def end_resume(self, module: Any) -> None:
+        for name, buffer in self._kept.get("buffers", {}).items():  # the hooks of the batch's transfer have run twice
+            module.get_buffer(name).data = buffer.to(module.get_buffer(name).device)
+        self._kept.clear()
+        self._checkpoints.shards.clear()
+
+
+def _rewind(loop: dict[str, Any]) -> None:
+    """Moves the counters to the end of the batch before, in an epoch whose start is to be announced again."""
+    for span in ("total", "current"):
+        loop["epoch_loop.batch_progress"][span]["ready"] -= 1
+        epochs = loop["epoch_progress"][span]
+        epochs.update(ready=epochs["processed"] + 1, started=epochs["processed"], completed=epochs["processed"])
+    loop["epoch_loop.batch_progress"]["is_last_batch"] = False
+
+
+def _torchmetrics(module: Any) -> dict[str, Any]:
+    """These modules leave their sums out of state_dict()."""
+    return {name: one for name, one in module.named_modules() if is_a(one, "torchmetrics", "Metric")}
+
+
+def _is_sum_of_epoch(logged: Any) -> bool:
+    """A value that is reduced over a process group of the program's cannot be pickled."""
+    return bool(logged.is_tensor and logged.meta.on_epoch and logged.meta.sync.group is None)
+
+
+def _masks(module: Any) -> list[str]:
+    """Names the buffers that pruning has added to the model, and that a new process lacks."""
+    pruned = {name[:-len("_orig")] for name, _ in module.named_parameters() if name.endswith("_orig")}
+    return [name for name, _ in module.named_buffers() if name[:-len("_mask")] in pruned]
