@@ -31,6 +31,7 @@ def arguments(sharding, precision="fp32", **settings):
         return {**keywords, "deepspeed": deepspeed_config(number, settings)}
     if settings.get("cpu_offload"):
         torch.Tensor.pin_memory = lambda tensor, *_, **__: tensor  # pinning needs a GPU's driver
+        torch.cpu.Stream.synchronize = lambda _: None  # FSDP1 waits for its gradients' copy to the host
     return {**keywords, "fsdp": "full_shard auto_wrap",
             "fsdp_config": {"version": number, "sync_module_states": False, **settings}}
 
