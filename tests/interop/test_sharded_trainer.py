@@ -30,13 +30,16 @@ CASES = {
                      "zero3-bf16-offload_optimizer-offload_param", "zero3-bf16-offload_optimizer-offload_param-lora",
                      "zero3-fp16-subgroups-tied-configured-accumulated", "zero2-bf16-pretrained-lora",
                      "zero3-bf16-pretrained-lora"],
+    "earliest": ["fsdp1-bf16", "zero2-fp16", "zero2-bf16-reference", "zero3-bf16-reference",
+                 "zero3-fp16-offload_optimizer", "zero3-bf16-pretrained-lora"],
 }
 
 
 @pytest.mark.tier("release")
 @pytest.mark.parametrize("group", CASES)
-def test_each_set_up_overlaps_its_copy_and_resumes_exactly(run, ddlaunch, finetuning_python, group):
-    env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": finetuning_python, "TRAINING_STEPS": "5",
+def test_each_set_up_overlaps_its_copy_and_resumes_exactly(run, ddlaunch, request, group):
+    python = request.getfixturevalue("earliest_python" if group == "earliest" else "finetuning_python")
+    env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": python, "TRAINING_STEPS": "5",
            "OMP_NUM_THREADS": "1", "GLOO_SOCKET_IFNAME": "lo", "HF_HUB_OFFLINE": "1",
            "DDL_PRELOAD": "transformers.trainer,peft"}
     job = run(agent(ddlaunch, [SCRIPT, *CASES[group]], "--max-restarts=1", workers_here=RANKS), env=env).expect(0, 400)

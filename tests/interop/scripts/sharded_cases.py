@@ -70,7 +70,7 @@ class Steps(transformers.TrainerCallback):
         optimizer = self.trainer.optimizer.optimizer
         scaler = getattr(optimizer, "torch_autocast_gradscaler", None)
         scales = [getattr(optimizer, "cur_scale", None), scaler and scaler.state_dict()]
-        self.digests[state.global_step] = step_log.digest([*shards_of(model), *scales])
+        self.digests[state.global_step] = step_log.digest([*map(shard_of, model.parameters()), *scales])
         if self.trainer.ref_model is not None:
             shrink(self.trainer.ref_model)
         if state.global_step == self.break_step:
@@ -79,8 +79,11 @@ class Steps(transformers.TrainerCallback):
         Steps.bytes_later = 0
 
 
-def shards_of(model):
-    return [getattr(one, "ds_tensor", one) for one in model.parameters()]
+def shard_of(parameter):
+    """Without ZeRO-3's padding, which older releases leave uninitialised."""
+    if not hasattr(parameter, "ds_tensor"):
+        return parameter
+    return parameter.ds_tensor[:parameter.ds_numel - step_log.RANK * len(parameter.ds_tensor)]
 
 
 def shrink(engine):
