@@ -11,7 +11,7 @@ from ..._lines import warn_once
 from ..._pieces import Misfit
 from .holder import LAYOUT, Holder, InPlace, Section, Unsupported
 from .model import state_with_parameters
-from .tensors import get_modes, set_modes
+from .tensors import set_modes
 
 _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
 _UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers": "mixture of experts",
@@ -51,7 +51,8 @@ class Engine(Holder):
                 "optimizer": self._capture_optimizer() if self.is_trained else None,
                 "scheduler": engine.lr_scheduler and engine.lr_scheduler.state_dict(),
                 "scaler": scaler and scaler.state_dict(),
-                "counters": {key: getattr(engine, key) for key in _COUNTERS}, "training": get_modes(engine)[0],
+                "counters": {key: getattr(engine, key) for key in _COUNTERS},
+                "training": [one.training for one in engine.modules()],
                 LAYOUT: (int(engine.zero_optimization_stage()), self._shapes)}
 
     def steady_tensors(self) -> dict[str, Any]:

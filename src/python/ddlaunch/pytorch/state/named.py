@@ -1,10 +1,12 @@
 """Takes snapshots of a program's named objects, and loads them at any world size."""
 from __future__ import annotations
 
+import contextlib
 import functools
+import gc
 import os
 import weakref
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from typing import Any
 
 import torch
@@ -33,6 +35,18 @@ from .unpickling import Permits
 from .writer import Rules, StateWriter
 
 _world_sizes: set[int] = set()  # the world sizes at which this process has trained
+
+
+@contextlib.contextmanager
+def _without_garbage_collection() -> Iterator[None]:
+    """A snapshot makes several short-lived objects for each tensor. They would set off searches of the whole heap."""
+    was_enabled = gc.isenabled()
+    gc.disable()
+    try:
+        yield
+    finally:
+        if was_enabled:
+            gc.enable()
 
 
 class NamedState:
@@ -118,6 +132,7 @@ class NamedState:
         """Waits for the last snapshot's background copy. Call it before each Snapshots.due()."""
         self._overlap.settle()
 
+    @_without_garbage_collection()
     def take(self, step: int, own: Callable[[], dict[str, Any]] = dict, at_once: bool = False) -> None:
         """Takes a snapshot, with the further values that `own` returns. If that raises, the snapshot fails.
 

@@ -3,7 +3,7 @@ from __future__ import annotations
 
 import functools
 import sys
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import torch
@@ -14,7 +14,16 @@ PLAIN_TYPES = (torch.Tensor, torch.nn.Parameter)
 
 def get_modes(model: torch.nn.Module) -> tuple[list[bool], list[bool]]:
     """Which modules train and which parameters do. state_dict() has neither."""
-    return [one.training for one in model.modules()], [one.requires_grad for one in model.parameters()]
+    modules = list(model.modules())
+    return [one.training for one in modules], [one.requires_grad for one in _parameters_in(model, modules)]
+
+
+def _parameters_in(model: torch.nn.Module, modules: list[torch.nn.Module]) -> Iterable[Any]:
+    """The same as model.parameters(), if possible without a second walk, which would also format each name."""
+    for name in ("parameters", "named_parameters"):
+        if getattr(getattr(model, name), "__func__", None) is not getattr(torch.nn.Module, name):
+            return list(model.parameters())
+    return {id(one): one for module in modules for one in module._parameters.values() if one is not None}.values()
 
 
 def set_modes(model: torch.nn.Module, training: list[bool], requires_grad: list[bool]) -> None:
@@ -39,7 +48,8 @@ def is_strided(tensor: torch.Tensor) -> bool:
 
 def is_addressable(tensor: torch.Tensor) -> bool:
     """Whether the library can read the tensor's values from its memory."""
-    return device_type(tensor.device) in ADDRESSABLE and not (tensor.is_conj() or tensor.is_neg())
+    is_reachable = tensor.is_cpu or (tensor.is_cuda and "cuda" in ADDRESSABLE)
+    return is_reachable and not (tensor.is_conj() or tensor.is_neg())
 
 
 @functools.lru_cache
