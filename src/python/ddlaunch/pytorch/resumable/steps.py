@@ -4,7 +4,8 @@ from __future__ import annotations
 import weakref
 from typing import Any
 
-from ..training.optimizer_watch import parameters_of, unwrapped
+from ..state.optimizer import unwrapped
+from ..training.optimizer_watch import parameters_of
 from ..training.session import Session
 
 
@@ -12,7 +13,7 @@ class _OptimizerSteps:
     def __init__(self, optimizer: Any) -> None:
         self._optimizer, self._steps = optimizer, 0
         self._gradient: Any = None  # a weak reference to the first gradient of the last step
-        self.hook = unwrapped(optimizer).register_step_post_hook(self._on_step)
+        self.hook = unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step)
 
     def poll(self) -> tuple[int, bool]:
         """The steps since the last call, and whether gradients wait for the next step."""

@@ -3,24 +3,21 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-import sys
 from collections.abc import Collection
 from typing import Any
 
 import torch
 
+from ..data.loader import is_a
 from .unpickling import Permits
+
+__all__ = ["LAYOUT", "FirstTensor", "Holder", "InPlace", "Section", "Unsupported", "is_a"]
 
 LAYOUT = "(layout)"  # the key of an entry without tensors that says how the others are arranged
 
 
 class Unsupported(TypeError):
     """Snapshots cannot hold this object."""
-
-
-def is_a(value: Any, module: str, name: str) -> bool:
-    """As isinstance(), without importing the module."""
-    return isinstance(value, getattr(sys.modules.get(module), name, ()))
 
 
 class InPlace(enum.Enum):

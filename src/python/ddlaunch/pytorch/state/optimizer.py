@@ -12,11 +12,19 @@ from .holder import LAYOUT, Holder, InPlace, Section, is_a
 from .model import Model
 
 
-def unwrapped(optimizer: Any) -> Any:
-    """The wrappers of Accelerate and Fabric have no state of their own, but subclasses of Accelerate's may."""
+def unwrapped(optimizer: Any, *attributes: str) -> Any:
+    """The optimizer inside the wrappers of Accelerate and Fabric, which have no state of their own.
+
+    Other wrappers may have state, such as subclasses of Accelerate's. They are passed only if they hold an optimizer in
+    one of the `attributes`: ZeroRedundancyOptimizer has it in "optim", and most others in "optimizer"."""
     is_of_fabric = any(kind.__name__ == "_FabricOptimizer" for kind in type(optimizer).__mro__)
-    is_wrapper = is_of_fabric or type(optimizer).__module__ == "accelerate.optimizer"
-    return unwrapped(optimizer.optimizer) if is_wrapper else optimizer
+    if is_of_fabric or type(optimizer).__module__ == "accelerate.optimizer":
+        return unwrapped(optimizer.optimizer, *attributes)
+    for name in attributes:
+        inner = getattr(optimizer, name, None)
+        if isinstance(inner, torch.optim.Optimizer) and inner is not optimizer:
+            return unwrapped(inner, *attributes)
+    return optimizer
 
 
 class Optimizer(Holder):

@@ -26,6 +26,7 @@ import torch
 from ..._library import Error
 from ..._snapshots import PartWriter, Snapshots, SnapshotWriter
 from .guard import StateGuard
+from .optimizer import unwrapped
 from .tensors import PLAIN_TYPES, fills_its_memory, local_of
 
 _MIN_BYTES = 64 * 1024  # checking a smaller tensor costs more than copying it
@@ -75,9 +76,10 @@ class Overlap:
 
         `named_weights` lists the parameters, or the shards and master copies that snapshots hold in their place."""
         self._named_weights = named_weights
-        for optimizer in map(_innermost, optimizers):
+        for optimizer in optimizers:
+            innermost = unwrapped(optimizer, "optimizer", "optim")
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
-                self._hooks.append(optimizer.register_step_pre_hook(self._before_step))
+                self._hooks.append(innermost.register_step_pre_hook(self._before_step))
 
     @contextlib.contextmanager
     def taking(self, step: int, at_once: bool = False) -> Iterator[SnapshotWriter]:
@@ -205,15 +207,6 @@ class Overlap:
         return f"the optimiser's `{key[1]}` of {parameter}" if key[1] else parameter
 
 
-def _innermost(optimizer: Any) -> Any:
-    """The optimiser inside wrappers such as Accelerate's and ZeroRedundancyOptimizer."""
-    for name in ("optimizer", "optim"):
-        inner = getattr(optimizer, name, None)
-        if isinstance(inner, torch.optim.Optimizer) and inner is not optimizer:
-            return _innermost(inner)
-    return optimizer
-
-
 def is_capturing_a_graph() -> bool:
     return bool(torch.cuda.is_initialized() and torch.cuda.is_current_stream_capturing())
 
@@ -239,7 +232,7 @@ def _sums_of(watched: list[_Watched]) -> list[int]:
 def _sum_of_words(tensor: torch.Tensor) -> torch.Tensor:
     """A short last word is filled with zeros, as in the library. Flat shards have any length."""
     flat, per_word = tensor.as_strided((tensor.numel(),), (1,)), max(1, _WORD_BYTES // tensor.element_size())
-    rest = len(flat) % per_word
+    rest = flat.numel() % per_word
     if not rest:
         return flat.view(torch.int64).sum()
     last = flat.new_zeros(per_word)

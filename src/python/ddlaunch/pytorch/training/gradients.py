@@ -6,8 +6,9 @@ import weakref
 from typing import Any
 
 from ..._lines import warn_once
+from ..state.optimizer import unwrapped
 from ..state.tensors import local_of
-from .optimizer_watch import is_compiling, parameters_of, unwrapped
+from .optimizer_watch import is_compiling, parameters_of
 
 MAX_WAIT = 128  # steps
 
@@ -17,7 +18,7 @@ class _Gradients:
 
     def __init__(self, optimizer: Any) -> None:
         self.optimizer = optimizer
-        self.hook = unwrapped(optimizer).register_step_post_hook(self._on_step)
+        self.hook = unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step)
         self.idle_steps = 0  # the training's steps since the optimizer's last one
         self.are_discarded = False  # whether the program dropped the accumulated gradients before its last step
         self._has_stepped = False

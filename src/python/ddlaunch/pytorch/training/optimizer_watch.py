@@ -7,6 +7,7 @@ from typing import Any
 
 import torch
 
+from ..state.optimizer import unwrapped
 from ..state.overlap import is_capturing_a_graph
 from ..state.tensors import is_dtensor
 
@@ -25,12 +26,6 @@ def steps_made(optimizer: Any) -> int:
     return 0 if isinstance(count, torch.Tensor) and count.numel() != 1 else int(count)
 
 
-def unwrapped(optimizer: Any) -> Any:
-    """The optimizer that calls the hooks, inside a wrapper such as Accelerate's or Fabric's."""
-    inner = getattr(optimizer, "optimizer", None)
-    return inner if isinstance(inner, torch.optim.Optimizer) else optimizer
-
-
 class OptimizerWatch:
     """Calls `after_step` after each step of an optimizer that runs as Python code. DeepSpeed's engines only count."""
 
@@ -41,7 +36,7 @@ class OptimizerWatch:
         self._hooks = []
         for optimizer in self.optimizers:
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
-                self._hooks.append(unwrapped(optimizer).register_step_post_hook(self._on_step))
+                self._hooks.append(unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step))
         # Whether steps may be replayed as a CUDA graph, which may have been captured before the hooks were there.
         self._may_be_replayed = any(group.get("capturable") for one in self.optimizers for group in one.param_groups)
         self._has_ever_stepped = False
