@@ -10,7 +10,7 @@ import projection
 from goodput_storage import BYTES_PER_SECOND
 from measuring import chart, finish, median, number
 
-OURS, UNCHANGED = "ddlaunch", "ddlaunch without the two lines"
+OURS, UNCHANGED = "ddlaunch", "ddlaunch without --snapshots"
 SEED, SECOND_SEED = 1, 7
 OURS_AGAIN = f"ddlaunch with seed {SECOND_SEED}"
 WITH_SNAPSHOTS = OURS, OURS_AGAIN
@@ -21,7 +21,7 @@ undisturbed step. Hugging Face's Trainer runs on three hosts and a spare, with {
 and optimiser state in each rank. The hosts share storage that moves {MB_PER_SECOND} MB/s in all. Each job meets
 {{faults}} faults, one every {{every:g}} s, and ran once. The faults come from seed {SEED}, unless a column names
 another."""
-NOTES = ["""ddlaunch has the two lines for snapshots, with their defaults. torchrun and NVIDIA's ft_launcher have
+NOTES = ["""ddlaunch runs the unchanged script with `--snapshots`. torchrun and NVIDIA's ft_launcher have
 PyTorch's `async_save` with a reused stager. {others} NVIDIA's asynchronous and local checkpoints need CUDA, so they do
 not run here.""",
          f"""Each host sends at most {jobs.LINK_MBIT_S / 1000:g} Gbit/s. That link carries an all-reduce of
@@ -41,12 +41,12 @@ GPU would. A job's hosts are network namespaces that share the cores, so imports
 That costs the peers more, since they import at each restart. {{order}}"""]
 SIDE_BY_SIDE = """Jobs with figures about other jobs ran side by side, each with its own storage, and took turns to meet
 their faults. The delay of their restarts is an estimate from CPU times."""
-OTHERS = {UNCHANGED: "Without the two lines, ddlaunch has Trainer's own checkpoints.",
+OTHERS = {UNCHANGED: "Without `--snapshots`, ddlaunch has Trainer's own checkpoints.",
           "DLRover": "DLRover has its flash checkpoint."}
 WITHOUT_PEERS = ("The peers were not part of this run. With unlimited links, ten faults and two cores of AMD EPYC, "
                  "release 0.3.0 reached 0.88, ft_launcher 0.61 and torchrun 0.53.")
 DETAILS = ["""The step log's training time is the steps that were kept, at the job's mean length of a step with its
-saves. Without the two lines, the account has no steps and calls the training time unknown.""",
+saves. Without `--snapshots`, the account has no steps and calls the training time unknown.""",
            """A node's memory is the anonymous and shared memory of all its processes, sampled in turns. Its shared
 memory, where snapshots and flash checkpoints lie, is sampled every second."""]
 

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from goodput_faults import NODES, Kind, Step, best_interval, plain_step, save_cost
 from goodput_storage import BYTES_PER_SECOND, Storage
-from measuring import ROOT, launcher, namespaces, procfs, python_package
+from measuring import ROOT, launcher, namespaces, procfs
 
 # isort: split
 from harness.waiting import TIME_SCALE
@@ -199,9 +199,10 @@ class Job:
 
 class Ddlaunch(Job):
     TURN = 2
+    FLAGS = ()
 
     def command(self, host):
-        return ["env", f"PYTHONPATH={python_package()}", launcher(), f"--nnodes={NODES}", f"--events={host}.events",
+        return [launcher(), *self.FLAGS, f"--nnodes={NODES}", f"--events={host}.events",
                 f"--rdzv-endpoint={','.join(WORKING_HOSTS)}", *COMMON, *self.program()]
 
     def status(self):
@@ -216,7 +217,7 @@ class Ddlaunch(Job):
 
 
 class DdlaunchWithSnapshots(Ddlaunch):
-    SCRIPT = "snapshots.py"
+    FLAGS = ("--snapshots",)
     FIRST_SAVE_STEPS = round(30 * 60 / STEP_SECONDS)
 
     def choose_interval(self, between_faults):
