@@ -46,7 +46,8 @@ wire::ProgressPage& detail::open_page() noexcept {
     wire::ProgressPage* nobody_yet = nullptr;
     try {
         const ddlaunch::World world = ddlaunch::World::from_environment();
-        AgentLink* const agent = world.launched ? AgentLink::of_process() : nullptr;
+        const bool may_have_agent = world.launched || world.source == ddlaunch::WorldSource::kDdlaunch;
+        AgentLink* const agent = may_have_agent ? AgentLink::of_process() : nullptr;
         if (agent != nullptr) {
             agent->introduce(world);
         }

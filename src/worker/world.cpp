@@ -19,20 +19,34 @@ void take_agent_record(World& world) {
     world.store_is_served = variable("TORCHELASTIC_USE_AGENT_STORE") == "True";
 }
 
-World from_agent() {
+// The variables that DeepSpeed's launcher names differently from torchrun.
+struct NodeVariables {
+    const char* workers = "LOCAL_WORLD_SIZE";
+    const char* node = "GROUP_RANK";
+    const char* nodes = "GROUP_WORLD_SIZE";
+};
+
+World from_agent(const NodeVariables& names = {}) {
     constexpr const char* kAdvice = "start the program with ddlaunch or torchrun, or unset them all";
-    need_all({"RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE", "GROUP_RANK", "MASTER_ADDR", "MASTER_PORT"},
-             kAdvice);
+    need_all({"RANK", "WORLD_SIZE", "LOCAL_RANK", names.workers, names.node, "MASTER_ADDR", "MASTER_PORT"}, kAdvice);
     World world;
-    take_ranks({"RANK", "WORLD_SIZE", "LOCAL_RANK", "LOCAL_WORLD_SIZE"}, world);
+    take_ranks({"RANK", "WORLD_SIZE", "LOCAL_RANK", names.workers}, world);
     world.source = variable("DDLAUNCH_GENERATION") ? WorldSource::kDdlaunch : WorldSource::kTorchrun;
-    world.node = static_cast<int>(number("GROUP_RANK", 0, INT32_MAX));
-    world.nodes = static_cast<int>(number_or("GROUP_WORLD_SIZE", 0, 0, INT32_MAX));
+    world.node = static_cast<int>(number(names.node, 0, INT32_MAX));
+    world.nodes = static_cast<int>(number_or(names.nodes, 0, 0, INT32_MAX));
     if (world.nodes > 0) {
-        world.node = below("GROUP_RANK", "GROUP_WORLD_SIZE", world.nodes);
+        world.node = below(names.node, names.nodes, world.nodes);
     }
     take_agent_record(world);
     static_cast<void>(take_master(world, kAdvice));
+    return world;
+}
+
+// The only process of Accelerate's line has an agent, but neither a rank's variables nor a master.
+World of_lone_worker() {
+    World world;
+    world.source = WorldSource::kDdlaunch;
+    take_agent_record(world);
     return world;
 }
 
@@ -68,7 +82,16 @@ const char* version() noexcept {
 }
 
 World World::from_environment() {
-    if (any_of({"LOCAL_WORLD_SIZE", "GROUP_RANK"})) {
+    if (variable("GROUP_RANK")) {
+        return from_agent();
+    }
+    if (variable("DDLAUNCH_GENERATION") && variable("CROSS_RANK")) {
+        return from_agent({"LOCAL_SIZE", "CROSS_RANK", "CROSS_SIZE"});
+    }
+    if (variable("DDLAUNCH_LONE_WORKER") && variable("WORLD_SIZE").value_or("1") == "1") {
+        return of_lone_worker();
+    }
+    if (variable("LOCAL_WORLD_SIZE")) {  // Accelerate also sets it inside the two kinds of worker above
         return from_agent();
     }
     if (in_slurm_step()) {

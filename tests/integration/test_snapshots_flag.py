@@ -1,6 +1,4 @@
-"""How the import hook of --snapshots reaches a program, with stand-ins for the trainers.
-
-With the real ones: tests/interop/test_trainer_snapshots.py."""
+"""How the import hook of --snapshots reaches a program, with stand-ins for the trainers."""
 import shutil
 from pathlib import Path
 
@@ -36,6 +34,32 @@ def shell(run, ddlaunch, tmp_path):
 def test_each_kind_of_line_takes_the_flag(shell, loopback_port, line):
     done = shell(line, PORT=str(loopback_port))
     assert done.out == 2 * HOOKED and "snapshots" not in done.err
+
+
+RESUMES = """
+import ddlaunch, os
+os.environ["LOCAL_WORLD_SIZE"] = "1"  # as Accelerate does
+snapshots = ddlaunch.Snapshots("snapshots")
+if not (newest := snapshots.resume()):
+    snapshots.take(7, b"state")
+    snapshots.wait()
+    raise SystemExit(1)
+print(newest.step)
+"""
+
+
+@pytest.mark.parametrize("line", ["accelerate launch --num_processes=1 --max_restarts=1",
+                                  "deepspeed --num_gpus=1 --master_port=$PORT --max-restarts=1"])
+def test_snapshots_work_without_torchruns_variables(shell, tmp_path, loopback_port, line):
+    (tmp_path / "train.py").write_text(RESUMES)
+    assert shell(f"ddlaunch {line} --snapshots train.py", PORT=str(loopback_port)).out == "7\n"
+
+
+def test_a_trainer_runs_on_where_the_adapters_cannot_load(shell, tmp_path):
+    (tmp_path / "torch.py").write_text("raise ImportError('too old')")
+    (tmp_path / "train.py").write_text("from transformers.trainer import Trainer\nprint(Trainer().train())")
+    done = shell("ddlaunch --snapshots --standalone train.py")
+    assert done.out == "plain\n" and done.err.count("\n") == 1 and "too old" in done.err
 
 
 def test_the_variable_serves_a_tool_that_calls_torchrun(shell, tmp_path):

@@ -11,6 +11,7 @@ import subprocess
 import pytest
 
 from harness import messages
+from harness.hooked import HOOKED, write_program
 from harness.procfs import assert_nothing_left, command, environment as variables_of, marked, workers
 from harness.slurm import GPUS, KILL_WAIT
 from harness.waiting import TIME_SCALE, wait_until
@@ -42,6 +43,12 @@ def script(folder, name, *lines):
     path.write_text("#!/bin/sh\n" + "\n".join(lines) + "\n", encoding="utf-8")
     path.chmod(0o755)
     return path
+
+
+@pytest.mark.release_only
+def test_the_import_hook_reaches_all_nodes(slurm, ddlaunch, tmp_path):
+    write_program(tmp_path)
+    assert slurm([*THREE, ddlaunch, "--snapshots", "train.py"]).expect(0).out == 3 * GPUS * HOOKED
 
 
 def test_no_flags(slurm, ddlaunch):

@@ -63,6 +63,9 @@ Result<plan::LaunchPlan> with_trainer_hook(plan::LaunchPlan plan, const plan::Ho
         plan.fixed_environment.push_back({name, value, "--snapshots"});
     };
     set("DDLAUNCH_HOOK", *folder);
+    if (plan.worker_variables == plan::WorkerVariables::kUnlessAlone && plan.workers == 1) {
+        set("DDLAUNCH_LONE_WORKER", "1");  // with RANK and its relatives, the program would form a process group
+    }
 
     const std::string library = preloadable_path("ddlaunch-hook.so");
     if (const std::string others = value_of("LD_PRELOAD"); !library.empty()) {

@@ -62,7 +62,7 @@ def find(folder: str, describe: Callable[[], Request], call: int = 0, checkpoint
             asked, world_size = kept["request"], kept["round"]["world_size"]
             if not request or (asked["description"], asked["call"]) != (request.description, call):
                 continue
-            is_alike = asked["batch"] == request.batch or world_size != int(os.environ["WORLD_SIZE"])
+            is_alike = asked["batch"] == request.batch or world_size != int(os.environ.get("WORLD_SIZE", "1"))
             if is_alike and not kept["is_finished"] and checkpoint in (None, asked["path"]):
                 return Record(path, kept["identity"], kept["foreign"], kept["notes"], world_size)
         except (OSError, ValueError, TypeError, KeyError):

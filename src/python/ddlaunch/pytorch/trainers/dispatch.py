@@ -4,6 +4,7 @@ from __future__ import annotations
 import contextlib
 import functools
 import importlib
+import os
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -62,6 +63,9 @@ def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *argument
     ranks = getattr(trainer.args if is_hugging_face else trainer, "world_size", 1)
     if ranks != job_size():  # the other ranks may never call a trainer, so they are not asked
         raise Unsupported(f"a trainer with world size {ranks} in a job of {job_size()} ranks")
+    has_store = os.environ.get("TORCHELASTIC_USE_AGENT_STORE") == "True" or torch.distributed.is_initialized()
+    if ranks > 1 and not has_store and not is_required:
+        raise Unsupported("a trainer that starts before its process group, in a job whose store rank 0 serves")
     call, reason = None, None
     try:
         adapter = importlib.import_module(".hugging_face" if is_hugging_face else ".lightning", __package__)

@@ -5,12 +5,18 @@ import os
 from collections.abc import Callable
 from typing import Any
 
+from ..._lines import warn_once
+
 
 def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Any:
     """What --snapshots calls in place of `plain`, which is the train() or fit() of the package `framework`."""
     if "DDLAUNCH_GENERATION" not in os.environ:
         return plain(trainer, *args, **kwargs)
-    from . import dispatch
+    try:
+        from . import dispatch
+    except Exception as error:
+        warn_once(f"none are taken, because this version of PyTorch lacks what they need: {error!r}")
+        return plain(trainer, *args, **kwargs)
     return dispatch.run(framework, plain, trainer, args, kwargs, None)
 
 

@@ -42,11 +42,11 @@ class Call:
 
 
 def own_rank() -> int:
-    return int(os.environ["RANK"])
+    return int(os.environ.get("RANK", "0"))
 
 
 def job_size() -> int:
-    return int(os.environ["WORLD_SIZE"])
+    return int(os.environ.get("WORLD_SIZE", "1"))
 
 
 class Record:

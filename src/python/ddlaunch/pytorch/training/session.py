@@ -72,7 +72,7 @@ class Session:
 
     def __init__(self, state: NamedState, options: Options, model: str, checks_random_state: bool = False) -> None:
         self.state = state
-        self.rank, self.world_size = int(os.environ["RANK"]), int(os.environ["WORLD_SIZE"])
+        self.rank, self.world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
         self.snapshots = open_training(options.directory, options.identity, model, place=options.place,
                                        stall_budget=options.stall_budget, disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)
