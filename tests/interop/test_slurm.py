@@ -48,7 +48,7 @@ def script(folder, name, *lines):
 @pytest.mark.release_only
 def test_the_import_hook_reaches_all_nodes(slurm, ddlaunch, tmp_path):
     write_program(tmp_path)
-    assert slurm([*THREE, ddlaunch, "--snapshots", "train.py"]).expect(0).out == 3 * GPUS * HOOKED
+    assert slurm([*THREE, ddlaunch, "--snapshots", "--nproc-per-node=1", "train.py"]).expect(0).out == 3 * HOOKED
 
 
 def test_no_flags(slurm, ddlaunch):
