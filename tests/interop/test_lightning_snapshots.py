@@ -23,7 +23,8 @@ def folder(request, run, ddlaunch, tmp_path):
 def run_scenarios(job, names):
     job.script = SCRIPTS / "trainer_scenarios.py"
     job.launch(shlex.join(["lightning", *names]), restarts=0)
-    assert "bring back" not in job.err
+    named = {name for line in job.err.splitlines() if "bring back" in line for name in line.split("`")[1::2]}
+    assert named <= {"Watch.before"}  # the callback's state_dict() leaves it out
 
 
 def test_hooks_keep_their_state_under_ddp_and_fsdp2(folder):

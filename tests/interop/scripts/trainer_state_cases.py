@@ -87,7 +87,7 @@ class Averages(Callback):
             average.data.lerp_(bias, 0.5)
         self.count += 1
         self.logs["rewards"][self.count // 2].append(self.count)
-        self.meter.total += RANK + 1
+        self.meter.total += bias + RANK
         self.late_meter.total += 2
         self.history.append(torch.rand((), generator=self.generator).item())
 
@@ -104,20 +104,14 @@ def test_counters_and_averages_come_back():
 
 def test_what_belongs_to_the_process_stays():
     class Timer(Callback):
-        count, began = 0, None
-
-        def on_start(self, model):
-            self.token = self.name = os.urandom(8).hex()
-            self.made, self.should_stop = [time.time(), self.token].copy, False
+        began, should_stop = None, False
 
         def on_step(self, model):
-            self.began = self.began if self.count else time.time()
-            self.count, self.should_stop = self.count + 1, True
+            self.began, self.should_stop = self.began or time.time(), True
 
     train("timer", Timer(), 2)
     timer = train("timer", Timer(), 2)
-    assert timer.count == 2 and timer.began >= timer.made()[0] and timer.name == timer.made()[1]
-    assert not timer.should_stop and is_named("Timer.began", "Timer.should_stop")
+    assert not timer.began and not timer.should_stop and is_named("Timer.began", "Timer.should_stop")
 
 
 def test_a_set_up_is_not_skipped():
@@ -127,7 +121,7 @@ def test_a_set_up_is_not_skipped():
         def on_step(self, model):
             if not self.count and RANK == 1:
                 self.lock = threading.Lock()
-            self.count += 1
+            self.count += torch.ones(())
 
     class Once(Callback):
         is_done = False
@@ -147,7 +141,9 @@ def test_only_weights_from_files_are_left_out():
     def start(steps):
         base = transformers.GPT2Model.from_pretrained("base").requires_grad_(False)
         base.wte.weight[-1].normal_()
-        train("frozen", Callback(), steps, torch.nn.Sequential(torch.nn.Linear(2, 2), base))
+        callback = Callback()
+        callback.reference = base
+        train("frozen", callback, steps)
         return base
 
     def publish():

@@ -1,19 +1,18 @@
 """Keeps what a training changes in the attributes of its trainer and callbacks, and names what it cannot keep.
 
-An attribute is compared with its value before the first step, and is kept once it differs. So a resume leaves settings
-alone, and whatever the hooks of a start have opened. docs/reference/trainers.md has the rules.
+Models, objects with state_dict() and tensors come back, and with them the changed plain data of the object that has
+them. Any other change is only named, since it may belong to the process, as a timer does.
 """
 from __future__ import annotations
 
 import dataclasses
 import enum
-import time
 from typing import Any
 
 import torch
 
 from ..._collectives import all_gather
-from ..._lines import quoted_names, say, warn
+from ..._lines import quoted_names, warn
 from ..state.changes import has_changed, outline
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
@@ -40,9 +39,7 @@ class Form(enum.IntEnum):
     CONTENT = 2  # data for the attribute's own container and tensors
     STATE = 3  # a state_dict(), and the object itself if the training has made it and it can be pickled
     CONSTANT = 4  # a fingerprint of what the training has not changed, and its data if that has small tensors
-    CLOCK = 5  # the name of the clock that the attribute was read from
-    DURATION = 6  # a number that is used only if the new process has none
-    LOST = 7  # nothing
+    LOST = 5  # nothing
 
 
 @dataclasses.dataclass
@@ -72,7 +69,6 @@ class Attributes(Holder):
         self._owners, self._inspector = owners, owners.inspector
         self._first: dict[Place, _First] = {}
         self._changed: set[Place] = set()
-        self._lost: set[Place] = set()
         self._loaded: dict[Place, _Saved] | None = None
 
     def follows_rank_0(self, _key: str) -> bool:
@@ -103,9 +99,6 @@ class Attributes(Holder):
                 saved = _Saved(Form.LOST)
             if saved:
                 found[place] = saved
-        if lost := {place for place, saved in found.items() if saved.form is Form.LOST} - self._lost:
-            self._lost |= lost
-            say(f"the training changes {some_names(sorted(map(str, lost)))}, which a snapshot does not bring back")
         return {str(place): (*place, int(saved.form), saved.data) for place, saved in found.items()}
 
     def _reading(self, value: Any) -> Any:
@@ -127,10 +120,6 @@ class Attributes(Holder):
             return _Saved(Form.LOST) if is_new else None
         if has_state(value):
             return self._save_state(value, is_replaced=first.identity != id(value))
-        if place not in self._changed and (clock := values.clock_of(value)):
-            return _Saved(Form.CLOCK, clock)
-        if values.is_duration(place.key, value):
-            return _Saved(Form.DURATION, value)
         parts = self._inspector.parts_of(value)
         if parts is None:
             is_changed = is_new or has_changed(first.summary, outline(value, self._inspector.held))
@@ -145,10 +134,9 @@ class Attributes(Holder):
             return _Saved(Form.CONSTANT, (first.summary, value if is_kept else None)) if is_compared else None
         is_replaced = first.identity != id(value)
         value = value if is_replaced else values.without_lambdas(value)
-        if values.is_of_the_process(place.key, value) or not self._can_keep(value, arrays):
+        if not self._can_keep(value, arrays):
             return _Saved(Form.LOST)
-        if value is not None:  # it may be a clock's reading at other times
-            self._changed.add(place)
+        self._changed.add(place)
         if is_replaced:
             return _Saved(Form.VALUE, value)
         return _Saved(Form.CONTENT if first.arrays == list(map(id, arrays)) else Form.MEMBERS, value)
@@ -167,23 +155,21 @@ class Attributes(Holder):
         return _Saved(Form.STATE, (state, value if is_replaced and self._inspector.can_pickle(value) else None))
 
     def _restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], is_resized: bool) -> list[str]:
-        lost, timers = [], []
-        left_alone = _on_any_rank(self._incomplete_parents(loaded, live))
+        lost, parents = [], self._parents_to_restore(loaded, live)
         if is_resized:  # a trainer may hold batches that were cut for the old ranks
-            left_alone.append(self._owners.trainer_name)
+            parents.discard(self._owners.trainer_name)
         for place, saved in loaded.items():
-            if saved.form is Form.CONSTANT:
-                is_back = self._restore_constant(place, saved, live.get(place), is_resized)
-            elif saved.form is Form.LOST or place.parent in left_alone:
+            present = live.get(place)
+            if saved.form is Form.LOST:
                 is_back = False
-            else:
-                is_back = self._put_back(place, saved, live.get(place))
-            if saved.form in (Form.CLOCK, Form.DURATION):
-                timers += [] if repr(saved.data) == repr(live.get(place)) else [str(place)]
-            elif not is_back and not (type(saved.data) is bool and saved.data is live.get(place)):
+            elif saved.form is Form.CONSTANT:
+                is_back = self._restore_constant(place, saved, present, is_resized)
+            elif place.parent in parents:
+                is_back = self._put_back(place, saved, present)
+            else:  # the framework may have restored it
+                is_back = self._first_of(saved.data).summary == self._first_of(present).summary
+            if not is_back:
                 lost.append(str(place))
-        if timers:
-            say(f"taken for timers, which begin anew: {some_names(timers)}")
         if lost := _on_any_rank(lost[:4 * MAX_NAMES]):
             warn(f"the resume does not bring back {some_names(lost)}")
         return lost
@@ -199,30 +185,27 @@ class Attributes(Holder):
         self._changed.discard(place)
         return True
 
-    def _incomplete_parents(self, loaded: dict[Place, _Saved], live: dict[Place, Any]) -> list[str]:
-        """The objects that get nothing back, since they would then skip a set-up that this process has not had.
+    def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any]) -> set[str]:
+        """Returns the objects that have tensors or state inside. The ranks agree, so that their counters do.
 
-        Such an object lacks something that it had made, or has changed only flags, which may stand for hooks."""
-        lacking: set[str] = set()
-        with_flags: set[str] = set()
-        with_data: set[str] = set()
-        watched = {place for place, _, _ in self._watched}
+        An object is left out if it lacks something that it had made, since it might then skip making it again."""
+        with_state, lacking = list(self._owners.models), []
+        existing = {str(place) for place, _, _ in self._watched} | self._opened.keys()
         for place, saved in loaded.items():
-            cannot_be_made = saved.form is Form.LOST or (saved.form is Form.STATE and saved.data[1] is None)
             present = live.get(place)
             is_empty = present is None or (type(present) in (list, dict) and not present)
-            if cannot_be_made and is_empty and place not in watched and str(place) not in self._opened:
-                lacking.add(place.parent)
-            elif saved.form <= Form.STATE:
-                (with_flags if type(saved.data) is bool else with_data).add(place.parent)
-        return sorted((lacking | (with_flags - with_data)) & self._opened.keys())
+            cannot_be_made = saved.form is Form.LOST or (saved.form is Form.STATE and saved.data[1] is None)
+            parts = self._inspector.parts_of(saved.data) if saved.form < Form.STATE else None
+            if cannot_be_made and is_empty and str(place) not in existing:
+                lacking.append(place.parent)
+            elif saved.form is Form.STATE or any(map(values.is_array, parts or ())):
+                with_state.append(place.parent)
+        inner = _on_any_rank(with_state)
+        outer = {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}
+        return outer - set(_on_any_rank(lacking))
 
     def _put_back(self, place: Place, saved: _Saved, present: Any) -> bool:
         try:
-            if saved.form in (Form.CLOCK, Form.DURATION):
-                if not present:
-                    self._owners.assign(place, getattr(time, saved.data)() if saved.form is Form.CLOCK else saved.data)
-                return True
             if saved.form is Form.STATE:
                 state, made = saved.data
                 value = present if made is None else made
@@ -241,4 +224,4 @@ class Attributes(Holder):
 
 
 def _on_any_rank(names: list[str]) -> list[str]:
-    return sorted({name for some in all_gather(names, ARRIVAL_SECONDS) for name in some})
+    return sorted({name for some in all_gather(list(set(names)), ARRIVAL_SECONDS) for name in some})

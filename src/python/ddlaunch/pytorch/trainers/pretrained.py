@@ -1,7 +1,7 @@
 """Chooses the large frozen weights that a restarted script loads again, so that snapshots need only their checksums.
 
-Such a weight equals a tensor in the files of its pretrained model. Sharded and quantised weights cannot be compared
-with files. They are chosen only if the trainer's own checkpoints lack them too.
+Only weights that the trainer's own checkpoints lack are chosen: those of a PEFT base and of a reference model. One that
+differs from its pretrained model's files is not chosen. Sharded and quantised weights cannot be compared with files.
 """
 from __future__ import annotations
 
@@ -32,12 +32,15 @@ def reloaded_weights(states: list[FlatState], side_models: Collection[str]) -> l
         model, is_side_model = state.holder.value, state.holder.name in side_models
         if not isinstance(model, torch.nn.Module) or isinstance(state.holder, FlatModel):
             continue
-        is_unsaved = is_side_model or bool(getattr(model, "peft_config", None))
+        adapters = set(getattr(model, "peft_config", None) or ())
+        if not is_side_model and not adapters:
+            continue
         addresses = set()
         for part in _pretrained_in(model):
-            frozen = [one for one in part.parameters() if is_side_model or not one.requires_grad]
+            base = {name: one for name, one in part.named_parameters() if adapters.isdisjoint(name.split("."))}
+            frozen = {name: one for name, one in base.items() if is_side_model or not one.requires_grad}
             with contextlib.suppress(Exception):  # if a model or its files cannot be examined, its weights are kept
-                for weight in _reloaded(part, frozen, is_unsaved):
+                for weight in _reloaded(part, frozen):
                     addresses.add(local_of(getattr(weight, "ds_tensor", weight)).data_ptr())
         addresses.discard(0)
         names += [name for name, leaf in state.leaves.items() if leaf.local.data_ptr() in addresses]
@@ -50,18 +53,22 @@ def _pretrained_in(module: Any) -> list[Any]:
     return [part for child in module.children() for part in _pretrained_in(child)]
 
 
-def _reloaded(model: Any, frozen: list[Any], is_unsaved: bool) -> Iterator[Any]:
-    large = [one for one in frozen if math.prod(shape_of(one) or ()) >= _MIN_ELEMENTS]
+def _reloaded(model: Any, frozen: dict[str, Any]) -> Iterator[Any]:
+    large = {name: one for name, one in frozen.items() if math.prod(shape_of(one) or ()) >= _MIN_ELEMENTS}
     stored = _stored_tensors(model.name_or_path) if large else {}
-    # Scripts draw new embeddings for added tokens, and PEFT's checkpoints then have them.
+    # PEFT's checkpoints have the embeddings if tokens were added, or if an adapter wraps them.
     vocabularies = {(shape_of(one.weight) or [0])[0] for one in model.modules() if isinstance(one, torch.nn.Embedding)}
-    for weight in large:
+    wrapped = [shape_of(one) or [0] for name, one in large.items() if ".base_layer." in name]
+    has_wrapped_embedding = any(shape[0] in vocabularies for shape in wrapped)
+    for weight in large.values():
         shape = shape_of(weight) or ()
+        if has_wrapped_embedding and shape[0] in vocabularies:
+            continue
         if type(weight) is torch.nn.Parameter and not hasattr(weight, "ds_id") and shape in stored:
             heartbeat()
             if any(_is_equal(weight, one) for one in stored[shape]):
                 yield weight
-        elif is_unsaved and shape[0] not in vocabularies:
+        elif shape[0] not in vocabularies:
             yield weight
 
 

@@ -65,7 +65,7 @@ def decline(what: str, is_required: bool) -> None:
         line = f"snapshots do not support {what}"
         do_not_retry(line)
         raise Error(line)
-    warn_once(f"this training runs without them, since they do not support {what}")
+    warn_once(f"this training runs without snapshots, which do not support {what}")
 
 
 class Training:

@@ -1,4 +1,4 @@
-"""Tells what an attribute of a trainer or a callback holds: data, a part of the framework, or a part of the process."""
+"""Tells by its type whether an attribute holds plain data, and compares and refills such data."""
 from __future__ import annotations
 
 import collections
@@ -8,10 +8,8 @@ import functools
 import inspect
 import io
 import pickle
-import re
 import sys
 import sysconfig
-import time
 import types
 import zlib
 from collections.abc import Collection, Iterator
@@ -27,11 +25,6 @@ _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning
                "pytorch_lightning", "ddlaunch"}
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _MAX_PARTS = 50_000  # a value with more is taken for a data set
-_CLOCKS = {name: getattr(time, name)() for name in ("time", "monotonic", "time_ns", "monotonic_ns")}  # at the import
-_DURATION = re.compile(r"(^|_)(time|timer|elapsed|duration|seconds|secs)(_(?!step)|$)")
-# TRL's `_last_loaded_step` says which weights its inference server has.
-_OF_THE_PROCESS = re.compile(r"(^|_)(pid|deadline|loaded)(_|$)")
-_STOP_REQUEST = re.compile(r"stop|exit|sig(nal|term|usr|int)|preempt|interrupt")
 _CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
 _ATOMS = (type(None), bool, int, float, complex, str, bytes, enum.Enum, torch.dtype)
 
@@ -59,23 +52,6 @@ def inherited_names(kind: Any) -> set[str]:
                 instructions = dis.get_instructions(inspect.unwrap(function))
                 names.update(one.argval for one in instructions if one.opname == "STORE_ATTR")
     return names
-
-
-def clock_of(value: Any) -> str | None:
-    """The function of the module `time` that may have returned this number during the training."""
-    for name, first in _CLOCKS.items():
-        if type(value) is type(first) and first <= value <= getattr(time, name)():
-            return name
-    return None
-
-
-def is_duration(name: Any, value: Any) -> bool:
-    return type(value) is float and bool(_DURATION.search(str(name)))
-
-
-def is_of_the_process(name: Any, value: Any) -> bool:
-    is_request = type(value) is bool and _STOP_REQUEST.search(str(name))
-    return isinstance(value, (int, float)) and bool(is_request or _OF_THE_PROCESS.search(str(name)))
 
 
 def is_array(value: Any) -> bool:
@@ -158,8 +134,6 @@ class Inspector:
             yield value
         elif isinstance(value, _CONTAINERS) and len(value) < _MAX_PARTS:
             yield len(value)
-            if isinstance(value, dict) and any(clock_of(one) for one in value.values()):
-                raise TypeError
             for member in value.items() if isinstance(value, dict) else value:
                 yield from self._parts(member)
         elif isinstance(value, torch.nn.Module):
