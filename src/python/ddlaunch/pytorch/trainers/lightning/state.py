@@ -30,7 +30,7 @@ class State:
         with random_state.preserved():
             state: dict[str, Any] = {"checkpoint": self._checkpoints.dump(), "metrics": dict(trainer.callback_metrics)}
         # One optimiser's step may come while another one accumulates gradients.
-        state["gradients"] = [one.grad for one in module.parameters() if len(trainer.optimizers) > 1]
+        state["gradients"] = [one.grad for one in module.parameters()] if len(trainer.optimizers) > 1 else []
         state["logged"] = {key: one for key, one in loop.epoch_loop._results.items() if _is_sum_of_epoch(one)}
         state["torchmetrics"] = {name: {key: getattr(metric, key, 0) for key in (*metric._defaults, "_update_count")}
                                  for name, metric in _torchmetrics(module).items()}
@@ -137,5 +137,5 @@ def _is_sum_of_epoch(logged: Any) -> bool:
 
 def _masks(module: Any) -> list[str]:
     """Names the buffers that pruning has added to the model, and that a new process lacks."""
-    pruned = {name[:-len("_orig")] for name, _ in module.named_parameters() if name.endswith("_orig")}
-    return [name for name, _ in module.named_buffers() if name[:-len("_mask")] in pruned]
+    return [f"{path}.{hook._tensor_name}_mask" for path, layer in module.named_modules()
+            for hook in layer._forward_pre_hooks.values() if isinstance(hook, prune.BasePruningMethod)]
