@@ -6,8 +6,8 @@ from harness.simulated_gpu import on_nccl
 from test_trainer_snapshots import SCRIPTS, Folder
 
 release = pytest.mark.tier("release")
-# ZeRO-3 replaces linear() for the whole process, which breaks autocast. So it comes late.
-SHARDED = ["strategy=fsdp reading", "strategy=fsdp precision=bf16-mixed adapters", "strategy=fsdp2 adapters",
+# FSDPStrategy's "bf16-mixed" casts only on a GPU. ZeRO-3 comes late, since it replaces linear() for the whole process.
+SHARDED = ["strategy=fsdp reading", "strategy=fsdp precision=bf16-true adapters", "strategy=fsdp2 adapters",
            "strategy=zero1 adapters", "strategy=zero2 precision=bf16-mixed", "strategy=zero3 configure",
            "strategy=fsdp2 snapshots=none", "strategy=zero3 snapshots=none"]
 

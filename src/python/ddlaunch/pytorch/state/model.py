@@ -59,6 +59,8 @@ class Model(Holder):
         is_in_ddp = self._ddp and self._ddp.process_group.size() == world_size and not self._ddp.parameters_to_ignore
         self._is_copy = world_size == 1 or bool(is_in_ddp)
         self._has_own_frozen_weights = False
+        # DDP does not reduce the gradients of weights that are unfrozen later, so each rank trains its own.
+        self._unreduced = [key for key, one in inner.named_parameters() if not one.requires_grad] if is_in_ddp else []
         self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
         self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
         self.parameters: dict[str, Any] = {}  # the parameters at the last capture, by key
@@ -72,7 +74,8 @@ class Model(Holder):
         self.parameters = {key: one for key, one in state.items() if isinstance(one, torch.nn.Parameter)}
         if not self.parameters:  # the model has a state_dict() of its own, which detaches them
             self.parameters = {key: one for key, one in self.value.named_parameters() if key in entries}
-        self.replicated = self.parameters.keys() if self._is_copy else ()
+        unfrozen = {key for key in self._unreduced if getattr(self.parameters.get(key), "requires_grad", False)}
+        self.replicated = self.parameters.keys() - unfrozen if self._is_copy else ()
         # DDP copies frozen weights once, and does nothing to keep them equal.
         self.assumed = {key for key in self.replicated if not self.parameters[key].requires_grad}
         if self._has_own_frozen_weights:
