@@ -24,10 +24,10 @@ _AGENT_TIMEOUT_SECONDS = 5
 
 
 class _Finder:
-    """Leaves a trainer's module its usual loader, which the preloader and other import hooks look at."""
+    """Patches the usual loader of a trainer's module. A new loader would confuse the preloader and other hooks."""
 
     def __init__(self) -> None:
-        self._searched: set[str] = set()  # another import hook may ask all finders in its turn
+        self._searched: set[str] = set()  # searches in progress, since asking all finders calls this one again
 
     def find_spec(self, name: str, path: Any = None, target: Any = None) -> ModuleSpec | None:
         if name == __package__:  # this Python may have no such package, or that of another release
@@ -92,7 +92,7 @@ def _load_entry() -> Callable | None:
 
 @contextlib.contextmanager
 def _no_hook_in_children() -> Iterator[None]:
-    """What a training starts is no rank of the job, although it inherits a rank's variables."""
+    """A process that a training starts is not a rank, although it inherits a rank's variables."""
     folder = os.environ.pop(_HOOK_VARIABLE, None)
     try:
         yield

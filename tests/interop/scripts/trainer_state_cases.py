@@ -1,5 +1,6 @@
 """What the trainers' adapters share, under a small loop that stands for a framework. All cases run in one job."""
 import collections
+import concurrent.futures
 import contextlib
 import copy
 import gc
@@ -36,7 +37,7 @@ def opened(folder, model):
     return contextlib.closing(Training(call, None))
 
 
-def train(folder, callback, steps, model=None):
+def train(folder, callback, steps, model=None, has_ended=False):
     """Goes on to that step, and takes a snapshot there."""
     model = model or torch.nn.Sequential(torch.nn.Linear(2, 2), torch.nn.Dropout(0.5))
     torch.nn.init.zeros_(model[0].bias)
@@ -48,7 +49,7 @@ def train(folder, callback, steps, model=None):
         for _ in range(training.step, steps):
             model[0].bias.data += 1
             callback.on_step(model)
-        assert training.offer(steps, None, dict, force=True)
+        assert training.offer(steps, None, lambda: {"has_ended": has_ended}, force=True)
         training.wait()
     return callback
 
@@ -112,6 +113,24 @@ def test_what_belongs_to_the_process_stays():
     train("timer", Timer(), 2)
     timer = train("timer", Timer(), 2)
     assert not timer.began and not timer.should_stop and is_named("Timer.began", "Timer.should_stop")
+
+
+def test_what_the_end_has_closed_is_no_loss():
+    class Logger(Callback):
+        def on_start(self, model):
+            self.total = torch.zeros(())
+            self.dropped, self.pool = (concurrent.futures.ThreadPoolExecutor() for _ in range(2))
+
+        def on_step(self, model):
+            self.total += 1
+            self.dropped = None
+            self.pool.shutdown()
+
+    train("ended", Logger(), 1, has_ended=True)
+    logger = train("ended", Logger(), 1)
+    assert logger.dropped and logger.total == 1 and not lines, lines
+    train("not ended", Logger(), 1)
+    assert not train("not ended", Logger(), 1).dropped and is_named("Logger.pool")
 
 
 def test_a_set_up_is_not_skipped():

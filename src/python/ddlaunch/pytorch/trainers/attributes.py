@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+from collections.abc import Collection
 from typing import Any
 
 import torch
@@ -32,19 +33,19 @@ def some_names(names: list[str]) -> str:
 
 
 class Form(enum.IntEnum):
-    """What a snapshot has of an attribute. It stores the number."""
+    """How a snapshot holds an attribute. Snapshots store these numbers, so they must not change."""
 
     VALUE = 0  # data that replaces the attribute
-    MEMBERS = 1  # data for the attribute's own container, which the program may know by other names too
-    CONTENT = 2  # data for the attribute's own container and tensors
+    MEMBERS = 1  # data that refills the existing container, to which the program may have other references
+    CONTENT = 2  # like MEMBERS, and the existing tensors are overwritten in place too
     STATE = 3  # a state_dict(), and the object itself if the training has made it and it can be pickled
     CONSTANT = 4  # a fingerprint of what the training has not changed, and its data if that has small tensors
-    LOST = 5  # nothing
+    LOST = 5  # no data: the attribute has changed, but cannot be saved
 
 
 @dataclasses.dataclass
 class _First:
-    """An attribute before the first step. It refers to no object, so that the program can free them."""
+    """An attribute before the first step. It holds only ids, so that the program can free the objects."""
 
     identity: int = id(None)
     arrays: list[int] | None = None  # the ids of its tensors and arrays
@@ -68,6 +69,9 @@ class Attributes(Holder):
         super().__init__("attributes", None)
         self._owners, self._inspector = owners, owners.inspector
         self._first: dict[Place, _First] = {}
+        self._opened: dict[str, type] = {}  # the objects whose members are saved one by one, by path
+        self._watched: list[tuple[Place, dict[str, Any], Any]] = []  # Owners.watched(), with the first summaries
+        self.closable: list[str] = []  # the attributes that began as a file, a thread pool or the like
         self._changed: set[Place] = set()
         self._loaded: dict[Place, _Saved] | None = None
 
@@ -77,21 +81,29 @@ class Attributes(Holder):
     def load(self, entries: dict[str, Any]) -> None:
         self._loaded = {Place(parent, key): _Saved(Form(form), data) for parent, key, form, data in entries.values()}
 
-    def begin(self, is_resized: bool) -> list[str]:
+    def begin(self, is_resized: bool, closed: Collection[str]) -> list[str]:
         """Notes the first values, and sets the loaded ones. Returns the names of what has not come back.
 
-        All ranks call it."""
+        All ranks call it. `closed` names what the end of the saved training may have closed or set to None. That is no
+        loss, and this process keeps its own object, since on_train_end may run again."""
         live = dict(self._owners.walk())
         self._first = {place: self._first_of(value) for place, value in live.items()}
         self._opened = {path: type(one) for path, one in self._owners.parents.items()}
-        self._watched = [(place, members, self._reading(members[place.key]))
+        self._watched = [(place, members, self._summarize(members[place.key]))
                          for place, members in self._owners.watched()]
+        self.closable = [str(place) for place, one in live.items() if _is_closable(one)]
+        self.closable += [path for path, one in self._owners.parents.items() if _is_closable(one)]
         loaded, self._loaded = self._loaded, None
-        return [] if loaded is None else self._restore(loaded, live, is_resized)
+        if loaded is None:
+            return []
+        for place, saved in list(loaded.items()):
+            if str(place) in closed and saved.data is None:
+                del loaded[place]
+        return self._restore(loaded, live, is_resized)
 
     def capture(self) -> dict[str, Any]:
         found = {place: _Saved(Form.LOST) for place, members, first in self._watched
-                 if self._reading(members.get(place.key)) != first}
+                 if self._summarize(members.get(place.key)) != first}
         for place, value in self._owners.walk(self._opened):
             try:
                 saved = self._save(place, value, self._first.get(place, _First()))
@@ -101,7 +113,7 @@ class Attributes(Holder):
                 found[place] = saved
         return {str(place): (*place, int(saved.form), saved.data) for place, saved in found.items()}
 
-    def _reading(self, value: Any) -> Any:
+    def _summarize(self, value: Any) -> Any:
         if isinstance(value, torch.Tensor):
             return values.fingerprint(self._inspector.parts_of(value.detach()) or [])
         return repr(value)
@@ -175,7 +187,7 @@ class Attributes(Holder):
         return lost
 
     def _restore_constant(self, place: Place, saved: _Saved, present: Any, is_resized: bool) -> bool:
-        """At another world size it stays as it is, since it may be this rank's share of something."""
+        """Returns whether it has its saved value now. At another world size it is not set, since it may be a shard."""
         summary, data = saved.data
         if self._first.get(place, _First()).summary == summary:
             return True
@@ -186,9 +198,10 @@ class Attributes(Holder):
         return True
 
     def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any]) -> set[str]:
-        """Returns the objects that have tensors or state inside. The ranks agree, so that their counters do.
+        """Returns the paths of the objects that hold tensors or state on any rank. All ranks restore the same ones.
 
-        An object is left out if it lacks something that it had made, since it might then skip making it again."""
+        An object is left out if the training gave it something that cannot be restored, such as a file. With its
+        counters restored, it might never open that file again."""
         with_state, lacking = list(self._owners.models), []
         existing = {str(place) for place, _, _ in self._watched} | self._opened.keys()
         for place, saved in loaded.items():
@@ -221,6 +234,10 @@ class Attributes(Holder):
         self._changed.add(place)
         self._opened.pop(str(place), None)
         return True
+
+
+def _is_closable(value: Any) -> bool:
+    return hasattr(type(value), "close") or hasattr(type(value), "shutdown")
 
 
 def _on_any_rank(names: list[str]) -> list[str]:

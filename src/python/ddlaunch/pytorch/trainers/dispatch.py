@@ -33,7 +33,8 @@ def run_method(method: str, trainer: Any, args: tuple[Any, ...], kwargs: dict[st
     frameworks = [name for name in _FRAMEWORKS[method] if is_a(trainer, f"{name}.trainer", "Trainer")]
     if not frameworks:
         needed = " or ".join(_FRAMEWORKS[method])
-        decline(f"{type(trainer).__name__} in ddlaunch.{method}(), which needs the Trainer of {needed}", True)
+        decline(f"{type(trainer).__name__} in ddlaunch.{method}(), which needs the Trainer of {needed}",
+                is_required=True)
     return run(frameworks[0], plain, trainer, args, kwargs, options)
 
 
@@ -58,7 +59,7 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
 
 def _describe(framework: str, plain: Callable[..., Any], trainer: Any, *arguments: Any,
               is_required: bool) -> Call | None:
-    """Returns None for a call that is no training, such as a search for a rate. All ranks raise Unsupported alike."""
+    """Returns None for a call that is no training, such as a learning rate search. Raises on all ranks or none."""
     is_hugging_face = framework == "transformers"
     ranks = getattr(trainer.args if is_hugging_face else trainer, "world_size", 1)
     if ranks != job_size():  # the other ranks may never call a trainer, so they are not asked

@@ -12,7 +12,9 @@ from typing import Any, NamedTuple
 
 from ..._lines import warn
 
-_STEPS_WORTH_REPEATING = 2  # for what only a snapshot has: each rank's buffers, and the loader's random state
+# A snapshot wins over a checkpoint that is up to this many steps newer, because only the snapshot has each rank's
+# buffers and the loader's random state.
+_STEPS_WORTH_REPEATING = 2
 
 
 class OwnCheckpoint(NamedTuple):
@@ -43,7 +45,7 @@ def modified(paths: list[str]) -> dict[str, int]:
 
 
 def is_newest(path: str | None, present: dict[str, int]) -> bool:
-    """Many scripts look for the newest checkpoint themselves. That is no choice of the user's."""
+    """Many scripts look for the newest checkpoint themselves. Such a path is not a request to go back to it."""
     return path is not None and os.path.realpath(path) in map(os.path.realpath, list(present)[:1])
 
 

@@ -17,7 +17,7 @@ from ..state.objects import has_state
 from . import values
 from .start import job_size
 
-_OF_DEEPSPEED = re.compile(r"ds_|applied_pre_backward|id$")  # what ZeRO-3's hooks note in each layer
+_DEEPSPEED_ATTRIBUTE = re.compile(r"ds_|applied_pre_backward|id$")  # what ZeRO-3's hooks note in each layer
 _MAX_WATCHED_ELEMENTS = 1 << 20
 _MAX_MEMBERS = 64  # a larger container is only taken as a whole
 
@@ -33,7 +33,7 @@ class Place(NamedTuple):
 
 
 class Owners:
-    """`models` has the models beside the trained one, by path. They need holders of their own, as `objects` have.
+    """`models` has the models beside the trained one, by path. The caller saves them as it saves `objects`.
 
     The first owner is the trainer. `saved_models` has those paths in the snapshot that will be loaded, or is None."""
 
@@ -57,7 +57,7 @@ class Owners:
                     find_holders({str(place): value}, job_size())
                     self.models[str(place)] = value
                     self._hold(value)
-        self._roots.update({path: one for path, one in self.models.items() if self.inspector.is_helper(one)})
+        self._roots.update({path: one for path, one in self.models.items() if self.inspector.is_user_object(one)})
 
     def walk(self, opened: dict[str, type] | None = None) -> Iterator[tuple[Place, Any]]:
         """Yields the attributes. Given the paths and types of earlier `parents`, it looks into only those."""
@@ -68,7 +68,7 @@ class Owners:
     def watched(self) -> Iterator[tuple[Place, dict[str, Any]]]:
         """Yields the trainer's arguments, and the layers' numbers and tensors outside state_dict(), with their dicts.
 
-        These are never set, since many describe a cache."""
+        A resume names those that had changed, but never restores them, since many describe a cache."""
         arguments = getattr(getattr(self._trainer, "args", None), "__dict__", {})
         yield from ((Place("args", key), arguments) for key, one in arguments.items() if type(one) in (int, float))
         for name, model in {"model": self._trained, **self.models}.items():
@@ -80,7 +80,7 @@ class Owners:
                 tables = dict.fromkeys(() if is_walked else vars(layer), vars(layer))
                 tables.update(dict.fromkeys(layer._non_persistent_buffers_set, layer._buffers))
                 for key, table in tables.items():
-                    value: Any = None if _OF_DEEPSPEED.match(key) else table.get(key)
+                    value: Any = None if _DEEPSPEED_ATTRIBUTE.match(key) else table.get(key)
                     is_tensor = type(value) is torch.Tensor and not value.requires_grad and not has_views
                     if type(value) in (int, float) or (is_tensor and value.numel() <= _MAX_WATCHED_ELEMENTS):
                         yield Place(path, key), table
@@ -104,6 +104,7 @@ class Owners:
         return bool(tensors) and self._held.keys().isdisjoint(map(id, tensors))
 
     def _hold(self, value: Any) -> None:
+        """Notes that the snapshot has this object and its parts already, so that no attribute saves them again."""
         if isinstance(value, (tuple, list)):
             for member in value:
                 self._hold(member)
@@ -135,7 +136,7 @@ class Owners:
         if type(value) in (dict, list, tuple):
             is_small = len(value) <= _MAX_MEMBERS and all(type(key) in (str, int) for key, _ in items_of(value))
             return is_small and self.inspector.parts_of(value) is None
-        return self.inspector.is_helper(value) and not has_state(value)
+        return self.inspector.is_user_object(value) and not has_state(value)
 
     def _members_of(self, parent: Any) -> dict[Any, Any]:
         if type(parent) in (dict, list, tuple):

@@ -71,7 +71,7 @@ class Record:
         else:
             self.snapshots._choose(ARRIVAL_SECONDS)
         self.notes, self.checkpoint, self._at_least = broadcast(choice, 0, ARRIVAL_SECONDS)
-        self.is_continued = self.checkpoint != named  # the checkpoint is not simply the script's choice
+        self.is_continued = self.checkpoint != named  # ddlaunch has chosen another start than the script named
 
     def resume(self) -> Snapshot | None:
         """The snapshot to start from. Without one, the start is `checkpoint`."""

@@ -69,7 +69,7 @@ def decline(what: str, is_required: bool) -> None:
 
 
 class Training:
-    """It starts from a snapshot, whose small state is in `values`, or else from `checkpoint`, or else from nothing.
+    """A training starts from a snapshot, whose small state is in `values`, or else from `checkpoint`, if any.
 
     `options` are those of train() and fit(), which require snapshots. They are None under --snapshots."""
 
@@ -86,6 +86,7 @@ class Training:
         self._reader.device = call.device
         self.values = self._read_values(snapshot, call.device) if snapshot else {}
         self._saved = self.values.pop("(training)", {})  # what _collect() has added to the adapter's values
+        self._closed = self._saved.get("closable", ()) if self.values.get("has_ended") else ()
         self._modes: list[Any] = []  # each model with its modes, as they were loaded
         self._differing: list[str] = []  # the frozen weights that the snapshot lacks, and that have other values now
         self._offered = -1
@@ -99,7 +100,7 @@ class Training:
         return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
 
     def values_of_rank_0(self) -> Any:
-        """Call it before mark_loaded()."""
+        """Returns the small state that rank 0 has saved. Call it before mark_loaded()."""
         snapshot = self._snapshot
         return self._reader.own_values(snapshot, 0) if snapshot and snapshot.has_pieces else self.values
 
@@ -115,7 +116,7 @@ class Training:
             return False
         if earlier := vars(self).pop("_state", None):
             earlier.close()
-            self._saved["checked"] = []  # they may have been trained by now
+            self._saved["checked"] = []  # frozen weights may have been trained by now, so checksums are not enough
         if not unsupported:
             try:
                 if not earlier:
@@ -135,6 +136,7 @@ class Training:
         return True
 
     def _choose_checked(self, states: list[FlatState]) -> list[str]:
+        """Returns the names of the weights of which snapshots hold only a checksum. All ranks call it."""
         names = self._saved.get("checked")
         if names is None and own_rank() == 0:
             names = pretrained.reloaded_weights(states, self._side_models)
@@ -159,10 +161,11 @@ class Training:
         self._modes = [(model, get_modes(model)) for model in self._state.models]
 
     def mark_loaded(self) -> None:
-        """Call it before the data is opened, whose failures are not the snapshot's.
+        """Call it before the data is opened, so that a failure there is not blamed on the snapshot.
 
         It loads the models in attributes once more, since a hook of the start may have reset an average."""
-        if self._snapshot and not self._is_loaded and all_reduce(len(self._saved.get("models", ())), "max"):
+        side_model_count = len(self._saved.get("models", ()))
+        if self._snapshot and not self._is_loaded and all_reduce(side_model_count, "max", ARRIVAL_SECONDS):
             self._state.load(self._snapshot, only=self._side_models)
         self._is_loaded = True
         self._snapshots.mark_loaded()
@@ -174,7 +177,7 @@ class Training:
         self.mark_loaded()
         for model, modes in self._modes:
             set_modes(model, *modes)
-        lost = self._attributes.begin(is_resized=self.old_world_size != job_size())
+        lost = self._attributes.begin(is_resized=self.old_world_size != job_size(), closed=self._closed)
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
             warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
         if self._differing:
@@ -209,7 +212,7 @@ class Training:
         self._check.on_snapshot()
         self.observe(inputs)  # here, since a planned stop may follow the snapshot at once
         own = {"rates": configured_rates(self._state.optimizers), "checked": self._checked,
-               "models": list(self._side_models)}
+               "models": list(self._side_models), "closable": self._attributes.closable}
         return {**collect(), "(training)": own}
 
     def observe(self, inputs: Any) -> None:

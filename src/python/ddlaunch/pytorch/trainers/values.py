@@ -67,7 +67,7 @@ def _checksum(array: Any) -> int:
 
 
 def without_lambdas(value: Any) -> Any:
-    """Replaces each defaultdict whose factory cannot be pickled by one without a factory, which only refill() takes."""
+    """Drops each defaultdict's factory that cannot be pickled. refill() uses the restarted program's factory."""
     has_lambda = "<" in getattr(getattr(value, "default_factory", None), "__qualname__", "")
     if not has_lambda and type(value) is not dict:
         return value
@@ -106,7 +106,7 @@ class Inspector:
     def __init__(self, held: dict[int, Any], packages: Collection[str]) -> None:
         self.held, self._packages = held, set(packages) - _FRAMEWORKS
 
-    def is_helper(self, value: Any) -> bool:
+    def is_user_object(self, value: Any) -> bool:
         """Whether it is an object of one of the program's classes, whose attributes are examined too."""
         kind = type(value)
         if not kind.__dictoffset__ or isinstance(value, (type, *_ATOMS, *_CONTAINERS)) or is_array(value):
@@ -138,7 +138,7 @@ class Inspector:
                 yield from self._parts(member)
         elif isinstance(value, torch.nn.Module):
             raise TypeError
-        elif isinstance(value, collections.UserDict) or (self.is_helper(value) and not is_of_a_framework(value)):
+        elif isinstance(value, collections.UserDict) or (self.is_user_object(value) and not is_of_a_framework(value)):
             yield from self._parts(vars(value))
         else:
             raise TypeError
