@@ -422,7 +422,7 @@ private:
         }
         if (rules_.at_least > 0 && (!catalogue_.empty() || job_.step > 0)) {
             return concat({"the program's own checkpoint of step ", std::to_string(rules_.at_least),
-                           " is the newest usable state"});
+                           " or later is the newest usable state"});
         }
         return warnings_.empty() ? "" : "no snapshot is loaded: the program starts from its own checkpoint, or anew";
     }

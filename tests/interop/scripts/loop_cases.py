@@ -458,6 +458,14 @@ def inputs_may_differ_by_rounding_alone():
 
 
 @case
+def prompts_are_compared():
+    def summary(text):
+        return _check.summarize_texts([{"prompt": [{"role": "user", "content": text}]}])["0.prompt.0.content"]
+
+    assert _check._is_same(summary("one"), summary("one")) and not _check._is_same(summary("one"), summary("two"))
+
+
+@case
 def a_model_that_is_saved_during_a_check_needs_no_ddlaunch():
     def loop(model, optimizer):
         for _ in resumable(range(2), model, optimizer):

@@ -12,6 +12,7 @@ import itertools
 import json
 import math
 import operator
+import zlib
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
@@ -41,7 +42,7 @@ class Verdict(enum.IntEnum):
 def summarize_inputs(inputs: Any) -> dict[str, list[Any]]:
     """For the first tensors, by name: the shape, two sums over a sample of the elements, and their tolerance."""
     summary = {}
-    for name, tensor in itertools.islice(_tensors_in(inputs, ""), _MAX_TENSORS):
+    for name, tensor in itertools.islice(_tensors_in(inputs), _MAX_TENSORS):
         elements = tensor.numel()
         stride = (elements // _SAMPLE_SIZE) | 1  # odd, so that it does not keep to one column
         count = min(_SAMPLE_SIZE, (elements + stride - 1) // stride)
@@ -52,6 +53,13 @@ def summarize_inputs(inputs: Any) -> dict[str, list[Any]]:
         rounding = (_COARSE_ROUNDING if is_coarse else _ROUNDING) if tensor.is_floating_point() else 1e-12
         summary[name[1:41]] = [list(tensor.shape)[:8], size, weighted, rounding]
     return summary
+
+
+def summarize_texts(inputs: Any) -> dict[str, list[Any]]:
+    """The same form for the first texts of a batch, such as prompts, with a checksum in place of the shape."""
+    texts = ((name, one) for name, one in _leaves_in(inputs, "") if isinstance(one, str))
+    return {name[1:41]: [[zlib.crc32(text.encode(errors="replace"))], 0, 0, 0]
+            for name, text in itertools.islice(texts, _MAX_TENSORS)}
 
 
 def learning_rates(optimizers: Iterable[Any]) -> list[float]:
@@ -199,16 +207,22 @@ class ResumeCheck:
         return line
 
 
-def _tensors_in(value: Any, name: str, depth: int = 4) -> Iterator[tuple[str, torch.Tensor]]:
+def _tensors_in(inputs: Any) -> Iterator[tuple[str, torch.Tensor]]:
     """Subclasses are left out: reading a distributed tensor would be a collective."""
-    if type(value) is torch.Tensor:
-        is_plain = value.layout == torch.strided and not (value.is_nested or value.is_meta or value.is_quantized)
-        if is_plain and not value.is_complex() and value.device.type != "xla":
-            yield name, value
-    elif depth and isinstance(value, (Mapping, list, tuple)):
+    for name, value in _leaves_in(inputs, ""):
+        if type(value) is torch.Tensor:
+            is_plain = value.layout == torch.strided and not (value.is_nested or value.is_meta or value.is_quantized)
+            if is_plain and not value.is_complex() and value.device.type != "xla":
+                yield name, value
+
+
+def _leaves_in(value: Any, name: str, depth: int = 4) -> Iterator[tuple[str, Any]]:
+    if depth and isinstance(value, (Mapping, list, tuple)):
         items = value.items() if isinstance(value, Mapping) else enumerate(value)
         for key, item in itertools.islice(items, 4 * _MAX_TENSORS):
-            yield from _tensors_in(item, f"{name}.{key}", depth - 1)
+            yield from _leaves_in(item, f"{name}.{key}", depth - 1)
+    else:
+        yield name, value
 
 
 def _is_close(one: float, other: float, tolerance: float = 0) -> bool:

@@ -19,10 +19,10 @@ import torch
 
 from ..._collectives import all_reduce, broadcast
 from ..._library import Error
-from ..._lines import warn, warn_once
+from ..._lines import say, warn, warn_once
 from ..._report import do_not_retry
 from ..._snapshots import Snapshot
-from ..check import ResumeCheck, configured_rates, learning_rates, summarize_inputs, warn_of_overruled_rates
+from .. import check
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Unsupported
@@ -78,7 +78,7 @@ class Training:
         self.directory, self.checkpoint, self.is_continued = record.directory, record.checkpoint, record.is_continued
         self.notes, self.note = record.notes, record.note
         self._snapshots, self.is_required = record.snapshots, options is not None
-        self._check = ResumeCheck(self._snapshots, own_rank(), job_size())
+        self._check = check.ResumeCheck(self._snapshots, own_rank(), job_size())
         self._snapshot = snapshot = record.resume()  # until the resume is complete
         self.has_snapshot, self.is_of_release_0_3 = bool(snapshot), bool(snapshot and not snapshot.has_pieces)
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
@@ -92,6 +92,9 @@ class Training:
         self._offered = -1
         self._is_loaded = self._has_begun = False
         self.is_active = True
+        if self.values.get("has_ended"):
+            say(f"this call is taken for the finished training in {self.directory}, so it loads the last state and "
+                "does not train; if a restart skips calls, give each call an output folder of its own")
 
     def _read_values(self, snapshot: Snapshot, device: torch.device) -> Any:
         if not snapshot.has_pieces:
@@ -132,7 +135,7 @@ class Training:
             return False
         self._state.attach(self._snapshots)
         if self.old_world_size == job_size() and not earlier:  # a script may adapt its rate to the world size
-            warn_of_overruled_rates(self._saved.get("rates"), configured_rates(self._state.optimizers))
+            check.warn_of_overruled_rates(self._saved.get("rates"), check.configured_rates(self._state.optimizers))
         return True
 
     def _choose_checked(self, states: list[FlatState]) -> list[str]:
@@ -211,13 +214,14 @@ class Training:
     def _collect(self, collect: Callable[[], dict[str, Any]], inputs: Any) -> dict[str, Any]:
         self._check.on_snapshot()
         self.observe(inputs)  # here, since a planned stop may follow the snapshot at once
-        own = {"rates": configured_rates(self._state.optimizers), "checked": self._checked,
+        own = {"rates": check.configured_rates(self._state.optimizers), "checked": self._checked,
                "models": list(self._side_models), "closable": self._attributes.closable}
         return {**collect(), "(training)": own}
 
     def observe(self, inputs: Any) -> None:
         if self.is_active and inputs is not None and self._check.is_watched:
-            self._check.observe(summarize_inputs(inputs), learning_rates(self._state.optimizers))
+            summary = check.summarize_inputs(inputs) or check.summarize_texts(inputs)
+            self._check.observe(summary, check.learning_rates(self._state.optimizers))
 
     def wait(self) -> None:
         if self.is_active:
