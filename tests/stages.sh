@@ -4,7 +4,7 @@
 # this. The matrix in .github/workflows/tests.yml repeats release_stages.
 
 full_stages=(tests asan)
-release_stages=(launcher upgrades torchrun pytorch faults resumable trainers platforms searches
+release_stages=(launcher upgrades torchrun pytorch faults resumable trainers finetuning unchanged platforms searches
                 asan-units asan-jobs tsan fuzz oldest packages)
 
 # These stages run the pytest cases of the release tier, in the files whose CTest names match.
@@ -14,7 +14,9 @@ declare -A files_of_stage=(
     [pytorch]='interop/(ddp_script|elastic_ddp|frameworks|jax|libtorch.*|own_master_port|preloaded_programs|store_.*)'
     [faults]='interop/(results|resumable_faults|slow_ranks|torch_.*)'
     [resumable]='interop/resumable'
-    [trainers]='interop/trainer_snapshots'
+    [trainers]='interop/trainer_snapshots|interop/trainer_state'
+    [finetuning]='interop/trainer_fine_tuning|interop/sharded_trainer|interop/lightning_snapshots'
+    [unchanged]='interop/unchanged_trainers'
     [platforms]='interop/(browser|kubernetes|mpi.*|ray|slurm.*)'
 )
 

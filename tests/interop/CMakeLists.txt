@@ -8,16 +8,18 @@ endforeach()
 foreach(name comparison core_shares ddp_script doors elastic_ddp frameworks jax kubernetes libtorch libtorch_training
              numa_binding own_master_port preloaded_programs ray released_snapshots results resumable resumable_faults
              store_clients store_tls tools torch_culprits torch_faults torch_nccl torch_state trainer_snapshots
-             overlapped_copies slow_ranks world)
+             overlapped_copies slow_ranks world lightning_snapshots sharded_trainer trainer_fine_tuning
+             unchanged_trainers)
   set_tests_properties(interop/${name} PROPERTIES PROCESSORS 4)
 endforeach()
 # In --release, these may take most of their stage's time.
-foreach(name comparison doors kubernetes resumable resumable_faults slow_ranks torch_faults trainer_snapshots)
+foreach(name comparison doors kubernetes resumable resumable_faults slow_ranks torch_faults trainer_snapshots
+             lightning_snapshots sharded_trainer trainer_fine_tuning unchanged_trainers)
   set_tests_properties(interop/${name} PROPERTIES TIMEOUT 3600)
 endforeach()
 # The longest start first.
 set_tests_properties(interop/kubernetes interop/resumable interop/resumable_faults PROPERTIES COST 2000)
-set_tests_properties(interop/comparison interop/frameworks interop/libtorch interop/trainer_snapshots PROPERTIES COST 50)
+set_tests_properties(interop/comparison interop/frameworks interop/libtorch interop/unchanged_trainers PROPERTIES COST 50)
 
 add_executable(store_client store_client.cpp)
 target_link_libraries(store_client PRIVATE ddlaunch::worker Threads::Threads)

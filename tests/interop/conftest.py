@@ -68,7 +68,7 @@ def older_python():
 
 @pytest.fixture(scope="session")
 def earliest_python():
-    """A Python with transformers 4.46, Lightning 2.1 under both names, and PyTorch, DeepSpeed and PEFT of their time."""
+    """A Python with transformers 4.46, Lightning 2.1 under both names, and DeepSpeed and PEFT of their time."""
     return python_of("earliest", "release")
 
 

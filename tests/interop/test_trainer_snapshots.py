@@ -64,8 +64,9 @@ def folders(run, ddlaunch, python, tmp_path):
                               Folder(run, ddlaunch, python, tmp_path / "reference", framework, TRAINING_REFERENCE="1"))
 
 
+@release
 @both
-def test_the_same_bits_after_a_kill(framework, folders):
+def test_the_same_bits_after_a_kill_with_overlapped_copies(framework, folders):
     job, reference = folders(framework)
     for folder in (job, reference):
         folder.env["DDL_PRELOAD"] = MODULES[framework]
@@ -77,10 +78,10 @@ def test_the_same_bits_after_a_kill(framework, folders):
 
 @release
 @both
-@pytest.mark.parametrize("count", [3, 20])
-def test_the_same_bits_after_random_faults(framework, count, resumed, trainer_python):
-    env = {**ENV, "DDL_PRELOAD": MODULES[framework]} if count > 3 else ENV
-    resumed(trainer_python, [SCRIPTS / f"snapshot_{framework}.py"], env=env).survives_faults(count)
+def test_the_same_bits_after_twenty_faults(framework, resumed, trainer_python):
+    """These scripts also evaluate and save checkpoints, unlike those of test_unchanged_trainers.py."""
+    env = {**ENV, "DDL_PRELOAD": MODULES[framework]}
+    resumed(trainer_python, [SCRIPTS / f"snapshot_{framework}.py"], env=env).survives_faults(20)
 
 
 @release

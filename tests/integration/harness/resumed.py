@@ -1,7 +1,7 @@
 """A training with snapshots on some hosts and a spare, disturbed, and compared with the same script without a launcher.
 
 The script imports tests/interop/scripts/step_log.py, makes step_log.STEPS steps, passes step_log.OPTIONS to its
-adapter, and calls step_log.note() after each step and at the end.
+adapter if it calls one, and calls step_log.note() in each step and at the end.
 """
 import collections
 import functools
@@ -35,11 +35,13 @@ def _read_notes(path, _size):
 class Resumed:
     """`program` is a script and its arguments. Call one of the three scenarios, once.
 
+    `flags` are for the launcher, and the snapshots lie in or below `directory`.
     With two nodes, the job waits for a killed coordinator to come back. With three, it elects another."""
 
-    def __init__(self, cluster, ddlaunch, folder, python, program, workers=1, env=None, nodes=2):
+    def __init__(self, cluster, ddlaunch, folder, python, program, workers=1, env=None, nodes=2, flags=(),
+                 directory="snapshots"):
         self.hosts, self.ddlaunch, self.folder, self.workers = cluster(nodes + 1), ddlaunch, folder, workers
-        self.command = [python, *program]
+        self.command, self.flags, self.directory = [python, *program], flags, directory
         self.nodes, self.ranks = nodes, nodes * workers
         self.env = {"PYTHONPATH": python_package(), "OMP_NUM_THREADS": "1", "PYTHON_EXEC": str(python), **(env or {})}
         self.job = None
@@ -98,7 +100,8 @@ class Resumed:
 
     def _prepare(self, steps, options, **variables):
         self.steps = steps
-        self.env.update(TRAINING_STEPS=str(steps), TRAINING_OPTIONS=json.dumps({"directory": "snapshots", **options}))
+        options = {"directory": self.directory, **options}
+        self.env.update(TRAINING_STEPS=str(steps), TRAINING_OPTIONS=json.dumps(options))
         self.expected = self._reference()
         self.env.update(variables, TRAINING_LOG=str(self.folder / "steps"))
 
@@ -121,7 +124,7 @@ class Resumed:
 
     def _launch(self):
         endpoints = ",".join(f"{host.name}:{PORT}" for host in self.hosts)
-        self.job = Job(self.hosts, self.ddlaunch, self.folder, self.nodes, "--node-failure-limit=0",
+        self.job = Job(self.hosts, self.ddlaunch, self.folder, self.nodes, "--node-failure-limit=0", *self.flags,
                        workers=self.workers, lease=3 * TIME_SCALE, rendezvous=[f"--rdzv_endpoint={endpoints}"],
                        agents=0, program=self.command[1:], rejoin=START_SECONDS * TIME_SCALE)
         for host in self.hosts:
@@ -179,7 +182,7 @@ class Resumed:
             self.job.start(index, env=self.env)
 
     def _on_disk(self):
-        return [(top, sorted(files)) for top, _, files in os.walk(self.folder / "snapshots")]
+        return [(top, sorted(files)) for top, _, files in os.walk(self.folder / self.directory)]
 
     def _expect_the_same_bits(self):
         for agent in self.job.agents.values():

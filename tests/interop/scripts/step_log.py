@@ -6,10 +6,10 @@ import signal
 import socket
 import time
 
-import ddlaunch
 import torch
 
 STEPS = int(os.environ["TRAINING_STEPS"])
+HELD_STEP = int(os.environ.get("TRAINING_HELD_STEP", STEPS))  # this step waits while the file "hold" exists
 IS_REFERENCE = "TRAINING_REFERENCE" in os.environ
 OPTIONS = json.loads(os.environ.get("TRAINING_OPTIONS", "{}"))  # the keyword arguments for the adapter
 RANK = int(os.environ.get("RANK", "0"))
@@ -27,20 +27,22 @@ def digest(values):
 
 
 def note(step, *values):
-    """After the optimiser's step `step`, from 1 to STEPS, and before its snapshot. Or "end", after the training."""
+    """Once in each step, from 1 to STEPS, and before that step's snapshot. Or "end", after the training."""
     entry = {"rank": RANK, "step": step, "digest": digest(values), "pid": os.getpid(), "host": socket.gethostname(),
              "generation": int(os.environ.get("DDLAUNCH_GENERATION", "0"))}
     with open(os.environ["TRAINING_LOG"], "a") as log:
         log.write(json.dumps(entry) + "\n")
     if os.path.exists("slow"):
         time.sleep(0.2)
-    while step == STEPS and os.path.exists("hold"):
+    while step == HELD_STEP and os.path.exists("hold"):
         time.sleep(0.02)
 
 
 def snapshot_every_step():
-    from ddlaunch._snapshots import PartWriter
-    due, write_memory = ddlaunch.Snapshots.due, PartWriter.write_memory
+    """Also lets the test kill a worker while it writes its part."""
+    from ddlaunch._snapshots import PartWriter, Snapshots
+    create, due, write_memory = Snapshots.__init__, Snapshots.due, PartWriter.write_memory
+    timing = {name: value for name, value in OPTIONS.items() if name == "disk_interval"}  # --snapshots takes no options
 
     def write_or_die(part, buffers):
         write_memory(part, buffers)
@@ -48,7 +50,8 @@ def snapshot_every_step():
             os.remove(f"die.{RANK}")
             os.kill(os.getpid(), signal.SIGKILL)
 
-    ddlaunch.Snapshots.due = lambda snapshots, step: due(snapshots, step) or snapshots.enabled
+    Snapshots.__init__ = lambda *args, **options: create(*args, **{**options, **timing})
+    Snapshots.due = lambda snapshots, step: due(snapshots, step) or snapshots.enabled
     PartWriter.write_memory = write_or_die
 
 
