@@ -37,6 +37,7 @@ class Run:
         self._optimizer = None  # the one that snapshots hold
         self._has_ended = False  # the training had ended before this start
         self._has_fetched = self._has_saved = self._has_gradients = self._has_other_optimizer = False
+        self._offered_step = -1
         self._loss = self._kept.get("loss", 0.0)  # the sum since the last log
         self._earlier_loss = self._loss  # the part of it that Trainer has yet to be given
 
@@ -186,8 +187,11 @@ class Run:
 
         self._follow_optimizer()
         # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
-        if self._training.offer(self._trainer.state.global_step, inputs, collect, force=self._has_saved):
-            self._has_saved = False
+        step = self._trainer.state.global_step
+        self._training.offer(step, inputs, collect, force=self._has_saved)
+        # Only a step's first offer counts. A snapshot may fail on one rank, which must not force the next one alone.
+        if step > self._offered_step:
+            self._has_saved, self._offered_step = False, step
 
     def _collect(self) -> dict[str, Any]:
         values = {**counters.capture(self._trainer, self._history), "has_other_optimizer": self._has_other_optimizer}

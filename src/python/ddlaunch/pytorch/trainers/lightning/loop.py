@@ -6,10 +6,12 @@ import functools
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ...._collectives import all_reduce
 from ...._library import Error
 from ...._progress import heartbeat
 from ...._report import do_not_retry
 from ... import release_0_3
+from ..start import ARRIVAL_SECONDS
 from ..training import Training, replaced
 from .checkpoint import Checkpoints
 from .data import Data
@@ -70,13 +72,20 @@ class Hooks:
             trainer.should_stop = True
             training.complete_resume()
         result = plain()
-        # Any other stop than these may be a callback's answer to a signal or a time limit.
-        is_early = any(one.stopped_epoch or one.wait_count >= max(1, one.patience)
-                       for one in trainer.early_stopping_callbacks)
-        if not trainer.should_stop or is_early or had_ended or trainer.global_step == trainer.max_steps:
+        if training.is_active and (had_ended or self._is_finished()):
             self._offer(None, None, force=True)
             self._has_ended = True
         return result
+
+    def _is_finished(self) -> bool:
+        """The last step and early stopping finish a training. Other stops may answer a signal or a time limit.
+
+        All ranks call it and get the same result, although EarlyStopping may see another metric on each."""
+        trainer = self._trainer
+        is_early = any(one.stopped_epoch or one.wait_count >= max(1, one.patience)
+                       for one in trainer.early_stopping_callbacks)
+        is_finished = not trainer.should_stop or is_early or trainer.global_step == trainer.max_steps
+        return bool(all_reduce(int(is_finished), "max", ARRIVAL_SECONDS))
 
     def on_train_start(self, trainer: Any, module: Any) -> None:
         if len(trainer.fit_loop._combined_loader.flattened) > 1:
