@@ -6,7 +6,7 @@ from typing import Any
 
 from ...data.persistent import PersistentWorkers
 from ...data.trainer_epoch import Epoch, moved
-from ..training import Training, length
+from ..training import Training, length, replaced
 
 
 class Data:
@@ -46,9 +46,17 @@ class Data:
         if reloads := self._kept.get("reloads"):
             trainer.fit_loop._last_train_dl_reload_epoch, loop._last_val_dl_reload_epoch = reloads
 
-    def process_dataloader(self, plain: Callable[[Any], Any], loader: Any) -> Any:
-        loader = plain(_unwrapped(loader))  # the program's own CombinedLoader keeps an earlier stand-in
-        return _Loader(loader, self._iterate) if self._trainer.training else loader
+    def setup_data(self, plain: Callable[[], None]) -> None:
+        """Wraps the fit loop's method, which estimated_stepping_batches may call as early as the sanity check."""
+        strategy = self._trainer.strategy
+        process = strategy.process_dataloader
+
+        def make_stand_in(loader: Any) -> _Loader:
+            loader = _unwrapped(loader)  # the program's own CombinedLoader keeps an earlier stand-in
+            return _Loader(process(loader), self._iterate)
+
+        with replaced(strategy, "process_dataloader", make_stand_in):
+            plain()
 
     def _iterate(self, loader: Any) -> Iterator[Any]:
         combined = self._trainer.fit_loop._combined_loader

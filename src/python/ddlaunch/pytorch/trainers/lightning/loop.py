@@ -40,7 +40,7 @@ class Hooks:
                 self._until_loaded.enter_context(replaced(strategy, name, lambda *_, **__: None))
         trainer.callbacks.insert(0, self)
         try:
-            with self._until_loaded, _wrapped(strategy, "process_dataloader", self._data.process_dataloader), \
+            with self._until_loaded, _wrapped(trainer.fit_loop, "setup_data", self._data.setup_data), \
                     _wrapped(trainer, "_run_stage", self._run_stage), \
                     _wrapped(trainer.fit_loop.epoch_loop, "on_run_start", self._begin_batches):
                 yield
