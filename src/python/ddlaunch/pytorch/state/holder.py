@@ -78,7 +78,9 @@ class Holder:
         return self.capture() if self.is_inspected else {}
 
     def steady_tensors(self) -> dict[str, Any]:
-        """The weights and the like that usually stay as they are until an optimizer's step, by a name for messages."""
+        """The tensors that usually change only in an optimizer's step, and so may be copied in the background.
+
+        The keys name them in messages."""
         return {}
 
     def check(self, keys: Collection[str], live: dict[str, Any], layout: Any) -> None:

@@ -39,7 +39,7 @@ _world_sizes: set[int] = set()  # the world sizes at which this process has trai
 
 @contextlib.contextmanager
 def _without_garbage_collection() -> Iterator[None]:
-    """A snapshot makes several short-lived objects for each tensor. They would set off searches of the whole heap."""
+    """A snapshot makes several short-lived objects for each tensor. They would trigger full garbage collections."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -143,7 +143,7 @@ class NamedState:
         with self._overlap.taking(step, at_once) as writer:
             try:
                 values = own()  # first, since it may change the named objects
-            finally:  # the other ranks wait for this one in the checks
+            finally:  # these checks are collective, so a rank whose `own` has failed must join them too
                 states = [FlatState(holder, holder.capture()) for holder in self._holders]
                 self._size_check.before_snapshot(states)
                 if self._size_check.cause != self.fixed_size_cause:
@@ -161,8 +161,11 @@ class NamedState:
 
     def read_tensor(self, snapshot: Snapshot, name: str, key: str) -> torch.Tensor | None:
         """Reads the entry `key` of the object `name` onto the host. None if it was not saved as one tensor."""
-        record = self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0).get(name)
-        if not record or record.pickles.get(key) != b"" or (saved := record.tensors[key][0]).checksum is not None:
+        record = self._records_to_load(snapshot).get(name)
+        if not record or record.pickles.get(key) != b"":  # an entry that is a single tensor has an empty pickle
+            return None
+        saved = record.tensors[key][0]
+        if saved.checksum is not None:  # the snapshot lacks its values
             return None
         tensor = empty_like(saved, saved.shape, "cpu")
         if tensor.numel():
@@ -171,7 +174,7 @@ class NamedState:
 
     def accept_other_frozen_weights(self, snapshot: Snapshot) -> list[str]:
         """Lets load() go on although tensors that were only checked have other values now. Returns their names."""
-        records = self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0)
+        records = self._records_to_load(snapshot)
         tensors = (one for record in records.values() for some in record.tensors.values() for one in some)
         return self._frozen.accept({one.name: one.checksum for one in tensors if one.checksum is not None})
 
@@ -226,6 +229,10 @@ class NamedState:
             known[owner] = records
         return records
 
+    def _records_to_load(self, snapshot: Snapshot) -> dict[str, Record]:
+        """This rank's records, or those of rank 0 for a rank that is new."""
+        return self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0)
+
     def _read_values(self, snapshot: Snapshot, owner: int) -> Any:
         record = self._records_of(snapshot, owner).get(self._own.name)
         if record is None:
@@ -237,7 +244,7 @@ class NamedState:
         states, is_new = self._inspect(), self._rank >= snapshot.world_size
         is_resized = snapshot.world_size != self._world_size
         own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
-        records = self._records_of(snapshot, 0 if is_new else self._rank)
+        records = self._records_to_load(snapshot)
         if unused := records.keys() - {holder.name for holder in (*self._holders, self._own)}:
             warn_once(f"the snapshot has {quoted_names(sorted(unused))}, which the program no longer names")
         targets, loads = Targets(states, self.device, self._frozen.checksums), []

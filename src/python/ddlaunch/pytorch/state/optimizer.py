@@ -15,8 +15,8 @@ from .model import Model
 def unwrapped(optimizer: Any, *attributes: str) -> Any:
     """The optimizer inside the wrappers of Accelerate and Fabric, which have no state of their own.
 
-    Other wrappers may have state, such as subclasses of Accelerate's. They are passed only if they hold an optimizer in
-    one of the `attributes`: ZeroRedundancyOptimizer has it in "optim", and most others in "optimizer"."""
+    Other wrappers may have state, such as subclasses of Accelerate's. They are unwrapped only if they hold an optimizer
+    in one of the `attributes`: ZeroRedundancyOptimizer has it in "optim", and most others in "optimizer"."""
     is_of_fabric = any(kind.__name__ == "_FabricOptimizer" for kind in type(optimizer).__mro__)
     if is_of_fabric or type(optimizer).__module__ == "accelerate.optimizer":
         return unwrapped(optimizer.optimizer, *attributes)

@@ -1,4 +1,4 @@
-"""Reads a part without pieces, as release 0.3.0 wrote it. That can run code.
+"""Reads a part without pieces, as release 0.3.0 wrote it. Unpickling it can run code.
 
 A part holds the sizes of two pickles, the pickles, and then the tensors' memory.
 The first pickle describes the tensors; the second is the state, with a number in place of each tensor.

@@ -78,7 +78,7 @@ def read_trainer_state(snapshot: Snapshot, device: torch.device) -> tuple[dict[s
 
 
 def load_trainer_state(state: dict[str, Any], holders: list[Holder]) -> None:
-    """The trained model is the first one."""
+    """Loads what read_trainer_state() has returned. The first model in `holders` is the trained one."""
     model = next(one for one in holders if isinstance(one, Model))
     layout = (*(state["modes"] or ([], [])), (state["buckets"] or [], True))
     model.prepare(layout)

@@ -27,12 +27,15 @@ def list_checkpoints(output: str) -> dict[str, int]:
 
 
 def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckpoint | None:
-    """Rank 0 writes the counters last, but other ranks write their own files, and a folder may be written twice."""
+    """Returns None for a half-written checkpoint.
+
+    Rank 0 writes the state file last. That proves too little, since other ranks write their own files, and a folder may
+    be written twice. So each file is opened."""
     try:
         step = json.loads(Path(folder, STATE_FILE).read_bytes())["global_step"]
         paths = list(Path(folder).rglob("*"))
         for path in paths:
-            _open(path)
+            _check_complete(path)
     except Exception:  # each format has its own errors for a file that is cut short
         return None
     names = [path.name for path in paths]
@@ -42,11 +45,11 @@ def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckp
         shards = sum(name.endswith("_optim_states.pt") for name in names)  # there are none without ZeRO
         has_optimizer = not {"latest", "latest_universal"}.isdisjoint(names) and not 0 < shards < ranks
     if not has_optimizer and (trainer.is_deepspeed_enabled or trainer.is_fsdp_enabled):
-        return None  # these load even the weights from files that are written with the optimizer's
+        return None  # DeepSpeed and FSDP load the weights from files that are saved along with the optimizer
     return OwnCheckpoint(step, has_optimizer and ranks >= remarks.world_size)
 
 
-def _open(path: Path) -> None:
+def _check_complete(path: Path) -> None:
     """Raises an error if a file of a known format, or a folder of FSDP's shards, is incomplete."""
     if path.suffix == ".safetensors":
         safetensors.safe_open(str(path), "pt")

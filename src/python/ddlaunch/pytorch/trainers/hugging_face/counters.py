@@ -16,9 +16,10 @@ from ...data.persistent import PersistentWorkers
 from .checkpoints import STATE_FILE
 
 _SUMS = ("current_flos", "_total_loss_scalar", "_globalstep_last_logged", "_initial_global_step")
-# Trainer reads the first fields of its state from the file, and the others belong to the present start.
+# restore() skips these fields of TrainerState. Trainer reads them from the state file, and may then adjust them.
 _IN_FILE = ("logging_steps", "eval_steps", "save_steps", "best_model_checkpoint")
-_OF_THIS_START = ("max_steps", "num_train_epochs", "train_batch_size", "is_local_process_zero", "is_world_process_zero")
+# It skips these too, which Trainer computes at each start.
+_RECOMPUTED = ("max_steps", "num_train_epochs", "train_batch_size", "is_local_process_zero", "is_world_process_zero")
 _LOGS_PER_BLOCK = 100
 
 
@@ -65,9 +66,9 @@ def write_state_file(trainer: Any, kept: dict[str, Any], folder: str, step: int)
 
 
 def restore(trainer: Any, kept: dict[str, Any]) -> None:
-    """Release 0.3.0 has kept the history inside the state, and of the sums only the operations."""
+    """A snapshot of release 0.3.0 has log_history inside the TrainerState, and "flos" in place of "sums"."""
     for name, value in vars(kept["trainer"]).items():
-        if name not in (*_IN_FILE, *_OF_THIS_START):
+        if name not in (*_IN_FILE, *_RECOMPUTED):
             setattr(trainer.state, name, value)
     if "history" in kept:
         trainer.state.log_history = History.entries_of(kept["history"])
@@ -86,10 +87,11 @@ def restore_callbacks(trainer: Any, states: dict[str, Any]) -> None:
         kept = states.get(name, [])
         for callback, state in zip(callbacks, kept[-len(callbacks):] if isinstance(kept, list) else [kept]):  # noqa: B905
             for attribute, value in state.get("attributes", {}).items():
-                setattr(callback, attribute, copy.deepcopy(value))  # it may change before the next call
+                setattr(callback, attribute, copy.deepcopy(value))  # `states` may be restored a second time
 
 
 def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
+    """Starts the persistent workers that ran at the snapshot, so that the next evaluation draws no new seed."""
     for key, state in kept.get("validation", {}).items():
         if state["are_running"] and trainer.eval_dataset is not None:
             name = key if isinstance(trainer.eval_dataset, dict) and key in trainer.eval_dataset else None

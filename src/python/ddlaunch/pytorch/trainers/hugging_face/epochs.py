@@ -21,24 +21,26 @@ _VERSION = tuple(int(number) for number in transformers.__version__.split(".")[:
 
 
 class Epochs:
-    """Follows the epochs of one call of train(). `kept` has what a capture has returned, or is empty."""
+    """Follows the epochs of one call of train(). `kept` has the snapshot's values, and is empty without one."""
 
     def __init__(self, args: Any, kept: dict[str, Any]) -> None:
         self._args, self._kept, self._accumulation = args, kept, args.gradient_accumulation_steps
         self._batch_size = int(args.train_batch_size * self._accumulation * job_size())
-        self._number = -1
+        self._epoch = -1
         self._steps = 0  # the steps of the present epoch whose batches have been fetched
         self._position: dict[str, Any] | None = None  # where the next fetch resumes
         self.waiting: list[Any] = []  # the batches of the last fetch that Trainer has yet to use
-        self._before = self._given = 0  # the epoch's fetched batches, before and after the last fetch
+        self._fetch_start = self._fetch_end = 0  # the epoch's number of batches before and after the last fetch
         self._has_resumed = False
         self._hidden_steps = 0  # the steps of the resumed epoch that Trainer is not told of
         self._is_miscounted = False  # Trainer's count of this epoch's batches is too low
-        self._until_begun = contextlib.ExitStack()
+        self._length_patch = contextlib.ExitStack()
         is_alike = (kept.get("batch_size"), kept.get("accumulation")) == (self._batch_size, self._accumulation)
+        # The saved position applies only if a step still takes the same batches.
         self._is_exact = is_alike and "steps" in kept and not args.ignore_data_skip
 
     def step_to_tell(self, step: int) -> int:
+        """Returns the global step from which Trainer derives the saved epoch and batch."""
         if not self._is_exact:
             return step
         batches, steps = self._kept["length"], self._kept["steps"]
@@ -68,20 +70,21 @@ class Epochs:
         if position and kept["batch_size"] != self._batch_size:
             warn(f"the global batch size was {kept['batch_size']} and is {self._batch_size}; the training goes on at "
                  f"step {step}, and so at another place in the data")
-        self._number, self._steps, self._has_resumed = epoch - 1, steps, True
+        self._epoch, self._steps, self._has_resumed = epoch - 1, steps, True
         self._position = moved(position, 0 if self._args.ignore_data_skip else batch)
         self._is_miscounted = bool(self._hidden_steps or kept.get("waiting"))
         if self._length and self._hidden_steps:  # Trainer takes the rest for a whole, shorter epoch
             rest = self._length - self._hidden_steps * self._accumulation
-            if _VERSION < (4, 47) and rest < self._accumulation:  # it would make a step of so short an epoch
+            if _VERSION < (4, 47) and rest < self._accumulation:  # 4.46 would force a step at so short an epoch's end
                 rest += self._accumulation
-            self._until_begun.enter_context(mock.patch.object(type(self._loader), "__len__", lambda _: rest))
+            self._length_patch.enter_context(mock.patch.object(type(self._loader), "__len__", lambda _: rest))
 
     def restore_length(self) -> None:
-        self._until_begun.close()
+        """Gives the loader back its true length, which resume() may have shortened."""
+        self._length_patch.close()
 
     def begin(self) -> None:
-        self._number += 1
+        self._epoch += 1
         self._batches = Epoch(self._loader, self._accumulation)
         self._is_open = False
         if self._position is None:
@@ -94,14 +97,14 @@ class Epochs:
             return
         self._is_open = True
         if self._has_resumed and hasattr(self._loader, "set_epoch"):
-            self._loader.set_epoch(self._number)
+            self._loader.set_epoch(self._epoch)
         if self._position is None:
             self._batches.begin(iterator)
             return
-        # Only later versions give this sampler its epoch.
+        # Older versions never call set_epoch() on this sampler. Its saved epoch is then 0, and must stay so.
         if hasattr(self._sampler, "set_epoch") and self._kept.get("sampler_epoch") != 0:
-            self._sampler.set_epoch(self._number)
-        self._batches.resume_at(self._position, is_first_epoch=self._number == 0)
+            self._sampler.set_epoch(self._epoch)
+        self._batches.resume_at(self._position, is_first_epoch=self._epoch == 0)
         self._position = None
         if self._kept.get("random_before_fetch"):
             random_state.restore(self._kept["random_before_fetch"])
@@ -111,13 +114,13 @@ class Epochs:
             return self._batches.fetches >= self._length
         return self._batches.fetches > 0 and getattr(self._loader, "end_of_dataloader", False)
 
-    def is_amid_a_fetch(self) -> bool:
+    def has_leftover_batches(self) -> bool:
         """Version 4.46 carries gradients over an epoch's end, so later steps may end while fetched batches wait."""
         return _VERSION < (4, 47) and bool(self.waiting)
 
     def fetch(self, get_batch_samples: Callable[[Iterator[Any]], Any]) -> Any:
         """Returns a step's batches and their number of items."""
-        self._before = self._batches.fetches
+        self._fetch_start = self._batches.fetches
         kept = self._kept.pop("waiting", None)
         if not kept and self._is_fetch_surplus():
             return [], None
@@ -125,7 +128,7 @@ class Epochs:
         self._steps += 1
         self.waiting, self._items = list(fetched[0]) if isinstance(fetched[0], list) else [], fetched[1]
         if kept or self.waiting:  # `fetches` also counts an attempt that has found the end
-            self._given = self._before + (0 if kept else len(self.waiting))
+            self._fetch_end = self._fetch_start + (0 if kept else len(self.waiting))
         return fetched
 
     def _is_fetch_surplus(self) -> bool:
@@ -134,27 +137,27 @@ class Epochs:
         usual = whole + 1 if rest or _VERSION < (4, 52) else whole
         return self._has_resumed and self._steps >= usual and self.is_used_up()
 
-    def correct(self, state: Any) -> None:
+    def correct_epoch(self, state: Any) -> None:
         """Sets the fraction of the epoch that is done, if Trainer does not know it."""
         if self._is_miscounted:
-            state.epoch = self._number + (self._given - len(self.waiting)) / self._total
+            state.epoch = self._epoch + (self._fetch_end - len(self.waiting)) / self._total
 
     def capture_before_fetch(self) -> dict[str, Any]:
         return {**self._capture(self._batches.fetches, self._steps), "random_before_fetch": random_state.capture()}
 
     def capture_after_fetch(self) -> dict[str, Any]:
         """A resume repeats the fetch."""
-        return self._capture(self._before, self._steps - 1)
+        return self._capture(self._fetch_start, self._steps - 1)
 
     def capture_with_waiting(self) -> dict[str, Any]:
         """A resume is given the waiting batches in place of the last fetch."""
-        kept = self._capture(self._given, self._steps - 1)
-        kept["position"]["before"].pop(self._given, None)
+        kept = self._capture(self._fetch_end, self._steps - 1)
+        kept["position"]["before"].pop(self._fetch_end, None)
         return {**kept, "waiting": (self.waiting, self._items), "random_before_fetch": random_state.capture()}
 
     def _capture(self, batch: int, steps: int) -> dict[str, Any]:
         return {"position": self._batches.position_before(self._batches.fetches - batch), "steps": steps,
-                "epoch": self._number, "sampler_epoch": getattr(self._sampler, "epoch", None), "length": self._length,
+                "epoch": self._epoch, "sampler_epoch": getattr(self._sampler, "epoch", None), "length": self._length,
                 "batch_size": self._batch_size, "accumulation": self._accumulation}
 
     def _steps_per_epoch(self, batches: int | None) -> int:

@@ -34,7 +34,9 @@ def owners_of(trainer: Any, name: str) -> list[Any]:
 
 
 def reads_own_files(trainer: Any, is_train_called: bool) -> bool:
-    """Whether any override will be given the snapshot's folder."""
+    """Whether any override will be given the snapshot's folder.
+
+    ddlaunch.train() calls a subclass's train(). Under --snapshots, that method is already running."""
     names = [*LOADERS, "_load_rng_state", "_inner_training_loop", *(["train"] if is_train_called else [])]
     return any(_extends(owner, name) for name in names for owner in owners_of(trainer, name))
 
@@ -85,6 +87,7 @@ def folder_with(files: dict[str, bytes], step: int) -> Iterator[str]:
 
 @contextlib.contextmanager
 def loading_only_own_files(trainer: Any, names: tuple[str, ...]) -> Iterator[None]:
+    """Disables Trainer's load methods of these names. Overrides that extend them still run, and read their files."""
     with contextlib.ExitStack() as stack:
         for name in names:
             if not all(_extends(owner, name) for owner in owners_of(trainer, name)[:-1]):
@@ -120,7 +123,7 @@ def _tolerant(trainer: Any, name: str) -> Callable[..., None]:
             method(*args, **kwargs)
         except Exception as error:
             warn_once(f"{type(trainer).__name__}.{name}() raises {type(error).__name__} without the files of weights "
-                      "and optimiser; what else it keeps may not come back from a snapshot")
+                      "and optimiser; the state that this method handles may not come back from a snapshot")
 
     return call
 

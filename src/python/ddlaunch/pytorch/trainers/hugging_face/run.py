@@ -36,7 +36,10 @@ class Run:
         self._until_end = contextlib.ExitStack()
         self._optimizer = None  # the one that snapshots hold
         self._has_ended = False  # the training had ended before this start
-        self._has_fetched = self._has_saved = self._has_gradients = self._has_other_optimizer = False
+        self._has_fetched = False
+        self._has_saved = False  # Trainer has written a checkpoint, so the next snapshot is forced
+        self._has_gradients = False  # gradients have been accumulated since the optimizer's last step
+        self._has_other_optimizer = False  # the program has replaced the optimizer that Trainer began with
         self._offered_step = -1
         self._loss = self._kept.get("loss", 0.0)  # the sum since the last log
         self._earlier_loss = self._loss  # the part of it that Trainer has yet to be given
@@ -67,7 +70,8 @@ class Run:
     def _on_train_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         trainer, training, told_step = self._trainer, self._training, state.global_step
         self._until_begun.close()
-        # Callbacks should see the loaded weights, but the state may fit only the optimizer that one of them makes.
+        # Load before the callbacks run, so that they see the right weights. If one of them replaces the optimizer,
+        # load after them instead, since the saved state may fit only the new one.
         loads_first = not self._kept.get("has_other_optimizer")
         if loads_first and not self._attach():
             return plain(args, state, control, **named)
@@ -75,11 +79,11 @@ class Run:
             counters.restore(trainer, self._kept)
         if loads_first:
             training.load()
-        before = self._outline()
+        before = self._fingerprint()
         control = plain(args, state, control, **named)
         self._follow_optimizer()
         if training.has_snapshot:
-            if all_reduce(int(not loads_first or self._outline() != before), "max", ARRIVAL_SECONDS):
+            if all_reduce(int(not loads_first or self._fingerprint() != before), "max", ARRIVAL_SECONDS):
                 training.load()
             counters.restore_schedules(trainer, self._kept)
         training.mark_loaded()
@@ -115,7 +119,7 @@ class Run:
                 self._training.give_up("a Trainer whose optimiser is replaced during the training")
             self._attach()
 
-    def _outline(self) -> Any:
+    def _fingerprint(self) -> Any:
         """The result changes when a callback writes to the weights, or replaces the optimizer or one of its rates."""
         optimizer = self._trainer.optimizer
         return id(optimizer), learning_rates([optimizer]), [one._version for one in self._trainer.model.parameters()]
@@ -144,7 +148,7 @@ class Run:
             self._has_saved = True
         elif event == "on_step_end":
             self._has_gradients = False
-            self._epochs.correct(self._trainer.state)
+            self._epochs.correct_epoch(self._trainer.state)
             if not self._has_fetched and self._training.is_active:
                 self._training.give_up("a Trainer whose loop does not call get_batch_samples()")
         return plain(event, *more, **named)
@@ -153,25 +157,26 @@ class Run:
         if self._has_ended:
             self._trainer.control.should_training_stop = True
             return [], None
-        # At a checkpoint's first fetch, Trainer has yet to load the random state.
-        is_complete = self._has_fetched or self._training.has_snapshot or not self._training.checkpoint
+        # When Trainer resumes from its own checkpoint, it loads the random state only after the first fetch.
+        has_random_state = self._has_fetched or self._training.has_snapshot or not self._training.checkpoint
         if not self._has_fetched:
             self._complete_resume()
         self._has_fetched = True
         epochs = self._epochs
         epochs.prepare_fetch(epoch_iterator)
-        may_offer = is_complete and not self._has_gradients
-        is_kept = "waiting" in self._kept
+        may_offer = has_random_state and not self._has_gradients
+        has_saved_batches = "waiting" in self._kept
         # A resume repeats the fetch. An override may change state in it, so there the snapshot comes first.
-        comes_first = self._has_own_fetch and not is_kept
-        if may_offer and comes_first and not epochs.is_used_up():
+        offers_first = self._has_own_fetch and not has_saved_batches
+        if may_offer and offers_first and not epochs.is_used_up():
             self._offer(None, epochs.capture_before_fetch)
         fetched = epochs.fetch(lambda batches: plain(batches, *more, **named))
         if may_offer and epochs.waiting:
-            if comes_first:
+            if offers_first:
                 self._training.observe(epochs.waiting[0])
             else:
-                self._offer(epochs.waiting[0], epochs.capture_with_waiting if is_kept else epochs.capture_after_fetch)
+                capture = epochs.capture_with_waiting if has_saved_batches else epochs.capture_after_fetch
+                self._offer(epochs.waiting[0], capture)
         return fetched
 
     def _complete_resume(self) -> None:
@@ -200,7 +205,7 @@ class Run:
         return values
 
     def _training_step(self, plain: Method, *args: Any, **named: Any) -> Any:
-        """In transformers 4 the loss's sum is a local variable, which only this method's result can reach."""
+        """Adds the snapshot's sum of losses to the first loss, since transformers 4 keeps it in a local variable."""
         self._until_first_step.close()
         loss, self._has_gradients = plain(*args, **named), True
         del self._epochs.waiting[:1]
@@ -211,7 +216,7 @@ class Run:
         self._loss = tr_loss  # Trainer clears this tensor when it logs
         result = plain(tr_loss, *more, **named)
         is_stopping = self._trainer.control.should_epoch_stop or self._trainer.control.should_training_stop
-        if self._epochs.is_amid_a_fetch() and not is_stopping:
+        if self._epochs.has_leftover_batches() and not is_stopping:
             self._offer(self._epochs.waiting[0], self._epochs.capture_with_waiting)
         return result
 
@@ -226,7 +231,7 @@ class Run:
         return control
 
     def _has_reached_its_end(self) -> bool:
-        """Any other stop may be a callback's answer to a signal or a time limit."""
+        """The last step and early stopping finish a training. Other stops may answer a signal or a time limit."""
         return self._trainer.state.global_step >= self._trainer.state.max_steps or any(
             isinstance(one, transformers.EarlyStoppingCallback)
             and one.early_stopping_patience_counter >= max(1, one.early_stopping_patience)

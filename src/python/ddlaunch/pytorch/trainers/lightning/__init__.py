@@ -27,7 +27,7 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
     """Returns None for a trial run, which is not worth resuming."""
     lightning = importlib.import_module(framework)
     if not (2, 1) <= TorchVersion(lightning.__version__) < (3,):
-        raise Unsupported(f"Lightning {lightning.__version__}, but only versions from 2.1 and before 3")
+        raise Unsupported(f"Lightning {lightning.__version__}, which is older than 2.1 or newer than 2.x")
     if trainer.fast_dev_run or _is_tuning(lightning, trainer):
         return None
     given = inspect.signature(lightning.Trainer.fit).bind(trainer, *args, **kwargs).arguments
@@ -40,21 +40,22 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
         return list_checkpoints([*checkpoint_folders(trainer).values(), *notes.get("folders", {}).values()])
 
     def run(training: Training) -> Any:
-        # Only Lightning finds "last" in a logger's folder that is not known yet, or in remote storage.
+        # "last" is left to Lightning if the checkpoints' folders are remote, or not known from an earlier start.
         folders = training.notes.get("folders", {}).values()
-        has_sought_last = asked == "last" and folders and not any("://" in one for one in folders)
+        is_last_resolved = asked == "last" and folders and not any("://" in one for one in folders)
         if training.has_snapshot:
             given["ckpt_path"] = os.path.join(training.directory, "snapshot")
-        elif (training.is_continued or has_sought_last) and not training.notes.get("is_unsupported"):
+        elif (training.is_continued or is_last_resolved) and not training.notes.get("is_unsupported"):
             given["ckpt_path"] = training.checkpoint
         hooks = type("Snapshots", (Hooks, lightning.Callback), {})(lightning, trainer, training)
         with hooks.installed():
             return plain(trainer, **given)
 
-    return Call("." if "://" in trainer.default_root_dir else trainer.default_root_dir, given["model"],
-                None if asked == "last" else asked, asked == "last", listed,
-                functools.partial(inspect_checkpoint, bool(given.get("weights_only"))),
-                lambda: release_0_3.lightning_request(trainer, given["model"], data), trainer.strategy.root_device, run)
+    return Call(output="." if "://" in trainer.default_root_dir else trainer.default_root_dir,
+                model=given["model"], device=trainer.strategy.root_device,
+                checkpoint=None if asked == "last" else asked, wants_newest=asked == "last", list_checkpoints=listed,
+                inspect=functools.partial(inspect_checkpoint, bool(given.get("weights_only"))),
+                describe_for_0_3=lambda: release_0_3.lightning_request(trainer, given["model"], data), run=run)
 
 
 def _is_tuning(lightning: Any, trainer: Any) -> bool:

@@ -1,7 +1,7 @@
 """Lightning's checkpoint without its large tensors, which a snapshot holds as named pieces.
 
 The program's hooks may read the weights in a checkpoint, move them or replace them. So hooks get the real weights.
-What they leave is pickled with a key in place of each weight, and gets the saved weights back at a resume.
+The edited checkpoint is pickled with a key in place of each weight. A resume replaces the keys by the saved weights.
 """
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ class Checkpoints:
         checkpoint["optimizer_states"] = [{"state": {}, "param_groups": one.get("param_groups", [])}
                                           for one in unedited["optimizer_states"]]
         checkpoint["loops"]["fit_loop"] = self._trainer.fit_loop.state_dict()  # some hooks adjust the counters
-        checkpoint["loops"]["fit_loop"]["state_dict"].pop("combined_loader", None)  # it is ahead of the position
+        checkpoint["loops"]["fit_loop"]["state_dict"].pop("combined_loader", None)  # Data keeps the position
         if not loaders:  # nothing else reads these, and they may be large
             checkpoint.update(state_dict={}, hyper_parameters={}, datamodule_hyper_parameters={})
         if self.is_sharded:  # Lightning's sharded strategies give the hooks no weights at a load
@@ -54,7 +54,7 @@ class Checkpoints:
         return checkpoint
 
     def pack(self, state: Any) -> tuple[bytes, list[torch.Tensor]]:
-        """Returns a pickle and its further tensors, and fills `shards`."""
+        """Pickles `state` without tensors. Returns those that are not weights, but puts DTensors into `shards`."""
         weights = {} if self.is_sharded else self._trainer.lightning_module.state_dict()
         known: dict[Any, Any] = {_view_of(one): ("weight", key) for key, one in weights.items()}
         strategy, shards = self._trainer.strategy, self.shards
@@ -93,7 +93,7 @@ class Checkpoints:
         return Unpickler(io.BytesIO(pickled)).load()
 
     def _optimizer_state(self, optimizer: Any) -> Any:
-        """A strategy's own method may gather the state, or make a step to create it."""
+        """Replaces the strategy's method, which may gather the state or run an optimizer step to create it."""
         return {} if self.is_sharded or hasattr(optimizer, "consolidate_state_dict") else optimizer.state_dict()
 
     def _owners_of(self, hook: str) -> list[Any]:

@@ -34,7 +34,7 @@ class Data:
             combined.flattened = list(map(_unwrapped, combined.flattened))
 
     def resume_validation(self) -> None:
-        """Starts the persistent workers that had drawn their seed, and keeps the epochs in which loaders are remade."""
+        """Starts the persistent workers that ran at the snapshot, and restores when the loaders were last reloaded."""
         trainer, loop = self._trainer, self._trainer.fit_loop.epoch_loop.val_loop
         if states := self._kept.get("validation"):
             trainer.validating = True
@@ -61,7 +61,8 @@ class Data:
     def _iterate(self, loader: Any) -> Iterator[Any]:
         combined = self._trainer.fit_loop._combined_loader
         stand_ins = combined.flattened
-        # trainer.train_dataloader becomes the program's own again, so that its passes are not taken for epochs.
+        # Setting `flattened` makes trainer.train_dataloader the program's loader again, so that a hook that iterates
+        # over it does not start an epoch here. Setting `_flattened` then gives only the fetcher the stand-in.
         combined.flattened = list(map(_unwrapped, stand_ins))
         if len(stand_ins) > 1 or not self._training.is_active:
             return iter(loader)
@@ -69,7 +70,8 @@ class Data:
         is_stateful = hasattr(loader, "state_dict") and hasattr(loader, "load_state_dict")
         self._epoch, self.batches = Epoch(loader, 2, is_stateful), length(loader)
         has_end = self.batches is not None or isinstance(self._trainer.limit_train_batches, int)
-        self._unused = 1 if has_end else 2  # otherwise Lightning fetches one batch ahead
+        # At a batch's start, that batch is fetched but unused. Without a known end, Lightning has the next one too.
+        self._unused = 1 if has_end else 2
         if self._kept.get("position") or (self.is_resuming and self._unused == 1 and not is_stateful):
             return self._resumed()
         self._epoch.begin(iter(loader))

@@ -25,7 +25,10 @@ def list_checkpoints(folders: list[str]) -> dict[str, int]:
 
 
 def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCheckpoint | None:
-    """A checkpoint has no random state, so the snapshot before it is better until the one after it has been tried."""
+    """Returns None for a checkpoint that is half written, or has only weights.
+
+    The note "saving" has a checkpoint's step until the snapshot after it has been tried. Until then an earlier snapshot
+    is preferred, since a checkpoint has no random state."""
     saving = remarks.notes.get("saving")
     file = _main_file(Path(path), may_be_mixed=saving is not None) if os.path.isdir(path) else path
     if not file or not zipfile.is_zipfile(file):
@@ -34,14 +37,15 @@ def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCh
     if ("optimizer_states" if file == path else "lr_schedulers") not in checkpoint:  # it has only weights
         return None
     if 0 < len(list(Path(path).glob("checkpoint/*optim_states.pt"))) < checkpoint.get("dp_world_size", 0):
-        return None
+        return None  # some ranks have not written their ZeRO shards
     return OwnCheckpoint(checkpoint["global_step"], checkpoint["global_step"] != saving)
 
 
 def _main_file(folder: Path, may_be_mixed: bool) -> Path | None:
     """The file with Lightning's own state in a sharded checkpoint, or None if that is half written.
 
-    Rank 0 writes DeepSpeed's `latest` or FSDP's `meta.pt` last. In a mix of two saves, that file is the older one's."""
+    Rank 0 writes DeepSpeed's `latest` or FSDP's `meta.pt` last. If another file is newer, a second save into the
+    same folder was interrupted."""
     models = sorted(folder.glob("checkpoint/*model_states.pt"))
     last, earlier = (folder / "latest", models[:1]) if models else (folder / "meta.pt", list(folder.glob("*.distcp")))
     if not last.exists() or not all(map(zipfile.is_zipfile, folder.glob("checkpoint/*.pt"))):

@@ -57,7 +57,7 @@ class Hooks:
                 callback.dirpath = self._training.notes.get("folders", {}).get(callback.state_key)
 
     def _run_stage(self, plain: Callable[[], Any]) -> Any:
-        """Lightning calls it when all is wrapped and restored. Afterwards it moves the model to the host."""
+        """Runs the training. Lightning has wrapped and restored the model before, and moves it to the host after."""
         trainer, training = self._trainer, self._training
         if not trainer.training:  # a callback has called test() or the like
             return plain()

@@ -37,7 +37,7 @@ class State:
         return {"packed": self._checkpoints.pack(state), "should_stop": trainer.should_stop, "masks": _masks(module)}
 
     def attach(self) -> None:
-        """Does nothing, except at first and after the program has replaced its optimizers."""
+        """Names the state for snapshots. A further call has an effect only if the optimizers have been replaced."""
         trainer = self._trainer
         if self._optimizers != list(trainer.optimizers):
             self._optimizers = list(trainer.optimizers)
@@ -74,7 +74,7 @@ class State:
         self._training.load()
 
     def resume_loop(self, begin: Callable[[], None], batches: Any) -> None:
-        """Sets the loop's counters, and ends its restart, in which each version repeats or leaves out other work."""
+        """Sets the loop's counters. Clears its `restarting` flags, whose effects differ between versions."""
         loop = self._trainer.fit_loop
         loop.load_state_dict(self._kept.pop("loops")["fit_loop"])
         if self._kept.get("batches") not in (None, batches):
@@ -105,7 +105,7 @@ class State:
             parameter.grad = gradient
         for name, metric in _torchmetrics(module).items():
             vars(metric).update(kept.get("torchmetrics", {}).get(name, {}))
-        if self._training.old_world_size == trainer.world_size:  # a logged value knows whether it is reduced
+        if self._training.old_world_size == trainer.world_size:  # logged values are set up for the old world size
             trainer._results.update(kept.get("logged", {}))
         trainer.should_stop |= kept.get("should_stop", False)
 
