@@ -6,12 +6,12 @@ from harness.fixtures import PYTHON, python_package
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
 
-# A checkpoint's path is its step. Step 30 is half written.
+# A checkpoint's path is its step. Steps from 30 on look half written.
 PRELUDE = """
 from ddlaunch.pytorch.trainers.own_checkpoints import OwnCheckpoint, Remarks, Start, choose, is_newest
 def start(remarks, present, named=None, wants_newest=False):
     return choose(remarks, present, named, wants_newest,
-                  lambda path, _: path != "30" and OwnCheckpoint(int(path), True))
+                  lambda path, _: int(path) < 30 and OwnCheckpoint(int(path), True))
 """
 CASES = {
     "another training's count only when asked for or written again": """
@@ -23,6 +23,13 @@ assert start(Remarks(foreign), foreign, wants_newest=True) == Start("20", 18)"""
 present = {"30": 2, "10": 1}
 assert is_newest("./30", present) and not is_newest("10", present)
 assert start(Remarks(), present, "30", wants_newest=True).checkpoint == "10" """,
+    "the framework judges what the script asks for and we cannot read": """
+remarks = Remarks({"30": 1})
+for _ in ("launch", "restart"):
+    assert start(remarks, {"30": 1}, "30", wants_newest=True) == Start("30")
+assert start(Remarks(), {"40": 2, "30": 1}, wants_newest=True) == Start("40")
+assert start(Remarks(), {"40": 2, "30": 1}) == Start(None)
+assert start(Remarks(), {"30": 1}, wants_newest=True) == Start(None)""",
     "a named one stands until the training has its own": """
 foreign = {"20": 2, "10": 1}
 assert start(Remarks(foreign), foreign, "10") == Start("10", 0)

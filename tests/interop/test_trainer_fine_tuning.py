@@ -23,7 +23,7 @@ def launch(request, run, ddlaunch, tmp_path):
 
 
 def test_common_recipes_resume_with_the_same_bits(launch):
-    launch("extending_subclass", "added_tokens", "grpo", "following_reference:zero3")
+    launch("extending_subclass", "other_uses_of_the_same_names", "added_tokens", "grpo", "following_reference:zero3")
 
 
 @release

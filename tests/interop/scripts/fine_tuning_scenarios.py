@@ -165,6 +165,23 @@ def resized():
     expect(job.train(6 if is_first else None), 1 if is_first else 6)
 
 
+def other_uses_of_the_same_names():
+    """The subclass fetches from a second iterator, and saves its weights through Accelerate."""
+    class Other(Trainer):
+        def compute_loss(self, *args, **kwargs):
+            batches, _ = self.get_batch_samples(iter([{"other": 1}]), 1, self.args.device)
+            expect(batches, [{"other": 1}])
+            return super().compute_loss(*args, **kwargs)
+
+        def save_model(self, output_dir=None, _internal_call=False):
+            self.accelerator.save_model(self.model, "weights")
+
+        def _load_optimizer_and_scheduler(self, folder):
+            super()._load_optimizer_and_scheduler(folder)
+
+    Job(lambda: Other(language_model(), settings(), train_dataset=ROWS)).survives([6])
+
+
 def extending_subclass(call=""):
     """Its counters are no attributes, so that only its own files can bring them back."""
     counters = {}

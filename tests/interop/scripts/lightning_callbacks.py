@@ -85,11 +85,21 @@ class Peeking(lightning.Callback):
         next(iter(trainer.train_dataloader))
 
 
+class Opening(lightning.Callback):
+    """Opens each loader while Lightning is in the other one's stage."""
+
+    def on_fit_start(self, trainer, model):
+        trainer.fit_loop.epoch_loop.val_loop.setup_data()
+
+    def on_sanity_check_start(self, trainer, model):
+        trainer.fit_loop.setup_data()
+
+
 def chosen():
     makers = {"early": lambda: builtin.EarlyStopping("loss", 1e9, 1), "averaging": Averaging, "anchoring": Anchoring,
               "reading": Reading, "unfreezing": Unfreezing, "replacing": Replacing, "peeking": Peeking,
               "swa": lambda: builtin.StochasticWeightAveraging(0.005, 2, 2), "exporting": Exporting,
-              "ema": getattr(builtin, "WeightAveraging", Averaging),
+              "ema": getattr(builtin, "WeightAveraging", Averaging), "opening": Opening,
               "pruning": lambda: builtin.ModelPruning("l1_unstructured", amount=0.1,
                                                       use_lottery_ticket_hypothesis=False)}
     return [make() for word, make in makers.items() if word in CASE]

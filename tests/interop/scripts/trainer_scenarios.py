@@ -25,7 +25,7 @@ FRAMEWORK = sys.argv[1]
 WANTED = sys.argv[2:]
 IS_TRAINER = FRAMEWORK == "trainer"
 LIGHTNING_HOOKS = ["averaging subclass logged", "ema validators", "swa epochs exporting", "unfreezing",
-                   "replacing peeking noise", "pruning", "configure precision=bf16-mixed"]
+                   "replacing peeking noise", "pruning", "configure precision=bf16-mixed", "opening"]
 TOP = Path.cwd()
 script = importlib.import_module(f"snapshot_{FRAMEWORK}")
 names = itertools.count()

@@ -4,6 +4,7 @@ from __future__ import annotations
 import collections
 import functools
 import inspect
+import weakref
 from collections.abc import Collection
 from typing import Any
 
@@ -19,6 +20,8 @@ from .holder import LAYOUT, Holder, InPlace, Section, Unsupported, is_a
 from .tensors import get_modes, set_modes
 
 _WRAPPED_MODULES = {"OptimizedModule": "_orig_mod", "_FabricModule": "_forward_module"}
+# The weights that were frozen when a DDP wrapper was first seen. Its holder is made anew when an optimizer is replaced.
+_first_frozen: weakref.WeakKeyDictionary[Any, list[str]] = weakref.WeakKeyDictionary()
 
 
 def wrappers_of(model: Any) -> list[Any]:
@@ -60,7 +63,8 @@ class Model(Holder):
         self._is_copy = world_size == 1 or bool(is_in_ddp)
         self._has_own_frozen_weights = False
         # DDP does not reduce the gradients of weights that are unfrozen later, so each rank trains its own.
-        self._unreduced = [key for key, one in inner.named_parameters() if not one.requires_grad] if is_in_ddp else []
+        frozen = [key for key, one in inner.named_parameters() if not one.requires_grad]
+        self._unreduced = _first_frozen.setdefault(self._ddp, frozen) if is_in_ddp else []
         self._quantized = {key: one for key, one in inner.named_parameters() if hasattr(one, "quant_state")}
         self._scale_prefixes = tuple(f"{key}." for key in self._quantized)
         self.parameters: dict[str, Any] = {}  # the parameters at the last capture, by key

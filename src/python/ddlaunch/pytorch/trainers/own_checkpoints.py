@@ -51,13 +51,27 @@ def is_newest(path: str | None, present: dict[str, int]) -> bool:
 
 def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_newest: bool,
            inspect: Callable[[str, Remarks], OwnCheckpoint | None]) -> Start:
-    """`present` has the newest checkpoint first. `inspect` gives None for one that is half written."""
+    """`present` has the newest checkpoint first. `inspect` gives None for one that looks half written.
+
+    So does one in an unknown format, or with shards on other nodes' disks. If the script asks for a checkpoint and all
+    look like that, the framework gets the newest. Only a first save that a fault may have cut short starts anew."""
+    foreign, unreadable = remarks.foreign, []
     if wants_newest:
         remarks.foreign = {}
     for path, time in present.items():
         if time in (remarks.foreign.get(path), remarks.abandoned.get(path)):
             continue
         if found := inspect(path, remarks):
+            _pass_over(unreadable)
             return Start(path, max(0, found.step - _STEPS_WORTH_REPEATING) if found.is_whole else 0)
-        warn(f"passing over {path}, which is incomplete")
+        unreadable.append(path)
+    if wants_newest and (len(unreadable) > 1 or any(foreign.get(path) == present[path] for path in unreadable)):
+        remarks.foreign = foreign  # so that a restart decides in the same way
+        return Start(unreadable[0])
+    _pass_over(unreadable)
     return Start(None if wants_newest else named)
+
+
+def _pass_over(paths: list[str]) -> None:
+    for path in paths:
+        warn(f"passing over {path}, which is incomplete")

@@ -1,6 +1,6 @@
 """Runs a subclass's save and load methods on a private folder, without the large tensors.
 
-An override that names its own method, as in super()._save(), extends Trainer's: it runs, and its files go into the
+An override that calls its base class, as in super()._save(), extends Trainer's: it runs, and its files go into the
 snapshot. Any other override replaces Trainer's, and so handles the weights or the optimizer: it is left out, as
 Trainer's own method is.
 """
@@ -105,7 +105,11 @@ def without_deepspeeds_load(folder: str) -> contextlib.AbstractContextManager[An
 
 def _extends(owner: Any, name: str) -> bool:
     code = getattr(inspect.unwrap(vars(owner)[name]), "__code__", None)
-    return owner is not transformers.Trainer and code is not None and name in code.co_names
+    if owner is transformers.Trainer or code is None or name not in code.co_names:
+        return False
+    # Without a base class, the name is another object's, as in self.accelerator.save_model().
+    bases = {"super", *(base.__name__ for base in getattr(owner, "__mro__", type(owner).__mro__))}
+    return not bases.isdisjoint(code.co_names)
 
 
 def _leave_out(stack: contextlib.ExitStack, trainer: Any, name: str, stand_in: Callable[..., None]) -> None:

@@ -37,6 +37,7 @@ class Run:
         self._optimizer = None  # the one that snapshots hold
         self._has_ended = False  # the training had ended before this start
         self._has_fetched = False
+        self._iterator_id: int | None = None  # identifies the iterator over this epoch's training batches
         self._has_saved = False  # Trainer has written a checkpoint, so the next snapshot is forced
         self._has_gradients = False  # gradients have been accumulated since the optimizer's last step
         self._has_other_optimizer = False  # the program has replaced the optimizer that Trainer began with
@@ -130,6 +131,7 @@ class Run:
 
     def _on_epoch_begin(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
         self._epochs.restore_length()
+        self._iterator_id = None
         if not self._has_ended:
             control = plain(args, state, control, **named)
             self._epochs.begin()
@@ -154,6 +156,9 @@ class Run:
         return plain(event, *more, **named)
 
     def _fetch(self, plain: Method, epoch_iterator: Iterator[Any], *more: Any, **named: Any) -> Any:
+        self._iterator_id = self._iterator_id or id(epoch_iterator)
+        if id(epoch_iterator) != self._iterator_id:  # a subclass fetches other data, as for an evaluation
+            return plain(epoch_iterator, *more, **named)
         if self._has_ended:
             self._trainer.control.should_training_stop = True
             return [], None

@@ -33,7 +33,10 @@ def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCh
     file = _main_file(Path(path), may_be_mixed=saving is not None) if os.path.isdir(path) else path
     if not file or not zipfile.is_zipfile(file):
         return None
-    checkpoint = torch.load(str(file), map_location="cpu", mmap=True, weights_only=weights_only)
+    try:
+        checkpoint = torch.load(str(file), map_location="cpu", mmap=True, weights_only=weights_only)
+    except Exception:  # unpickling may raise anything, and a snapshot or an older checkpoint may still load
+        return None
     if ("optimizer_states" if file == path else "lr_schedulers") not in checkpoint:  # it has only weights
         return None
     if 0 < len(list(Path(path).glob("checkpoint/*optim_states.pt"))) < checkpoint.get("dp_world_size", 0):
