@@ -128,7 +128,8 @@ def test_what_the_end_has_closed_is_no_loss():
 
     train("ended", Logger(), 1, has_ended=True)
     logger = train("ended", Logger(), 1)
-    assert logger.dropped and logger.total == 1 and not lines, lines
+    assert logger.dropped and logger.total == 1
+    assert len(lines) == 1 and "taken for the finished training" in lines[0], lines
     train("not ended", Logger(), 1)
     assert not train("not ended", Logger(), 1).dropped and is_named("Logger.pool")
 

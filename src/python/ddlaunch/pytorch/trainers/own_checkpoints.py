@@ -55,7 +55,8 @@ def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_n
 
     So does one in an unknown format, or with shards on other nodes' disks. If the script asks for a checkpoint and all
     look like that, the framework gets the newest. Only a first save that a fault may have cut short starts anew."""
-    foreign, unreadable = remarks.foreign, []
+    foreign = remarks.foreign
+    unreadable: list[str] = []
     if wants_newest:
         remarks.foreign = {}
     for path, time in present.items():
