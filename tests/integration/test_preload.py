@@ -372,6 +372,18 @@ def test_networkx_may_look_for_its_own_variables(project):
     assert project.verdict("--preload=torch") == "torch"
 
 
+@pytest.mark.parametrize(("name", "matters"), [("OTHER", False), ("NETWORKX_OWN", True)])
+def test_only_its_own_variables_keep_networkx_from_being_shared(project, name, matters):
+    for package in ("networkx", "networkx/utils"):
+        project.install(f"{package}/__init__")
+    project.install("networkx/utils/backends", "dict(os.environ.items())")
+    project.install("torch/graphs", "import networkx.utils.backends")
+    project.variables[name] = "0"
+    project.write("train.py", f"import os\nos.environ['{name}'] = os.environ['TORCHELASTIC_RESTART_COUNT']\n"
+                              "import torch.graphs\n" + FAILS_ONCE)
+    assert (f"${name}, which has changed" in project.restarted().expect(0).err) == matters
+
+
 def test_a_listed_module_sees_no_other_workers_arguments(project):
     project.install("options")
     assert project.verdict("--preload=torch,options", program=["train.py", "1"]) == "torch, options"

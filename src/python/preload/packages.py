@@ -42,6 +42,11 @@ def is_harmless(hazard: str, module: str) -> bool:
     return any(module == name or module.startswith(name + ".") for name in HARMLESS.get(hazard, ()))
 
 
+def ignores_variable(module: str, name: bytes) -> bool:
+    """networkx reads all variables, and uses only its own. DeepSpeed sets another one before it imports networkx."""
+    return module == "networkx.utils.backends" and b"NETWORKX_" not in name
+
+
 def renew_numpy(module: Any) -> None:
     was_seeded = module._rand._bit_generator._seed_seq is None
     if not was_seeded:

@@ -11,7 +11,7 @@ from _thread import get_ident
 
 from . import TYPE_CHECKING, effects, hazards, inputs, namespace, reason
 from .logs import LogWatch
-from .packages import GPU_QUESTIONS, is_harmless
+from .packages import GPU_QUESTIONS, ignores_variable, is_harmless
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -251,9 +251,11 @@ class Watch:
 
     def on_get(self, _environment: object, name: Any) -> None:
         if isinstance(name, (str, bytes)):  # noqa: UP038
-            key = os.fsencode(name)
+            key, module = os.fsencode(name), self.asking_module()
+            if ignores_variable(module, key):
+                return
             is_unsteady = key in self.library.varying or key in self.library.unsteady
-            if not is_unsteady or not is_harmless(hazards.LISTS_VARIABLES, self.asking_module()):
+            if not is_unsteady or not is_harmless(hazards.LISTS_VARIABLES, module):
                 self.on_read(key)
 
     def on_set(self, _environment: object, name: Any, content: Any = None) -> None:
