@@ -62,6 +62,8 @@ class Hooks:
         if not trainer.training:  # a callback has called test() or the like
             return plain()
         self._until_loaded.close()
+        if training.has_snapshot and training.is_continued:  # ModelCheckpoint never removes the file at ckpt_path
+            trainer._checkpoint_connector._ckpt_path = None
         self._state.attach_and_load()
         if "folders" not in training.notes:
             folders = checkpoint_folders(trainer)
