@@ -60,6 +60,8 @@ endif()
 # Workers load these two, so they have neither a C++ runtime nor a sanitizer's.
 ddl_module(ddlaunch_shim ddlaunch-shim shim.cpp ${CMAKE_DL_LIBS})
 ddl_module(ddlaunch_hook ddlaunch-hook hook.cpp)
+# Its functions have no arrays, so the usual option would protect none, and the library would look unhardened.
+set_source_files_properties(hook.cpp PROPERTIES COMPILE_OPTIONS -fstack-protector-all)
 foreach(target ddlaunch_shim ddlaunch_hook)
   # Unoptimised, or with its assertions, the standard library's inline code would call into libstdc++.
   target_compile_options(${target} PRIVATE -O2 -U_GLIBCXX_ASSERTIONS -fno-exceptions -fno-sanitize=all)
