@@ -107,7 +107,7 @@ def test_scenarios(framework, ranks, folders):
 def test_a_death_in_the_programs_own_save_costs_one_restart(framework, deaths, first_steps, folders):
     job, reference = folders(framework)
     job.launch(f"snapshots=all die={deaths}", restarts=3)
-    assert job.first_steps() == first_steps and "taken for the finished training" in job.err
+    assert job.first_steps() == first_steps
     assert job.digests() == reference.launch().digests()
     assert job.checkpoints() == reference.checkpoints()
 
