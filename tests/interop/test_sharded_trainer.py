@@ -30,8 +30,10 @@ CASES = {
                      "zero3-bf16-offload_optimizer-offload_param", "zero3-bf16-offload_optimizer-offload_param-lora",
                      "zero3-fp16-subgroups-tied-configured-accumulated", "zero2-bf16-pretrained-lora",
                      "zero3-bf16-pretrained-lora"],
+    # With these versions, ZeRO-3 on the CPU gives large pretrained weights other values from run to run, also without
+    # snapshots. So such runs cannot be compared.
     "earliest": ["fsdp1-bf16", "zero2-fp16", "zero2-bf16-reference", "zero3-bf16-reference",
-                 "zero3-fp16-offload_optimizer", "zero3-bf16-pretrained-lora"],
+                 "zero3-fp16-offload_optimizer", "zero3-bf16-lora"],
 }
 
 
