@@ -48,7 +48,7 @@ class _Finder:
 
 def install() -> None:
     sys.meta_path.insert(0, _Finder())
-    for name in _METHODS.keys() & sys.modules.keys():  # a .pth file has imported it
+    for name in _METHODS.keys() & sys.modules.keys():  # a .pth file may have imported a trainer before this hook
         _wrap_trainer(sys.modules[name])
 
 

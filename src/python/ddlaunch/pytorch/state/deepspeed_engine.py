@@ -126,7 +126,8 @@ class Engine(Holder):
 
     def _load_optimizer(self, state: Any) -> None:
         optimizer = self.value.optimizer
-        if hasattr(optimizer, "dp_process_group"):  # it takes the states of all ranks, and reads only its own
+        # ZeRO expects a list of all ranks' states, and reads only this rank's.
+        if hasattr(optimizer, "dp_process_group"):
             optimizer.load_state_dict([state] * optimizer.dp_process_group.size(), load_from_fp32_weights=True)
         else:
             optimizer.load_state_dict(state)
@@ -165,6 +166,6 @@ def _without_padding(parameter: Any) -> torch.Tensor:
     """This rank's shard in stage 3. Older releases leave the padding uninitialised, so it would spoil a checksum."""
     shard, group = parameter.ds_tensor.data, parameter.ds_process_group
     if shard.numel() != math.ceil(parameter.ds_numel / torch.distributed.get_world_size(group)):
-        return shard  # it is cut in another way, as under MiCS
+        return shard  # the parameter is partitioned in another way, as under MiCS
     start = shard.numel() * torch.distributed.get_rank(group)
     return shard[:max(0, parameter.ds_numel - start)]

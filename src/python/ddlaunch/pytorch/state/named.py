@@ -142,7 +142,7 @@ class NamedState:
                 holder.follow_replacements(self._holders)
         with self._overlap.taking(step, at_once) as writer:
             try:
-                values = own()  # first, since it may change the named objects
+                values = own()  # `own` runs first, since it may change the named objects
             finally:  # these checks are collective, so a rank whose `own` has failed must join them too
                 states = [FlatState(holder, holder.capture()) for holder in self._holders]
                 self._size_check.before_snapshot(states)
@@ -165,7 +165,7 @@ class NamedState:
         if not record or record.pickles.get(key) != b"":  # an entry that is a single tensor has an empty pickle
             return None
         saved = record.tensors[key][0]
-        if saved.checksum is not None:  # the snapshot lacks its values
+        if saved.checksum is not None:  # the snapshot has only a checksum of this frozen tensor
             return None
         tensor = empty_like(saved, saved.shape, "cpu")
         if tensor.numel():

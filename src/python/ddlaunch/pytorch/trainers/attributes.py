@@ -23,7 +23,7 @@ from .owners import Owners, Place
 from .start import ARRIVAL_SECONDS
 
 _MAX_CONSTANT_BYTES = 16 << 20  # tensors up to this size are kept even if unchanged, since a start may draw them anew
-_MAX_ARRAYS = 10_000  # each one is a piece, which costs time
+_MAX_ARRAYS = 10_000  # each array becomes a piece of the snapshot, which costs time
 MAX_NAMES = 8
 
 

@@ -34,13 +34,6 @@ from .owners import Owners
 from .start import ARRIVAL_SECONDS, Call, Record, job_size, own_rank
 
 
-def length(data: Any) -> int | None:
-    try:
-        return len(data)
-    except (TypeError, NotImplementedError):
-        return None
-
-
 @contextlib.contextmanager
 def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
     """Overrides a method for one object, or changes an attribute."""
@@ -79,7 +72,7 @@ class Training:
         self.notes, self.note = record.notes, record.note
         self._snapshots, self.is_required = record.snapshots, options is not None
         self._check = check.ResumeCheck(self._snapshots, own_rank(), job_size())
-        self._snapshot = snapshot = record.resume()  # until the resume is complete
+        self._snapshot = snapshot = record.resume()  # complete_resume() drops the snapshot
         self.has_snapshot, self.is_of_release_0_3 = bool(snapshot), bool(snapshot and not snapshot.has_pieces)
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
         self._reader = NamedState({}, unpickles_anything=True)  # reads small values before the state has been named
@@ -213,7 +206,7 @@ class Training:
 
     def _collect(self, collect: Callable[[], dict[str, Any]], inputs: Any) -> dict[str, Any]:
         self._check.on_snapshot()
-        self.observe(inputs)  # here, since a planned stop may follow the snapshot at once
+        self.observe(inputs)  # the inputs are recorded now, since a planned stop may follow the snapshot at once
         own = {"rates": check.configured_rates(self._state.optimizers), "checked": self._checked,
                "models": list(self._side_models), "closable": self._attributes.closable}
         return {**collect(), "(training)": own}

@@ -24,7 +24,7 @@ from ..state.tensors import has_own_memory, local_of
 _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning", "lightning_fabric",
                "pytorch_lightning", "ddlaunch"}
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
-_MAX_PARTS = 50_000  # a value with more is taken for a data set
+_MAX_PARTS = 50_000  # a value with more parts than this counts as a data set, and is not saved
 _CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
 _ATOMS = (type(None), bool, int, float, complex, str, bytes, enum.Enum, torch.dtype)
 

@@ -42,7 +42,7 @@ def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckp
     ranks = sum(name.startswith("rng_state") for name in names)
     has_optimizer = not {"optimizer.pt", "optimizer.bin", "optimizer_0"}.isdisjoint(names)
     if trainer.is_deepspeed_enabled:
-        shards = sum(name.endswith("_optim_states.pt") for name in names)  # there are none without ZeRO
+        shards = sum(name.endswith("_optim_states.pt") for name in names)  # only ZeRO writes these files
         has_optimizer = not {"latest", "latest_universal"}.isdisjoint(names) and not 0 < shards < ranks
     if not has_optimizer and (trainer.is_deepspeed_enabled or trainer.is_fsdp_enabled):
         return None  # DeepSpeed and FSDP load the weights from files that are saved along with the optimizer

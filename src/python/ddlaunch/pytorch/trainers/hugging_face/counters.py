@@ -33,7 +33,8 @@ class History:
         if self._count and (len(entries) < self._count or entries[self._count - 1] is not self._last):
             self._blocks, self._count = bytearray(), 0  # the program has removed entries
         if len(entries) - self._count > 2 * _LOGS_PER_BLOCK:
-            block = entries[self._count:-_LOGS_PER_BLOCK]  # a callback may still add to the newest ones
+            # The newest entries stay out, since a callback may still edit them.
+            block = entries[self._count:-_LOGS_PER_BLOCK]
             self._blocks = self._blocks + pickle.dumps(block)  # a new buffer, since a snapshot may read the old one
             self._count, self._last = self._count + len(block), block[-1]
         older = torch.frombuffer(self._blocks, dtype=torch.uint8) if self._blocks else None

@@ -14,8 +14,9 @@ import transformers
 
 from ...._lines import warn
 from ...data import random_state
+from ...data.loader import length_of
 from ...data.trainer_epoch import Epoch, moved
-from ..training import job_size, length
+from ..start import job_size
 
 _VERSION = tuple(int(number) for number in transformers.__version__.split(".")[:2])
 
@@ -50,7 +51,7 @@ class Epochs:
         return int(self._kept["epoch"] * self._steps_per_epoch(batches) + steps - self._hidden_steps)
 
     def open(self, loader: Any) -> None:
-        self._loader, self._length = loader, length(loader)
+        self._loader, self._length = loader, length_of(loader)
         self._total: int = self._length or self._args.max_steps * self._accumulation  # Trainer assumes this length
         self._sampler: Any = getattr(getattr(loader, "batch_sampler", None), "batch_sampler", None)
 

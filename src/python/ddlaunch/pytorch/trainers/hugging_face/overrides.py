@@ -56,7 +56,8 @@ def save_files(trainer: Any) -> dict[str, bytes]:
             if trainer.args.should_save:
                 trainer._save(str(folder), state_dict={})
 
-        takes_metrics = "metrics" in inspect.signature(trainer._save_checkpoint).parameters  # as in 4.46
+        # transformers 4.46 has this parameter.
+        takes_metrics = "metrics" in inspect.signature(trainer._save_checkpoint).parameters
         keywords = {"metrics": None} if takes_metrics else {}
         stand_ins = {"_save_checkpoint": save_checkpoint, "save_model": save_model}
         for name in (*stand_ins, "_save", *_SAVERS):

@@ -34,7 +34,7 @@ class Run:
         self._has_own_fetch = len(overrides.owners_of(trainer, "get_batch_samples")) > 1
         self._until_begun, self._until_first_step = contextlib.ExitStack(), contextlib.ExitStack()
         self._until_end = contextlib.ExitStack()
-        self._optimizer = None  # the one that snapshots hold
+        self._optimizer = None  # the optimizer that snapshots hold
         self._has_ended = False  # the training had ended before this start
         self._has_fetched = False
         self._iterator_id: int | None = None  # identifies the iterator over this epoch's training batches
@@ -42,8 +42,8 @@ class Run:
         self._has_gradients = False  # gradients have been accumulated since the optimizer's last step
         self._has_other_optimizer = False  # the program has replaced the optimizer that Trainer began with
         self._offered_step = -1
-        self._loss = self._kept.get("loss", 0.0)  # the sum since the last log
-        self._earlier_loss = self._loss  # the part of it that Trainer has yet to be given
+        self._loss = self._kept.get("loss", 0.0)  # the sum of the losses since the last log
+        self._earlier_loss = self._loss  # the snapshot's sum of losses, until it is added to Trainer's
 
     def train(self, train_from: Callable[[str | None], Any]) -> Any:
         with self._until_end, self._until_first_step, self._until_begun:
@@ -187,7 +187,7 @@ class Run:
     def _complete_resume(self) -> None:
         self._training.complete_resume()
         if self._training.has_snapshot or self._training.checkpoint:
-            self._restore_callbacks()  # they have seen this epoch begin twice
+            self._restore_callbacks()  # the callbacks have seen this epoch begin twice
         if self._training.has_snapshot and hasattr(self._trainer, "_last_loaded_step"):
             self._trainer._last_loaded_step = -1  # TRL must send the weights to its new vLLM engine
 

@@ -46,8 +46,9 @@ class Checkpoints:
         checkpoint["optimizer_states"] = [{"state": {}, "param_groups": one.get("param_groups", [])}
                                           for one in unedited["optimizer_states"]]
         checkpoint["loops"]["fit_loop"] = self._trainer.fit_loop.state_dict()  # some hooks adjust the counters
-        checkpoint["loops"]["fit_loop"]["state_dict"].pop("combined_loader", None)  # Data keeps the position
-        if not loaders:  # nothing else reads these, and they may be large
+        # The class Data saves the loader's position instead.
+        checkpoint["loops"]["fit_loop"]["state_dict"].pop("combined_loader", None)
+        if not loaders:  # only load hooks read weights and hyper-parameters here, and both may be large
             checkpoint.update(state_dict={}, hyper_parameters={}, datamodule_hyper_parameters={})
         if self.is_sharded:  # Lightning's sharded strategies give the hooks no weights at a load
             del checkpoint["state_dict"]

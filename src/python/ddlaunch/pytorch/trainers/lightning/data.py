@@ -4,9 +4,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Any
 
+from ...data.loader import length_of
 from ...data.persistent import PersistentWorkers
 from ...data.trainer_epoch import Epoch, moved
-from ..training import Training, length, replaced
+from ..training import Training, replaced
 
 
 class Data:
@@ -16,7 +17,7 @@ class Data:
         self._trainer, self._training, self._kept = trainer, training, training.values
         self._epoch: Any = None
         self.batches: int | None = None  # the length of the loader
-        self.is_resuming = bool(training.has_snapshot or training.checkpoint)  # the first batch clears it
+        self.is_resuming = bool(training.has_snapshot or training.checkpoint)  # this stays true until the first batch
 
     def position(self) -> Any:
         """Returns the position before the present batch, or None if the loader cannot go back to it."""
@@ -29,7 +30,7 @@ class Data:
                 "reloads": (loop._last_train_dl_reload_epoch, validation._last_val_dl_reload_epoch)}
 
     def close(self) -> None:
-        self._epoch = None  # it would keep the loader's workers alive
+        self._epoch = None  # the epoch's iterator would keep the loader's workers alive
         if (combined := self._trainer.fit_loop._combined_loader) is not None:
             combined.flattened = list(map(_unwrapped, combined.flattened))
 
@@ -68,9 +69,10 @@ class Data:
             return iter(loader)
         combined._flattened = stand_ins
         is_stateful = hasattr(loader, "state_dict") and hasattr(loader, "load_state_dict")
-        self._epoch, self.batches = Epoch(loader, 2, is_stateful), length(loader)
+        self._epoch, self.batches = Epoch(loader, 2, is_stateful), length_of(loader)
         has_end = self.batches is not None or isinstance(self._trainer.limit_train_batches, int)
-        # At a batch's start, that batch is fetched but unused. Without a known end, Lightning has the next one too.
+        # `_unused` counts the batches that are fetched but not yet trained on when a batch starts. If the epoch's
+        # length is unknown, Lightning fetches one batch ahead.
         self._unused = 1 if has_end else 2
         if self._kept.get("position") or (self.is_resuming and self._unused == 1 and not is_stateful):
             return self._resumed()
@@ -95,7 +97,7 @@ class _Loader:
     def __init__(self, loader: Any, iterate: Callable[[Any], Iterator[Any]]) -> None:
         vars(self).update(_loader=loader, _iterate=iterate)
         vars(self).update({name: getattr(loader, name) for name in ("state_dict", "load_state_dict")
-                           if hasattr(loader, name)})  # a protocol is checked without __getattr__
+                           if hasattr(loader, name)})  # Lightning's test for a stateful loader skips __getattr__
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._loader, name)

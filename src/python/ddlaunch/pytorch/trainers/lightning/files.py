@@ -37,7 +37,8 @@ def inspect_checkpoint(weights_only: bool, path: str, remarks: Remarks) -> OwnCh
         checkpoint = torch.load(str(file), map_location="cpu", mmap=True, weights_only=weights_only)
     except Exception:  # unpickling may raise anything, and a snapshot or an older checkpoint may still load
         return None
-    if ("optimizer_states" if file == path else "lr_schedulers") not in checkpoint:  # it has only weights
+    # A checkpoint without this key has only weights.
+    if ("optimizer_states" if file == path else "lr_schedulers") not in checkpoint:
         return None
     if 0 < len(list(Path(path).glob("checkpoint/*optim_states.pt"))) < checkpoint.get("dp_world_size", 0):
         return None  # some ranks have not written their ZeRO shards

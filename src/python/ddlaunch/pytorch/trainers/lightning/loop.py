@@ -26,7 +26,7 @@ class Hooks:
         self._lightning, self._trainer, self._training = lightning, trainer, training
         self._state = State(trainer, training, Checkpoints(lightning, trainer, training, self))
         self._data = Data(trainer, training)
-        self._kept = training.values  # it is empty once the resume is complete
+        self._kept = training.values  # the snapshot's small state; it is emptied once the resume is complete
         self._until_loaded = contextlib.ExitStack()
         self._has_saved = self._has_ended = False
         self._step = -1
@@ -92,7 +92,7 @@ class Hooks:
     def on_train_start(self, trainer: Any, module: Any) -> None:
         if len(trainer.fit_loop._combined_loader.flattened) > 1:
             self._training.give_up("Lightning with several training loaders")
-        before = self._kept.get("facts")  # only in a snapshot of release 0.3.0
+        before = self._kept.get("facts")  # only snapshots of release 0.3.0 record these settings of the training
         facts = release_0_3.lightning_facts(trainer) if before else {}
         if before and any(before.get(name, fact) != fact for name, fact in facts.items()):
             line = (f"the snapshots in {self._training.directory} are of a training with {before}, and this one has "

@@ -22,7 +22,7 @@ class State:
 
     def __init__(self, trainer: Any, training: Training, checkpoints: Checkpoints) -> None:
         self._trainer, self._training, self._checkpoints, self._kept = trainer, training, checkpoints, training.values
-        self._optimizers: list[Any] | None = None  # the training is attached to these
+        self._optimizers: list[Any] | None = None  # the optimizers that snapshots hold
 
     def collect(self) -> dict[str, Any]:
         trainer, module, loop = self._trainer, self._trainer.lightning_module, self._trainer.fit_loop
@@ -59,7 +59,7 @@ class State:
         checkpoint = kept.pop("checkpoint")
         if not kept["has_ended"]:
             _rewind(checkpoint["loops"]["fit_loop"])
-        kept["callbacks"] = checkpoint["callbacks"]  # Lightning gives the callbacks copies
+        kept["callbacks"] = checkpoint["callbacks"]  # Lightning loads copies, so load_again() can use these states
         kept["lr_schedulers"], kept["loops"] = copy.deepcopy((checkpoint["lr_schedulers"], checkpoint["loops"]))
         return checkpoint
 
@@ -88,7 +88,7 @@ class State:
             self._trainer._logger_connector._first_loop_iter = False
         for one in (loop, loop.epoch_loop, loop.epoch_loop.val_loop):
             one._restarting = False
-            if hasattr(one, "on_iteration_done"):  # from version 2.5
+            if hasattr(one, "on_iteration_done"):  # Lightning has this method from version 2.5
                 one.on_iteration_done()
 
     def load_again(self, module: Any) -> None:
