@@ -11,6 +11,7 @@ constexpr std::string_view kVersion = "1";
 constexpr char kDirectory = 'd';
 constexpr char kArgument = 'a';
 constexpr char kVariable = 'e';
+constexpr char kVariableToExpand = 'x';
 constexpr std::string_view kFarewell =
     "\x1E"
     "ddlaunch-agent over";
@@ -30,6 +31,7 @@ Result<void> take(StarterJob& job, char kind, std::string_view text) {
             job.arguments.emplace_back(text);
             return {};
         case kVariable:
+        case kVariableToExpand:
             if (text.find('=') == std::string_view::npos || text.front() == '=') {
                 return fail("the job description sent to this host has a variable without a name or value");
             }
@@ -92,7 +94,7 @@ std::string encode_starter_fields(const StarterJob& part) {
         put(fields, kArgument, argument);
     }
     for (const std::string& variable : part.environment) {
-        put(fields, kVariable, variable);
+        put(fields, variable.starts_with(kExpandMark) ? kVariableToExpand : kVariable, variable);
     }
     return fields;
 }

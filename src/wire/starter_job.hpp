@@ -28,6 +28,8 @@ constexpr std::string_view kAgentGreeting = "ddlaunch-agent 1\n";
 constexpr std::string_view kFirstHostUnknown = "ddlaunch-agent does not know the first host\n";
 // Among the job's variables, for the agent alone.
 constexpr std::string_view kFirstHostVariable = "DDLAUNCH_FIRST_HOST";
+// In front of the name of a variable whose value the host expands. An agent that cannot do so refuses the job.
+constexpr char kExpandMark = '$';
 constexpr std::size_t kMaxStarterHeader = 64;
 constexpr std::size_t kMaxStarterJob = 32U << 20U;
 

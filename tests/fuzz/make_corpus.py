@@ -247,6 +247,7 @@ def main():
     write(corpus / "node_facts", "three",
           "|".join(facts.format(i, (i + 1) % 3, (i + 2) % 3) for i in range(3)).replace(",", "\n").encode())
     write(corpus / "preload", "list", b"torch,torch._dynamo")
+    write(corpus / "env_file", "expanded", b'A=1\nB=$A:"${A}"${C:-${A:+\\$}}${ddlaunch.RANK}\n')
     write(corpus / "env_file", "lines", b"# pool\n\nexport A=\"b c\"\nNCCL_DEBUG=INFO\n")
     write(corpus / "config_file", "lines", b"# job\nnnodes: 2:4 # few\nquiet: yes\nenv: A=\"b # c\"\nenv: B='\"'\nrole: 'x y'\n")
     write(corpus / "hostfile", "filter", b"w0@w1:0,2\n# pool\nw0 slots=2\nw1 slots=4 max-slots=8\n")

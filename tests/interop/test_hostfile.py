@@ -267,3 +267,13 @@ def test_this_machine_alone_needs_no_ssh(run, ddlaunch, tmp_path, mark):
     done = run([ddlaunch, "--hostfile=hosts", "--no-python", "/bin/sh", "-c", "echo $RANK"],
                env={"PATH": "/proc/absent", MARK_VARIABLE: mark}).expect(0)
     assert sorted(done.out.splitlines()) == ["localhost: 0", "localhost: 1"]
+
+
+def test_each_host_expands_deepspeed_env_and_keeps_the_python(hosts, ddlaunch, tmp_path):
+    (tmp_path / "python3").symlink_to("/bin/false")
+    (tmp_path / ".deepspeed_env").write_text(f"A=old\nB=$A:$HOSTNAME\nA=${{ONLY_HERE:-a}}\nPATH={tmp_path}:$PATH\n")
+    (tmp_path / "show.py").write_text("import os\nos.system('echo $B $(which python3)')\n")
+    two = hosts()
+    two.command = [ddlaunch, "deepspeed", "--launcher=ssh", *two.command[1:]]
+    done = two.start("--num_gpus=1", "show.py", env={"ONLY_HERE": "1", "PATH": "/usr/bin:/bin:/usr/sbin"}).expect(0, 60)
+    assert sorted(done.out.splitlines()) == [f"{host}: a:{host} {tmp_path}/python3" for host in ("h0", "h1")]

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <stdlib.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -14,7 +15,9 @@
 #include "commands/hosts/job_file.hpp"
 #include "net/agent_sessions.hpp"
 #include "os/by_argument.hpp"
+#include "os/host.hpp"
 #include "os/write_all.hpp"
+#include "plan/config/shell_value.hpp"
 #include "plan/devices/devices.hpp"
 #include "plan/hosts/remote_environment.hpp"
 #include "plan/hosts/remote_plan.hpp"
@@ -98,6 +101,22 @@ Result<void> look_up_first_host(const std::string& name) {
     return found ? Result<void>() : unexpected(found.error());
 }
 
+// Turns $NAME=VALUE into NAME=VALUE, with this host's variables.
+Result<void> expand_here(std::string& variable) {
+    utsname host{};
+    ::uname(&host);
+    std::vector<std::string> shell = os::environment();
+    shell.push_back(std::string("HOSTNAME=") + host.nodename);
+    const std::size_t equals = variable.find('=');
+    const Result<plan::Variable> expanded =
+        plan::expand_variable({variable.substr(1, equals - 1), variable.substr(equals + 1), ".deepspeed_env"}, shell);
+    if (!expanded) {
+        return unexpected(expanded.error());
+    }
+    variable = shell.front();
+    return {};
+}
+
 // What a scheduler has allotted on this host holds: slots are places in it.
 Result<void> put(const std::string& variable) {
     const std::size_t equals = variable.find('=');
@@ -179,8 +198,9 @@ Result<Orders> take_orders(std::vector<std::string> words) {
         return fail("cannot enter " + job->directory + ": " + std::strerror(errno) +
                     "; the working directory must exist on every host");
     }
-    for (const std::string& variable : job->environment) {
-        if (const Result<void> done = put(variable); !done) {
+    for (std::string& variable : job->environment) {
+        const Result<void> expanded = variable.starts_with(wire::kExpandMark) ? expand_here(variable) : Result<void>();
+        if (const Result<void> done = expanded ? put(variable) : expanded; !done) {
             return unexpected(done.error());
         }
     }

@@ -51,7 +51,7 @@ std::string_view value_of(std::string_view text) {
     return without_quotes(trim_typed(without_comment(text)));
 }
 
-Result<Variable> parse_line(std::string_view line, const std::string& name) {
+Result<Variable> parse_line(std::string_view line, const std::string& source) {
     const std::size_t equals = line.find('=');
     const std::string_view variable = trim_typed(line.substr(0, equals));
     if (equals == std::string_view::npos || !is_variable_name(variable)) {
@@ -65,7 +65,7 @@ Result<Variable> parse_line(std::string_view line, const std::string& name) {
     if (const Result<void> fits = check_variable_size(variable, value); !fits) {
         return unexpected(fits.error());
     }
-    return Variable{std::string(variable), std::string(value), name};
+    return Variable{std::string(variable), std::string(value), source};
 }
 
 }  // namespace
@@ -94,9 +94,10 @@ Result<std::vector<Variable>> parse_env_file(std::string_view text, const std::s
         if (line.starts_with(kExport)) {
             line = trim_typed(line.substr(kExport.size()));
         }
-        Result<Variable> variable = parse_line(line, name);
+        const std::string source = name + ":" + std::to_string(number);
+        Result<Variable> variable = parse_line(line, source);
         if (!variable) {
-            return fail(name + ":" + std::to_string(number) + ": " + variable.error().message);
+            return fail(source + ": " + variable.error().message);
         }
         variables.push_back(std::move(*variable));
     }

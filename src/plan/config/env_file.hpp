@@ -18,7 +18,7 @@ namespace ddl::plan {
 // Error: more than any program can be started with; the kernel would say "Argument list too long" and no name.
 [[nodiscard]] Result<void> check_variable_size(std::string_view name, std::string_view value);
 
-// `name` is the file's, for messages and as the variables' source. A name that is given twice is there twice, in order.
+// `name` is the file's; a variable's source is "name:line". A name that is given twice is there twice, in order.
 [[nodiscard]] Result<std::vector<Variable>> parse_env_file(std::string_view text, const std::string& name);
 
 }  // namespace ddl::plan

@@ -63,6 +63,7 @@ public:
     std::vector<HostSlots> hosts;             // chosen already, to be reached from here; empty: see --hostfile
     std::vector<Variable> environment;        // for every worker
     std::vector<Variable> inherited;          // as if it had been in our own environment
+    std::vector<Variable> deepspeed_env;      // for `hosts`, each of which expands the values
     std::string command_line;                 // as it was typed, where our flags do not say it
     bool one_without_gpus = false;            // --nproc-per-node=gpu means 1 where there is none
     std::string gpu_for_each;                 // who wants a GPU for each worker, "--multi_gpu"; empty: nobody

@@ -7,6 +7,7 @@
 
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
+#include "plan/config/shell_value.hpp"
 #include "plan/quoted.hpp"
 
 namespace ddl::plan {
@@ -28,12 +29,12 @@ constexpr std::array<std::string_view, 2> kNetworks = {"NCCL_IB_HCA=", "UCX_NET_
 // Each name once, where it was put last.
 class Variables {
 public:
-    void put(std::string_view name, std::string_view value) {
+    void put(std::string_view name, std::string_view value, bool host_expands = false) {
         const auto [known, is_new] = places_.try_emplace(std::string(name), all_.size());
         if (!is_new) {
             all_[std::exchange(known->second, all_.size())].clear();
         }
-        all_.push_back(std::string(name) + "=" + std::string(value));
+        all_.push_back((host_expands ? "$" : "") + std::string(name) + "=" + std::string(value));
     }
     void put(const std::vector<Variable>& variables) {
         for (const Variable& variable : variables) {
@@ -114,6 +115,9 @@ Result<std::vector<std::string>> variables_for_hosts(const Requested& requested,
             return unexpected(done.error());
         }
     }
+    for (const Variable& line : requested.deepspeed_env) {
+        variables.put(line.name, line.value, needs_expansion(line.value));
+    }
     variables.put(requested.inherited);
     variables.put(requested.environment);
     return variables.take();
@@ -121,12 +125,17 @@ Result<std::vector<std::string>> variables_for_hosts(const Requested& requested,
 
 std::string python_for_hosts(const Requested& requested, const HostFacts& host,
                              const std::vector<std::string>& variables, const Program& program) {
+    // DeepSpeed's workers run under its own Python, whatever .deepspeed_env says.
+    const auto is_from_file = [&requested](std::string_view name) {
+        return std::ranges::count(requested.deepspeed_env, name, &Variable::name) > 0 &&
+               std::ranges::count(requested.inherited, name, &Variable::name) == 0;
+    };
     const auto is_said = [&](std::string_view name) {
         const Lookup there = lookup(variables, name);
-        return there.found && there.value != lookup(host.environment, name).value;
+        return there.found && !is_from_file(name) && there.value != lookup(host.environment, name).value;
     };
-    const bool said =
-        requested[Flag::kVenvScript] || is_said("PATH") || !lookup(variables, "PYTHON_EXEC").value.empty();
+    const bool said = (requested[Flag::kVenvScript] && !is_from_file("PATH")) || is_said("PATH") ||
+                      lookup(variables, "$PYTHON_EXEC").found || !lookup(variables, "PYTHON_EXEC").value.empty();
     if (program.python_source.empty() || said) {
         return "";
     }

@@ -16,7 +16,7 @@
 namespace ddl::plan {
 
 // NAME=VALUE, each name once: by prefix, then --export, --env-file and what another launcher's line has read and made;
-// later ones win.
+// later ones win. $NAME=VALUE is a line of .deepspeed_env that the host expands (wire::kExpandMark).
 [[nodiscard]] Result<std::vector<std::string>> variables_for_hosts(const Requested& requested, const HostFacts& host,
                                                                    const RemoteFacts& facts);
 

@@ -5,6 +5,7 @@
 #include <numeric>
 
 #include "base/text.hpp"
+#include "plan/config/shell_value.hpp"
 #include "plan/dry_run.hpp"
 #include "plan/flags/grammar.hpp"
 #include "plan/flags/log_level.hpp"
@@ -364,7 +365,8 @@ private:
 
     // "python" is looked up here: the shell that ssh starts has another PATH.
     [[nodiscard]] std::string by_same_path(const std::string& name) const {
-        const bool theirs = requested_[Flag::kVenvScript] || lookup(environment_, "PATH").found;
+        const bool theirs =
+            requested_[Flag::kVenvScript] || lookup(environment_, "PATH").found || lookup(environment_, "$PATH").found;
         const bool bare = is_python_name(name) && name.find('/') == std::string::npos;
         const std::string here =
             bare && !theirs ? find_in_path(host_, lookup(host_.environment, "PATH").value, name) : "";
@@ -423,13 +425,25 @@ private:
         there.is_another = true;
         there.host_name = without_user(hosts_.front().host);
         std::erase_if(there.environment, [](const std::string& one) { return starts_with_any(one, kForeign); });
-        const std::vector<Variable>& variables = requested_.inherited;
+        Requested agent = agent_flags(0, true);
+        std::vector<Variable> variables;
+        std::vector<std::string> shell = there.environment;
+        shell.push_back("HOSTNAME=" + there.host_name);
+        for (const Variable& line : requested_.deepspeed_env) {
+            const Result<Variable> variable = expand_variable(line, shell);
+            if (!variable) {
+                return unexpected(variable.error());
+            }
+            // A PATH for the workers alone finds their program, but does not choose Python.
+            (line.name == "PATH" ? agent.inherited : variables).push_back(*variable);
+        }
+        variables.insert(variables.end(), requested_.inherited.begin(), requested_.inherited.end());
         std::vector<std::string> first;  // where a look-up finds them, the last of a name before the others
         std::transform(variables.rbegin(), variables.rend(), std::back_inserter(first),
                        [](const Variable& variable) { return variable.name + "=" + variable.value; });
         there.environment.insert(there.environment.begin(), std::make_move_iterator(first.begin()),
                                  std::make_move_iterator(first.end()));
-        const Result<LaunchPlan> plan = make_plan(agent_flags(0, true), there);
+        const Result<LaunchPlan> plan = make_plan(agent, there);
         if (!plan) {
             return unexpected(plan.error());
         }

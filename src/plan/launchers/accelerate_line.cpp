@@ -155,6 +155,10 @@ private:
     }
 
     Result<void> place() {
+        if (const std::string host = choices_.text("main_process_ip");
+            machines_ > 1 && host.find('@') != std::string::npos) {
+            return refuse("main_process_ip", quoted(host) + " has a user name; give only the address of machine 0");
+        }
         if (machines_ > 1 && way_.deepspeed && choices_.text("deepspeed_multinode_launcher") != "standard") {
             return place_by_deepspeed();
         }
@@ -221,8 +225,9 @@ private:
         }
         placed->notes.insert(placed->notes.end(), requested_.notes.begin(), requested_.notes.end());
         requested_ = std::move(*placed);
-        if (!requested_.inherited.empty()) {
+        if (!requested_.inherited.empty() || !requested_.deepspeed_env.empty()) {
             requested_.inherited.clear();
+            requested_.deepspeed_env.clear();
             requested_.notes.emplace_back(
                 ".deepspeed_env is ignored, because accelerate leaves settings of earlier launches in it; workers get "
                 "this shell's variables");
@@ -327,6 +332,8 @@ private:
         for (const auto& [name, flag] : kPassed) {
             if (!words_.text(name).empty()) {
                 set(flag, words_.text(name), "--" + std::string(name));
+            } else if (!lookup(facts_.environment, variable_name(flag)).value.empty()) {
+                requested_.notes.push_back(variable_name(flag) + " is ignored, as by Accelerate; try --" + name);
             }
         }
         pass_on_common(accelerate_flags(), words_, requested_);

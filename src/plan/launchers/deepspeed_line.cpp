@@ -2,10 +2,13 @@
 
 #include <algorithm>
 #include <array>
+#include <map>
+#include <utility>
 
 #include "base/small_file.hpp"
 #include "base/text.hpp"
 #include "plan/config/env_file.hpp"
+#include "plan/config/shell_value.hpp"
 #include "plan/devices/devices.hpp"
 #include "plan/flags/flag_words.hpp"
 #include "plan/flags/grammar.hpp"
@@ -333,11 +336,35 @@ private:
                 return unexpected(variables.error());
             }
             found = true;
-            requested_.inherited.insert(requested_.inherited.end(), variables->begin(), variables->end());
+            add_env_lines(*variables);
+        }
+        if (requested_.hosts.empty()) {
+            expand_env_here();
         }
         return found || named.value.empty()
                    ? Result<void>()
                    : fail("DS_ENV_FILE: there is no file " + join(paths, " or ") + "; expected lines NAME=VALUE");
+    }
+
+    // As in DeepSpeed, a name's last line takes the place of its first.
+    void add_env_lines(const std::vector<Variable>& lines) {
+        for (const Variable& line : lines) {
+            const std::size_t place = env_places_.try_emplace(line.name, env_places_.size()).first->second;
+            requested_.deepspeed_env.resize(env_places_.size());
+            requested_.deepspeed_env[place] = line;
+        }
+    }
+
+    // With --no_ssh DeepSpeed does not read the file, so a line that needs a shell is no reason to refuse the job.
+    void expand_env_here() {
+        std::vector<std::string> environment = facts_.environment;
+        for (const Variable& line : std::exchange(requested_.deepspeed_env, {})) {
+            if (const Result<Variable> variable = expand_variable(line, environment)) {
+                requested_.inherited.push_back(*variable);
+            } else {
+                requested_.notes.push_back("ignored: " + variable.error().message);
+            }
+        }
     }
 
     Result<void> bind() {
@@ -413,8 +440,9 @@ private:
     ForeignWords words_;
     const ForeignFacts& facts_;
     Requested requested_;
-    std::vector<HostSlots> hosts_;  // empty: this machine, with all its devices
-    Transport transport_{};         // without one, the runner starts launch.py itself
+    std::vector<HostSlots> hosts_;                   // empty: this machine, with all its devices
+    Transport transport_{};                          // without one, the runner starts launch.py itself
+    std::map<std::string, std::size_t> env_places_;  // in deepspeed_env, by name
     bool from_hostfile_ = false;
     bool by_variable_ = false;
     DeepspeedNumbers numbers_;

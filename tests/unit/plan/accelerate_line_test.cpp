@@ -341,6 +341,17 @@ TEST(AccelerateLine, AFlagThatThisLaunchDoesNotUseChangesNothing) {
         Not(Contains(HasSubstr("PARALLELISM"))));
 }
 
+TEST(AccelerateLine, SaysThatTorchrunsVariableForRestartsIsIgnored) {
+    const auto note = Contains(StartsWith("PET_MAX_RESTARTS "));
+    EXPECT_THAT(planned({"train.py"}, {"PET_MAX_RESTARTS=2"})->notes, note);
+    EXPECT_THAT(planned({"--max_restarts=2", "train.py"}, {"PET_MAX_RESTARTS=2"})->notes, Not(note));
+}
+
+TEST(AccelerateLine, RefusesAUserInTheAddressByItsOwnFlag) {
+    const auto plan = planned({"--num_machines=2", "--machine_rank=0", "--main_process_ip=me@h0", "train.py"});
+    EXPECT_THAT(plan ? "" : plan.error().message, HasSubstr("--main_process_ip: \"me@h0\" has a user"));
+}
+
 TEST(AccelerateLine, SaysThatAnOperatorsNodeCountIsIgnored) {
     EXPECT_THAT(planned({"--multi_gpu", "train.py"}, {"PET_NNODES=2"})->notes, Contains(StartsWith("PET_NNODES=2 ")));
 }

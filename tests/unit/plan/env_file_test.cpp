@@ -5,6 +5,7 @@
 #include <gtest/gtest.h>
 
 #include "base/text.hpp"
+#include "plan/config/shell_value.hpp"
 
 namespace ddl::plan {
 namespace {
@@ -18,10 +19,32 @@ std::string shown(std::string_view text) {
     }
     std::vector<std::string> texts;
     for (const Variable& variable : *variables) {
-        EXPECT_EQ(variable.source, "f");
+        EXPECT_THAT(variable.source, ::testing::StartsWith("f:"));
         texts.push_back(variable.name + "=" + variable.value + ";");
     }
     return join(texts, " ");
+}
+
+std::string expanded(const std::string& value) {
+    std::vector<std::string> environment = {"X=x", "EMPTY=", "RAW=$X"};
+    const Result<Variable> variable = expand_variable({"A", value, "f:3"}, environment);
+    return variable ? variable->value : variable.error().message;
+}
+
+TEST(ShellValue, ExpandsAsWithinDoubleQuotes) {
+    EXPECT_EQ(expanded("/a:$X/${X}y:$Xy:$RAW"), "/a:x/xy::$X");
+    EXPECT_EQ(expanded("${X:-d},${EMPTY:-d},${EMPTY-d},${NONE-${X}d}"), "x,d,,xd");
+    EXPECT_EQ(expanded("${X:+:$X},${EMPTY:+d},${EMPTY+d},${NONE+d}"), ":x,,d,");
+    EXPECT_EQ(expanded(R"("$X"y '$X' \$X \" \n ~ $ a$)"), R"(xy 'x' $X " \n ~ $ a$)");
+    EXPECT_EQ(expanded("$X${ddlaunch.RANK}"), "x${ddlaunch.RANK}");
+    EXPECT_EQ(expanded(R"({"a": 1})"), R"({"a": 1})");
+}
+
+TEST(ShellValue, RefusesOtherSyntaxByItsLine) {
+    for (const char* value :
+         {"$(id)", "`id`", "$((1))", "$$", "$1", "${X%y}", "${X:1}", "${X", "${X:-", "${}", "$UID"}) {
+        EXPECT_THAT(expanded(value), HasSubstr("f:3: cannot expand A")) << value;
+    }
 }
 
 TEST(EnvFile, TakesLines) {

@@ -53,7 +53,7 @@ TEST(StarterJob, HeadersOfOthersAreRefused) {
 TEST(StarterJob, DamagedFieldsAreRefused) {
     using namespace std::string_literals;
     for (const std::string& fields :
-         {"d/a"s, "\0"s, "d/a\0\0"s, "x?\0d/a\0"s, "d/a\0eNAME\0"s, "d/a\0e=x\0"s, "aonly\0"s, ""s}) {
+         {"d/a"s, "\0"s, "d/a\0\0"s, "z?\0d/a\0"s, "d/a\0eNAME\0"s, "d/a\0e=x\0"s, "aonly\0"s, ""s}) {
         EXPECT_FALSE(decode_starter_job(fields)) << fields;
     }
 }

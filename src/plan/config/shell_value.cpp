@@ -1,0 +1,107 @@
+#include "plan/config/shell_value.hpp"
+
+#include <algorithm>
+#include <array>
+#include <optional>
+
+#include "base/text.hpp"
+#include "plan/config/env_file.hpp"
+#include "plan/host_facts.hpp"
+#include "plan/placeholders.hpp"
+
+namespace ddl::plan {
+namespace {
+
+constexpr std::string_view kNameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
+// bash sets these without exporting them.
+constexpr auto kShellsOwn =
+    std::to_array<std::string_view>({"HOSTNAME", "HOSTTYPE", "MACHTYPE", "OSTYPE", "UID", "EUID", "PPID", "RANDOM"});
+constexpr int kMaxBraces = 16;
+
+class Expansion {
+public:
+    Expansion(std::string_view text, const std::vector<std::string>& environment)
+        : rest_(text), environment_(environment) {
+    }
+
+    // Reads to the end, or within braces to the closing one.
+    std::optional<std::string> read_text(int braces) {
+        std::string text;
+        while (braces == 0 ? !rest_.empty() : !take("}")) {
+            const std::optional<std::string> part = read_part(braces);
+            if (!part || !check_variable_size("", text += *part)) {
+                return std::nullopt;
+            }
+        }
+        return text;
+    }
+
+private:
+    bool take(std::string_view start) {
+        return rest_.starts_with(start) && !take_bytes(start.size()).empty();
+    }
+
+    std::string take_bytes(std::size_t count) {
+        std::string taken(rest_.substr(0, count));
+        rest_.remove_prefix(taken.size());
+        return taken;
+    }
+
+    std::optional<std::string> read_part(int braces) {
+        if (rest_.empty() || rest_.front() == '`' || braces > kMaxBraces) {
+            return std::nullopt;
+        }
+        if (rest_.starts_with(kPlaceholderStart)) {
+            return take_bytes(std::min(rest_.find('}'), rest_.size()) + 1);
+        }
+        if (starts_with_any(rest_, {"\\$", "\\`", "\\\"", "\\\\"})) {
+            return take_bytes(2).substr(1);
+        }
+        if (take("$")) {
+            return read_variable(braces);
+        }
+        return take("\"") ? "" : take_bytes(1);
+    }
+
+    std::optional<std::string> read_variable(int braces) {
+        const bool is_braced = take("{");
+        const std::string name = take_bytes(rest_.find_first_not_of(kNameCharacters));
+        if (!is_braced && name.empty() && rest_.find_first_of("([$?!#*@-") != 0) {
+            return "$";
+        }
+        const Lookup variable = lookup(environment_, name);
+        if (!is_variable_name(name) || (!variable.found && std::ranges::count(kShellsOwn, name) > 0)) {
+            return std::nullopt;
+        }
+        if (!is_braced || take("}")) {
+            return std::string(variable.value);
+        }
+        const bool is_set = take(":") ? !variable.value.empty() : variable.found;
+        const bool is_default = take("-");
+        const std::optional<std::string> other = is_default || take("+") ? read_text(braces + 1) : std::nullopt;
+        return other && is_set == is_default ? std::string(variable.value) : other;
+    }
+
+    std::string_view rest_;
+    const std::vector<std::string>& environment_;
+};
+
+}  // namespace
+
+bool needs_expansion(std::string_view value) {
+    return value.find_first_of("$`") != std::string_view::npos;
+}
+
+Result<Variable> expand_variable(Variable variable, std::vector<std::string>& environment) {
+    const std::optional<std::string> value =
+        needs_expansion(variable.value) ? Expansion(variable.value, environment).read_text(0) : variable.value;
+    if (!value) {
+        return fail(variable.source + ": cannot expand " + variable.name +
+                    "; only $X, ${X}, ${X:-y} and ${X:+y} of exported variables are supported, and \\$ is a plain $");
+    }
+    variable.value = *value;
+    environment.insert(environment.begin(), variable.name + "=" + variable.value);
+    return variable;
+}
+
+}  // namespace ddl::plan
