@@ -64,6 +64,7 @@ enum class Stage : int {
 struct Outcome {
     Stage stage;
     int error;
+    pid_t member;  // see leader_main()
 };
 
 // All that the child needs, made before the clone: it must not allocate.
@@ -74,7 +75,9 @@ struct Launch {
     std::array<int, 3> streams{};  // -1: as inherited
     int passed = -1;
     bool own_session = true;
-    bool own_group = false;  // without a session of its own
+    bool leads_session = true;
+    bool keeps_terminal = false;
+    pid_t group = 0;  // without a session of its own; 0: a new one
     bool outlives_us = false;
     int cgroup = -1;
     const rlim_t* descriptor_limit = nullptr;
@@ -124,7 +127,8 @@ private:
 };
 
 [[noreturn]] void give_up(const Launch& launch, Stage stage) {
-    *launch.outcome = Outcome{stage, errno};
+    launch.outcome->stage = stage;
+    launch.outcome->error = errno;
     ::_exit(127);
 }
 
@@ -201,11 +205,11 @@ int child_main(void* argument) {
     if (::getppid() != launch.parent) {  // it died before the line above took effect
         give_up(launch, Stage::kParentGone);
     }
-    if (launch.own_session && ::setsid() < 0) {
+    if (launch.own_session && launch.leads_session && ::setsid() < 0) {
         give_up(launch, Stage::kSession);
     }
-    if (launch.own_group) {
-        ::setpgid(0, 0);  // of a process that was just forked, it cannot fail
+    if (!launch.own_session) {
+        ::setpgid(0, launch.group);  // if the group is gone, the child stays in ours
     }
     if (launch.cpus != nullptr && ::sched_setaffinity(0, launch.cpu_bytes, launch.cpus) != 0) {
         give_up(launch, Stage::kAffinity);
@@ -220,12 +224,24 @@ int child_main(void* argument) {
         limit.rlim_cur = *launch.descriptor_limit;
         ::setrlimit(RLIMIT_NOFILE, &limit);
     }
-    reset_signals(!launch.own_session && !launch.own_group);
+    reset_signals(launch.keeps_terminal);
     sigset_t none;
     sigemptyset(&none);
     ::sigprocmask(SIG_SETMASK, &none, nullptr);
     ::execve(launch.path, launch.arguments, launch.environment);
     give_up(launch, Stage::kExec);
+}
+
+// Makes a session, starts the program in it as another child of our parent, and exits.
+int leader_main(void* argument) {
+    const Launch& launch = *static_cast<const Launch*>(argument);
+    void* const stack = reinterpret_cast<char*>(launch.outcome) - kStackBytes / 4;
+    const int flags = kMemory | CLONE_VFORK | CLONE_PARENT | SIGCHLD;
+    launch.outcome->member = ::setsid() < 0 ? -1 : ::clone(child_main, stack, flags, argument);
+    if (launch.outcome->member < 0) {
+        give_up(launch, Stage::kSession);
+    }
+    ::_exit(0);
 }
 
 std::vector<char*> pointers_to(const std::vector<std::string>& texts) {
@@ -319,7 +335,7 @@ std::string stage_text(Stage stage, const std::string& name, const std::string& 
 pid_t clone_into_cgroup(Launch& launch, int& pidfd) {
     const pid_t pid = fork_into_cgroup(launch.cgroup, pidfd);
     if (pid == 0) {
-        ::_exit(child_main(&launch));
+        ::_exit(launch.leads_session ? child_main(&launch) : leader_main(&launch));
     }
     if (pid > 0 && launch.outcome->stage == Stage::kUnborn) {
         ::waitpid(pid, nullptr, 0);
@@ -338,7 +354,11 @@ pid_t clone_and_wait(Launch& launch, const ChildArea& area, int& pidfd) {
     pid_t pid = launch.cgroup < 0 ? -1 : clone_into_cgroup(launch, pidfd);
     if (pid < 0) {
         const int flags = kMemory | CLONE_VFORK | clone_pidfd_flag() | SIGCHLD;
-        pid = ::clone(child_main, area.stack_top(), flags, &launch, &pidfd);
+        pid = ::clone(launch.leads_session ? child_main : leader_main, area.stack_top(), flags, &launch, &pidfd);
+    }
+    if (launch.outcome->member > 0) {
+        ::waitpid(std::exchange(pid, launch.outcome->member), nullptr, 0);
+        ::close(std::exchange(pidfd, -1));
     }
     const int error = errno;
     ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
@@ -391,8 +411,10 @@ Expected<Child, SpawnFailure> spawn(const SpawnRequest& request) {
     launch.cgroup = request.cgroup;
     launch.tracer = request.tracer;
     launch.tracer_tag = request.tracer_tag;
-    launch.own_session = !request.keep_terminal && !request.group_only;
-    launch.own_group = request.group_only;
+    launch.own_session = !request.terminal_group && !request.group_only;
+    launch.leads_session = request.leads_session || !launch.own_session;
+    launch.keeps_terminal = request.terminal_group.has_value();
+    launch.group = request.terminal_group.value_or(0);
     launch.outlives_us = request.outlives_us;
     launch.descriptor_limit = request.descriptor_limit ? &descriptor_limit : nullptr;
     launch.cpus = mask.empty() ? nullptr : reinterpret_cast<const cpu_set_t*>(mask.data());

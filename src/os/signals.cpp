@@ -50,7 +50,7 @@ std::optional<CaughtSignal> SignalSource::next() {
     if (count != static_cast<ssize_t>(sizeof info)) {
         return std::nullopt;
     }
-    return CaughtSignal{static_cast<int>(info.ssi_signo), reached_group(info)};
+    return CaughtSignal{static_cast<int>(info.ssi_signo), reached_group(info), static_cast<int>(info.ssi_pid)};
 }
 
 }  // namespace ddl::os

@@ -11,6 +11,8 @@
 #include <cstring>
 #include <string>
 
+#include "os/procfs.hpp"
+
 namespace ddl::os {
 namespace {
 
@@ -28,7 +30,8 @@ void pass_settings_on(int ours, int model) {
 }  // namespace
 
 bool is_our_terminal(int fd) {
-    return ::isatty(fd) == 1 && ::tcgetpgrp(fd) == ::getpgrp();
+    const pid_t group = ::tcgetpgrp(fd);
+    return group == ::getpgrp() || (group > 0 && read_process(group).value_or(ProcessFacts()).parent == ::getpid());
 }
 
 TerminalSettings::TerminalSettings(int fd) : fd_(fd) {

@@ -15,6 +15,7 @@
 namespace ddl::os {
 
 // A terminal whose input is meant for this process: the shell that has put a job into the background reads it itself.
+// It stays ours while a child's process group has it (run::TerminalGroup).
 [[nodiscard]] bool is_our_terminal(int fd);
 
 // The settings of the terminal `fd`, to be put back after programs that died while they had changed them (an editor

@@ -376,10 +376,10 @@ void Driver::signal_ready() {
             workers_.signal(workers_.living_ranks(), SIGWINCH, true);  // who looked before this found the old size
             continue;
         }
-        workers_.note_group_signal(signal->reached_group ? signal->number : 0);
+        workers_.note_signal(*signal);
         pass_signal(signal->number);
         work();  // all that comes of this one
-        workers_.note_group_signal(0);
+        workers_.note_signal({});
     }
 }
 
@@ -570,7 +570,7 @@ void Driver::perform(const core::LookAtWorker& effect) {
 }
 
 void Driver::perform(const core::LookForSaves& effect) {
-    put(core::AgentEvent(saves_.look(effect)));
+    put(core::AgentEvent(saves_.look(effect, [this](int rank) { return workers_.first_group(rank); })));
 }
 
 void Driver::perform(const core::LookAtStore& /*effect*/) {

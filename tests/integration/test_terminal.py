@@ -167,3 +167,45 @@ os.execv(sys.argv[1], sys.argv[1:])
     done = run(["/usr/bin/python3", "-c", with_terminal, ddlaunch, "--nproc-per-node=3", "--no-python",
                 "/usr/bin/python3", "-c", width]).expect(0)
     assert done.out.split() == ["133"] * 3
+
+
+@pytest.mark.parametrize("name", ["TERM", "KILL"])
+def test_kill_0_stays_within_the_job_and_the_caller_has_its_terminal_back(on_terminal, ddlaunch, mark, name):
+    script = (f"{ddlaunch} --standalone --no-python sh -c 'echo first?; read a </dev/tty; echo got $a; kill -{name} 0';"
+              "echo second?; read b; echo got $b")
+    code, said = said_until_end(*on_terminal(["/bin/sh", "-c", script]), [(b"first?", b"1\n"), (b"second?", b"2\n")])
+    assert code == 0 and "got 1" in said and "got 2" in said, said
+    assert_nothing_left(mark)
+
+
+@pytest.mark.parametrize("first", ["", "input()"], ids=["has not read", "has read"])
+def test_ctrl_z_fg_and_ctrl_c(on_terminal, ddlaunch, mark, tmp_path, told, first):
+    (tmp_path / "worker.py").write_text(f"import os; open('pid', 'w').write(str(os.getpid()))\n{first}{WORKER}")
+    shell, terminal = on_terminal(["/bin/bash", "--norc", "--noprofile", "-i"])
+    os.write(terminal, f"{ddlaunch} --standalone worker.py\n".encode())
+    wait_until((tmp_path / "pid").exists, "the worker runs", 20)
+    os.write(terminal, b"\n")
+    wait_until(lambda: told() == ["ready"], "the worker is ready")
+    worker = int((tmp_path / "pid").read_text())
+    os.write(terminal, b"\x1a")
+    wait_until(lambda: stat_fields(worker)[0] == "T" and os.tcgetpgrp(terminal) == shell, "the job is stopped")
+    os.write(terminal, b"fg; exit $?\n")
+    wait_until(lambda: stat_fields(worker)[0] != "T", "the worker goes on")
+    os.write(terminal, b"\x03")
+    said = b""
+    while b"another signal" not in said:
+        said += os.read(terminal, 4096)
+    wait_until(lambda: "SIGINT from others" in told(), "the worker has the signal")
+    (tmp_path / "go").touch()
+    assert said_until_end(shell, terminal)[0] == 66
+    assert told() == ["ready", "SIGINT from others", "saved"]
+    assert_nothing_left(mark)
+
+
+def test_without_a_shell_ctrl_z_stops_nothing_and_ctrl_c_ends_a_worker_that_reads(on_terminal, ddlaunch, mark):
+    program = "import pdb, time; pdb.Pdb(nosigint=True).set_trace()\ninput('first?'); print('sleeps'); time.sleep(60)"
+    answers = [(b"(Pdb)", b"c\n"), (b"first?", b"\x1a\n"), (b"sleeps", b"\x03")]
+    command = agent(ddlaunch, ["--no-python", "/usr/bin/python3", "-c", program], workers_here=1)
+    code, said = said_until_end(*on_terminal(command), answers)
+    assert code == 66 and "KeyboardInterrupt" in said, said
+    assert_nothing_left(mark)

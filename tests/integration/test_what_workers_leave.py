@@ -150,3 +150,22 @@ def test_what_belongs_to_another_user(run, ddlaunch, mark, tmp_path):
     os.kill(pid, signal.SIGKILL)
     told = [line for line in process.err.splitlines() if "belongs to another user" in line]
     assert len(told) == 1 and f"process {pid} (sleep" in told[0], process.describe()
+
+
+@pytest.mark.parametrize("around, flags", [("", []), ("setsid env -i", []), ("", ["--shutdown-timeout=0"])])
+def test_a_child_that_is_stopped_after_a_success_is_named(run, ddlaunch, mark, tmp_path, around, flags):
+    (tmp_path / "upload").write_text("echo $$ >pid; sleep 600; true")
+    script = f"{around} sh upload --token=hidden & until [ -s pid ]; do sleep 0.01; done"
+    done = run(agent(ddlaunch, shell(script), "--events=events", "--quiet", *flags, workers_here=1)).expect(0)
+    for text in done.err, (tmp_path / "events").read_text():
+        (line,) = [line for line in text.splitlines() if "--keep-children" in line]
+        assert "sh upload --token=***" in line
+        assert re.findall(r"pid (\d+)", line) == (tmp_path / "pid").read_text().split()
+    assert_nothing_left(mark)
+
+
+def test_helpers_of_multiprocessing_are_not_named(run, ddlaunch, mark):
+    """Without a grace they have no time to end by themselves."""
+    program = ["--no-python", PYTHON, "-c", "from multiprocessing import forkserver; forkserver.ensure_running()"]
+    assert "--keep-children" not in run(agent(ddlaunch, program, "--shutdown-timeout=0")).expect(0).err
+    assert_nothing_left(mark)

@@ -18,7 +18,7 @@ FAILS_ONCE_AT_EXIT = """
 import atexit, os, time
 @atexit.register
 def fail():
-    while not os.path.exists("failed") and os.getsid(0) == os.getpid():
+    while not os.path.exists("failed") and open(f"/proc/{os.getppid()}/comm").read() == "ddlaunch\\n":
         if os.path.exists("fail") and os.environ["RANK"] == "0":
             os.rename("fail", "failed")
             os.kill(os.getpid(), 9)

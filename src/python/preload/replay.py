@@ -93,9 +93,11 @@ class Replay:
         name, settings = self.current.name, self.library.settings
         settings.append("excluded", ascii(("excluded", [name], name, why, differing)))
         settings.append("news", f"!{name} {why}"[:1000])
-        if os.getpid() != self.pid == os.getsid(0):
-            os.kill(self.pid, 9)
-        os._exit(1)
+        try:
+            if os.getpid() != self.pid and os.getsid(self.pid) == os.getsid(0):
+                os.kill(self.pid, 9)
+        finally:  # the worker may be gone
+            os._exit(1)
 
     def check_input(self, key: Input, value: object) -> None:
         if inputs.value(key) != value:

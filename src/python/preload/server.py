@@ -12,7 +12,8 @@
                                                       "again N": a new preloader can do without the module at fault;
                                                       of a list, the first N went well
     worker's  arguments, environment, cpus,
-              memory policy, cgroup, three streams    its pid, or why it cannot be the worker
+              memory policy, "leader" or "member"
+              of its session, cgroup, three streams   its pid, or why it cannot be the worker
               its local rank: it may run
 """
 from __future__ import annotations

@@ -134,9 +134,13 @@ class Origin:
 
     def become_worker(self, channel: Channel, parent: int) -> int:
         """Returns the local rank when the agent has taken this process as its worker. `parent` is about to exit."""
-        arguments, environment, cpus, memory = (channel.receive()[0] for _ in range(4))
+        arguments, environment, cpus, memory, role = (channel.receive()[0] for _ in range(5))
         cgroup, *streams = (channel.receive()[1] for _ in range(4))
         os.setsid()
+        if role == b"member":
+            parent = os.getpid()
+            if os.fork():
+                os._exit(0)
         self.place([*map(int, cpus.split())], [*map(int, memory.split())], cgroup)
         for number, source in enumerate(streams):
             replace_stream(number, os.open(os.devnull, os.O_RDONLY) if source is None else source)

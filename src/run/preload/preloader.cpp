@@ -85,6 +85,7 @@ bool send_request(int socket, const os::SpawnRequest& request) {
     return os::send_whole(socket, join(request.arguments, kBetween)) &&
            os::send_whole(socket, join(request.environment, kBetween)) &&
            os::send_whole(socket, numbers_text(request.cpus)) && os::send_whole(socket, numbers_text(memory)) &&
+           os::send_whole(socket, request.leads_session ? "leader" : "member") &&
            os::send_whole(socket, "cgroup", request.cgroup) && os::send_whole(socket, "stdin", request.standard_in) &&
            os::send_whole(socket, "stdout", request.standard_out < 0 ? STDOUT_FILENO : request.standard_out) &&
            os::send_whole(socket, "stderr", request.standard_err < 0 ? STDERR_FILENO : request.standard_err);

@@ -40,14 +40,15 @@ core::ProcessSample sample_of(const os::ProcessFacts& facts, bool was_signalled)
 
 }  // namespace
 
-core::SavesSeen SaveWatch::look(const core::LookForSaves& effect) {
+core::SavesSeen SaveWatch::look(const core::LookForSaves& effect, const std::function<pid_t(int)>& first_group) {
     const std::vector<os::ProcessFacts> processes = os::descendants_of(::getpid(), {});
     std::map<pid_t, core::SaveSigns> earlier = std::exchange(signs_, {});
     core::SavesSeen seen;
     for (const core::EndingWorker& worker : effect.workers) {
+        const pid_t group = first_group(worker.local_rank);
         bool waits = false;
         for (const os::ProcessFacts& facts : processes) {
-            if (!facts.ended && (facts.pid == worker.pid || facts.group == worker.pid)) {
+            if (!facts.ended && (facts.pid == worker.pid || facts.group == worker.pid || facts.group == group)) {
                 core::SaveSigns& signs = signs_[facts.pid] = std::move(earlier[facts.pid]);
                 const core::Activity activity = signs.next(sample_of(facts, worker.was_signalled), os::now());
                 waits = waits || activity == core::Activity::kWaits;

@@ -6,6 +6,7 @@
 
 #include <sys/types.h>
 
+#include <functional>
 #include <map>
 
 #include "core/agent/agent_events.hpp"
@@ -15,7 +16,7 @@ namespace ddl::run {
 
 class SaveWatch {
 public:
-    [[nodiscard]] core::SavesSeen look(const core::LookForSaves& effect);
+    [[nodiscard]] core::SavesSeen look(const core::LookForSaves& effect, const std::function<pid_t(int)>& first_group);
 
 private:
     std::map<pid_t, core::SaveSigns> signs_;  // of the processes in the last look

@@ -13,6 +13,7 @@
 #include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
+#include "os/procfs.hpp"
 #include "os/route.hpp"
 #include "plan/host_facts.hpp"
 #include "plan/launchers/horovod_environment.hpp"
@@ -24,6 +25,8 @@
 #include "run/mpi/mpi_watch.hpp"
 #include "run/output/log_files.hpp"
 #include "run/preload/preloader.hpp"
+#include "run/workers/left_children.hpp"
+#include "run/workers/terminal_group.hpp"
 #include "stacks/python_stack.hpp"
 
 namespace ddl::run {
@@ -44,6 +47,15 @@ bool contains(const std::vector<int>& numbers, int number) {
 std::string current_directory() {
     std::error_code error;
     return std::filesystem::current_path(error).string();
+}
+
+void signal_groups(pid_t worker, const std::vector<pid_t>& groups, int signal) {
+    for (const pid_t group : groups) {
+        ::killpg(group, signal);
+    }
+    if (!contains(groups, ::getpgid(worker))) {
+        ::kill(worker, signal);
+    }
 }
 
 std::string text_of(const os::Member& member) {
@@ -80,6 +92,15 @@ void name_gloo_interface(std::vector<std::string>& environment, const std::strin
         }
         environment.push_back(std::string(plan::kGlooInterface) + "=" + found->second);
     }
+}
+
+// Only torchrun makes its workers session leaders, and only torchrun reads macros. Accelerate calls it for several
+// GPUs, which may be counted after its line was read.
+bool leads_session(const plan::LaunchPlan& plan, const std::vector<std::string>& environment) {
+    if (plan.program.macros != plan::Macros::kNone) {
+        return plan::lookup(environment, plan::kHorovodController).value != "gloo";
+    }
+    return plan.workers > 1 && plan::lookup(environment, "ACCELERATE_USE_CPU").value == "False";
 }
 
 os::MemoryPolicy memory_policy(const plan::WorkerPlacement& placement) {
@@ -180,6 +201,8 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
     std::erase_if(workers_, [&](const Worker& worker) { return worker.reaped || !contains(kept, worker.local_rank); });
     call_off_starts();
     told_.clear();
+    stop_children_at_.reset();
+    has_announced_stop_ = false;
     interfaces_.clear();
     shim_ = {};
     generation_ = assignment.generation;
@@ -338,10 +361,32 @@ void Workers::fail_by_mpi(const core::MpiRankFailed& rank) {
     }
 }
 
-void Workers::kill_group(const Worker& worker, int signal) const {
+// A worker that has made a group of its own may have children in its first one. Without any, that id may be reused.
+std::vector<pid_t> Workers::groups_of(const Worker& worker) {
+    const pid_t group = ::getpgid(worker.child->pid());
+    std::vector<pid_t> groups;
+    if (group > 0 && group != ::getpgrp()) {
+        groups.push_back(group);
+    }
+    if (group != worker.session &&
+        std::ranges::count(os::descendants_of(::getpid(), {}), worker.session, &os::ProcessFacts::group) > 0) {
+        groups.push_back(worker.session);
+    }
+    return groups;
+}
+
+pid_t Workers::first_group(int local_rank) const {
+    const auto worker = std::ranges::find(workers_, local_rank, &Worker::local_rank);
+    return worker == workers_.end() ? -1 : worker->session;
+}
+
+void Workers::note_signal(const os::CaughtSignal& signal) {
+    group_signal_ = signal.reached_group || (terminal_ && signal.sender == terminal_->id()) ? signal.number : 0;
+}
+
+void Workers::kill_group(const Worker& worker, int signal) {
     if (!worker.reaped && !os::dumps_core(os::program_of(worker.child->pid()))) {
-        const bool has_group = plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank;
-        ::kill(has_group ? -worker.child->pid() : worker.child->pid(), signal);
+        signal_groups(worker.child->pid(), groups_of(worker), signal);
     }
 }
 
@@ -356,7 +401,8 @@ os::ExitStatus Workers::status_by_mpi(Worker& worker, os::ExitStatus status) {
         worker.stopped = false;
         return {.signalled = false, .number = worker.mpi_failure->exit_code};
     }
-    if (mpi_ && !worker.stopped && !status.signalled && status.number == 0) {
+    worker.succeeded = !worker.stopped && !status.signalled && status.number == 0;
+    if (mpi_ && worker.succeeded) {
         mpi_->on_exited(worker.local_rank);
     }
     return status;
@@ -454,7 +500,17 @@ std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
     request.standard_in = has_stdin ? STDIN_FILENO : -1;
     request.cgroup = cgroup_directory_;
     request.descriptor_limit = descriptor_limit_;
-    request.keep_terminal = plan_.stdin_mode == plan::StdinMode::kTerminalForSingleRank;
+    request.leads_session = leads_session(plan_, request.environment);
+    // A group outside our pid namespace shows as 0, and could never get its terminal back.
+    if (plan_.stdin_mode == plan::StdinMode::kTerminalForSingleRank && ::getpgrp() != 0) {
+        auto group = TerminalGroup::open(children_);
+        if (!group) {
+            sink_(core::StartFailed{place.local_rank, group.error().message, EAGAIN});
+            return std::nullopt;
+        }
+        terminal_ = std::move(*group);
+        request.terminal_group = terminal_->id();
+    }
     if (const auto index = static_cast<std::size_t>(place.local_rank); index < plan_.placements.size()) {
         request.cpus = plan_.placements[index].cpus;
         request.memory = memory_policy(plan_.placements[index]);
@@ -465,6 +521,7 @@ std::optional<Workers::Start> Workers::prepare_one(plan::RankPlace place) {
 bool Workers::start_one(const Start& start, os::Child forked) {
     const bool is_fork = forked.pid > 0;
     const OnExit on_exit = [this, serial = start.serial](os::ExitStatus status) {
+        terminal_.reset();
         ended(serial, status);
     };
     os::SpawnRequest request =
@@ -477,7 +534,11 @@ bool Workers::start_one(const Start& start, os::Child forked) {
         return false;
     }
     const pid_t pid = (*child)->pid();
+    const pid_t session = terminal_ ? pid : ::getsid(pid);
     guard_.note_session(pid);
+    if (session != pid) {
+        guard_.note_session(session);
+    }
     scratch_.on_worker_started();
     if (mpi_watch_ && !testing_) {
         mpi_watch_->add_worker(pid);
@@ -490,6 +551,7 @@ bool Workers::start_one(const Start& start, os::Child forked) {
     Worker& worker = workers_.emplace_back();
     worker.local_rank = start.local_rank;
     worker.serial = start.serial;
+    worker.session = session;
     worker.error_file = start.streams.error_file;
     worker.log_file = start.streams.stderr_log;
     worker.head_start = is_fork ? preloader_->head_start() : Duration();
@@ -526,7 +588,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
                    .stopped = ended.stopped ? 1 : 0},
                   failed ? LogLevel::kWarning : LogLevel::kInfo);
     if (!ended.stopped && status.signalled) {  // whoever sent it to this agent, too, will have sent it to the group
-        told_.push_back({worker.child->pid(), status.number});
+        told_.insert(told_.end(), {{worker.child->pid(), status.number}, {worker.session, status.number}});
     }
     ended.out_of_memory = killed_by_others && oom_.explains_a_kill();
     if (failed) {
@@ -613,8 +675,8 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         if (forwarded && library_defers(worker.local_rank, signal) && !os::catches(worker.child->pid(), signal)) {
             continue;  // the signal would kill the wrapper script, and its program does not need it
         }
-        if (spares_dumps && plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank) {
-            os::kill_group_but_dumps(worker.child->pid());
+        if (spares_dumps) {
+            std::ranges::for_each(groups_of(worker), os::kill_group_but_dumps);
         }
         if (os::dumps_core(worker.child->pid())) {  // its death is its own
             ::kill(worker.child->pid(), ends_dumps ? signal : 0);
@@ -637,14 +699,14 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         }
         worker.stopped = worker.stopped || !forwarded;
         worker.killed = worker.killed || signal == SIGKILL;
-        if (signal == group_signal_ && ::getpgid(worker.child->pid()) == ::getpgrp()) {
+        if (signal == group_signal_ && terminal_ && ::getpgid(worker.child->pid()) == terminal_->id()) {
             continue;  // it has it already; twice would interrupt what it does because of the first
         }
-        const bool whole_group = plan_.stdin_mode != plan::StdinMode::kTerminalForSingleRank && !spares_dumps &&
-                                 (signal == SIGKILL || !plan_.supervision.signal_ranks_only);
-        ::kill(whole_group ? -worker.child->pid() : worker.child->pid(), signal);
-        if (whole_group && !forwarded) {
-            told_.push_back({worker.child->pid(), signal});
+        const bool whole_group = !spares_dumps && (signal == SIGKILL || !plan_.supervision.signal_ranks_only);
+        const std::vector<pid_t> groups = whole_group ? groups_of(worker) : std::vector<pid_t>();
+        signal_groups(worker.child->pid(), groups, signal);
+        for (const pid_t group : forwarded ? std::vector<pid_t>() : groups) {
+            told_.push_back({group, signal});
         }
     }
 }
@@ -702,10 +764,30 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
     for (const Worker& worker : workers_) {
         if (worker.reaped && (local_ranks == nullptr || contains(*local_ranks, worker.local_rank))) {
             query.serials.push_back(worker.serial);
-            query.sessions.push_back(worker.child->pid());
+            query.sessions.insert(query.sessions.end(), {worker.session, worker.child->pid()});
         }
     }
     return query;
+}
+
+// Names what successful workers have left, and returns the signal for this sweep. SIGTERM is put off for a moment,
+// since a process such as `tee` is just ending by itself.
+int Workers::announce_stop(const os::FamilyQuery& query, int signal) {
+    constexpr auto kTimeToEnd = std::chrono::milliseconds(100);
+    if (has_announced_stop_ || (signal == 0 && !stop_children_at_) || plan_.supervision.keep_children ||
+        !std::ranges::all_of(workers_, &Worker::succeeded)) {
+        return signal;
+    }
+    stop_children_at_ = stop_children_at_.value_or(os::now() + kTimeToEnd);
+    if (const std::string names = name_left_children(os::sweep(query, 0)); !names.empty()) {
+        if (signal != SIGKILL && os::now() < *stop_children_at_) {
+            return 0;
+        }
+        warn_("stopping what the workers left running: " + names +
+              "; pass --keep-children to let it outlive a successful job");
+    }
+    has_announced_stop_ = true;
+    return signal == 0 ? SIGTERM : signal;
 }
 
 void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps) {
@@ -716,6 +798,7 @@ void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps
         sink_(core::Swept{0, true, ""});
         return;
     }
+    signal = announce_stop(all, signal);
     all.spares_dumps = !ends_dumps && os::any_descendant_dumps_core();
     if (cgroup_ && signal == SIGKILL && living().empty() && !all.spares_dumps) {
         cgroup_->kill_round();
@@ -735,7 +818,7 @@ void Workers::sweep(int signal, const std::vector<int>& at_once, bool ends_dumps
     swept.remaining = static_cast<int>(found.size());
     if (!found.empty()) {
         const pid_t session = ::getsid(found.front().pid);
-        const auto owner = std::ranges::find(workers_, session, [](const Worker& one) { return one.child->pid(); });
+        const auto owner = std::ranges::find(workers_, session, &Worker::session);
         swept.dumps_core = os::dumps_core(found.front().pid);
         swept.example = text_of(found.front()) +
                         (owner == workers_.end() ? "" : " of rank " + std::to_string(base_rank_ + owner->local_rank));

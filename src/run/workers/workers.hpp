@@ -20,6 +20,7 @@
 #include "os/family.hpp"
 #include "os/oom.hpp"
 #include "os/process.hpp"
+#include "os/signals.hpp"
 #include "plan/launch_plan.hpp"
 #include "run/children/guard.hpp"
 #include "run/output/event_log.hpp"
@@ -41,6 +42,7 @@ class ImportRelay;
 class MpiRound;
 class MpiWatch;
 class Preloader;
+class TerminalGroup;
 
 class Workers {
 public:
@@ -71,11 +73,9 @@ public:
     void signal(const std::vector<int>& local_ranks, int signal, bool forwarded = false, bool ends_dumps = false);
     // Stops or continues the workers and all their descendants.
     void pause(bool paused);
-    // This signal is being handled, and was sent to our whole process group, too (0: none is): a worker that shares it
-    // (the one that keeps the terminal) is not signalled again.
-    void note_group_signal(int signal) {
-        group_signal_ = signal;
-    }
+    // This signal is being handled. If it is the terminal's, a worker that keeps the terminal is not signalled again.
+    void note_signal(const os::CaughtSignal& signal);
+    [[nodiscard]] pid_t first_group(int local_rank) const;  // see Worker::session
     // For those that ask before their steps (core/rounds/step_agreement).
     wire::StepReport order_steps(const wire::StepOrder& order);
     void look_at(int local_rank);
@@ -103,10 +103,12 @@ private:
         int local_rank = 0;
         int serial = 0;
         std::unique_ptr<Child> child;
+        pid_t session = -1;  // the session and group that it began in, and may leave; on a terminal, its pid
         std::string error_file;
         std::string log_file;  // of its stderr, if there is one
         bool stopped = false;
-        bool killed = false;  // by a SIGKILL of ours
+        bool succeeded = false;  // and was not stopped
+        bool killed = false;     // by a SIGKILL of ours
         bool reaped = false;
         bool ran_on = false;     // after what it had said before it was stopped
         LastOutput last_output;  // before it was stopped, or at its end
@@ -136,7 +138,9 @@ private:
     void start_with_mpi(const Result<void>& served);
     void fail_by_mpi(const core::MpiRankFailed& rank);
     [[nodiscard]] os::ExitStatus status_by_mpi(Worker& worker, os::ExitStatus status);
-    void kill_group(const Worker& worker, int signal) const;
+    [[nodiscard]] static std::vector<pid_t> groups_of(const Worker& worker);
+    [[nodiscard]] int announce_stop(const os::FamilyQuery& query, int signal);
+    static void kill_group(const Worker& worker, int signal);
     void call_off_starts();
     void count_kills_soon();
     void look_for_exits();
@@ -173,6 +177,9 @@ private:
     bool has_explained_loader_ = false;
     int base_rank_ = 0;
     int group_signal_ = 0;
+    std::unique_ptr<TerminalGroup> terminal_;  // null unless a worker runs that keeps the terminal
+    std::optional<Instant> stop_children_at_;  // see announce_stop()
+    bool has_announced_stop_ = false;
     int cgroup_directory_ = -1;
     os::OomWatch oom_;
     int next_serial_ = 1;

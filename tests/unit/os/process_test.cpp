@@ -189,7 +189,7 @@ TEST(Spawn, StartsASessionAndCleanSignals) {
 
     EXPECT_EQ(output_of(shell("test $(cut -d' ' -f6 /proc/$$/stat) = $$ && echo own")), "own\n");
     SpawnRequest with_terminal = shell("cut -d' ' -f6 /proc/$$/stat");
-    with_terminal.keep_terminal = true;
+    with_terminal.terminal_group = ::getpgrp();
     EXPECT_EQ(output_of(with_terminal), std::to_string(::getsid(0)) + "\n");
 
     SpawnRequest group = shell("set -- $(cat /proc/$$/stat); test $5 = $$ && echo $6");
