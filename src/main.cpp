@@ -17,7 +17,6 @@
 #include "plan/make_plan.hpp"
 #include "plan/schedulers/platform_table.hpp"
 #include "run/launch.hpp"
-#include "run/live/gpu_meter.hpp"
 #include "run/mpi/pmix_server.hpp"
 #include "run/mpi/with_mpi.hpp"
 #include "run/output/termination_message.hpp"
@@ -74,9 +73,6 @@ int perform(const cli::Launch& command, commands::Orders& orders) {
 int main(int argc, char** argv) {
     if (argc == 4 && argv[1] == run::kServePmix) {
         run::serve_pmix(argv[2], argv[3]);
-    }
-    if (argc == 2 && argv[1] == run::kServeGpuMeter) {
-        run::serve_gpu_meter();
     }
     os::repair_inherited_state();
     Result<commands::Orders> orders = commands::take_orders({argv, argv + argc});

@@ -22,17 +22,20 @@ struct GpuHealth {
     std::int64_t total_bytes = 0;               // 0: unknown
     std::int64_t used_bytes = 0;
     std::map<int, std::int64_t> process_bytes{};  // by pid; negative: unknown
+    int busy_percent = -1;                        // of the time in which any kernel ran; negative: unknown
 };
 
 struct PortHealth {
     std::string name;  // "mlx5_0:1"
     bool is_up = false;
     bool has_gone_down = false;  // at any time since its counters were cleared
+    bool is_open = false;        // a worker has its adapter's device file open
 };
 
 struct HardwareReading {
     std::vector<GpuHealth> gpus{};  // by PCI address; empty: the driver has not told
     std::vector<PortHealth> ports{};
+    std::map<int, int> children{};  // the local rank of each descendant of a worker, by pid
 };
 
 }  // namespace ddl

@@ -1,15 +1,9 @@
 #include "os/gpus.hpp"
 
-#include <fcntl.h>
-#include <poll.h>
-#include <sys/prctl.h>
-#include <sys/socket.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
-#include <csignal>
 #include <cstdio>
 #include <filesystem>
 #include <utility>
@@ -17,8 +11,6 @@
 
 #include "base/text.hpp"
 #include "os/amd_gpus.hpp"
-#include "os/fd_pair.hpp"
-#include "os/kernel.hpp"
 #include "os/nvml.hpp"
 #include "os/procfs.hpp"
 
@@ -67,82 +59,9 @@ bool is_intel_card(const std::string& device) {
     return has_vendor(device, "0x8086") && !address.starts_with("0000:00:");
 }
 
-GpuInventory nvidia_gpus() {
-    std::optional<GpuInventory> inventory = gpus_by_nvml();
-    return inventory ? *std::move(inventory) : gpus_of_driver("");
-}
+}  // namespace
 
-// A line for whether it is known and the lost GPUs, and one for each GPU.
-std::string inventory_text(const GpuInventory& inventory) {
-    std::string text = inventory.known ? "1" : "0";
-    for (const int index : inventory.lost) {
-        text += "\t" + std::to_string(index);
-    }
-    for (const Gpu& gpu : inventory.gpus) {
-        text += "\n" + join({gpu.uuid, gpu.pci, gpu.name, gpu.mig ? "1" : "0", join(gpu.instances, " ")}, "\t");
-    }
-    return text;
-}
-
-GpuInventory parse_inventory(std::string_view text) {
-    const std::vector<std::string_view> lines = split(text, '\n');
-    GpuInventory inventory{text.starts_with('1')};
-    const std::vector<std::string_view> head = split(lines.front(), '\t');
-    for (std::size_t i = 1; i < head.size(); ++i) {
-        inventory.lost.push_back(static_cast<int>(parse_integer(head[i]).value_or(0)));
-    }
-    for (std::size_t i = 1; i < lines.size(); ++i) {
-        std::vector<std::string_view> part = split(lines[i], '\t');
-        part.resize(5);
-        const std::vector<std::string_view> instances = split(part[4], ' ');
-        inventory.gpus.push_back({std::string(part[0]),
-                                  std::string(part[1]),
-                                  std::string(part[2]),
-                                  part[3] == "1",
-                                  {instances.begin(), part[4].empty() ? instances.begin() : instances.end()}});
-    }
-    return inventory;
-}
-
-// A thread would not do: one that sits in the driver keeps its process from exiting.
-std::optional<GpuInventory> nvidia_gpus_by_child(const std::function<void(const std::string&)>& say) {
-    constexpr int kUnsaidWaitMs = 3000;
-    constexpr int kFurtherWaitMs = 27'000;
-    Result<SocketPair> sockets = make_socket_pair(SOCK_SEQPACKET);
-    const pid_t child = sockets ? ::fork() : -1;
-    if (child < 0) {
-        return nvidia_gpus();
-    }
-    if (child == 0) {
-        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        // Whoever reads our output must see its end, even if this process never ends.
-        constexpr int kSocket = STDERR_FILENO + 1;
-        ::dup2(sockets->theirs.get(), kSocket);
-        close_from(kSocket + 1);
-        const int nowhere = ::open("/dev/null", O_RDWR | O_CLOEXEC);
-        for (int standard = 0; standard < kSocket; ++standard) {
-            ::dup2(nowhere, standard);
-        }
-        const std::string text = inventory_text(nvidia_gpus());
-        ::_exit(::send(kSocket, text.data(), text.size(), MSG_NOSIGNAL) > 0 ? 0 : 1);
-    }
-    sockets->theirs.reset();
-    pollfd answer{sockets->ours.get(), POLLIN, 0};
-    if (::poll(&answer, 1, kUnsaidWaitMs) <= 0) {
-        say("waiting up to 30 s for the GPU driver to list its GPUs");
-        ::poll(&answer, 1, kFurtherWaitMs);
-    }
-    std::string text(std::size_t{1} << 16, '\0');
-    const ssize_t count = ::recv(answer.fd, text.data(), text.size(), MSG_DONTWAIT);
-    if (count <= 0) {
-        ::kill(child, SIGKILL);
-        return std::nullopt;
-    }
-    ::waitpid(child, nullptr, 0);  // it has let the driver go
-    return parse_inventory({text.data(), static_cast<std::size_t>(count)});
-}
-
-GpuInventory or_other_makes(GpuInventory inventory) {
+GpuInventory gpus_of_other_makes(GpuInventory inventory) {
     if (!inventory.gpus.empty()) {
         return inventory;
     }
@@ -154,23 +73,9 @@ GpuInventory or_other_makes(GpuInventory inventory) {
     return inventory;
 }
 
-}  // namespace
-
 GpuInventory gpu_inventory() {
-    return or_other_makes(nvidia_gpus());
-}
-
-GpuInventory gpu_inventory_with_limit(const std::function<void(const std::string&)>& say) {
-    if (!has_nvml() && ::access("/dev/nvidiactl", F_OK) != 0) {
-        return or_other_makes({});
-    }
-    if (std::optional<GpuInventory> inventory = nvidia_gpus_by_child(say)) {
-        return or_other_makes(*std::move(inventory));
-    }
-    say("the GPU driver does not answer, so GPUs are counted by their files in /dev; look at nvidia-smi and dmesg");
-    GpuInventory inventory = gpus_at_a_glance();
-    inventory.uncounted = inventory.gpus.empty() ? "GPUs behind a driver that does not answer" : "";
-    return inventory;
+    std::optional<GpuInventory> inventory = gpus_by_nvml();
+    return gpus_of_other_makes(inventory ? *std::move(inventory) : gpus_of_driver(""));
 }
 
 GpuInventory gpus_at_a_glance(const std::string& root) {

@@ -5,7 +5,6 @@
 // never creates a CUDA context.
 #pragma once
 
-#include <functional>
 #include <string>
 #include <string_view>
 
@@ -15,9 +14,8 @@ namespace ddl::os {
 
 [[nodiscard]] GpuInventory gpu_inventory();  // blocks while the driver does
 
-// The same from a child process, which is given up after 30 s: then the GPUs are only counted, by their files in /dev.
-// `say` gets a line when the driver is slow, and one when it is given up.
-[[nodiscard]] GpuInventory gpu_inventory_with_limit(const std::function<void(const std::string&)>& say);
+// Returns `inventory` if it has GPUs. Otherwise looks for AMD's, and then for devices that cannot be counted.
+[[nodiscard]] GpuInventory gpus_of_other_makes(GpuInventory inventory);
 
 // How many there are, without names or addresses: as many files as there are. For every launch, so it takes
 // microseconds.

@@ -10,6 +10,6 @@
 namespace ddl::os {
 
 [[nodiscard]] bool has_infiniband();  // never blocks
-[[nodiscard]] std::vector<PortHealth> infiniband_ports();
+[[nodiscard]] std::vector<PortHealth> infiniband_ports(const std::vector<int>& worker_pids = {});
 
 }  // namespace ddl::os

@@ -114,10 +114,6 @@ public:
         }
     }
 
-    [[nodiscard]] bool started() const {
-        return started_;
-    }
-
     [[nodiscard]] std::optional<GpuInventory> gpus() const {
         unsigned count = 0;
         if (!started_ || count_(&count) != kOk) {
@@ -149,23 +145,6 @@ public:
             }
         }
         return all;
-    }
-
-    [[nodiscard]] std::vector<GpuProcess> processes() const {
-        std::vector<GpuProcess> found;
-        unsigned gpus = 0;
-        const bool known = started_ && processes_ != nullptr && count_(&gpus) == kOk;
-        for (unsigned index = 0; known && index < gpus; ++index) {
-            Device device = nullptr;
-            const bool told = by_index_(index, &device) == kOk;
-            Utilization use{};
-            const bool has_use = told && utilization_ != nullptr && utilization_(device, &use) == kOk;
-            for (const ProcessInfo& info : told ? processes_of(device) : std::vector<ProcessInfo>()) {
-                found.push_back({text(uuid_, device), info.pid, static_cast<std::int64_t>(info.bytes),
-                                 has_use ? static_cast<int>(use.gpu) : -1});
-            }
-        }
-        return found;
     }
 
     [[nodiscard]] std::string driver() const {
@@ -227,6 +206,9 @@ private:
         if (MemoryInfo memory{}; memory_ != nullptr && is_told(memory_(device, &memory))) {
             health.total_bytes = static_cast<std::int64_t>(memory.total);
             health.used_bytes = static_cast<std::int64_t>(memory.used);
+        }
+        if (Utilization use{}; utilization_ != nullptr && utilization_(device, &use) == kOk) {
+            health.busy_percent = static_cast<int>(use.gpu);
         }
         std::int64_t listed_bytes = 0;
         for (const ProcessInfo& info : processes_of(device)) {
@@ -322,16 +304,6 @@ std::function<std::vector<GpuHealth>()> open_gpu_health() {
     return [nvml = std::make_shared<Nvml>()] {
         return nvml->health();
     };
-}
-
-std::vector<GpuProcess> nvidia_processes() {
-    return Nvml().processes();
-}
-
-void watch_nvidia_processes(const std::function<bool(const std::vector<GpuProcess>&)>& take) {
-    const Nvml nvml;
-    while (nvml.started() && take(nvml.processes())) {
-    }
 }
 
 std::string nvidia_driver() {

@@ -224,6 +224,7 @@ LiveParts Driver::live_parts() {
             pump_,
             channel_,
             snapshots_,
+            hardware_,
             stacks_,
             neighbours_,
             round_progress_,
@@ -501,7 +502,7 @@ std::string Driver::begin_log(const core::StartWorkers& effect) {
 }
 
 void Driver::perform(const core::StartWorkers& effect) {
-    hardware_.begin_round();
+    hardware_.begin_round(effect.assignment.group_world_size);
     const wire::Assignment& round = effect.assignment;
     snapshots_.begin_round({round.generation.number(), static_cast<std::uint64_t>(round.base_rank),
                             static_cast<std::uint64_t>(plan_.workers)});

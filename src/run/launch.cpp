@@ -33,6 +33,7 @@
 #include "run/children/command.hpp"
 #include "run/credentials.hpp"
 #include "run/driver.hpp"
+#include "run/live/hardware_service.hpp"
 #include "run/output/log_files.hpp"
 #include "run/output/result_file.hpp"
 #include "run/output/termination_message.hpp"
@@ -223,7 +224,7 @@ plan::HostFacts host_facts(const std::string& invoked_as) {
     facts.user = os::own_user;
     facts.cpus = static_cast<int>(os::usable_cpus().size());
     facts.gpus = [name = facts.host_name] {
-        return os::gpu_inventory_with_limit([&name](const std::string& text) {
+        return list_gpus([&name](const std::string& text) {
             static_cast<void>(os::write_all(STDERR_FILENO, "ddlaunch[" + name + "]: warning: " + text + "\n"));
             warnings_of_planning().push_back(text);
         });

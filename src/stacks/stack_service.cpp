@@ -1,7 +1,6 @@
 #include "stacks/stack_service.hpp"
 
 #include <poll.h>
-#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 
@@ -92,7 +91,6 @@ private:
 
 void serve_stacks(int agent, int sampler, int spawns) {
     constexpr int kSuspendedPollMilliseconds = 100;
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
     sigset_t child;
     ::sigemptyset(&child);
     ::sigaddset(&child, SIGCHLD);

@@ -3,7 +3,7 @@ import json
 import signal
 
 import pytest
-from harness.namespaces import run_checked
+from harness.infiniband import Adapter
 from harness.procfs import children, read
 from harness.simulated_gpu import on_nccl
 from harness.waiting import wait_until
@@ -12,15 +12,16 @@ pytestmark = on_nccl("installed")
 
 POD = {"KUBERNETES_SERVICE_HOST": "10.77.0.200"}
 GIB = 1 << 30
-# The first round fails when the test says so, and always in rank 0. Later rounds succeed.
-WORKER = """echo "$(hostname) $RANK" >> $0/ran
+# The first round fails when the test says so, and always in rank 0. Later rounds succeed. Workers use mlx5_0.
+WORKER = """exec 9> $0/uverbs0
+echo "$(hostname) $RANK" >> $0/ran
 [ -e $0/failed ] && exit 0
 until [ -e $0/fail -a $RANK = 0 ]; do sleep 0.05; done; touch $0/failed; exit 3"""
 
 
 def has_first_reading(agent):
-    """Its helper waits in poll(), which is system call 7 on x86-64."""
-    return any(read(f"/proc/{pid}/comm") == b"ddl-hardware\n" and read(f"/proc/{pid}/syscall").startswith(b"7 ")
+    """Its helper waits in recvfrom(), which is system call 45 on x86-64."""
+    return any(read(f"/proc/{pid}/comm") == b"ddl-hardware\n" and read(f"/proc/{pid}/syscall").startswith(b"45 ")
                for pid in children(agent.pid))
 
 
@@ -48,12 +49,6 @@ class Job:
         for agent in self.agents:
             wait_until(lambda agent=agent: has_first_reading(agent), "the hardware has been read", 30)
 
-    def set_port(self, index, state, downs=0):
-        port = "/sys/class/infiniband/mlx5_0/ports/1"
-        command = (f"[ -d {port} ] || mount -t tmpfs none /sys/class && mkdir -p {port}/counters && "
-                   f"echo {state} > {port}/state && echo {downs} > {port}/counters/link_downed")
-        run_checked(*self.hosts[index].holder.inside("sh", "-c", command, mount=True))
-
     def ran(self):
         path = self.folder / "ran"
         return path.read_text().splitlines() if path.exists() else []
@@ -78,7 +73,7 @@ def job(cluster, ddlaunch, gpus, tmp_path):
 @pytest.mark.parametrize("fault, value, sign", [("lost", 1, "is lost"), ("recovery", 1, "reset"), ("ecc", 1, "ECC"),
                                                 ("xid", 74, "Xid 74")])
 def test_a_spare_replaces_a_broken_node_whichever_rank_failed_first(job, fault, value, sign):
-    job.start("--max-restarts=1", spare=True)
+    job.start("--max-restarts=1", "--teardown-timeout=2", spare=True)
     job.gpus.inject(job.hosts[1], 1, fault, value)
     job.fail(0)
     assert job.last_hosts() == {"h0", "h2"}
@@ -101,13 +96,40 @@ def test_old_counters_the_programs_xids_and_other_gpus_exclude_nobody(job):
 
 
 def test_the_last_report_names_a_port_that_went_down(job):
-    job.set_port(1, "4: ACTIVE")
-    job.start()
-    job.set_port(1, "1: DOWN")
+    used, storage = Adapter(job.hosts[1]), Adapter(job.hosts[1], 1)
+    job.start("--teardown-timeout=2", env={"NCCL_IB_DISABLE": "0"})
+    used.wait_until_seen_in_use()
+    used.set_port("1: DOWN")
+    storage.set_port("1: DOWN")
     job.fail(3)
     first = job.result()["deaths"][0]
     assert first["node"] == "h1" and "mlx5_0:1" in first["hardware"]
     assert first["hardware"] in job.agents[0].err
+    assert "mlx5_1" not in first["hardware"]
+
+
+@pytest.mark.parametrize("fault, value", [("recovery", 3), ("lost", 1)])
+def test_a_pod_stays_if_its_gpu_recovers(job, fault, value):
+    job.start("--max-restarts=1", nodes=1, env=POD)
+    job.gpus.inject(job.hosts[0], 1, fault, value)
+    job.fail()
+    job.agents[0].wait_for_text("up to 10 s to see whether that lasts")
+    job.gpus.repair(job.hosts[0], 1, fault)
+    job.fail(0)
+    assert "hardware" not in job.agents[0].err
+
+
+@pytest.mark.tier("release")
+def test_a_node_stays_if_its_port_comes_back(job):
+    adapter = Adapter(job.hosts[1])
+    job.start("--max-restarts=1", spare=True, env={"NCCL_IB_DISABLE": "0"})
+    adapter.wait_until_seen_in_use()
+    adapter.set_port("1: DOWN")
+    job.fail()
+    job.agents[1].wait_for_text("mlx5_0:1")
+    adapter.set_port("4: ACTIVE")
+    job.fail(0)
+    assert job.last_hosts() == {"h0", "h1"}
 
 
 def test_without_a_spare_the_job_tries_again(job):
@@ -198,7 +220,7 @@ def test_the_node_test_fails_for_a_broken_gpu_but_not_for_old_errors(job):
         return job.hosts[0].run([job.ddlaunch, "test", "--standalone"], env=job.gpus.environment())
 
     job.gpus.inject(job.hosts[0], 0, "ecc", 3)
-    job.set_port(0, "1: DOWN", downs=1)
+    Adapter(job.hosts[0]).set_port("1: DOWN", downs=1)
     passed = node_test()
     passed.expect(0, 90)
     assert "mlx5_0:1" in passed.err

@@ -8,7 +8,7 @@ import urllib.request
 import pytest
 from harness.fixtures import PYTHON, python_package
 from harness.launching import launch_on
-from harness.procfs import children, command
+from harness.procfs import children, read
 from harness.waiting import wait_until
 
 pytestmark = pytest.mark.tier("full")
@@ -104,21 +104,21 @@ def test_cpu_memory_and_gpu_include_a_ranks_children(start, status, nvml, tmp_pa
 
 
 def test_a_driver_that_hangs_holds_up_neither_status_nor_the_end(start, status, nvml, tmp_path):
-    job = start(STUCK, **nvml)
     os.mkfifo(tmp_path / "gpus")
+    job = start(STUCK, **nvml)
     assert [rank["usage"]["gpu_percent"] for rank in status()["nodes"][0]["ranks"]] == [None, None]
     job.signal(signal.SIGTERM)
     job.expect(66, 10)
 
 
-def test_a_restart_neither_kills_the_gpu_meter_nor_waits_for_it(start, status, nvml, tmp_path):
-    job = start(STUCK, PET_MAX_RESTARTS="1", **nvml)
+def test_a_restart_keeps_the_one_process_that_calls_a_hung_driver(start, status, nvml, tmp_path):
     os.mkfifo(tmp_path / "gpus")
+    job = start(STUCK, PET_MAX_RESTARTS="1", **nvml)
     worker = status()["nodes"][0]["ranks"][0]["pid"]
-    (meter,) = [pid for pid in children(job.pid) if "gpu-meter" in command(pid)]
+    (meter,) = [pid for pid in children(job.pid) if b"libnvidia-ml" in read(f"/proc/{pid}/maps")]
     os.kill(worker, signal.SIGKILL)
     wait_until(lambda: job.out.count("up") == 4, job.describe, 30)
-    assert "gpu-meter" in command(meter)
+    assert read(f"/proc/{meter}/comm") == b"ddl-hardware\n"
 
 
 @pytest.mark.release_only

@@ -12,13 +12,12 @@ from pathlib import Path
 
 import pytest
 from harness.fuse import SlowDevice
-from harness.namespaces import run_checked
+from harness.infiniband import Adapter
 from harness.simulated_gpu import on_nccl
 from harness.waiting import wait_until
 
 SCRIPT = Path(__file__).parent / "scripts" / "faulty_steps.py"
 RUNS = int(os.environ.get("DDLAUNCH_FAULT_RUNS", "1"))
-PORT_STATE = "/sys/class/infiniband/mlx5_0/ports/1/state"
 UNDECIDED = "the evidence blames no node"
 
 pytestmark = [on_nccl("installed"), pytest.mark.parametrize("torch_python", ["newest"], indirect=True)]
@@ -64,19 +63,18 @@ ROWS = {
 class Trial:
     def __init__(self, row, hosts, gpus, folder):
         self.row, self.hosts, self.gpus, self.folder, self.agents = row, hosts, gpus, folder, []
+        self.adapter = Adapter(hosts[1]) if row.fault == "port" else None
 
     def launch(self, index, ddlaunch, python):
         env = {**self.gpus.environment(exchange=True), "TORCH_FR_DUMP_TEMP_FILE": f"{self.folder}/dump_",
                "TORCH_FR_WAIT_TIMEOUT_DUMP_MILSEC": "300", "TORCH_NCCL_WAIT_TIMEOUT_DUMP_MILSEC": "300",
+               **({"NCCL_IB_DISABLE": "0"} if self.adapter else {}),
                **({"COLLECTIVE_TIMEOUT": "2"} if self.row.times_out else {})}
         self.agents.append(self.hosts[index].run(
             [ddlaunch, "--nnodes=2", "--rdzv-endpoint=h0:29400", "--nproc-per-node=2", f"--python={python}",
              "--preload=torch", "--max-restarts=3", "--restart-backoff=0", "--node-failure-limit=2",
              f"--events={self.folder}/events{index}", *self.row.flags, SCRIPT, self.row.fault, str(self.row.rounds)],
             env=env))
-
-    def inside_h1(self, command):
-        run_checked(*self.hosts[1].holder.inside("sh", "-c", command, mount=True))
 
     def until(self, pattern, count):
         wait_until(lambda: len([*self.folder.glob(pattern)]) == count, self.said, 90)
@@ -101,7 +99,8 @@ class Trial:
             if self.row.fault == "node":
                 self.agents[1].signal(signal.SIGKILL)
             else:
-                self.inside_h1(f"echo 1: DOWN > {PORT_STATE}")
+                self.adapter.wait_until_seen_in_use()
+                self.adapter.set_port("1: DOWN")
                 self.gpus.stall()
             (self.folder / "struck").touch()
             self.agents[0].wait_for_text("stopping round", 60)
@@ -117,9 +116,6 @@ def test_the_blame_and_the_action(row, run_number, gpus, torch_python, cluster, 
         trial = Trial(row, cluster(3), gpus, tmp_path)
         for host in trial.hosts:
             host.mount_own_shm()  # NCCL's files outlive a rank that is killed
-        if row.fault == "port":
-            trial.inside_h1(f"mount -t tmpfs none /sys/class && mkdir -p $(dirname {PORT_STATE}) && "
-                            f"echo 4: ACTIVE > {PORT_STATE}")
         gpus.inject(trial.hosts[0], 0, "ecc", 7)  # an old count
         for index in (0, 1):
             trial.launch(index, ddlaunch, python)

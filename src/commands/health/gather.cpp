@@ -22,11 +22,13 @@
 #include <functional>
 #include <memory>
 #include <set>
+#include <thread>
 
 #include "base/text.hpp"
 #include "commands/health/choices.hpp"
 #include "commands/health/findings.hpp"
 #include "core/agent/hardware_judge.hpp"
+#include "os/clock.hpp"
 #include "os/fd.hpp"
 #include "os/gpus.hpp"
 #include "os/host.hpp"
@@ -124,18 +126,19 @@ void read_gpus(const Settings& settings, NodeFacts& facts) {
                !plan::index_is_ambiguous(device, inventory, order == nullptr ? "" : order);
     };
     std::vector<std::string> users;
-    for (const os::GpuProcess& process : os::nvidia_processes()) {
-        const std::string pid = std::to_string(process.pid);
-        if (os::read_whole("/proc/" + pid + "/comm").value_or("").starts_with("nvidia-cuda-mps")) {
-            continue;  // it is there to serve the workers
-        }
-        for (const plan::VisibleDevice& device : devices) {
+    for (const GpuHealth& gpu : os::open_gpu_health()()) {
+        const auto device = std::ranges::find_if(devices, [&](const plan::VisibleDevice& one) {
             // The other instances of a split GPU are other jobs'.
-            if (device.gpu >= 0 && !device.mig && is_certain(device) && users.size() < kMostUsers &&
-                inventory.gpus[static_cast<std::size_t>(device.gpu)].uuid == process.gpu) {
-                users.push_back(
-                    concat({"process ", pid, " holds ", process.bytes < 0 ? "memory" : size_text(process.bytes),
-                            " of GPU ", std::to_string(device.gpu)}));
+            return one.gpu >= 0 && !one.mig && is_certain(one) &&
+                   inventory.gpus[static_cast<std::size_t>(one.gpu)].uuid == gpu.gpu.uuid;
+        });
+        for (const auto& [number, bytes] : gpu.process_bytes) {
+            const std::string pid = std::to_string(number);
+            const bool serves_workers =
+                os::read_whole("/proc/" + pid + "/comm").value_or("").starts_with("nvidia-cuda-mps");
+            if (device != devices.end() && !serves_workers && users.size() < kMostUsers) {
+                users.push_back(concat({"process ", pid, " holds ", bytes < 0 ? "memory" : size_text(bytes), " of GPU ",
+                                        std::to_string(device->gpu)}));
             }
         }
     }
@@ -274,6 +277,7 @@ std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFac
     struct Watch {
         std::function<std::vector<GpuHealth>()> read_gpus = os::open_gpu_health();
         std::optional<core::HardwareJudge> judge;
+        core::LastingFault lasting{seconds(3)};
     };
     // Before a job, only its own GPUs may fail the test.
     const std::int64_t workers =
@@ -285,12 +289,16 @@ std::function<void(NodeFacts&)> watch_hardware(const Settings& settings, NodeFac
                                                                               NodeFacts& found) {
         const bool is_first = !state->has_value();
         Watch& watch = is_first ? state->emplace() : **state;
-        const HardwareReading reading{watch.read_gpus(), os::infiniband_ports()};
-        core::HardwareJudge& judge = watch.judge ? *watch.judge : watch.judge.emplace(use, reading);
-        judge.on_reading(reading);
-        found.hardware_fault = judge.fault().text;
-        for (const PortHealth& port : reading.ports) {
-            if (is_first && !port.is_up && port.has_gone_down && core::is_port_selected(port.name, use.adapters)) {
+        core::HardwareJudge& judge = watch.judge ? *watch.judge : watch.judge.emplace(use);
+        do {
+            std::this_thread::sleep_for(std::chrono::milliseconds(watch.lasting.is_in_doubt() ? 100 : 0));
+            judge.on_reading({watch.read_gpus()});
+            watch.lasting.on_finding(judge.finding(), os::now());
+        } while (watch.lasting.is_in_doubt());
+        found.hardware_fault = watch.lasting.fault().text;
+        found.ports_down.clear();
+        for (const PortHealth& port : os::infiniband_ports()) {
+            if (!port.is_up && port.has_gone_down && core::is_port_selected(port.name, use.adapters)) {
                 found.ports_down += (found.ports_down.empty() ? "" : ", ") + port.name;
             }
         }

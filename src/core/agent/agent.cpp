@@ -140,9 +140,10 @@ void Agent::on_time() {
     if (state_ == State::kOver) {
         return;
     }
-    const bool may_await_memory = state_ == State::kPreparing && context_.settings.checks_hardware;
+    const bool may_await_hardware =
+        (state_ == State::kPreparing || state_ == State::kAwaitingVerdict) && context_.settings.checks_hardware;
     lease_.beat_if_due(context_, ending_ && ending_->may_save(),
-                       may_await_memory || (ending_ && ending_->is_tearing_down()));
+                       may_await_hardware || (ending_ && ending_->is_tearing_down()));
     if (lease_.fell_silent(context_)) {
         on_silence();
     }

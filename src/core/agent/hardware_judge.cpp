@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
+#include <cstdlib>
 #include <utility>
 
 #include "base/text.hpp"
@@ -27,19 +29,25 @@ constexpr auto kDeviceXids = std::to_array<std::pair<int, const char*>>({{48, "d
                                                                          {158, "fatal timeout"}});
 constexpr int kXidOffTheBus = 79;
 // Of nvmlDeviceGpuRecoveryAction_t. 5 is about the whole NVLink domain, so another node is no cure.
-constexpr std::array kResetActions = {1U, 3U, 4U, 6U};
+constexpr std::array kResetActions = {1U, 4U, 6U};
 constexpr std::array kRebootActions = {2U, 7U};
+// The driver sets this on healthy GPUs when the NVLink fabric changes, and clears it once their traffic has ended.
+constexpr unsigned kDrainPeerTraffic = 3;
 
 bool has_new_xid(const GpuHealth& before, const GpuHealth& now, int xid) {
     return now.xids.contains(xid) && (!before.xids.contains(xid) || now.xids.at(xid) > before.xids.at(xid));
 }
 
-// What is wrong with the GPU and what to do; empty: nothing.
-std::string gpu_fault(int index, const GpuHealth& before, const GpuHealth& now) {
+// What is wrong with the GPU and what to do, if anything.
+HardwareFinding gpu_fault(int index, const GpuHealth& before, const GpuHealth& now) {
     std::vector<std::string> signs;
     if (now.is_lost) {
         signs.emplace_back("is lost (fallen off the bus)");
     }
+    if (now.recovery_action == kDrainPeerTraffic) {
+        signs.emplace_back("has not drained its peer traffic");
+    }
+    const std::size_t passing_signs = signs.size();
     if (before.ecc_errors && now.ecc_errors > before.ecc_errors) {
         const std::uint64_t count = now.ecc_errors.value_or(0) - *before.ecc_errors;
         signs.push_back("has " + std::to_string(count) + " new uncorrectable ECC error" + (count == 1 ? "" : "s"));
@@ -54,12 +62,14 @@ std::string gpu_fault(int index, const GpuHealth& before, const GpuHealth& now) 
         signs.emplace_back(asks_for_reboot ? "asks for a reboot" : "asks for a reset");
     }
     if (signs.empty()) {
-        return "";
+        return {};
     }
     const std::string& id = now.gpu.pci.empty() ? now.gpu.uuid : now.gpu.pci;
     const bool needs_reboot = asks_for_reboot || now.is_lost || has_new_xid(before, now, kXidOffTheBus);
-    return "GPU " + std::to_string(index) + (id.empty() ? " " : " (" + id + ") ") + join(signs, " and ") +
-           (needs_reboot ? ": reboot the node" : ": drain the node and run nvidia-smi -r -i " + std::to_string(index));
+    const std::string text =
+        "GPU " + std::to_string(index) + (id.empty() ? " " : " (" + id + ") ") + join(signs, " and ") +
+        (needs_reboot ? ": reboot the node" : ": drain the node and run nvidia-smi -r -i " + std::to_string(index));
+    return {.text = text, .may_pass = signs.size() == passing_signs};
 }
 
 // The places in `gpus` that CUDA_VISIBLE_DEVICES names. A lost GPU has no UUID to be found by.
@@ -85,6 +95,15 @@ std::vector<int> visible_gpus(const std::optional<std::string>& variable, const 
     return places;
 }
 
+// NCCL reads the number with strtoll(), and compares the name in any case.
+bool is_infiniband_off(const HardwareUse& use) {
+    const auto lower = [](unsigned char letter) {
+        return std::tolower(letter);
+    };
+    return std::strtoll(use.ib_disable.c_str(), nullptr, 0) != 0 ||
+           std::ranges::equal(use.network, std::string_view("socket"), {}, lower);
+}
+
 }  // namespace
 
 bool is_port_selected(std::string_view port, std::string_view adapters) {
@@ -95,59 +114,88 @@ bool is_port_selected(std::string_view port, std::string_view adapters) {
     const std::vector<std::string_view> own = split(port, ':');
     const auto names_it = [&own, is_exact](std::string_view entry) {
         const std::vector<std::string_view> named = split(entry, ':');
-        return !entry.empty() && (is_exact ? own[0] == named[0] : own[0].starts_with(named[0])) &&
-               (named.size() == 1 || named[1] == own.back());
+        return (is_exact ? own[0] == named[0] : own[0].starts_with(named[0])) &&
+               (named.size() == 1 || named[1].empty() || parse_integer(trim(named[1])) == parse_integer(own.back()));
     };
-    return adapters.empty() || std::ranges::any_of(split(adapters, ','), names_it) != excludes;
+    std::vector<std::string_view> entries = split(adapters, ',');
+    std::erase_if(entries, [](std::string_view entry) { return entry.empty() || entry.starts_with(':'); });
+    return (entries.empty() || std::ranges::any_of(entries, names_it)) != excludes;
 }
 
-HardwareJudge::HardwareJudge(HardwareUse use, HardwareReading first) : use_(std::move(use)) {
+void HardwareJudge::add_devices(const std::vector<GpuHealth>& gpus) {
     int place = 0;
-    for (const int index : visible_gpus(use_.devices, first.gpus)) {
-        const GpuHealth& gpu = first.gpus[static_cast<std::size_t>(index)];
-        devices_.push_back({index, place, gpu, gpu});
+    for (const int index : visible_gpus(use_.devices, gpus)) {
+        const GpuHealth& gpu = gpus[static_cast<std::size_t>(index)];
+        devices_.push_back({index, place, gpu, gpu, unowned_bytes(gpu).value_or(gpu.used_bytes)});
         place += gpu.is_lost ? 0 : 1;
     }
-    on_reading(std::move(first));
-    begin_round();
 }
 
-void HardwareJudge::on_reading(HardwareReading reading) {
+void HardwareJudge::update(Device& device, const HardwareReading& reading) {
+    const std::string& uuid = device.now.gpu.uuid;  // empty if the calls of the first reading have failed
+    const auto found = std::ranges::find_if(reading.gpus, [&device, &reading, &uuid](const GpuHealth& one) {
+        return !one.is_lost && (uuid.empty() ? &one - reading.gpus.data() == device.index : one.gpu.uuid == uuid);
+    });
+    if (found == reading.gpus.end()) {
+        device.now.is_lost |= !reading.gpus.empty();
+        return;
+    }
+    device.now = *found;
+    if (found->recovery_action == kDrainPeerTraffic && !living_.empty()) {
+        device.now.recovery_action = 0;  // the traffic need not end before the workers do
+    }
+    std::map<int, int> ranks_by_pid = reading.children;
+    for (const auto& [local_rank, pid] : living_) {
+        ranks_by_pid[pid] = local_rank;
+    }
+    for (const auto& [pid, local_rank] : ranks_by_pid) {
+        if (found->process_bytes.contains(pid)) {
+            device.has_had_worker = true;
+            located_.insert(local_rank);
+        }
+    }
+    // While all workers live and the driver lists processes, the rest is a desktop's or another container's.
+    if (ended_.empty() && !found->process_bytes.empty()) {
+        device.others_bytes = unowned_bytes(*found).value_or(device.others_bytes);
+    }
+}
+
+void HardwareJudge::on_reading(const HardwareReading& reading) {
+    if (devices_.empty()) {
+        add_devices(reading.gpus);
+    }
     for (Device& device : devices_) {
-        const auto found = std::ranges::find_if(reading.gpus, [&device](const GpuHealth& one) {
-            return !one.is_lost && one.gpu.uuid == device.now.gpu.uuid;
-        });
-        if (found == reading.gpus.end()) {
-            device.now.is_lost |= !reading.gpus.empty();
-            continue;
-        }
-        device.now = *found;
-        for (const auto& [local_rank, pid] : living_) {
-            device.has_had_worker |= found->process_bytes.contains(pid);
-        }
-        // While all workers live and the driver lists processes, the rest is a desktop's or another container's.
-        if (ended_.empty() && !found->process_bytes.empty()) {
-            device.others_bytes = unowned_bytes(*found).value_or(device.others_bytes);
-        }
+        update(device, reading);
+    }
+    // NCCL opens adapters also in a job of one node, and MPI may open those that NCCL is told to leave alone.
+    if (nodes_ == 1 || is_infiniband_off(use_)) {
+        ports_.clear();
+        return;
     }
     for (auto& [name, port] : ports_) {
         port.is_up = false;  // an adapter may vanish
     }
     for (const PortHealth& port : reading.ports) {
-        if (port.is_up && is_port_selected(port.name, use_.adapters)) {
+        if (port.is_up && (port.is_open || ports_.contains(port.name)) && is_port_selected(port.name, use_.adapters)) {
             ports_[port.name].is_up = true;
         }
     }
 }
 
-void HardwareJudge::begin_round() {
-    ended_.clear();
+void HardwareJudge::mark_faults_old() {
     for (Device& device : devices_) {
         device.before = device.now;
-        device.others_bytes = unowned_bytes(device.now).value_or(device.now.used_bytes);
     }
     for (auto& [name, port] : ports_) {
         port.was_up = port.is_up;
+    }
+}
+
+void HardwareJudge::begin_round(int nodes) {
+    nodes_ = nodes;
+    ended_.clear();
+    for (Device& device : devices_) {
+        device.others_bytes = unowned_bytes(device.now).value_or(device.now.used_bytes);
     }
 }
 
@@ -161,20 +209,22 @@ void HardwareJudge::on_worker_ended(int local_rank) {
     }
 }
 
-wire::HardwareFault HardwareJudge::fault() const {
+HardwareFinding HardwareJudge::finding() const {
     constexpr std::size_t kMostNamed = 3;
-    wire::HardwareFault fault;
+    HardwareFinding fault;
     std::vector<std::string> texts;
     const auto add = [&fault, &texts](std::string text, bool is_new, int local_rank) {
         const bool comes_first = texts.empty() || (is_new && !fault.is_new);
         texts.insert(comes_first ? texts.begin() : texts.end(), std::move(text));
         if (comes_first) {
-            fault = {"", is_new, local_rank};
+            fault = {"", is_new, local_rank, fault.may_pass};
         }
     };
     for (const Device& one : devices_) {
-        if (const std::string text = gpu_fault(one.index, one.before, one.now); !text.empty() && is_used(one)) {
-            add(text, text != gpu_fault(one.index, one.before, one.before), one.place < use_.workers ? one.place : -1);
+        if (const HardwareFinding own = gpu_fault(one.index, one.before, one.now); !own.text.empty() && is_used(one)) {
+            fault.may_pass &= own.may_pass;
+            add(own.text, own.text != gpu_fault(one.index, one.before, one.before).text,
+                one.place < use_.workers ? one.place : -1);
         }
     }
     for (const auto& [name, port] : ports_) {
@@ -205,8 +255,7 @@ std::string HardwareJudge::late_memory() const {
 }
 
 bool HardwareJudge::is_used(const Device& device) const {
-    const bool are_all_seen = std::ranges::count(devices_, true, &Device::has_had_worker) >= use_.workers;
-    return device.has_had_worker || (!are_all_seen && device.place < use_.workers);
+    return device.has_had_worker || (device.place < use_.workers && !located_.contains(device.place));
 }
 
 // Used, but by no living process. Other instances of a split GPU are not listed.
@@ -219,6 +268,14 @@ std::optional<std::int64_t> HardwareJudge::unowned_bytes(const GpuHealth& gpu) c
         bytes -= ended_.contains(pid) ? 0 : own;
     }
     return gpu.gpu.mig || gpu.total_bytes == 0 ? std::nullopt : std::optional(std::max<std::int64_t>(bytes, 0));
+}
+
+void LastingFault::on_finding(const HardwareFinding& finding, Instant now) {
+    constexpr Duration kShortest = std::chrono::milliseconds(500);
+    const Instant since = seen_since_.value_or(now);
+    seen_since_ = finding.text.empty() ? std::nullopt : std::optional(since);
+    const bool has_lasted = now - since >= (finding.may_pass ? std::max(limit_, kShortest) : kShortest);
+    fault_ = has_lasted ? wire::HardwareFault{finding.text, finding.is_new, finding.local_rank} : wire::HardwareFault();
 }
 
 }  // namespace ddl::core

@@ -1,18 +1,10 @@
 #include "run/live/hardware_watch.hpp"
 
-#include <poll.h>
-#include <sys/prctl.h>
-#include <sys/socket.h>
-
 #include <algorithm>
-#include <array>
-#include <cerrno>
-#include <csignal>
 #include <cstdlib>
 #include <utility>
 
 #include "base/text.hpp"
-#include "core/agent/hardware_judge.hpp"
 #include "os/clock.hpp"
 #include "os/infiniband.hpp"
 #include "os/nvml.hpp"
@@ -20,21 +12,18 @@
 namespace ddl::run {
 namespace {
 
-using RequestKind = HardwareWatch::Request::Kind;
+using RequestKind = HardwareRequest::Kind;
 
 constexpr auto kDriverAnswerLimit = std::chrono::seconds(2);
-constexpr auto kMemoryPollInterval = std::chrono::milliseconds(100);
+constexpr auto kHardwarePollInterval = std::chrono::milliseconds(100);
 constexpr auto kUnsaidMemoryWait = std::chrono::seconds(1);
 constexpr auto kUnchangedMemoryLimit = std::chrono::seconds(60);  // it is then taken for another container's
-constexpr int kHardwareReadingIntervalMs = 5000;
+constexpr Duration kHardwareReadingInterval = std::chrono::seconds(5);
+constexpr Duration kPassingFaultLimit = std::chrono::seconds(10);
 
-struct HardwareAnswer {
-    bool was_asked = false;
-    bool is_new = false;
-    int local_rank = -1;
-    std::array<char, 1024> fault{};
-    std::array<char, 64> late_memory{};
-};
+Duration passing_fault_limit(const plan::LaunchPlan& plan) {
+    return std::min(kPassingFaultLimit, plan.supervision.teardown_timeout);
+}
 
 core::HardwareUse hardware_use(const plan::LaunchPlan& plan) {
     const auto value = [&plan](const char* name) -> std::optional<std::string> {
@@ -46,83 +35,49 @@ core::HardwareUse hardware_use(const plan::LaunchPlan& plan) {
                : inherited != nullptr ? std::optional<std::string>(inherited)
                                       : std::nullopt;
     };
-    return {value("CUDA_VISIBLE_DEVICES"), plan.workers, value("NCCL_IB_HCA").value_or("")};
-}
-
-// Between rounds it also tells of a change unasked, so that a spare is known to be broken before it is needed.
-void serve_hardware(const os::Fd& socket, const core::HardwareUse& use) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-    const auto read_gpus = os::open_gpu_health();
-    core::HardwareJudge judge(use, {read_gpus(), os::infiniband_ports()});
-    std::string told;
-    const auto tell = [&](bool was_asked) {
-        const wire::HardwareFault fault = judge.fault();
-        if (std::exchange(told, fault.text) != fault.text || was_asked) {
-            HardwareAnswer answer{was_asked, fault.is_new, fault.local_rank};
-            fault.text.copy(answer.fault.data(), answer.fault.size() - 1);
-            judge.late_memory().copy(answer.late_memory.data(), answer.late_memory.size() - 1);
-            ::send(socket.get(), &answer, sizeof answer, MSG_NOSIGNAL);
-        }
-    };
-    tell(false);
-    for (bool is_in_round = false;;) {
-        pollfd input{socket.get(), POLLIN, 0};
-        HardwareWatch::Request request{RequestKind::kCheck};
-        const bool is_asked = ::poll(&input, 1, kHardwareReadingIntervalMs) > 0;
-        if (is_asked && ::recv(socket.get(), &request, sizeof request, 0) <= 0) {
-            return;
-        }
-        if (request.kind == RequestKind::kBeginRound) {
-            is_in_round = true;
-            judge.begin_round();
-        } else if (request.kind == RequestKind::kStarted) {
-            judge.on_worker_started(request.local_rank, request.pid);
-        } else if (request.kind == RequestKind::kEnded) {
-            judge.on_worker_ended(request.local_rank);
-        } else {
-            judge.on_reading({read_gpus(), os::infiniband_ports()});
-            is_in_round = is_in_round && !is_asked;
-            if (!is_in_round) {
-                tell(is_asked);
-            }
-        }
-    }
+    return {value("CUDA_VISIBLE_DEVICES"), plan.workers, value("NCCL_IB_HCA").value_or(""),
+            value("NCCL_IB_DISABLE").value_or(""), value("NCCL_NET").value_or("")};
 }
 
 }  // namespace
 
 HardwareWatch::HardwareWatch(Children& children, const plan::LaunchPlan& plan, Sink sink, Warn warn)
-    : children_(children),
-      plan_(plan),
+    : plan_(plan),
       sink_(std::move(sink)),
       warn_(std::move(warn)),
       has_devices_(os::has_nvml() || os::has_infiniband()),
-      timer_(children.loop()) {
+      helper_(children),
+      next_reading_(children.loop()),
+      lasting_(passing_fault_limit(plan)) {
 }
 
 void HardwareWatch::start() {
-    if (!has_devices_) {
-        return;
-    }
     const auto serve = [this](const os::Fd& socket) {
         serve_hardware(socket, hardware_use(plan_));
     };
-    if (Result<Helper> helper = children_.fork("ddl-hardware", serve)) {
-        helper_ = std::move(*helper);
-        watch_ = children_.loop().watch_readable(helper_.socket.get(), [this] { read(); });
+    if (has_devices_ && helper_.start(kHardwareProcessName, serve)) {
+        read_at_ = os::now();
+        ask();
     }
 }
 
-void HardwareWatch::begin_round() {
+void HardwareWatch::begin_round(int nodes) {
     has_run_ = has_devices_;
-    send({RequestKind::kBeginRound});
+    if (!has_given_up_) {  // otherwise a fault that was found too late counts at the next failure
+        helper_.tell(wire::encode_fields(HardwareRequest{RequestKind::kMarkOld}));
+    }
+    helper_.tell(wire::encode_fields(HardwareRequest{.kind = RequestKind::kBeginRound, .nodes = nodes}));
+    lasting_.begin_round();
+    if (lasting_.is_in_doubt()) {  // the age of a fault that has just ended must not pass to the next one
+        next_reading_.start(Duration::zero(), [this] { ask(); });
+    }
 }
 
 void HardwareWatch::on_worker_event(const core::AgentEvent& event) {
     if (const auto* started = std::get_if<core::WorkerStarted>(&event)) {
-        send({RequestKind::kStarted, started->local_rank, started->pid});
+        helper_.tell(wire::encode_fields(HardwareRequest{RequestKind::kStarted, started->local_rank, started->pid}));
     } else if (const auto* ended = std::get_if<core::WorkerEnded>(&event)) {
-        send({RequestKind::kEnded, ended->local_rank});
+        helper_.tell(wire::encode_fields(HardwareRequest{RequestKind::kEnded, ended->local_rank}));
     }
 }
 
@@ -132,92 +87,120 @@ void HardwareWatch::check(std::function<void()> ready) {
         return;
     }
     ready_ = std::move(ready);
-    if (checks_since_) {
-        return;
-    }
-    checks_since_ = os::now();
-    has_said_wait_ = false;
-    late_memory_.clear();
-    if (helper_.socket && unanswered_ == 0) {  // a driver that hangs is waited for only once
+    if (!check_) {
+        check_ = Check{os::now()};
         ask();
-    } else {
-        conclude({});
+    }
+}
+
+void HardwareWatch::measure(const std::vector<pid_t>& pids, wire::Usage& usage) {
+    const Duration age = os::now() - read_at_;
+    if (age > 2 * kHardwareReadingInterval) {
+        return;  // there is no driver, or it hangs
+    }
+    if (age > std::chrono::seconds(1) && !helper_.is_busy() && !check_) {
+        ask();
+    }
+    usage.measuring = usage.measuring || helper_.is_busy();
+    std::int64_t most = INT64_MIN;
+    for (const GpuUse& use : latest_.uses) {
+        if (std::ranges::find(pids, use.pid) == pids.end()) {
+            continue;
+        }
+        if (use.bytes >= 0) {
+            usage.gpu_memory_bytes = usage.gpu_memory_bytes.value_or(0) + use.bytes;
+        }
+        if (use.percent >= 0 && use.bytes > most) {  // ranks often have a small context on GPU 0 as well
+            most = use.bytes;
+            usage.gpu_percent = use.percent;
+        }
     }
 }
 
 void HardwareWatch::stop() {
-    checks_since_.reset();
-    timer_.cancel();
-    watch_.reset();
-    helper_ = {};
+    check_.reset();
+    next_reading_.cancel();
+    helper_.stop();
 }
 
-void HardwareWatch::send(const Request& request) const {
-    if (helper_.socket) {
-        ::send(helper_.socket.get(), &request, sizeof request, MSG_NOSIGNAL | MSG_DONTWAIT);
-    }
-}
-
+// A driver that hangs is waited for only once. One that has just shown a fault gets more time to confirm it.
 void HardwareWatch::ask() {
-    ++unanswered_;
-    send({RequestKind::kCheck});
-    timer_.start(kDriverAnswerLimit, [this] { give_up(); });
+    next_reading_.cancel();
+    const std::string request = wire::encode_fields(HardwareRequest{RequestKind::kRead});
+    if (is_overdue_ || !helper_.ask(request, [this](std::string_view packet) { on_answer(packet); })) {
+        on_answer({});
+    } else if (check_) {
+        const Duration limit = lasting_.is_in_doubt() ? kPassingFaultLimit : kDriverAnswerLimit;
+        helper_.set_deadline(limit, [this, limit] { give_up(limit); });
+    }
 }
 
-void HardwareWatch::give_up() {
-    warn_("the driver of the GPUs or network adapters has not answered for " + decimal(seconds(kDriverAnswerLimit)) +
-          " s, so they are not checked; if workers hang, look at nvidia-smi and dmesg");
-    conclude({});
-}
-
-void HardwareWatch::read() {
-    HardwareAnswer answer;
-    const ssize_t count = ::recv(helper_.socket.get(), &answer, sizeof answer, MSG_DONTWAIT);
-    if (count <= 0) {
-        if (count == 0 || (errno != EAGAIN && errno != EINTR)) {
-            const bool was_checking = checks_since_.has_value();
-            stop();
-            was_checking ? conclude({}) : void();
+// Without an answer nothing is known, and so nothing counts.
+void HardwareWatch::on_answer(std::string_view packet) {
+    const std::string known_fault = lasting_.fault().text;
+    latest_ = wire::decode_fields<HardwareAnswer>(packet).value_or(HardwareAnswer());
+    lasting_.on_finding(latest_.finding, os::now());
+    if (!packet.empty()) {
+        read_at_ = os::now();
+        is_overdue_ = false;
+        if (helper_.is_busy()) {
+            return;  // a check has begun during this reading, and has asked for its own
         }
-        return;
     }
-    unanswered_ -= answer.was_asked ? 1 : 0;
-    const wire::HardwareFault fault{answer.fault.data(), answer.is_new, answer.local_rank};
-    if (!checks_since_) {
-        late_fault_ = answer.was_asked && fault.is_new ? fault : late_fault_;
-        sink_(core::HardwareChecked{fault});
-        return;
+    const bool waits = check_ && (waits_for_fault(*check_) || waits_for_memory(*check_));
+    if (!packet.empty()) {
+        const bool is_urgent = waits || lasting_.is_in_doubt();
+        next_reading_.start(is_urgent ? kHardwarePollInterval : kHardwareReadingInterval, [this] { ask(); });
     }
-    if (!answer.was_asked) {
-        return;
+    if (check_ && !waits) {
+        conclude();
+    } else if (!check_ && !has_run_ && lasting_.fault().text != known_fault) {
+        sink_(core::HardwareChecked{lasting_.fault()});  // a spare is known to be broken before it is needed
     }
-    const std::string memory = ready_ && fault.text.empty() ? answer.late_memory.data() : "";
-    const Duration waited = os::now() - *checks_since_;
+}
+
+bool HardwareWatch::waits_for_fault(Check& check) const {
+    if (lasting_.is_in_doubt() && latest_.finding.may_pass && !std::exchange(check.has_said_doubt, true)) {
+        const std::string& text = latest_.finding.text;  // its remedy, after the colon, would be premature
+        warn_(text.substr(0, text.find(": ")) + "; waiting up to " + decimal(seconds(passing_fault_limit(plan_))) +
+              " s to see whether that lasts");
+    }
+    return lasting_.is_in_doubt();
+}
+
+bool HardwareWatch::waits_for_memory(Check& check) const {
+    const std::string& memory = latest_.late_memory;
+    if (memory.empty() || !ready_ || !lasting_.fault().text.empty()) {
+        return false;
+    }
+    if (std::exchange(check.late_memory, memory) != memory) {
+        check.memory_moved_at = read_at_;
+    }
     const Duration limit = plan_.supervision.teardown_timeout;
-    if (std::exchange(late_memory_, memory) != memory) {
-        memory_moved_at_ = os::now();
-    }
-    if (!memory.empty() && waited < limit && os::now() - memory_moved_at_ < kUnchangedMemoryLimit) {
-        if (waited >= kUnsaidMemoryWait && !std::exchange(has_said_wait_, true)) {
-            warn_("the driver has not yet freed " + memory + " that the ended workers held; waiting up to " +
-                  decimal(seconds(limit)) + " s (--teardown-timeout)");
-        }
-        timer_.start(kMemoryPollInterval, [this] { ask(); });
-        return;
-    }
-    if (!memory.empty()) {
+    if (read_at_ - check.since >= limit || read_at_ - check.memory_moved_at >= kUnchangedMemoryLimit) {
         warn_("going on although " + memory + " are still in use (--teardown-timeout)");
+        return false;
     }
-    conclude(fault);
+    if (read_at_ - check.since >= kUnsaidMemoryWait && !std::exchange(check.has_said_wait, true)) {
+        warn_("the driver has not yet freed " + memory + " that the ended workers held; waiting up to " +
+              decimal(seconds(limit)) + " s (--teardown-timeout)");
+    }
+    return true;
 }
 
-void HardwareWatch::conclude(const wire::HardwareFault& fault) {
-    timer_.cancel();
-    checks_since_.reset();
+void HardwareWatch::give_up(Duration limit) {
+    warn_("the driver of the GPUs or network adapters has not answered for " + decimal(seconds(limit)) +
+          " s, so they are not checked; if workers hang, look at nvidia-smi and dmesg");
+    is_overdue_ = true;
+    conclude();
+}
+
+void HardwareWatch::conclude() {
+    check_.reset();
     has_run_ = false;
+    has_given_up_ = is_overdue_ && lasting_.fault().text.empty();
     const std::function<void()> ready = std::exchange(ready_, nullptr);
-    const wire::HardwareFault late = std::exchange(late_fault_, {});
-    sink_(core::HardwareChecked{fault.is_new || late.text.empty() ? fault : late});
+    sink_(core::HardwareChecked{lasting_.fault()});
     if (ready) {
         ready();
     }

@@ -1,17 +1,19 @@
-// Looks at the job's GPUs and InfiniBand ports when a round has ended, and waits for GPU memory that comes free late.
+// Checks the job's GPUs and InfiniBand ports when a round has ended, waits for GPU memory that comes free late, and
+// knows how much the workers use their GPUs.
 //
-// Owned by the driver. A helper process reads and judges them (core/agent/hardware_judge), because a broken driver
-// blocks its callers. It stays for the whole job: NVML reports only the Xids that come while somebody listens.
+// Owned by the driver. It asks `ddl-hardware` (hardware_service.hpp) for a reading every few seconds, and more often
+// while a fault is in doubt. Only a fault that lasts reaches the agent. Never blocks.
 #pragma once
 
 #include <functional>
-#include <memory>
 #include <optional>
 
 #include "core/agent/agent_events.hpp"
 #include "net/timer.hpp"
 #include "plan/launch_plan.hpp"
-#include "run/children/children.hpp"
+#include "run/children/helper_process.hpp"
+#include "run/live/hardware_service.hpp"
+#include "wire/rank_status.hpp"
 
 namespace ddl::run {
 
@@ -26,41 +28,44 @@ public:
         return has_devices_;
     }
     void start();  // before the first thread, since it forks
-    void begin_round();
+    void begin_round(int nodes);
     void on_worker_event(const core::AgentEvent& event);
     // Sends HardwareChecked, and then calls `ready`, if there is one, once the GPU memory is free. Replaces an earlier
     // check. Calls it at once if no round has run since the last one.
     void check(std::function<void()> ready);
+    // Adds the latest reading for these processes, and asks for another if it is old.
+    void measure(const std::vector<pid_t>& pids, wire::Usage& usage);
     void stop();
 
-    struct Request {
-        enum class Kind : std::uint8_t { kBeginRound, kStarted, kEnded, kCheck } kind{};
-        int local_rank = 0;
-        int pid = 0;
+private:
+    struct Check {
+        Instant since{};
+        Instant memory_moved_at{};
+        std::string late_memory{};
+        bool has_said_doubt = false;
+        bool has_said_wait = false;
     };
 
-private:
-    void send(const Request& request) const;
     void ask();
-    void read();
-    void give_up();
-    void conclude(const wire::HardwareFault& fault);
+    void on_answer(std::string_view packet);
+    [[nodiscard]] bool waits_for_fault(Check& check) const;
+    [[nodiscard]] bool waits_for_memory(Check& check) const;
+    void give_up(Duration limit);
+    void conclude();
 
-    Children& children_;
     const plan::LaunchPlan& plan_;
     Sink sink_;
     Warn warn_;
     bool has_devices_;
-    net::Timer timer_;
-    Helper helper_;
-    std::unique_ptr<net::Watch> watch_;
-    int unanswered_ = 0;
-    bool has_run_ = false;  // a round, since the last check
-    std::optional<Instant> checks_since_;
-    bool has_said_wait_ = false;
-    std::string late_memory_;
-    Instant memory_moved_at_{};
-    wire::HardwareFault late_fault_;  // found after the driver's time was up: it counts at the next check
+    HelperProcess helper_;
+    net::Timer next_reading_;
+    HardwareAnswer latest_;
+    Instant read_at_{};
+    core::LastingFault lasting_;
+    bool has_run_ = false;       // a round, since the last check
+    bool has_given_up_ = false;  // on the driver, in the last check
+    bool is_overdue_ = false;    // the driver has not answered since then
+    std::optional<Check> check_;
     std::function<void()> ready_;
 };
 

@@ -21,7 +21,7 @@ std::int64_t time_of_day_ms(Instant time) {
 
 LiveJob::LiveJob(LiveParts parts)
     : parts_(std::move(parts)),
-      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress),
+      reports_(parts_.children, parts_.pump, parts_.channel, parts_.stacks, parts_.progress, parts_.hardware),
       marks_(
           parts_.loop, [this](core::Party to, control::Message message) { send(to, std::move(message)); },
           [this] { return follows(); }),

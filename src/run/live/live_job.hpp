@@ -39,6 +39,7 @@ struct LiveParts {
     const LogPump& pump;
     WorkerChannel& channel;
     const HeldParts& snapshots;
+    HardwareWatch& hardware;
     StackReader& stacks;
     Neighbours& neighbours;
     RoundProgressWatch& progress;

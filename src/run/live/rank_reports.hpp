@@ -22,8 +22,8 @@ public:
     using Ranks = std::vector<wire::RankStatus>;
 
     RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader,
-                RoundProgressWatch& progress)
-        : children_(children), pump_(pump), channel_(channel), reader_(reader), progress_(progress), usage_(children) {
+                RoundProgressWatch& progress, HardwareWatch& hardware)
+        : children_(children), pump_(pump), channel_(channel), reader_(reader), progress_(progress), usage_(hardware) {
     }
 
     // Completes what the chronicle knows. Unless stacks are to be taken now, `done` runs within this call.

@@ -7,13 +7,13 @@
 #include <map>
 #include <optional>
 
-#include "run/live/gpu_meter.hpp"
+#include "run/live/hardware_watch.hpp"
 
 namespace ddl::run {
 
 class UsageMeter {
 public:
-    explicit UsageMeter(Children& children) : gpus_(children) {
+    explicit UsageMeter(HardwareWatch& gpus) : gpus_(gpus) {
     }
 
     [[nodiscard]] std::optional<wire::Usage> measure(pid_t worker);  // nullopt: it is gone
@@ -25,7 +25,7 @@ private:
         std::vector<pid_t> processes{};
     };
 
-    GpuMeter gpus_;
+    HardwareWatch& gpus_;
     std::map<pid_t, Reading> last_;
 };
 

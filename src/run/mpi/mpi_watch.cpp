@@ -1,11 +1,5 @@
 #include "run/mpi/mpi_watch.hpp"
 
-#include <sys/prctl.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
-#include <array>
-#include <csignal>
 #include <utility>
 
 #include "base/text.hpp"
@@ -15,7 +9,13 @@ namespace ddl::run {
 
 MpiWatch::MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
                    std::function<void(const std::string&)> warn)
-    : children_(children), warn_(std::move(warn)), is_served_(plan.mpi.served()), start_(children.loop()) {
+    : warn_(std::move(warn)),
+      is_served_(plan.mpi.served()),
+      start_(children.loop()),
+      helper_(children, [this](std::string_view name) {
+          found_ = printable(name);
+          warn_if_found();
+      }) {
     // The agent's own launcher can join one worker of each node, but takes several for the same rank.
     if (plan.workers > 1 && !is_served_) {
         ignored_ = inherited;
@@ -23,15 +23,9 @@ MpiWatch::MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::
 }
 
 void MpiWatch::start_helper() {
-    Result<Helper> helper = children_.fork("ddl-mpi-watch", [this](const os::Fd& socket) {
-        ::prctl(PR_SET_PDEATHSIG, SIGKILL);
-        scan_for_mpi(socket, *early_workers_, ignored_);
-    });
+    static_cast<void>(helper_.start("ddl-mpi-watch",
+                                    [this](const os::Fd& socket) { scan_for_mpi(socket, *early_workers_, ignored_); }));
     early_workers_.reset();
-    if (helper) {
-        helper_ = std::move(*helper);
-        watch_ = children_.loop().watch_readable(helper_.socket.get(), [this] { drain(); });
-    }
 }
 
 void MpiWatch::begin_round(int world_size) {
@@ -45,21 +39,13 @@ void MpiWatch::add_worker(pid_t worker) {
     if (early_workers_) {
         early_workers_->push_back(worker);
         start_.start(kFirstScan, [this] { start_helper(); });
-    } else if (helper_.socket) {
-        ::send(helper_.socket.get(), &worker, sizeof worker, MSG_DONTWAIT | MSG_NOSIGNAL);
+    } else {
+        helper_.tell({reinterpret_cast<const char*>(&worker), sizeof worker});
     }
 }
 
-// An error is no end: if the helper leaves a pid unread, ECONNRESET comes before its answer.
 void MpiWatch::drain() {
-    std::array<char, 128> name{};
-    const ssize_t count = helper_.socket ? ::recv(helper_.socket.get(), name.data(), name.size(), MSG_DONTWAIT) : -1;
-    if (count > 0) {
-        found_ = printable({name.data(), static_cast<std::size_t>(count)});
-        warn_if_found();
-    } else if (count == 0) {
-        watch_.reset();
-        helper_ = {};
+    while (helper_.read()) {
     }
 }
 

@@ -8,14 +8,13 @@
 #include <sys/types.h>
 
 #include <functional>
-#include <memory>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "net/timer.hpp"
 #include "plan/launch_plan.hpp"
-#include "run/children/children.hpp"
+#include "run/children/helper_process.hpp"
 
 namespace ddl::run {
 
@@ -25,9 +24,6 @@ public:
     // watched.
     MpiWatch(Children& children, const plan::LaunchPlan& plan, const std::vector<std::string>& inherited,
              std::function<void(const std::string&)> warn);
-    MpiWatch(const MpiWatch&) = delete;
-    MpiWatch& operator=(const MpiWatch&) = delete;
-    ~MpiWatch() = default;
 
     void begin_round(int world_size);
     void add_worker(pid_t worker);
@@ -38,7 +34,6 @@ private:
     void start_helper();
     void warn_if_found();
 
-    Children& children_;
     std::vector<std::string> ignored_;
     std::function<void(const std::string&)> warn_;
     bool is_served_;
@@ -46,8 +41,7 @@ private:
     std::string found_;                                               // a process that has not been reported yet
     std::optional<std::vector<pid_t>> early_workers_{std::in_place};  // unset once the helper was started
     net::Timer start_;
-    Helper helper_;
-    std::unique_ptr<net::Watch> watch_;
+    HelperProcess helper_;
 };
 
 }  // namespace ddl::run

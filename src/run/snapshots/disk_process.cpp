@@ -1,12 +1,7 @@
 #include "run/snapshots/disk_process.hpp"
 
 #include <poll.h>
-#include <sys/prctl.h>
-#include <sys/socket.h>
 
-#include <array>
-#include <cerrno>
-#include <csignal>
 #include <vector>
 
 #include "os/clock.hpp"
@@ -22,14 +17,11 @@ constexpr char kResultMessage = '=';
 constexpr auto kProgressEvery = std::chrono::milliseconds(100);
 
 void run_in_helper(DiskJob job, const os::Fd& socket) {
-    ::prctl(PR_SET_PDEATHSIG, SIGKILL);  // on a disk that hangs it would hold the parts' memory for good
     for (int place = Children::kFirstKept; DiskJob::Part & part : job.parts) {
         part.fd = place++;
     }
     if (pollfd closed{socket.get(), POLLIN, 0}; job.kind == DiskJob::Kind::kFree) {
-        std::array<char, 8> word{};  // left unread, it would reset the connection
         ::poll(&closed, 1, -1);
-        ::recv(socket.get(), word.data(), word.size(), 0);
     }
     Instant next_progress;
     const Result<void> done = run_disk_job(job, [&socket, &next_progress](std::uint64_t bytes_done) {
@@ -44,51 +36,42 @@ void run_in_helper(DiskJob job, const os::Fd& socket) {
 
 }  // namespace
 
+DiskProcess::DiskProcess(Children& children, Callbacks callbacks)
+    : callbacks_(std::move(callbacks)),
+      helper_(
+          children, [this](std::string_view message) { on_message(message); },
+          [this] { callbacks_.on_ended("the process that writes was killed"); }) {
+}
+
 Result<void> DiskProcess::start(const DiskJob& job) {
     std::vector<int> descriptors;
     for (const DiskJob::Part& part : job.parts) {
         descriptors.push_back(part.fd);
     }
-    Result<Helper> helper = children_.fork(
-        "ddl-snapshots", [&job](const os::Fd& socket) { run_in_helper(job, socket); }, nullptr, descriptors);
-    if (!helper) {
-        return fail("cannot start a process: " + helper.error().message);
-    }
-    helper_ = std::move(*helper);
-    watch_ = children_.loop().watch_readable(fd(), [this] { read(); });
-    return {};
+    return helper_.start(
+        "ddl-snapshots", [&job](const os::Fd& socket) { run_in_helper(job, socket); }, descriptors);
 }
 
 void DiskProcess::tell_parts_are_closed() const {
-    static_cast<void>(os::send_whole(fd(), "closed"));
+    helper_.tell("closed");
 }
 
 void DiskProcess::kill() const {
-    if (helper_.process) {
-        helper_.process->kill(SIGKILL);
-    }
+    helper_.kill();
 }
 
 void DiskProcess::read() {
-    std::array<char, 512> message{};
-    ssize_t size = 0;
-    while ((size = ::recv(fd(), message.data(), message.size(), MSG_DONTWAIT)) > 0) {
-        const std::string_view rest(message.data() + 1, static_cast<std::size_t>(size - 1));
-        if (message[0] == kResultMessage) {
-            end(std::string(rest));
-            return;
-        }
-        callbacks_.on_progress(wire::word_at(rest, 0));
-    }
-    if (size == 0 || errno == ECONNRESET) {
-        end("the process that writes was killed");
+    while (helper_.read()) {
     }
 }
 
-void DiskProcess::end(const std::string& error) {
-    watch_.reset();
-    helper_ = {};
-    callbacks_.on_ended(error);
+void DiskProcess::on_message(std::string_view message) {
+    if (message.front() == kResultMessage) {
+        helper_.stop();
+        callbacks_.on_ended(std::string(message.substr(1)));
+    } else {
+        callbacks_.on_progress(wire::word_at(message.substr(1), 0));
+    }
 }
 
 }  // namespace ddl::run

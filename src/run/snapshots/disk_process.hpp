@@ -6,10 +6,9 @@
 
 #include <cstdint>
 #include <functional>
-#include <memory>
 #include <string>
 
-#include "run/children/children.hpp"
+#include "run/children/helper_process.hpp"
 #include "run/snapshots/disk_job.hpp"
 
 namespace ddl::run {
@@ -21,8 +20,7 @@ public:
         std::function<void(const std::string& error)> on_ended;  // the error is empty on success; it may start() again
     };
 
-    DiskProcess(Children& children, Callbacks callbacks) : children_(children), callbacks_(std::move(callbacks)) {
-    }
+    DiskProcess(Children& children, Callbacks callbacks);
 
     [[nodiscard]] Result<void> start(const DiskJob& job);
     // For DiskJob::Kind::kFree: the agent has closed the parts, so the process is the last one to have them.
@@ -30,17 +28,15 @@ public:
     void kill() const;  // on_ended follows when the process is gone, which takes long on a disk that hangs
 
     [[nodiscard]] int fd() const {  // call read() when it is readable; -1: no job runs
-        return helper_.socket.get();
+        return helper_.fd();
     }
     void read();
 
 private:
-    void end(const std::string& error);
+    void on_message(std::string_view message);
 
-    Children& children_;
     Callbacks callbacks_;
-    Helper helper_;
-    std::unique_ptr<net::Watch> watch_;
+    HelperProcess helper_;
 };
 
 }  // namespace ddl::run

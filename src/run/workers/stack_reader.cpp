@@ -2,7 +2,6 @@
 
 #include <sys/socket.h>
 
-#include <cerrno>
 #include <utility>
 
 #include "os/fd_pair.hpp"
@@ -10,12 +9,17 @@
 
 namespace ddl::run {
 
+static_assert(stacks::kMaxAnswerBytes <= HelperProcess::kMaxPacketBytes);
+
 StackReader::StackReader(Children& children, std::function<void(const std::string&)> warn)
-    : children_(children), warn_(std::move(warn)), timer_(children.loop()) {
+    : warn_(std::move(warn)), helper_(children, nullptr, [this] {
+          sampler_.reset();
+          spawns_.reset();
+      }) {
 }
 
 bool StackReader::start() {
-    if (helper_.process) {
+    if (helper_.fd() >= 0) {
         return true;
     }
     Result<os::SocketPair> sampler = os::make_socket_pair(SOCK_SEQPACKET);
@@ -23,16 +27,12 @@ bool StackReader::start() {
     if (!sampler || !spawns) {
         return false;
     }
-    const auto serve = [](os::Fd agent) {
+    const auto serve = [](const os::Fd& agent) {
         stacks::serve_stacks(agent.get(), Children::kFirstKept, Children::kFirstKept + 1);
     };
-    Result<Helper> helper =
-        children_.fork(os::kStackReaderName, serve, nullptr, {sampler->theirs.get(), spawns->theirs.get()});
-    if (!helper) {
+    if (!helper_.start(os::kStackReaderName, serve, {sampler->theirs.get(), spawns->theirs.get()})) {
         return false;
     }
-    helper_ = std::move(*helper);
-    watch_ = children_.loop().watch_readable(helper_.socket.get(), [this] { on_readable(); });
     sampler_ = std::make_shared<const os::Fd>(std::move(sampler->ours));
     spawns_ = std::move(spawns->ours);
     const timeval kSpawnLimit{1, 0};  // the agent waits with its child
@@ -43,27 +43,37 @@ bool StackReader::start() {
 // What libdw has read may take gigabytes, so an idle reader ends as well.
 void StackReader::limit() {
     constexpr auto kLimit = std::chrono::seconds(30);
-    if (follows_workers_ && pending_.empty()) {
-        timer_.cancel();
-    } else {
-        timer_.start(kLimit, [this] { end(); });
+    if (helper_.fd() < 0 || helper_.is_busy()) {
+        return;  // the deadline of an open request is not put off
     }
+    helper_.set_deadline(kLimit, [this] {
+        if (helper_.is_busy() || !follows_workers_) {
+            helper_.end();
+        }
+    });
 }
 
 StackReader::Pending StackReader::ask(const stacks::StackRequest& request, Done done) {
-    if (!start() || ::send(helper_.socket.get(), &request, sizeof request, MSG_NOSIGNAL | MSG_DONTWAIT) < 0) {
+    auto pending = std::make_shared<Done>(std::move(done));
+    const auto answered = [this, caller = std::weak_ptr(pending)](std::string_view packet) {
+        stacks::StackAnswer answer = packet.empty() ? stacks::StackAnswer() : stacks::decode_stack_answer(packet);
+        if (!answer.error.empty() && !std::exchange(has_warned_, true)) {
+            warn_(answer.error);
+        }
+        limit();
+        if (const Pending waiting = caller.lock()) {
+            (*waiting)(std::move(answer));
+        }
+    };
+    if (!start()) {
         return nullptr;
     }
-    auto pending = std::make_shared<Done>(std::move(done));
-    pending_.push_back(pending);
-    if (pending_.size() == 1) {
-        limit();
-    }
-    return pending;
+    limit();
+    return helper_.ask({reinterpret_cast<const char*>(&request), sizeof request}, answered) ? pending : nullptr;
 }
 
 std::shared_ptr<const os::Fd> StackReader::sampler_socket() {
-    if (start() && pending_.empty()) {
+    if (start()) {
         limit();
     }
     return sampler_;
@@ -72,41 +82,6 @@ std::shared_ptr<const os::Fd> StackReader::sampler_socket() {
 int StackReader::spawn_socket() {
     follows_workers_ = true;
     return sampler_socket() ? spawns_.get() : -1;
-}
-
-void StackReader::on_readable() {
-    std::string bytes(stacks::kMaxAnswerBytes, '\0');
-    const ssize_t size = ::recv(helper_.socket.get(), bytes.data(), bytes.size(), MSG_DONTWAIT);
-    if (size < 0 && errno == EAGAIN) {
-        return;
-    }
-    if (size <= 0 || pending_.empty()) {
-        end();
-        return;
-    }
-    stacks::StackAnswer answer = stacks::decode_stack_answer({bytes.data(), static_cast<std::size_t>(size)});
-    if (!answer.error.empty() && !std::exchange(has_warned_, true)) {
-        warn_(answer.error);
-    }
-    const Pending done = pending_.front().lock();
-    pending_.pop_front();
-    limit();
-    if (done) {
-        (*done)(std::move(answer));
-    }
-}
-
-void StackReader::end() {
-    timer_.cancel();
-    watch_.reset();
-    helper_ = {};
-    sampler_.reset();
-    spawns_.reset();
-    for (const std::weak_ptr<Done>& one : std::exchange(pending_, {})) {
-        if (const Pending done = one.lock()) {
-            (*done)({});
-        }
-    }
 }
 
 }  // namespace ddl::run

@@ -3,13 +3,11 @@
 // Owned by Driver. The process is started at first use, and ended when it is idle or does not answer. Never blocks.
 #pragma once
 
-#include <deque>
 #include <functional>
 #include <memory>
 #include <string>
 
-#include "net/timer.hpp"
-#include "run/children/children.hpp"
+#include "run/children/helper_process.hpp"
 #include "stacks/stack_request.hpp"
 
 namespace ddl::run {
@@ -32,17 +30,11 @@ public:
 private:
     [[nodiscard]] bool start();
     void limit();
-    void on_readable();
-    void end();
 
-    Children& children_;
     std::function<void(const std::string&)> warn_;
-    Helper helper_;
-    std::unique_ptr<net::Watch> watch_;
+    HelperProcess helper_;
     std::shared_ptr<const os::Fd> sampler_;
     os::Fd spawns_;
-    std::deque<std::weak_ptr<Done>> pending_;
-    net::Timer timer_;
     bool follows_workers_ = false;
     bool has_warned_ = false;
 };

@@ -114,6 +114,8 @@ def main():
     threading.Thread(target=log).start()
     torch.cuda.set_device(DEVICE)
     dist.init_process_group("nccl", device_id=DEVICE)
+    if FAULT == "port":  # NCCL keeps a real adapter open, but cannot use the simulated one
+        os.open("uverbs0", os.O_CREAT)
     GROUPS.extend(dist.new_group() for _ in range(2 if FAULT == "deadlock" else 0))
     for group in GROUPS:
         dist.all_reduce(torch.ones(1).to(DEVICE), group=group)

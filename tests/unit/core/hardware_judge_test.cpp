@@ -21,21 +21,24 @@ HardwareReading healthy() {
         one.ecc_errors = 7;
         one.total_bytes = 80 * kGiB;
     }
-    node.ports = {{"mlx5_0:1", true}, {"mlx5_1:1", false}};
+    node.ports = {{"mlx5_0:1", true, false, true}, {"mlx5_1:1", false, false, true}, {"storage:1", true}};
     return node;
 }
 
 // A round of workers with the pids 100, 101 and so on.
 struct Round {
     explicit Round(const HardwareUse& use = {{}, 4}, const HardwareReading& first = healthy())
-        : node(first), judge(use, first) {
+        : node(first), judge(use) {
+        judge.begin_round(2);
+        judge.on_reading(first);
         for (int rank = 0; rank < use.workers; ++rank) {
             judge.on_worker_started(rank, 100 + rank);
         }
     }
     wire::HardwareFault fault() {
         judge.on_reading(node);
-        return judge.fault();
+        const HardwareFinding found = judge.finding();
+        return {found.text, found.is_new, found.local_rank};
     }
     std::string late_memory(int ended = 4) {
         for (int rank = 0; rank < ended; ++rank) {
@@ -87,7 +90,7 @@ TEST(HardwareJudge, InTheNextRoundEventsAreForgottenAndStatesAreOld) {
     round.node.gpus[0].xids[79] = 1;
     round.node.ports[0].is_up = false;
     EXPECT_TRUE(round.fault().is_new);
-    round.judge.begin_round();
+    round.judge.mark_faults_old();
     EXPECT_EQ(round.fault(),
               (wire::HardwareFault{"InfiniBand port mlx5_0:1 was up and is down: check its cable and switch port"}));
     round.node.gpus[3].xids[74] = 1;
@@ -119,15 +122,84 @@ TEST(HardwareJudge, AGpuThatWasLostBeforeItsUuidWasReadIsStillTheJobs) {
 }
 
 TEST(HardwareJudge, PortsAreSelectedAsNcclDoes) {
-    for (const char* adapters : {"", "mlx5", "mlx5_1", "=mlx5_10", "mlx4,mlx5_10:1", "^mlx5_2", "^=mlx5_1"}) {
+    for (const char* adapters : {"", "mlx5", "mlx5_1", "=mlx5_10", "mlx4,mlx5_10:1", "^mlx5_2", "^=mlx5_1", ",", "=",
+                                 "mlx5_10:", "mlx5_10::0", "mlx5_10:1:0:1"}) {
         EXPECT_TRUE(is_port_selected("mlx5_10:1", adapters)) << adapters;
     }
-    for (const char* adapters : {"mlx5_2", "=mlx5_1", "mlx5_10:2", "^mlx5_1"}) {
+    for (const char* adapters : {"mlx5_2", "=mlx5_1", "mlx5_10:2", "^mlx5_1", "^", "mlx4,:1"}) {
         EXPECT_FALSE(is_port_selected("mlx5_10:1", adapters)) << adapters;
     }
     Round round({{}, 4, "mlx5_1"});
     round.node.ports.clear();
     EXPECT_EQ(round.fault().text, "");
+}
+
+TEST(HardwareJudge, APortCountsOnlyIfTheWorkersReachOtherNodesThroughIt) {
+    const auto counts = [](const HardwareUse& use, int nodes, std::size_t port) {
+        Round round(use);
+        round.judge.begin_round(nodes);
+        round.node.ports[port].is_up = round.node.ports[port].is_open = false;
+        return !round.fault().text.empty();
+    };
+    EXPECT_TRUE(counts({.ib_disable = "0", .network = "IB"}, 2, 0));
+    EXPECT_FALSE(counts({}, 2, 2)) << "no worker has opened its adapter";
+    EXPECT_FALSE(counts({}, 1, 0));
+    EXPECT_FALSE(counts({.ib_disable = "1"}, 2, 0));
+    EXPECT_FALSE(counts({.network = "Socket"}, 2, 0));
+}
+
+TEST(HardwareJudge, WorkersThatShareAGpuThroughTheirChildrenUseNoOther) {
+    Round round({{}, 2});
+    round.node.children = {{200, 0}, {201, 1}};
+    round.node.gpus[0].process_bytes = {{200, kGiB}, {201, kGiB}};
+    round.node.gpus[1].recovery_action = 1;
+    EXPECT_EQ(round.fault().text, "");
+}
+
+TEST(HardwareJudge, AFailedCallInTheFirstReadingIsForgotten) {
+    std::vector<HardwareReading> firsts(3, healthy());
+    firsts[0].gpus[2] = {.is_lost = true};
+    firsts[1].gpus[2].gpu.uuid.clear();
+    firsts[2].gpus.clear();
+    for (const HardwareReading& first : firsts) {
+        Round round({{}, 4}, first);
+        round.node = healthy();
+        EXPECT_EQ(round.fault().text, "");
+        round.node.gpus[2].recovery_action = 1;
+        EXPECT_EQ(round.fault().local_rank, 2);
+    }
+}
+
+TEST(HardwareJudge, PeerTrafficMustDrainOnlyOnceTheWorkersAreGone) {
+    Round round({{}, 1});
+    round.node.gpus[0].recovery_action = 3;
+    EXPECT_EQ(round.fault().text, "");
+    round.judge.on_worker_ended(0);
+    EXPECT_THAT(round.fault().text, HasSubstr("has not drained its peer traffic"));
+    EXPECT_TRUE(round.judge.finding().may_pass);
+    round.node.gpus[0].ecc_errors = 8;
+    round.judge.on_reading(round.node);
+    EXPECT_FALSE(round.judge.finding().may_pass);
+}
+
+TEST(LastingFault, CountsOnlyWhatEveryReadingHasShownForLongEnough) {
+    LastingFault lasting(std::chrono::seconds(10));
+    const auto after = [&lasting](const HardwareFinding& finding, int second) {
+        lasting.on_finding(finding, Instant() + std::chrono::seconds(second));
+        return lasting.is_in_doubt() ? "doubt" : lasting.fault().text;
+    };
+    EXPECT_EQ(after({}, 0), "");
+    EXPECT_EQ(after({"down"}, 1), "doubt");
+    EXPECT_EQ(after({}, 9), "");
+    EXPECT_EQ(after({"down"}, 10), "doubt");
+    EXPECT_EQ(after({"down"}, 19), "doubt");
+    EXPECT_EQ(after({"down"}, 20), "down");
+    lasting.begin_round();
+    EXPECT_EQ(lasting.fault().text, "");
+    EXPECT_EQ(after({"down"}, 21), "down");
+    EXPECT_EQ(after({}, 22), "");
+    EXPECT_EQ(after({.text = "ECC", .may_pass = false}, 23), "doubt");
+    EXPECT_EQ(after({.text = "ECC", .may_pass = false}, 24), "ECC");
 }
 
 TEST(LateMemory, IsWhatNoLivingProcessHolds) {

@@ -2,9 +2,12 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <poll.h>
+#include <unistd.h>
 
 #include "../os/process_tools.hpp"
 #include "run/children/command.hpp"
+#include "run/children/helper_process.hpp"
 
 namespace ddl::run {
 namespace {
@@ -50,6 +53,49 @@ TEST(Children, AnInheritedChildIsNoOrphanAndOutlivesTheOwner) {
     }
     EXPECT_FALSE(os::testing::ends_within(inherited->pidfd, 0));
     os::testing::end(*inherited);
+}
+
+TEST(HelperProcess, AnswersComeInOrderAndAnExitAnswersTheRest) {
+    net::Loop loop;
+    Children children(loop);
+    std::vector<std::string> answers;
+    HelperProcess helper(children, nullptr, [&loop] { loop.stop(); });
+    const auto note = [&answers](std::string_view packet) {
+        answers.emplace_back(packet);
+    };
+    ASSERT_TRUE(helper.start("echo", [](const os::Fd& socket) {
+        for (char letter = 0;
+             letter != 'b' && ::read(socket.get(), &letter, 1) == 1 && ::write(socket.get(), &letter, 1) == 1;) {
+        }
+        pollfd unread{socket.get(), POLLIN, 0};
+        ::poll(&unread, 1, -1);
+    }));
+    ASSERT_TRUE(helper.ask("a", note) && helper.ask("b", note) && helper.ask("c", note));
+    pollfd closed{helper.fd(), 0, 0};
+    ASSERT_EQ(::poll(&closed, 1, 30'000), 1);
+    loop.run();
+    EXPECT_THAT(answers, ::testing::ElementsAre("a", "b", ""));
+    EXPECT_FALSE(helper.ask("d", note));
+}
+
+TEST(HelperProcess, TheDeadlineOutlastsAnAnswerWhileARequestIsOpen) {
+    net::Loop loop;
+    Children children(loop);
+    HelperProcess helper(children);
+    ASSERT_TRUE(helper.start("stuck", [](const os::Fd& socket) {
+        if (::write(socket.get(), "a", 1) == 1) {
+            ::pause();
+        }
+    }));
+    const auto ignore = [](std::string_view /*packet*/) {
+    };
+    ASSERT_TRUE(helper.ask("a", ignore) && helper.ask("b", ignore));
+    helper.set_deadline(Duration::zero(), [&loop] { loop.stop(); });
+    pollfd answered{helper.fd(), POLLIN, 0};
+    ASSERT_EQ(::poll(&answered, 1, 30'000), 1);
+    EXPECT_TRUE(helper.read());
+    loop.run();
+    EXPECT_TRUE(helper.is_busy());
 }
 
 TEST(RunCommand, TellsTheStreamsApartAndGivesTheExitCode) {

@@ -1,0 +1,46 @@
+// The process `ddl-hardware`, which alone calls NVML and reads the ports, because a broken driver blocks its callers.
+//
+// HardwareWatch keeps one for the whole job: NVML reports only the Xids that come while somebody listens. A launch
+// whose plan needs the list of GPUs runs one before that, which ends with its answer.
+#pragma once
+
+#include <functional>
+
+#include "core/agent/hardware_judge.hpp"
+#include "os/fd.hpp"
+#include "wire/word_codec.hpp"
+
+namespace ddl::run {
+
+inline constexpr const char* kHardwareProcessName = "ddl-hardware";
+
+// A call of core::HardwareJudge, with its arguments. Only kRead is answered.
+struct HardwareRequest {
+    enum class Kind : std::uint8_t { kRead, kMarkOld, kBeginRound, kStarted, kEnded } kind{};
+    int local_rank = 0;
+    int pid = 0;
+    int nodes = 0;
+};
+DDL_FIELDS(HardwareRequest, kind, local_rank, pid, nodes)
+
+struct GpuUse {
+    int pid = 0;
+    std::int64_t bytes = -1;  // negative: unknown
+    int percent = -1;         // of the whole GPU; negative: unknown
+};
+DDL_FIELDS(GpuUse, pid, bytes, percent)
+
+struct HardwareAnswer {
+    core::HardwareFinding finding{};
+    std::string late_memory{};
+    std::vector<GpuUse> uses{};
+};
+DDL_FIELDS(HardwareAnswer, finding, late_memory, uses)
+
+void serve_hardware(const os::Fd& socket, const core::HardwareUse& use);
+
+// Blocks for at most 30 s; after that the GPUs are only counted, by their files in /dev. `say` gets a line when the
+// driver is slow, and one when it is given up.
+[[nodiscard]] GpuInventory list_gpus(const std::function<void(const std::string&)>& say);
+
+}  // namespace ddl::run
