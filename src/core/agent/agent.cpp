@@ -727,7 +727,7 @@ void Agent::on_signal(const SignalCame& event) {
         } else if (ending_) {
             ending_->hurry(view());
         } else {
-            leave_by_signal(event.signal, Duration::zero());
+            leave_by_signal(event.signal, {.grace = Duration::zero()});
         }
     } else if (meaning == StopSignals::Meaning::kStop && job_ends && session_ == Session::kGreeted) {
         context_.send(wire::Leaving{event.signal, ""});  // answered by the end of the job
@@ -735,7 +735,7 @@ void Agent::on_signal(const SignalCame& event) {
             Severity::kWarning,
             signal_name(event.signal) + ": the job is already ending; send another signal to kill the workers now");
     } else if (meaning == StopSignals::Meaning::kStop && !checkpoint_.ask(context_, round_, event, grace)) {
-        leave_by_signal(event.signal, grace);
+        leave_by_signal(event.signal, {.grace = grace});
     } else if (meaning == StopSignals::Meaning::kRequest) {
         context_.say(
             Severity::kWarning,
@@ -815,16 +815,16 @@ void Agent::on_system_failed(const SystemFailed& event) {
 bool Agent::resume_leaving() {
     const std::optional<Duration> grace = checkpoint_.stop_waiting(context_);
     if (grace) {
-        leave_by_signal(SIGTERM, *grace);
+        leave_by_signal(SIGTERM, {.grace = *grace, .announced = true});
     }
     return grace.has_value();
 }
 
-void Agent::leave_by_signal(int signal, Duration grace) {
+void Agent::leave_by_signal(int signal, const WorkerEnding::Order& order) {
     const int exit_code = round_.generation().counter > 0 ? kExitStopped : kExitSignalBase + signal;
     const std::string name = signal_name(signal);
     leave({signal, ""}, own_verdict(exit_code, "stopped by " + name),
-          by_command_ ? "received a stop or drain request" : "received " + name, {.grace = grace});
+          by_command_ ? "received a stop or drain request" : "received " + name, order);
 }
 
 // For this node alone, as far as it can know.
@@ -845,9 +845,9 @@ void Agent::leave(const wire::Leaving& word, wire::JobOver over, const std::stri
         return;
     }
     const std::size_t running = round_.workers().running().size();
-    const std::string ending = "; stopping " + std::to_string(running) +
-                               (running == 1 ? " worker, with " : " workers, with ") +
-                               std::to_string(static_cast<int>(seconds(order.grace))) + " s to exit" + hint;
+    const std::string limit = ", with " + std::to_string(static_cast<int>(seconds(order.grace))) + " s to exit";
+    const std::string ending = "; stopping " + std::to_string(running) + (running == 1 ? " worker" : " workers") +
+                               (order.announced ? "" : limit + hint);
     context_.say(severity, cause + (running == 0 ? "; this node leaves the job" : ending));
     order.signal = word.signal;
     order.announced = true;

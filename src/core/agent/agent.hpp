@@ -156,7 +156,7 @@ private:
     void on_system_failed(const SystemFailed& event);
     void leave_as_faulty(const std::string& fault, bool by_hardware = false);
     bool resume_leaving();
-    void leave_by_signal(int signal, Duration grace);
+    void leave_by_signal(int signal, const WorkerEnding::Order& order);
     void leave(const wire::Leaving& word, wire::JobOver over, const std::string& cause, WorkerEnding::Order order);
     void finish_with(wire::JobOver over);
     void give_up_on(const std::optional<std::string>& unkillable);

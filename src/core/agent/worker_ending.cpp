@@ -380,7 +380,7 @@ void WorkerEnding::say_who_is_waited_for(const View& view) const {
     const std::vector<int> running = still_to_end(view);
     view.context.say(Severity::kInfo, ranks_text(view.round, running) + (running.size() == 1 ? " has" : " have") +
                                           " been asked to stop and may be saving work" + limit +
-                                          ", or immediately on a second Ctrl-C");
+                                          (view.signalled ? ", or immediately on another signal" : ""));
 }
 
 std::string WorkerEnding::why_killed(const std::vector<int>& local_ranks, const char* otherwise) const {
