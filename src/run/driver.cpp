@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/rounds/restart_policy.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
 #include "os/leftovers.hpp"
@@ -600,6 +601,7 @@ void Driver::perform(const core::Report& effect) {
     say_unless_empty(LogLevel::kWarning,
                      trainer_wait_.on_job_end(live_.has_note(core::kTrainerNote), has_worker_failed));
     parts_.events.write({.event = wire::EventKind::kJobOver,
+                         .text = over.deaths.empty() ? "" : core::describe_with_error(over.deaths.front()),
                          .exit_code = over.exit_code,
                          .restart_count = over.restart_count,
                          .why = over.why,

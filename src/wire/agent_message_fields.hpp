@@ -98,6 +98,7 @@ void fields(Archive& archive, Death& v) {
     archive.since("log_file", v.log_file);
     archive.since("hang_limit_ns", v.hang_limit);
     archive.since("stdout_tail", v.stdout_tail);
+    archive.since("stdout_unseen", v.stdout_unseen);
     archive.since("crash_stack", v.stack);
     archive.since("undecided", v.undecided);
     archive.since("hardware", v.hardware);

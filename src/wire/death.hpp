@@ -45,7 +45,8 @@ struct Death {
     std::vector<std::string> stdout_tail{};  // only if it has written nothing to stderr
     Stack stack{};                           // of its crash; `source` is its heading, or tells how to get one
     bool undecided = false;                  // it comes first, but no evidence puts the fault on its node
-    std::string hardware{};  // the fault on its node that explains it; with pid 0, it had not failed itself
+    std::string hardware{};      // the fault on its node that explains it; with pid 0, it had not failed itself
+    bool stdout_unseen = false;  // its stdout did not pass through ddlaunch
 
     friend bool operator==(const Death&, const Death&) = default;
 };

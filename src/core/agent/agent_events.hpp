@@ -67,6 +67,7 @@ struct WorkerEnded {
     std::vector<std::string> stdout_tail{};  // likewise
     wire::Stack stack{};                     // likewise
     Duration dying{};                        // since it began to exit or to dump core, if that was seen
+    bool stdout_unseen = false;              // see wire::Death
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

@@ -94,6 +94,7 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
         death.message = event.message;
         death.stderr_tail = event.stderr_tail;
         death.stdout_tail = event.stdout_tail;
+        death.stdout_unseen = event.stdout_unseen;
         death.stack = event.stack;
         death.error_file = event.error_file;
         death.log_file = event.log_file;

@@ -145,6 +145,20 @@ std::string describe_end(const wire::Death& death) {
     return "node " + death.node + (death.status == 0 ? " was lost" : " was removed as faulty") + message;
 }
 
+std::string shortened(const std::string& line) {
+    constexpr std::size_t kLongest = 300;
+    const std::string text(trim(printable(line)));
+    return text.size() > kLongest ? text.substr(0, kLongest) + "..." : text;
+}
+
+// Skips tqdm's progress bar, which draws itself once more when the program exits.
+std::string quote_last_line(const std::string& label, const std::vector<std::string>& lines) {
+    const auto last = std::find_if_not(lines.rbegin(), lines.rend(), [](const std::string& line) {
+        return line.find("%|") != std::string::npos && line.ends_with(']');
+    });
+    return last == lines.rend() ? "" : " (" + label + ": " + shortened(*last) + ")";
+}
+
 }  // namespace
 
 std::string describe(const wire::Death& death) {
@@ -160,15 +174,18 @@ bool is_only_stopped(const wire::Death& death) {
     return !death.hardware.empty() && death.kind == wire::DeathKind::kSignalled && death.pid == 0;
 }
 
+bool exited_without_known_error(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kExited && death.status != 0 && last_words(death).kind == Words::kNoError;
+}
+
 std::string describe_with_error(const wire::Death& death) {
-    constexpr std::size_t kLongest = 300;
+    if (exited_without_known_error(death) && !death.stdout_unseen) {  // either stream may have the reason
+        return describe(death) + quote_last_line("last on stdout", death.stdout_tail) +
+               quote_last_line(death.stdout_tail.empty() ? "last line" : "last on stderr", death.stderr_tail);
+    }
     const bool has_room = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
     const LastWords words = last_words(death);
-    const bool said = has_room && words.kind != Words::kNoError;
-    std::string error = said ? std::string(trim(printable(words.error))) : "";
-    if (error.size() > kLongest) {
-        error = error.substr(0, kLongest) + "...";
-    }
+    const std::string error = has_room && words.kind != Words::kNoError ? shortened(words.error) : "";
     return describe(death) + (error.empty() ? "" : ": " + error);
 }
 

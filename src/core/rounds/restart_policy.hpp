@@ -32,6 +32,8 @@ inline constexpr int kExitSignalBase = 128;
 
 // The same with the error that it had said: "...: ValueError: shard 17 is damaged".
 [[nodiscard]] std::string describe_with_error(const wire::Death& death);
+// Whether the rank chose an exit code other than 0, and printed nothing that is recognised as an error.
+[[nodiscard]] bool exited_without_known_error(const wire::Death& death);
 
 // It had not failed itself, and stands for its node's broken hardware.
 [[nodiscard]] bool is_only_stopped(const wire::Death& death);

@@ -250,8 +250,7 @@ std::string_view Channels::take(Channel& channel, std::size_t limit) {
     const std::string_view bytes(room.data(), piece.size);
     if (!bytes.empty()) {
         last_output_ = channel.read_at = os::now();
-        channel.stderr_read_at = piece.up_to_stderr > 0 ? last_output_ : channel.stderr_read_at;
-        channel.stream.record(bytes, piece.up_to_stderr);
+        channel.stream.record(bytes, piece.up_to_stderr, last_output_);
     }
     return bytes;
 }

@@ -35,7 +35,6 @@ struct Channel {
     int id = -1;                          // of its writes in the notifier; negative: they are not reported
     std::unique_ptr<net::Watch> watch{};  // of the pipe, so it must go first
     Instant read_at{};
-    Instant stderr_read_at{};
 };
 
 class Channels {

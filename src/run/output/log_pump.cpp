@@ -133,7 +133,7 @@ struct LogPump::Impl {
     [[nodiscard]] bool is_for_the_worker(const plan::RankPlace& place, bool err) const {
         return chosen(plan.logs.redirects, place.local_rank, err) &&
                !(is_shown(place) && chosen(plan.logs.tees, place.local_rank, err)) &&
-               plan.job.hang_timeout <= Duration::zero() && (err || !wants_terminal());
+               plan.job.hang_timeout <= Duration::zero() && (err || !wants_terminal);
     }
 
     [[nodiscard]] bool is_shown(const plan::RankPlace& place) const {
@@ -199,7 +199,7 @@ struct LogPump::Impl {
         const bool on_console = shown && (tee || !wants_file);
         const bool is_plain = on_console && !tee;
         const bool may_share = !err && is_plain && can_take_stdout(logs.channels[1], place);
-        if (may_share && (!wants_terminal() || logs.channels[1]->is_terminal)) {
+        if (may_share && (!wants_terminal || logs.channels[1]->is_terminal)) {
             shared_stdout = shared_stdout || !listens;
             return checked(Channels::share(*logs.channels[1], its_stderr));
         }
@@ -221,7 +221,7 @@ struct LogPump::Impl {
         channel.has_stdout = has_no_logging_flag;
         logs.channels[err ? 1 : 0] = &channel;
         console_only = console_only || (on_console && !wants_file);
-        if (os::Fd terminal = !err && wants_terminal() ? channels.open_plain_terminal(channel) : os::Fd()) {
+        if (os::Fd terminal = !err && wants_terminal ? channels.open_plain_terminal(channel) : os::Fd()) {
             return terminal;
         }
         const bool takes_turns =
@@ -229,16 +229,12 @@ struct LogPump::Impl {
         return checked(is_plain ? channels.open_stand_in(channel, takes_turns) : channels.open_pipe(channel));
     }
 
-    [[nodiscard]] bool wants_terminal() const {
-        return buffering == LineBuffering::kByTerminal;
-    }
-
-    // Python's stdout is left alone, because ddlaunch runs it unbuffered and it reports its errors on stderr.
+    // With --crash-stacks=off, the worker keeps that pipe.
     [[nodiscard]] bool stdout_leads_to_log() {
-        if (buffering != LineBuffering::kNone && !has_log_pipe.has_value()) {
+        if (plan.supervision.crash_stacks != plan::CrashStacks::kOff && !has_log_pipe.has_value()) {
             has_log_pipe = is_log_pipe(read_stream_facts(outputs[0]->inherited_fd(), outputs[1]->inherited_fd()));
         }
-        return buffering != LineBuffering::kNone && has_log_pipe.value_or(false);
+        return has_log_pipe.value_or(false);
     }
 
     static Result<os::Fd> checked(os::Fd fd) {
@@ -272,7 +268,7 @@ struct LogPump::Impl {
     std::array<ConsoleLines, 2> consoles;
     LogFiles files;
     std::string subject;
-    LineBuffering buffering = LineBuffering::kNone;
+    bool wants_terminal = false;
     std::optional<bool> has_log_pipe;  // looked up when it is first needed
     bool shared_stdout = false;
     bool console_only = false;
@@ -313,8 +309,8 @@ void LogPump::keep_error_files_in(std::string private_directory) {
     impl_->files.use_private_directory(std::move(private_directory));
 }
 
-void LogPump::set_line_buffering(LineBuffering buffering) {
-    impl_->buffering = buffering;
+void LogPump::use_terminal_for_stdout(bool is_wanted) {
+    impl_->wants_terminal = is_wanted;
 }
 
 void LogPump::prepare(const std::vector<plan::RankPlace>& places) {
@@ -358,14 +354,18 @@ Result<WorkerStreams> LogPump::open(const plan::RankPlace& place) {
 // The worker's position in its file is known without asking the file's server.
 void LogPump::forget_tail(int local_rank, int pid) {
     WorkerLogs& logs = impl_->workers[local_rank];
-    if (logs.channels[1] != nullptr) {
-        logs.channels[1]->stream.forget_tail();
-        return;
+    for (Channel* const channel : logs.channels) {
+        if (channel != nullptr) {
+            channel->stream.forget_tail();
+        }
     }
-    const std::string info = os::read_whole("/proc/" + std::to_string(pid) + "/fdinfo/2").value_or("");
-    const std::string_view line = std::string_view(info).substr(0, info.find('\n'));  // "pos:\t4711"
-    const std::int64_t position = parse_integer(line.substr(line.find('\t') + 1)).value_or(0);
-    logs.own_files.stderr_start = std::max(logs.own_files.stderr_start, position);
+    for (const int fd : logs.seen.own_files) {
+        const std::string info =
+            os::read_whole("/proc/" + std::to_string(pid) + "/fdinfo/" + std::to_string(fd)).value_or("");
+        const std::string_view line = std::string_view(info).substr(0, info.find('\n'));  // "pos:\t4711"
+        std::int64_t& start = fd == STDERR_FILENO ? logs.own_files.stderr_start : logs.own_files.stdout_start;
+        start = std::max(start, parse_integer(line.substr(line.find('\t') + 1)).value_or(0));
+    }
 }
 
 void LogPump::drain(int local_rank) {
@@ -396,24 +396,29 @@ LeftInFiles LogPump::look(int local_rank, const std::string& error_file) {
                     (error_file.empty() ? files.stderr_file : error_file) +
                     "): the cause of its failure may be recorded there";
     }
+    const Instant now = os::now();
     left.message_age = impl_->writes.age(slot_of(local_rank, kErrorFile));
     left.stderr_age = impl_->writes.age(slot_of(local_rank, kStderrFile));
     if (channel != nullptr) {
-        left.stderr_tail = channel->stream.tail();
-        left.stderr_age = os::now() - channel->stderr_read_at;
+        left.stderr_tail = channel->stream.tail().lines();
+        left.stderr_age = channel->stream.tail().age(now);
+        left.stderr_traceback_age = channel->stream.tail().traceback_age(now);
         left.has_stdout = channel->has_stdout && !channel->spool && !channel->is_terminal;
     }
     if (const Channel* const of_stdout = logs.channels[0] != nullptr ? logs.channels[0] : channel;
-        of_stdout != nullptr && left.stderr_tail.empty() && files.stdout_file.empty()) {
-        left.stdout_tail = of_stdout->stream.stdout_tail();
+        of_stdout != nullptr && files.stdout_file.empty()) {
+        left.stdout_tail = of_stdout->stream.stdout_tail().lines();
+        left.stdout_age = of_stdout->stream.stdout_tail().age(now);
+        left.stdout_traceback_age = of_stdout->stream.stdout_tail().traceback_age(now);
     }
     return left;
 }
 
 void LogPump::catch_up(int local_rank) {
-    const auto worker = impl_->workers.find(local_rank);
-    if (worker != impl_->workers.end() && worker->second.channels[1] != nullptr) {
-        impl_->channels.catch_up(*worker->second.channels[1]);
+    for (Channel* const channel : impl_->workers[local_rank].channels) {
+        if (channel != nullptr) {
+            impl_->channels.catch_up(*channel);
+        }
     }
 }
 

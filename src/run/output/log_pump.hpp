@@ -2,7 +2,7 @@
 //
 // Default (neither -r nor -t): the report needs each worker's own stderr, so it passes through here, by a stand-in of
 // the console's kind: a spool for a file (os/spool.hpp), a copied terminal, or else a pipe. stdout shares the stand-in
-// where both lead to one place, which keeps their order. A native program's stdout also passes through, byte for byte,
+// where both lead to one place, which keeps their order. A separate stdout also passes through, byte for byte,
 // on its way to a log's pipe (run/output/stdout_purpose.hpp). Any other stdout is inherited. -r: straight into a file.
 // -t: pipe, file and console with prefix. With --hang-timeout nothing is inherited. A rank that --local-ranks-filter
 // leaves out keeps its files and its tail. Without a usable log directory the console gets what files would have got.
@@ -13,7 +13,6 @@
 // missing, and so does a console whose lines are in log files as well.
 #pragma once
 
-#include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
@@ -40,9 +39,6 @@ struct WorkerStreams {
     std::string stderr_log;  // path of the log that is to have all of its stderr; empty: none
 };
 
-// What makes a worker's C library write each line of a captured stdout at once.
-enum class LineBuffering : std::uint8_t { kNone, kByShim, kByTerminal };
-
 struct SeenOutput {
     Instant last{};              // of what came through a pipe; else the worker's start
     std::vector<int> own_files;  // the worker's descriptors that lead straight into its log files
@@ -65,8 +61,8 @@ public:
 
     [[nodiscard]] bool has_console_only_output() const;  // a worker's output has passed through here, into no log file
 
-    // The setting applies to the workers whose streams are opened next.
-    void set_line_buffering(LineBuffering buffering);
+    // Makes a captured stdout a terminal, for the workers whose streams are opened next.
+    void use_terminal_for_stdout(bool is_wanted);
 
     // For all workers that will be opened next, so that their disk is waited for once.
     void prepare(const std::vector<plan::RankPlace>& places);
@@ -78,14 +74,14 @@ public:
     // grandchildren may keep the pipe open and go on writing.
     void drain(int local_rank);
 
-    // What a worker has said of an error: in its error file, and last on stderr, wherever that goes. Waits for a disk
-    // half a second at most.
+    // What a worker has said of an error: in its error file, and last on its streams, if they are seen. Waits for a
+    // disk half a second at most.
     [[nodiscard]] LeftInFiles look(int local_rank, const std::string& error_file);
 
     // The worker stays for another round: what it has said so far explains no later failure.
     void forget_tail(int local_rank, int pid);
 
-    // Reads what a living worker has written to stderr by now, as far as the console takes it.
+    // Reads what a living worker has written by now, as far as the console takes it.
     void catch_up(int local_rank);
 
     // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.

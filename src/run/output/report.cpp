@@ -269,11 +269,14 @@ std::string first_cause(const Death& first, os::WallTime now, std::string_view s
         if (!said) {
             add_block(report, "its last lines on stderr:", first.stderr_tail);
         }
-    } else if (message.empty() && !first.stdout_tail.empty()) {
-        add_block(report, "it wrote nothing to stderr; its last lines on stdout:", first.stdout_tail);
     } else if (message.empty() && !core::is_only_stopped(first) &&
                ((first.kind == DeathKind::kExited && first.status != 0) || first.kind == DeathKind::kSignalled)) {
         report.append(kMargin).append("it wrote nothing to stderr\n");
+    }
+    if (!first.stdout_tail.empty()) {
+        add_block(report, "its last lines on stdout:", first.stdout_tail);
+    } else if (first.stdout_unseen && core::exited_without_known_error(first)) {
+        report.append(kMargin).append("the reason may be in its stdout, which is not captured here (see --tee)\n");
     }
     if (!first.stack.frames.empty()) {
         add_block(report,

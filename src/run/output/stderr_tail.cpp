@@ -9,6 +9,9 @@
 namespace ddl::run {
 namespace {
 
+constexpr std::size_t kLinesSearched = 10'000;
+constexpr std::size_t kEarlierLineBytes = 512;  // two streams must fit into kMaxFileMessage
+
 std::string_view last_state(std::string_view line) {
     while (!line.empty() && line.back() == '\r') {
         line.remove_suffix(1);
@@ -39,24 +42,32 @@ std::vector<std::string> last_lines(std::string_view text, std::size_t limit, st
 
 // faulthandler, which @record turns on, follows an abort with the stacks of all threads.
 std::vector<std::string> lines_looked_at(std::string_view text) {
-    if (const std::size_t dump = text.rfind("Fatal Python error: Aborted"); dump != std::string_view::npos) {
-        std::vector<std::string> before = last_lines(text.substr(0, dump), kLinesLookedAt, wire::kMaxLineBytes);
+    const std::string_view end = text.substr(text.size() - std::min(text.size(), kBytesLookedAt));
+    if (const std::size_t dump = end.rfind("Fatal Python error: Aborted"); dump != std::string_view::npos) {
+        std::vector<std::string> before = last_lines(end.substr(0, dump), kLinesLookedAt, wire::kMaxLineBytes);
         const std::vector<std::string> shown = core::without_frames(before);
         const auto first = shown.end() - std::min<std::ptrdiff_t>(std::ssize(shown), wire::kMaxStderrTailLines);
         if (core::last_words("", {first, shown.end()}).kind != core::Words::kNoError) {
             return before;
         }
     }
-    return last_lines(text, kLinesLookedAt, wire::kMaxLineBytes);
+    std::vector<std::string> lines = last_lines(end, kLinesLookedAt, wire::kMaxLineBytes);
+    if (core::last_words("", lines).kind == core::Words::kNoError) {
+        const std::vector<std::string> error =
+            core::lines_of_error(last_lines(text, kLinesSearched, kEarlierLineBytes), wire::kMaxStderrTailLines);
+        lines.insert(lines.begin(), error.begin(), error.end());
+    }
+    return lines;
 }
 
-void StderrTail::feed(std::string_view bytes) {
-    if (bytes.size() > kBytesLookedAt) {
-        bytes.remove_prefix(bytes.size() - kBytesLookedAt);
-    }
+void StderrTail::feed(std::string_view bytes, Instant now) {
+    constexpr std::string_view kTraceback = "Traceback (most recent call last)";
+    const std::size_t unsearched = recent_.size() - std::min(recent_.size(), kTraceback.size() - 1);
     recent_ += bytes;
-    if (recent_.size() > 2 * kBytesLookedAt) {  // twice: so that it is not moved for every line
-        recent_.erase(0, recent_.size() - kBytesLookedAt);
+    fed_at_ = bytes.empty() ? fed_at_ : now;
+    traceback_at_ = recent_.find(kTraceback, unsearched) == std::string::npos ? traceback_at_ : now;
+    if (recent_.size() > 2 * kBytesSearched) {  // twice: so that it is not moved for every line
+        recent_.erase(0, recent_.size() - kBytesSearched);
     }
 }
 

@@ -1,9 +1,12 @@
 // The last lines of a stream, for reports. Keeps a bounded number of bytes and looks at lines only when asked.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
+
+#include "base/time.hpp"
 
 namespace ddl::run {
 
@@ -14,17 +17,27 @@ namespace ddl::run {
 // Exit handlers and stacks of C++ frames may have followed the error.
 inline constexpr std::size_t kLinesLookedAt = 200;
 inline constexpr std::size_t kBytesLookedAt = 64 * 1024;
+inline constexpr std::size_t kBytesSearched = 512 * 1024;
 
-// Of the end of a worker's stderr, at most kLinesLookedAt.
+// Returns the last kLinesLookedAt lines of a worker's stream. If they show no error, the lines of an earlier error in
+// `text` come before them.
 [[nodiscard]] std::vector<std::string> lines_looked_at(std::string_view text);
 
 class StderrTail {
 public:
-    void feed(std::string_view bytes);
-    [[nodiscard]] std::vector<std::string> lines() const;  // at most kLinesLookedAt
+    void feed(std::string_view bytes, Instant now = {});
+    [[nodiscard]] std::vector<std::string> lines() const;           // see lines_looked_at()
+    [[nodiscard]] std::optional<Duration> age(Instant now) const {  // of the last bytes
+        return fed_at_ ? std::optional(now - *fed_at_) : std::nullopt;
+    }
+    [[nodiscard]] std::optional<Duration> traceback_age(Instant now) const {
+        return traceback_at_ ? std::optional(now - *traceback_at_) : std::nullopt;
+    }
 
 private:
     std::string recent_;
+    std::optional<Instant> fed_at_;
+    std::optional<Instant> traceback_at_;
 };
 
 }  // namespace ddl::run

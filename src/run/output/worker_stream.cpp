@@ -24,10 +24,10 @@ std::size_t whole_part(std::string_view text) {
 
 }  // namespace
 
-void WorkerStream::record(std::string_view bytes, std::size_t for_tail) {
+void WorkerStream::record(std::string_view bytes, std::size_t for_tail, Instant now) {
     for_tail = targets_.keep_tail ? std::min(for_tail, bytes.size()) : 0;
-    tail_.feed(bytes.substr(0, for_tail));
-    stdout_tail_.feed(bytes.substr(for_tail));
+    tail_.feed(bytes.substr(0, for_tail), now);
+    stdout_tail_.feed(bytes.substr(for_tail), now);
     if (targets_.file) {
         targets_.file->write(bytes);
     }

@@ -55,7 +55,7 @@ public:
     }
 
     // All but the console; of `bytes`, the tail gets the first `for_tail`.
-    void record(std::string_view bytes, std::size_t for_tail);
+    void record(std::string_view bytes, std::size_t for_tail, Instant now);
     void show(std::string_view bytes, Instant now);
     void flush();                          // puts out an unfinished line
     void wait_for_more(Instant now);       // there is more to be read: an unfinished line is not a quiet one
@@ -66,14 +66,15 @@ public:
     [[nodiscard]] std::optional<Instant> flush_at() const {
         return flush_at_;
     }
-    [[nodiscard]] std::vector<std::string> tail() const {
-        return tail_.lines();
+    [[nodiscard]] const StderrTail& tail() const {
+        return tail_;
     }
     void forget_tail() {
         tail_ = {};
+        stdout_tail_ = {};
     }
-    [[nodiscard]] std::vector<std::string> stdout_tail() const {
-        return stdout_tail_.lines();
+    [[nodiscard]] const StderrTail& stdout_tail() const {
+        return stdout_tail_;
     }
 
 private:

@@ -74,16 +74,9 @@ stacks::ShimTarget ShimLookup::target_of(const std::vector<std::string>& argumen
     return found->second;
 }
 
-LineBuffering line_buffering_of(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
-                                ShimLookup& shim) {
-    if (plan.supervision.crash_stacks == plan::CrashStacks::kOff) {
-        return LineBuffering::kNone;
-    }
-    const stacks::ShimTarget target = shim.target_of(plan.program.argv, environment);
-    if (target == stacks::ShimTarget::kStaticGlibc) {
-        return LineBuffering::kByTerminal;
-    }
-    return target == stacks::ShimTarget::kLoadsIt ? LineBuffering::kByShim : LineBuffering::kNone;
+bool needs_terminal(const plan::LaunchPlan& plan, const std::vector<std::string>& environment, ShimLookup& shim) {
+    return plan.supervision.crash_stacks != plan::CrashStacks::kOff &&
+           shim.target_of(plan.program.argv, environment) == stacks::ShimTarget::kStaticGlibc;
 }
 
 CrashCatcher::CrashCatcher(net::Loop& loop, StackReader& reader, ShimLookup& shim, plan::CrashStacks mode,

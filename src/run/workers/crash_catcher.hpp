@@ -9,7 +9,6 @@
 
 #include "core/agent/agent.hpp"
 #include "plan/launch_plan.hpp"
-#include "run/output/log_pump.hpp"
 #include "run/workers/stack_reader.hpp"
 #include "stacks/shim_target.hpp"
 
@@ -31,8 +30,8 @@ private:
 };
 
 // A static program cannot load the shim, and its stdio writes whole lines at once only to a terminal.
-[[nodiscard]] LineBuffering line_buffering_of(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
-                                              ShimLookup& shim);
+[[nodiscard]] bool needs_terminal(const plan::LaunchPlan& plan, const std::vector<std::string>& environment,
+                                  ShimLookup& shim);
 
 class CrashCatcher {
 public:

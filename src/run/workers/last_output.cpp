@@ -45,7 +45,6 @@ LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump
     last.message = std::move(left.message);
     const std::vector<std::string> lines = core::without_frames(std::move(left.stderr_tail));
     last.stderr_tail = last_of(lines);
-    last.stdout_tail = last_of(std::span(left.stdout_tail).first(lines.empty() ? left.stdout_tail.size() : 0));
     const core::Words words = core::last_words(last.message, last.stderr_tail).kind;
     last.is_error = words != core::Words::kNoError;
     if (last.is_error && core::last_words(last.message, lines).kind != words) {
@@ -57,6 +56,8 @@ LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump
     }
     if (!last.is_error) {
         last.message = left.disk;
+        const std::vector<std::string> error = core::lines_of_error(left.stdout_tail, wire::kMaxStderrTailLines);
+        last.stdout_tail = error.empty() ? last_of(left.stdout_tail) : error;
         last.earlier_error = core::lines_of_error(lines, wire::kMaxStderrTailLines);
         if (left.has_stdout && std::ranges::none_of(last.stderr_tail, complains)) {
             last.before_exit_flush = up_to_last_complaint(lines);

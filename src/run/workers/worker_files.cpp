@@ -16,10 +16,10 @@ namespace {
 // The part of a file that was written since it had `start` bytes.
 std::vector<std::string> tail_since(const std::string& path, std::int64_t start) {
     struct stat info {};
-    if (::stat(path.c_str(), &info) != 0 || info.st_size <= start) {
+    if (path.empty() || ::stat(path.c_str(), &info) != 0 || info.st_size <= start) {
         return {};
     }
-    const auto bytes = static_cast<int>(std::min<std::int64_t>(info.st_size - start, kBytesLookedAt));
+    const auto bytes = static_cast<int>(std::min<std::int64_t>(info.st_size - start, kBytesSearched));
     return lines_looked_at(os::tail_of_file(path, bytes, bytes));
 }
 
@@ -36,7 +36,7 @@ std::string full_disk(const std::string& directory) {
 
 // What one message has room for, without half a character at its end.
 std::string beginning_of(const std::string& text) {
-    constexpr std::size_t kMost = 96 * 1024;
+    constexpr std::size_t kMost = 80 * 1024;
     constexpr unsigned kKind = 0xC0;
     constexpr unsigned kContinues = 0x80;
     std::size_t end = std::min(text.size(), kMost);
@@ -51,10 +51,8 @@ std::string beginning_of(const std::string& text) {
 LeftInFiles read_worker_files(const WorkerFiles& files) {
     LeftInFiles left;
     left.message = read_error_file(files.error_file);
-    if (!files.stderr_file.empty()) {
-        left.stderr_tail = tail_since(files.stderr_file, files.stderr_start);
-    }
-    if (left.stderr_tail.empty() && !files.stdout_file.empty()) {
+    left.stderr_tail = tail_since(files.stderr_file, files.stderr_start);
+    if (left.message.empty()) {  // an error file says more, and all three would not fit into the file process's answer
         left.stdout_tail = tail_since(files.stdout_file, files.stdout_start);
     }
     left.disk = full_disk(files.log_directory);

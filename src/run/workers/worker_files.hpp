@@ -24,12 +24,15 @@ struct WorkerFiles {
 
 struct LeftInFiles {
     std::string message;                  // of the error file
-    std::optional<Duration> message_age;  // both ages are LogPump's to fill in
+    std::optional<Duration> message_age;  // all ages are LogPump's to fill in
     std::vector<std::string> stderr_tail;
     std::optional<Duration> stderr_age;
-    std::string disk;                        // why there may be no words; empty: no reason known
-    bool has_stdout = false;                 // the tail may end with what stdout had buffered until the exit
-    std::vector<std::string> stdout_tail{};  // only if stderr has nothing
+    std::string disk;         // why there may be no words; empty: no reason known
+    bool has_stdout = false;  // the tail may end with what stdout had buffered until the exit
+    std::vector<std::string> stdout_tail{};
+    std::optional<Duration> stdout_age{};            // this age and the next two are unset for a worker's own file
+    std::optional<Duration> stderr_traceback_age{};  // since the last traceback began
+    std::optional<Duration> stdout_traceback_age{};
 };
 
 [[nodiscard]] LeftInFiles read_worker_files(const WorkerFiles& files);

@@ -219,7 +219,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
             fresh.push_back(place_of(assignment, job_id, local_rank));
         }
     }
-    pump_.set_line_buffering(testing_ ? LineBuffering::kNone : line_buffering_of(plan_, inherited_, shim_));
+    pump_.use_terminal_for_stdout(!testing_ && needs_terminal(plan_, inherited_, shim_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
     const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment);
@@ -621,6 +621,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
         const bool stays = !ended.message.empty() && !plan_.logs.directory.empty();
         ended.error_file = stays ? worker.error_file : "";
         ended.log_file = worker.log_file;
+        ended.stdout_unseen = !pump_.seen_output(worker.local_rank).has_stdout;
         if (failed) {
             name_python(plan_.program, ended);
         }

@@ -50,6 +50,18 @@ TEST(StderrTail, KeepsTheLastLinesOfALongStream) {
     EXPECT_EQ(lines.back(), "line 99999");
 }
 
+TEST(StderrTail, DatesATracebackThatCameInPieces) {
+    using std::chrono::seconds;
+    StderrTail tail;
+    tail.feed("Traceback (most", Instant(seconds(1)));
+    EXPECT_EQ(tail.traceback_age(Instant(seconds(1))), std::nullopt);
+    tail.feed(" recent call last)", Instant(seconds(2)));
+    tail.feed(":\n", Instant(seconds(3)));
+    tail.feed("", Instant(seconds(4)));
+    EXPECT_EQ(tail.traceback_age(Instant(seconds(9))), seconds(7));
+    EXPECT_EQ(tail.age(Instant(seconds(9))), seconds(6));
+}
+
 TEST(StderrTail, JoinsPiecesAndSurvivesHugeOnes) {
     StderrTail tail;
     tail.feed("Value");

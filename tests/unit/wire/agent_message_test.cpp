@@ -282,7 +282,8 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "kept_rounds",     "saving",
                                        "tearing_down",    "others_save",
                                        "forked",          "fork_differs",
-                                       "without_forks",   "wants_snapshots"};
+                                       "without_forks",   "wants_snapshots",
+                                       "stdout_unseen"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
