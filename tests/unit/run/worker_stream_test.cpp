@@ -29,7 +29,7 @@ private:
 struct FedStream : WorkerStream {
     using WorkerStream::WorkerStream;
     void feed(std::string_view bytes, Instant now) {
-        record(bytes, bytes.size());
+        record(bytes, bytes.size(), now);
         show(bytes, now);
     }
 };
@@ -194,8 +194,8 @@ TEST_F(WorkerStreamTest, KeepsATailOnlyWhenAsked) {
     FedStream without = stream();
     with.feed("a\nb", kStart);
     without.feed("a\nb", kStart);
-    EXPECT_EQ(with.tail(), (std::vector<std::string>{"a", "b"}));
-    EXPECT_TRUE(without.tail().empty());
+    EXPECT_EQ(with.tail().lines(), (std::vector<std::string>{"a", "b"}));
+    EXPECT_TRUE(without.tail().lines().empty());
 }
 
 }  // namespace
