@@ -25,7 +25,10 @@ struct ValueText {
         if (time == &JobSettings::hang_timeout && job.auto_hang_timeout) {
             return "auto";
         }
-        return time == &JobSettings::restart_backoff && job.auto_backoff ? "automatic" : exact_seconds(job.*time);
+        // The default window allows more rounds than a typed one of the same length.
+        const bool is_window = time == &JobSettings::crash_loop_window && job.*time > Duration::zero();
+        const bool is_automatic = job.auto_backoff && (is_window || time == &JobSettings::restart_backoff);
+        return is_automatic ? "automatic" : exact_seconds(job.*time);
     }
     std::string operator()(std::optional<Duration> JobSettings::*member) const {
         const std::optional<Duration>& window = job.*member;

@@ -32,13 +32,13 @@ Examples
   ddlaunch --nnodes 2 --nproc-per-node gpu --rdzv-endpoint h0:29400 ./train
 
 Common flags
-  --nproc-per-node N|gpu        Workers on this node [1]
-  --nnodes N|MIN:MAX            Number of nodes; a range is elastic [1]
-  --rdzv-endpoint HOST[:PORT]   Where the nodes meet [port 29400]
+  --nproc-per-node N|gpu        Workers on this node [from a scheduler, else 1]
+  --nnodes N|MIN:MAX            Number of nodes [from a scheduler, else 1]
+  --rdzv-endpoint HOST[:PORT]   Where the nodes meet [with c10d, port 29400]
   --rdzv-id ID                  Tells this job from others
   --hostfile FILE               Start the job on these hosts, by ssh
-  --max-restarts N[/DURATION]   Restart the job after failures [0]
-  --hang-timeout DURATION       Fail if no worker prints for this long [off]
+  --max-restarts N[/DURATION]   Restart the job after failures
+  --hang-timeout DURATION       Fail if no worker prints for this long [0: off]
   --tee 3 --log-dir DIR         Also write each worker's output to files
   --dry-run                     Print the plan, and start nothing
 

@@ -96,7 +96,7 @@ struct ConfigArgs {
 
 void declare(CLI::App& app, ConfigArgs& args) {
     app.add_flag("--default", args.defaults, "Skip the questions and write a config file for one node");
-    app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [default_config.yaml]")
+    app.add_option("--from", args.from, "Skip the questions and convert Accelerate's config file [its default file]")
         ->type_name("accelerate [FILE]")
         ->expected(1, 2)
         ->excludes("--default");
@@ -133,7 +133,7 @@ void declare(CLI::App& /*app*/, plan::DescribeMachine& /*request*/) {
 }
 
 void declare(CLI::App& app, plan::ReplaceTorchrun& request) {
-    app.add_option("--python", request.python, "Python whose torchrun is to run ddlaunch instead [the first in PATH]")
+    app.add_option("--python", request.python, "Python whose torchrun is to run ddlaunch [the one that runs scripts]")
         ->type_name("FILE");
     app.add_flag("--undo", request.undo, "Restore PyTorch's own torchrun");
 }

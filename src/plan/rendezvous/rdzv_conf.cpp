@@ -19,11 +19,12 @@ constexpr std::array<RdzvConfKey, 26> kKeys = {{
     {"join_timeout", true, "How long to wait for enough nodes to form a round [600, or 900 with the static backend]"},
     {"last_call_timeout", true, "How long to wait for more nodes once MIN have joined [30]"},
     {"rejoin_timeout", true,
-     "How long to wait for lost nodes to return when fewer than MIN remain [join_timeout, at least 60; 60 under srun, "
+     "How long to wait for lost nodes to return when fewer than MIN remain [join_timeout, at least 60, or 900 for "
+     "pods; 60 under srun, "
      "mpirun and --hostfile]"},
     {"lease_timeout", true,
      "How long a node may be silent before it can be replaced. Range: 1 to 600 s (etcd: 2 to 600 s) "
-     "[5 s; from 3,000 nodes on, 1 s per 500 nodes]"},
+     "[5 s, followed by interruption_timeout; from 3,000 nodes on, 1 s per 500 nodes]"},
     {"interruption_timeout", true,
      "Extra wait for a silent node after lease_timeout; a worker's failure ends it early [30; 0 if lease_timeout is "
      "given]"},

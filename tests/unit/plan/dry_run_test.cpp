@@ -45,7 +45,7 @@ TEST(DryRun, OneNodeIsKnownCompletely) {
         "  --max-restarts           0 for the whole job\n"
         "  --no-restart-exit-codes  none\n"
         "  --restart-backoff        automatic\n"
-        "  --crash-loop-window      5 s\n"
+        "  --crash-loop-window      automatic\n"
         "  --free-node-loss         off\n"
         "  --same-error-limit       0\n"
         "  --node-failure-limit     3\n"
@@ -84,7 +84,7 @@ TEST(DryRun, SeveralNodesLeaveRanksOpen) {
     EXPECT_THAT(text, HasSubstr("  takeover                 majority\n"));
     EXPECT_THAT(text, HasSubstr("  --scale-up               now\n"));
     EXPECT_THAT(text, HasSubstr("  --max-restarts           3 for the whole job\n"));
-    EXPECT_THAT(text, HasSubstr("  --crash-loop-window      5 s\n"));
+    EXPECT_THAT(text, HasSubstr("  --crash-loop-window      automatic\n"));
     EXPECT_THAT(text, HasSubstr("  job               f00d (generated)\n"));
     EXPECT_THAT(text, HasSubstr("served by ddlaunch on a port of 30000-30009\n"));
     EXPECT_THAT(text, HasSubstr("  RANK=<decided by the rendezvous>  (rendezvous)\n"));
