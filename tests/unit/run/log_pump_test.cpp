@@ -25,7 +25,6 @@ protected:
         ::signal(SIGPIPE, SIG_IGN);
         ::setenv("TMPDIR", temporary_.path().c_str(), 1);
         plan_.workers = 4;
-        plan_.supervision.crash_stacks = plan::CrashStacks::kOff;  // else the console's two pipes count as a log
         plan_.node_name = "n1.cluster";
         plan_.role = "trainer";
         plan_.logs.directory = logs_.path();
@@ -92,15 +91,14 @@ TEST_F(LogPumpTest, ByDefaultStdoutIsInheritedAndStderrPassesUnchanged) {
     EXPECT_TRUE(logs_.empty()) << "nothing is made unless asked for";
 }
 
-TEST_F(LogPumpTest, StdoutForALogIsRememberedUntilTheNextRound) {
-    plan_.supervision.crash_stacks = plan::CrashStacks::kAuto;
+TEST_F(LogPumpTest, StdoutIsRememberedUntilTheNextRound) {
+    tee(0, {true, true});
     LogPump logs = pump();
     auto streams = logs.open(place(0));
     ASSERT_TRUE(streams);
     write(streams->err, "deprecated\n");
     write(streams->out, "no data\n");
     logs.catch_up(0);
-    EXPECT_EQ(out_.take(), "no data\n");
     EXPECT_THAT(logs.look(0, "").stdout_tail, ElementsAre("no data"));
     logs.forget_tail(0, 0);
     EXPECT_THAT(logs.look(0, "").stdout_tail, IsEmpty());
