@@ -30,25 +30,40 @@ bool has_terminal(pid_t group) {
     return ::tcgetpgrp(kHelpersTerminal) == group;
 }
 
-void relay_signal(const os::CaughtSignal& signal, pid_t other_group, bool is_with_worker) {
+// The kernel has stopped this helper's group, because a member used the terminal from the background.
+void claim_terminal(pid_t other_group, bool is_with_worker) {
     const pid_t own_group = ::getpgrp();
+    pass_terminal(kHelpersTerminal, other_group, own_group);
+    if (has_terminal(own_group)) {
+        ::killpg(own_group, SIGCONT);
+    } else if (is_with_worker) {  // the job is in the background, and its shell must see it stop
+        ::killpg(other_group, SIGTSTP);
+    }
+}
+
+// Returns at once in a group that no shell could continue, as under `ssh -t`: the kernel does not stop such a group.
+void suspend_until_continued() {
+    ::raise(SIGTSTP);
+    mask_signal(SIG_UNBLOCK, SIGTSTP);
+    mask_signal(SIG_BLOCK, SIGTSTP);
+}
+
+void relay_signal(const os::CaughtSignal& signal, pid_t other_group, bool is_with_worker) {
     if (signal.number == SIGTTIN || signal.number == SIGTTOU) {
-        pass_terminal(kHelpersTerminal, other_group, own_group);
-        if (has_terminal(own_group)) {
-            ::killpg(own_group, SIGCONT);
-        } else if (is_with_worker) {  // the job is in the background, and its shell must see it stop
-            ::killpg(other_group, SIGTSTP);
-        }
-    } else if (signal.reached_group || (signal.number == SIGTSTP && has_terminal(own_group)) ||
-               (signal.number == SIGCONT && !is_with_worker)) {
+        claim_terminal(other_group, is_with_worker);
+        return;
+    }
+    const pid_t own_group = ::getpgrp();
+    // If the agent leads the session, its own SIGHUP looks like a shell's. That signal must not return to the agent.
+    const bool is_from_terminal = signal.reached_group && signal.sender != ::getppid();
+    const bool suspends_foreground = signal.number == SIGTSTP && has_terminal(own_group);
+    const bool continues_launcher = signal.number == SIGCONT && !is_with_worker;
+    if (is_from_terminal || suspends_foreground || continues_launcher) {
         ::killpg(other_group, signal.number);
     }
-    // The kernel does not stop a group that no shell could continue, as under `ssh -t`. So the worker stays stopped
-    // only as long as this helper does.
-    if (signal.number == SIGTSTP && !is_with_worker && (has_terminal(own_group) || has_terminal(other_group))) {
-        ::raise(SIGTSTP);
-        mask_signal(SIG_UNBLOCK, SIGTSTP);
-        mask_signal(SIG_BLOCK, SIGTSTP);
+    const bool suspends_launcher = signal.number == SIGTSTP && !is_with_worker;
+    if (suspends_launcher && (has_terminal(own_group) || has_terminal(other_group))) {
+        suspend_until_continued();  // the worker stays stopped only as long as the launcher's group does
         ::killpg(other_group, SIGCONT);
     }
 }
@@ -73,15 +88,15 @@ Result<Helper> start_signal_relay(Children& children, pid_t other_group, bool is
 }  // namespace
 
 Result<std::unique_ptr<TerminalGroup>> TerminalGroup::open(Children& children) {
-    Result<Helper> first = start_signal_relay(children, ::getpgrp(), true);
-    Result<Helper> second =
-        first ? start_signal_relay(children, first->process->pid(), false) : unexpected(first.error());
-    if (!second) {
-        return fail("cannot share the terminal with the worker: " + second.error().message);
+    Result<Helper> with_worker = start_signal_relay(children, ::getpgrp(), true);
+    Result<Helper> with_launcher = with_worker ? start_signal_relay(children, with_worker->process->pid(), false)
+                                               : unexpected(with_worker.error());
+    if (!with_launcher) {
+        return fail("cannot share the terminal with the worker: " + with_launcher.error().message);
     }
     auto group = std::make_unique<TerminalGroup>();
-    group->with_worker_ = std::move(*first);
-    group->with_launcher_ = std::move(*second);
+    group->with_worker_ = std::move(*with_worker);
+    group->with_launcher_ = std::move(*with_launcher);
     ::setpgid(group->id(), group->id());
     mask_signal(SIG_BLOCK, SIGTTIN);
     mask_signal(SIG_BLOCK, SIGTTOU);

@@ -13,11 +13,13 @@ namespace ddl::run {
 
 class TerminalGroup {
 public:
-    // The terminal is standard input. From now on it does not stop this thread for want of the foreground.
+    // The terminal is standard input. Blocks SIGTTIN and SIGTTOU in the calling thread for good, so that the agent can
+    // write to the terminal while the worker has it.
     [[nodiscard]] static Result<std::unique_ptr<TerminalGroup>> open(Children& children);
-    ~TerminalGroup();  // returns the terminal to the launcher's group
+    ~TerminalGroup();  // returns the terminal to the launcher's group; blocks for up to 1 s
 
-    [[nodiscard]] pid_t id() const {  // also the pid that sends us the signals which the group has had
+    // The group's id is the pid of its helper, which is the sender of the signals that are relayed to the agent.
+    [[nodiscard]] pid_t id() const {
         return with_worker_.process->pid();
     }
 
