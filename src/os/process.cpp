@@ -64,7 +64,7 @@ enum class Stage : int {
 struct Outcome {
     Stage stage;
     int error;
-    pid_t member;  // see leader_main()
+    pid_t member;  // the program's pid if leader_main() has started it
 };
 
 // All that the child needs, made before the clone: it must not allocate.
@@ -77,7 +77,7 @@ struct Launch {
     bool own_session = true;
     bool leads_session = true;
     bool keeps_terminal = false;
-    pid_t group = 0;  // without a session of its own; 0: a new one
+    pid_t group = 0;  // the group to join unless `own_session`; 0: a new one
     bool outlives_us = false;
     int cgroup = -1;
     const rlim_t* descriptor_limit = nullptr;
@@ -232,10 +232,11 @@ int child_main(void* argument) {
     give_up(launch, Stage::kExec);
 }
 
-// Makes a session, starts the program in it as another child of our parent, and exits.
+// Makes a session, starts the program in it as another child of our parent, and exits. The program then leads
+// neither a session nor a group, so it may call setsid() and setpgid().
 int leader_main(void* argument) {
     const Launch& launch = *static_cast<const Launch*>(argument);
-    void* const stack = reinterpret_cast<char*>(launch.outcome) - kStackBytes / 4;
+    void* const stack = reinterpret_cast<char*>(launch.outcome) - kStackBytes / 4;  // below this function's stack
     const int flags = kMemory | CLONE_VFORK | CLONE_PARENT | SIGCHLD;
     launch.outcome->member = ::setsid() < 0 ? -1 : ::clone(child_main, stack, flags, argument);
     if (launch.outcome->member < 0) {
@@ -356,8 +357,9 @@ pid_t clone_and_wait(Launch& launch, const ChildArea& area, int& pidfd) {
         const int flags = kMemory | CLONE_VFORK | clone_pidfd_flag() | SIGCHLD;
         pid = ::clone(launch.leads_session ? child_main : leader_main, area.stack_top(), flags, &launch, &pidfd);
     }
-    if (launch.outcome->member > 0) {
-        ::waitpid(std::exchange(pid, launch.outcome->member), nullptr, 0);
+    if (launch.outcome->member > 0) {  // `pid` and `pidfd` are those of the session's leader, which has exited
+        ::waitpid(pid, nullptr, 0);
+        pid = launch.outcome->member;
         ::close(std::exchange(pidfd, -1));
     }
     const int error = errno;

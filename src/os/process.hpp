@@ -32,8 +32,8 @@ struct SpawnRequest {
     int standard_out = -1;                 // -1: inherited
     int standard_err = -1;
     int passed = -1;                              // becomes kPassedDescriptor; -1: none
-    std::optional<pid_t> terminal_group;          // no new session, but this group of ours: it keeps the terminal
-    bool leads_session = true;                    // of a new session; setsid() and setpgid() fail in the leader
+    std::optional<pid_t> terminal_group;          // the child joins this group of our session, and keeps the terminal
+    bool leads_session = true;                    // false: the child is only a member, so it may call setsid()
     bool group_only = false;                      // a process group of its own in our session, where a guard finds it
     std::vector<int> cpus;                        // affinity; empty: inherited
     MemoryPolicy memory;                          // where its pages come from

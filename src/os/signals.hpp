@@ -13,7 +13,7 @@ namespace ddl::os {
 struct CaughtSignal {
     int number = 0;
     bool reached_group = false;  // it was sent to all of this process group, as by Ctrl-C in a terminal
-    int sender = 0;              // a pid
+    int sender = 0;              // the sender's pid; 0 for the kernel
 };
 
 class SignalSource {

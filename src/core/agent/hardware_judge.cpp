@@ -28,7 +28,7 @@ constexpr auto kDeviceXids = std::to_array<std::pair<int, const char*>>({{48, "d
                                                                          {143, "initialisation failed"},
                                                                          {158, "fatal timeout"}});
 constexpr int kXidOffTheBus = 79;
-// Of nvmlDeviceGpuRecoveryAction_t. 5 is about the whole NVLink domain, so another node is no cure.
+// Values of nvmlDeviceGpuRecoveryAction_t. 5 is left out: it concerns the whole NVLink domain, not this node.
 constexpr std::array kResetActions = {1U, 4U, 6U};
 constexpr std::array kRebootActions = {2U, 7U};
 // The driver sets this on healthy GPUs when the NVLink fabric changes, and clears it once their traffic has ended.
@@ -47,7 +47,7 @@ HardwareFinding gpu_fault(int index, const GpuHealth& before, const GpuHealth& n
     if (now.recovery_action == kDrainPeerTraffic) {
         signs.emplace_back("has not drained its peer traffic");
     }
-    const std::size_t passing_signs = signs.size();
+    const std::size_t transient_signs = signs.size();
     if (before.ecc_errors && now.ecc_errors > before.ecc_errors) {
         const std::uint64_t count = now.ecc_errors.value_or(0) - *before.ecc_errors;
         signs.push_back("has " + std::to_string(count) + " new uncorrectable ECC error" + (count == 1 ? "" : "s"));
@@ -69,7 +69,7 @@ HardwareFinding gpu_fault(int index, const GpuHealth& before, const GpuHealth& n
     const std::string text =
         "GPU " + std::to_string(index) + (id.empty() ? " " : " (" + id + ") ") + join(signs, " and ") +
         (needs_reboot ? ": reboot the node" : ": drain the node and run nvidia-smi -r -i " + std::to_string(index));
-    return {.text = text, .may_pass = signs.size() == passing_signs};
+    return {.text = text, .may_pass = signs.size() == transient_signs};
 }
 
 // The places in `gpus` that CUDA_VISIBLE_DEVICES names. A lost GPU has no UUID to be found by.
@@ -255,10 +255,12 @@ std::string HardwareJudge::late_memory() const {
 }
 
 bool HardwareJudge::is_used(const Device& device) const {
-    return device.has_had_worker || (device.place < use_.workers && !located_.contains(device.place));
+    const bool is_default_of_unseen_rank = device.place < use_.workers && !located_.contains(device.place);
+    return device.has_had_worker || is_default_of_unseen_rank;
 }
 
-// Used, but by no living process. Other instances of a split GPU are not listed.
+// Returns the used memory that no living process holds. That is unknown under MIG, whose other instances are not
+// listed.
 std::optional<std::int64_t> HardwareJudge::unowned_bytes(const GpuHealth& gpu) const {
     std::int64_t bytes = gpu.used_bytes;
     for (const auto& [pid, own] : gpu.process_bytes) {
@@ -271,10 +273,10 @@ std::optional<std::int64_t> HardwareJudge::unowned_bytes(const GpuHealth& gpu) c
 }
 
 void LastingFault::on_finding(const HardwareFinding& finding, Instant now) {
-    constexpr Duration kShortest = std::chrono::milliseconds(500);
+    constexpr Duration kMinFaultDuration = std::chrono::milliseconds(500);
     const Instant since = seen_since_.value_or(now);
     seen_since_ = finding.text.empty() ? std::nullopt : std::optional(since);
-    const bool has_lasted = now - since >= (finding.may_pass ? std::max(limit_, kShortest) : kShortest);
+    const bool has_lasted = now - since >= (finding.may_pass ? std::max(limit_, kMinFaultDuration) : kMinFaultDuration);
     fault_ = has_lasted ? wire::HardwareFault{finding.text, finding.is_new, finding.local_rank} : wire::HardwareFault();
 }
 

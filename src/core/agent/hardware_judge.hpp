@@ -18,7 +18,7 @@ namespace ddl::core {
 
 struct HardwareUse {
     std::optional<std::string> devices{};  // the workers' CUDA_VISIBLE_DEVICES
-    int workers = 0;                       // they take the first devices, until they are seen elsewhere
+    int workers = 0;                       // local rank N counts as using device N until NVML shows its GPU
     std::string adapters{};                // their NCCL_IB_HCA
     std::string ib_disable{};              // their NCCL_IB_DISABLE
     std::string network{};                 // their NCCL_NET
@@ -39,7 +39,8 @@ public:
     }
 
     void on_reading(const HardwareReading& reading);
-    void mark_faults_old();  // those of the latest reading; the first reading's are old anyway
+    // The faults of the latest reading no longer count as new. Those of the first reading never do.
+    void mark_faults_old();
     void begin_round(int nodes);
     void on_worker_started(int local_rank, int pid);
     void on_worker_ended(int local_rank);

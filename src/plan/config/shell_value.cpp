@@ -14,22 +14,25 @@ namespace {
 
 constexpr std::string_view kNameCharacters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_";
 // bash sets these without exporting them.
-constexpr auto kShellsOwn =
+constexpr auto kBashVariables =
     std::to_array<std::string_view>({"HOSTNAME", "HOSTTYPE", "MACHTYPE", "OSTYPE", "UID", "EUID", "PPID", "RANDOM"});
-constexpr int kMaxBraces = 16;
+constexpr int kMaxDepth = 16;
 
+// Each read_ function consumes text and returns its expansion, or nullopt if the text is unsupported or too long.
+// `depth` counts the ${...} that are open.
 class Expansion {
 public:
     Expansion(std::string_view text, const std::vector<std::string>& environment)
         : rest_(text), environment_(environment) {
     }
 
-    // Reads to the end, or within braces to the closing one.
-    std::optional<std::string> read_text(int braces) {
+    // Reads to the end, or within ${...} to the closing brace.
+    std::optional<std::string> read_text(int depth) {
         std::string text;
-        while (braces == 0 ? !rest_.empty() : !take("}")) {
-            const std::optional<std::string> part = read_part(braces);
-            if (!part || !check_variable_size("", text += *part)) {
+        while (depth == 0 ? !rest_.empty() : !take("}")) {
+            const std::optional<std::string> part = read_part(depth);
+            text += part.value_or("");
+            if (!part || !check_variable_size("", text)) {
                 return std::nullopt;
             }
         }
@@ -38,7 +41,9 @@ public:
 
 private:
     bool take(std::string_view start) {
-        return rest_.starts_with(start) && !take_bytes(start.size()).empty();
+        const bool matches = rest_.starts_with(start);
+        rest_.remove_prefix(matches ? start.size() : 0);
+        return matches;
     }
 
     std::string take_bytes(std::size_t count) {
@@ -47,8 +52,8 @@ private:
         return taken;
     }
 
-    std::optional<std::string> read_part(int braces) {
-        if (rest_.empty() || rest_.front() == '`' || braces > kMaxBraces) {
+    std::optional<std::string> read_part(int depth) {
+        if (rest_.empty() || rest_.front() == '`' || depth > kMaxDepth) {
             return std::nullopt;
         }
         if (rest_.starts_with(kPlaceholderStart)) {
@@ -58,28 +63,33 @@ private:
             return take_bytes(2).substr(1);
         }
         if (take("$")) {
-            return read_variable(braces);
+            return read_variable(depth);
         }
         return take("\"") ? "" : take_bytes(1);
     }
 
-    std::optional<std::string> read_variable(int braces) {
+    std::optional<std::string> read_variable(int depth) {
         const bool is_braced = take("{");
         const std::string name = take_bytes(rest_.find_first_not_of(kNameCharacters));
-        if (!is_braced && name.empty() && rest_.find_first_of("([$?!#*@-") != 0) {
+        const bool is_other_syntax = rest_.find_first_of("([$?!#*@-") == 0;  // such as $(command) or $?
+        if (!is_braced && name.empty() && !is_other_syntax) {
             return "$";
         }
         const Lookup variable = lookup(environment_, name);
-        if (!is_variable_name(name) || (!variable.found && std::ranges::count(kShellsOwn, name) > 0)) {
+        if (!is_variable_name(name) || (!variable.found && std::ranges::count(kBashVariables, name) > 0)) {
             return std::nullopt;
         }
         if (!is_braced || take("}")) {
             return std::string(variable.value);
         }
         const bool is_set = take(":") ? !variable.value.empty() : variable.found;
-        const bool is_default = take("-");
-        const std::optional<std::string> other = is_default || take("+") ? read_text(braces + 1) : std::nullopt;
-        return other && is_set == is_default ? std::string(variable.value) : other;
+        const bool has_default = take("-");
+        if (!has_default && !take("+")) {
+            return std::nullopt;
+        }
+        const std::optional<std::string> replacement = read_text(depth + 1);
+        const bool keeps_value = has_default ? is_set : !is_set;
+        return replacement && keeps_value ? std::string(variable.value) : replacement;
     }
 
     std::string_view rest_;

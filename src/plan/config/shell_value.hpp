@@ -13,7 +13,7 @@
 
 namespace ddl::plan {
 
-// Any other value is taken as it is.
+// Whether the value has a $ or a backtick. A value without them keeps even its quotes and backslashes.
 [[nodiscard]] bool needs_expansion(std::string_view value);
 
 // Puts the result in front of `environment` too, where the next line finds it. An error names the variable's source.

@@ -55,7 +55,9 @@ void HelperProcess::kill() const {
 }
 
 void HelperProcess::tell(std::string_view message) const {
-    static_cast<void>(helper_.socket && os::send_whole(fd(), message));
+    if (helper_.socket) {
+        static_cast<void>(os::send_whole(fd(), message));
+    }
 }
 
 bool HelperProcess::ask(std::string_view request, Receive answered) {

@@ -20,19 +20,20 @@ public:
     using Receive = std::function<void(std::string_view packet)>;
     static constexpr std::size_t kMaxPacketBytes = 128U << 10U;
 
-    // `on_message` gets the packets that answer no request. For `on_end`, see end().
+    // `on_message` gets the packets that answer no request. When the process exits, end() runs and calls `on_end`.
     explicit HelperProcess(Children& children, Receive on_message = nullptr, std::function<void()> on_end = nullptr);
 
     // The arguments are those of Children::fork(). It may be called again once the process has ended.
     Result<void> start(const char* name, const std::function<void(const os::Fd&)>& body,
                        const std::vector<int>& kept = {});
-    void stop();        // kills the process, and calls nobody
-    void end();         // as when it exits: stop(), then `on_end`, then an empty answer to each open request
+    void stop();        // kills the process, and runs no callback
+    void end();         // calls stop() and `on_end`, then gives each open request an empty answer
     void kill() const;  // end() follows once the process is gone
 
     void tell(std::string_view message) const;             // expects no answer, and is lost if the socket is full
     bool ask(std::string_view request, Receive answered);  // false: it could not be sent, so no answer follows
-    // Calls `expired` if nothing is answered for `limit`. Each answer starts that time anew, and the last one ends it.
+    // Calls `expired` if nothing is answered for `limit`. Each answer restarts the deadline, and the answer to the last
+    // open request cancels it.
     void set_deadline(Duration limit, std::function<void()> expired);
     bool read();  // handles one packet without waiting for the loop; false: none is left
 

@@ -16,13 +16,13 @@ using RequestKind = HardwareRequest::Kind;
 
 constexpr auto kDriverAnswerLimit = std::chrono::seconds(2);
 constexpr auto kHardwarePollInterval = std::chrono::milliseconds(100);
-constexpr auto kUnsaidMemoryWait = std::chrono::seconds(1);
+constexpr auto kMemoryWarningDelay = std::chrono::seconds(1);
 constexpr auto kUnchangedMemoryLimit = std::chrono::seconds(60);  // it is then taken for another container's
 constexpr Duration kHardwareReadingInterval = std::chrono::seconds(5);
-constexpr Duration kPassingFaultLimit = std::chrono::seconds(10);
+constexpr Duration kTransientFaultLimit = std::chrono::seconds(10);
 
-Duration passing_fault_limit(const plan::LaunchPlan& plan) {
-    return std::min(kPassingFaultLimit, plan.supervision.teardown_timeout);
+Duration transient_fault_limit(const plan::LaunchPlan& plan) {
+    return std::min(kTransientFaultLimit, plan.supervision.teardown_timeout);
 }
 
 core::HardwareUse hardware_use(const plan::LaunchPlan& plan) {
@@ -48,7 +48,7 @@ HardwareWatch::HardwareWatch(Children& children, const plan::LaunchPlan& plan, S
       has_devices_(os::has_nvml() || os::has_infiniband()),
       helper_(children),
       next_reading_(children.loop()),
-      lasting_(passing_fault_limit(plan)) {
+      lasting_(transient_fault_limit(plan)) {
 }
 
 void HardwareWatch::start() {
@@ -62,13 +62,13 @@ void HardwareWatch::start() {
 }
 
 void HardwareWatch::begin_round(int nodes) {
-    has_run_ = has_devices_;
-    if (!has_given_up_) {  // otherwise a fault that was found too late counts at the next failure
+    has_unchecked_round_ = has_devices_;
+    if (!was_check_inconclusive_) {  // otherwise a fault that was found too late counts at the next failure
         helper_.tell(wire::encode_fields(HardwareRequest{RequestKind::kMarkOld}));
     }
     helper_.tell(wire::encode_fields(HardwareRequest{.kind = RequestKind::kBeginRound, .nodes = nodes}));
     lasting_.begin_round();
-    if (lasting_.is_in_doubt()) {  // the age of a fault that has just ended must not pass to the next one
+    if (lasting_.is_in_doubt()) {  // read now: if the fault has ended, a new one must not inherit its age
         next_reading_.start(Duration::zero(), [this] { ask(); });
     }
 }
@@ -82,7 +82,7 @@ void HardwareWatch::on_worker_event(const core::AgentEvent& event) {
 }
 
 void HardwareWatch::check(std::function<void()> ready) {
-    if (!has_run_ && ready) {
+    if (!has_unchecked_round_ && ready) {
         ready();
         return;
     }
@@ -102,7 +102,7 @@ void HardwareWatch::measure(const std::vector<pid_t>& pids, wire::Usage& usage) 
         ask();
     }
     usage.measuring = usage.measuring || helper_.is_busy();
-    std::int64_t most = INT64_MIN;
+    std::int64_t largest_bytes = INT64_MIN;
     for (const GpuUse& use : latest_.uses) {
         if (std::ranges::find(pids, use.pid) == pids.end()) {
             continue;
@@ -110,8 +110,8 @@ void HardwareWatch::measure(const std::vector<pid_t>& pids, wire::Usage& usage) 
         if (use.bytes >= 0) {
             usage.gpu_memory_bytes = usage.gpu_memory_bytes.value_or(0) + use.bytes;
         }
-        if (use.percent >= 0 && use.bytes > most) {  // ranks often have a small context on GPU 0 as well
-            most = use.bytes;
+        if (use.percent >= 0 && use.bytes > largest_bytes) {  // ranks often have a small context on GPU 0 as well
+            largest_bytes = use.bytes;
             usage.gpu_percent = use.percent;
         }
     }
@@ -130,7 +130,7 @@ void HardwareWatch::ask() {
     if (is_overdue_ || !helper_.ask(request, [this](std::string_view packet) { on_answer(packet); })) {
         on_answer({});
     } else if (check_) {
-        const Duration limit = lasting_.is_in_doubt() ? kPassingFaultLimit : kDriverAnswerLimit;
+        const Duration limit = lasting_.is_in_doubt() ? kTransientFaultLimit : kDriverAnswerLimit;
         helper_.set_deadline(limit, [this, limit] { give_up(limit); });
     }
 }
@@ -154,15 +154,15 @@ void HardwareWatch::on_answer(std::string_view packet) {
     }
     if (check_ && !waits) {
         conclude();
-    } else if (!check_ && !has_run_ && lasting_.fault().text != known_fault) {
+    } else if (!check_ && !has_unchecked_round_ && lasting_.fault().text != known_fault) {
         sink_(core::HardwareChecked{lasting_.fault()});  // a spare is known to be broken before it is needed
     }
 }
 
 bool HardwareWatch::waits_for_fault(Check& check) const {
-    if (lasting_.is_in_doubt() && latest_.finding.may_pass && !std::exchange(check.has_said_doubt, true)) {
+    if (lasting_.is_in_doubt() && latest_.finding.may_pass && !std::exchange(check.has_warned_of_fault, true)) {
         const std::string& text = latest_.finding.text;  // its remedy, after the colon, would be premature
-        warn_(text.substr(0, text.find(": ")) + "; waiting up to " + decimal(seconds(passing_fault_limit(plan_))) +
+        warn_(text.substr(0, text.find(": ")) + "; waiting up to " + decimal(seconds(transient_fault_limit(plan_))) +
               " s to see whether that lasts");
     }
     return lasting_.is_in_doubt();
@@ -174,14 +174,14 @@ bool HardwareWatch::waits_for_memory(Check& check) const {
         return false;
     }
     if (std::exchange(check.late_memory, memory) != memory) {
-        check.memory_moved_at = read_at_;
+        check.memory_changed_at = read_at_;
     }
     const Duration limit = plan_.supervision.teardown_timeout;
-    if (read_at_ - check.since >= limit || read_at_ - check.memory_moved_at >= kUnchangedMemoryLimit) {
+    if (read_at_ - check.since >= limit || read_at_ - check.memory_changed_at >= kUnchangedMemoryLimit) {
         warn_("going on although " + memory + " are still in use (--teardown-timeout)");
         return false;
     }
-    if (read_at_ - check.since >= kUnsaidMemoryWait && !std::exchange(check.has_said_wait, true)) {
+    if (read_at_ - check.since >= kMemoryWarningDelay && !std::exchange(check.has_warned_of_memory, true)) {
         warn_("the driver has not yet freed " + memory + " that the ended workers held; waiting up to " +
               decimal(seconds(limit)) + " s (--teardown-timeout)");
     }
@@ -197,8 +197,8 @@ void HardwareWatch::give_up(Duration limit) {
 
 void HardwareWatch::conclude() {
     check_.reset();
-    has_run_ = false;
-    has_given_up_ = is_overdue_ && lasting_.fault().text.empty();
+    has_unchecked_round_ = false;
+    was_check_inconclusive_ = is_overdue_ && lasting_.fault().text.empty();
     const std::function<void()> ready = std::exchange(ready_, nullptr);
     sink_(core::HardwareChecked{lasting_.fault()});
     if (ready) {

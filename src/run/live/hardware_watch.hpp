@@ -31,7 +31,7 @@ public:
     void begin_round(int nodes);
     void on_worker_event(const core::AgentEvent& event);
     // Sends HardwareChecked, and then calls `ready`, if there is one, once the GPU memory is free. Replaces an earlier
-    // check. Calls it at once if no round has run since the last one.
+    // check. Calls `ready` at once if no round has run since the last one.
     void check(std::function<void()> ready);
     // Adds the latest reading for these processes, and asks for another if it is old.
     void measure(const std::vector<pid_t>& pids, wire::Usage& usage);
@@ -40,10 +40,10 @@ public:
 private:
     struct Check {
         Instant since{};
-        Instant memory_moved_at{};
+        Instant memory_changed_at{};
         std::string late_memory{};
-        bool has_said_doubt = false;
-        bool has_said_wait = false;
+        bool has_warned_of_fault = false;
+        bool has_warned_of_memory = false;
     };
 
     void ask();
@@ -62,9 +62,9 @@ private:
     HardwareAnswer latest_;
     Instant read_at_{};
     core::LastingFault lasting_;
-    bool has_run_ = false;       // a round, since the last check
-    bool has_given_up_ = false;  // on the driver, in the last check
-    bool is_overdue_ = false;    // the driver has not answered since then
+    bool has_unchecked_round_ = false;     // a round has begun since the last check
+    bool was_check_inconclusive_ = false;  // the last check timed out, and no fault was known
+    bool is_overdue_ = false;              // the helper has missed a deadline, and has not answered since
     std::optional<Check> check_;
     std::function<void()> ready_;
 };

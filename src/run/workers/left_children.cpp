@@ -32,7 +32,8 @@ std::string name_left_children(const std::vector<os::Member>& members) {
         const bool is_helper = std::ranges::any_of(kWorkersHelpers, [&member, &command](std::string_view part) {
             return member.command == part || command.find(part) != std::string::npos;
         });
-        if (!facts || facts->exiting || is_helper || std::ranges::count(members, facts->parent, &os::Member::pid) > 0) {
+        const bool is_child_of_member = facts && std::ranges::count(members, facts->parent, &os::Member::pid) > 0;
+        if (!facts || facts->exiting || is_helper || is_child_of_member) {
             continue;
         }
         if (names.size() == kMaxNamed) {

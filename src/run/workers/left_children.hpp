@@ -10,7 +10,8 @@
 
 namespace ddl::run {
 
-// `"rsync -a out store:" (pid 7)` for each member whose parent is none, except helpers that only serve a worker.
+// Returns a list such as `"rsync -a out store:" (pid 7)`, or "". It leaves out the children of other members, processes
+// that are exiting, and the helpers of Python and PyTorch.
 [[nodiscard]] std::string name_left_children(const std::vector<os::Member>& members);
 
 }  // namespace ddl::run

@@ -94,8 +94,9 @@ void name_gloo_interface(std::vector<std::string>& environment, const std::strin
     }
 }
 
-// Only torchrun makes its workers session leaders, and only torchrun reads macros. Accelerate calls it for several
-// GPUs, which may be counted after its line was read.
+// A worker leads its session only where it would under the launcher that we replace, and only torchrun does that.
+// Macros identify torchrun's command line. Accelerate calls torchrun when it uses several GPUs; their number may be
+// unknown while its command line is parsed, so this is decided here.
 bool leads_session(const plan::LaunchPlan& plan, const std::vector<std::string>& environment) {
     if (plan.program.macros != plan::Macros::kNone) {
         return plan::lookup(environment, plan::kHorovodController).value != "gloo";
@@ -361,7 +362,8 @@ void Workers::fail_by_mpi(const core::MpiRankFailed& rank) {
     }
 }
 
-// A worker that has made a group of its own may have children in its first one. Without any, that id may be reused.
+// Returns the worker's process group, and the group that it began in if descendants remain there. An empty group is
+// left out, because another process may have reused its id.
 std::vector<pid_t> Workers::groups_of(const Worker& worker) {
     const pid_t group = ::getpgid(worker.child->pid());
     std::vector<pid_t> groups;
@@ -381,7 +383,8 @@ pid_t Workers::first_group(int local_rank) const {
 }
 
 void Workers::note_signal(const os::CaughtSignal& signal) {
-    group_signal_ = signal.reached_group || (terminal_ && signal.sender == terminal_->id()) ? signal.number : 0;
+    const bool is_relayed = terminal_ && signal.sender == terminal_->id();
+    group_signal_ = signal.reached_group || is_relayed ? signal.number : 0;
 }
 
 void Workers::kill_group(const Worker& worker, int signal) {
@@ -775,8 +778,9 @@ os::FamilyQuery Workers::families(const std::vector<int>* local_ranks) const {
 // since a process such as `tee` is just ending by itself.
 int Workers::announce_stop(const os::FamilyQuery& query, int signal) {
     constexpr auto kTimeToEnd = std::chrono::milliseconds(100);
-    if (has_announced_stop_ || (signal == 0 && !stop_children_at_) || plan_.supervision.keep_children ||
-        !std::ranges::all_of(workers_, &Worker::succeeded)) {
+    const bool has_stop_begun = signal != 0 || stop_children_at_.has_value();  // signal 0 only counts processes
+    const bool have_all_succeeded = std::ranges::all_of(workers_, &Worker::succeeded);
+    if (has_announced_stop_ || !has_stop_begun || !have_all_succeeded || plan_.supervision.keep_children) {
         return signal;
     }
     stop_children_at_ = stop_children_at_.value_or(os::now() + kTimeToEnd);

@@ -107,7 +107,7 @@ private:
         std::string error_file;
         std::string log_file;  // of its stderr, if there is one
         bool stopped = false;
-        bool succeeded = false;  // and was not stopped
+        bool succeeded = false;  // it exited with 0, and we had not stopped it
         bool killed = false;     // by a SIGKILL of ours
         bool reaped = false;
         bool ran_on = false;     // after what it had said before it was stopped
