@@ -1,6 +1,7 @@
 #include "stacks/stack_request.hpp"
 
 #include "base/text.hpp"
+#include "core/stacks/waits.hpp"
 
 namespace ddl::stacks {
 namespace {
@@ -15,6 +16,15 @@ std::string row(std::initializer_list<std::string> cells) {
 }
 
 }  // namespace
+
+wire::Frames native_wait_in(const StackAnswer& answer) {
+    for (const ThreadStack& thread : answer.threads) {
+        if (wire::Frames wait = core::wait_below_python(thread.stack); !wait.empty()) {
+            return wait;
+        }
+    }
+    return {};
+}
 
 std::string encode(const StackAnswer& answer) {
     std::string bytes = row({answer.error, std::to_string(answer.cpu_time.count())});

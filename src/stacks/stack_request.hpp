@@ -48,6 +48,9 @@ struct StackAnswer {
 
 inline constexpr std::size_t kMaxAnswerBytes = 128U << 10U;
 
+// The first core::wait_below_python() of its threads.
+[[nodiscard]] wire::Frames native_wait_in(const StackAnswer& answer);
+
 // Leaves out the threads that do not fit.
 [[nodiscard]] std::string encode(const StackAnswer& answer);
 [[nodiscard]] StackAnswer decode_stack_answer(std::string_view bytes);

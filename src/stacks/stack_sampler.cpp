@@ -10,6 +10,7 @@
 #include <thread>
 #include <utility>
 
+#include "core/deadline.hpp"
 #include "core/stacks/sample_history.hpp"
 #include "core/stacks/threads.hpp"
 #include "os/bounded_read.hpp"
@@ -32,16 +33,20 @@ public:
     std::shared_ptr<const os::Fd> socket;
     Duration cpu_time{};  // of the reader, so far
 
-    [[nodiscard]] std::optional<ThreadStack> sample(pid_t pid) {
-        const StackRequest request{StackRequest::Kind::kRunning, pid};
+    [[nodiscard]] StackAnswer ask(pid_t pid, pid_t thread) {
+        const StackRequest request{StackRequest::Kind::kRunning, pid, thread};
         if (!socket || ::send(socket->get(), &request, sizeof request, MSG_NOSIGNAL) < 0) {
-            return std::nullopt;
+            return {};
         }
         buffer_.resize(kMaxAnswerBytes);
         const ssize_t size = std::max<ssize_t>(::recv(socket->get(), buffer_.data(), buffer_.size(), 0), 0);
         StackAnswer answer = decode_stack_answer({buffer_.data(), static_cast<std::size_t>(size)});
         // The first answers read debug information, which says nothing about the later ones.
         cpu_time += std::min<Duration>(answer.cpu_time, std::chrono::milliseconds(5));
+        return answer;
+    }
+    [[nodiscard]] std::optional<ThreadStack> sample(pid_t pid) {
+        StackAnswer answer = ask(pid, 0);
         for (const ThreadStack& thread : answer.threads) {
             choice_.observe(thread.stack);
         }
@@ -71,16 +76,11 @@ public:
     }
     [[nodiscard]] std::optional<core::ThreadSample> sample(NativeSampler& native) {
         using State = core::ThreadSample::State;
-        constexpr std::size_t kMaxFrames = 200;  // callers are compared, so the outermost frames must be there
         const std::optional<os::ThreadActivity> activity = os::read_activity(pid_);
         if (!activity) {
             return std::nullopt;
         }
-        auto frames = python_ ? python_->stack(kMaxFrames) : std::nullopt;
-        if (frames && core::leaves_work_to_threads(*frames)) {
-            frames = working_thread(core::python_stacks(python_->all_stacks(kMaxFrames))).value_or(*frames);
-        }
-        ThreadStack thread{{std::move(frames).value_or(wire::Frames())}, activity->state, activity->sleeps};
+        ThreadStack thread{{python_sample(native)}, activity->state, activity->sleeps};
         if (thread.stack.frames.empty() && !is_interpreter_ && !is_locked_) {
             thread = native.sample(pid_).value_or(thread);
         }
@@ -92,13 +92,27 @@ public:
     }
 
 private:
-    std::optional<wire::Frames> working_thread(const std::vector<wire::Stack>& stacks) {
-        for (const wire::Stack& stack : stacks) {
-            choice_.observe(stack);
+    // Only native frames show a wait for the GPU, and reading them stops the thread for a moment. So they are read at
+    // the first sample, and then once whenever Python has stood in one line for a second.
+    wire::Frames python_sample(NativeSampler& native) {
+        constexpr std::size_t kMaxFrames = 200;  // callers are compared, so the outermost frames must be there
+        wire::Frames frames = python_ ? python_->stack(kMaxFrames).value_or(wire::Frames()) : wire::Frames();
+        std::vector<wire::Stack> threads;
+        if (python_ && core::leaves_work_to_threads(frames)) {
+            threads = core::python_stacks(python_->all_stacks(kMaxFrames));
+            frames = threads.empty() ? frames : core::working_thread(threads, choice_).frames;
         }
-        const auto chosen =
-            std::ranges::max_element(stacks, {}, [this](const wire::Stack& stack) { return choice_.priority(stack); });
-        return chosen == stacks.end() ? std::nullopt : std::optional(chosen->frames);
+        if (frames != last_frames_) {
+            read_native_at_ = os::now() + std::chrono::seconds(last_frames_ ? 1 : 0);
+            last_frames_ = frames;
+            native_wait_.clear();
+        }
+        if (core::take_if_due(read_native_at_, os::now()) && !frames.empty() &&
+            core::wait_in(frames) == core::Wait::kNone) {
+            native_wait_ = native_wait_in(native.ask(pid_, threads.empty() ? pid_ : 0));
+        }
+        frames.insert(frames.begin(), native_wait_.begin(), native_wait_.end());
+        return frames;
     }
 
     pid_t pid_;
@@ -107,6 +121,9 @@ private:
     std::optional<PythonProcess> python_;
     bool is_interpreter_ = false;
     Instant open_at_{};
+    std::optional<wire::Frames> last_frames_;  // of Python
+    std::optional<Instant> read_native_at_;
+    wire::Frames native_wait_;
 };
 
 }  // namespace

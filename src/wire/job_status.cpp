@@ -118,9 +118,10 @@ std::string standstill_text(const Standstill& standstill) {
     const std::string ranks = cpu_list_text(standstill.ranks);
     return "no step for " + text(standstill.lasted) + " (the longest earlier pause was " +
            text(standstill.longest_pause) + ")" +
-           (standstill.ranks.empty()       ? ""
-            : standstill.ranks.size() == 1 ? ": rank " + ranks + " is stuck"
-                                           : ": ranks " + ranks + " are stuck");
+           (standstill.ranks.empty() ? ""
+            : standstill.ranks.size() == 1
+                ? ": rank " + ranks + (standstill.have_exited ? " has exited" : " is stuck")
+                : ": ranks " + ranks + (standstill.have_exited ? " have exited" : " are stuck"));
 }
 
 std::string status_json(const JobStatus& status) {

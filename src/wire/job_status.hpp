@@ -50,7 +50,8 @@ struct RoundStatus {
 struct Standstill {
     Duration lasted{};
     Duration longest_pause{};  // before it
-    std::vector<int> ranks{};  // that are stuck, ascending; empty: not known
+    std::vector<int> ranks{};  // that the others wait for, ascending; empty: not known
+    bool have_exited = false;  // false: those ranks are stuck
 };
 
 struct SnapshotStatus {

@@ -69,6 +69,7 @@ void members(Archive& archive, Standstill& v) {
     archive("lasted_s", v.lasted);
     archive("longest_pause_s", v.longest_pause);
     archive("ranks", v.ranks);
+    archive("have_exited", v.have_exited);
 }
 
 template <class Archive>

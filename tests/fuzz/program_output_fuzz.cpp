@@ -77,6 +77,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     frame.add({symbol.c_str(), "", "", 0, "", 0, false});
     fuzz::promise(frame.calls.at(0).function.size() <= 123, "a function's name has a limit");
     static_cast<void>(stacks::decode_stack_answer(text));
+    static_cast<void>(core::finds_nobody_behind(text));
     static_cast<void>(core::parse_ras_address(text));
     fuzz::promise(core::lagging_processes(core::lines_of_ras_answer(text)).size() <= size, "no process is made up");
     static_cast<void>(stacks::frames_of_py_spy(text));

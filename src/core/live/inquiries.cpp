@@ -98,7 +98,9 @@ Envelope Inquiries::conclude(Open open) {
     if (open.window) {
         status.diagnosis = diagnose(status, *open.window);
         if (status.standstill && status.standstill->ranks.empty()) {
-            status.standstill->ranks = stuck_ranks(status);
+            const Awaited awaited = stuck_ranks(status);
+            status.standstill->ranks = awaited.ranks;
+            status.standstill->have_exited = awaited.have_exited;
         }
     }
     for (wire::NodeStatus& node : status.nodes) {

@@ -81,7 +81,7 @@ DDL_FIELDS(MayLeadUntil, until)
 DDL_FIELDS(LeadLost, why, lapsed)
 DDL_FIELDS(Resized, nodes)
 DDL_FIELDS(SnapshotNeeds, takes_snapshots, world_size, nodes, cause)
-DDL_FIELDS(StuckRanksFound, ranks)
+DDL_FIELDS(StuckRanksFound, ranks, have_exited)
 DDL_FIELDS(RoundWritten, generation, written)
 
 // ---- effects --------------------------------------------------------------------------------------------------------

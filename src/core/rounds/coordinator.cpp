@@ -55,7 +55,7 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         on_snapshot_needs(*needs);
     } else if (const auto* stuck = std::get_if<StuckRanksFound>(&event)) {
         if (auto* round = in<Running>()) {
-            round->standstill.on_stuck_ranks(job_, stuck->ranks);
+            round->standstill.on_stuck_ranks(job_, stuck->ranks, stuck->have_exited);
         }
     } else if (std::holds_alternative<TimePassed>(event)) {
         on_time();

@@ -50,6 +50,7 @@ struct Resized {  // by `ddlaunch resize`: rounds have so many nodes at most, be
 };
 struct StuckRanksFound {  // answers FindStuckRanks
     std::vector<int> ranks;
+    bool have_exited = false;
 };
 struct TimePassed {};
 struct CoordinatorEvent : OneOf<PeerArrived, PeerSaid, PeerGone, MayLeadUntil, RoundWritten, VoterEnded, Resized,
@@ -66,7 +67,7 @@ struct DropPeer {
 };
 // The job is over and every remote agent has left or was given up: the process may end.
 struct CoordinationEnded {};
-struct FindStuckRanks {};  // of a standstill, without stopping or signalling a worker
+struct FindStuckRanks {};  // of a standstill, from samples of the stacks
 struct CoordinatorEffect
     : OneOf<SendTo, DropPeer, Say, FindStuckRanks, CoordinationEnded, CommitRound, TermLost, HandedOver> {
     using OneOf::OneOf;

@@ -79,17 +79,18 @@ void RoundStandstill::end(Job& job, Ledger& ledger) {
     current_.reset();
 }
 
-void RoundStandstill::on_stuck_ranks(Job& job, const std::vector<int>& ranks) {
+void RoundStandstill::on_stuck_ranks(Job& job, const std::vector<int>& ranks, bool have_exited) {
     if (!current_ || !std::exchange(current_->awaits_ranks, false)) {
         return;
     }
     current_->was_said = true;
     current_->ranks = ranks;
+    current_->have_exited = have_exited;
     const std::string advice =
         current_->end_at ? "--hang-timeout=auto ends the round in " + whole_seconds(*current_->end_at - job.now)
                          : "see `ddlaunch status --stacks`";
     job.news.push_back({wire::EventKind::kStandstill,
-                        wire::standstill_text({job.now - stepped_at_, longest_pause_, ranks}), "",
+                        wire::standstill_text({job.now - stepped_at_, longest_pause_, ranks, have_exited}), "",
                         ranks.empty() ? std::nullopt : std::optional(ranks.front())});
     job.notify_all(job.news.back().text + "; " + advice, true);
 }
@@ -115,7 +116,8 @@ std::optional<wire::Death> RoundStandstill::on_time(Job& job, Ledger& ledger) {
     hang.kind = wire::DeathKind::kHung;
     hang.status = SIGABRT;
     hang.hang_limit = job.now - stepped_at_;
-    hang.message = "--hang-timeout=auto: " + wire::standstill_text({hang.hang_limit, longest_pause_, current_->ranks});
+    hang.message = "--hang-timeout=auto: " +
+                   wire::standstill_text({hang.hang_limit, longest_pause_, current_->ranks, current_->have_exited});
     ledger.note_ended_pause(hang.hang_limit, step_);
     return hang;
 }
@@ -125,7 +127,8 @@ std::optional<Instant> RoundStandstill::next_deadline() const {
 }
 
 std::optional<wire::Standstill> RoundStandstill::status(Instant now) const {
-    return current_ ? std::optional(wire::Standstill{now - stepped_at_, longest_pause_, current_->ranks})
+    return current_ ? std::optional(
+                          wire::Standstill{now - stepped_at_, longest_pause_, current_->ranks, current_->have_exited})
                     : std::nullopt;
 }
 

@@ -18,7 +18,7 @@ public:
     explicit RoundStandstill(const Job& job);
 
     void on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace);
-    void on_stuck_ranks(Job& job, const std::vector<int>& ranks);                // answers FindStuckRanks
+    void on_stuck_ranks(Job& job, const std::vector<int>& ranks, bool have_exited);  // answers FindStuckRanks
     [[nodiscard]] std::optional<wire::Death> on_time(Job& job, Ledger& ledger);  // the hang, if the round has one now
 
     [[nodiscard]] std::optional<Instant> next_deadline() const;
@@ -31,6 +31,7 @@ private:
         bool awaits_ranks = false;
         bool was_said = false;
         std::vector<int> ranks{};
+        bool have_exited = false;
     };
 
     void begin(const Job& job, Ledger& ledger);

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <iterator>
 #include <map>
 #include <set>
 #include <string>
@@ -11,8 +12,9 @@
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
+#include "core/stacks/awaited.hpp"
+#include "core/stacks/ras_report.hpp"
 #include "core/stacks/threads.hpp"
-#include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
 
 namespace ddl::core {
@@ -64,22 +66,6 @@ wire::Frame where_it_gave_up(const wire::Death& death) {
     return place;
 }
 
-struct GivenUp {
-    std::set<int> ranks;
-    std::set<wire::Frame> places;
-};
-
-GivenUp who_gave_up(const std::vector<wire::Death>& deaths) {
-    GivenUp given_up;
-    for (const wire::Death& death : deaths) {
-        if (gave_up(death)) {
-            given_up.ranks.insert(death.rank);
-            given_up.places.insert(last_words(death).is_logged ? wire::Frame() : where_it_gave_up(death));
-        }
-    }
-    return given_up;
-}
-
 // Where others have given up, or in a call that is known to end only when all ranks have come.
 bool waits_for_others(const wire::Frames& frames, const std::set<wire::Frame>& places) {
     const bool is_with_others = std::ranges::any_of(frames, [&](const wire::Frame& frame) {
@@ -92,83 +78,56 @@ bool waits_for_others(const wire::Frames& frames, const std::set<wire::Frame>& p
 }
 
 // Without the numbers of lines: ranks that wait for the same do it in a loop.
-wire::Frames place_of(wire::Frames frames) {
+std::string place_of(wire::Frames frames) {
     for (wire::Frame& frame : frames) {
         frame.line = 0;
     }
-    return without_directories(std::move(frames));
+    return wire::stack_text({std::move(frames)});
 }
 
-// Ranks that have not given up.
-struct Places {
-    std::size_t waiting = 0;
-    std::vector<wire::Trace> elsewhere;  // the fewest first
-};
-
-Places places_of(const GivenUp& given_up, const std::vector<wire::Trace>& traces) {
-    Places places;
-    std::map<wire::Frames, std::size_t> known;  // of places.elsewhere
-    for (wire::Trace trace : traces) {
-        std::erase_if(trace.ranks, [&given_up](int rank) { return given_up.ranks.contains(rank); });
-        if (waits_for_others(trace.stack.frames, given_up.places)) {
-            places.waiting += trace.ranks.size();
-        } else if (!trace.ranks.empty()) {
-            const auto [same, is_new] = known.try_emplace(place_of(trace.stack.frames), places.elsewhere.size());
-            is_new ? places.elsewhere.push_back(std::move(trace))
-                   : add_ranks(places.elsewhere[same->second], trace.ranks);
+// `traces` has one thread of each rank. A rank's death tells more than its stack, which may show only its clean-up.
+Awaited awaited_in_round(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
+    std::vector<RankEvidence> ranks;
+    std::set<int> ended;
+    std::set<wire::Frame> waits;
+    for (const wire::Death& death : deaths) {
+        if (gave_up(death)) {
+            ranks.push_back({death.rank, Activity::kWaits});
+            ended.insert(death.rank);
+            waits.insert(last_words(death).is_logged ? wire::Frame() : where_it_gave_up(death));
+        } else if (left_early(death)) {
+            ranks.push_back({death.rank, Activity::kExited});
+            ended.insert(death.rank);
         }
     }
-    std::stable_sort(places.elsewhere.begin(), places.elsewhere.end(),
-                     [](const wire::Trace& a, const wire::Trace& b) { return a.ranks.size() < b.ranks.size(); });
-    return places;
-}
-
-// The trace of those that are somewhere else than most.
-const wire::Trace* odd_one(const Places& places, std::size_t given_up) {
-    const std::vector<wire::Trace>& elsewhere = places.elsewhere;
-    if (elsewhere.empty() || (elsewhere.size() > 1 && elsewhere[0].ranks.size() == elsewhere[1].ranks.size())) {
-        return nullptr;
-    }
-    std::size_t others = places.waiting + given_up;
-    for (auto other = elsewhere.begin() + 1; other != elsewhere.end(); ++other) {
-        others += other->ranks.size();
-    }
-    return elsewhere[0].ranks.size() > others ? nullptr : &elsewhere[0];
-}
-
-// Not merely what /proc tells.
-bool shows_code(const wire::Trace& trace) {
-    return std::ranges::any_of(trace.stack.frames,
-                               [](const wire::Frame& frame) { return !frame.module.empty() || !frame.file.empty(); });
-}
-
-// A wait for a GPU in loss.item(), or on a program's own socket, has no frame that is known. It shows as all other
-// ranks standing in one function.
-bool some_wait(const Places& places) {
-    return places.waiting > 0 || (places.elsewhere.size() == 2 && shows_code(places.elsewhere.back()));
-}
-
-// Such a wait can also overrun its section. That one rank is stuck is likelier than that all but one are.
-bool all_others_are_in_one_place(const Places& places) {
-    const wire::Trace& odd = places.elsewhere.front();
-    return places.waiting == 0 && some_wait(places) && odd.ranks.size() == 1 && shows_code(odd);
-}
-
-// NCCL's counts decide where stacks do not. A rank that waits may be behind only because it waits for another.
-std::optional<wire::Trace> rank_behind(const std::vector<wire::Trace>& traces, const GivenUp& given_up) {
-    const auto of_nccl = std::ranges::find_if(traces, [](const wire::Trace& trace) { return trace.ranks.empty(); });
-    std::vector<wire::Trace> waiting;
-    std::vector<wire::Trace> elsewhere;
+    const auto of_job = std::ranges::find_if(traces, [](const wire::Trace& trace) { return trace.ranks.empty(); });
+    const wire::Trace nccl = of_job == traces.end() ? wire::Trace() : *of_job;
     for (const wire::Trace& trace : traces) {
-        for (const int rank : of_nccl == traces.end() ? std::vector<int>() : of_nccl->behind) {
-            if (std::ranges::binary_search(trace.ranks, rank) && !given_up.ranks.contains(rank)) {
-                (waits_for_others(trace.stack.frames, given_up.places) ? waiting : elsewhere)
-                    .push_back({{rank}, trace.stack});
+        const wire::Frames& frames = trace.stack.frames;
+        const Activity activity = waits_for_others(frames, waits) ? Activity::kWaits
+                                  : shows_program(frames)         ? Activity::kElsewhere
+                                                                  : Activity::kUnknown;
+        const std::string place = digest(place_of(frames));
+        for (const int rank : trace.ranks) {
+            if (!ended.contains(rank)) {
+                ranks.push_back({rank, activity, place, std::ranges::count(nccl.behind, rank) > 0});
             }
         }
     }
-    const std::vector<wire::Trace>& suspects = elsewhere.empty() ? waiting : elsewhere;
-    return suspects.size() == 1 ? std::optional(suspects.front()) : std::nullopt;
+    return awaited_ranks(ranks, finds_nobody_behind(nccl.text));
+}
+
+// Where the first of `ranks` was, with the ranks that were there too.
+std::string whereabouts(const std::vector<int>& ranks, const std::vector<wire::Trace>& traces) {
+    for (const wire::Trace& trace : traces) {
+        if (std::ranges::binary_search(trace.ranks, ranks.front())) {
+            std::vector<int> there;
+            std::ranges::set_intersection(ranks, trace.ranks, std::back_inserter(there));
+            return (there.size() == 1 ? "" : "ranks " + cpu_list_text(there) + " were in ") +
+                   call_chain(trace.stack.frames);
+        }
+    }
+    return "";
 }
 
 }  // namespace
@@ -188,46 +147,39 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     if (first == deaths.end() || (!fell_silent(*first) && !is_overdue(*first) && !gave_up(*first))) {
         return std::nullopt;
     }
-    const GivenUp given_up = who_gave_up(deaths);
     const std::vector<wire::Trace> chosen = one_thread_per_rank(traces);
-    const Places places = places_of(given_up, chosen);
-    const std::optional<wire::Trace> behind = rank_behind(chosen, given_up);
-    const wire::Trace* odd = odd_one(places, given_up.ranks.size());
-    // That some library's frames wait says more than NCCL's counts; that one stack differs says less.
-    const bool goes_by_nccl =
-        behind && !all_lost_a_peer && (odd == nullptr || places.waiting == 0 || odd->ranks.size() > 1);
-    odd = goes_by_nccl ? &*behind : odd;
-    if (odd == nullptr || (!goes_by_nccl && fell_silent(*first) && !some_wait(places))) {
+    Awaited awaited = awaited_in_round(deaths, chosen);
+    if (!awaited.is_certain && awaited.ranks.size() != 1) {
         return std::nullopt;
     }
-    const int rank = odd->ranks.front();
+    if (!awaited.is_certain && awaited.ranks.front() == first->rank) {
+        return std::nullopt;  // a hint neither adds to the limit that this rank has missed, nor weakens it
+    }
+    // Of the awaited ranks, those that have exited or missed a limit are preferred: the rest may merely be at work.
+    std::map<int, const wire::Death*> reported;
+    for (const wire::Death& death : deaths) {
+        if ((is_overdue(death) || left_early(death)) && std::ranges::binary_search(awaited.ranks, death.rank)) {
+            reported[death.rank] = &death;
+        }
+    }
+    std::erase_if(awaited.ranks, [&reported](int rank) { return !reported.empty() && !reported.contains(rank); });
     if (others != nullptr) {
-        others->assign(odd->ranks.begin() + 1, odd->ranks.end());
+        others->assign(awaited.ranks.begin() + 1, awaited.ranks.end());
     }
-    const auto known = std::find_if(deaths.begin(), deaths.end(), [rank](const wire::Death& death) {
-        return is_overdue(death) && death.rank == rank;
-    });
-    if (known != deaths.end()) {
-        return *known;
-    }
-    const bool others_may_be_stuck =
-        !goes_by_nccl && std::any_of(places.elsewhere.begin() + 1, places.elsewhere.end(), [&](const auto& other) {
-            return std::any_of(deaths.begin(), deaths.end(), [&other](const wire::Death& death) {
-                return is_overdue(death) && std::binary_search(other.ranks.begin(), other.ranks.end(), death.rank);
-            });
-        });
-    if (others_may_be_stuck && !all_others_are_in_one_place(places)) {
-        return std::nullopt;
+    if (!reported.empty()) {
+        wire::Death death = *reported.begin()->second;
+        death.undecided = !awaited.is_certain;
+        return death;
     }
     wire::Death stuck;
     stuck.kind = wire::DeathKind::kHung;
-    stuck.rank = rank;
+    stuck.rank = awaited.ranks.front();
     stuck.status = SIGABRT;
     stuck.told_to_end = true;
-    stuck.ran_on = stuck.undecided = all_lost_a_peer;
+    stuck.ran_on = all_lost_a_peer;
+    stuck.undecided = all_lost_a_peer || !awaited.is_certain;
     stuck.age = first->age;
-    stuck.message = (odd->ranks.size() == 1 ? "" : "ranks " + cpu_list_text(odd->ranks) + " were in ") +
-                    call_chain(odd->stack.frames);
+    stuck.message = whereabouts(awaited.ranks, chosen);
     return stuck;
 }
 

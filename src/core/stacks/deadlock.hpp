@@ -1,8 +1,7 @@
 // Who is to blame for a collective that timed out, or for ranks that are over their limits: not the rank whose limit
 // was over first, but the one that never came.
 //
-// Told apart by what the living ranks were doing when the first of them gave up. Used by the coordinator once a round
-// has ended. Pure.
+// Puts an ended round's deaths and stacks before awaited_ranks(), and turns the answer into a death. Pure.
 #pragma once
 
 #include <optional>
@@ -16,17 +15,18 @@ namespace ddl::core {
 // The whole job hung: no rank wrote any more output.
 [[nodiscard]] bool fell_silent(const wire::Death& death);
 
-// `deaths`: the first cause first. One of them, if that rank was over its limit itself; else without the node's name.
-// Nothing, where the first cause is no failed collective and no hang, or where no rank stands out. `others` gets the
-// ranks that were in the same place. If ranks have only lost a peer, the one that runs on outside the collectives may
-// have closed its connections: it has `ran_on`.
+// `deaths`: the first cause first. Returns one of them if the awaited rank has exited or missed a limit, and else a new
+// one without the node's name. A mere hint has `undecided`. Returns nothing if the first cause is no failed collective
+// and no hang, or if no rank stands out. `others` gets the further awaited ranks. If ranks have only lost a peer, the
+// one that runs on outside the collectives may have closed its connections: it has `ran_on`.
 [[nodiscard]] std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths,
                                                     const std::vector<wire::Trace>& traces,
                                                     std::vector<int>* others = nullptr);
 
 [[nodiscard]] inline std::string_view what_the_absent_rank_did(const wire::Death& death) {
-    return death.ran_on ? "was running outside the collectives when other ranks lost their connections"
-                        : "was stuck while the other ranks waited for it";
+    return death.ran_on      ? "was running outside the collectives when other ranks lost their connections"
+           : death.undecided ? "may have held up the other ranks"
+                             : "was stuck while the other ranks waited for it";
 }
 
 // For a round in which no rank stands out: whether its first cause may only have waited for the real one.

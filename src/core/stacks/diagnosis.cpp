@@ -95,7 +95,7 @@ bool mostly_waits(const wire::RankStatus& rank) {
     return work_share(&rank) < 0.5;
 }
 
-// CUDA spins while it waits, also in calls such as loss.item(), which have no Python frame.
+// CUDA spins while it waits. That shows a wait in loss.item() also where native frames cannot be read.
 bool spins_for_its_gpu(const wire::RankStatus& rank) {
     return rank.usage && rank.usage->gpu_percent > 0 && sample_share(rank, rank.profile->running) > 0.5;
 }
@@ -149,26 +149,72 @@ Finding find_gpu_waits(const RankList& ranks) {
                                "every rank mostly waits for its GPU, so stacks cannot tell whether one GPU is slower"};
 }
 
-// A wait that no library's frame shows, such as a program's own barrier, is where all ranks but one stand.
-void find_unmarked_wait(RankList& held, RankList& awaited) {
-    std::map<std::string, RankList> by_place;
-    for (const wire::RankStatus* rank : awaited) {
-        const auto& profile = rank->profile;
-        by_place[profile && !profile->places.empty() ? profile->places.front().id : ""].push_back(rank);
-    }
-    if (awaited.size() > 2 && by_place.size() == 2 && !by_place.contains("")) {
-        const auto [few, many] =
-            std::ranges::minmax(by_place.begin()->second, by_place.rbegin()->second, {}, std::ranges::size);
-        if (few.size() == 1) {
-            held = many;
-            awaited = few;
+RankList living_ranks(const wire::JobStatus& status) {
+    RankList living;
+    for (const wire::NodeStatus& node : status.nodes) {
+        for (const wire::RankStatus& rank : node.ranks) {
+            if (rank.is_alive()) {
+                living.push_back(&rank);
+            }
         }
     }
+    return living;
 }
 
-Finding find_hang(const RankList& ranks, Duration limit) {
+// Those at the lowest step or count. Ranks that do not report a number tell nothing by it.
+RankList ranks_behind(const RankList& ranks) {
+    std::map<std::pair<int, std::string_view>, std::map<std::int64_t, RankList>> by_number;  // the surest first
+    for (const wire::RankStatus* rank : ranks) {
+        if (rank->step) {
+            by_number[{0, ""}][*rank->step].push_back(rank);
+        }
+        if (rank->heartbeats) {
+            by_number[{1, ""}][*rank->heartbeats].push_back(rank);
+        }
+        for (const wire::SectionTime& section : rank->sections) {
+            by_number[{2, section.name}][section.count].push_back(rank);
+        }
+    }
+    for (const auto& [kind, positions] : by_number) {
+        // A rank may have heartbeats and sections of its own, as in an evaluation. Then its count is far ahead.
+        if (positions.size() > 1 &&
+            (kind.first == 0 || std::next(positions.begin())->first - 1 == positions.begin()->first)) {
+            return positions.begin()->second;
+        }
+    }
+    return {};
+}
+
+Activity activity_of(const wire::RankStatus& rank) {
+    if (rank.state == wire::RankState::kStopped) {
+        return Activity::kSuspended;
+    }
+    if (rank.state == wire::RankState::kFinished) {
+        return Activity::kExited;
+    }
+    if (!rank.profile || !rank.profile->has_stacks()) {
+        return Activity::kUnknown;
+    }
+    const bool is_still = rank.profile->still_for >= rank.profile->sampled_for * 3 / 4;
+    return mostly_waits(rank) || (is_still && spins_for_its_gpu(rank)) ? Activity::kWaits : Activity::kElsewhere;
+}
+
+Awaited awaited_in_job(const wire::JobStatus& status) {
+    const std::vector<int> behind = naming(wire::Pace::kHung, ranks_behind(living_ranks(status))).ranks;
+    std::vector<RankEvidence> ranks;
+    for (const wire::NodeStatus& node : status.nodes) {
+        for (const wire::RankStatus& rank : node.ranks) {
+            const Activity activity = activity_of(rank);
+            const bool has_place = rank.profile && !rank.profile->places.empty();
+            ranks.push_back({rank.rank, activity, has_place ? rank.profile->places.front().id : "",
+                             activity != Activity::kWaits && std::ranges::binary_search(behind, rank.rank)});
+        }
+    }
+    return awaited_ranks(ranks, false);
+}
+
+Finding find_hang(const wire::JobStatus& status, const RankList& ranks, Duration limit) {
     RankList held;
-    RankList awaited;
     bool all_idle = true;
     const bool one_is_stuck = std::ranges::any_of(ranks, [limit](const wire::RankStatus* rank) {
         return rank->profile->still_for >= limit && rank->profile->has_stacks() && !mostly_waits(*rank);
@@ -181,29 +227,28 @@ Finding find_hang(const RankList& ranks, Duration limit) {
         } else if (mostly_waits(*rank)) {
             return std::nullopt;  // its collectives complete
         } else {
-            awaited.push_back(rank);
             all_idle = all_idle && is_still && !works_elsewhere(*rank, limit);
         }
     }
     // A rank that only drives its GPU is in the same wait in every sample, step after step.
     const bool some_print = std::ranges::any_of(
         held, [limit](const wire::RankStatus* rank) { return rank->silent_for.value_or(limit) < limit; });
-    if (ranks.empty() || (awaited.size() > held.size() && !all_idle) || (awaited.empty() && some_print)) {
+    if (ranks.empty() || (ranks.size() > 2 * held.size() && !all_idle) || (held == ranks && some_print)) {
         return std::nullopt;
     }
-    if (held.empty()) {
-        find_unmarked_wait(held, awaited);
-    }
     Duration lasted = Duration::max();
-    for (const wire::RankStatus* rank : held.empty() ? awaited : held) {
+    for (const wire::RankStatus* rank : held.empty() ? ranks : held) {
         const wire::Profile& profile = *rank->profile;
         lasted = std::min(lasted, profile.still_for >= limit ? profile.still_for : profile.sampled_for);
     }
-    wire::Diagnosis found = naming(wire::Pace::kHung, held.empty() ? RankList() : awaited);
+    const Awaited awaited = awaited_in_job(status);
+    wire::Diagnosis found{.pace = wire::Pace::kHung, .ranks = awaited.ranks};
     found.text = "no progress for at least " + std::to_string(std::lround(seconds(lasted))) + " s: " +
-                 (held.empty()      ? "every rank is idle; --stacks shows where"
-                  : awaited.empty() ? "every sampled rank waits for another rank or a GPU"
-                                    : "the other ranks wait for " + named_ranks(found));
+                 (awaited.have_exited  ? named_ranks(found) + (found.ranks.size() == 1 ? " has exited" : " have exited")
+                  : awaited.is_certain ? "the other ranks wait for " + named_ranks(found)
+                  : !found.ranks.empty() ? "the other ranks may be waiting for " + named_ranks(found)
+                  : held.empty()         ? "every rank is idle; --stacks shows where"
+                                         : "every sampled rank waits for another rank or a GPU");
     return found;
 }
 
@@ -325,75 +370,17 @@ wire::Stack place_to_show(const wire::Diagnosis& found, const RankList& ranks) {
     return place == nullptr ? wire::Stack() : place->stack;
 }
 
-// ---- a standstill -----------------------------------------------------------------------------------------------
-
-RankList ranks_where(const RankList& ranks, const std::function<bool(const wire::RankStatus&)>& holds) {
-    RankList found;
-    std::ranges::copy_if(ranks, std::back_inserter(found), [&holds](const auto* rank) { return holds(*rank); });
-    return found;
-}
-
-// Those at the lowest step or count. Ranks that do not report a number tell nothing by it.
-RankList ranks_behind(const RankList& ranks) {
-    std::map<std::pair<int, std::string_view>, std::map<std::int64_t, RankList>> by_number;  // the surest first
-    for (const wire::RankStatus* rank : ranks) {
-        if (rank->step) {
-            by_number[{0, ""}][*rank->step].push_back(rank);
-        }
-        if (rank->heartbeats) {
-            by_number[{1, ""}][*rank->heartbeats].push_back(rank);
-        }
-        for (const wire::SectionTime& section : rank->sections) {
-            by_number[{2, section.name}][section.count].push_back(rank);
-        }
-    }
-    for (const auto& [kind, positions] : by_number) {
-        // A rank may have heartbeats and sections of its own, as in an evaluation. Then its count is far ahead.
-        if (positions.size() > 1 &&
-            (kind.first == 0 || std::next(positions.begin())->first - 1 == positions.begin()->first)) {
-            return positions.begin()->second;
-        }
-    }
-    return {};
-}
-
-RankList find_stuck(const RankList& living) {
-    const RankList suspended =
-        ranks_where(living, [](const auto& rank) { return rank.state == wire::RankState::kStopped; });
-    if (!suspended.empty() || living.size() == 1) {
-        return suspended.empty() ? living : suspended;
-    }
-    const auto waits = [](const wire::RankStatus& rank) {
-        return rank.profile && rank.profile->has_stacks() && mostly_waits(rank);
-    };
-    RankList held = ranks_where(living, waits);
-    RankList awaited = ranks_where(living, std::not_fn(waits));
-    if (RankList behind = ranks_behind(awaited.empty() ? living : awaited); !behind.empty()) {
-        return behind;
-    }
-    find_unmarked_wait(held, awaited);
-    return held.empty() ? RankList() : awaited;
-}
-
-RankList living_ranks(const wire::JobStatus& status) {
-    RankList living;
-    for (const wire::NodeStatus& node : status.nodes) {
-        for (const wire::RankStatus& rank : node.ranks) {
-            if (rank.is_alive()) {
-                living.push_back(&rank);
-            }
-        }
-    }
-    return living;
-}
-
 }  // namespace
 
 // A node that does not answer may be what all others wait for.
-std::vector<int> stuck_ranks(const wire::JobStatus& status) {
+Awaited stuck_ranks(const wire::JobStatus& status) {
     const bool all_answer = std::ranges::all_of(
         status.nodes, [](const wire::NodeStatus& node) { return node.answered || node.group_rank < 0; });
-    return all_answer ? naming(wire::Pace::kHung, find_stuck(living_ranks(status))).ranks : std::vector<int>();
+    Awaited awaited = all_answer ? awaited_in_job(status) : Awaited();
+    if (const RankList living = living_ranks(status); all_answer && awaited.ranks.empty() && living.size() == 1) {
+        awaited.ranks = {living.front()->rank};  // no other rank could make a step
+    }
+    return awaited;
 }
 
 wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {
@@ -414,7 +401,7 @@ wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window) {
         }
     }
     const bool comparable = with_stacks.size() > 1;
-    Finding found = find_hang(sampled, window * 3 / 4);
+    Finding found = find_hang(status, sampled, window * 3 / 4);
     const Finding by_sections = find_slow_section(living);
     found = found || !comparable ? found : find_slow_ranks(with_stacks);
     if (by_sections && (!found || (found->pace == by_sections->pace && found->ranks == by_sections->ranks))) {

@@ -3,6 +3,7 @@
 // Called by Inquiries once the nodes have answered. The result is only shown; it never fails a round. Pure.
 #pragma once
 
+#include "core/stacks/awaited.hpp"
 #include "wire/job_status.hpp"
 
 namespace ddl::core {
@@ -10,7 +11,7 @@ namespace ddl::core {
 // `window`: how long the ranks were to be sampled; zero if they were not. A hang must have lasted for most of it.
 [[nodiscard]] wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window);
 
-// Of a job that stands still: the ranks that the others wait for, ascending; empty: nothing tells them apart.
-[[nodiscard]] std::vector<int> stuck_ranks(const wire::JobStatus& status);
+// Of a job that stands still: the ranks that the others wait for.
+[[nodiscard]] Awaited stuck_ranks(const wire::JobStatus& status);
 
 }  // namespace ddl::core

@@ -72,4 +72,10 @@ std::vector<RasProcess> lagging_processes(const std::vector<std::string>& lines)
     return lagging;
 }
 
+// A row of the table of communicators ends in their status and their errors.
+bool finds_nobody_behind(std::string_view answer) {
+    return answer.find(" RUNNING      OK") != std::string_view::npos &&
+           answer.find("MISMATCH") == std::string_view::npos && answer.find("INCOMPLETE") == std::string_view::npos;
+}
+
 }  // namespace ddl::core

@@ -29,5 +29,7 @@ struct RasProcess {
 };
 // Those that have launched the fewest collectives of some kind in a communicator, as far as the lines name them.
 [[nodiscard]] std::vector<RasProcess> lagging_processes(const std::vector<std::string>& lines);
+// Whether the answer lists running communicators, and none whose ranks differ or are missing.
+[[nodiscard]] bool finds_nobody_behind(std::string_view answer);
 
 }  // namespace ddl::core

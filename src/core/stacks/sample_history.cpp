@@ -63,7 +63,7 @@ wire::Profile SampleHistory::profile(Instant since, std::size_t stack_bytes) con
     StackCounts waiting;
     for (auto entry = entries_.rbegin(); entry != entries_.rend() && entry->at >= since; ++entry) {
         ++profile.samples;
-        profile.with_stack += entry->stack->empty() ? 0 : 1;
+        profile.with_stack += shows_program(*entry->stack) ? 1 : 0;
         profile.waiting += entry->waits ? 1 : 0;
         profile.running += entry->runs ? 1 : 0;
         profile.still_for = entries_.back().at - moved_at_;

@@ -45,7 +45,7 @@ bool waits_for_threads(const wire::Stack& stack) {
 
 bool is_at_barrier(const wire::Stack& stack) {
     return std::ranges::any_of(stack.frames, [](const wire::Frame& frame) {
-        return frame.function.find("arrier") != std::string::npos ||
+        return starts_with_any(frame.function, {"pthread_barrier_wait", "std::barrier<", "boost::barrier::"}) ||
                starts_with_any(frame.module, {"libgomp", "libomp"});
     });
 }
@@ -107,7 +107,17 @@ std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads) {
 }
 
 bool leaves_work_to_threads(const wire::Frames& main) {
-    return joins(main) || wait_in(main) == Wait::kInBackward;
+    return joins(main) || std::ranges::any_of(main, [](const wire::Frame& frame) {
+               return frame.module.starts_with("torch.autograd") && wait_in({frame}) == Wait::kInBackward;
+           });
+}
+
+wire::Stack& working_thread(std::vector<wire::Stack>& stacks, ThreadChoice& choice) {
+    for (const wire::Stack& stack : stacks) {
+        choice.observe(stack);
+    }
+    return *std::ranges::max_element(stacks, {},
+                                     [&choice](const wire::Stack& stack) { return choice.priority(stack); });
 }
 
 // A library that is linked statically shows only in the function's name.

@@ -23,7 +23,7 @@ inline constexpr std::string_view kFutexFrame = "futex";
 // Names the threads of a Python process, whose main thread comes first. On a GPU, backward() runs the program's code in
 // a thread of autograd: its frames go on top of the caller's, where they are on a CPU.
 [[nodiscard]] std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads);
-// Whether what a Python's main thread does is to be seen in another thread.
+// Whether what a Python's main thread does may be seen in another thread.
 [[nodiscard]] bool leaves_work_to_threads(const wire::Frames& main);
 
 class ThreadChoice {
@@ -36,6 +36,8 @@ private:
     std::map<std::string, std::set<std::string>> training_functions_;  // by kind: those that have led to a wait
 };
 
+// The thread with the highest priority. `stacks` must not be empty.
+[[nodiscard]] wire::Stack& working_thread(std::vector<wire::Stack>& stacks, ThreadChoice& choice);
 // Of one rank's threads. The first one stays.
 void keep_likeliest_threads(std::vector<wire::Stack>& stacks, std::size_t count);
 // Leaves out what every rank has, such as a main thread that joins, unless it is a wait or all that some rank has.

@@ -20,12 +20,6 @@ bool is_same_place(const wire::Stack& a, const wire::Stack& b) {
 
 }  // namespace
 
-void add_ranks(wire::Trace& trace, const std::vector<int>& ranks) {
-    for (const int rank : ranks) {
-        trace.ranks.insert(std::upper_bound(trace.ranks.begin(), trace.ranks.end(), rank), rank);
-    }
-}
-
 void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
     const auto same = std::find_if(all.begin(), all.end(), [&trace](const wire::Trace& other) {
         return trace.ranks.empty() ? other.ranks.empty()
@@ -39,7 +33,9 @@ void merge(std::vector<wire::Trace>& all, wire::Trace trace) {
         same->text = std::move(trace.text);
     }
     same->dump = std::max(same->dump, trace.dump);
-    add_ranks(*same, trace.ranks);
+    for (const int rank : trace.ranks) {
+        same->ranks.insert(std::ranges::upper_bound(same->ranks, rank), rank);
+    }
     same->behind.insert(same->behind.end(), trace.behind.begin(), trace.behind.end());
 }
 

@@ -10,7 +10,6 @@
 
 namespace ddl::core {
 
-void add_ranks(wire::Trace& trace, const std::vector<int>& ranks);
 void merge(std::vector<wire::Trace>& all, wire::Trace trace);
 
 // Those of fewer ranks first: among many who wait the odd one tells most. What is about no rank comes last.

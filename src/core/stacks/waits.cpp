@@ -59,6 +59,10 @@ bool is_native_wait(const wire::Frame& frame) {
            is_device_wait(name);
 }
 
+bool is_in_interpreter(const wire::Frame& frame) {
+    return starts_with_any(frame.module, {"python3", "libpython3"}) || frame.function.starts_with("_PyEval_");
+}
+
 bool is_collective(const wire::Frame& frame) {
     static constexpr auto kWithBarriers =
         std::to_array<std::string_view>({"torch.distributed.rpc.api", "torch.distributed.elastic.utils.store",
@@ -133,8 +137,9 @@ std::string_view bare_function(const wire::Frame& frame) {
 }
 
 bool is_in_communication_library(const wire::Frame& frame) {
-    return starts_with_any(frame.module, {"libnccl.", "librccl.", "libnvshmem", "libmpi.", "libmpi_", "libmpich",
-                                          "libmpifort", "libgloo", "libcuda.", "libcudart", "libamdhip"});
+    return starts_with_any(
+        frame.module, {"libnccl.", "librccl.", "libnvshmem", "libmpi.", "libmpi_", "libmpich", "libmpifort", "libgloo",
+                       "libcuda.", "libcudart", "libamdhip", "libhsa-runtime", "libhsakmt"});
 }
 
 bool waits_for_device(const wire::Frames& frames) {
@@ -145,7 +150,9 @@ bool waits_for_device(const wire::Frames& frames) {
 }
 
 bool drop_frames_inside_wait(wire::Frames& frames) {
-    const auto outermost = std::find_if(frames.rbegin(), frames.rend(), is_native_wait);
+    // A library that has called back into Python, as for a hook of DDP, does not wait.
+    const auto interpreter = std::ranges::find_if(frames, is_in_interpreter);
+    const auto outermost = std::find_if(std::make_reverse_iterator(interpreter), frames.rend(), is_native_wait);
     if (outermost == frames.rend()) {
         return false;
     }
@@ -156,6 +163,20 @@ bool drop_frames_inside_wait(wire::Frames& frames) {
         frames.front().function = "...";
     }
     return true;
+}
+
+wire::Frames wait_below_python(const wire::Stack& native) {
+    const wire::Frames& frames = native.frames;
+    const bool runs_python = native.thread.empty() || std::ranges::any_of(frames, is_in_interpreter);
+    return runs_python && !frames.empty() && is_native_wait(frames.front()) ? wire::Frames{frames.front()}
+                                                                            : wire::Frames();
+}
+
+bool shows_program(const wire::Frames& frames) {
+    return std::ranges::any_of(frames, [](const wire::Frame& frame) {
+        return !frame.file.empty() || (!frame.module.empty() && frame.module != "kernel" &&
+                                       !starts_with_any(frame.module, {"libc.", "libc-", "libpthread", "[vdso"}));
+    });
 }
 
 bool is_python_stack(const wire::Frames& frames) {

@@ -19,6 +19,11 @@ enum class Wait : std::uint8_t {
 [[nodiscard]] bool waits_for_device(const wire::Frames& frames);
 // Ranks that spin in the same call then have the same stack. False: it is no wait.
 bool drop_frames_inside_wait(wire::Frames& frames);
+// The call in which a thread of Python waits, as in loss.item(), from its native stack after drop_frames_inside_wait().
+// Empty if it does not wait.
+[[nodiscard]] wire::Frames wait_below_python(const wire::Stack& native);
+// False for what /proc tells, and for a stack that breaks off inside the C library.
+[[nodiscard]] bool shows_program(const wire::Frames& frames);
 [[nodiscard]] bool is_python_stack(const wire::Frames& frames);
 // Without its class, as tracebacks and Pythons before 3.11 have it.
 [[nodiscard]] std::string_view bare_function(const wire::Frame& frame);

@@ -128,7 +128,8 @@ void LiveJob::ask(std::function<void(const wire::JobStatus&)> done, std::optiona
 void LiveJob::find_stuck_ranks() {
     static constexpr Duration kWindow = std::chrono::seconds(1);
     const auto tell = [this](const wire::JobStatus& status) {
-        parts_.happened(core::StuckRanksFound{status.standstill.value_or(wire::Standstill()).ranks});
+        const wire::Standstill standstill = status.standstill.value_or(wire::Standstill());
+        parts_.happened(core::StuckRanksFound{standstill.ranks, standstill.have_exited});
     };
     ask([](const wire::JobStatus& /*status*/) {}, kWindow);
     sample_timer_.start(kWindow, [this, tell] { ask(tell, kWindow); });

@@ -11,6 +11,7 @@
 #include "base/text.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
+#include "core/stacks/waits.hpp"
 #include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/family.hpp"
@@ -151,7 +152,9 @@ void Tracer::begin(Inquiry& inquiry) {
     if (runs_python) {
         inquiry.stacks = std::move(look->python);
     }
-    if (inquiry.has_stacks) {
+    if (runs_python && scope_ == Scope::kWorkersAndNccl && !inquiry.stopped) {
+        read_native_wait(inquiry);
+    } else if (inquiry.has_stacks) {
         ask_library(inquiry);
     } else if (!inquiry.needs_tool) {
         read_native(inquiry);
@@ -225,6 +228,26 @@ void Tracer::ask_library(Inquiry& inquiry) {
 void Tracer::read_native(Inquiry& inquiry) {
     using Kind = stacks::StackRequest::Kind;
     ask_reader(inquiry, {scope_ == Scope::kWorkers ? Kind::kRunning : Kind::kHung, inquiry.pid, inquiry.thread});
+}
+
+// Python's frames do not show a wait for the GPU, which may be in any line that uses a tensor.
+void Tracer::read_native_wait(Inquiry& inquiry) {
+    core::ThreadChoice choice;
+    wire::Frames& frames = core::working_thread(inquiry.stacks, choice).frames;
+    const auto add_wait = [this, &inquiry, &frames](const stacks::StackAnswer& answer) {
+        const wire::Frames wait = stacks::native_wait_in(answer);
+        frames.insert(frames.begin(), wait.begin(), wait.end());
+        inquiry.request.reset();
+        ask_library(inquiry);
+        conclude_if_all_told();
+    };
+    if (core::wait_in(frames) == core::Wait::kNone) {
+        const pid_t thread = core::leaves_work_to_threads(inquiry.stacks.front().frames) ? 0 : inquiry.pid;
+        inquiry.request = reader_.ask({stacks::StackRequest::Kind::kHung, inquiry.pid, thread}, add_wait);
+    }
+    if (!inquiry.request) {
+        ask_library(inquiry);
+    }
 }
 
 void Tracer::ask_reader(Inquiry& inquiry, const stacks::StackRequest& request) {

@@ -72,6 +72,7 @@ private:
     void ask_reader(Inquiry& inquiry, const stacks::StackRequest& request);
     void on_answer(Inquiry& inquiry, bool is_from_handler, const stacks::StackAnswer& answer);
     void read_native(Inquiry& inquiry);
+    void read_native_wait(Inquiry& inquiry);
     [[nodiscard]] bool run_py_spy(Inquiry& inquiry, const std::string& program);
     void limit_workers(Duration limit);
     void start_tools();

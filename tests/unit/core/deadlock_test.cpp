@@ -118,10 +118,6 @@ TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
          {left(3), saying(0, kTimedOut)},
          {{{1}, wire::parse_stack(kReduces)}, {{2}, wire::parse_stack(kLoads)}},
          2},
-        {"all wait for who left early",
-         {left(3), saying(0, kTimedOut)},
-         {{{1, 2}, wire::parse_stack(kReduces)}},
-         std::nullopt},
         {"where the others gave up is no known library",
          {in_ring(0), in_ring(3)},
          {{{1}, wire::parse_stack(kLoads)},
@@ -183,7 +179,42 @@ TEST(Deadlock, AWaitWithoutAFrameIsWhereAllOthersStand) {
                                              {{2}, wire::parse_stack(kLoads)}};
     EXPECT_EQ(stuck_rank({silence()}, traces).value().rank, 2);
     EXPECT_EQ(stuck_rank({late(0), late(3)}, traces).value().rank, 2);
-    EXPECT_EQ(stuck_rank({late(0)}, {traces[0], traces[1], {{4}, wire::parse_stack(kReduces)}}), std::nullopt);
+    EXPECT_TRUE(stuck_rank({late(0)}, {traces[0], traces[1], {{4}, wire::parse_stack(kReduces)}}).value().undecided);
+}
+
+// `stacks` are those of ranks 0, 1 and so on.
+std::string named_by(std::initializer_list<const char*> stacks, const wire::Trace& nccl = {},
+                     const std::vector<wire::Death>& deaths = {silence()}) {
+    std::vector<wire::Trace> traces{nccl};
+    for (int rank = 0; const char* stack : stacks) {
+        merge(traces, {{rank++}, wire::parse_stack(stack)});
+    }
+    const std::optional<wire::Death> death = stuck_rank(deaths, traces);
+    return death ? (death->undecided ? "perhaps " : "") + std::to_string(death->rank) : "nobody";
+}
+
+TEST(Deadlock, AnUnreadStackIsNotStuck) {
+    EXPECT_EQ(named_by({kPolls, kReduces, kReduces}), "nobody");
+    EXPECT_EQ(named_by({kPolls, kReduces, kLoads}), "2");
+}
+
+TEST(Deadlock, NcclsCountsOutrankStacks) {
+    const char* const logs = "log (train.py:3)";
+    const wire::Trace level{.text = "    0         1         1         3         3         3   RUNNING      OK"};
+    EXPECT_EQ(named_by({logs, kLoads, kLoads}), "perhaps 0");
+    EXPECT_EQ(named_by({logs, kLoads, kLoads}, level), "nobody");
+    EXPECT_EQ(named_by({logs, kReduces, kReduces}, level), "perhaps 0");
+    EXPECT_EQ(named_by({logs, kReduces, kReduces}, {.text = level.text + "\n RUNNING  MISMATCH"}), "0");
+    EXPECT_EQ(named_by({logs, kReduces, kPolls}, {.behind = {2}}), "2");
+    EXPECT_EQ(named_by({"cudaMemcpy (a.out)", kReduces, kReduces}, {.behind = {0}}), "perhaps 0");
+}
+
+TEST(Deadlock, ARankThatHasExitedIsACandidate) {
+    EXPECT_EQ(named_by({kReduces, kReduces}, {}, {silence(), left(2)}), "2");
+    EXPECT_EQ(named_by({kReduces, kReduces}, {}, {left(3), saying(2, kTimedOut)}), "3");
+    EXPECT_EQ(named_by({kReduces, kPolls}, {}, {silence(), left(2)}), "perhaps 2");
+    EXPECT_EQ(named_by({kReduces, kLoads}, {}, {silence(), left(2)}), "perhaps 1");
+    EXPECT_EQ(named_by({kLoads}, {}, {silence(), left(1)}), "nobody");
 }
 
 TEST(Deadlock, AWaitingRankIsAVictimWhoeversTimerRanOut) {

@@ -60,7 +60,7 @@ std::vector<int> stuck_of(std::vector<wire::RankStatus> ranks) {
     for (int number = 0; wire::RankStatus & rank : ranks) {
         rank.rank = number++;
     }
-    return stuck_ranks({.nodes = {{.ranks = std::move(ranks)}}});
+    return stuck_ranks({.nodes = {{.ranks = std::move(ranks)}}}).ranks;
 }
 
 TEST(StuckRanks, AreThoseThatAreSuspendedOrDoNotWaitOrAreBehind) {
@@ -75,6 +75,28 @@ TEST(StuckRanks, AreThoseThatAreSuspendedOrDoNotWaitOrAreBehind) {
                 ElementsAre(1));
     EXPECT_THAT(stuck_of({{.state = kRuns, .heartbeats = 80}, {.state = kRuns, .heartbeats = 7}}), ElementsAre());
     EXPECT_THAT(stuck_of({standing(kInBackward), standing(kInBackward)}), ElementsAre());
+}
+
+TEST(StuckRanks, AreNeitherUnreadNorWaiting) {
+    using ::testing::ElementsAre;
+    for (const char* unread : {"", "ioctl (libc.so.6)"}) {
+        EXPECT_THAT(stuck_of({standing(unread), standing(kInBackward), standing(kInLoader)}), ElementsAre(2));
+        EXPECT_THAT(stuck_of({standing(unread), standing(kInBackward)}), ElementsAre());
+        EXPECT_THAT(diagnosis_of({standing(unread), standing(kInBackward)}).ranks, ElementsAre());
+    }
+    std::vector ranks{standing("cudaMemcpyAsync (libcudart.so.12) < log (a.py:3)"), standing(kInBackward)};
+    ranks[0].step = 7;
+    ranks[1].step = 8;
+    EXPECT_THAT(stuck_of(ranks), ElementsAre());
+}
+
+TEST(StuckRanks, MayHaveExited) {
+    using ::testing::ElementsAre;
+    const wire::RankStatus exited{.state = wire::RankState::kFinished};
+    EXPECT_THAT(stuck_of({standing(kInBackward), exited}), ElementsAre(1));
+    EXPECT_THAT(stuck_of({standing(kInItem), exited, standing(kInItem)}), ElementsAre(1));
+    EXPECT_THAT(stuck_of({standing(kInLoader), exited}), ElementsAre(0));
+    EXPECT_THAT(diagnosis_of({standing(kInBackward), exited}).text, ::testing::EndsWith(": rank 1 has exited"));
 }
 
 std::string verdict(std::vector<wire::RankStatus> ranks) {

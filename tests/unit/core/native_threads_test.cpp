@@ -106,6 +106,25 @@ TEST(Waits, EndAtTheCallThatTheProgramMade) {
     EXPECT_FALSE(drop_frames_inside_wait(frames));
 }
 
+std::string native_wait(const std::string& name, std::string_view frames) {
+    wire::Stack stack = thread(name, frames);
+    drop_frames_inside_wait(stack.frames);
+    return wire::stack_text({wait_below_python(stack)});
+}
+
+TEST(Waits, OfPythonAreSeenInItsNativeFrames) {
+    EXPECT_EQ(native_wait("", "sched_yield (libc.so.6) < 0x7 (libcuda.so.570.86)"), "... (libcuda.so.570.86)");
+    EXPECT_EQ(native_wait("", "ioctl (libc.so.6) < 0x7 (libhsa-runtime64.so)"), "... (libhsa-runtime64.so)");
+    EXPECT_EQ(native_wait("train", "cudaLaunchKernel (a.so) < 0x7 (python3.11)"), "cudaLaunchKernel (a.so)");
+    EXPECT_EQ(native_wait("watchdog", "cudaEventQuery (a.so) < watchdog (a.so)"), "");
+    EXPECT_EQ(native_wait("", "read (libc.so.6) < 0x7 (python3.11) < c10d::Reducer::run_comm_hook (a.so)"), "");
+}
+
+TEST(ThreadChoice, DoesNotGoByTheNameOfAUsersFunction) {
+    const wire::Stack starves = thread("train", "futex (kernel) < next_carrier (a.cpp:2) < train (a.cpp:3)");
+    EXPECT_EQ(chosen_for(1, {{{0, 1}, reduces()}, {{1}, starves}}), starves);
+}
+
 std::vector<RasProcess> lagging(std::string_view table) {
     return lagging_processes(
         lines_of_ras_answer("  Communicator ranks have different AllReduce operation counts\n" + std::string(table)));

@@ -1,0 +1,67 @@
+#include "core/stacks/awaited.hpp"
+
+#include <algorithm>
+#include <map>
+#include <string_view>
+
+namespace ddl::core {
+namespace {
+
+using Group = std::vector<const RankEvidence*>;
+
+Awaited answer_with(const Group& group, bool is_certain) {
+    Awaited awaited{.is_certain = is_certain};
+    for (const RankEvidence* one : group) {
+        awaited.ranks.push_back(one->rank);
+        awaited.have_exited = one->activity == Activity::kExited;
+    }
+    std::ranges::sort(awaited.ranks);
+    return awaited;
+}
+
+// A wait that no library's frame shows, such as a program's own barrier, may be where all ranks but one stand.
+Group rank_apart(const std::vector<RankEvidence>& ranks) {
+    std::map<std::string_view, Group> by_place;
+    for (const RankEvidence& one : ranks) {
+        if (one.activity == Activity::kElsewhere || one.activity == Activity::kExited) {
+            by_place[one.place].push_back(&one);
+        }
+    }
+    const std::size_t shared = std::erase_if(by_place, [](const auto& place) { return place.second.size() > 1; });
+    return shared == 1 && by_place.size() == 1 ? by_place.begin()->second : Group();
+}
+
+}  // namespace
+
+Awaited awaited_ranks(const std::vector<RankEvidence>& ranks, bool nobody_is_behind) {
+    std::map<Activity, Group> all;
+    std::map<Activity, Group> behind;
+    for (const RankEvidence& one : ranks) {
+        all[one.activity].push_back(&one);
+        if (one.is_behind) {
+            behind[one.activity].push_back(&one);
+        }
+    }
+    for (const Group& group : {all[Activity::kSuspended], behind[Activity::kElsewhere], behind[Activity::kUnknown]}) {
+        if (!group.empty()) {
+            return answer_with(group, true);
+        }
+    }
+    const Group& elsewhere = all[Activity::kElsewhere];
+    const Group& exited = all[Activity::kExited];
+    const std::size_t waiting = all[Activity::kWaits].size();
+    if (!elsewhere.empty() && elsewhere.size() <= waiting) {
+        // Equal counts leave a hint, because the others may wait outside NCCL's collectives, as in Gloo.
+        return answer_with(elsewhere, !nobody_is_behind && exited.empty());
+    }
+    if (elsewhere.empty() && !exited.empty()) {
+        return answer_with(exited, waiting > 0 && all[Activity::kUnknown].empty());
+    }
+    if (const Group apart = rank_apart(ranks); !apart.empty() && !nobody_is_behind) {
+        return answer_with(apart, false);
+    }
+    // Hosts run ahead of their GPUs. So a waiting rank may be behind only because it needs a result first, to log it.
+    return answer_with(waiting > 0 && !elsewhere.empty() ? elsewhere : behind[Activity::kWaits], false);
+}
+
+}  // namespace ddl::core
