@@ -13,7 +13,7 @@ Awaited answer_with(const Group& group, bool is_certain) {
     Awaited awaited{.is_certain = is_certain};
     for (const RankEvidence* one : group) {
         awaited.ranks.push_back(one->rank);
-        awaited.have_exited = one->activity == Activity::kExited;
+        awaited.have_exited = one->activity == RankActivity::kExited;
     }
     std::ranges::sort(awaited.ranks);
     return awaited;
@@ -23,7 +23,7 @@ Awaited answer_with(const Group& group, bool is_certain) {
 Group rank_apart(const std::vector<RankEvidence>& ranks) {
     std::map<std::string_view, Group> by_place;
     for (const RankEvidence& one : ranks) {
-        if (one.activity == Activity::kElsewhere || one.activity == Activity::kExited) {
+        if (one.activity == RankActivity::kElsewhere || one.activity == RankActivity::kExited) {
             by_place[one.place].push_back(&one);
         }
     }
@@ -34,34 +34,35 @@ Group rank_apart(const std::vector<RankEvidence>& ranks) {
 }  // namespace
 
 Awaited awaited_ranks(const std::vector<RankEvidence>& ranks, bool nobody_is_behind) {
-    std::map<Activity, Group> all;
-    std::map<Activity, Group> behind;
+    std::map<RankActivity, Group> all;
+    std::map<RankActivity, Group> behind;
     for (const RankEvidence& one : ranks) {
         all[one.activity].push_back(&one);
         if (one.is_behind) {
             behind[one.activity].push_back(&one);
         }
     }
-    for (const Group& group : {all[Activity::kSuspended], behind[Activity::kElsewhere], behind[Activity::kUnknown]}) {
+    for (const Group& group :
+         {all[RankActivity::kSuspended], behind[RankActivity::kElsewhere], behind[RankActivity::kUnknown]}) {
         if (!group.empty()) {
             return answer_with(group, true);
         }
     }
-    const Group& elsewhere = all[Activity::kElsewhere];
-    const Group& exited = all[Activity::kExited];
-    const std::size_t waiting = all[Activity::kWaits].size();
+    const Group& elsewhere = all[RankActivity::kElsewhere];
+    const Group& exited = all[RankActivity::kExited];
+    const std::size_t waiting = all[RankActivity::kWaits].size();
     if (!elsewhere.empty() && elsewhere.size() <= waiting) {
         // Equal counts leave a hint, because the others may wait outside NCCL's collectives, as in Gloo.
         return answer_with(elsewhere, !nobody_is_behind && exited.empty());
     }
     if (elsewhere.empty() && !exited.empty()) {
-        return answer_with(exited, waiting > 0 && all[Activity::kUnknown].empty());
+        return answer_with(exited, waiting > 0 && all[RankActivity::kUnknown].empty());
     }
     if (const Group apart = rank_apart(ranks); !apart.empty() && !nobody_is_behind) {
         return answer_with(apart, false);
     }
     // Hosts run ahead of their GPUs. So a waiting rank may be behind only because it needs a result first, to log it.
-    return answer_with(waiting > 0 && !elsewhere.empty() ? elsewhere : behind[Activity::kWaits], false);
+    return answer_with(waiting > 0 && !elsewhere.empty() ? elsewhere : behind[RankActivity::kWaits], false);
 }
 
 }  // namespace ddl::core

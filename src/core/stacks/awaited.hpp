@@ -19,7 +19,7 @@
 
 namespace ddl::core {
 
-enum class Activity : std::uint8_t {
+enum class RankActivity : std::uint8_t {
     kUnknown,    // its stack could not be read
     kWaits,      // for other ranks, the store or its GPU
     kElsewhere,  // it runs or is stuck outside every known wait
@@ -29,7 +29,7 @@ enum class Activity : std::uint8_t {
 
 struct RankEvidence {
     int rank = 0;
-    Activity activity = Activity::kUnknown;
+    RankActivity activity = RankActivity::kUnknown;
     std::string place{};     // equal for ranks that stand in the same place; empty for one that has exited
     bool is_behind = false;  // by NCCL's count of collectives, or by the steps that it has reported
 };

@@ -92,11 +92,11 @@ Awaited awaited_in_round(const std::vector<wire::Death>& deaths, const std::vect
     std::set<wire::Frame> waits;
     for (const wire::Death& death : deaths) {
         if (gave_up(death)) {
-            ranks.push_back({death.rank, Activity::kWaits});
+            ranks.push_back({death.rank, RankActivity::kWaits});
             ended.insert(death.rank);
             waits.insert(last_words(death).is_logged ? wire::Frame() : where_it_gave_up(death));
         } else if (left_early(death)) {
-            ranks.push_back({death.rank, Activity::kExited});
+            ranks.push_back({death.rank, RankActivity::kExited});
             ended.insert(death.rank);
         }
     }
@@ -104,9 +104,9 @@ Awaited awaited_in_round(const std::vector<wire::Death>& deaths, const std::vect
     const wire::Trace nccl = of_job == traces.end() ? wire::Trace() : *of_job;
     for (const wire::Trace& trace : traces) {
         const wire::Frames& frames = trace.stack.frames;
-        const Activity activity = waits_for_others(frames, waits) ? Activity::kWaits
-                                  : shows_program(frames)         ? Activity::kElsewhere
-                                                                  : Activity::kUnknown;
+        const RankActivity activity = waits_for_others(frames, waits) ? RankActivity::kWaits
+                                      : shows_program(frames)         ? RankActivity::kElsewhere
+                                                                      : RankActivity::kUnknown;
         const std::string place = digest(place_of(frames));
         for (const int rank : trace.ranks) {
             if (!ended.contains(rank)) {

@@ -185,18 +185,19 @@ RankList ranks_behind(const RankList& ranks) {
     return {};
 }
 
-Activity activity_of(const wire::RankStatus& rank) {
+RankActivity activity_of(const wire::RankStatus& rank) {
     if (rank.state == wire::RankState::kStopped) {
-        return Activity::kSuspended;
+        return RankActivity::kSuspended;
     }
     if (rank.state == wire::RankState::kFinished) {
-        return Activity::kExited;
+        return RankActivity::kExited;
     }
     if (!rank.profile || !rank.profile->has_stacks()) {
-        return Activity::kUnknown;
+        return RankActivity::kUnknown;
     }
     const bool is_still = rank.profile->still_for >= rank.profile->sampled_for * 3 / 4;
-    return mostly_waits(rank) || (is_still && spins_for_its_gpu(rank)) ? Activity::kWaits : Activity::kElsewhere;
+    return mostly_waits(rank) || (is_still && spins_for_its_gpu(rank)) ? RankActivity::kWaits
+                                                                       : RankActivity::kElsewhere;
 }
 
 Awaited awaited_in_job(const wire::JobStatus& status) {
@@ -204,10 +205,10 @@ Awaited awaited_in_job(const wire::JobStatus& status) {
     std::vector<RankEvidence> ranks;
     for (const wire::NodeStatus& node : status.nodes) {
         for (const wire::RankStatus& rank : node.ranks) {
-            const Activity activity = activity_of(rank);
+            const RankActivity activity = activity_of(rank);
             const bool has_place = rank.profile && !rank.profile->places.empty();
             ranks.push_back({rank.rank, activity, has_place ? rank.profile->places.front().id : "",
-                             activity != Activity::kWaits && std::ranges::binary_search(behind, rank.rank)});
+                             activity != RankActivity::kWaits && std::ranges::binary_search(behind, rank.rank)});
         }
     }
     return awaited_ranks(ranks, false);
