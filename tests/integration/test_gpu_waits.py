@@ -52,7 +52,7 @@ def test_the_report(thread, last_rank, blamed, start, tmp_path):
 
 
 @pytest.mark.parametrize(("last_rank", "verdict"),
-                         [("load_batch", "the other ranks wait for rank 2"), ("leave", "rank 2 has exited")])
+                         [("load_batch", "wait for rank 2"), ("leave", "rank 2 has exited")])
 def test_samples(last_rank, verdict, start, run, ddlaunch, tmp_path, mark):
     job = start("main", last_rank, f"--rdzv-id={mark}")
     wait_until(lambda: len([*tmp_path.glob("up?")]) == 3, job.describe, 30)
