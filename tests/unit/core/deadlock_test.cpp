@@ -100,7 +100,7 @@ TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
         {"all wait", {saying(0, kTimedOut)}, {{{1, 2, 3}, wire::parse_stack(kReduces)}}, std::nullopt},
         {"two stand out alike",
          {saying(0, kTimedOut)},
-         {{{1}, wire::parse_stack(kLoads)}, {{2}, wire::parse_stack("(Python stack): save")}},
+         {{{1}, wire::parse_stack(kLoads)}, {{2}, wire::parse_stack("(Python stack): save (train.py:7)")}},
          std::nullopt},
         {"most are elsewhere", {saying(0, kTimedOut)}, {{{1, 2, 3}, wire::parse_stack(kLoads)}}, std::nullopt},
         {"nobody was looked at", {saying(0, kTimedOut)}, {}, std::nullopt},
