@@ -68,8 +68,12 @@ bool is_python_interpreter(pid_t pid) {
            os::read_process(pid).value_or(os::ProcessFacts()).command.starts_with("python");
 }
 
-bool is_in_main_module(pid_t pid) {
-    const std::optional<wire::Frames> frames = python_stack(pid);
+std::optional<bool> is_in_main_module(pid_t pid) {
+    std::optional<PythonProcess> python = PythonProcess::open(pid);
+    if (!python) {
+        return std::nullopt;
+    }
+    const std::optional<wire::Frames> frames = python->stack(kMostFrames);
     return frames && !frames->empty() &&
            (frames->size() >= kMostFrames || frames->back().function == "<module>" ||
             frames->back().function == "_run_module_as_main");

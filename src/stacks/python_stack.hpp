@@ -39,6 +39,7 @@ private:
 [[nodiscard]] bool is_python_interpreter(pid_t pid);
 
 // Whether that thread is still in the program that was started: not in exit handlers, nor in an interpreter that ends.
-[[nodiscard]] bool is_in_main_module(pid_t pid);
+// Unset: the process shows no Python.
+[[nodiscard]] std::optional<bool> is_in_main_module(pid_t pid);
 
 }  // namespace ddl::stacks

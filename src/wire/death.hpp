@@ -39,14 +39,15 @@ struct Death {
     std::string log_file;         // that has the whole of its stderr; empty: none has
     bool memory_ran_out = false;  // it exited after the kernel had killed some process on its node for want of memory
     bool told_to_end = false;     // by the launcher, after it had said its error; `status` is how it ended then
-    bool ran_on = false;          // it was still in its main program then: it may have caught that error
+    bool ran_on = false;          // it was in its main program then, or wrote on: it may have caught that error
     Duration head_start{};        // how long a preloader had run its imports before the round began
     Duration hang_limit{};        // that it has missed
-    std::vector<std::string> stdout_tail{};  // only if it has written nothing to stderr
+    std::vector<std::string> stdout_tail{};  // empty if stderr says it all
     Stack stack{};                           // of its crash; `source` is its heading, or tells how to get one
     bool undecided = false;                  // it comes first, but no evidence puts the fault on its node
     std::string hardware{};      // the fault on its node that explains it; with pid 0, it had not failed itself
     bool stdout_unseen = false;  // its stdout did not pass through ddlaunch
+    bool may_be_old = false;     // it may have caught the error in its output long before
 
     friend bool operator==(const Death&, const Death&) = default;
 };

@@ -35,13 +35,21 @@ def test_a_culprit_that_is_told_to_end_keeps_its_exit_code(run, ddlaunch, tmp_pa
     run(agent(ddlaunch, script)).expect(42, 30)
 
 
-def test_what_a_rank_had_caught_is_not_blamed(run, ddlaunch, tmp_path):
-    caught = 'printf "Traceback (most recent call last):\\n  f()\\nOSError: no cache\\nINFO: building it anew\\n" >&2'
-    script = worker(f"{caught}; : > closed; exec sleep 60")
+LOGS_ON = 'printf "Traceback (most recent call last):\\n  f()\\nOSError: no cache\\nINFO: closing files\\n" >&2'
+
+
+def test_what_a_rank_may_have_caught_counts_against_no_node(run, ddlaunch):
+    script = worker(f"{LOGS_ON}; sleep {1 + TIME_SCALE:g}; : > closed; exec sleep 60")
     process = run(agent(ddlaunch, script)).expect(1, 30)
     report = process.err.partition("first failure: ")[2]
-    assert "OSError" not in report and "counts against none" in report, process.describe()
+    assert "counts against none" in report, process.describe()
     assert "exit code 1: taken from rank 0" in report
+
+
+def test_a_culprit_that_is_stopped_in_a_long_and_noisy_clean_up_is_named(run, ddlaunch):
+    script = worker(f"{LOGS_ON}; seq -f 'closed file %090g' 12000 >&2; : > closed; exec sleep 60")
+    report = run(agent(ddlaunch, script)).expect(1, 30).err.partition("first failure: ")[2]
+    assert report.startswith("rank 1") and "OSError: no cache" in report, report
 
 
 def test_a_restart_is_explained(run, ddlaunch, tmp_path):

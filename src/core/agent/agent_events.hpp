@@ -68,6 +68,7 @@ struct WorkerEnded {
     wire::Stack stack{};                     // likewise
     Duration dying{};                        // since it began to exit or to dump core, if that was seen
     bool stdout_unseen = false;              // see wire::Death
+    bool may_be_old = false;                 // see wire::Death
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

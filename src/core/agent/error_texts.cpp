@@ -11,7 +11,8 @@ struct ErrorText {
     std::string_view library;  // empty: the system's text, which counts only in an error of a communication library
     std::string_view versions;
     Words kind;
-    std::string_view text;  // in lower case, with 0 for any digit; it may be anywhere in the error
+    std::string_view text;   // in lower case, with 0 for any digit; it may be anywhere in the error
+    bool is_common = false;  // clients of databases and storage say it too, in exceptions of their own types
 };
 
 constexpr Words kLost = Words::kPeerLost;
@@ -19,7 +20,7 @@ constexpr Words kTimeout = Words::kTimedOut;
 
 // The first row that fits counts, so timeouts come first: their texts often go on to a closed connection.
 constexpr auto kErrorTexts = std::to_array<ErrorText>({
-    {"Gloo", "all", kTimeout, "timed out waiting 0"},
+    {"Gloo", "all", kTimeout, "timed out waiting 0", true},
     {"Gloo", "all", kTimeout, "application timeout caused"},
     {"Gloo", "all", kTimeout, "read timeout ["},
     {"Gloo", "all", kTimeout, "write timeout ["},
@@ -54,7 +55,8 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"", "", kTimeout, "wait timeout"},
     {"", "", kTimeout, "waiting for clients"},
     {"CUDA", "13", Words::kPeerMemory, "invalid access of peer gpu memory"},  // cudaErrorContained
-    {"Gloo", "all", kLost, "connection closed by peer"},
+    {"Gloo", "all", kLost, "connection closed by peer ["},
+    {"Gloo", "all", kLost, "connection closed by peer", true},
     {"Gloo", "all", kLost, "read error ["},
     {"Gloo", "all", kLost, "writev ["},
     {"Gloo", "all", kLost, "socket closed ["},
@@ -75,7 +77,7 @@ constexpr auto kErrorTexts = std::to_array<ErrorText>({
     {"Horovod", "all", kLost, "horovod has been shut down"},
     {"JAX", "all", kLost, "distributed service detected fatal errors"},
     {"ddlaunch", "all", kLost, "the connection was lost before"},
-    {"ddlaunch", "all", kLost, "the server closed the connection"},
+    {"ddlaunch", "all", kLost, "the server closed the connection", true},
     {"ddlaunch", "all", kLost, "the round is broken"},
     {"", "", kLost, "closed by peer"},
     {"", "", kLost, "remote peer closed"},
@@ -111,8 +113,11 @@ Words kind_of_error(std::string_view error, std::string_view place) {
         std::ranges::any_of(kLibraryNames, is_in(text)) || std::ranges::any_of(kLibraryPaths, is_in(place));
     std::ranges::replace_if(
         text, [](char c) { return c >= '0' && c <= '9'; }, '0');
+    const std::string_view type = error.substr(0, error.find_first_of(": "));
+    const bool has_other_type = type.ends_with("Error") && type != "RuntimeError" && type != "Error";
     const auto* const row = std::ranges::find_if(kErrorTexts, [&](const ErrorText& one) {
-        return (is_of_library || !one.library.empty()) && is_in(text)(one.text);
+        const bool needs_library = one.library.empty() || (one.is_common && has_other_type);
+        return (is_of_library || !needs_library) && is_in(text)(one.text);
     });
     return row == kErrorTexts.end() ? Words::kOwnError : row->kind;
 }

@@ -6,18 +6,20 @@
 #include <cstddef>
 #include <iterator>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "base/text.hpp"
 #include "core/agent/error_texts.hpp"
+#include "wire/agent_message.hpp"
 
 namespace ddl::core {
 namespace {
 
 using namespace std::string_view_literals;
 
-constexpr std::string_view kTraceback = "Traceback (most recent call last)";
-constexpr std::size_t kMostMessageLines = 8;  // NCCL's errors take five
+constexpr std::string_view kIgnored = "Exception ignored ";  // by Python, in a destructor or an exit handler
+constexpr std::size_t kMostMessageLines = 8;                 // NCCL's errors take five
 
 // What C++ programs, shells and other run times say last.
 constexpr std::array kFatalWords = {
@@ -26,7 +28,7 @@ constexpr std::array kFatalWords = {
     "*** Check failure"sv, "*** An error occurred "sv, "): Fatal error in "sv,
 };
 
-// Whoever writes such lines after an error has caught it.
+// A program that writes such lines after an error has either caught it, or logs its clean-up.
 constexpr std::array kOfRunningPrograms = {
     "%|"sv, "it/s"sv, "s/it"sv, "INFO"sv, "DEBUG"sv,
 };
@@ -47,6 +49,11 @@ std::string plain(std::string_view line) {
             text += line[i];
         }
     }
+    // tqdm does not end its line, so the next text follows its bar: "410/1000 [14:58<21:32, 2.19s/it]Traceback".
+    const std::size_t bar_end = text.find(']', std::min(text.find("it/s"), text.find("s/it")));
+    if (bar_end != std::string::npos && !trim(std::string_view(text).substr(bar_end + 1)).empty()) {
+        text.erase(0, bar_end + 1);
+    }
     if (const std::size_t end = text.find("]: "); text.starts_with("[rank") && end != std::string::npos) {
         text.erase(0, end + 3);
     }
@@ -63,10 +70,6 @@ char log_level(std::string_view line) {
                         (line[2] == ' ' || (line[2] >= '0' && line[2] <= '9')) &&
                         line.find("pp:") != std::string_view::npos;
     return is_log ? line[1] : '\0';
-}
-
-bool is_library_log(std::string_view line) {
-    return log_level(line) != '\0';
 }
 
 // Also within a box, as the library "rich" draws it.
@@ -93,125 +96,154 @@ bool is_exception(std::string_view line) {
     return is_name && (name.ends_with("Error") || name.ends_with("Exception"));
 }
 
-// Of the lines that say it, `line` says it best.
-struct Error {
-    std::size_t line = 0;
-    std::size_t begin = 0;
-    std::size_t end = 0;
-    std::optional<Words> kind{};  // unset: its text tells
+enum class Form : std::uint8_t {
+    kLine,    // the program has printed it without a traceback
+    kFatal,   // a run time has ended the program
+    kRaised,  // with a traceback
+    kLogged   // a library has only logged a failed collective
 };
 
-// The line after the frames of a traceback whose header, or the rest of whose frames, is at `from`.
-std::size_t after_frames(const std::vector<std::string>& lines, std::size_t from) {
-    while (from < lines.size() && is_indented(lines[from])) {
-        ++from;
-    }
-    return from;
-}
+// Of the lines from `begin` to `end`, `line` says it best.
+struct Error {
+    Form form = Form::kLine;
+    Words kind = Words::kOwnError;
+    std::size_t begin = 0;
+    std::size_t line = 0;
+    std::size_t end = 0;
+};
 
-std::size_t end_of_message(const std::vector<std::string>& lines, std::size_t first) {
-    std::size_t end = first + 1;
-    while (end < lines.size() && end - first < kMostMessageLines && !begins_traceback(lines[end]) &&
-           !links_exceptions(lines[end]) && !is_library_log(lines[end])) {
-        ++end;
-    }
-    return end;
-}
+using Lines = std::vector<std::string>;
 
-// Of the last traceback, and those that led to it, the first.
-std::optional<Error> last_traceback(const std::vector<std::string>& lines) {
-    std::optional<Error> found;
-    bool linked = false;
-    std::size_t i = 0;
-    // Only the last lines are there: they may begin within a traceback.
-    if (!lines.empty() && lines[0].starts_with("  ") && after_frames(lines, 0) < lines.size() &&
-        is_exception(lines[after_frames(lines, 0)])) {
-        i = after_frames(lines, 0);
-        found = Error{i, i, end_of_message(lines, i)};
-    }
-    for (; i < lines.size(); ++i) {
-        if (links_exceptions(lines[i])) {
-            linked = true;
-        } else if (begins_traceback(lines[i])) {
-            const std::size_t first = after_frames(lines, i + 1);
-            if (first < lines.size() && !(linked && found)) {
-                found = Error{first, first, end_of_message(lines, first)};
-            }
-            linked = false;
-        }
-    }
-    return found;
-}
-
-// Without a traceback: the last word of a C++ program, whose libraries have explained themselves before, or an
-// exception that the program has printed as its last line.
-std::optional<Error> last_complaint(const std::vector<std::string>& lines) {
-    for (std::size_t i = 0; i < lines.size(); ++i) {
-        if (has_one_of(lines[i], kFatalWords)) {
-            const bool explains = i + 1 < lines.size() && trim(lines[i + 1]).starts_with("what():");
-            return Error{explains ? i + 1 : i, 0, lines.size()};
-        }
-    }
-    const auto last = std::find_if_not(lines.rbegin(), lines.rend(), is_library_log);
-    if (last != lines.rend() && (is_exception(*last) || kind_of_error(*last) != Words::kOwnError)) {
-        const auto at = static_cast<std::size_t>(lines.rend() - last) - 1;
-        return Error{at, at, at + 1};
-    }
-    return std::nullopt;
-}
-
-Words kind_of(const std::vector<std::string>& lines, const Error& error) {
+std::string text_of(const Lines& lines, std::size_t begin, std::size_t end) {
     std::string text;
-    for (std::size_t i = error.begin; i < error.end; ++i) {
+    for (std::size_t i = begin; i < end; ++i) {
         text += lines[i] + "\n";
     }
-    std::size_t place = error.line;
+    return text;
+}
+
+// Only PyTorch's errors go on over several lines. After others, "closing NCCL" must not make them NCCL's.
+Error raised_at(const Lines& lines, std::size_t header, std::size_t line) {
+    const bool goes_on = has_one_of(lines[line], std::array{"NCCL"sv, "torch.distributed."sv});
+    std::size_t end = line + 1;
+    while (goes_on && end < lines.size() && end - line < kMostMessageLines && !begins_traceback(lines[end]) &&
+           !links_exceptions(lines[end]) && log_level(lines[end]) == '\0') {
+        ++end;
+    }
+    std::size_t place = line;
     while (place > 0 && is_indented(lines[place - 1]) && !trim(lines[place]).starts_with("File \"")) {
         --place;
     }
-    return error.kind.value_or(kind_of_error(text, lines[place]));
+    return {Form::kRaised, kind_of_error(text_of(lines, line, end), lines[place]), header, line, end};
 }
 
-bool went_on(const std::vector<std::string>& lines, const Error& error) {
-    return std::any_of(lines.begin() + static_cast<std::ptrdiff_t>(error.line) + 1, lines.end(),
-                       [](const std::string& line) { return has_one_of(line, kOfRunningPrograms); });
+std::optional<Error> complaint_at(const Lines& lines, std::size_t i) {
+    const std::string_view line = lines[i];
+    const char level = log_level(line);
+    if (level == '\0' && has_one_of(line, kFatalWords)) {
+        const bool explains = i + 1 < lines.size() && trim(lines[i + 1]).starts_with("what():");
+        const std::size_t end = std::min(i + 2 * kMostMessageLines, lines.size());  // MPICH names the reason last
+        return Error{Form::kFatal, kind_of_error(text_of(lines, i, end)), i, explains ? i + 1 : i, end};
+    }
+    if (line.starts_with("DeepEP ") && line.find(" timeout") != std::string_view::npos) {
+        return Error{Form::kLogged, Words::kTimedOut, i, i, i + 1};
+    }
+    // Frames quote source code, and libraries also log the connections that they close or try again.
+    const bool is_of_nccl = (level == 'E' || level == 'F') && line.find("NCCL") < line.find("pp:");
+    if ((level != '\0' && !is_of_nccl) || (is_indented(line) && i + 1 < lines.size()) ||
+        has_one_of(line, std::array{"NCCL INFO"sv, "etrying"sv})) {
+        return std::nullopt;
+    }
+    const Error error{is_of_nccl ? Form::kLogged : Form::kLine, kind_of_error(line), i, i, i + 1};
+    return error.kind != Words::kOwnError || is_exception(line) ? std::optional(error) : std::nullopt;
 }
 
-// A failed collective that is only logged: by a thread of PyTorch's NCCL backend, or by a kernel of DeepEP.
-std::optional<Error> first_logged_failure(const std::vector<std::string>& lines) {
+// Of exceptions that led to each other only the first is listed. The lines may begin within a traceback.
+std::vector<Error> errors_in(const Lines& lines) {
+    std::vector<Error> errors;
+    std::optional<std::size_t> header;
+    bool is_linked = false;
     for (std::size_t i = 0; i < lines.size(); ++i) {
-        const std::string_view line = lines[i];
-        const char level = log_level(line);
-        const bool is_of_nccl = (level == 'E' || level == 'F') && line.find("NCCL") < line.find("pp:");
-        const bool is_of_deepep = line.starts_with("DeepEP ") && line.find(" timeout") != std::string_view::npos;
-        const Error error{i, i, i + 1,
-                          is_of_deepep ? Words::kTimedOut
-                          : is_of_nccl ? kind_of_error(line)
-                                       : Words::kOwnError};
-        const bool is_fatal = level == 'F' || line.find("Aborting process on rank") != std::string_view::npos;
-        if (error.kind != Words::kOwnError && (is_fatal || !went_on(lines, error))) {
-            return error;
+        const bool ends_frames = header ? !is_indented(lines[i]) && log_level(lines[i]) == '\0'
+                                        : i > 0 && (is_linked || is_indented(lines[i - 1])) && is_exception(lines[i]);
+        if (links_exceptions(lines[i])) {
+            is_linked = !errors.empty();
+        } else if (begins_traceback(lines[i])) {
+            header = i;
+        } else if (ends_frames) {
+            const Error error = raised_at(lines, std::exchange(header, std::nullopt).value_or(i - 1), i);
+            const bool is_ignored = error.begin > 0 && lines[error.begin - 1].find(kIgnored) != std::string::npos;
+            if (!std::exchange(is_linked, false) && !is_ignored) {
+                errors.push_back(error);
+            }
+            i = error.end - 1;
+        } else if (const std::optional<Error> error = complaint_at(lines, i)) {
+            errors.push_back(*error);
         }
     }
-    return std::nullopt;
+    return errors;
 }
 
-// After a failed collective a program goes on with wrong numbers, so any later error is a result of it. And a rank that
-// waited until its timeout has caught what it raised before, unless PyTorch has put the rank before that traceback: it
-// does so only for one that ends the program. `printed`: the lines as they came.
-std::optional<Error> error_in(const std::vector<std::string>& lines, const std::vector<std::string>& printed) {
-    const std::optional<Error> traceback = last_traceback(lines);
-    const std::optional<Error> error = traceback ? traceback : last_complaint(lines);
-    const std::optional<Error> logged = first_logged_failure(lines);
-    if (!error || went_on(lines, *error)) {
-        return logged;
+bool shows_progress(const Lines& lines, const Error& error, std::size_t end) {
+    return has_one_of(text_of(lines, error.line + 1, end), kOfRunningPrograms);
+}
+
+struct Findings {
+    std::optional<Error> own;
+    std::optional<Error> of_peers;  // says that another rank is gone or never came
+
+    // With both, the program had caught its own error, or that is a result of the other. Or else it is the culprit.
+    [[nodiscard]] const std::optional<Error>& error() const {
+        return of_peers ? of_peers : own;
     }
-    const Words kind = kind_of(lines, *error);
-    if (!logged || (traceback && (kind == logged->kind || kind == Words::kTimedOut))) {
-        return error;
+};
+
+// PyTorch puts the rank only before a traceback that ends the program. `printed`: the lines as they came.
+bool was_uncaught(const Lines& printed, const Error& error) {
+    return error.form != Form::kLogged && printed[error.line].starts_with("[rank");
+}
+
+// Whether `later` only tells of what the process has met on its way out, after its own error.
+bool is_aftermath(const Lines& lines, const Lines& printed, const Error& own, const Error& later) {
+    if (was_uncaught(printed, own)) {
+        return !was_uncaught(printed, later);
     }
-    const bool was_uncaught = traceback && printed[error->line].starts_with("[rank");
-    return (logged->kind == Words::kTimedOut && !was_uncaught) || logged->line < error->line ? logged : error;
+    const bool is_of_library = later.form == Form::kLogged || lines[later.line].find("NCCL WARN") != std::string::npos;
+    const bool ends_it =
+        later.kind == Words::kTimedOut || lines[later.line].find("Aborting process") != std::string::npos;
+    return is_of_library && !ends_it && !shows_progress(lines, own, later.line);
+}
+
+// After a timeout that is only logged, a program goes on with wrong numbers. So any error is a result of it.
+bool is_result(const Lines& lines, const Error& cause, const std::string& error) {
+    return (cause.form == Form::kLogged && cause.kind == Words::kTimedOut) ||
+           text_of(lines, cause.line + 1, lines.size()).find(error) != std::string::npos;
+}
+
+// Of two errors of its own the later one counts, unless that is a mere line on the program's way out.
+bool replaces(const Lines& lines, const Lines& printed, const Error& own, const Error& later) {
+    if (was_uncaught(printed, own)) {
+        return was_uncaught(printed, later);
+    }
+    const bool is_thrown = later.form == Form::kRaised || trim(lines[later.line]).starts_with("what():");
+    return is_thrown || own.form == Form::kLine || shows_progress(lines, own, later.line);
+}
+
+Findings findings_in(const Lines& lines, const Lines& printed) {
+    Findings found;
+    for (const Error& error : errors_in(lines)) {
+        if (error.kind == Words::kOwnError) {
+            found.own = !found.own || replaces(lines, printed, *found.own, error) ? error : found.own;
+        } else if (found.of_peers) {  // a timeout closes connections, so it explains their loss
+            const bool is_same = error.kind == found.of_peers->kind;
+            const bool says_more = is_same ? error.form == Form::kRaised || found.of_peers->form == Form::kLine
+                                           : error.kind == Words::kTimedOut;
+            found.of_peers = says_more ? error : found.of_peers;
+        } else if (!found.own || !is_aftermath(lines, printed, *found.own, error)) {
+            found.of_peers = error;
+        }
+    }
+    return found;
 }
 
 std::vector<std::string> plain(const std::vector<std::string>& lines) {
@@ -230,28 +262,64 @@ LastWords last_words(std::string_view message, const std::vector<std::string>& l
         }
     }
     const std::vector<std::string> of_stderr = plain(lines);
-    const std::optional<Error> error = error_in(of_stderr, lines);
-    if (of_file.empty() || (error && error->kind && (error->kind == Words::kTimedOut || last_traceback(of_stderr)))) {
-        return error ? LastWords{kind_of(of_stderr, *error), std::string(trim(of_stderr[error->line])),
-                                 error->kind.has_value()}
+    const Findings found = findings_in(of_stderr, lines);
+    const std::optional<Error>& error = found.error();
+    // An error file holds only the last exception, which may be a result of a failed collective.
+    const bool explains_file = found.of_peers && found.of_peers->form >= Form::kRaised && !of_file.empty() &&
+                               is_result(of_stderr, *found.of_peers, of_file.back());
+    if (of_file.empty() || explains_file) {
+        return error ? LastWords{error->kind, std::string(trim(of_stderr[error->line])), error->form == Form::kLogged,
+                                 found.own && found.of_peers && found.own->line < found.of_peers->line}
                      : LastWords{Words::kNoError, lines.empty() ? "" : of_stderr.back()};
     }
-    if (const std::optional<Error> raised = last_traceback(of_file)) {
-        return {kind_of(of_file, *raised), of_file[raised->line]};
+    const std::optional<Error> raised = findings_in(of_file, of_file).error();
+    return raised && raised->form == Form::kRaised ? LastWords{raised->kind, of_file[raised->line]}
+                                                   : LastWords{kind_of_error(message), of_file.front()};
+}
+
+std::size_t find_last_traceback(std::string_view text, std::size_t from) {
+    std::size_t last = text.npos;
+    for (std::size_t at = text.find(kTraceback, from); at != text.npos; at = text.find(kTraceback, at + 1)) {
+        std::string_view before = text.substr(0, at).substr(at - std::min(at, wire::kMaxLineBytes));
+        before = before.substr(0, before.rfind('\n'));
+        last = before.find(kIgnored, before.rfind('\n') + 1) == text.npos ? at : last;
     }
-    return {kind_of_error(message), of_file.front()};
+    return last;
+}
+
+ErrorContext context_of_error(const std::vector<std::string>& lines) {
+    const Lines texts = plain(lines);
+    const std::optional<Error> error = findings_in(texts, lines).error();
+    if (!error) {
+        return {};
+    }
+    const bool is_final = was_uncaught(lines, *error);
+    const bool is_far_up = lines.size() - error->line > wire::kMaxStderrTailLines;
+    return {error->form == Form::kRaised, is_final,
+            !is_final && (is_far_up || shows_progress(texts, *error, texts.size()))};
 }
 
 std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, std::size_t limit) {
-    const std::vector<std::string> plain_lines = plain(lines);
-    const std::optional<Error> error = error_in(plain_lines, lines);
-    if (!error || (!error->kind && !last_traceback(plain_lines))) {
-        return {};
+    const Lines texts = plain(lines);
+    const Findings found = findings_in(texts, lines);
+    std::set<std::size_t> kept;
+    const auto keep = [&kept, limit](std::size_t begin, std::size_t end) {
+        while (end > begin && kept.size() < limit) {
+            kept.insert(--end);
+        }
+    };
+    const std::size_t frames = limit / (found.own && found.of_peers ? 8 : 3);
+    for (const std::optional<Error>& error : {found.of_peers, found.own}) {
+        if (error) {  // the line after it may link it to the next exception
+            keep(error->begin, error->begin + 1);
+            keep(error->line, error->line + 1);
+            keep(error->line - std::min(frames, error->line - error->begin), std::min(error->end + 1, lines.size()));
+        }
     }
-    const std::size_t after = std::min(limit / 4, lines.size() - error->line);
-    const std::size_t end = error->line + after;
-    const auto begin = static_cast<std::ptrdiff_t>(end - std::min(end, limit));
-    return {lines.begin() + begin, lines.begin() + static_cast<std::ptrdiff_t>(end)};
+    keep(0, kept.empty() ? 0 : lines.size());
+    Lines result;
+    std::ranges::transform(kept, std::back_inserter(result), [&lines](std::size_t i) { return lines[i]; });
+    return result;
 }
 
 std::vector<std::string> without_frames(std::vector<std::string> lines) {
@@ -265,15 +333,17 @@ std::vector<std::string> without_frames(std::vector<std::string> lines) {
     return lines;
 }
 
+// The agent sends an error from stdout only where it says more than stderr.
 LastWords last_words(const wire::Death& death) {
-    return last_words(death.message, death.stderr_tail.empty() ? death.stdout_tail : death.stderr_tail);
+    const bool is_on_stdout = death.stderr_tail.empty() || last_words("", death.stdout_tail).kind != Words::kNoError;
+    return last_words(death.message, is_on_stdout ? death.stdout_tail : death.stderr_tail);
 }
 
 // Gloo: "Timed out waiting 1800000ms for"; PyTorch: "ran for 600060 milliseconds", "timed out after 5813 ms".
 Duration time_spent_waiting(const wire::Death& death) {
     std::uint32_t milliseconds = 0;
     if (last_words(death).kind == Words::kTimedOut) {
-        const std::string text = death.message + "\n" + join(death.stderr_tail, "\n");
+        const std::string text = death.message + "\n" + join(death.stderr_tail, "\n") + join(death.stdout_tail, "\n");
         for (const std::string_view lead : {"Timed out waiting "sv, ") ran for "sv, "Operation timed out after "sv}) {
             if (const std::size_t at = text.rfind(lead); at != std::string::npos) {
                 std::from_chars(text.data() + at + lead.size(), text.data() + text.size(), milliseconds);

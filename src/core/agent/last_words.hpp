@@ -25,22 +25,35 @@ enum class Words : std::uint8_t {
 
 struct LastWords {
     Words kind = Words::kNoError;
-    std::string error;       // the line that says it; without an error the last line
-    bool is_logged = false;  // by a library, and not raised: a traceback after it shows only a result
+    std::string error;               // the line that says it; without an error the last line
+    bool is_logged = false;          // by a library, and not raised: a traceback after it shows only a result
+    bool follows_own_error = false;  // which it had caught, or else it lost its peers while it cleaned up after it
 
     friend bool operator==(const LastWords&, const LastWords&) = default;
 };
 
 // `message`: of the error file; it counts for more than `lines`, the last ones on stderr. Of exceptions that led to
-// each other the first one counts. An error that the program went on after is none.
+// each other the first one counts. No later text cancels an error.
 [[nodiscard]] LastWords last_words(std::string_view message, const std::vector<std::string>& lines);
 [[nodiscard]] LastWords last_words(const wire::Death& death);
 
 // How long it had made no progress when it failed: the limit that it missed, or the timeout that its error names.
 [[nodiscard]] Duration time_spent_waiting(const wire::Death& death);
 
-// At most `limit` of many lines on stderr: those up to an error that is among them and a few after it; none: there is
-// no error.
+inline constexpr std::string_view kTraceback = "Traceback (most recent call last)";
+
+// Where the last traceback from `from` on begins, or npos. Those that Python has ignored do not count.
+[[nodiscard]] std::size_t find_last_traceback(std::string_view text, std::size_t from = 0);
+
+// How the error among some lines was printed.
+struct ErrorContext {
+    bool has_traceback = false;
+    bool is_final = false;     // PyTorch has marked it as uncaught
+    bool is_followed = false;  // by much output, or by that of a running program
+};
+[[nodiscard]] ErrorContext context_of_error(const std::vector<std::string>& lines);
+
+// At most `limit` of many lines: those of the error among them, and then the last ones. Empty: there is no error.
 [[nodiscard]] std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, std::size_t limit);
 
 // Of the C++ frames that PyTorch puts after an error, often more than a report has lines, the first ones stay.

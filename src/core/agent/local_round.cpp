@@ -15,7 +15,7 @@ void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port, cons
     for (auto& [death, at] : deaths_) {
         death.age = context.now - at;
     }
-    std::vector<wire::Death> told = deaths_to_tell(context.settings.terms, in_causal_order(deaths_));
+    std::vector<wire::Death> told = deaths_to_tell(context.settings.terms, first_cause(deaths_));
     context.send(wire::Ready{generation_, store_port, std::move(told), promised_, traces_,
                              workers_.most_rounds_of_released(), hardware});
 }
@@ -103,6 +103,7 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
                         : std::clamp(event.error_age.value_or(Duration{}), event.dying, event.dying + kSlowestExit);
         death.told_to_end = had_failed;
         death.ran_on = had_failed && event.ran_on;
+        death.may_be_old = event.may_be_old;
         death.head_start = event.head_start;
         note_death(context, std::move(death));
     } else if (state == WorkerGroup::State::kSucceeded) {
@@ -111,19 +112,18 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
 }
 
 void LocalRound::note_success(AgentContext& context, const WorkerEnded& event) {
-    const bool first = workers_.succeeded() == 1;
-    if (first || !event.message.empty()) {  // the others may have needed it
-        wire::Death exit = death_of(context, event.local_rank, wire::DeathKind::kExited, 0);
-        exit.message = event.message;
-        exit.stderr_tail = event.stderr_tail;
-        exit.error_file = event.error_file;
-        deaths_.push_back({std::move(exit), context.now - event.error_age.value_or(Duration::zero())});
-    }
+    wire::Death exit = death_of(context, event.local_rank, wire::DeathKind::kExited, 0);  // others may have needed it
+    exit.message = event.message;
+    exit.stderr_tail = event.stderr_tail;
+    exit.stdout_tail = event.stdout_tail;
+    exit.error_file = event.error_file;
+    exit.may_be_old = event.may_be_old || event.ran_on;
+    deaths_.push_back({std::move(exit), context.now - event.error_age.value_or(Duration::zero())});
     last_success_ = context.now;
     if (workers_.all_succeeded()) {
         send_if_running(context, wire::Finished{generation_});
         stop();
-    } else if (first) {
+    } else if (workers_.succeeded() == 1) {
         send_if_running(context, wire::FirstExit{generation_});
     }
 }

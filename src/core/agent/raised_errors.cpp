@@ -33,6 +33,7 @@ void RaisedErrors::on_round_stopped() {
 void RaisedErrors::on_worker_ended(WorkerEnded& ended, Instant now) {
     const bool succeeded = !ended.stopped && !ended.signalled && ended.status == 0;
     const Words said = last_words(ended.message, ended.stderr_tail).kind;
+    const bool lacks_text = said == Words::kNoError || ended.may_be_old;
     cause_known_ = cause_known_ || (!succeeded && said != Words::kPeerLost);
     for (const Entry& entry : entries_) {
         // The peer that it has lost may be no rank at all, so the report is to have its words.
@@ -40,8 +41,8 @@ void RaisedErrors::on_worker_ended(WorkerEnded& ended, Instant now) {
         if (entry.local_rank == ended.local_rank && (entry.passed_on || unexplained) && !succeeded &&
             now - entry.at <= kSlowestExit) {
             ended.error_age = std::max(now - entry.at, ended.error_age.value_or(Duration::zero()));
-            ended.ran_on = false;
-            if (said == Words::kNoError) {
+            ended.ran_on = ended.may_be_old = false;
+            if (lacks_text) {
                 ended.message = entry.text;
             }
         }

@@ -521,8 +521,7 @@ void Coordinator::on_unfit(PeerId id, const wire::Leaving& leaving) {
     if (id == PeerId::kLocal && !is_replaced && !(history_.has_begun() && mandate_->successor(job_))) {
         wire::JobOver over =
             launcher_verdict(kExitTooFewNodes, describe(loss) + "; no other node can take over as coordinator");
-        over.deaths = settlement_.deaths(job_.now);
-        blame_hardware(job_, history_.places(), over.deaths);
+        over.deaths = settlement_.deaths(job_.now, evidence_of_nodes(job_, history_.places()));
         end_job(std::move(over));
         return;
     }

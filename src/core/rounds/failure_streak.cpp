@@ -7,7 +7,6 @@
 
 #include "base/text.hpp"
 #include "core/agent/last_words.hpp"
-#include "core/rounds/first_cause.hpp"
 
 namespace ddl::core {
 namespace {
@@ -34,16 +33,6 @@ std::string lasting_part(std::string_view text) {
         }
     }
     return rest;
-}
-
-// An error that a rank on another node has, too, is not this node's.
-bool is_shared_with_another_node(const std::vector<wire::Death>& deaths) {
-    constexpr std::ptrdiff_t kCompared = 64;
-    const wire::Death& first = deaths.front();
-    return std::any_of(deaths.begin(), deaths.begin() + std::min(std::ssize(deaths), kCompared),
-                       [&first](const wire::Death& other) {
-                           return other.rank >= 0 && other.node != first.node && is_same_failure(first, other);
-                       });
 }
 
 // Without steps, other numbers in the error are the only sign: "loss is nan at step 70".
@@ -110,8 +99,7 @@ wire::FailureStreak next_streak(const wire::FailureStreak& before, const std::ve
                follows_the_rank(before, streak)) {
         streak.followed_from = before.node;
     }
-    const bool is_victim = only_survived(first);
-    if (!streak.node.empty() && streak.followed_from.empty() && !is_victim && !is_shared_with_another_node(deaths)) {
+    if (!streak.node.empty() && streak.followed_from.empty()) {
         streak.on_this_node = streak.node == before.node ? before.on_this_node + 1 : 1;
     }
     return streak;

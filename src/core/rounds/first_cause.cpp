@@ -5,9 +5,13 @@
 #include <csignal>
 #include <optional>
 #include <set>
+#include <tuple>
 #include <utility>
 
 #include "core/agent/last_words.hpp"
+#include "core/stacks/deadlock.hpp"
+#include "core/stacks/threads.hpp"
+#include "core/stacks/waits.hpp"
 
 namespace ddl::core {
 namespace {
@@ -57,66 +61,40 @@ bool is_sudden(const wire::Death& death) {
             std::find(kSudden.begin(), kSudden.end(), death.status) != kSudden.end());
 }
 
-// Whoever was killed has its signal to show for it, whatever it had said before. But PyTorch may crash while it tears
-// down a collective that it has logged as failed.
-Words answer_to_others(const wire::Death& death) {
-    const bool is_signalled = death.kind == wire::DeathKind::kSignalled;
-    if (death.kind != wire::DeathKind::kExited && !is_signalled) {
-        return Words::kOwnError;
-    }
-    const LastWords words = last_words(death);
-    const bool may_answer = !is_signalled || death.told_to_end || death.status == SIGABRT ||
-                            (death.status != SIGKILL && (words.is_logged || words.kind == Words::kTimedOut));
-    return may_answer ? words.kind : Words::kOwnError;
+// No other rank's failure can have led to these.
+bool is_from_outside(const wire::Death& death) {
+    return death.kind == wire::DeathKind::kNodeLost || death.kind == wire::DeathKind::kOutOfMemory ||
+           was_stopped(death) || (is_sudden(death) && death.status == SIGKILL);
 }
 
-// An error file is only written for an error that ends the process.
-bool may_have_gone_on(const wire::Death& death) {
-    return death.told_to_end && death.message.empty();
+// Whoever was killed has its signal to show for it, whatever it had said before. But a library may crash while it tears
+// down a collective that has failed.
+LastWords words_of(const wire::Death& death) {
+    const bool has_ended = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
+    return has_ended && !is_from_outside(death) ? last_words(death) : LastWords{};
 }
 
-enum class Place : std::uint8_t { kCause, kPeerMemory, kOldTraceback, kLeftEarly, kSurvivor };
-
-struct Placed {
-    DatedDeath dated;
-    Place place = Place::kCause;
+struct Suspect {
+    wire::Death death;
+    Instant at{};
+    Evidence evidence = Evidence::kFailure;
+    bool has_own_error = false;
+    bool timed_out = false;
 };
 
-std::vector<Placed> placed(std::vector<DatedDeath> deaths) {
-    std::vector<Placed> result;
-    std::optional<Instant> certain;  // the first death that nobody else explains
-    for (DatedDeath& dated : deaths) {
-        const bool said_nothing = dated.death.message.empty();  // else it had failed, whatever its code
-        const Place place = left_early(dated.death) && said_nothing               ? Place::kLeftEarly
-                            : only_survived(dated.death)                          ? Place::kSurvivor
-                            : answer_to_others(dated.death) == Words::kPeerMemory ? Place::kPeerMemory
-                                                                                  : Place::kCause;
-        if (place == Place::kCause && !hangs(dated.death) && !may_have_gone_on(dated.death)) {
-            certain = std::min(certain.value_or(dated.at), dated.at);
-        }
-        result.push_back({std::move(dated), place});
+using Suspects = std::vector<Suspect>;
+
+Evidence evidence_of(const LastWords& words) {
+    if (words.kind == Words::kPeerLost || words.kind == Words::kTimedOut) {
+        return words.follows_own_error ? Evidence::kBothErrors : Evidence::kSurvivor;
     }
-    for (Placed& one : result) {
-        const Duration slowest = one.dated.death.ran_on ? kSlowestTidying : kSlowestExit;
-        if (one.place == Place::kCause && may_have_gone_on(one.dated.death) && certain &&
-            one.dated.at < *certain - slowest) {
-            one.place = Place::kOldTraceback;
-        }
-    }
-    return result;
+    return words.kind == Words::kPeerMemory ? Evidence::kPeerMemory : Evidence::kFailure;
 }
 
-void keep_one_that_left(std::vector<wire::Death>& order) {
-    if (!order.empty()) {
-        order.erase(std::remove_if(order.begin() + 1, order.end(), left_early), order.end());
-    }
-}
-
-}  // namespace
-
-std::vector<wire::Death> in_causal_order(std::vector<DatedDeath> deaths) {
+Suspects suspects_of(std::vector<DatedDeath> deaths) {
     const TimesByNode reported = deaths_of_workers(deaths);
     const Instant stopped_at = last_stop(deaths);
+    Suspects suspects;
     for (DatedDeath& dated : deaths) {
         if (dated.death.kind == wire::DeathKind::kNodeLost) {
             dated.at = loss_began(dated, reported);
@@ -125,29 +103,221 @@ std::vector<wire::Death> in_causal_order(std::vector<DatedDeath> deaths) {
         } else if (hangs(dated.death) && !was_stopped(dated.death)) {
             dated.at = std::max(dated.at, stopped_at);
         }
+        const LastWords words = words_of(dated.death);
+        const bool has_own_error = words.kind == Words::kOwnError && !dated.death.may_be_old &&
+                                   !words.error.ends_with("Fatal Python error: Aborted");
+        suspects.push_back(
+            {std::move(dated.death), dated.at, evidence_of(words), has_own_error, words.kind == Words::kTimedOut});
     }
-    std::vector<Placed> order = placed(std::move(deaths));
-    std::stable_sort(order.begin(), order.end(), [](const Placed& a, const Placed& b) {
-        return std::pair(a.place, a.dated.at) < std::pair(b.place, b.dated.at);
-    });
-    std::vector<wire::Death> result;
-    for (Placed& one : order) {
-        result.push_back(std::move(one.dated.death));
-        if (one.place == Place::kSurvivor) {  // the cause came before, though its last word may be later
-            result.front().age = std::max(result.front().age, result.back().age);
+    return suspects;
+}
+
+// Neither its end, nor an error file, nor PyTorch shows that it has failed.
+bool has_only_text(const Suspect& one) {
+    return one.evidence == Evidence::kFailure && one.death.message.empty() &&
+           (one.death.told_to_end || left_early(one.death)) && !context_of_error(one.death.stderr_tail).is_final;
+}
+
+// `trouble`: when the first rank failed for certain. `is_explained`: a rank was killed, or a node lost.
+bool has_failed_of_its_error(const Suspect& one, std::optional<Instant> trouble, bool is_explained) {
+    if (!one.has_own_error) {
+        return false;
+    }
+    const bool was_exiting = !one.death.ran_on && !left_early(one.death);
+    if (was_exiting) {
+        return !trouble || one.at >= *trouble - kSlowestExit;
+    }
+    return trouble && one.at >= *trouble - kSlowestTidying && !is_explained;
+}
+
+void weigh_texts(Suspects& suspects) {
+    std::optional<Instant> trouble;
+    bool is_explained = false;
+    for (const Suspect& one : suspects) {
+        if (!has_only_text(one) && !hangs(one.death)) {
+            trouble = std::min(trouble.value_or(one.at), one.at);
+        }
+        is_explained = is_explained || is_from_outside(one.death);
+    }
+    for (Suspect& one : suspects) {
+        if (has_only_text(one) && !has_failed_of_its_error(one, trouble, is_explained)) {
+            one.evidence = left_early(one.death) ? Evidence::kLeftEarly : Evidence::kOldError;
         }
     }
-    keep_one_that_left(result);
-    return result;
+}
+
+// A survivor that keeps its error to itself ends like this, perhaps before the culprit has printed anything.
+void weigh_bare_exits(Suspects& suspects) {
+    const bool has_error = std::ranges::any_of(
+        suspects, [](const Suspect& one) { return one.evidence == Evidence::kFailure && one.has_own_error; });
+    for (Suspect& one : suspects) {
+        const bool is_usual_end = (one.death.kind == wire::DeathKind::kExited && one.death.status == 1) ||
+                                  (one.death.kind == wire::DeathKind::kSignalled && one.death.status == SIGABRT);
+        if (has_error && is_usual_end && one.evidence == Evidence::kFailure && !one.has_own_error) {
+            one.evidence = Evidence::kBareExit;
+        }
+    }
+}
+
+// Of errors that may have been caught, the latest is the likeliest cause.
+void sort_by_evidence(Suspects& suspects) {
+    std::ranges::stable_sort(suspects, {}, [](const Suspect& one) {
+        const bool hides_its_failure = one.evidence >= Evidence::kBothErrors && left_early(one.death);
+        return std::tuple(hides_its_failure, one.evidence,
+                          one.at.time_since_epoch() * (one.evidence == Evidence::kOldError ? -1 : 1));
+    });
+}
+
+std::string node_of(const std::vector<NodeEvidence>& nodes, int rank) {
+    const auto node =
+        std::ranges::find_if(nodes, [rank](const auto& one) { return rank < one.base_rank + one.workers; });
+    return node == nodes.end() ? "" : node->name;
+}
+
+void weigh_traces(Suspects& suspects, const std::vector<wire::Trace>& traces, const std::vector<NodeEvidence>& nodes) {
+    std::vector<wire::Death> deaths;
+    for (const Suspect& one : suspects) {
+        if (one.evidence != Evidence::kOldError) {
+            deaths.push_back(one.death);
+        }
+    }
+    std::vector<int> others;
+    const std::optional<wire::Death> stuck = stuck_rank(deaths, traces, &others);
+    const auto explains_the_wait = [&stuck, &suspects](const Suspect& one) {
+        if (one.evidence != Evidence::kOldError || context_of_error(one.death.stderr_tail).is_followed) {
+            return false;
+        }
+        // The error was its last output, as when one of its threads has died. That says more than its stack.
+        return stuck ? one.death.rank == stuck->rank && one.has_own_error : fell_silent(suspects.front().death);
+    };
+    const auto raised = std::ranges::find_if(suspects, explains_the_wait);
+    if (!stuck && raised == suspects.end()) {
+        return;
+    }
+    wire::Death awaited = raised != suspects.end() ? raised->death : stuck.value_or(wire::Death{});
+    awaited.node = node_of(nodes, awaited.rank);
+    const bool is_on_one_node = others.empty() || node_of(nodes, others.back()) == awaited.node;
+    awaited.undecided = !stuck || stuck->undecided || left_early(awaited) || !is_on_one_node;
+    const auto same = std::ranges::find(suspects, awaited.rank, [](const Suspect& one) { return one.death.rank; });
+    if (same != suspects.end() && (hangs(same->death) || same->evidence == Evidence::kOldError)) {
+        awaited.stderr_tail = same->death.stderr_tail;
+        awaited.stdout_tail = same->death.stdout_tail;
+        suspects.erase(same);
+    }
+    suspects.insert(suspects.begin(), {std::move(awaited), {}, Evidence::kAwaited});
+}
+
+// Returns the death of the broken GPU's rank; for another device, the node's first own death. Adds it if there is none.
+Suspect& suspect_for_fault(Suspects& suspects, const NodeEvidence& node) {
+    wire::Death stopped;
+    stopped.kind = wire::DeathKind::kSignalled;
+    stopped.status = SIGTERM;
+    stopped.told_to_end = true;
+    stopped.node = node.name;
+    stopped.local_rank = std::clamp(node.hardware.local_rank, 0, std::max(node.workers - 1, 0));
+    stopped.rank = node.base_rank + stopped.local_rank;
+    const auto found = std::ranges::find_if(suspects, [&stopped, &node](const Suspect& one) {
+        const bool is_affected = node.hardware.local_rank >= 0
+                                     ? one.death.rank == stopped.rank
+                                     : one.death.node == node.name && !has_lost_a_peer(one.death);
+        return is_affected && !left_early(one.death);
+    });
+    return found != suspects.end() ? *found : suspects.emplace_back(Suspect{std::move(stopped)});
+}
+
+// A fault that the round began with explains only a first death that is on its node anyway.
+void weigh_hardware(Suspects& suspects, const std::vector<NodeEvidence>& nodes) {
+    const wire::Death first = suspects.front().death;
+    if (first.kind == wire::DeathKind::kNodeLost || first.kind == wire::DeathKind::kStartFailed) {
+        return;  // no device explains these, and the loss of a node can make devices elsewhere report errors
+    }
+    for (const NodeEvidence& node : nodes) {
+        if (!node.hardware.text.empty() && (node.hardware.is_new || node.name == first.node)) {
+            (node.hardware.is_new ? suspect_for_fault(suspects, node) : suspects.front()).death.hardware =
+                node.hardware.text;
+        }
+    }
+    for (Suspect& one : suspects) {  // a node that has left for its hardware has named the fault itself
+        one.evidence = one.death.hardware.empty() ? one.evidence : Evidence::kHardware;
+    }
+    std::ranges::stable_sort(suspects, {}, &Suspect::evidence);
+    suspects.front().death.age = std::max(suspects.front().death.age, first.age);
+}
+
+// Time alone does not decide between nodes: a culprit may close its connections first, and survivors may say anything.
+bool is_rival(const Suspect& other, const Suspect& first) {
+    if (other.timed_out && (other.at < first.at || !first.has_own_error)) {
+        return true;  // the round had hung before
+    }
+    if (other.death.node == first.death.node || fell_silent(other.death) || other.evidence >= Evidence::kBothErrors) {
+        return false;
+    }
+    if (hangs(other.death)) {
+        return hangs(first.death);
+    }
+    const bool has_failed = other.evidence == first.evidence || other.evidence == Evidence::kBareExit;
+    if (is_sudden(first.death)) {  // a crash says more than an exit code
+        return has_failed && (is_sudden(other.death) || other.has_own_error);
+    }
+    const bool is_recent = other.at >= first.at - kSlowestExit;
+    if (other.evidence == Evidence::kLeftEarly) {  // a survivor may exit with 0, but not before the culprit's error
+        return is_recent && (!first.has_own_error || other.at < first.at);
+    }
+    return other.evidence == Evidence::kOldError ? is_recent && !first.has_own_error : has_failed;
+}
+
+bool is_undecided(const Suspects& suspects, const std::vector<wire::Trace>& traces) {
+    const Suspect& first = suspects.front();
+    if (first.evidence == Evidence::kHardware || is_from_outside(first.death)) {
+        return false;
+    }
+    if (first.evidence == Evidence::kAwaited) {
+        return first.death.undecided;
+    }
+    const auto shows_its_wait = [&first](const wire::Trace& trace) {
+        return std::ranges::binary_search(trace.ranks, first.death.rank) && wait_in(trace.stack.frames) != Wait::kNone;
+    };
+    return first.evidence >= Evidence::kLeftEarly || fell_silent(first.death) ||
+           (hangs(first.death) && std::ranges::any_of(one_thread_per_rank(traces), shows_its_wait)) ||
+           std::ranges::any_of(suspects, [&first](const Suspect& other) { return is_rival(other, first); });
+}
+
+}  // namespace
+
+std::vector<wire::Death> first_cause(std::vector<DatedDeath> deaths, const std::vector<wire::Trace>& traces,
+                                     const std::vector<NodeEvidence>& nodes) {
+    Suspects suspects = suspects_of(std::move(deaths));
+    weigh_texts(suspects);
+    weigh_bare_exits(suspects);
+    sort_by_evidence(suspects);
+    if (!suspects.empty() && !nodes.empty()) {
+        if (suspects.front().evidence != Evidence::kFailure || !suspects.front().has_own_error) {
+            weigh_traces(suspects, traces, nodes);
+        }
+        weigh_hardware(suspects, nodes);
+        suspects.front().death.undecided = is_undecided(suspects, traces);
+    }
+    std::vector<wire::Death> ordered;
+    for (Suspect& one : suspects) {
+        const bool is_needed_later = nodes.empty() && one.evidence >= Evidence::kBothErrors;
+        if (ordered.empty() || !left_early(one.death) || is_needed_later) {
+            ordered.push_back(std::move(one.death));
+        }
+        // The cause came before, whenever it was said. An agent leaves the dates as they are, for the coordinator.
+        if (one.evidence >= Evidence::kBothErrors && !nodes.empty()) {
+            ordered.front().age = std::max(ordered.front().age, ordered.back().age);
+        }
+    }
+    return ordered;
 }
 
 bool only_survived(const wire::Death& death) {
-    const Words words = answer_to_others(death);
+    const Words words = words_of(death).kind;
     return words == Words::kPeerLost || words == Words::kTimedOut;
 }
 
 bool has_lost_a_peer(const wire::Death& death) {
-    const Words words = answer_to_others(death);
+    const Words words = words_of(death).kind;
     return words == Words::kPeerLost || words == Words::kPeerMemory;
 }
 

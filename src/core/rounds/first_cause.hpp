@@ -1,18 +1,38 @@
-// Which of several deaths of a round was the first cause: the order of time, as far as the times can be compared.
+// Names the first cause of a failed round from ranked evidence, and decides whether it counts against a node.
 //
-// A death is dated by the error that the process had said, where it had said one: some take seconds to end afterwards,
-// and their peers, whose connections broke, are gone before. For the same reason workers count that the launcher itself
-// had told to end, if they had said their error before (Death::told_to_end). What only a survivor can say
-// (core/agent/last_words.hpp) comes after all else, also after a rank that was gone too early, with code 0. Pure; used
-// by the coordinator, and by agents for what they tell it.
+// Nothing else orders deaths or sets Death::undecided. Pure; used by the coordinator, and by agents to choose what they
+// tell it. Deaths of one rank of evidence are ordered by time. A death dates from the error that the process had said,
+// since some take seconds to end afterwards, or are stopped by the launcher meanwhile (Death::told_to_end).
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "base/time.hpp"
 #include "wire/death.hpp"
 
 namespace ddl::core {
+
+// The strongest comes first. A rival is a death on another node that may as well have been the cause.
+enum class Evidence : std::uint8_t {
+    // What is known of the rank                                                 | Its node is counted
+    kHardware,    // a device of its node has broken in this round               | always
+    kAwaited,     // stacks or NCCL's counters show that others waited for it    | if they are sure of one node
+    kFailure,     // it was killed, lost or hung, or failed by itself            | if killed or lost, or without a rival
+    kBareExit,    // it only exited with 1 or aborted, and another left an error | never
+    kPeerMemory,  // it could not reach the memory of another GPU                | without a rival
+    kLeftEarly,   // it exited with 0                                            | never
+    kOldError,    // it printed an error well before, and still ran              | never
+    kBothErrors,  // it printed an error, and then lost a peer                   | never
+    kSurvivor     // it lost a peer, or waited for one in vain                   | never
+};
+
+struct NodeEvidence {
+    std::string name;
+    int base_rank = 0;
+    int workers = 0;
+    wire::HardwareFault hardware{};
+};
 
 struct DatedDeath {
     wire::Death death;
@@ -33,8 +53,12 @@ inline constexpr Duration kSlowestExit = std::chrono::seconds(30);
 // The same, where it was still in its main program: tidying up after an error that it has logged takes less.
 inline constexpr Duration kSlowestTidying = std::chrono::seconds(1);
 
-// First cause first. Of those that left early only one is kept, and none where another cause is known.
-[[nodiscard]] std::vector<wire::Death> in_causal_order(std::vector<DatedDeath> deaths);
+// Returns the deaths with the cause first, and adds one for an awaited rank or a broken device that has none. An exit
+// with 0 is kept only as the cause. Without `nodes` the evidence is partial: `undecided` is left open, and
+// survivors that exited with 0 are kept too.
+[[nodiscard]] std::vector<wire::Death> first_cause(std::vector<DatedDeath> deaths,
+                                                   const std::vector<wire::Trace>& traces = {},
+                                                   const std::vector<NodeEvidence>& nodes = {});
 
 // Whether its exit status says anything: whoever was ended by the launcher before it could exit has none of its own.
 [[nodiscard]] bool has_own_status(const wire::Death& death);

@@ -186,7 +186,7 @@ std::string describe_with_error(const wire::Death& death) {
     const bool has_room = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
     const LastWords words = last_words(death);
     const std::string error = has_room && words.kind != Words::kNoError ? shortened(words.error) : "";
-    return describe(death) + (error.empty() ? "" : ": " + error);
+    return describe(death) + (error.empty() ? "" : (death.may_be_old ? "; it had printed: " : ": ") + error);
 }
 
 int exit_code_of(const wire::Death& death) {

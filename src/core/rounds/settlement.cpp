@@ -6,8 +6,6 @@
 
 #include "core/agent/last_words.hpp"
 #include "core/deadline.hpp"
-#include "core/rounds/sick_nodes.hpp"
-#include "core/stacks/deadlock.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 
@@ -22,19 +20,6 @@ void send_stop(Job& job, const wire::Stop& stop) {
     }
 }
 
-std::string node_of_rank(const Job& job, const std::vector<FormerPlace>& places, int rank) {
-    for (std::size_t i = 0; i < places.size(); ++i) {
-        rank -= places[i].workers;
-        if (rank < 0) {
-            const auto here = std::find_if(job.roster.begin(), job.roster.end(), [i](const auto& entry) {
-                return entry.second.member == static_cast<int>(i);
-            });
-            return here == job.roster.end() ? places[i].name : job.name_of(here->second);
-        }
-    }
-    return "";
-}
-
 bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
     const auto add_workers = [](std::size_t sum, const FormerPlace& place) {
         return sum + static_cast<std::size_t>(place.workers);
@@ -45,10 +30,11 @@ bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
 
 // The traceback of a rank that has only lost a peer tells nothing. Thousands of them make judging the round slow.
 void drop_survivors_traceback(wire::Death& death) {
-    const auto [kind, line, is_logged] = last_words(death);
-    if (kind == Words::kPeerLost && death.kind == wire::DeathKind::kExited &&
+    const auto [kind, line, is_logged, follows_own_error] = last_words(death);
+    if (kind == Words::kPeerLost && !follows_own_error && death.kind == wire::DeathKind::kExited &&
         last_words(death.message, {line}).kind == kind) {
         death.stderr_tail = std::vector{line};
+        death.stdout_tail.clear();
     }
 }
 
@@ -107,35 +93,23 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
     send_stop(job, {job.generation, reason_, why, trace || is_unexplained, last_, signal});
 }
 
-std::vector<wire::Death> Settlement::deaths(Instant now) const {
+std::vector<wire::Death> Settlement::deaths(Instant now, const std::vector<NodeEvidence>& nodes) const {
     std::vector<DatedDeath> all = deaths_;
     for (DatedDeath& dated : all) {
         dated.death.age = now - dated.at;  // they came with messages of different times
     }
-    return in_causal_order(std::move(all));
+    return first_cause(std::move(all), traces_, nodes);
 }
 
 std::optional<RestartPolicy::Decision> Settlement::judge(const Job& job, RestartPolicy& policy,
                                                          const std::vector<FormerPlace>& places) {
-    std::vector<wire::Death> ordered = deaths(job.now);
-    std::vector<int> others;
-    if (std::optional<wire::Death> stuck = stuck_rank(ordered, traces_, &others)) {
-        stuck->node = node_of_rank(job, places, stuck->rank);
-        stuck->undecided |= !others.empty() && node_of_rank(job, places, others.back()) != stuck->node;
-        std::erase_if(ordered, [&stuck](const wire::Death& death) {
-            return left_early(death) || (death.kind == wire::DeathKind::kHung && death.rank == stuck->rank);
-        });
-        ordered.insert(ordered.begin(), std::move(*stuck));
-    } else if (!ordered.empty()) {
-        ordered.front().undecided = is_undecided(ordered, traces_);
-    }
+    const std::vector<wire::Death> ordered = deaths(job.now, evidence_of_nodes(job, places));
     // What dies while a round changes its membership dies of that change.
     const bool failed = std::any_of(ordered.begin(), ordered.end(),
                                     [](const wire::Death& death) { return !death.told_to_end && !left_early(death); });
     if (reason_ != wire::StopReason::kFailure || !failed) {
         return std::nullopt;
     }
-    blame_hardware(job, places, ordered);
     RestartPolicy::Decision decision = judge_deaths(policy, ordered, stopped_at_ - opened_at_, stopped_at_);
     if (decision.over) {
         decision.over->traces = without_common_threads(traces_);
@@ -158,6 +132,21 @@ bool Settlement::on_time(Job& job, const RestartPolicy& policy) {
 
 std::optional<Instant> Settlement::next_deadline() const {
     return earliest({cause_until_, first_cause_known_at_});
+}
+
+std::vector<NodeEvidence> evidence_of_nodes(const Job& job, const std::vector<FormerPlace>& places) {
+    std::vector<NodeEvidence> nodes;
+    for (const FormerPlace& place : places) {
+        nodes.push_back({place.name, nodes.empty() ? 0 : nodes.back().base_rank + nodes.back().workers, place.workers});
+    }
+    for (const auto& [id, peer] : job.roster) {
+        if (peer.member && std::cmp_less(*peer.member, nodes.size())) {
+            NodeEvidence& node = nodes[static_cast<std::size_t>(*peer.member)];
+            node.name = job.name_of(peer);
+            node.hardware = peer.ready ? peer.hardware : wire::HardwareFault{};
+        }
+    }
+    return nodes;
 }
 
 wire::Death loss_of_node(std::string node, std::string why) {

@@ -42,7 +42,8 @@ public:
     // nullopt: nothing has failed.
     [[nodiscard]] std::optional<RestartPolicy::Decision> judge(const Job& job, RestartPolicy& policy,
                                                                const std::vector<FormerPlace>& places);
-    [[nodiscard]] std::vector<wire::Death> deaths(Instant now) const;  // first cause first
+    // As first_cause() returns them.
+    [[nodiscard]] std::vector<wire::Death> deaths(Instant now, const std::vector<NodeEvidence>& nodes = {}) const;
 
     [[nodiscard]] bool on_time(Job& job, const RestartPolicy& policy);  // true: the cause did not come; stop the round
     [[nodiscard]] std::optional<Instant> next_deadline() const;
@@ -60,6 +61,7 @@ private:
     std::optional<Instant> first_cause_known_at_;
 };
 
+[[nodiscard]] std::vector<NodeEvidence> evidence_of_nodes(const Job& job, const std::vector<FormerPlace>& places);
 [[nodiscard]] wire::Death loss_of_node(std::string node, std::string why);
 
 // The policy's decision, with the deaths in its verdict and the first cause in its text.

@@ -1,11 +1,7 @@
 #include "core/rounds/sick_nodes.hpp"
 
 #include <algorithm>
-#include <csignal>
 #include <string>
-#include <utility>
-
-#include "core/rounds/first_cause.hpp"
 
 namespace ddl::core {
 namespace {
@@ -46,58 +42,7 @@ void announce_exclusion(Job& job, const wire::NodeFailures& node, const std::vec
     }
 }
 
-// The death of the broken GPU's rank, else the node's first own one. If there is none, that rank stands for the node.
-std::size_t death_for_fault(const Job& job, const Peer& peer, const std::vector<FormerPlace>& places,
-                            std::vector<wire::Death>& deaths) {
-    wire::Death stopped;
-    stopped.kind = wire::DeathKind::kSignalled;
-    stopped.status = SIGTERM;
-    stopped.told_to_end = true;
-    stopped.node = job.name_of(peer);
-    stopped.rank = stopped.local_rank = std::clamp(peer.hardware.local_rank, 0, std::max(peer.node().workers - 1, 0));
-    for (std::size_t i = 0; i < places.size() && std::cmp_less(i, peer.member.value_or(0)); ++i) {
-        stopped.rank += places[i].workers;
-    }
-    auto found = std::ranges::find_if(deaths, [&stopped, &peer](const wire::Death& death) {
-        return peer.hardware.local_rank >= 0 && death.rank == stopped.rank && !left_early(death);
-    });
-    if (found == deaths.end()) {
-        found = std::ranges::find_if(deaths, [&stopped](const wire::Death& death) {
-            return death.node == stopped.node && !left_early(death) && !has_lost_a_peer(death);
-        });
-    }
-    if (found == deaths.end()) {
-        found = deaths.insert(found, std::move(stopped));
-    }
-    return static_cast<std::size_t>(found - deaths.begin());
-}
-
 }  // namespace
-
-void blame_hardware(const Job& job, const std::vector<FormerPlace>& places, std::vector<wire::Death>& deaths) {
-    if (deaths.empty()) {
-        return;
-    }
-    // No device explains these, and the loss of a node can make devices elsewhere report errors.
-    const bool is_explained =
-        deaths.front().kind == wire::DeathKind::kNodeLost || deaths.front().kind == wire::DeathKind::kStartFailed;
-    for (const auto& [id, peer] : job.roster) {
-        if (is_explained || !peer.member || !peer.ready || peer.hardware.text.empty()) {
-            continue;
-        }
-        if (peer.hardware.is_new) {
-            const std::size_t place = death_for_fault(job, peer, places, deaths);
-            deaths[place].hardware = peer.hardware.text;
-        } else if (deaths.front().node == job.name_of(peer)) {
-            deaths.front().hardware = peer.hardware.text;
-        }
-    }
-    const Duration age = deaths.front().age;
-    std::stable_partition(deaths.begin(), deaths.end(),
-                          [](const wire::Death& death) { return !death.hardware.empty(); });
-    deaths.front().age = std::max(deaths.front().age, age);
-    deaths.front().undecided &= deaths.front().hardware.empty();
-}
 
 bool can_do_without_a_node(const Job& job, int size) {
     const int needed = job.settings.terms.shrink_on_sick_node ? job.sizes().min : size;

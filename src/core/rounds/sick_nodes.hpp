@@ -15,10 +15,6 @@ namespace ddl::core {
 // There is a spare, or the job may shrink. `size`: nodes of the current round.
 [[nodiscard]] bool can_do_without_a_node(const Job& job, int size);
 
-// Makes a death on a node with a new hardware fault the first of `deaths`, or adds one. A fault that the round began
-// with is only noted on a first death that is on its node anyway. The members have said Ready.
-void blame_hardware(const Job& job, const std::vector<FormerPlace>& places, std::vector<wire::Death>& deaths);
-
 // The ready nodes that the next round does without. `former_size`: nodes of the last round.
 [[nodiscard]] std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& record, int former_size);
 

@@ -183,18 +183,4 @@ std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, co
     return stuck;
 }
 
-// A rank that alone is over its limit, and not in a wait, is evidence enough.
-bool is_undecided(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces) {
-    const wire::Death& first = deaths.front();
-    if (!is_overdue(first)) {
-        return fell_silent(first) || only_survived(first);
-    }
-    const auto shows_its_wait = [&first](const wire::Trace& trace) {
-        return std::ranges::binary_search(trace.ranks, first.rank) && wait_in(trace.stack.frames) != Wait::kNone;
-    };
-    return std::ranges::any_of(one_thread_per_rank(traces), shows_its_wait) ||
-           std::ranges::any_of(deaths,
-                               [&first](const auto& other) { return is_overdue(other) && other.node != first.node; });
-}
-
 }  // namespace ddl::core

@@ -29,7 +29,4 @@ namespace ddl::core {
                              : "was stuck while the other ranks waited for it";
 }
 
-// For a round in which no rank stands out: whether its first cause may only have waited for the real one.
-[[nodiscard]] bool is_undecided(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces);
-
 }  // namespace ddl::core

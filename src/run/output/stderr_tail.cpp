@@ -9,7 +9,7 @@
 namespace ddl::run {
 namespace {
 
-constexpr std::size_t kLinesSearched = 10'000;
+constexpr std::size_t kLinesSearched = 600;
 constexpr std::size_t kEarlierLineBytes = 512;  // two streams must fit into kMaxFileMessage
 
 std::string_view last_state(std::string_view line) {
@@ -18,6 +18,13 @@ std::string_view last_state(std::string_view line) {
     }
     const std::size_t at = line.rfind('\r');
     return at == std::string_view::npos ? line : line.substr(at + 1);
+}
+
+// The last traceback, with room for those that led to it. Empty if there is none.
+std::string_view around_last_traceback(std::string_view text) {
+    constexpr std::size_t kEachSide = kBytesLookedAt / 4;
+    const std::size_t at = core::find_last_traceback(text);
+    return at == text.npos ? "" : text.substr(0, at + kEachSide).substr(at - std::min(at, kEachSide));
 }
 
 }  // namespace
@@ -53,21 +60,28 @@ std::vector<std::string> lines_looked_at(std::string_view text) {
     }
     std::vector<std::string> lines = last_lines(end, kLinesLookedAt, wire::kMaxLineBytes);
     if (core::last_words("", lines).kind == core::Words::kNoError) {
-        const std::vector<std::string> error =
-            core::lines_of_error(last_lines(text, kLinesSearched, kEarlierLineBytes), wire::kMaxStderrTailLines);
+        const auto error_in = [](std::string_view part, std::size_t limit) {
+            return core::lines_of_error(last_lines(part, limit, kEarlierLineBytes), wire::kMaxStderrTailLines);
+        };
+        std::vector<std::string> error = error_in(end, kLinesSearched);
+        if (error.empty()) {
+            error = error_in(around_last_traceback(text), text.size());
+        }
         lines.insert(lines.begin(), error.begin(), error.end());
     }
     return lines;
 }
 
 void StderrTail::feed(std::string_view bytes, Instant now) {
-    constexpr std::string_view kTraceback = "Traceback (most recent call last)";
-    const std::size_t unsearched = recent_.size() - std::min(recent_.size(), kTraceback.size() - 1);
+    const std::size_t unsearched = recent_.size() - std::min(recent_.size(), core::kTraceback.size() - 1);
     recent_ += bytes;
     fed_at_ = bytes.empty() ? fed_at_ : now;
-    traceback_at_ = recent_.find(kTraceback, unsearched) == std::string::npos ? traceback_at_ : now;
-    if (recent_.size() > 2 * kBytesSearched) {  // twice: so that it is not moved for every line
-        recent_.erase(0, recent_.size() - kBytesSearched);
+    traceback_at_ = core::find_last_traceback(recent_, unsearched) == std::string::npos ? traceback_at_ : now;
+    if (recent_.size() > kBytesSearched) {  // so that it is not moved for every line
+        const std::string_view kept = traceback_at_ ? around_last_traceback(recent_) : "";
+        const std::size_t dropped = recent_.size() - kBytesLookedAt;
+        const std::size_t begin = kept.empty() ? dropped : static_cast<std::size_t>(kept.data() - recent_.data());
+        recent_.replace(0, dropped, std::string(kept.substr(0, dropped - std::min(begin, dropped))));
     }
 }
 

@@ -1,4 +1,4 @@
-// The last lines of a stream, for reports. Keeps a bounded number of bytes and looks at lines only when asked.
+// The last lines of a stream, for reports. Keeps its end and its last traceback, and looks at lines only when asked.
 #pragma once
 
 #include <optional>

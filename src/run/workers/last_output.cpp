@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "core/agent/last_words.hpp"
-#include "os/clock.hpp"
+#include "core/rounds/first_cause.hpp"
 #include "wire/agent_message.hpp"
 
 namespace ddl::run {
@@ -22,65 +22,112 @@ std::vector<std::string> last_of(std::span<const std::string> lines) {
 
 bool complains(const std::string& line) {
     constexpr std::array kWords = {"rror", "ERROR", "atal", "FATAL", "ailed", "annot", "ould not", "nable to"};
-    return std::ranges::any_of(kWords, [&line](const char* word) { return line.find(word) != std::string::npos; }) ||
-           core::last_words("", {line}).kind != core::Words::kNoError;
+    return std::ranges::any_of(kWords, [&line](const char* word) { return line.find(word) != std::string::npos; });
 }
 
-std::vector<std::string> up_to_last_complaint(std::span<const std::string> lines) {
+// On a pipe that both streams share, a C program's exit() writes the buffer of stdout behind its error.
+std::vector<std::string> before_exit_flush(std::span<const std::string> all) {
+    std::span lines = all;
     for (std::size_t after = 0; !lines.empty() && after <= kStdioBufferBytes; lines = lines.first(lines.size() - 1)) {
         if (complains(lines.back())) {
-            return last_of(lines);
+            return last_of(all.size() - lines.size() < wire::kMaxStderrTailLines ? all : lines);
         }
         after += lines.back().size() + 1;
     }
-    return {};
+    return last_of(all);
+}
+
+struct Stream {
+    std::vector<std::string> tail;
+    core::LastWords words;
+    core::ErrorContext context{};
+    bool is_dated = false;
+    Duration age{};  // of its error, if that is dated; else of its last line
+
+    [[nodiscard]] bool has_error() const {
+        return words.kind != core::Words::kNoError;
+    }
+    [[nodiscard]] bool may_be_old() const {
+        return !context.is_final && (age > core::kSlowestExit || (context.is_followed && !is_dated));
+    }
+};
+
+Stream read_stream(const std::vector<std::string>& printed, std::optional<Duration> age,
+                   std::optional<Duration> traceback_age) {
+    const std::vector<std::string> lines = core::without_frames(printed);
+    Stream stream{last_of(lines), core::last_words("", lines)};
+    if (stream.has_error()) {
+        stream.context = core::context_of_error(lines);
+        if (core::last_words("", stream.tail) != stream.words) {
+            stream.tail = core::lines_of_error(lines, wire::kMaxStderrTailLines);
+        }
+    }
+    stream.is_dated = stream.context.has_traceback && traceback_age;
+    stream.age = (stream.is_dated ? traceback_age : age).value_or(Duration::zero());
+    return stream;
+}
+
+bool says_more(const Stream& out, const Stream& err) {
+    if (!out.has_error() || !err.has_error()) {
+        return out.has_error();
+    }
+    if (err.words.kind != core::Words::kOwnError) {
+        return false;  // a lost peer counts on either stream
+    }
+    if (out.words.kind != core::Words::kOwnError) {  // but NCCL also warns a culprit whose peers have gone
+        return out.words.error.find("NCCL WARN") == std::string::npos;
+    }
+    return !err.context.is_final && out.is_dated && out.age < err.age;
+}
+
+// `silent`: since the worker last wrote to either stream.
+void date_error(LastOutput& last, const Stream& stream, Fate fate, Duration silent) {
+    const Duration wrote_on = stream.context.is_final ? Duration::zero() : stream.age - std::min(silent, stream.age);
+    last.may_be_old = stream.may_be_old();
+    if (fate == Fate::kIsStopped) {
+        const bool has_recovered = wrote_on > core::kSlowestExit && stream.words.kind == core::Words::kOwnError;
+        last.is_error = !has_recovered;
+        last.ran_on = stream.context.is_followed;
+        last.at -= stream.age;
+    } else {  // if it may have caught the error, its end dates its failure
+        last.ran_on = wrote_on > core::kSlowestTidying;
+        last.at -= last.may_be_old || last.ran_on ? Duration::zero() : stream.age;
+    }
 }
 
 }  // namespace
 
-LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump& pump) {
-    LeftInFiles left = pump.look(local_rank, error_file);
-    LastOutput last;
-    last.at = os::now();
-    last.message = std::move(left.message);
-    const std::vector<std::string> lines = core::without_frames(std::move(left.stderr_tail));
-    last.stderr_tail = last_of(lines);
-    const core::Words words = core::last_words(last.message, last.stderr_tail).kind;
-    last.is_error = words != core::Words::kNoError;
-    if (last.is_error && core::last_words(last.message, lines).kind != words) {
-        // What led to this error is further up. The report is to show both.
-        const std::vector<std::string> cause = core::lines_of_error(lines, wire::kMaxStderrTailLines / 4);
-        last.stderr_tail.erase(last.stderr_tail.begin(),
-                               last.stderr_tail.begin() + std::min(std::ssize(cause), std::ssize(last.stderr_tail)));
-        last.stderr_tail.insert(last.stderr_tail.begin(), cause.begin(), cause.end());
-    }
-    if (!last.is_error) {
-        last.message = left.disk;
-        const std::vector<std::string> error = core::lines_of_error(left.stdout_tail, wire::kMaxStderrTailLines);
-        last.stdout_tail = error.empty() ? last_of(left.stdout_tail) : error;
-        last.earlier_error = core::lines_of_error(lines, wire::kMaxStderrTailLines);
-        if (left.has_stdout && std::ranges::none_of(last.stderr_tail, complains)) {
-            last.before_exit_flush = up_to_last_complaint(lines);
-        }
-        last.wrote_at = last.at - left.stderr_age.value_or(Duration::zero());
+LastOutput last_output_of(LeftInFiles left, Fate fate, Instant now) {
+    const Stream err = read_stream(left.stderr_tail, left.stderr_age, left.stderr_traceback_age);
+    const Stream out = read_stream(left.stdout_tail, left.stdout_age, left.stdout_traceback_age);
+    const bool is_on_stdout = says_more(out, err);
+    LastOutput last{true, now, std::move(left.message), err.tail, {}};
+    if (!last.message.empty()) {
+        last.at -= left.message_age.value_or(Duration::zero());
+    } else if (err.has_error() || out.has_error()) {
+        date_error(last, is_on_stdout ? out : err, fate,
+                   std::min(left.stderr_age.value_or(Duration::max()), left.stdout_age.value_or(Duration::max())));
     } else {
-        last.at -= (last.message.empty() ? left.stderr_age : left.message_age).value_or(Duration::zero());
+        last.is_error = false;
+        last.message = left.disk;
+        if (left.has_stdout && fate == Fate::kExited) {
+            last.stderr_tail = before_exit_flush(left.stderr_tail);
+        }
+    }
+    const bool may_lack_reason = !err.has_error() || err.context.is_followed || last.may_be_old || last.ran_on;
+    if (is_on_stdout || (may_lack_reason && !out.has_error())) {
+        last.stdout_tail = out.tail;
     }
     return last;
 }
 
-void LastOutput::drop_exit_flush() {
-    if (!is_error && !before_exit_flush.empty()) {
-        stderr_tail = std::move(before_exit_flush);
-    }
-}
-
-void LastOutput::take_earlier_error() {
-    if (!is_error && !earlier_error.empty()) {
-        is_error = true;
-        at = wrote_at;
-        stderr_tail = std::move(earlier_error);
-    }
+void LastOutput::move_to(core::WorkerEnded& ended, Instant now) {
+    ended.error_age = is_error ? std::optional<Duration>(now - at) : std::nullopt;
+    ended.ran_on = ran_on;
+    ended.may_be_old = may_be_old;
+    ended.message = std::move(message);
+    ended.stderr_tail = std::move(stderr_tail);
+    ended.stdout_tail = std::move(stdout_tail);
 }
 
 }  // namespace ddl::run

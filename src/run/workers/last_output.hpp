@@ -1,36 +1,32 @@
 // What a worker has said by now of an error that it will end of, or has ended of, and when.
 //
-// Asked by Workers before a worker is told to end, and when one has ended by itself. Looks at its error file, at its
-// last lines on stderr, and, where neither says anything, at the disk that its log files are on.
+// Workers asks before it tells a worker to end, and when one has ended by itself. This picks from the worker's error
+// file and both of its streams the lines that the coordinator judges and the report quotes. Pure.
 #pragma once
 
 #include <string>
 #include <vector>
 
 #include "base/time.hpp"
-#include "run/output/log_pump.hpp"
+#include "core/agent/agent_events.hpp"
+#include "run/workers/worker_files.hpp"
 
 namespace ddl::run {
 
+enum class Fate : std::uint8_t { kIsStopped, kExited, kSignalled };  // the last two: before ddlaunch asked for it
+
 struct LastOutput {
     bool is_error = false;
-    Instant at{};         // of the last word; without an error: now
+    Instant at{};         // when it failed; without an error: now
     std::string message;  // of its error file
     std::vector<std::string> stderr_tail;
-    std::vector<std::string> stdout_tail;  // only if stderr has nothing
+    std::vector<std::string> stdout_tail;  // empty if stderr says it all
+    bool ran_on = false;                   // see wire::Death; the caller overrules it by the worker's stack
+    bool may_be_old = false;               // see wire::Death
 
-    // Of an error that much has been written after: by exit handlers, or by a program that had caught it. The caller
-    // knows which, and then takes them for the last ones.
-    std::vector<std::string> earlier_error;
-    Instant wrote_at{};
-    void take_earlier_error();
-
-    // On a pipe that both streams share, a C program's exit() writes the buffer of stdout behind its error. These are
-    // the lines up to the last complaint within that distance, for a worker that has exited with an error code.
-    std::vector<std::string> before_exit_flush;
-    void drop_exit_flush();
+    void move_to(core::WorkerEnded& ended, Instant now);
 };
 
-[[nodiscard]] LastOutput last_output_of(int local_rank, const std::string& error_file, LogPump& pump);
+[[nodiscard]] LastOutput last_output_of(LeftInFiles left, Fate fate, Instant now);
 
 }  // namespace ddl::run

@@ -443,7 +443,7 @@ void Workers::keep_one(const plan::RankPlace& place_without_files) {
     }
     plan::RankPlace place = place_without_files;
     place.error_file = worker->error_file;
-    worker->stopped = worker->killed = worker->ran_on = false;
+    worker->stopped = worker->killed = false;
     worker->last_output = {};
     pump_.forget_tail(place.local_rank, worker->child->pid());
     worker->kept_at = os::now();
@@ -596,30 +596,16 @@ void Workers::ended(int serial, os::ExitStatus status) {
     ended.out_of_memory = killed_by_others && oom_.explains_a_kill();
     if (failed) {
         ended.out_of_memory = ended.out_of_memory || (!status.signalled && oom_.counted_a_kill());
-        worker.last_output = last_output(worker);
-        constexpr int kUncaught = 1;  // Python's code for an exception
         ended.dying = worker.exit.time_dying(status);
-        if (status.number == (status.signalled ? SIGABRT : kUncaught) &&
-            (!status.signalled ||
-             core::last_words("", worker.last_output.earlier_error).kind != core::Words::kOwnError)) {
-            worker.last_output.take_earlier_error();
-        }
-        if (!status.signalled) {
-            worker.last_output.drop_exit_flush();
-        }
     }
     // Killed at once: read now. One that reports an error and exits with 0 has failed for the others.
-    if (!failed && worker.last_output.at == Instant{}) {
-        worker.last_output = last_output(worker);
+    if (failed || worker.last_output.at == Instant{}) {
+        const Fate own_end = status.signalled ? Fate::kSignalled : Fate::kExited;
+        worker.last_output = last_output(worker, ended.stopped ? Fate::kIsStopped : own_end);
     }
     if (failed || worker.last_output.is_error) {
-        LastOutput& last = worker.last_output;
-        ended.error_age = last.is_error ? std::optional<Duration>(os::now() - last.at) : std::nullopt;
-        ended.ran_on = worker.ran_on;
+        worker.last_output.move_to(ended, os::now());
         ended.head_start = worker.head_start;
-        ended.message = std::move(last.message);
-        ended.stderr_tail = std::move(last.stderr_tail);
-        ended.stdout_tail = std::move(last.stdout_tail);
         // A file outside --log-dir goes away with the agent: its text is all that is worth telling.
         const bool stays = !ended.message.empty() && !plan_.logs.directory.empty();
         ended.error_file = stays ? worker.error_file : "";
@@ -639,7 +625,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
 // The program has handled its signal, but its DataLoader's processes have died of the same one.
 void Workers::explain_lost_loader(const Worker& worker) {
     if (!has_explained_loader_ && !plan_.supervision.signal_ranks_only &&
-        core::has_lost_a_loader(last_output(worker).stderr_tail)) {
+        core::has_lost_a_loader(pump_.look(worker.local_rank, "").stderr_tail)) {
         has_explained_loader_ = true;
         warn_("rank " + std::to_string(base_rank_ + worker.local_rank) +
               " failed while it was stopping, because the signal also ended its DataLoader's processes; if that cost "
@@ -647,8 +633,9 @@ void Workers::explain_lost_loader(const Worker& worker) {
     }
 }
 
-LastOutput Workers::last_output(const Worker& worker) const {
-    LastOutput last = last_output_of(worker.local_rank, worker.error_file, pump_);
+LastOutput Workers::last_output(const Worker& worker, Fate fate) const {
+    LeftInFiles left = pump_.look(worker.local_rank, worker.error_file);
+    LastOutput last = last_output_of(std::move(left), fate, os::now());
     last.is_error = last.is_error && last.at >= worker.kept_at;
     if (worker.mpi_failure) {  // an error that it has printed says more, and may show that it only lost a peer
         last.message = last.is_error ? last.message : worker.mpi_failure->message;
@@ -688,14 +675,10 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         }
         if (!worker.stopped && !forwarded && signal != SIGKILL) {  // no file may hold up a kill
             pump_.catch_up(worker.local_rank);
-            worker.last_output = last_output(worker);
-            LastOutput& last = worker.last_output;
-            const bool may_be_caught = last.is_error ? last.message.empty() : !last.earlier_error.empty();
-            worker.ran_on =
-                may_be_caught &&
-                os::bounded_read(os::program_of(worker.child->pid()), stacks::is_in_main_module).value_or(false);
-            if (!worker.ran_on) {
-                last.take_earlier_error();
+            worker.last_output = last_output(worker, Fate::kIsStopped);
+            if (LastOutput& last = worker.last_output; last.is_error && last.message.empty()) {
+                const auto answer = os::bounded_read(os::program_of(worker.child->pid()), stacks::is_in_main_module);
+                last.ran_on = answer.value_or(std::nullopt).value_or(last.ran_on);
             }
         }
         if (!worker.stopped && !forwarded) {

@@ -110,7 +110,6 @@ private:
         bool succeeded = false;  // it exited with 0, and we had not stopped it
         bool killed = false;     // by a SIGKILL of ours
         bool reaped = false;
-        bool ran_on = false;     // after what it had said before it was stopped
         LastOutput last_output;  // before it was stopped, or at its end
         Instant kept_at{};       // what it said before was of another round
         Duration head_start{};   // see wire::Death
@@ -149,7 +148,7 @@ private:
     void keep_one(const plan::RankPlace& place);
     void ended(int serial, os::ExitStatus status);
     void explain_lost_loader(const Worker& worker);
-    [[nodiscard]] LastOutput last_output(const Worker& worker) const;
+    [[nodiscard]] LastOutput last_output(const Worker& worker, Fate fate) const;
     [[nodiscard]] std::vector<pid_t> living() const;
     [[nodiscard]] os::FamilyQuery families(const std::vector<int>* local_ranks) const;
 

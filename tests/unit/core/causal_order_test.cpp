@@ -31,7 +31,7 @@ DatedDeath loss(const std::string& node, milliseconds at) {
 
 std::vector<std::string> order(std::vector<DatedDeath> deaths) {
     std::vector<std::string> names;
-    for (const wire::Death& one : in_causal_order(std::move(deaths))) {
+    for (const wire::Death& one : first_cause(std::move(deaths))) {
         names.push_back(one.kind == DeathKind::kNodeLost ? one.node : std::to_string(one.rank));
     }
     return names;
@@ -130,13 +130,16 @@ TEST(CausalOrder, ACauseIsAsOldAsWhatItDidToOthers) {
     survivor.death.age = milliseconds(990);
     DatedDeath cause = worker(1, "a", milliseconds(900));
     cause.death.age = milliseconds(100);
-    EXPECT_EQ(in_causal_order({survivor, cause}).front().age, milliseconds(990));
+    EXPECT_EQ(first_cause({survivor, cause}, {}, {{"a", 0, 2}}).front().age, milliseconds(990));
 }
 
 TEST(CausalOrder, WhoHadFailedBeforeItWasToldToEndCounts) {
     const DatedDeath culprit = told_to_end(saying("ValueError: bad", worker(2, "b", milliseconds(5))));
     EXPECT_THAT(order({worker(0, "a", milliseconds(10)), culprit}), ElementsAre("2", "0"));
-    EXPECT_THAT(order({worker(0, "a", milliseconds(2)), culprit}), ElementsAre("0", "2"));
+    DatedDeath earlier = worker(0, "a", milliseconds(2));
+    EXPECT_THAT(order({earlier, culprit}), ElementsAre("2", "0")) << "a survivor may exit with 1 and say nothing";
+    earlier.death.status = 17;
+    EXPECT_THAT(order({earlier, culprit}), ElementsAre("0", "2"));
 }
 
 TEST(CausalOrder, AnOldTracebackOfWhoStillRanWasCaught) {
@@ -196,6 +199,37 @@ TEST(CausalOrder, ACrashAfterATimeoutIsNoCause) {
     crash.death.rank = 0;
     crash.death.stderr_tail = {"[rank0]:[E1230 05:27:29.1 WorkNCCL.cpp:379] [TC] Operation timed out after 2942 ms"};
     EXPECT_THAT(order({crash, worker(1, "a", milliseconds(90))}), ElementsAre("1", "0"));
+}
+
+// The rank that is named, and whether its node is counted.
+std::pair<int, bool> blame(std::vector<DatedDeath> deaths) {
+    const wire::Death first = first_cause(std::move(deaths), {}, {{"a", 0, 2}, {"b", 2, 2}}).front();
+    return {first.rank, !first.undecided};
+}
+
+TEST(FirstCause, CountsANodeOnlyWithoutARivalOnAnother) {
+    DatedDeath culprit = saying("ValueError: bad", worker(2, "b", milliseconds(100)));
+    const DatedDeath other = worker(0, "a", milliseconds(200));
+    EXPECT_EQ(blame({culprit, saying("RuntimeError: Connection closed by peer", other)}), std::pair(2, true));
+    EXPECT_EQ(blame({culprit, worker(3, "b", milliseconds(200))}), std::pair(2, true));
+    EXPECT_EQ(blame({culprit, other}), std::pair(2, false));
+    EXPECT_EQ(blame({culprit, saying("StepError: step 7 failed", other)}), std::pair(2, false));
+    EXPECT_EQ(blame({leaving(worker(2, "b", milliseconds(100))), other}), std::pair(0, false));
+    culprit.death.kind = DeathKind::kSignalled;
+    culprit.death.status = SIGKILL;
+    EXPECT_EQ(blame({culprit, saying("StepError: step 7 failed", other)}), std::pair(2, true));
+}
+
+TEST(FirstCause, CountsAStoppedRankOnlyIfTheTroubleBeganWithItsError) {
+    DatedDeath stopped = told_to_end(saying("ValueError: bad", worker(2, "b", milliseconds(5000))));
+    stopped.death.ran_on = true;
+    const auto survivor = [](int at) {
+        return saying("RuntimeError: Connection closed by peer", worker(0, "a", milliseconds(at)));
+    };
+    EXPECT_EQ(blame({stopped, survivor(5100)}), std::pair(2, true));
+    EXPECT_EQ(blame({stopped, survivor(9000)}), std::pair(2, false));
+    stopped.death.may_be_old = true;
+    EXPECT_EQ(blame({stopped, survivor(5100)}), std::pair(2, false));
 }
 
 TEST(CausalOrder, OfTwoLossesIsByTime) {

@@ -7,6 +7,7 @@
 
 #include <gmock/gmock.h>
 
+#include "core/rounds/first_cause.hpp"
 #include "core/stacks/threads.hpp"
 #include "core/stacks/traces.hpp"
 #include "core/stacks/waits.hpp"
@@ -243,6 +244,9 @@ TEST(Deadlock, AFunctionInWhichAnotherRankTimedOutIsNoWaitAsAWhole) {
 }
 
 TEST(Deadlock, IsUndecidedWhereTheFirstCauseMayOnlyHaveWaited) {
+    const auto is_undecided = [](const DatedDeath& death, const std::vector<wire::Trace>& traces) {
+        return first_cause({death}, traces, {{"a", 0, 4}}).front().undecided;
+    };
     const std::vector<wire::Trace> all_wait = {{{0, 1}, wire::parse_stack(kReduces)}};
     EXPECT_TRUE(is_undecided({saying(2, kTimedOut)}, all_wait));
     EXPECT_TRUE(is_undecided({silence()}, all_wait));

@@ -41,9 +41,12 @@ TEST(FailureStreak, AnyFailuresOfOneNodeCountUntilAnotherNodeFails) {
 }
 
 TEST(FailureStreak, SharedErrorsAndVictimsDoNotCountAgainstANode) {
-    EXPECT_EQ(next_streak({}, {error_on("a", 0), error_on("a", 1)}, 1min, {}).on_this_node, 1);
-    EXPECT_EQ(next_streak({}, {error_on("a", 0), error_on("b", 2)}, 1min, {}).on_this_node, 0);
-    EXPECT_EQ(streak_of({error_on("a", 0, "RuntimeError: Connection closed by peer")}).on_this_node, 0);
+    const auto counted = [](std::vector<DatedDeath> deaths) {
+        return next_streak({}, first_cause(std::move(deaths), {}, {{"a", 0, 2}, {"b", 2, 2}}), 1min, {}).on_this_node;
+    };
+    EXPECT_EQ(counted({{error_on("a", 0)}, {error_on("a", 1)}}), 1);
+    EXPECT_EQ(counted({{error_on("a", 0)}, {error_on("b", 2)}}), 0);
+    EXPECT_EQ(counted({{error_on("a", 0, "RuntimeError: Connection closed by peer")}}), 0);
 }
 
 TEST(FailureStreak, AFailureFollowsItsRankOnlyIfItIsTheSameAndComesAsSoon) {

@@ -54,10 +54,21 @@ const std::vector<Row>& rows() {
          traceback("ValueError: bad") +
              "\n[rank1]:[E1224 15:03:06.1 ProcessGroupNCCL.cpp:607] [Rank 1] found async exception: ncclRemoteError",
          Words::kOwnError, "ValueError: bad"},
-        {"caught", traceback("OSError: no cache") + "\nINFO building it anew", Words::kNoError,
-         "INFO building it anew"},
-        {"caught, beside a progress bar", traceback("OSError: no cache") + "\n 12%|#  | 12/100 [00:01<00:09, 9.1it/s]",
-         Words::kNoError, " 12%|#  | 12/100 [00:01<00:09, 9.1it/s]"},
+        {"then a log", traceback("OSError: no cache") + "\nINFO cleaning up", Words::kOwnError, "OSError: no cache"},
+        {"beside a progress bar", traceback("OSError: no cache") + "\n 12%|#  | 12/100 [00:01<00:09, 9.1it/s]",
+         Words::kOwnError, "OSError: no cache"},
+        {"of an upload, then a log that names NCCL", traceback("OSError: Broken pipe") + "\nINFO closing NCCL",
+         Words::kOwnError, "OSError: Broken pipe"},
+        {"of a database", traceback("redis.ConnectionError: Connection closed by peer"), Words::kOwnError,
+         "redis.ConnectionError: Connection closed by peer"},
+        {"of a survivor whose exit handler fails",
+         traceback("RuntimeError: Read error [::1]:5") + "\n" + traceback("KeyError: 'x'"), Words::kPeerLost,
+         "RuntimeError: Read error [::1]:5"},
+        {"of a survivor that had caught another", traceback("KeyError: 'x'") + "\nfailed: Read error [::1]:5\nINFO bye",
+         Words::kPeerLost, "failed: Read error [::1]:5"},
+        {"behind a progress bar", " 12%|#  | 12/100 [00:01<00:09, 9.1it/s]failed: Read error [::1]:5\nbye",
+         Words::kPeerLost, "failed: Read error [::1]:5"},
+        {"NCCL's usual end", "h0:7:9 [0] NCCL INFO Connection closed by localRank 0\nbye", Words::kNoError, "bye"},
         {"and what came of it",
          traceback("ValueError: bad") + "\n" + kLinked + traceback("RuntimeError: Connection closed by peer [::1]:5"),
          Words::kOwnError, "ValueError: bad"},
@@ -175,7 +186,7 @@ TEST(LastWords, AFailedCollectiveMayOnlyBeLogged) {
     const std::string ends = "Terminating the process after attempting to dump debug info, due to ";
     const std::string cpp = "ProcessGroupNCCL.cpp";
     EXPECT_EQ(kind_of(timed_out + "\nstep 4: loss 0.25"), Words::kTimedOut);
-    EXPECT_EQ(kind_of(timed_out + "\nINFO next round"), Words::kNoError) << "the program has caught it";
+    EXPECT_EQ(kind_of(timed_out + "\nINFO next round"), Words::kTimedOut);
     EXPECT_EQ(kind_of(logged(cpp, aborts + "timeout - timeout watchdog detected operation timeout") + "\nINFO step 4"),
               Words::kTimedOut);
     EXPECT_EQ(kind_of(logged(cpp, aborts + "error - nccl hit async error: remote process exited or there was a")),
@@ -252,7 +263,8 @@ TEST(LastWords, OfAnErrorFurtherUpAreFound) {
     EXPECT_LE(told.size(), 20U);
     EXPECT_EQ(last_words("", told), (LastWords{Words::kOwnError, "ValueError: bad"}));
     EXPECT_THAT(lines_of_error(chatter({}, 50, "step "), 20), ::testing::IsEmpty());
-    EXPECT_THAT(lines_of_error(chatter(lines, 1, "INFO step "), 20), ::testing::IsEmpty()) << "it was caught";
+    EXPECT_EQ(last_words("", lines_of_error(chatter(lines, 1, "INFO step "), 20)).error, "ValueError: bad");
+    EXPECT_EQ(told.back(), lines.back());
     EXPECT_EQ(last_words("", lines_of_error(lines_of(traceback("KeyError")), 20)).error, "KeyError");
 }
 

@@ -62,6 +62,18 @@ TEST(StderrTail, DatesATracebackThatCameInPieces) {
     EXPECT_EQ(tail.age(Instant(seconds(9))), seconds(6));
 }
 
+TEST(StderrTail, KeepsATracebackHoweverMuchFollows) {
+    StderrTail tail;
+    tail.feed("Traceback (most recent call last):\n  f()\nValueError: bad\n");
+    for (int i = 0; i < 30'000; ++i) {
+        tail.feed(std::string(99, 'x') + "\n");
+    }
+    const Instant later(std::chrono::seconds(5));
+    tail.feed("Exception ignored in: <function f>\nTraceback (most recent call last):\n  f()\nKeyError\n", later);
+    EXPECT_THAT(tail.lines(), ::testing::Contains("ValueError: bad"));
+    EXPECT_EQ(tail.traceback_age(later), std::chrono::seconds(5));
+}
+
 TEST(StderrTail, JoinsPiecesAndSurvivesHugeOnes) {
     StderrTail tail;
     tail.feed("Value");

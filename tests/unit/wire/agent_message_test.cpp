@@ -283,7 +283,7 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "tearing_down",    "others_save",
                                        "forked",          "fork_differs",
                                        "without_forks",   "wants_snapshots",
-                                       "stdout_unseen"};
+                                       "stdout_unseen",   "may_be_old"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
