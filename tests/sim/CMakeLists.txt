@@ -1,5 +1,5 @@
 # Random histories by seed: of a job in memory (the pretended cluster of tests/scenario), and of whole nodes on a faulty
-# network, and of snapshots at real sizes.
+# network, of snapshots at real sizes, and of rounds that fail.
 add_executable(random_job_test random_job_test.cpp)
 target_link_libraries(random_job_test PRIVATE ddl_scenario GTest::gmock GTest::gtest_main)
 ddl_test_code(random_job_test OPTIMISED)
@@ -14,7 +14,12 @@ target_include_directories(snapshot_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(snapshot_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
 ddl_test_code(snapshot_test OPTIMISED)
 
-foreach(name random_job_test takeover_test snapshot_test)
+add_executable(blame_test blame_job.cpp blame_round.cpp blame_shell.cpp blame_test.cpp blame_texts.cpp)
+target_include_directories(blame_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
+target_link_libraries(blame_test PRIVATE ddl_run GTest::gtest_main)
+ddl_test_code(blame_test)
+
+foreach(name random_job_test takeover_test snapshot_test blame_test)
   add_test(NAME sim/${name} COMMAND ${name})
   set_tests_properties(sim/${name} PROPERTIES LABELS sim TIMEOUT ${ddl_simulation_timeout})
   ddl_computing_tests(sim/${name})

@@ -1,7 +1,7 @@
 // The histories that a simulation runs.
 //
 //   DDLAUNCH_SIM_SEED=<seed>   replays one seed and prints what happened
-//   DDLAUNCH_SIM_SEEDS=<n>     runs that many (2,000 without it)
+//   DDLAUNCH_SIM_SEEDS=<n>     runs that many (without it 2,000, unless the test has its own number)
 //   DDLAUNCH_SIM_FIRST=<seed>  starts there
 #pragma once
 
@@ -15,7 +15,7 @@ struct Seeds {
     std::uint64_t count = 2000;
 };
 
-inline Seeds chosen_seeds() {
+inline Seeds chosen_seeds(const Seeds& usual = {}) {
     const auto number_from = [](const char* variable, std::uint64_t otherwise) -> std::uint64_t {
         const char* const text = std::getenv(variable);
         return text == nullptr ? otherwise : std::strtoull(text, nullptr, 10);
@@ -23,7 +23,6 @@ inline Seeds chosen_seeds() {
     if (const std::uint64_t only = number_from("DDLAUNCH_SIM_SEED", 0); only != 0) {
         return {only, 1};
     }
-    const Seeds usual;
     return {number_from("DDLAUNCH_SIM_FIRST", usual.first), number_from("DDLAUNCH_SIM_SEEDS", usual.count)};
 }
 
