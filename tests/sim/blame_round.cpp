@@ -123,8 +123,7 @@ Script Writer::training(Place waits_in, Duration saves_for) {
     }
     now_ = kFaultTime - 1min - dice_.up_to(10min);
     if (program_.catches_errors && dice_.one_in(2)) {
-        log("WARNING", "skipping a sample\n" + traceback_of({"OSError", "image file is truncated"}),
-            Meaning::kCaughtError);
+        log("WARNING", "skipping a sample\n" + traceback_of({"OSError", "image file is truncated"}));
     }
     for (int steps = dice_.one_of(std::array{0, 1, 3, 50}); steps > 0; --steps) {
         now_ = kFaultTime - steps * 500ms;

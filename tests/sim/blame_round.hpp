@@ -43,7 +43,7 @@ static_assert(kFaultNames.size() == static_cast<std::size_t>(Fault::kCount));
 enum class Place { kCollective, kBackward, kLossItem, kCopyToGpu, kLoading, kSaving, kCleanUp, kAfterMain };
 
 // What a text would tell a person who reads it.
-enum class Meaning { kNothing, kCaughtError, kOwnError, kReason, kLostPeer, kTimeout };
+enum class Meaning { kNothing, kOwnError, kReason, kLostPeer, kTimeout };
 
 struct Action {
     enum class Kind { kStderr, kStdout, kErrorFile, kMove, kDisconnect, kExit, kDie };

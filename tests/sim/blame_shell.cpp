@@ -47,7 +47,9 @@ void WatchedWorker::on_written(Action::Kind stream, const std::string& text, Ins
 // As Workers::signal().
 void WatchedWorker::before_sigterm(std::optional<bool> is_in_main_module, Instant now) {
     run::LastOutput& last = state_->last.emplace(run::last_output_of(state_->look(now), run::Fate::kIsStopped, now));
-    last.ran_on |= last.is_error && last.message.empty() && is_in_main_module.value_or(false);
+    if (last.is_error && last.message.empty()) {
+        last.ran_on = is_in_main_module.value_or(last.ran_on);
+    }
 }
 
 // As Workers::ended().

@@ -33,6 +33,11 @@ public:
     [[nodiscard]] bool is_culprits(const std::string& node) const {
         return round_.culprit && node == node_name(round_.node_of(*round_.culprit));
     }
+    [[nodiscard]] bool names_culprit(const wire::Death& death) const {
+        const bool is_whole_node =
+            round_.fault == Fault::kLostNode || (round_.fault == Fault::kBrokenGpu && !has_failed_of_own_error());
+        return is_culprits(death.node) && (is_whole_node || death.rank == round_.culprit);
+    }
     [[nodiscard]] bool may_be_mistaken_for_sick(const std::string& node) const {
         return any_survivor([this, &node](int rank, const Evidence& survivor) {
             return node_name(round_.node_of(rank)) == node &&
@@ -66,11 +71,7 @@ public:
             return round_.ranks.at(static_cast<std::size_t>(*round_.culprit)).has_readable_stack && has_hung() &&
                    !has_unknown && !has_rival();
         }
-        // A mere exit code is no plain evidence beside a rank that shows both a traceback of its own and a lost peer.
-        const bool is_doubted = !has_failed_of_own_error() && any_survivor([](int, const Evidence& one) {
-            return one.said.contains(Meaning::kCaughtError) && speaks_of_peers(one);
-        });
-        return culprit_.status != 0 && !has_rival() && !is_doubted;
+        return culprit_.status != 0 && !has_rival();
     }
 
 private:
@@ -181,8 +182,7 @@ Row check(const Round& round, const Outcome& outcome) {
         }
     }
     const wire::Death first = outcome.over->deaths.empty() ? wire::Death() : outcome.over->deaths.front();
-    const bool is_named =
-        expected.is_culprits(first.node) && (round.fault == Fault::kLostNode || first.rank == round.culprit);
+    const bool is_named = expected.names_culprit(first);
     row[kToName] = expected.must_name();
     row[kToCount] = expected.must_count();
     row[kNotNamed] = expected.must_name() && !is_named;
