@@ -25,7 +25,7 @@ FIRST = int(os.environ.get("DDLAUNCH_FAULT_FIRST", "1"))
 ROUNDS = int(os.environ.get("DDLAUNCH_BLAME_ROUNDS", "40"))
 # Even seeds have their culprit on the coordinator's node, and odd ones on the other.
 JOBS = [
-    pytest.param([1, 3, 5, 7], id="short"),
+    pytest.param([1, 7, 9, 27], id="short"),
     *(in_release(range(FIRST + job, FIRST + ROUNDS, 2), id=f"long-{job}") for job in range(min(2, ROUNDS))),
 ]
 

@@ -44,7 +44,8 @@ wire::Frame where_it_gave_up(const wire::Death& death) {
     }
     constexpr std::string_view kFile = "File \"";
     constexpr std::string_view kFunction = ", in ";
-    const std::string_view text = lines;
+    // A later traceback shows where the program has wrapped the error, in a function that all ranks may be in.
+    const std::string_view text = std::string_view(lines).substr(0, lines.rfind(last_words(death).error));
     const std::size_t begin = text.rfind(kFile);
     if (begin == std::string_view::npos) {
         return {};

@@ -156,7 +156,7 @@ def main(plan):
     dist.init_process_group("gloo")
     dist.all_reduce(TENSOR)
     if plan["fault"] == "hang":
-        dist.distributed_c10d._set_pg_timeout(datetime.timedelta(seconds=float(os.environ["TIME_SCALE"])))
+        dist.set_timeout(datetime.timedelta(seconds=float(os.environ["TIME_SCALE"])))
     functions[own["before"]]()
     atexit.register(functions[own["after"]])
     atexit.register(time.sleep, own["exit_delay"])
