@@ -19,7 +19,7 @@ namespace {
 using namespace std::string_view_literals;
 
 constexpr std::string_view kIgnored = "Exception ignored ";  // by Python, in a destructor or an exit handler
-constexpr std::size_t kMostMessageLines = 8;                 // NCCL's errors take five
+constexpr std::size_t kMaxExceptionLines = 8;                // NCCL's errors take five
 
 // What C++ programs, shells and other run times say last.
 constexpr std::array kFatalWords = {
@@ -103,7 +103,7 @@ enum class Form : std::uint8_t {
     kLogged   // a library has only logged a failed collective
 };
 
-// Of the lines from `begin` to `end`, `line` says it best.
+// An error spans the lines [begin, end). The report quotes `line`.
 struct Error {
     Form form = Form::kLine;
     Words kind = Words::kOwnError;
@@ -124,9 +124,9 @@ std::string text_of(const Lines& lines, std::size_t begin, std::size_t end) {
 
 // Only PyTorch's errors go on over several lines. After others, "closing NCCL" must not make them NCCL's.
 Error raised_at(const Lines& lines, std::size_t header, std::size_t line) {
-    const bool goes_on = has_one_of(lines[line], std::array{"NCCL"sv, "torch.distributed."sv});
+    const bool is_multiline = has_one_of(lines[line], std::array{"NCCL"sv, "torch.distributed."sv});
     std::size_t end = line + 1;
-    while (goes_on && end < lines.size() && end - line < kMostMessageLines && !begins_traceback(lines[end]) &&
+    while (is_multiline && end < lines.size() && end - line < kMaxExceptionLines && !begins_traceback(lines[end]) &&
            !links_exceptions(lines[end]) && log_level(lines[end]) == '\0') {
         ++end;
     }
@@ -137,12 +137,13 @@ Error raised_at(const Lines& lines, std::size_t header, std::size_t line) {
     return {Form::kRaised, kind_of_error(text_of(lines, line, end), lines[place]), header, line, end};
 }
 
+// Returns the error that line `i` reports without a traceback, if there is one.
 std::optional<Error> complaint_at(const Lines& lines, std::size_t i) {
     const std::string_view line = lines[i];
     const char level = log_level(line);
     if (level == '\0' && has_one_of(line, kFatalWords)) {
         const bool explains = i + 1 < lines.size() && trim(lines[i + 1]).starts_with("what():");
-        const std::size_t end = std::min(i + 2 * kMostMessageLines, lines.size());  // MPICH names the reason last
+        const std::size_t end = std::min(i + 2 * kMaxExceptionLines, lines.size());  // MPICH names the reason last
         return Error{Form::kFatal, kind_of_error(text_of(lines, i, end)), i, explains ? i + 1 : i, end};
     }
     if (line.starts_with("DeepEP ") && line.find(" timeout") != std::string_view::npos) {
@@ -192,7 +193,8 @@ struct Findings {
     std::optional<Error> own;
     std::optional<Error> of_peers;  // says that another rank is gone or never came
 
-    // With both, the program had caught its own error, or that is a result of the other. Or else it is the culprit.
+    // The error about a peer is preferred, because the program's own may have been caught, or be a result of it.
+    // LastWords::follows_own_error tells first_cause() that the rank may still be the culprit.
     [[nodiscard]] const std::optional<Error>& error() const {
         return of_peers ? of_peers : own;
     }
@@ -203,15 +205,15 @@ bool was_uncaught(const Lines& printed, const Error& error) {
     return error.form != Form::kLogged && printed[error.line].starts_with("[rank");
 }
 
-// Whether `later` only tells of what the process has met on its way out, after its own error.
+// True if the process met the `later` error only while it was exiting because of its `own`.
 bool is_aftermath(const Lines& lines, const Lines& printed, const Error& own, const Error& later) {
     if (was_uncaught(printed, own)) {
         return !was_uncaught(printed, later);
     }
     const bool is_of_library = later.form == Form::kLogged || lines[later.line].find("NCCL WARN") != std::string::npos;
-    const bool ends_it =
+    const bool ends_the_process =
         later.kind == Words::kTimedOut || lines[later.line].find("Aborting process") != std::string::npos;
-    return is_of_library && !ends_it && !shows_progress(lines, own, later.line);
+    return is_of_library && !ends_the_process && !shows_progress(lines, own, later.line);
 }
 
 // After a timeout that is only logged, a program goes on with wrong numbers. So any error is a result of it.
@@ -265,8 +267,10 @@ LastWords last_words(std::string_view message, const std::vector<std::string>& l
     const Findings found = findings_in(of_stderr, lines);
     const std::optional<Error>& error = found.error();
     // An error file holds only the last exception, which may be a result of a failed collective.
-    const bool explains_file = found.of_peers && found.of_peers->form >= Form::kRaised && !of_file.empty() &&
-                               is_result(of_stderr, *found.of_peers, of_file.back());
+    const bool has_failed_collective =
+        found.of_peers && (found.of_peers->form == Form::kRaised || found.of_peers->form == Form::kLogged);
+    const bool explains_file =
+        has_failed_collective && !of_file.empty() && is_result(of_stderr, *found.of_peers, of_file.back());
     if (of_file.empty() || explains_file) {
         return error ? LastWords{error->kind, std::string(trim(of_stderr[error->line])), error->form == Form::kLogged,
                                  found.own && found.of_peers && found.own->line < found.of_peers->line}
@@ -316,7 +320,9 @@ std::vector<std::string> lines_of_error(const std::vector<std::string>& lines, s
             keep(error->line - std::min(frames, error->line - error->begin), std::min(error->end + 1, lines.size()));
         }
     }
-    keep(0, kept.empty() ? 0 : lines.size());
+    if (!kept.empty()) {
+        keep(0, lines.size());  // The last lines fill up the limit.
+    }
     Lines result;
     std::ranges::transform(kept, std::back_inserter(result), [&lines](std::size_t i) { return lines[i]; });
     return result;

@@ -1,4 +1,4 @@
-// What a process said before it ended: an error of its own, or only that others were gone.
+// Finds the error in a process's last output, and tells an error of its own from the loss of a peer.
 //
 // The one place that knows how Python and C++ print errors; the libraries' texts are in error_texts.hpp. Used by
 // run::Workers for what a worker had said before it was signalled, by core for the first cause, and by the report.
@@ -26,8 +26,8 @@ enum class Words : std::uint8_t {
 struct LastWords {
     Words kind = Words::kNoError;
     std::string error;               // the line that says it; without an error the last line
-    bool is_logged = false;          // by a library, and not raised: a traceback after it shows only a result
-    bool follows_own_error = false;  // which it had caught, or else it lost its peers while it cleaned up after it
+    bool is_logged = false;          // A library logged the error, so a later traceback shows only a result.
+    bool follows_own_error = false;  // An error of its own, caught or not, came before this one about a peer.
 
     friend bool operator==(const LastWords&, const LastWords&) = default;
 };
@@ -49,7 +49,7 @@ inline constexpr std::string_view kTraceback = "Traceback (most recent call last
 struct ErrorContext {
     bool has_traceback = false;
     bool is_final = false;     // PyTorch has marked it as uncaught
-    bool is_followed = false;  // by much output, or by that of a running program
+    bool is_followed = false;  // Many lines, a progress bar or INFO/DEBUG lines came after it.
 };
 [[nodiscard]] ErrorContext context_of_error(const std::vector<std::string>& lines);
 

@@ -28,6 +28,7 @@ TimesByNode deaths_of_workers(const std::vector<DatedDeath>& deaths) {
     return times;
 }
 
+// Dates a node's loss kLossLag earlier, but not before the last death that the node has reported.
 Instant loss_began(const DatedDeath& loss, const TimesByNode& reported) {
     const auto last = std::make_reverse_iterator(reported.upper_bound({loss.death.node, loss.at}));
     const Instant began = loss.at - kLossLag;
@@ -42,8 +43,8 @@ bool was_stopped(const wire::Death& death) {
     return hangs(death) && death.status == SIGSTOP;
 }
 
-// Who waits for a process that was stopped hangs because of it, whichever section began earlier.
-Instant last_stop(const std::vector<DatedDeath>& deaths) {
+// Returns the earliest date for other hangs: a rank that waits for a suspended process hangs because of it.
+Instant just_after_last_suspension(const std::vector<DatedDeath>& deaths) {
     Instant last{};
     for (const DatedDeath& dated : deaths) {
         if (was_stopped(dated.death)) {
@@ -67,8 +68,8 @@ bool is_from_outside(const wire::Death& death) {
            was_stopped(death) || (is_sudden(death) && death.status == SIGKILL);
 }
 
-// Whoever was killed has its signal to show for it, whatever it had said before. But a library may crash while it tears
-// down a collective that has failed.
+// The output of a killed rank is ignored, because the kill explains its death. That of a crashed rank counts, because
+// a library may crash while it tears down a failed collective.
 LastWords words_of(const wire::Death& death) {
     const bool has_ended = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
     return has_ended && !is_from_outside(death) ? last_words(death) : LastWords{};
@@ -93,7 +94,7 @@ Evidence evidence_of(const LastWords& words) {
 
 Suspects suspects_of(std::vector<DatedDeath> deaths) {
     const TimesByNode reported = deaths_of_workers(deaths);
-    const Instant stopped_at = last_stop(deaths);
+    const Instant stopped_at = just_after_last_suspension(deaths);
     Suspects suspects;
     for (DatedDeath& dated : deaths) {
         if (dated.death.kind == wire::DeathKind::kNodeLost) {
@@ -118,35 +119,37 @@ bool has_only_text(const Suspect& one) {
            (one.death.told_to_end || left_early(one.death)) && !context_of_error(one.death.stderr_tail).is_final;
 }
 
-// `trouble`: when the first rank failed for certain. `is_explained`: a rank was killed, or a node lost.
-bool has_failed_of_its_error(const Suspect& one, std::optional<Instant> trouble, bool is_explained) {
+// Decides for a rank with has_only_text() whether its error is recent enough to be a cause.
+// `first_failure` is when the first rank failed for certain.
+bool has_failed_of_its_error(const Suspect& one, std::optional<Instant> first_failure, bool has_outside_cause) {
     if (!one.has_own_error) {
         return false;
     }
     const bool was_exiting = !one.death.ran_on && !left_early(one.death);
     if (was_exiting) {
-        return !trouble || one.at >= *trouble - kSlowestExit;
+        return !first_failure || one.at >= *first_failure - kSlowestExit;
     }
-    return trouble && one.at >= *trouble - kSlowestTidying && !is_explained;
+    return first_failure && one.at >= *first_failure - kSlowestTidying && !has_outside_cause;
 }
 
+// Lowers the evidence against ranks that only exited with 0, or that have probably caught their error.
 void weigh_texts(Suspects& suspects) {
-    std::optional<Instant> trouble;
-    bool is_explained = false;
+    std::optional<Instant> first_failure;
+    bool has_outside_cause = false;
     for (const Suspect& one : suspects) {
         if (!has_only_text(one) && !hangs(one.death)) {
-            trouble = std::min(trouble.value_or(one.at), one.at);
+            first_failure = std::min(first_failure.value_or(one.at), one.at);
         }
-        is_explained = is_explained || is_from_outside(one.death);
+        has_outside_cause = has_outside_cause || is_from_outside(one.death);
     }
     for (Suspect& one : suspects) {
-        if (has_only_text(one) && !has_failed_of_its_error(one, trouble, is_explained)) {
+        if (has_only_text(one) && !has_failed_of_its_error(one, first_failure, has_outside_cause)) {
             one.evidence = left_early(one.death) ? Evidence::kLeftEarly : Evidence::kOldError;
         }
     }
 }
 
-// A survivor that keeps its error to itself ends like this, perhaps before the culprit has printed anything.
+// A survivor may exit with 1 or abort without a message, even before the culprit has printed its error.
 void weigh_bare_exits(Suspects& suspects) {
     const bool has_error = std::ranges::any_of(
         suspects, [](const Suspect& one) { return one.evidence == Evidence::kFailure && one.has_own_error; });
@@ -162,8 +165,8 @@ void weigh_bare_exits(Suspects& suspects) {
 // Of errors that may have been caught, the latest is the likeliest cause.
 void sort_by_evidence(Suspects& suspects) {
     std::ranges::stable_sort(suspects, {}, [](const Suspect& one) {
-        const bool hides_its_failure = one.evidence >= Evidence::kBothErrors && left_early(one.death);
-        return std::tuple(hides_its_failure, one.evidence,
+        const bool is_survivor_with_exit_0 = one.evidence >= Evidence::kBothErrors && left_early(one.death);
+        return std::tuple(is_survivor_with_exit_0, one.evidence,
                           one.at.time_since_epoch() * (one.evidence == Evidence::kOldError ? -1 : 1));
     });
 }
@@ -174,6 +177,7 @@ std::string node_of(const std::vector<NodeEvidence>& nodes, int rank) {
     return node == nodes.end() ? "" : node->name;
 }
 
+// Puts the rank that the others waited for first, if the stacks or its last output name one.
 void weigh_traces(Suspects& suspects, const std::vector<wire::Trace>& traces, const std::vector<NodeEvidence>& nodes) {
     std::vector<wire::Death> deaths;
     for (const Suspect& one : suspects) {
@@ -299,11 +303,11 @@ std::vector<wire::Death> first_cause(std::vector<DatedDeath> deaths, const std::
     }
     std::vector<wire::Death> ordered;
     for (Suspect& one : suspects) {
-        const bool is_needed_later = nodes.empty() && one.evidence >= Evidence::kBothErrors;
-        if (ordered.empty() || !left_early(one.death) || is_needed_later) {
+        const bool is_kept_for_coordinator = nodes.empty() && one.evidence >= Evidence::kBothErrors;
+        if (ordered.empty() || !left_early(one.death) || is_kept_for_coordinator) {
             ordered.push_back(std::move(one.death));
         }
-        // The cause came before, whenever it was said. An agent leaves the dates as they are, for the coordinator.
+        // The cause is at least as old as the survivors' errors. Only the coordinator, which has `nodes`, redates it.
         if (one.evidence >= Evidence::kBothErrors && !nodes.empty()) {
             ordered.front().age = std::max(ordered.front().age, ordered.back().age);
         }

@@ -1,7 +1,7 @@
 // Names the first cause of a failed round from ranked evidence, and decides whether it counts against a node.
 //
 // Nothing else orders deaths or sets Death::undecided. Pure; used by the coordinator, and by agents to choose what they
-// tell it. Deaths of one rank of evidence are ordered by time. A death dates from the error that the process had said,
+// tell it. Deaths with equal evidence are ordered by time. A death dates from the error that the process had printed,
 // since some take seconds to end afterwards, or are stopped by the launcher meanwhile (Death::told_to_end).
 #pragma once
 
@@ -46,11 +46,11 @@ inline constexpr Duration kLossLag = std::chrono::seconds(1);
 // A process that is killed closes its sockets before its death can be noticed, so a peer's exit may be noticed sooner.
 inline constexpr Duration kSuddenDeathLag = std::chrono::milliseconds(50);
 
-// So long a process may take to end after its last error. A traceback that is older, of a process that still ran, was
-// most likely caught: it comes after what others died of.
+// A process may take this long to end after its last error. If it still runs later, it has most likely caught the
+// error, which then ranks below the failures of others.
 inline constexpr Duration kSlowestExit = std::chrono::seconds(30);
 
-// The same, where it was still in its main program: tidying up after an error that it has logged takes less.
+// A process may stay in its main program this long, to clean up after it has logged a fatal error.
 inline constexpr Duration kSlowestTidying = std::chrono::seconds(1);
 
 // Returns the deaths with the cause first, and adds one for an awaited rank or a broken device that has none. An exit
@@ -60,10 +60,10 @@ inline constexpr Duration kSlowestTidying = std::chrono::seconds(1);
                                                    const std::vector<wire::Trace>& traces = {},
                                                    const std::vector<NodeEvidence>& nodes = {});
 
-// Whether its exit status says anything: whoever was ended by the launcher before it could exit has none of its own.
+// True if the status shows the rank's own failure, and not a success or the result of the launcher's signal.
 [[nodiscard]] bool has_own_status(const wire::Death& death);
 
-// Another rank had gone before, or never came.
+// True if the rank's error says that it lost a peer, or timed out waiting for one.
 [[nodiscard]] bool only_survived(const wire::Death& death);
 
 // It has lost its connection to another rank, or that one's GPU memory. The other may be about to say why.

@@ -25,7 +25,11 @@ bool gave_up(const wire::Death& death) {
     return words == Words::kTimedOut || words == Words::kPeerLost;
 }
 
-// A rank that was over its own limit; all that wait for another one are.
+bool lost_its_connection(const wire::Death& death) {
+    return has_lost_a_peer(death) && only_survived(death);
+}
+
+// The rank has missed its own limit, perhaps only because it waited for another rank.
 bool is_overdue(const wire::Death& death) {
     return death.kind == wire::DeathKind::kHung && death.rank >= 0 && death.status != SIGSTOP;
 }
@@ -67,7 +71,7 @@ wire::Frame where_it_gave_up(const wire::Death& death) {
     return place;
 }
 
-// Where others have given up, or in a call that is known to end only when all ranks have come.
+// A rank waits if it is in one of the `places` where others gave up, or in a call that is known to wait.
 bool waits_for_others(const wire::Frames& frames, const std::set<wire::Frame>& places) {
     const bool is_with_others = std::ranges::any_of(frames, [&](const wire::Frame& frame) {
         wire::Frame place = place_in_traceback(frame);
@@ -78,7 +82,7 @@ bool waits_for_others(const wire::Frames& frames, const std::set<wire::Frame>& p
     return is_with_others || wait_in(frames) != Wait::kNone;
 }
 
-// Without the numbers of lines: ranks that wait for the same do it in a loop.
+// Line numbers are left out, because ranks that poll in the same loop are seen on different lines.
 std::string place_of(wire::Frames frames) {
     for (wire::Frame& frame : frames) {
         frame.line = 0;
@@ -140,10 +144,9 @@ bool fell_silent(const wire::Death& death) {
 std::optional<wire::Death> stuck_rank(const std::vector<wire::Death>& deaths, const std::vector<wire::Trace>& traces,
                                       std::vector<int>* others) {
     // A rank that times out closes its connections first, so a peer may report their loss sooner.
-    const bool all_lost_a_peer = std::ranges::all_of(
-        deaths, [](const wire::Death& death) { return has_lost_a_peer(death) && only_survived(death); });
+    const bool all_lost_a_peer = std::ranges::all_of(deaths, lost_its_connection);
     const auto first = std::ranges::find_if(deaths, [all_lost_a_peer](const wire::Death& death) {
-        return all_lost_a_peer || (!left_early(death) && !(has_lost_a_peer(death) && only_survived(death)));
+        return all_lost_a_peer || (!left_early(death) && !lost_its_connection(death));
     });
     if (first == deaths.end() || (!fell_silent(*first) && !is_overdue(*first) && !gave_up(*first))) {
         return std::nullopt;

@@ -1,7 +1,7 @@
-// Who is to blame for a collective that timed out, or for ranks that are over their limits: not the rank whose limit
-// was over first, but the one that never came.
+// Finds the rank that made a collective time out, or made other ranks miss their limits. That is the rank that the
+// others waited for, which need not be the first to miss a limit.
 //
-// Puts an ended round's deaths and stacks before awaited_ranks(), and turns the answer into a death. Pure.
+// Passes an ended round's deaths and stacks to awaited_ranks(), and turns the answer into a death. Pure.
 #pragma once
 
 #include <optional>

@@ -77,7 +77,8 @@ void StderrTail::feed(std::string_view bytes, Instant now) {
     recent_ += bytes;
     fed_at_ = bytes.empty() ? fed_at_ : now;
     traceback_at_ = core::find_last_traceback(recent_, unsearched) == std::string::npos ? traceback_at_ : now;
-    if (recent_.size() > kBytesSearched) {  // so that it is not moved for every line
+    if (recent_.size() > kBytesSearched) {
+        // The buffer shrinks to its last traceback and its end. That is done rarely, because it moves the bytes.
         const std::string_view kept = traceback_at_ ? around_last_traceback(recent_) : "";
         const std::size_t dropped = recent_.size() - kBytesLookedAt;
         const std::size_t begin = kept.empty() ? dropped : static_cast<std::size_t>(kept.data() - recent_.data());

@@ -20,6 +20,7 @@ std::vector<std::string> last_of(std::span<const std::string> lines) {
     return {lines.begin(), lines.end()};
 }
 
+// Some words lack their first letter, so that they match with and without a capital.
 bool complains(const std::string& line) {
     constexpr std::array kWords = {"rror", "ERROR", "atal", "FATAL", "ailed", "annot", "ould not", "nable to"};
     return std::ranges::any_of(kWords, [&line](const char* word) { return line.find(word) != std::string::npos; });
@@ -67,7 +68,7 @@ Stream read_stream(const std::vector<std::string>& printed, std::optional<Durati
     return stream;
 }
 
-bool says_more(const Stream& out, const Stream& err) {
+bool stdout_has_better_error(const Stream& out, const Stream& err) {
     if (!out.has_error() || !err.has_error()) {
         return out.has_error();
     }
@@ -80,17 +81,19 @@ bool says_more(const Stream& out, const Stream& err) {
     return !err.context.is_final && out.is_dated && out.age < err.age;
 }
 
-// `silent`: since the worker last wrote to either stream.
+// `silent` is the time since the worker last wrote to either stream.
 void date_error(LastOutput& last, const Stream& stream, Fate fate, Duration silent) {
-    const Duration wrote_on = stream.context.is_final ? Duration::zero() : stream.age - std::min(silent, stream.age);
+    const Duration wrote_after_error =
+        stream.context.is_final ? Duration::zero() : stream.age - std::min(silent, stream.age);
     last.may_be_old = stream.may_be_old();
     if (fate == Fate::kIsStopped) {
-        const bool has_recovered = wrote_on > core::kSlowestExit && stream.words.kind == core::Words::kOwnError;
+        const bool has_recovered =
+            wrote_after_error > core::kSlowestExit && stream.words.kind == core::Words::kOwnError;
         last.is_error = !has_recovered;
         last.ran_on = stream.context.is_followed;
         last.at -= stream.age;
     } else {  // if it may have caught the error, its end dates its failure
-        last.ran_on = wrote_on > core::kSlowestTidying;
+        last.ran_on = wrote_after_error > core::kSlowestTidying;
         last.at -= last.may_be_old || last.ran_on ? Duration::zero() : stream.age;
     }
 }
@@ -100,7 +103,7 @@ void date_error(LastOutput& last, const Stream& stream, Fate fate, Duration sile
 LastOutput last_output_of(LeftInFiles left, Fate fate, Instant now) {
     const Stream err = read_stream(left.stderr_tail, left.stderr_age, left.stderr_traceback_age);
     const Stream out = read_stream(left.stdout_tail, left.stdout_age, left.stdout_traceback_age);
-    const bool is_on_stdout = says_more(out, err);
+    const bool is_on_stdout = stdout_has_better_error(out, err);
     LastOutput last{true, now, std::move(left.message), err.tail, {}};
     if (!last.message.empty()) {
         last.at -= left.message_age.value_or(Duration::zero());

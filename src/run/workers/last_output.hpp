@@ -1,4 +1,4 @@
-// What a worker has said by now of an error that it will end of, or has ended of, and when.
+// Selects and dates the error that a worker has printed so far.
 //
 // Workers asks before it tells a worker to end, and when one has ended by itself. This picks from the worker's error
 // file and both of its streams the lines that the coordinator judges and the report quotes. Pure.
@@ -13,7 +13,8 @@
 
 namespace ddl::run {
 
-enum class Fate : std::uint8_t { kIsStopped, kExited, kSignalled };  // the last two: before ddlaunch asked for it
+// kIsStopped means that ddlaunch is about to end the worker. Otherwise the worker has ended without being asked.
+enum class Fate : std::uint8_t { kIsStopped, kExited, kSignalled };
 
 struct LastOutput {
     bool is_error = false;
