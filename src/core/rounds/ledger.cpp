@@ -104,7 +104,8 @@ void Ledger::end_round(Instant now) {
     if (round_.step_due_told_at > Instant() && round_.step_due_told_at + kCauseIsAwaited >= round_.stopped_at) {
         lose_time_since(round_.step_due_at, now);  // an earlier report is of a worker that the others have outlived
     }
-    if (round_.start_time == Duration::zero() && !round_.first_step) {
+    // If an earlier round has numbered its steps, the start of this one lasts until it does so, too.
+    if (!round_.first_step && (round_.start_time == Duration::zero() || record_.reached_step)) {
         record_.unstarted += std::exchange(round_.training, {});
         book_failed_start();
     }

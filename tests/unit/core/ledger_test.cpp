@@ -48,6 +48,15 @@ TEST(Ledger, ARoundWithoutAStepDoesNotHideTheRepetition) {
     EXPECT_EQ(ledger.record(second(149)).account.repeated_steps, 10);
 }
 
+TEST(Ledger, ARestartThatConnectsButMakesNoStepIsNoTraining) {
+    Ledger ledger = after_a_hang();
+    ledger.open_round(second(147));
+    ledger.note_progress({{}, 2s}, second(150));
+    ledger.end_round(second(187));
+    EXPECT_EQ(ledger.account(second(187)).training, 100s);
+    EXPECT_EQ(ledger.account(second(187)).starting, 50s);
+}
+
 TEST(Ledger, AStandstillIsNoTrainingWhileItLastsAndIsBookedOnce) {
     Ledger ledger(second(0));
     ledger.open_round(second(0));
