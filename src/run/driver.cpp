@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/deadline.hpp"
 #include "core/rounds/restart_policy.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
@@ -45,10 +46,10 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                          warner()(warning.text);
                      }
                  }),
-      channel_(loop_, [this](core::AgentEvent event) { round_progress_.pass_on(std::move(event)); }),
-      progress_(channel_, [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
-      round_progress_(loop_, channel_, [this](core::AgentEvent event) { happened(std::move(event)); }),
-      silence_(plan.job.hang_timeout),
+      channel_(loop_, [this](core::AgentEvent event) { progress_.pass_on(std::move(event)); }),
+      progress_(
+          loop_, plan, channel_, pump_, workers_, [this](core::AgentEvent event) { happened(std::move(event)); },
+          [this](std::vector<core::Hung> hung) { workers_hang(std::move(hung)); }),
       hardware_(
           children, plan, [this](core::AgentEvent event) { happened(std::move(event)); }, warner()),
       stacks_(children, warner()),
@@ -59,7 +60,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
                        snapshots_.on_worker_ended(*ended);
                    }
                    hardware_.on_worker_event(event);
-                   round_progress_.pass_on(std::move(event));
+                   progress_.pass_on(std::move(event));
                }),
       store_wait_(loop_, store_, workers_, warner()),
       tracer_(children, channel_, stacks_, Tracer::Scope::kWorkersAndNccl,
@@ -94,10 +95,6 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
         say_unless_empty(LogLevel::kInfo, trainer_wait_.on_snapshots_used());
         snapshots_.answer(connection, request, std::move(passed));
     });
-    channel_.when_limits_change([this] {
-        progress_.tick();
-        arm();
-    });
 }
 
 Driver::~Driver() {
@@ -129,7 +126,7 @@ int Driver::run() {
         parts_.cleanup.directory, live_.imports(),
         [this](LogLevel level, const std::string& text) { console_.say(level, text); },
         [this] {
-            silence_.begin_round(os::now());  // until now there was no worker that could print
+            progress_.on_preloaded();
             if (live_line_) {
                 live_line_->workers_start();
             }
@@ -228,7 +225,7 @@ LiveParts Driver::live_parts() {
             hardware_,
             stacks_,
             neighbours_,
-            round_progress_,
+            progress_,
             static_cast<bool>(parts_.lifeline),
             parts_.credentials != nullptr,
             [this](core::NodeEvent event) { happened(std::move(event)); },
@@ -248,7 +245,7 @@ StoreAccess Driver::store_access() {
                 live_.check_client(client, server, std::move(done));
             },
             [this](const std::string& address) {
-                round_progress_.on_store_connection(address);
+                progress_.on_store_connection(address);
             }};
 }
 
@@ -316,20 +313,9 @@ void Driver::step(const core::NodeEvent& event) {
 }
 
 void Driver::arm() {
-    std::optional<Instant> next;
-    const auto consider = [&next](std::optional<Instant> deadline) {
-        if (deadline && (!next || *deadline < *next)) {
-            next = deadline;
-        }
-    };
-    consider(node_.next_deadline());
-    consider(pump_.next_deadline());
-    consider(progress_.next_deadline());
-    consider(silence_.next_deadline());
-    consider(pump_.usual_silence().next_deadline());
-    consider(rendezvous_.next_deadline());
-    consider(trainer_wait_.next_deadline());
-    consider(leave_by_);
+    const std::optional<Instant> next =
+        core::earliest({node_.next_deadline(), pump_.next_deadline(), rendezvous_.next_deadline(),
+                        trainer_wait_.next_deadline(), leave_by_});
     loop_.set_alarm(next, [this] { alarm(); });
 }
 
@@ -343,22 +329,6 @@ void Driver::alarm() {
     }
     if (due(pump_.next_deadline())) {
         pump_.tick(now);
-    }
-    if (due(progress_.next_deadline())) {
-        progress_.tick();
-    }
-    if (due(silence_.next_deadline())) {
-        const auto silent = silence_.look(workers_.awaits_preloader() ? now : pump_.last_output(), now);
-        if (silent &&
-            (*silent > plan_.job.hang_timeout + plan_.supervision.teardown_timeout || !workers_.all_are_dying())) {
-            put(core::AgentEvent(core::WorkersSilent{*silent}));
-        }
-    }
-    if (core::UsualSilence& usual = pump_.usual_silence(); due(usual.next_deadline())) {
-        static_cast<void>(usual.heard(pump_.last_output()));  // a console that takes nothing silences nobody
-        if (const auto news = usual.look(now)) {
-            put(core::AgentEvent(core::WorkersQuiet{news->over, news->lasted, news->usual}));
-        }
     }
     if (due(trainer_wait_.next_deadline())) {
         say_unless_empty(LogLevel::kWarning, trainer_wait_.on_deadline(live_.has_note(core::kTrainerNote)));
@@ -479,9 +449,7 @@ void Driver::prepare_store() {
 
 void Driver::perform(const core::CloseStore& /*effect*/) {
     store_.close();
-    silence_.end_round();
-    round_progress_.end_round();
-    pump_.usual_silence().end_round();
+    progress_.end_round();
     pump_.close_round(workers_.living_ranks());
 }
 
@@ -521,11 +489,8 @@ void Driver::perform(const core::StartWorkers& effect) {
     }
     tracer_.forget();
     store_wait_.begin_round(plan_, round);
-    progress_.begin_round();
     trainer_wait_.begin_round(round.base_rank == 0, os::now());
-    round_progress_.begin_round(round);
-    silence_.begin_round(os::now());
-    pump_.usual_silence().begin_round(os::now());
+    progress_.begin_round(round);
     if (live_line_) {
         live_line_->workers_start();
     }
@@ -563,8 +528,6 @@ void Driver::perform(const core::SignalWorkers& effect) {
 void Driver::perform(const core::PauseWorkers& effect) {
     workers_.pause(effect.paused);
     progress_.set_paused(effect.paused);
-    round_progress_.set_paused(effect.paused);
-    silence_.set_paused(effect.paused, os::now());
 }
 
 void Driver::perform(const core::LookAtWorker& effect) {

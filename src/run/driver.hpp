@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "core/agent/job_exit.hpp"
-#include "core/agent/output_watch.hpp"
 #include "core/agent/signal_policy.hpp"
 #include "core/node.hpp"
 #include "core/snapshots/trainer_wait.hpp"
@@ -41,7 +40,6 @@
 #include "run/views/live_line.hpp"
 #include "run/views/web_views.hpp"
 #include "run/workers/progress_watch.hpp"
-#include "run/workers/round_progress_watch.hpp"
 #include "run/workers/save_watch.hpp"
 #include "run/workers/store_wait_watch.hpp"
 #include "run/workers/tracer.hpp"
@@ -142,8 +140,6 @@ private:
     HeldParts snapshots_;
     WorkerChannel channel_;
     ProgressWatch progress_;
-    RoundProgressWatch round_progress_;
-    core::OutputWatch silence_;
     HardwareWatch hardware_;
     StackReader stacks_;
     Workers workers_;

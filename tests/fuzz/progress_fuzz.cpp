@@ -3,7 +3,7 @@
 #include <cstring>
 #include <memory>
 
-#include "core/agent/hang_watch.hpp"
+#include "core/agent/progress_judge.hpp"
 #include "fuzz_target.hpp"
 #include "wire/rank_status.hpp"
 
@@ -24,8 +24,15 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         fuzz::promise(time.mean >= Duration::zero() && time.deviation >= Duration::zero(), "times are not negative");
     }
     fuzz::promise(wire::read_steps_per_second(*page, 1'000'000).value_or(0) >= 0, "a rate is a number");
-    const core::Look look = core::look_at(progress, false, 1'000'000, 500'000);
-    fuzz::promise(!look.again || *look.again > Duration::zero(), "nothing is looked at without a pause");
-    fuzz::promise(!look.overdue || look.overdue->ago <= std::chrono::seconds(500), "not before the round");
+    const core::NodeProgress node{{{7, wire::read_step_count(*page)}}, {{0, 7, progress}}, 1'000'000, [](int) {
+                                      return false;
+                                  }};
+    core::ProgressJudge judge(Duration::zero());
+    judge.begin_round({}, Instant());
+    const Instant now = judge.next_look();
+    for (const core::Hung& hung : judge.look(node, now).hung) {
+        fuzz::promise(now - hung.ago >= Instant(), "not before the round");
+    }
+    fuzz::promise(judge.next_look() > now, "nothing is looked at without a pause");
     return 0;
 }

@@ -1,6 +1,6 @@
 // Tells from the connections to a round's store how long its workers took to start. It needs no help from the program.
 //
-// Owned by run::RoundProgressWatch. Pure. A rank may open several connections, so the start is over only when there is
+// Owned by run::ProgressWatch. Pure. A rank may open several connections, so the start is over only when there is
 // one for each rank and no further one follows soon. The first connection of a late node extends it.
 #pragma once
 

@@ -1,6 +1,6 @@
 // How many steps a rank does in a second, judged by the step numbers that it has been seen at.
 //
-// Owned by run::RoundProgressWatch, which looks about once a second and for each status. Pure. The rate is the mean of
+// Owned by run::ProgressWatch, which looks about once a second and for each status. Pure. The rate is the mean of
 // the last 15 to 30 seconds, or that of the last step if steps take longer.
 #pragma once
 

@@ -71,7 +71,7 @@ std::optional<Instant> Coordinator::next_deadline() const {
     if (const auto* round = std::get_if<Running>(&phase_)) {
         return earliest({tick, settlement_.next_deadline(), round->growth.next_deadline(),
                          round->checkpoint.next_deadline(), round->stragglers.next_deadline(),
-                         round->silence.next_deadline(), round->standstill.next_deadline()});
+                         round->standstill.next_deadline()});
     }
     if (const auto* gathering = std::get_if<Gathering>(&phase_)) {
         return earliest({tick, notice_at_, gathering->next_deadline(), absences_.next_deadline()});
@@ -216,9 +216,9 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
     } else if (const auto* clients = std::get_if<wire::StoreClients>(&message); counts(clients)) {
         name_those_not_at_the_store(job_, id, *clients);
     } else if (const auto* quiet = std::get_if<wire::Quiet>(&message); counts(quiet)) {
-        round->silence.on_quiet(job_, id, *quiet);
+        round->standstill.on_quiet(job_, id, *quiet);
     } else if (const auto* silent = std::get_if<wire::Silent>(&message); counts(silent)) {
-        if (const std::optional<wire::Death> hang = round->silence.on_silent(job_, id, silent->lasted)) {
+        if (const std::optional<wire::Death> hang = round->standstill.on_silent(job_, id, silent->lasted)) {
             ledger_.note_stall(job_.settings.terms.hang_timeout, job_.now);
             stop_for_hang(*hang);
         }
@@ -639,7 +639,6 @@ void Coordinator::on_time() {
     }
     if (auto* round = in<Running>()) {
         round->stragglers.on_time(job_);
-        round->silence.on_time(job_);
         if (const std::optional<wire::Death> hang = round->standstill.on_time(job_, ledger_)) {
             stop_for_hang(*hang);
         } else if (round->growth.on_time(job_, round->checkpoint)) {
@@ -800,9 +799,8 @@ void Coordinator::open_round() {
     mandate_->on_opened(round);
     history_.note_opened(round.config, round.order);
     settlement_ = Settlement(job_.now);
-    phase_.emplace<Running>(Running{round.config,
-                                    Growth(static_cast<int>(round.order.size()), history_.largest_round()),
-                                    RoundSilence(job_.now), RoundStandstill(job_)});
+    phase_.emplace<Running>(Running{
+        round.config, Growth(static_cast<int>(round.order.size()), history_.largest_round()), RoundStandstill(job_)});
     job_.roster.update_all([](PeerState& peer) { peer.survivor_of = -1; });
     members_by_address_ = members_by_address(job_, round);
     users_.on_round_opened(job_);

@@ -46,7 +46,6 @@
 #include "core/rounds/overview.hpp"
 #include "core/rounds/proposal.hpp"
 #include "core/rounds/round_history.hpp"
-#include "core/rounds/round_silence.hpp"
 #include "core/rounds/round_standstill.hpp"
 #include "core/rounds/settlement.hpp"
 #include "core/rounds/silent_nodes.hpp"
@@ -72,7 +71,6 @@ private:
     struct Running {
         wire::RoundConfig config;
         Growth growth;
-        RoundSilence silence;
         RoundStandstill standstill;
         Checkpoint checkpoint{};
         Stragglers stragglers{};

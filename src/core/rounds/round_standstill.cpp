@@ -4,6 +4,7 @@
 #include <csignal>
 #include <utility>
 
+#include "base/text.hpp"
 #include "core/deadline.hpp"
 
 namespace ddl::core {
@@ -26,11 +27,90 @@ Duration plausible(Duration time) {
     return std::clamp<Duration>(time, Duration::zero(), std::chrono::days(365));
 }
 
+// The hang names no rank, because the stacks that are taken next tell more.
+wire::Death hang_of_the_job(std::string message, Duration learned_limit = {}) {
+    wire::Death hang;
+    hang.kind = wire::DeathKind::kHung;
+    hang.status = SIGABRT;
+    hang.hang_limit = learned_limit;
+    hang.message = std::move(message);
+    return hang;
+}
+
 }  // namespace
 
-RoundStandstill::RoundStandstill(const Job& job) {
+RoundStandstill::RoundStandstill(const Job& job) : opened_at_(job.now) {
     if (job.settings.terms.auto_hang_timeout) {
         steps_due_at_ = job.now + minutes(10);
+    }
+}
+
+// Most jobs write on one rank only, so it counts for how long all nodes were silent at the same time. A node that has
+// written since is known by its report growing old.
+std::optional<wire::Death> RoundStandstill::on_silent(const Job& job, PeerId id, Duration lasted) {
+    if (silent_.empty()) {
+        for (const PeerId member : job.roster.members()) {
+            note_span(member, {opened_at_, opened_at_});
+        }
+    }
+    note_span(id, {job.now - std::clamp(lasted, Duration::zero(), job.now - opened_at_), job.now});
+    const Span common = common_span(job);
+    const Duration limit = job.settings.terms.hang_timeout;
+    if (limit <= Duration::zero() || common.until - common.since < limit) {
+        return std::nullopt;
+    }
+    return hang_of_the_job("no worker printed anything for the --hang-timeout of " + decimal(seconds(limit)) + " s");
+}
+
+void RoundStandstill::note_span(PeerId id, Span span) {
+    const Span before = std::exchange(silent_[id], span);
+    beginnings_.erase({before.since, id});
+    beginnings_.emplace(span.since, id);
+    ends_.erase({before.until, id});
+    ends_.emplace(span.until, id);
+}
+
+// From the last beginning to the first end, of the nodes that still work.
+RoundStandstill::Span RoundStandstill::common_span(const Job& job) {
+    const auto works = [&job](PeerId id) {
+        return job.roster.contains(id) && job.roster.at(id).is_working();
+    };
+    while (!beginnings_.empty() && !works(beginnings_.rbegin()->second)) {
+        beginnings_.erase(std::prev(beginnings_.end()));
+    }
+    while (!ends_.empty() && !works(ends_.begin()->second)) {
+        ends_.erase(ends_.begin());
+    }
+    return ends_.empty() ? Span{} : Span{beginnings_.rbegin()->first, ends_.begin()->first};
+}
+
+// Where all nodes write they fall silent together, and one line names them.
+void RoundStandstill::on_quiet(Job& job, PeerId id, const wire::Quiet& quiet) {
+    constexpr Duration kOthersFallSilent = std::chrono::seconds(2);
+    if (!quiet.over) {
+        if (quiet_.empty()) {
+            quiet_since_ = job.now - quiet.lasted;
+            usual_pause_ = std::max<Duration>(quiet.usual, std::chrono::seconds(1));
+            warn_of_silence_at_ = job.now + (job.roster.members().size() > 1 ? kOthersFallSilent : Duration::zero());
+        }
+        quiet_.insert(id);
+    } else if (quiet_.erase(id) > 0 && quiet_.empty()) {
+        const bool was_said = !std::exchange(warn_of_silence_at_, std::nullopt);
+        if (was_said) {
+            job.notify_all("worker output resumed after " + whole_seconds(job.now - quiet_since_));
+        }
+    }
+}
+
+// Steps outrank output: either they advance, or their standstill gets a warning of its own.
+void RoundStandstill::warn_of_silence(Job& job) {
+    const bool has_steps = !stepping_.empty() || !paused_.empty();
+    std::erase_if(quiet_, [&job, has_steps](PeerId id) { return has_steps || !job.roster.contains(id); });
+    if (!quiet_.empty()) {
+        job.notify_all("no output from " + job.names_of({quiet_.begin(), quiet_.end()}) + " for " +
+                           whole_seconds(job.now - quiet_since_) + "; the longest earlier pause was " +
+                           whole_seconds(usual_pause_),
+                       true);
     }
 }
 
@@ -96,6 +176,9 @@ void RoundStandstill::on_stuck_ranks(Job& job, const std::vector<int>& ranks, bo
 }
 
 std::optional<wire::Death> RoundStandstill::on_time(Job& job, Ledger& ledger) {
+    if (take_if_due(warn_of_silence_at_, job.now)) {
+        warn_of_silence(job);
+    }
     if (take_if_due(steps_due_at_, job.now) && !ledger.record(job.now).account.steps_reported) {
         job.notify_all("--hang-timeout=auto has no effect until the program reports steps through the library", true);
     }
@@ -112,18 +195,14 @@ std::optional<wire::Death> RoundStandstill::on_time(Job& job, Ledger& ledger) {
     if (!take_if_due(current_->end_at, job.now)) {
         return std::nullopt;
     }
-    wire::Death hang;  // of no rank: the stacks that are taken now tell more
-    hang.kind = wire::DeathKind::kHung;
-    hang.status = SIGABRT;
-    hang.hang_limit = job.now - stepped_at_;
-    hang.message = "--hang-timeout=auto: " +
-                   wire::standstill_text({hang.hang_limit, longest_pause_, current_->ranks, current_->have_exited});
-    ledger.note_ended_pause(hang.hang_limit, step_);
-    return hang;
+    const wire::Standstill still{job.now - stepped_at_, longest_pause_, current_->ranks, current_->have_exited};
+    ledger.note_ended_pause(still.lasted, step_);
+    return hang_of_the_job("--hang-timeout=auto: " + wire::standstill_text(still), still.lasted);
 }
 
 std::optional<Instant> RoundStandstill::next_deadline() const {
-    return current_ ? earliest({steps_due_at_, current_->look_at, current_->end_at}) : steps_due_at_;
+    const std::optional<Instant> warning = earliest({steps_due_at_, warn_of_silence_at_});
+    return current_ ? earliest({warning, current_->look_at, current_->end_at}) : warning;
 }
 
 std::optional<wire::Standstill> RoundStandstill::status(Instant now) const {

@@ -1,10 +1,14 @@
-// A running round in which every node that reports steps has paused for far longer than usual.
+// Combines the nodes' reports of paused steps and output (core/agent/progress_judge.hpp). Part of a running round.
+// Pure.
 //
-// Part of a running round; each agent watches its own workers (core/agent/step_watch.hpp). It keeps a standstill out
-// of the training time, has the stuck ranks looked for, warns once, and with --hang-timeout=auto declares a hang. Pure.
+// In a standstill, every node that reports steps has paused for far longer than usual. This class keeps it out of the
+// training time, has the stuck ranks looked for, warns once, and with --hang-timeout=auto declares a hang. An unusual
+// silence gets a warning only if no node reports steps. Silence on all nodes for --hang-timeout is a hang.
 #pragma once
 
+#include <map>
 #include <optional>
+#include <set>
 #include <unordered_set>
 #include <vector>
 
@@ -17,6 +21,9 @@ class RoundStandstill {
 public:
     explicit RoundStandstill(const Job& job);
 
+    // Returns the hang, if the round has one now.
+    [[nodiscard]] std::optional<wire::Death> on_silent(const Job& job, PeerId id, Duration lasted);
+    void on_quiet(Job& job, PeerId id, const wire::Quiet& quiet);
     void on_pace(Job& job, Ledger& ledger, PeerId id, const wire::StepPace& pace);
     void on_stuck_ranks(Job& job, const std::vector<int>& ranks, bool have_exited);  // answers FindStuckRanks
     [[nodiscard]] std::optional<wire::Death> on_time(Job& job, Ledger& ledger);  // the hang, if the round has one now
@@ -34,6 +41,14 @@ private:
         bool have_exited = false;
     };
 
+    struct Span {
+        Instant since{};
+        Instant until{};
+    };
+
+    void note_span(PeerId id, Span span);
+    [[nodiscard]] Span common_span(const Job& job);
+    void warn_of_silence(Job& job);
     void begin(const Job& job, Ledger& ledger);
     void end(Job& job, Ledger& ledger);
 
@@ -45,6 +60,15 @@ private:
     std::optional<std::int64_t> step_;
     std::optional<Current> current_;
     std::optional<Instant> steps_due_at_;  // with --hang-timeout=auto, which needs them
+
+    Instant opened_at_;
+    std::map<PeerId, Span> silent_;
+    std::set<std::pair<Instant, PeerId>> beginnings_;  // of those spans
+    std::set<std::pair<Instant, PeerId>> ends_;
+    std::set<PeerId> quiet_;
+    Instant quiet_since_{};
+    Duration usual_pause_{};
+    std::optional<Instant> warn_of_silence_at_;  // unset while nodes are quiet: the warning was given
 };
 
 }  // namespace ddl::core

@@ -42,7 +42,7 @@ struct LiveParts {
     HardwareWatch& hardware;
     StackReader& stacks;
     Neighbours& neighbours;
-    RoundProgressWatch& progress;
+    ProgressWatch& progress;
     bool by_starter;        // then the token may be one that no person knows
     bool is_authenticated;  // whoever has a session at the port has proved that they may
     std::function<void(core::NodeEvent)> happened;

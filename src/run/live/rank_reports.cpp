@@ -10,7 +10,6 @@
 #include "os/clock.hpp"
 #include "os/family.hpp"
 #include "os/wall_clock.hpp"
-#include "run/workers/progress_watch.hpp"
 #include "wire/progress.hpp"
 
 namespace ddl::run {

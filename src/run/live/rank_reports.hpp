@@ -10,7 +10,7 @@
 
 #include "run/live/usage_meter.hpp"
 #include "run/output/log_pump.hpp"
-#include "run/workers/round_progress_watch.hpp"
+#include "run/workers/progress_watch.hpp"
 #include "run/workers/tracer.hpp"
 #include "stacks/stack_sampler.hpp"
 #include "wire/control/message.hpp"
@@ -22,7 +22,7 @@ public:
     using Ranks = std::vector<wire::RankStatus>;
 
     RankReports(Children& children, const LogPump& pump, WorkerChannel& channel, StackReader& reader,
-                RoundProgressWatch& progress, HardwareWatch& hardware)
+                ProgressWatch& progress, HardwareWatch& hardware)
         : children_(children), pump_(pump), channel_(channel), reader_(reader), progress_(progress), usage_(hardware) {
     }
 
@@ -45,7 +45,7 @@ private:
     const LogPump& pump_;
     WorkerChannel& channel_;
     StackReader& reader_;
-    RoundProgressWatch& progress_;
+    ProgressWatch& progress_;
     UsageMeter usage_;
     stacks::StackSampler sampler_;
     std::unique_ptr<Tracer> tracer_;

@@ -265,8 +265,10 @@ void Channels::show(Channel& channel, std::string_view bytes) {
     if (channel.has_stdout && channel.pipe && !channel.is_terminal && !channel.stream.is_shown()) {
         close_pipe(channel);
     }
-    const bool broke_silence = usual_silence_.heard(last_output_);
-    if (((!armed && channel.stream.flush_at()) || broke_silence) && earlier_) {
+    if (output_came_) {
+        output_came_(last_output_);
+    }
+    if (!armed && channel.stream.flush_at() && earlier_) {
         earlier_();
     }
 }

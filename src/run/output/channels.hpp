@@ -12,7 +12,6 @@
 #include <string>
 #include <string_view>
 
-#include "core/agent/usual_silence.hpp"
 #include "net/loop.hpp"
 #include "net/timer.hpp"
 #include "os/spool.hpp"
@@ -63,8 +62,8 @@ public:
 
     // As LogPump's functions of these names.
     [[nodiscard]] Instant last_output() const;
-    [[nodiscard]] core::UsualSilence& usual_silence() {
-        return usual_silence_;
+    void when_output_comes(std::function<void(Instant)> came) {
+        output_came_ = std::move(came);
     }
     [[nodiscard]] std::optional<Instant> next_deadline() const;
     void tick(Instant now);
@@ -100,7 +99,7 @@ private:
     bool backlog_reported_ = false;
     std::unique_ptr<char[]> buffer_;  // not cleared: few workers ever fill it, and each page that is touched costs
     Instant last_output_{};
-    core::UsualSilence usual_silence_;
+    std::function<void(Instant)> output_came_;
 };
 
 }  // namespace ddl::run

@@ -438,8 +438,8 @@ SeenOutput LogPump::seen_output(int local_rank) const {
     return seen;
 }
 
-core::UsualSilence& LogPump::usual_silence() {
-    return impl_->channels.usual_silence();
+void LogPump::when_output_comes(std::function<void(Instant)> came) {
+    impl_->channels.when_output_comes(std::move(came));
 }
 
 std::optional<Instant> LogPump::next_deadline() const {

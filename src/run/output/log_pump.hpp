@@ -21,7 +21,6 @@
 
 #include "base/result.hpp"
 #include "base/time.hpp"
-#include "core/agent/usual_silence.hpp"
 #include "net/loop.hpp"
 #include "os/fd.hpp"
 #include "plan/launch_plan.hpp"
@@ -87,9 +86,7 @@ public:
     // When any worker wrote last, as far as it went through a pipe; now, while the console keeps one waiting.
     [[nodiscard]] Instant last_output() const;
     [[nodiscard]] SeenOutput seen_output(int local_rank) const;  // of a worker that was opened
-
-    // Hears all output that passes through here; the caller begins and ends its rounds, and looks.
-    [[nodiscard]] core::UsualSilence& usual_silence();
+    void when_output_comes(std::function<void(Instant)> came);
 
     // When unfinished lines that have been quiet for 100 ms are to be put out by tick(). The caller re-arms its alarm
     // when `earlier` runs, which is when such a time has come up between two of its own turns.

@@ -1,44 +1,65 @@
-// Looks at what workers share with this agent when one could have missed a time limit, and says who has.
+// Shows core::ProgressJudge the workers' shared memory and output, and passes on what it finds.
 //
-// Owned by Driver, which calls tick() when next_deadline() has come. core/agent/hang_watch decides; this reads the
-// memory, the clock and whether a process is stopped. It looks at most once in the shortest limit, and never without
-// one.
+// Owned by Driver. It also reports how long a round took to start, and which steps it did. Its one timer expires about
+// once a second while workers report steps, when a limit could have been missed, and otherwise once a minute.
 #pragma once
 
 #include <functional>
-#include <optional>
-#include <set>
-#include <vector>
+#include <map>
 
-#include "base/time.hpp"
-#include "core/agent/agent.hpp"
-#include "core/agent/hang_watch.hpp"
+#include "core/agent/progress_judge.hpp"
+#include "core/agent/start_time.hpp"
+#include "core/live/step_rate.hpp"
+#include "net/timer.hpp"
+#include "run/output/log_pump.hpp"
 #include "run/workers/worker_channel.hpp"
 
 namespace ddl::run {
+
+class Workers;
 
 [[nodiscard]] std::uint64_t page_clock();  // now, as wire/progress_page.hpp counts
 
 class ProgressWatch {
 public:
-    using Sink = std::function<void(std::vector<core::Hung>)>;
+    using Sink = std::function<void(core::AgentEvent)>;
+    using HungSink = std::function<void(std::vector<core::Hung>)>;
 
-    ProgressWatch(WorkerChannel& channel, Sink sink);
+    // `workers` is not used before the first round.
+    ProgressWatch(net::Loop& loop, const plan::LaunchPlan& plan, WorkerChannel& channel, LogPump& pump,
+                  Workers& workers, Sink sink, HungSink on_hung);
 
-    void begin_round();
-    void set_paused(bool paused);  // all limits count anew from the end of a pause
-    void tick();                   // also when a worker tells of a limit
-    [[nodiscard]] std::optional<Instant> next_deadline() const {
-        return look_at_;
-    }
+    void begin_round(const wire::Assignment& round);
+    void end_round();
+    void set_paused(bool paused);
+    void on_preloaded();
+    void on_store_connection(const std::string& address);
+    void pass_on(core::AgentEvent event);  // of a worker; the news of its steps goes before that of its end
+    [[nodiscard]] std::optional<double> steps_per_second(int local_rank);  // by the rank's step numbers
 
 private:
-    WorkerChannel& channel_;
+    [[nodiscard]] core::NodeProgress read_pages() const;
+    void look_by(Instant time);
+    void look();
+    void look_at_step_numbers();
+    void tell(core::ProgressNews news);
+    void report(std::optional<Duration> connected, bool has_ended);
+
+    const plan::LaunchPlan& plan_;
+    const WorkerChannel& channel_;
+    const LogPump& pump_;
+    const Workers& workers_;
     Sink sink_;
-    std::uint64_t counts_from_ = 0;  // on the clock of the shared memory
-    bool paused_ = false;
-    std::set<int> named_;  // local ranks, once in a round
-    std::optional<Instant> look_at_;
+    HungSink on_hung_;
+    net::Timer timer_;
+    std::optional<Instant> look_at_;  // when the timer expires; unset between rounds
+    core::ProgressJudge judge_;
+    Instant began_{};
+    core::StartTime start_;
+    std::optional<Instant> start_ends_at_;  // unless the store gets a further connection
+    std::map<int, core::StepRate> rates_;   // by local rank
+    wire::RoundProgress reported_;
+    bool has_told_of_start_ = false;
 };
 
 }  // namespace ddl::run

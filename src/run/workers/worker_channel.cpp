@@ -306,8 +306,8 @@ void WorkerChannel::heard(Worker& worker, const wire::WorkerMessage& message) {
             static_cast<void>(os::send_whole(fd, wire::encode(*verdict)));
         }
     } else if (std::holds_alternative<wire::LimitsChanged>(message)) {
-        if (limits_changed_) {
-            limits_changed_();
+        if (page_or_limit_came_) {
+            page_or_limit_came_();
         }
     } else if (const auto* stack = std::get_if<wire::StackTaken>(&message)) {
         for (const auto& came : stack_came_) {
@@ -330,8 +330,8 @@ void WorkerChannel::hello(Worker& worker, const wire::WorkerHello& hello) {
     if (worker.memory) {
         static_cast<wire::ProgressPage*>(worker.memory->data())->stop_phase = stop_phase_;
     }
-    if (worker.memory && page_came_) {
-        page_came_();
+    if (worker.memory && page_or_limit_came_) {
+        page_or_limit_came_();
     }
     if (hello.stays && std::exchange(worker.has_run_elastic, true)) {
         raised_.on_caught(local_rank);

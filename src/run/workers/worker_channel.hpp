@@ -72,8 +72,8 @@ public:
     [[nodiscard]] StepSpan steps() const;  // that workers have asked about in this round, ended ones included
     // The newest that workers have told of. That of ended workers counts until their successors make steps without it.
     [[nodiscard]] std::optional<wire::SnapshotStatus> snapshot() const;
-    void when_page_comes(std::function<void()> came) {
-        page_came_ = std::move(came);
+    void when_page_or_limit_comes(std::function<void()> came) {
+        page_or_limit_came_ = std::move(came);
     }
     void when_stack_comes(std::function<void(int local_rank, const wire::StackTaken&)> came) {
         stack_came_.push_back(std::move(came));
@@ -93,9 +93,6 @@ public:
     // Answers a request of the current round about snapshots, on the given connection.
     void when_asked_for_parts(std::function<void(int, const wire::PartRequest&, os::Fd)> asked) {
         asked_for_parts_ = std::move(asked);
-    }
-    void when_limits_change(std::function<void()> changed) {
-        limits_changed_ = std::move(changed);
     }
     // Does nothing when that worker has no connection; one that does not read is closed.
     void tell(int local_rank, const wire::WorkerMessage& message);
@@ -128,13 +125,12 @@ private:
     Sink sink_;
     core::RaisedErrors raised_;
     net::Timer raised_timer_;
-    std::function<void()> limits_changed_;
     std::vector<std::function<void(int, const wire::StackTaken&)>> stack_came_;
     std::function<void(os::Fd, std::string_view)> asked_;
     std::function<std::string(std::string_view)> marked_;
     std::function<std::string(std::string_view)> noted_;
     std::function<void(int, const wire::PartRequest&, os::Fd)> asked_for_parts_;
-    std::function<void()> page_came_;
+    std::function<void()> page_or_limit_came_;
     StepSpan steps_of_ended_;
     Snapshot snapshot_of_ended_;
     HeldStates held_states_;

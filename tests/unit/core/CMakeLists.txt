@@ -5,8 +5,8 @@ ddl_unit_test(agent_test
           agent_held_exits_test.cpp agent_table_test.cpp agent_saves_test.cpp save_signs_test.cpp
   LINKS ddl_core)
 ddl_unit_test(agent_parts_test
-  SOURCES agent_parts_test.cpp hang_watch_test.cpp job_notes_test.cpp output_watch_test.cpp stop_signals_test.cpp usual_silence_test.cpp
-          raised_errors_test.cpp step_watch_test.cpp worker_group_test.cpp
+  SOURCES agent_parts_test.cpp job_notes_test.cpp progress_judge_test.cpp stop_signals_test.cpp
+          raised_errors_test.cpp worker_group_test.cpp
   LINKS ddl_core)
 
 ddl_unit_test(kv_table_test SOURCES kv_table_test.cpp kv_waits_test.cpp kv_random_test.cpp LINKS ddl_core)

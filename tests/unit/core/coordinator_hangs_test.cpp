@@ -134,6 +134,17 @@ TEST_F(StandingRound, DoesNotWaitForANodeThatHasFinished) {
     EXPECT_EQ(coordinator_.time(), "find stuck ranks");
 }
 
+TEST_F(StandingRound, GetsNoWarningOfSilenceWhileAnyNodeReportsSteps) {
+    for (const wire::StepPace& pace : {wire::StepPace{.is_reporting = true}, kPaused, wire::StepPace{}}) {
+        start(false);
+        tell(0, pace);
+        tell(1, {});
+        coordinator_.say(1, wire::Quiet{{0, 1}, false, seconds(60), seconds(1)});
+        EXPECT_EQ(coordinator_.time() == "-", pace.is_reporting);
+        EXPECT_EQ(coordinator_.say(1, wire::Quiet{{0, 1}, true}) == "-", pace.is_reporting);
+    }
+}
+
 TEST_F(StandingRound, IsEndedLaterWhileTheJobGetsNoFurther) {
     start(true);
     EXPECT_EQ(limit_of({.step = 50}), seconds(120));

@@ -77,13 +77,13 @@ TEST(Roster, CountsAndIndexesAgreeWithAWalk) {
     }
 }
 
-TEST(RoundSilence, FindsTheHangsThatAWalkFinds) {
+TEST(RoundStandstill, FindsTheHangsThatAWalkFinds) {
     std::mt19937 random(1);
     int hangs = 0;
     for (int round = 0; round < 100; ++round) {
         Job job = job_of(4, true);
         job.settings.terms.hang_timeout = 5s;
-        RoundSilence silence(job.now);
+        RoundStandstill silence(job);
         std::map<PeerId, std::pair<Instant, Instant>> spans;
         for (job.now = second(30); job.now < second(60); job.now += 1s) {
             const auto id = static_cast<PeerId>(random() % 4);

@@ -180,10 +180,10 @@ TEST(Stragglers, NamesANodeThatDoesNotEvenAnswer) {
     EXPECT_EQ(last_notice(job), "waiting for 1 rank on n1, 61 s after the others finished");
 }
 
-TEST(RoundSilence, CountsOnlyWhileAllNodesAreSilent) {
+TEST(RoundStandstill, CountsOnlyWhileAllNodesAreSilent) {
     Job job = job_of(2, true);
     job.settings.terms.hang_timeout = 10s;
-    RoundSilence silence(second(0));
+    RoundStandstill silence(job);
     job.now = second(10);
     EXPECT_FALSE(silence.on_silent(job, PeerId::kLocal, 10s));
     job.now = second(15);

@@ -1,0 +1,123 @@
+// Decides whether a node's workers make progress, by their steps, sections and output, and when to look again.
+//
+// Owned by run::ProgressWatch, which reads the workers' memory and the clock. Pure. A pause of steps or output says
+// nothing about the job, because this node may wait for another; core::RoundStandstill combines the nodes' reports.
+//
+//   Sign      Given limit      Learned limit: three times the usual pause            Result
+//   section   the program's    10 s or more; the 99th percentile, from 20 times on   The worker has hung
+//   step                       5 s or more; the job's longest pause                  wire::StepPace
+//   output    --hang-timeout                                                         WorkersSilent
+//   output                     60 s or more; the round's longest pause               WorkersQuiet, if no steps are due
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "core/agent/agent_events.hpp"
+#include "wire/progress.hpp"
+
+namespace ddl::core {
+
+using StepCounts = std::map<int, wire::StepCount>;  // by pid
+
+struct PageSections {
+    int local_rank = 0;
+    int pid = 0;
+    wire::Progress sections{};
+};
+
+struct NodeProgress {
+    StepCounts counts{};
+    std::vector<PageSections> pages{};          // A process has a page for each copy of the library.
+    std::uint64_t page_time = 0;                // now, on the clock of the shared memory
+    std::function<bool(int pid)> is_stopped{};  // is costly, and so asked only about a process that misses a limit
+};
+
+struct ProgressNews {
+    std::vector<Hung> hung;                    // each rank once in a round
+    std::map<int, std::int32_t> hung_threads;  // by pid; 0: not known
+    std::optional<wire::StepPace> pace;
+    std::optional<WorkersSilent> silent;
+    std::optional<WorkersQuiet> quiet;
+};
+
+class ProgressJudge {
+public:
+    explicit ProgressJudge(Duration hang_timeout) : hang_timeout_(hang_timeout) {  // zero: none
+    }
+
+    void begin_round(const StepCounts& kept, Instant now);  // `kept`: the workers that run already
+    void restart_limits(Instant now);                       // Sections and silence count from now.
+    void set_paused(bool paused, Instant now);              // The agent has stopped or continued the workers.
+    bool on_output(Instant at);                             // True: a reported silence is over, so look now.
+    // Is due at next_look(), and when a worker shares its memory or sets a limit. Further looks do no harm.
+    [[nodiscard]] ProgressNews look(const NodeProgress& node, Instant now);
+    [[nodiscard]] Instant next_look() const {
+        return round_.next_look;
+    }
+
+    [[nodiscard]] bool is_past_first_steps() const;
+    // Both are unset until the workers of this round are known to report steps.
+    [[nodiscard]] std::optional<Duration> start_time() const;          // until the first step began
+    [[nodiscard]] std::optional<Duration> overdue(Instant now) const;  // by which the next step is late
+
+private:
+    // The pauses between the signs of one kind. A pause is remembered for good only when a further one has ended,
+    // because it may have ended in an error.
+    struct Pauses {
+        Instant since{};  // the last sign, or the beginning of the round
+        Duration remembered{};
+        Duration last{};
+        bool is_last_usual = false;
+        std::uint64_t signs = 0;
+        Instant first_sign{};
+
+        void end(Instant now, bool is_usual);
+        [[nodiscard]] Duration longest() const {
+            return std::max(remembered, last);
+        }
+    };
+
+    struct Round {
+        Instant began{};
+        Instant limits_from{};
+        Instant looked_at{};
+        Instant next_look{};
+        Instant dense_from{};  // Looks for steps become rarer from here on.
+        Instant timeout_at{};  // Silence is next compared with --hang-timeout then.
+        Pauses steps{};
+        Pauses output{};
+        StepCounts at_start{};
+        StepCounts seen{};
+        std::uint64_t step_count = 0;
+        bool has_numbers = false;
+        Duration usual_time{};  // of the steps behind the first ones
+        std::uint64_t usual_steps = 0;
+        // What has been reported:
+        wire::StepPace pace{};
+        std::optional<Instant> quiet_since{};
+        std::set<int> hung_ranks{};
+    };
+
+    void look_by(Instant time);
+    [[nodiscard]] bool count_steps(const NodeProgress& node, Instant now);
+    [[nodiscard]] std::optional<wire::StepPace> judge_steps(const NodeProgress& node, Instant now);
+    void judge_sections(const NodeProgress& node, const PageSections& page, Instant now, ProgressNews& news);
+    [[nodiscard]] std::optional<WorkersSilent> judge_timeout(Instant now);
+    [[nodiscard]] std::optional<WorkersQuiet> judge_silence(Instant now);
+    [[nodiscard]] bool has_steps() const;
+    [[nodiscard]] Duration step_time() const;
+    [[nodiscard]] Duration interval(Instant now) const;
+
+    Duration hang_timeout_;
+    Round round_;
+    bool expects_steps_ = false;  // This round or an earlier one has had steps.
+    bool is_paused_ = false;
+};
+
+}  // namespace ddl::core
