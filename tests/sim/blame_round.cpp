@@ -12,7 +12,7 @@ namespace {
 using namespace std::chrono_literals;
 using Kind = Action::Kind;
 
-// No call has two draws among its arguments, whose order is the compiler's choice.
+// Never draw twice among the arguments of one call: their order depends on the compiler, and so would the round.
 class Dice {
 public:
     explicit Dice(std::uint64_t seed) : engine_(seed) {

@@ -44,6 +44,7 @@ public:
                    (passes_for_culprit(survivor) || passes_for_hung(survivor));
         });
     }
+    // The report must name the culprit, unless a survivor has left the same evidence.
     [[nodiscard]] bool must_name() const {
         const bool has_double = any_survivor([this](int, const Evidence& one) { return passes_for_culprit(one); });
         const bool has_ended_alone = culprit_.ended_at && !has_rival();

@@ -18,7 +18,7 @@ Duration learned_limit(Duration usual_pause, Duration shortest) {
     return std::max(shortest, 3 * usual_pause);
 }
 
-// Zero: the section has none, or none yet.
+// Returns zero if the section has no limit, or has not learned one yet.
 Duration section_limit(const wire::OpenSection& section) {
     constexpr std::size_t kEnoughTimes = 20;
     if (!section.learns || section.times.size() < kEnoughTimes) {
@@ -40,6 +40,7 @@ std::string overdue_text(const wire::OpenSection& section, Duration lasted, Dura
 
 }  // namespace
 
+// Records a sign of progress, which ends a pause. Unless `is_usual`, the next sign makes it forget this pause.
 void ProgressJudge::Pauses::end(Instant now, bool is_usual) {
     if (std::exchange(is_last_usual, is_usual)) {
         remembered = longest();
@@ -159,7 +160,7 @@ std::optional<wire::StepPace> ProgressJudge::judge_steps(const NodeProgress& nod
 
 void ProgressJudge::judge_sections(const NodeProgress& node, const PageSections& page, Instant now,
                                    ProgressNews& news) {
-    // A stopped process is a cause. Any other may only wait for such a one, and so is blamed this much later.
+    // A suspended process is blamed at once. A running one may be waiting for it, and so is blamed this much later.
     constexpr Duration kBenefitOfDoubt = milliseconds(400);
     if (page.sections.shortest_limit != 0) {  // A section may begin right after this look, and nobody will tell.
         look_by(now + milliseconds(page.sections.shortest_limit));
@@ -206,15 +207,16 @@ std::optional<WorkersQuiet> ProgressJudge::judge_silence(Instant now) {
     constexpr int kEnoughLimits = 3;
     const Pauses& output = round_.output;
     const Duration limit = learned_limit(output.longest(), kShortestSilence);
-    const bool is_known = output.signs > kEnoughPauses && output.since - output.first_sign >= kEnoughLimits * limit;
+    const bool has_learned_limit =
+        output.signs > kEnoughPauses && output.since - output.first_sign >= kEnoughLimits * limit;
     const bool are_steps_due = round_.pace.is_reporting || (expects_steps_ && !has_steps());
     const Instant due = std::max({output.since, round_.steps.since, round_.limits_from}) + limit;
-    look_by(is_known && due > now ? due : now + kShortestSilence);
+    look_by(has_learned_limit && due > now ? due : now + kShortestSilence);
     if (round_.quiet_since && output.since > *round_.quiet_since) {
         round_.quiet_since.reset();
         return WorkersQuiet{.over = true, .lasted = output.longest()};
     }
-    if (round_.quiet_since || !is_known || are_steps_due || now < due) {
+    if (round_.quiet_since || !has_learned_limit || are_steps_due || now < due) {
         return std::nullopt;
     }
     round_.quiet_since = output.since;
@@ -250,6 +252,7 @@ std::optional<Duration> ProgressJudge::overdue(Instant now) const {
     return std::max(now - round_.steps.since - step_time() - interval(now), Duration::zero());
 }
 
+// Returns the time between two looks for steps.
 // A fiftieth of the time so far keeps the account's error at 2 %. Workers that share their memory and never report a
 // step cause some hundred looks in all.
 Duration ProgressJudge::interval(Instant now) const {

@@ -136,7 +136,10 @@ void ProgressWatch::tell(core::ProgressNews news) {
     if (news.pace) {
         sink_(core::ProgressSeen{{.generation = reported_.generation, .pace = news.pace}});
     }
-    if (judge_.is_past_first_steps() ? !std::exchange(has_told_of_start_, true) : news.pace.has_value()) {
+    // The start is reported with each change of pace during the first steps, and once more after them.
+    const bool is_report_due =
+        judge_.is_past_first_steps() ? !std::exchange(has_told_of_start_, true) : news.pace.has_value();
+    if (is_report_due) {
         report(reported_.start_time, false);
     }
     if (news.quiet) {
