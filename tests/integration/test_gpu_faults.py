@@ -1,5 +1,6 @@
 """Broken GPUs, ports and drivers, on simulated GPUs: what is said, who is blamed, and who runs next."""
 import json
+import os
 import signal
 
 import pytest
@@ -184,6 +185,14 @@ def test_a_driver_that_hangs_holds_up_neither_the_restart_nor_the_exit(job):
     job.gpus.inject(job.hosts[0], 0, "hung")
     job.fail(0)
     assert "not answered" in job.agents[0].err
+
+
+def test_a_crash_of_the_process_that_reads_devices_is_reported(job):
+    job.start("--max-restarts=1", nodes=1)
+    [reader] = [pid for pid in children(job.agents[0].pid) if read(f"/proc/{pid}/comm") == b"ddl-hardware\n"]
+    os.kill(reader, signal.SIGKILL)
+    job.agents[0].wait_for_text("no longer checked")
+    job.fail(0)
 
 
 def test_counting_gpus_says_that_it_waits_and_can_be_interrupted(job):

@@ -39,6 +39,10 @@ core::HardwareUse hardware_use(const plan::LaunchPlan& plan) {
             value("NCCL_IB_DISABLE").value_or(""), value("NCCL_NET").value_or("")};
 }
 
+std::string unchecked_because(const std::string& reason) {
+    return "this node's GPUs and network adapters are no longer checked: " + reason;
+}
+
 }  // namespace
 
 HardwareWatch::HardwareWatch(Children& children, const plan::LaunchPlan& plan, Sink sink, Warn warn)
@@ -46,7 +50,8 @@ HardwareWatch::HardwareWatch(Children& children, const plan::LaunchPlan& plan, S
       sink_(std::move(sink)),
       warn_(std::move(warn)),
       has_devices_(os::has_nvml() || os::has_infiniband()),
-      helper_(children),
+      helper_(children, nullptr,
+              [this] { warn_(unchecked_because(std::string(kHardwareProcessName) + " has ended")); }),
       next_reading_(children.loop()),
       lasting_(transient_fault_limit(plan)) {
 }
@@ -55,10 +60,15 @@ void HardwareWatch::start() {
     const auto serve = [this](const os::Fd& socket) {
         serve_hardware(socket, hardware_use(plan_));
     };
-    if (has_devices_ && helper_.start(kHardwareProcessName, serve)) {
-        read_at_ = os::now();
-        ask();
+    if (!has_devices_) {
+        return;
     }
+    if (const Result<void> started = helper_.start(kHardwareProcessName, serve); !started) {
+        warn_(unchecked_because(started.error().message));
+        return;
+    }
+    read_at_ = os::now();
+    ask();
 }
 
 void HardwareWatch::begin_round(int nodes) {
