@@ -404,8 +404,7 @@ os::ExitStatus Workers::status_by_mpi(Worker& worker, os::ExitStatus status) {
         worker.stopped = false;
         return {.signalled = false, .number = worker.mpi_failure->exit_code};
     }
-    worker.succeeded = !worker.stopped && !status.signalled && status.number == 0;
-    if (mpi_ && worker.succeeded) {
+    if (mpi_ && !worker.stopped && !status.signalled && status.number == 0) {
         mpi_->on_exited(worker.local_rank);
     }
     return status;
@@ -582,6 +581,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
     ended.stopped = worker.stopped && !killed_by_others;
     const bool succeeded = !status.signalled && status.number == 0;
     const bool failed = !ended.stopped && !succeeded;
+    worker.succeeded = !ended.stopped && succeeded;
     events_.write({.event = wire::EventKind::kWorkerReaped,
                    .rank = base_rank_ + worker.local_rank,
                    .status = status.number,
