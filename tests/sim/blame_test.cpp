@@ -138,11 +138,10 @@ private:
         return failed_at(survivor) - kClockDoubt < earlier;
     }
 
-    // A survivor whose `finally` block runs before its error is printed looks like a rank that never came. So does one
-    // that is behind because it logs the loss, if its stack cannot be read. Only a sign of the culprit tells them
-    // apart.
+    // A survivor whose `finally` block runs before its error is printed looks like a rank that never came. Only a sign
+    // of the culprit tells them apart.
     [[nodiscard]] bool passes_for_hung(const Evidence& survivor) const {
-        const bool looks_absent = survivor.stack == Place::kCleanUp || (survivor.is_behind && !survivor.stack);
+        const bool looks_absent = survivor.stack == Place::kCleanUp;
         const bool is_culprit_seen = is_shown_by_a_fact() || culprit_.ended_at || culprit_.stack || culprit_.is_behind;
         return looks_absent && !speaks_of_peers(survivor) && has_hung() && !is_culprit_seen;
     }

@@ -42,11 +42,13 @@ Awaited awaited_ranks(const std::vector<RankEvidence>& ranks, bool nobody_is_beh
             behind[one.activity].push_back(&one);
         }
     }
-    for (const Group& group :
-         {all[RankActivity::kSuspended], behind[RankActivity::kElsewhere], behind[RankActivity::kUnknown]}) {
+    for (const Group& group : {all[RankActivity::kSuspended], behind[RankActivity::kElsewhere]}) {
         if (!group.empty()) {
             return answer_with(group, true);
         }
+    }
+    if (!behind[RankActivity::kUnknown].empty()) {  // such a rank may be waiting for its GPU, to log a result
+        return answer_with(behind[RankActivity::kUnknown], false);
     }
     const Group& elsewhere = all[RankActivity::kElsewhere];
     const Group& exited = all[RankActivity::kExited];

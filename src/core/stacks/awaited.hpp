@@ -5,7 +5,7 @@
 //
 //   the ranks that                                   certain, unless
 //   are suspended
-//   are behind, and are not seen to wait
+//   are behind, and are not seen to wait             their stacks could not be read
 //   are elsewhere, while at least as many wait       NCCL finds nobody behind, or a rank has exited
 //   have exited, while no rank is elsewhere          no rank is seen to wait, or a rank is unknown
 //

@@ -206,7 +206,8 @@ TEST(Deadlock, NcclsCountsOutrankStacks) {
     EXPECT_EQ(named_by({logs, kLoads, kLoads}, level), "nobody");
     EXPECT_EQ(named_by({logs, kReduces, kReduces}, level), "perhaps 0");
     EXPECT_EQ(named_by({logs, kReduces, kReduces}, {.text = level.text + "\n RUNNING  MISMATCH"}), "0");
-    EXPECT_EQ(named_by({logs, kReduces, kPolls}, {.behind = {2}}), "2");
+    EXPECT_EQ(named_by({logs, kReduces, kPolls}, {.behind = {2}}), "perhaps 2");
+    EXPECT_EQ(named_by({logs, kReduces, kLoads}, {.behind = {2}}), "2");
     EXPECT_EQ(named_by({"cudaMemcpy (a.out)", kReduces, kReduces}, {.behind = {0}}), "perhaps 0");
 }
 
