@@ -7,6 +7,7 @@
 #include <iterator>
 #include <optional>
 #include <set>
+#include <span>
 #include <utility>
 
 #include "base/text.hpp"
@@ -194,7 +195,7 @@ struct Findings {
     std::optional<Error> of_peers;  // says that another rank is gone or never came
 
     // The error about a peer is preferred, because the program's own may have been caught, or be a result of it.
-    // LastWords::follows_own_error tells first_cause() that the rank may still be the culprit.
+    // LastWords::has_own_error_too tells first_cause() that the rank may still be the culprit.
     [[nodiscard]] const std::optional<Error>& error() const {
         return of_peers ? of_peers : own;
     }
@@ -231,11 +232,32 @@ bool replaces(const Lines& lines, const Lines& printed, const Error& own, const 
     return is_thrown || own.form == Form::kLine || shows_progress(lines, own, later.line);
 }
 
+// Whether the program has got over an error about a peer, as at a slow start, before it raised its `own`. A survivor's
+// clean-up fails within a few lines. The frames that PyTorch prints after an error do not count.
+bool has_recovered_from(const Lines& lines, const Error& of_peers, const Error& own) {
+    if (of_peers.form == Form::kLogged || own.form != Form::kRaised || own.begin < of_peers.end) {
+        return false;
+    }
+    const auto between = std::span(lines).subspan(of_peers.end, own.begin - of_peers.end);
+    const auto is_output = [](const std::string& line) {
+        return !is_indented(line) && !line.starts_with("frame #");
+    };
+    return std::cmp_greater(std::ranges::count_if(between, is_output), wire::kMaxStderrTailLines);
+}
+
+// A line such as "Aborted" after the loss of a peer only tells how the survivor ended.
+bool may_be_a_cause(const Error& own, const Error& of_peers) {
+    return own.line < of_peers.line || (own.form == Form::kRaised && of_peers.form != Form::kLogged);
+}
+
 Findings findings_in(const Lines& lines, const Lines& printed) {
     Findings found;
     for (const Error& error : errors_in(lines)) {
         if (error.kind == Words::kOwnError) {
             found.own = !found.own || replaces(lines, printed, *found.own, error) ? error : found.own;
+            if (found.of_peers && has_recovered_from(lines, *found.of_peers, error)) {
+                found.of_peers.reset();
+            }
         } else if (found.of_peers) {  // a timeout closes connections, so it explains their loss
             const bool is_same = error.kind == found.of_peers->kind;
             const bool says_more = is_same ? error.form == Form::kRaised || found.of_peers->form == Form::kLine
@@ -273,7 +295,7 @@ LastWords last_words(std::string_view message, const std::vector<std::string>& l
         has_failed_collective && !of_file.empty() && is_result(of_stderr, *found.of_peers, of_file.back());
     if (of_file.empty() || explains_file) {
         return error ? LastWords{error->kind, std::string(trim(of_stderr[error->line])), error->form == Form::kLogged,
-                                 found.own && found.of_peers && found.own->line < found.of_peers->line}
+                                 found.own && found.of_peers && may_be_a_cause(*found.own, *found.of_peers)}
                      : LastWords{Words::kNoError, lines.empty() ? "" : of_stderr.back()};
     }
     const std::optional<Error> raised = findings_in(of_file, of_file).error();

@@ -27,7 +27,7 @@ struct LastWords {
     Words kind = Words::kNoError;
     std::string error;               // the line that says it; without an error the last line
     bool is_logged = false;          // A library logged the error, so a later traceback shows only a result.
-    bool follows_own_error = false;  // An error of its own, caught or not, came before this one about a peer.
+    bool has_own_error_too = false;  // Beside this error about a peer, it has printed one of its own.
 
     friend bool operator==(const LastWords&, const LastWords&) = default;
 };

@@ -87,7 +87,7 @@ using Suspects = std::vector<Suspect>;
 
 Evidence evidence_of(const LastWords& words) {
     if (words.kind == Words::kPeerLost || words.kind == Words::kTimedOut) {
-        return words.follows_own_error ? Evidence::kBothErrors : Evidence::kSurvivor;
+        return words.has_own_error_too ? Evidence::kBothErrors : Evidence::kSurvivor;
     }
     return words.kind == Words::kPeerMemory ? Evidence::kPeerMemory : Evidence::kFailure;
 }
@@ -244,7 +244,7 @@ void weigh_hardware(Suspects& suspects, const std::vector<NodeEvidence>& nodes) 
     for (Suspect& one : suspects) {  // a node that has left for its hardware has named the fault itself
         one.evidence = one.death.hardware.empty() ? one.evidence : Evidence::kHardware;
     }
-    std::ranges::stable_sort(suspects, {}, &Suspect::evidence);
+    std::ranges::stable_partition(suspects, [](const Suspect& one) { return one.evidence == Evidence::kHardware; });
     suspects.front().death.age = std::max(suspects.front().death.age, first.age);
 }
 

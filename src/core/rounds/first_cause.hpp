@@ -23,7 +23,7 @@ enum class Evidence : std::uint8_t {
     kPeerMemory,  // it could not reach the memory of another GPU                | without a rival
     kLeftEarly,   // it exited with 0                                            | never
     kOldError,    // it printed an error well before, and still ran              | never
-    kBothErrors,  // it printed an error, and then lost a peer                   | never
+    kBothErrors,  // it printed an error, and also lost a peer                   | never
     kSurvivor     // it lost a peer, or waited for one in vain                   | never
 };
 

@@ -30,8 +30,8 @@ bool are_all_ranks(std::size_t count, const std::vector<FormerPlace>& places) {
 
 // The traceback of a rank that has only lost a peer tells nothing. Thousands of them make judging the round slow.
 void drop_survivors_traceback(wire::Death& death) {
-    const auto [kind, line, is_logged, follows_own_error] = last_words(death);
-    if (kind == Words::kPeerLost && !follows_own_error && death.kind == wire::DeathKind::kExited &&
+    const auto [kind, line, is_logged, has_own_error_too] = last_words(death);
+    if (kind == Words::kPeerLost && !has_own_error_too && death.kind == wire::DeathKind::kExited &&
         last_words(death.message, {line}).kind == kind) {
         death.stderr_tail = std::vector{line};
         death.stdout_tail.clear();

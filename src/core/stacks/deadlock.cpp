@@ -21,6 +21,9 @@ namespace ddl::core {
 namespace {
 
 bool gave_up(const wire::Death& death) {
+    if (death.kind != wire::DeathKind::kHung) {
+        return only_survived(death);  // false for a rank that was killed, whatever it had printed
+    }
     const Words words = last_words(death).kind;
     return words == Words::kTimedOut || words == Words::kPeerLost;
 }
@@ -42,10 +45,8 @@ wire::Frame place_in_traceback(const wire::Frame& frame) {
 // Where its traceback ends: '  File "/x/ring.py", line 7, in reduce'. The line is kept if native code has raised the
 // error there, as in loss.item(). A `raise` may stand anywhere in the function that waits.
 wire::Frame where_it_gave_up(const wire::Death& death) {
-    std::string lines = death.message;
-    for (const std::string& line : death.stderr_tail) {
-        lines += "\n" + line;
-    }
+    const std::string lines =
+        death.message + "\n" + join(death.stderr_tail, "\n") + "\n" + join(death.stdout_tail, "\n");
     constexpr std::string_view kFile = "File \"";
     constexpr std::string_view kFunction = ", in ";
     // A later traceback shows where the program has wrapped the error, in a function that all ranks may be in.

@@ -232,6 +232,19 @@ TEST(FirstCause, CountsAStoppedRankOnlyIfTheTroubleBeganWithItsError) {
     EXPECT_EQ(blame({stopped, survivor(5100)}), std::pair(2, false));
 }
 
+TEST(FirstCause, AnEarlierErrorAboutAPeerDoesNotCancelARanksOwn) {
+    const auto blame_after = [](std::size_t steps) {
+        DatedDeath culprit = worker(2, "b", milliseconds(200));
+        std::vector<std::string>& lines = culprit.death.stderr_tail;
+        lines = {"b:7:7 [0] NCCL WARN socketPollConnect: connect returned Connection refused"};
+        lines.insert(lines.end(), steps, "step done");
+        lines.insert(lines.end(), {"Traceback (most recent call last):", "  File \"t.py\", line 1", "ValueError: bad"});
+        return blame({culprit, saying("RuntimeError: Connection closed by peer", worker(0, "a", milliseconds(100)))});
+    };
+    EXPECT_EQ(blame_after(2), std::pair(2, false));
+    EXPECT_EQ(blame_after(30), std::pair(2, true));
+}
+
 TEST(CausalOrder, OfTwoLossesIsByTime) {
     EXPECT_THAT(order({loss("b", milliseconds(200)), loss("a", milliseconds(100))}), ElementsAre("a", "b"));
 }

@@ -211,6 +211,13 @@ TEST(Deadlock, NcclsCountsOutrankStacks) {
     EXPECT_EQ(named_by({"cudaMemcpy (a.out)", kReduces, kReduces}, {.behind = {0}}), "perhaps 0");
 }
 
+TEST(Deadlock, AKillOutranksWhatTheRankHadPrinted) {
+    wire::Death death = saying(2, kTimedOut);
+    EXPECT_EQ(named_by({kLoads, kReduces}, {}, {death}), "0");
+    death.kind = wire::DeathKind::kOutOfMemory;
+    EXPECT_EQ(named_by({kLoads, kReduces}, {}, {death}), "nobody");
+}
+
 TEST(Deadlock, ARankThatHasExitedIsACandidate) {
     EXPECT_EQ(named_by({kReduces, kReduces}, {}, {silence(), left(2)}), "2");
     EXPECT_EQ(named_by({kReduces, kReduces}, {}, {left(3), saying(2, kTimedOut)}), "3");
