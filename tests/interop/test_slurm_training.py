@@ -4,6 +4,7 @@ The program has no signal handler and never flushes. h0 is Slurm's controller, a
 import contextlib
 import os
 import re
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -124,8 +125,12 @@ def disturb(submit, stops):
         stop(training)
         training.await_requeue()
     training.await_steps()
+    early = Counter(training.record.read_text().splitlines())
+    wait_until(lambda: early <= Counter(training.log.read_text().splitlines()), training.describe, 30)
     log = training.log.read_text().splitlines()
     node = training.kill_node(1)
+    # What the second node prints as its cable is pulled cannot reach the log.
+    cut_off = Counter(re.findall(r"^rank [23] .*", training.record.read_text(), re.M)) - early
     wait_until(lambda: "exit code 65" in training.log.read_text(), training.describe, 30)
     training.mark_down(node)
     training.await_requeue()
@@ -139,8 +144,8 @@ def disturb(submit, stops):
     assert training.bits() == undisturbed.bits()
     about_stops = [line for line in log if line.startswith("ddlaunch") and not re.search(LINES_AT_A_START, line)]
     assert [line[:22] for line in about_stops] == ["ddlaunch: exit code 66"] * len(stops), about_stops
-    printed = training.record.read_text().splitlines()
-    assert sorted(line for line in training.log.read_text().splitlines() if line.startswith("rank ")) == sorted(printed)
+    printed = Counter(training.record.read_text().splitlines())
+    assert printed - cut_off <= Counter(re.findall(r"^rank .*", training.log.read_text(), re.M)) <= printed
     return training
 
 
