@@ -890,7 +890,7 @@ void Coordinator::settle() {
     if (!decision) {
         return;
     }
-    ledger_.note_failure(policy_.streak());
+    ledger_.note_failure(policy_.streak(), !policy_.has_blamed_forks());
     if (decision->over) {
         end_job(std::move(*decision->over));
     } else {

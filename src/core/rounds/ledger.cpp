@@ -115,7 +115,7 @@ void Ledger::end_round(Instant now) {
     }
 }
 
-void Ledger::note_failure(const wire::FailureStreak& streak) {
+void Ledger::note_failure(const wire::FailureStreak& streak, bool is_in_streak) {
     JobAccount& account = record_.account;
     record_.streak = streak;
     record_.failed_round = account.rounds;
@@ -128,7 +128,7 @@ void Ledger::note_failure(const wire::FailureStreak& streak) {
     }
     if (!streak.node.empty()) {
         wire::NodeFailures& node = entry(streak.node);
-        ++node.failures;
+        node.failures += is_in_streak ? 1 : 0;
         node.in_a_row = streak.on_this_node;
         std::ranges::stable_sort(account.nodes, std::greater(), &wire::NodeFailures::failures);
     }
