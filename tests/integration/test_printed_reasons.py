@@ -5,6 +5,7 @@ import sys
 
 import pytest
 from harness.launching import launch_on
+from harness.waiting import TIME_SCALE
 
 REASON = "the loss is not finite"
 GIVES_UP = f"""
@@ -70,3 +71,47 @@ def test_later_lines_do_not_push_an_error_out(stream, flag, run, ddlaunch, tmp_p
     (tmp_path / "train.py").write_text(CLEANS_UP)
     job = run([ddlaunch, flag, "--log-dir=logs", "train.py", stream]).expect(1)
     assert f"ValueError: {REASON}" in report_in(job.err), job.describe()
+
+
+LOGS_ONE_LINE = f"""
+import logging, os, sys, time
+if os.environ["RANK"] == "1":
+    logging.error("training failed: {REASON}")
+    logging.warning("cleaning up")
+    open("failed", "w").close()
+    time.sleep(600)
+while not os.path.exists("failed"):
+    time.sleep(0.01)
+sys.exit(sys.argv[1])
+"""
+
+
+@pytest.mark.parametrize(("error_of_rank_0", "named"),
+                         [("RuntimeError: Connection closed by peer [10.0.0.1]:7", 1), ("ValueError: bad shard", 0)])
+def test_a_logged_error_outranks_only_a_lost_peer(error_of_rank_0, named, run, ddlaunch, tmp_path):
+    (tmp_path / "train.py").write_text(LOGS_ONE_LINE)
+    job = run([ddlaunch, "--nproc-per-node=2", "--result-file=result", "train.py", error_of_rank_0]).expect(1)
+    death = json.loads((tmp_path / "result").read_text())["deaths"][0]
+    assert (death["rank"], death["undecided"]) == (named, named == 1), job.describe()
+    assert (REASON if named == 1 else error_of_rank_0) in report_in(job.err)
+
+
+CATCHES_AN_ERROR = f"""
+import logging, sys, time
+try:
+    open("cache")
+except OSError:
+    logging.exception("rebuilding the cache")
+time.sleep({2 * TIME_SCALE})
+logging.warning("the gradient is large")
+print("{REASON}")
+sys.exit(1)
+"""
+
+
+@pytest.mark.parametrize(("flags", "expected"), [(["--tee=3", "--log-dir=logs"], REASON), ([], "not captured")])
+def test_a_caught_error_is_not_given_as_the_reason(flags, expected, run, ddlaunch, tmp_path):
+    (tmp_path / "train.py").write_text(CATCHES_AN_ERROR)
+    job = run([ddlaunch, *flags, "--events=events", "train.py"]).expect(1)
+    assert expected in report_in(job.err), job.describe()
+    assert "had printed: FileNotFoundError" in (tmp_path / "events").read_text()

@@ -122,4 +122,17 @@ Words kind_of_error(std::string_view error, std::string_view place) {
     return row == kErrorTexts.end() ? Words::kOwnError : row->kind;
 }
 
+std::string last_logged_error(const std::vector<std::string>& lines) {
+    constexpr std::ptrdiff_t kFinalLines = 10;
+    constexpr auto kLevels = std::to_array<std::string_view>({"ERROR", "CRITICAL", "FATAL", "[error]", "[critical]"});
+    const auto end = lines.rbegin() + std::min(kFinalLines, std::ssize(lines));
+    const auto found = std::find_if(lines.rbegin(), end, [&kLevels](const std::string& line) {
+        return std::ranges::any_of(kLevels, [&line](std::string_view level) {
+            const std::size_t at = line.find(level);
+            return at != std::string::npos && (at == 0 || line[at - 1] != '_');  // not NCCL_ASYNC_ERROR_HANDLING
+        });
+    });
+    return found == end ? "" : *found;
+}
+
 }  // namespace ddl::core

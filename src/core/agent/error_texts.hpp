@@ -13,4 +13,8 @@ namespace ddl::core {
 // Never kNoError. `place`: the innermost line of its traceback that names a file, if there is one.
 [[nodiscard]] Words kind_of_error(std::string_view error, std::string_view place = {});
 
+// Returns the last of a stream's final few lines that a logger has marked as an error, such as "ERROR bad shard", or
+// an empty text. That is only a hint, because programs also log errors that they get over.
+[[nodiscard]] std::string last_logged_error(const std::vector<std::string>& lines);
+
 }  // namespace ddl::core

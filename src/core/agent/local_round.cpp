@@ -102,7 +102,7 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
                         ? *event.error_age
                         : std::clamp(event.error_age.value_or(Duration{}), event.dying, event.dying + kSlowestExit);
         death.told_to_end = had_failed;
-        death.ran_on = had_failed && event.ran_on;
+        death.ran_on = event.ran_on;
         death.may_be_old = event.may_be_old;
         death.head_start = event.head_start;
         note_death(context, std::move(death));

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/text.hpp"
+#include "core/agent/error_texts.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/stacks/deadlock.hpp"
 
@@ -174,19 +175,29 @@ bool is_only_stopped(const wire::Death& death) {
     return !death.hardware.empty() && death.kind == wire::DeathKind::kSignalled && death.pid == 0;
 }
 
+// A program that has gone on after an error may have caught it, and have exited for another reason.
 bool exited_without_known_error(const wire::Death& death) {
-    return death.kind == wire::DeathKind::kExited && death.status != 0 && last_words(death).kind == Words::kNoError;
+    const bool has_failed = death.kind == wire::DeathKind::kExited && death.status != 0 && !death.told_to_end;
+    return has_failed && (death.ran_on || death.may_be_old || last_words(death).kind == Words::kNoError);
 }
 
 std::string describe_with_error(const wire::Death& death) {
-    if (exited_without_known_error(death) && !death.stdout_unseen) {  // either stream may have the reason
-        return describe(death) + quote_last_line("last on stdout", death.stdout_tail) +
-               quote_last_line(death.stdout_tail.empty() ? "last line" : "last on stderr", death.stderr_tail);
-    }
-    const bool has_room = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
+    std::string text = describe(death);
+    const bool has_ended = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
     const LastWords words = last_words(death);
-    const std::string error = has_room && words.kind != Words::kNoError ? shortened(words.error) : "";
-    return describe(death) + (error.empty() ? "" : (death.may_be_old ? "; it had printed: " : ": ") + error);
+    const bool may_have_other_reason = exited_without_known_error(death);
+    if (may_have_other_reason && !death.stdout_unseen) {  // either stream may have it
+        text += quote_last_line("last on stdout", death.stdout_tail) +
+                quote_last_line(death.stdout_tail.empty() ? "last line" : "last on stderr", death.stderr_tail);
+    }
+    const std::string on_stderr = last_logged_error(death.stderr_tail);
+    const std::string logged = on_stderr.empty() ? last_logged_error(death.stdout_tail) : on_stderr;
+    const std::string error = shortened(words.kind == Words::kNoError ? logged : words.error);
+    if (!has_ended || error.empty() || (may_have_other_reason && text.find(error) != std::string::npos)) {
+        return text;
+    }
+    const bool is_reason = words.kind != Words::kNoError && !death.may_be_old && !may_have_other_reason;
+    return text + (is_reason ? ": " : "; it had printed: ") + error;
 }
 
 int exit_code_of(const wire::Death& death) {

@@ -6,6 +6,7 @@
 #include <span>
 #include <utility>
 
+#include "core/agent/error_texts.hpp"
 #include "core/agent/last_words.hpp"
 #include "core/rounds/first_cause.hpp"
 #include "wire/agent_message.hpp"
@@ -47,6 +48,9 @@ struct Stream {
 
     [[nodiscard]] bool has_error() const {
         return words.kind != core::Words::kNoError;
+    }
+    [[nodiscard]] bool has_just_logged_an_error() const {
+        return age <= core::kSlowestExit && !core::last_logged_error(tail).empty();
     }
     [[nodiscard]] bool may_be_old() const {
         return !context.is_final && (age > core::kSlowestExit || (context.is_followed && !is_dated));
@@ -110,6 +114,9 @@ LastOutput last_output_of(LeftInFiles left, Fate fate, Instant now) {
     } else if (err.has_error() || out.has_error()) {
         date_error(last, is_on_stdout ? out : err, fate,
                    std::min(left.stderr_age.value_or(Duration::max()), left.stdout_age.value_or(Duration::max())));
+    } else if (fate == Fate::kIsStopped && (err.has_just_logged_an_error() || out.has_just_logged_an_error())) {
+        last.may_be_old = true;  // so it is named only if nothing else explains the round, and counts for no node
+        last.at -= err.has_just_logged_an_error() ? err.age : out.age;
     } else {
         last.is_error = false;
         last.message = left.disk;
