@@ -117,6 +117,14 @@ TEST(Ledger, ASuccessorGoesOnFromTheLatestRecordWhateverItsClock) {
     EXPECT_EQ(successor.record(second(9004)), after_a_hang().record(second(150)));
 }
 
+TEST(Ledger, AFailureOutsideTheStreakCountsForNoNode) {
+    Ledger ledger = after_a_hang();
+    ledger.note_failure({.node = "n1", .on_this_node = 1}, false);
+    const wire::JobAccount account = ledger.record(second(147)).account;
+    EXPECT_EQ(account.failures, 2);
+    EXPECT_EQ(account.nodes.at(0).failures, 1);
+}
+
 TEST(Ledger, AFullListKeepsTheExcludedAndTheWorstNodes) {
     Ledger ledger(second(0));
     ledger.set_excluded("excluded", true);
