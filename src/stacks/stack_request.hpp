@@ -48,7 +48,7 @@ struct StackAnswer {
 
 inline constexpr std::size_t kMaxAnswerBytes = 128U << 10U;
 
-// The first core::wait_below_python() of its threads.
+// Returns the native call in which a Python thread of `answer` waits, or no frames if none does.
 [[nodiscard]] wire::Frames native_wait_in(const StackAnswer& answer);
 
 // Leaves out the threads that do not fit.

@@ -76,7 +76,7 @@ struct NodeFacts {
     bool has_gpus = false;
     std::string gpu_users;       // "process 7 holds 3 GiB of GPU 0"
     std::string hardware_fault;  // see core/agent/hardware_judge.hpp
-    std::string ports_down;      // that have been up at some time
+    std::string ports_down;      // InfiniBand ports that are down, and were up before
     std::vector<Version> versions;
 
     bool has_nvidia_gpus = false;

@@ -12,7 +12,7 @@ struct ErrorText {
     std::string_view versions;
     Words kind;
     std::string_view text;   // in lower case, with 0 for any digit; it may be anywhere in the error
-    bool is_common = false;  // clients of databases and storage say it too, in exceptions of their own types
+    bool is_common = false;  // Database clients print this text too, so the exception's type is checked.
 };
 
 constexpr Words kLost = Words::kPeerLost;

@@ -26,7 +26,7 @@ enum class Words : std::uint8_t {
 struct LastWords {
     Words kind = Words::kNoError;
     std::string error;               // the line that says it; without an error the last line
-    bool is_logged = false;          // A library logged the error, so a later traceback shows only a result.
+    bool is_logged = false;          // A library logged the failure; any later exception was caused by it.
     bool has_own_error_too = false;  // Beside this error about a peer, it has printed one of its own.
 
     friend bool operator==(const LastWords&, const LastWords&) = default;

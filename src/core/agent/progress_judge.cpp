@@ -54,7 +54,7 @@ void ProgressJudge::Pauses::end(Instant now, bool is_usual) {
 void ProgressJudge::begin_round(const StepCounts& kept, Instant now) {
     round_ = {.steps = {now, round_.steps.remembered}, .output = {now}};
     round_.began = round_.limits_from = round_.looked_at = round_.next_look = round_.dense_from = now;
-    static_cast<void>(look({}, now));  // This only plans the next look: the steps of `kept` are the last round's.
+    static_cast<void>(look({}, now));  // Sets next_look. Passing `kept` would count old steps as new ones.
     round_.at_start = round_.seen = kept;
     if (!kept.empty()) {
         look_by(now + interval(now));
@@ -105,7 +105,7 @@ void ProgressJudge::look_by(Instant time) {
 
 // True: some worker has begun a step or a section since the last look.
 bool ProgressJudge::count_steps(const NodeProgress& node, Instant now) {
-    constexpr std::uint64_t kCompilingSteps = 2;  // of a round; their times say nothing about later ones
+    constexpr std::uint64_t kCompilingSteps = 2;  // A round's first steps may compile, and so take longer.
     const std::uint64_t steps_before = round_.step_count;
     bool advanced = false;
     for (const auto& [pid, count] : node.counts) {
@@ -162,7 +162,7 @@ void ProgressJudge::judge_sections(const NodeProgress& node, const PageSections&
                                    ProgressNews& news) {
     // A suspended process is blamed at once. A running one may be waiting for it, and so is blamed this much later.
     constexpr Duration kBenefitOfDoubt = milliseconds(400);
-    if (page.sections.shortest_limit != 0) {  // A section may begin right after this look, and nobody will tell.
+    if (page.sections.shortest_limit != 0) {  // A section may begin right after this look, without a message.
         look_by(now + milliseconds(page.sections.shortest_limit));
     }
     // The innermost section comes first, because it tells most.

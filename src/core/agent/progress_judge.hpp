@@ -48,14 +48,14 @@ struct ProgressNews {
 
 class ProgressJudge {
 public:
-    explicit ProgressJudge(Duration hang_timeout) : hang_timeout_(hang_timeout) {  // zero: none
+    explicit ProgressJudge(Duration hang_timeout) : hang_timeout_(hang_timeout) {  // Zero turns the timeout off.
     }
 
     void begin_round(const StepCounts& kept, Instant now);  // `kept`: the workers that run already
     void restart_limits(Instant now);                       // Sections and silence count from now.
     void set_paused(bool paused, Instant now);              // The agent has stopped or continued the workers.
     bool on_output(Instant at);                             // True: a reported silence is over, so look now.
-    // Is due at next_look(), and when a worker shares its memory or sets a limit. Further looks do no harm.
+    // Call this at next_look(), and when a worker shares its memory or sets a limit. Further looks do no harm.
     [[nodiscard]] ProgressNews look(const NodeProgress& node, Instant now);
     [[nodiscard]] Instant next_look() const {
         return round_.next_look;
@@ -96,7 +96,7 @@ private:
         StepCounts seen{};
         std::uint64_t step_count = 0;
         bool has_numbers = false;
-        Duration usual_time{};  // of the steps behind the first ones
+        Duration usual_time{};  // Total time of the steps after a round's first two.
         std::uint64_t usual_steps = 0;
         // What has been reported:
         wire::StepPace pace{};

@@ -35,7 +35,7 @@ public:
     void stop_round(Instant now);
     void end_round(Instant now);  // no worker is left
 
-    void note_failure(const wire::FailureStreak& streak, bool is_in_streak = true);  // false: it counts for no node
+    void note_failure(const wire::FailureStreak& streak, bool is_in_streak = true);  // If false, no node is counted.
     void add_node(const std::string& node) {
         static_cast<void>(entry(node));
     }

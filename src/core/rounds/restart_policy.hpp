@@ -32,7 +32,7 @@ inline constexpr int kExitSignalBase = 128;
 
 // The same with the error that it had said: "...: ValueError: shard 17 is damaged".
 [[nodiscard]] std::string describe_with_error(const wire::Death& death);
-// Whether the rank chose an exit code other than 0, and printed nothing that is recognised as an error.
+// Whether the rank chose an exit code other than 0, and printed either no error or one that it may have caught.
 [[nodiscard]] bool exited_without_known_error(const wire::Death& death);
 
 // It had not failed itself, and stands for its node's broken hardware.

@@ -70,7 +70,7 @@ void RoundStandstill::note_span(PeerId id, Span span) {
     ends_.emplace(span.until, id);
 }
 
-// From the last beginning to the first end, of the nodes that still work.
+// Returns the time during which all working nodes were silent together.
 RoundStandstill::Span RoundStandstill::common_span(const Job& job) {
     const auto works = [&job](PeerId id) {
         return job.roster.contains(id) && job.roster.at(id).is_working();

@@ -161,9 +161,10 @@ RankList living_ranks(const wire::JobStatus& status) {
     return living;
 }
 
-// Those at the lowest step or count. Ranks that do not report a number tell nothing by it.
+// Returns the ranks with the lowest counter. Steps are compared first, then heartbeats, then the counts of sections.
+// A rank is left out of the comparison of a counter that it does not report.
 RankList ranks_behind(const RankList& ranks) {
-    std::map<std::pair<int, std::string_view>, std::map<std::int64_t, RankList>> by_number;  // the surest first
+    std::map<std::pair<int, std::string_view>, std::map<std::int64_t, RankList>> by_number;
     for (const wire::RankStatus* rank : ranks) {
         if (rank->step) {
             by_number[{0, ""}][*rank->step].push_back(rank);

@@ -11,7 +11,7 @@ namespace ddl::core {
 // `window`: how long the ranks were to be sampled; zero if they were not. A hang must have lasted for most of it.
 [[nodiscard]] wire::Diagnosis diagnose(const wire::JobStatus& status, Duration window);
 
-// Of a job that stands still: the ranks that the others wait for.
+// Returns the ranks that the others wait for during a standstill.
 [[nodiscard]] Awaited stuck_ranks(const wire::JobStatus& status);
 
 }  // namespace ddl::core

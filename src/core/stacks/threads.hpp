@@ -23,7 +23,7 @@ inline constexpr std::string_view kFutexFrame = "futex";
 // Names the threads of a Python process, whose main thread comes first. On a GPU, backward() runs the program's code in
 // a thread of autograd: its frames go on top of the caller's, where they are on a CPU.
 [[nodiscard]] std::vector<wire::Stack> python_stacks(std::vector<wire::Frames> threads);
-// Whether what a Python's main thread does may be seen in another thread.
+// Whether Python's main thread only waits for another thread, as in join() or backward().
 [[nodiscard]] bool leaves_work_to_threads(const wire::Frames& main);
 
 class ThreadChoice {

@@ -22,7 +22,7 @@ bool drop_frames_inside_wait(wire::Frames& frames);
 // The call in which a thread of Python waits, as in loss.item(), from its native stack after drop_frames_inside_wait().
 // Empty if it does not wait.
 [[nodiscard]] wire::Frames wait_below_python(const wire::Stack& native);
-// False for what /proc tells, and for a stack that breaks off inside the C library.
+// Whether any frame is the program's. False for a state from /proc, and for a stack that breaks off inside libc.
 [[nodiscard]] bool shows_program(const wire::Frames& frames);
 [[nodiscard]] bool is_python_stack(const wire::Frames& frames);
 // Without its class, as tracebacks and Pythons before 3.11 have it.

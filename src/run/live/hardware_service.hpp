@@ -1,4 +1,4 @@
-// The process `ddl-hardware`, which alone calls NVML and reads the ports, because a broken driver blocks its callers.
+// `ddl-hardware` calls NVML and reads InfiniBand ports for the agent, which a broken driver would otherwise block.
 //
 // HardwareWatch keeps one for the whole job: NVML reports only the Xids that come while somebody listens. A launch
 // whose plan needs the list of GPUs runs one before that, which ends with its answer.

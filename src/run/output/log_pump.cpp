@@ -229,7 +229,7 @@ struct LogPump::Impl {
         return checked(is_plain ? channels.open_stand_in(channel, takes_turns) : channels.open_pipe(channel));
     }
 
-    // With --crash-stacks=off, the worker keeps that pipe.
+    // With --crash-stacks=off, the worker writes straight to the launcher's stdout.
     [[nodiscard]] bool stdout_leads_to_log() {
         if (plan.supervision.crash_stacks != plan::CrashStacks::kOff && !has_log_pipe.has_value()) {
             has_log_pipe = is_log_pipe(read_stream_facts(outputs[0]->inherited_fd(), outputs[1]->inherited_fd()));

@@ -21,7 +21,7 @@ struct LastOutput {
     Instant at{};         // when it failed; without an error: now
     std::string message;  // of its error file
     std::vector<std::string> stderr_tail;
-    std::vector<std::string> stdout_tail;  // empty if stderr says it all
+    std::vector<std::string> stdout_tail;  // Empty if stderr has the reason.
     bool ran_on = false;                   // see wire::Death; the caller overrules it by the worker's stack
     bool may_be_old = false;               // see wire::Death
 

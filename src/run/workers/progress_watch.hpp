@@ -34,7 +34,7 @@ public:
     void set_paused(bool paused);
     void on_preloaded();
     void on_store_connection(const std::string& address);
-    void pass_on(core::AgentEvent event);  // of a worker; the news of its steps goes before that of its end
+    void pass_on(core::AgentEvent event);  // Forwards a worker's event. An exit is preceded by a report of steps.
     [[nodiscard]] std::optional<double> steps_per_second(int local_rank);  // by the rank's step numbers
 
 private:

@@ -24,11 +24,11 @@ struct WorkerFiles {
 
 struct LeftInFiles {
     std::string message;                  // of the error file
-    std::optional<Duration> message_age;  // all ages are LogPump's to fill in
+    std::optional<Duration> message_age;  // An age is the time since the last write. LogPump sets all ages.
     std::vector<std::string> stderr_tail;
     std::optional<Duration> stderr_age;
-    std::string disk;         // why there may be no words; empty: no reason known
-    bool has_stdout = false;  // the tail may end with what stdout had buffered until the exit
+    std::string disk;         // Names a disk problem that may have lost the error. Empty if none is known.
+    bool has_stdout = false;  // Both streams share a pipe, so stderr_tail may end with stdout's last buffer.
     std::vector<std::string> stdout_tail{};
     std::optional<Duration> stdout_age{};            // this age and the next two are unset for a worker's own file
     std::optional<Duration> stderr_traceback_age{};  // since the last traceback began
