@@ -183,7 +183,9 @@ bool exited_without_known_error(const wire::Death& death) {
 
 std::string describe_with_error(const wire::Death& death) {
     std::string text = describe(death);
-    const bool has_ended = death.kind == wire::DeathKind::kExited || death.kind == wire::DeathKind::kSignalled;
+    if (death.kind != wire::DeathKind::kExited && death.kind != wire::DeathKind::kSignalled) {
+        return text;
+    }
     const LastWords words = last_words(death);
     const bool may_have_other_reason = exited_without_known_error(death);
     if (may_have_other_reason && !death.stdout_unseen) {  // either stream may have it
@@ -193,7 +195,7 @@ std::string describe_with_error(const wire::Death& death) {
     const std::string on_stderr = last_logged_error(death.stderr_tail);
     const std::string logged = on_stderr.empty() ? last_logged_error(death.stdout_tail) : on_stderr;
     const std::string error = shortened(words.kind == Words::kNoError ? logged : words.error);
-    if (!has_ended || error.empty() || (may_have_other_reason && text.find(error) != std::string::npos)) {
+    if (error.empty() || (may_have_other_reason && text.find(error) != std::string::npos)) {
         return text;
     }
     const bool is_reason = words.kind != Words::kNoError && !death.may_be_old && !may_have_other_reason;
