@@ -11,7 +11,7 @@ spec:
   resources:
     requests: {storage: 1Gi}
 ---
-# Gives each pod a name: elastic-0.elastic, elastic-1.elastic, and so on.
+# Gives each pod a name: elastic-0.elastic, elastic-1.elastic, and so on. `subdomain` below must name this Service.
 apiVersion: v1
 kind: Service
 metadata:

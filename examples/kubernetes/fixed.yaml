@@ -2,6 +2,11 @@
 #   kubectl apply -f examples/kubernetes/fixed.yaml
 #   kubectl exec job/fixed -- ddlaunch status
 # Needs Kubernetes 1.31, the image of the Dockerfile, and a storage class that offers ReadWriteMany.
+#
+# For a smaller trial, set completions, parallelism and --nnodes to 2.
+# To do without PyTorch, replace train.py with --no-python and ddlaunch-digits, and keep --checkpoint.
+# Without shared storage, delete the claim below and replace the line persistentVolumeClaim with `emptyDir: {}`.
+# A checkpoint is then lost with its pod.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
@@ -11,7 +16,7 @@ spec:
   resources:
     requests: {storage: 1Gi}
 ---
-# Gives each pod a name: fixed-0.fixed, fixed-1.fixed, and so on.
+# Gives each pod a name: fixed-0.fixed, fixed-1.fixed, and so on. `subdomain` below must name this Service.
 apiVersion: v1
 kind: Service
 metadata:
@@ -31,7 +36,8 @@ spec:
   completionMode: Indexed
   completions: 8  # both as --nnodes
   parallelism: 8
-  # A pod exits with 0 only when the whole job has succeeded.
+  # A pod exits with 0 only when the whole job has succeeded. Without this policy, a replacement that comes too
+  # late would fail the Job or train again.
   successPolicy:
     rules:
     - succeededCount: 1
@@ -79,7 +85,7 @@ spec:
             fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/controller-uid']"}
         ports:
         - {name: metrics, containerPort: 9400}
-        livenessProbe:
+        livenessProbe:  # /healthz is served on the --metrics-port
           httpGet: {path: /healthz, port: metrics}
           periodSeconds: 10
           timeoutSeconds: 10

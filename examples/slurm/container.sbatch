@@ -2,6 +2,7 @@
 # In a container: IMAGE=train.sif sbatch examples/slurm/container.sbatch ./train --its arguments
 # The image needs the launcher, no Slurm, and no host name of its own: places come from SLURM_* variables, which
 # Apptainer hands on. With another runtime see to it that it does, too, and that it shares the host's network.
+# If node names do not resolve in the container and it has no scontrol, pass an address in --rdzv-endpoint.
 #SBATCH --job-name=container
 #SBATCH --nodes=3
 #SBATCH --ntasks-per-node=1

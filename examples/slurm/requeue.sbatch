@@ -3,9 +3,22 @@
 #
 #   sbatch --nodes=4 --time=04:00:00 examples/slurm/requeue.sbatch ./train --its arguments
 #
-# Two minutes before the limit, Slurm sends SIGTERM. The workers take their last snapshot or checkpoint, and this script
-# requeues the job. It does not if the program has failed, or after `scancel` or `ddlaunch stop`.
 # Submit it from a directory that all nodes share. Flags for ddlaunch, such as --max-restarts=3, go before the program.
+# The program needs snapshots or checkpoints, but no signal handler. One that never saves is requeued at every time
+# limit until you cancel it.
+#
+# - At a planned stop, the workers take their last snapshot, and the script requeues the job as often as it takes. No
+#   step is lost, unless a signal handler of the program's own exits without saving. Planned stops are the SIGTERM two
+#   minutes before the time limit, preemption, `scontrol requeue`, `scancel --signal=TERM`, and a `ddlaunch drain` that
+#   leaves too few nodes. Before Slurm 23.02, pass --shutdown-timeout=110 to use those two minutes.
+# - If a node is lost or an agent is killed, the job is requeued and goes on from the last snapshot on disk. The script
+#   gives up after ten such requeues with no planned stop between them.
+# - If the program fails and --max-restarts is used up, the script ends with 67.
+# - After `scancel` or `ddlaunch stop`, the workers take their last snapshot and the script ends. Submit it again to
+#   go on.
+#
+# If the script ends early, its last line says why. It leaves the job's result in ddlaunch-JOBID.json.
+# In a job array, the program can read its task from SLURM_ARRAY_TASK_ID.
 # Do not add --no-kill: if the node of this script died, Slurm would leave the job running without it.
 #SBATCH --job-name=requeue
 #SBATCH --nodes=3

@@ -1,4 +1,4 @@
-"""Who can do what to a job: the table in docs/guide/security.md, and the ways of allowing more."""
+"""Who can do what to a job: the table in docs/reference/security.md, and the ways of allowing more."""
 import json
 import re
 import signal
@@ -64,7 +64,8 @@ def site(cluster, ddlaunch):
 
 def documented_cells(heading):
     """{row: whether it says yes} of one column of the manual's table."""
-    lines = (ROOT / "docs/guide/security.md").read_text().split("## Who can do what")[1].split("\n## ")[0].splitlines()
+    page = (ROOT / "docs/reference/security.md").read_text()
+    lines = page.split("## Who can do what")[1].split("\n## ")[0].splitlines()
     table = [[cell.strip() for cell in line.strip("|").split("|")] for line in lines if line.startswith("|")]
     column = table[0].index(heading)
     return {row[0]: row[column].startswith("Yes") for row in table[2:]}

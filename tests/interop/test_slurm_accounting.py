@@ -1,4 +1,4 @@
-"""What `sacct` shows of a job's end: the table of docs/guide/schedulers.md, read from a real slurmdbd."""
+"""What `sacct` shows of a job's end: the table of docs/reference/platforms.md, read from a real slurmdbd."""
 import re
 
 import pytest

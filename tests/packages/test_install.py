@@ -36,6 +36,10 @@ def manual(*names, page="docs/guide/quickstart.md"):
     return "".join(named_block(page, name).text for name in names)
 
 
+def install_page(name):
+    return manual(name, page="docs/reference/install.md")
+
+
 def assert_trained(output, ranks=4):
     result = result_of(output)
     assert result["accuracy"] > 0.95 and result["ranks"] == ranks, result
@@ -109,7 +113,7 @@ def wheel(node, with_python):
 @pytest.fixture(scope="session")
 def tarball(node, bare):
     root = node(bare, "tarball")
-    assert seconds_to_train("tarball", root, manual("tarball", "train")) < 60
+    assert seconds_to_train("tarball", root, install_page("tarball") + manual("train")) < 60
     return root
 
 
@@ -139,7 +143,8 @@ def on_oldest(root, *arguments):
 def test_pip_installs_and_uninstalls_a_clone_and_a_git_url(builder):
     builder.shell(ACTIVATE + IMPORT + "pip uninstall -y ddlaunch; apt-get install --no-install-recommends git")
     assert [file for file in builder.files("~/venv") if "ddlaunch" in file] == []
-    seconds_to_train("pip install git+file:, compiled before", builder, ACTIVATE + manual("git", "train") + IMPORT)
+    script = ACTIVATE + install_page("git") + manual("train") + IMPORT
+    seconds_to_train("pip install git+file:, compiled before", builder, script)
 
 
 @pytest.mark.parametrize("settings", ["DDLAUNCH_TOOLCHAIN=system",
@@ -287,24 +292,24 @@ def test_a_cpp_worker_links_the_tarball_on_this_system_and_on_the_oldest(tarball
 
 def test_the_tarball_upgrades_under_a_running_job_and_leaves_no_file_when_removed(node, with_python, run):
     root = node(with_python, "tarball-python")
-    job = run(root.script(manual("tarball") + TRAIN_AFTER_UPGRADE))
+    job = run(root.script(install_page("tarball") + TRAIN_AFTER_UPGRADE))
     job.wait_for_text("waiting", stream="out", seconds=60)
-    root.shell(manual("tarball") + "touch upgraded\n" + IMPORT)
+    root.shell(install_page("tarball") + "touch upgraded\n" + IMPORT)
     assert_trained(job.expect(0).out)
-    assert root.shell(manual("remove-tarball") + "find ~/.local ! -type d") == ""
+    assert root.shell(install_page("remove-tarball") + "find ~/.local ! -type d") == ""
 
 
 def test_wheel_and_tarball_train_together(wheel, tarball, cluster):
     hosts = cluster(2)
     line = (f"{TOKEN} exec ddlaunch --nnodes=2 --nproc_per_node=2 --rdzv_endpoint={hosts[0].ipv4}:29400 "
             "--no-python ddlaunch-digits")
-    agents = [hosts[0].run(wheel.script(ACTIVATE + line)), hosts[1].run(tarball.script(manual("tarball") + line))]
+    agents = [hosts[0].run(wheel.script(ACTIVATE + line)), hosts[1].run(tarball.script(install_page("tarball") + line))]
     assert_trained("".join(agent.expect(0, 60).out for agent in agents))
 
 
 def test_the_deb_needs_no_other_package(node, bare):
     root = node(bare, "deb")
-    assert seconds_to_train(".deb", root, manual("deb", "train")) < 60
+    assert seconds_to_train(".deb", root, install_page("deb") + manual("train")) < 60
     assert set(root.shell("dpkg --get-selections").split()) - set(bare.shell("dpkg --get-selections").split()) == {
         "ddlaunch"}
     assert {"libddlaunch_worker.so.0", "libddlaunch_worker.so.1"} <= set(root.shell("ldconfig -p").split())
@@ -321,7 +326,7 @@ def test_the_deb_upgrades_under_a_running_job_and_leaves_nothing_when_removed(no
         apt install ./earlier.deb\n""" + IMPORT)
     job = run(root.script(TRAIN_AFTER_UPGRADE))
     job.wait_for_text("waiting", stream="out")
-    assert "1 upgraded" in root.shell(manual("deb") + "touch upgraded\n" + IMPORT)
+    assert "1 upgraded" in root.shell(install_page("deb") + "touch upgraded\n" + IMPORT)
     assert_trained(job.expect(0).out)
     assert not (root / "usr/lib/ddlaunch/obsolete.so").exists()
     assert root.shell("dpkg --verify ddlaunch") == ""
