@@ -8,7 +8,7 @@ import goodput_faults as costs
 import goodput_jobs as jobs
 import projection
 from goodput_storage import BYTES_PER_SECOND
-from measuring import chart, finish, median, number
+from measuring import chart, finish, median
 
 OURS, UNCHANGED = "ddlaunch", "ddlaunch without --snapshots"
 SEED, SECOND_SEED = 1, 7
@@ -174,18 +174,6 @@ class Figures:
         return f"{name}, seconds lost and steps repeated: " + "; ".join(
             f"{kind.value.lower()} {lost:.1f}, {repeated}" for kind, lost, repeated in faults)
 
-    def readme_row(self):
-        goodputs = {name: f"{self.goodput(name):.2f}" for name in self.results}
-        minutes = self.run["faults"] * self.run["every"] / 60
-        ours, torchrun = (goodputs.pop(name, "not run") for name in (OURS, "torchrun"))
-        return [f"Goodput with a fault every {number(self.run['every'] / 60)} minutes", ours, torchrun,
-                f"Trainer with {jobs.STATE_BYTES // MIB} MiB of state in each rank, storage of {MB_PER_SECOND} MB/s, "
-                f"links of {jobs.LINK_MBIT_S / 1000:g} Gbit/s "
-                f"and a collective timeout of {jobs.TIMEOUT_SECONDS} s; torchrun has `async_save` at its best "
-                "interval. Three hosts and a spare share the cores, which costs the other launchers more. One run "
-                f"of {minutes:.0f} minutes; " + ", ".join(f"{name}: {value}" for name, value in goodputs.items())
-                + ("" if self.peers else f". {WITHOUT_PEERS}")]
-
 
 def report(logs, names):
     figures = Figures(logs, names)
@@ -197,4 +185,4 @@ def report(logs, names):
     bars = {name: [figures.goodput(name)] for name in figures.results}
     finish("Goodput", METHOD.format(**figures.run), list(figures.rows()), [chart("Goodput under faults", "", bars)],
            notes, [*DETAILS, *map(figures.by_fault, figures.results)],
-           appendix=projection.markdown(), readme=figures.readme_row())
+           appendix=projection.markdown())

@@ -141,9 +141,9 @@ def print_rows(rows):
 
 
 def finish(title, method, rows, charts=(), notes=(), details=(), **more):
-    """Ends the script with one section of the page. The texts are Markdown; `details` go only to the data file.
+    """Ends the script with one section of the data file, from which report.py chooses what the page shows.
 
-    `more`: `appendix`, Markdown that ends the section, and `readme`, the cells of a row in the README's table.
+    The texts are Markdown. `more` has further keys of the section, such as `appendix` for the projections.
     """
     print_rows(rows)
     notes, details = ([" ".join(text.split()) for text in texts] for texts in (notes, details))

@@ -111,4 +111,5 @@ def test_the_default_beats_asynchronous_saves_and_pays_for_its_learning(gpus, ra
 
 
 def test_the_manual_has_the_present_projection():
-    assert projection.markdown() in (ROOT / "docs/reference/benchmarks.md").read_text(encoding="utf-8")
+    sections = json.loads((ROOT / "docs/reference/benchmarks.json").read_text(encoding="utf-8"))
+    assert sections["goodput"]["appendix"] == projection.markdown()

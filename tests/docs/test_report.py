@@ -21,19 +21,52 @@ def test_a_goal_is_met_by_the_result_and_missed_by_the_whole_interval(goal, verd
     assert row.missed == verdict.endswith("MISSED")
 
 
-def test_page_and_plot_show_the_medians():
+@pytest.fixture
+def sections():
+    return json.loads((ROOT / "docs" / report.DATA).read_text(encoding="utf-8"))
+
+
+def set_result(section, what, result):
+    (row,) = (row for row in section["rows"] if row[0] == what)
+    row[1] = result
+
+
+def test_data_and_plot_show_the_medians(sections):
     samples = {"a <b> & c": [1, 40, 50], "ddlaunch": [10]}
-    section = {"title": "Start", "method": "Timed.", "notes": [], "setup": {"Machine": "an abacus"},
-               "charts": [measuring.chart("One & all", "s", samples)],
-               "rows": [measuring.ratio("a | b", *samples.values(), at_most=1).figures()]}
-    files = report.files({"start": section})
-    assert "| a \\| b | 4 times |\n" in files[report.PAGE]
-    assert "(../images/benchmark-one-all.svg)" in files[report.PAGE] and "an abacus" in files[report.PAGE]
-    assert json.loads(files[report.DATA])["start"]["rows"] == [["a | b", "4 times", "0.1 to 5"]]
-    plot = ElementTree.fromstring(files["images/benchmark-one-all.svg"])
+    sections["preload"]["charts"] = [measuring.chart("One & all", "s", samples)]
+    sections["further"] = {"rows": [measuring.ratio("a | b", *samples.values(), at_most=1).figures()]}
+    files = report.files(sections)
+    assert json.loads(files[report.DATA])["further"]["rows"] == [["a | b", "4 times", "0.1 to 5"]]
+    assert f"(../{report.RESTART_PLOT})" in files[report.PAGE]
+    plot = ElementTree.fromstring(files[report.RESTART_PLOT])
     assert [text.text for text in plot.findall("{*}text")] == ["One & all", "ddlaunch", "10 s", "a <b> & c", "40 s"]
     ours, theirs = (int(bar.get("width")) for bar in plot.findall("{*}rect[@x]"))
     assert theirs == 4 * ours
+
+
+def test_figures_and_conditions_come_from_the_data(sections):
+    set_result(sections["shared_link"], "Time lost", "7.77 %")
+    set_result(sections["preload"], "DDP, restart: torchrun", "a | b")
+    sections["shared_link"]["method"] = sections["shared_link"]["method"].replace("shard of 8", "shard of 99")
+    sections["scale"]["setup"]["Machine"] = "an abacus"
+    page = " ".join(report.page(sections).split())
+    assert all(text in page for text in ("7.77 %", "99 MiB", "| torchrun | a \\| b |", "an abacus: `scale`"))
+    _, (_, cost, _, conditions) = report.readme_rows(sections)
+    assert cost.startswith("7.8 %") and "99 MiB" in conditions
+
+
+@pytest.mark.parametrize("name, key, empty", [("state", "rows", []), ("scale", "rows", []), ("goodput", "notes", [])])
+def test_a_missing_figure_or_condition_is_an_error(sections, name, key, empty):
+    sections[name][key] = empty
+    with pytest.raises(LookupError):
+        report.page(sections)
+
+
+def test_peers_are_shown_once_they_have_run(sections):
+    sections["goodput"]["rows"] += [["Goodput: torchrun", "0.111", ""], ["Goodput: a peer", "0.222", ""]]
+    page, ((_, _, torchrun, conditions), _) = report.page(sections), report.readme_rows(sections)
+    assert "| 0.111 |" in page and torchrun == "0.11" and "a peer reached 0.22" in conditions
+    assert "not part of this run" not in " ".join([*page.split(), conditions])
 
 
 def test_a_layout_selects_rows_and_places_them():
@@ -42,14 +75,17 @@ def test_a_layout_selects_rows_and_places_them():
         ["", "x", "y"], [["a", "1", ""], ["b", "4", "3"]])
 
 
-def test_the_real_page_and_plots_show_the_data_file():
-    for path, text in report.files(json.loads((ROOT / "docs" / report.DATA).read_text(encoding="utf-8"))).items():
-        assert (ROOT / "docs" / path).read_text(encoding="utf-8") == text, path
+def test_the_real_page_and_plot_show_the_data_file(sections):
+    for path, text in report.files(sections).items():
+        assert (ROOT / "docs" / path).read_text(encoding="utf-8") == text, "run tests/bench/run --rewrite"
 
 
-def test_the_readme_shows_the_data_file():
+def test_the_readme_shows_the_data_file(sections):
     text = (ROOT / "README.md").read_text(encoding="utf-8")
-    assert report.readme(text, json.loads((ROOT / "docs" / report.DATA).read_text(encoding="utf-8"))) == text
-    changed = report.readme(text, {"goodput": {"readme": ["Goodput now", "1", "0", "None"]}, "other": {}})
-    (old,) = set(text.splitlines()) - set(changed.splitlines())
-    assert changed == text.replace(old, "| Goodput now | 1 | 0 | None |") and old.startswith("| Goodput")
+    assert report.readme(text, sections) == text, "run tests/bench/run --rewrite"
+    set_result(sections["goodput"], "Goodput: ddlaunch", "0.123")
+    set_result(sections["shared_link"], "Time lost", "7.77 %")
+    changed = report.readme(text, sections)
+    pairs = zip(text.splitlines(), changed.splitlines(), strict=True)
+    assert sorted(new.split()[1] for old, new in pairs if old != new) == ["Cost", "Goodput"]
+    assert "| 0.12 |" in changed and "| 7.8 % " in changed
