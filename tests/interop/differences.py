@@ -12,6 +12,7 @@ from generated.lines import ACCELERATE, DEEPSPEED, TOOLS, typed
 from generated.rules import blamed, given, value, we_refuse
 
 ROOT = Path(__file__).resolve().parents[2]
+PAGE = ROOT / "docs/reference/differences.md"
 DOORS = "tests/interop/test_doors.py test_same_workers"
 STEP = "Slurm, step"
 
@@ -58,8 +59,8 @@ RUNNING = [
           test="tests/unit/plan/scheduler_test.cpp WaitsLongOnlyForNodesThatCanComeFromOutsideTheStep"),
     entry("The agent is killed", "Workers keep running", "Workers are killed", "Orphans would hold the GPUs", "None"),
     entry("A worker leaves a process behind", "It keeps running",
-          "It is named and stopped when the job ends, or killed at once if the worker has failed", "The same",
-          "`--keep-children`, for workers that succeed"),
+          "It is named and stopped when the job ends, or killed at once if the worker has failed",
+          "It would hold the GPUs", "`--keep-children`, for workers that succeed"),
     entry("SIGINT is ignored at the start, as for a script's `&`", "SIGINT stops the job", "It stays ignored",
           "Ctrl-C is meant for the command in the foreground", "SIGTERM, or `env --default-signal=INT ddlaunch`",
           test="tests/integration/test_careless_parents.py test_nohup"),
@@ -67,10 +68,10 @@ RUNNING = [
           "It keeps the terminal, in a separate process group that it does not lead", "Debuggers and Ctrl-Z need that",
           "`--stdin all`", test="tests/integration/test_terminal.py test_ctrl_z_fg_and_ctrl_c"),
     entry("Before a restart, all remaining ranks wait for a dead peer", "SIGKILL after 30 s",
-          "[SIGKILL after 2 to 6 s](recovery.md#saving-before-a-restart)", "They cannot save", "`--restart-grace 30`",
+          "[SIGKILL after 2 to 6 s](failures.md#saving-before-a-restart)", "They cannot save", "`--restart-grace 30`",
           test="tests/unit/core/agent_saves_test.cpp RanksThatOnlyWaitAreKilledAfterTheShortGrace"),
     entry("A node loses its coordinator, and a restart is possible", "Its workers get 30 s", "They are killed at once",
-          "The job may go on without the node, and two rounds must not write at once", "None",
+          "Two rounds must not write at once", "None",
           test="tests/unit/core/agent_interruption_test.cpp WorkersOfAFinalRoundMaySaveWhenTheCoordinatorDies"),
     entry("The same error again, without progress", "Restarts at once", "Rounds begin up to 8 s apart",
           "Fast restarts would use up the budget in a short outage", "`--restart-backoff 0`",
@@ -98,7 +99,7 @@ RUNNING = [
     entry("A late node of another user", "Joins", "Refused", "It is usually a pasted command line", "`--allow-users`",
           test="tests/integration/test_access.py test_the_flag_allows_a_user_everything"),
     entry("A program that links MPI, in which only some ranks call `MPI_Init`", "Each is alone in its MPI world",
-          "Those ranks fail", "The ranks form [one MPI world](other-launchers.md#mpi-programs)", "`--mpi=off`",
+          "Those ranks fail", "The ranks form [one MPI world](launchers.md#mpi-programs)", "`--mpi=off`",
           test="tests/interop/test_mpi_programs.py test_rank_that_never_joins_fails_the_others"),
     entry("Rendezvous host", "Found by host name", "Found by interface address", "Host names often resolve to loopback",
           "`--rdzv-conf is_host=1` on the host",
@@ -106,7 +107,7 @@ RUNNING = [
     entry("Store after a restart", "Can hold keys of the previous attempt", "Empty", "Old keys name dead peers", "None",
           test="tests/interop/test_ddp_script.py test_crash_takes_one_restart_and_finds_no_stale_key"),
     entry("Python workers after a restart", "Fresh processes",
-          "[Forks of a preloader](performance.md#preloading). If they fail within two minutes, a fresh round follows "
+          "[Forks of a preloader](preloading.md). If they fail within two minutes, a fresh round follows "
           "that costs no restart",
           "A restart imports nothing again", "`--preload=off`",
           test="tests/integration/test_preload.py test_a_fork_looks_like_an_ordinary_worker"),
@@ -114,7 +115,7 @@ RUNNING = [
           "Workers would take each other's lines", "`--stdin all`"),
     entry("A worker's stderr, and its stdout after `2>&1` or on a terminal", "The shell's own descriptor",
           "A copy: `fsync` does not reach the disk, or fails with `--tee`; lines of different ranks can change places; "
-          "[and more](../reference/outputs.md#the-console)", "The report quotes only the failed rank's lines",
+          "[and more](outputs.md#the-console)", "The report quotes only the failed rank's lines",
           "`--redirects 3`",
           test="tests/integration/test_streams.py test_each_stream_is_of_the_kind_that_the_shell_gave"),
     entry("Exit code after a failure", "1", "The failed worker's, or 128+n after signal n",
@@ -123,7 +124,7 @@ RUNNING = [
 
 LINES = [
     entry("Under ddlaunch's own name, no `--nnodes` on a platform with several nodes", "A job on each node",
-          "[One job of all nodes](schedulers.md#commands-for-one-node)", "The platform supplies the nodes",
+          "[One job of all nodes](platforms.md#commands-for-one-node)", "The platform supplies the nodes",
           "`--nnodes 1`, or `ddlaunch torchrun`", allows={"nodes": rules.platform_supplies_nodes},
           shown=typed("ddlaunch --nproc_per_node 2 t.py", "SkyPilot"),
           undone=[typed("ddlaunch --nnodes 1 --nproc_per_node 2 t.py", "SkyPilot"),
@@ -178,7 +179,7 @@ LINES = [
           shown="torchrun t.py", undone="torchrun --local-addr h0 t.py"),
     entry("`MASTER_PORT`, unless a flag fixes it",
           "Any free port; for DeepSpeed and Accelerate, 29500; 0 if 0 is typed",
-          "A free port outside the ephemeral range", "Jobs do not collide, and the next two ports are free too",
+          "A free port outside the ephemeral range", "Jobs do not collide",
           "`--master-port`", allows={"MASTER_PORT": rules.free_port}, shown="torchrun --master-port 0 t.py",
           undone="torchrun --master-port 23456 t.py"),
     entry("`TORCHELASTIC_RUN_ID` without `--rdzv-id`", "`none`, or generated", "Generated, or the platform's job id",
@@ -207,7 +208,7 @@ LINES = [
           "Shells need it", "`ddlaunch torchrun`", allows={"arguments": rules.dollars_stay},
           shown="ddlaunch --no-python ./run.sh '5$$'", undone="torchrun --no-python ./run.sh '5$$'"),
     entry("Time to stop after a signal, on SageMaker and Grid Engine, and after Slurm's early warning", "30 s",
-          "[As long as the platform allows](schedulers.md)", "A checkpoint may need it", "`--shutdown-timeout 30`",
+          "[As long as the platform allows](platforms.md)", "A checkpoint may need it", "`--shutdown-timeout 30`",
           allows={"grace": rules.longer_grace}, shown=typed("torchrun t.py", "SageMaker"),
           undone=typed("torchrun --shutdown-timeout 30 t.py", "SageMaker")),
     entry("Over a million restarts, a shutdown timeout of over a week, or an empty `--role`", "As typed",
@@ -258,7 +259,7 @@ ONLY_HERE = [
           allows={"start, TORCHELASTIC_SIGNALS_TO_HANDLE": rules.empty_variable},
           shown="PET_NNODES= torchrun t.py"),
     entry("`--shutdown-timeout 10m`, `--max-restarts 3/1h`, `--tee 0-1:3`, `PET_STANDALONE=true`, or an endpoint "
-          "without a port", "The [flags](../reference/cli.md) take more kinds of values",
+          "without a port", "The [flags](cli.md) take more kinds of values",
           allows={"start": rules.wider_value}, shown="torchrun --shutdown-timeout 10m t.py"),
     entry("`--monitor-interval x`", "A value that is ignored, or replaced by a later one, is not checked",
           allows={"start": rules.unused_value}, shown="torchrun --monitor-interval x t.py"),
@@ -338,7 +339,8 @@ OF_ACCELERATE = [
           allows={", ".join(["workers", "nodes", *sorted(rules.RANK_VARIABLES)]): rules.processes_without_mpi},
           shown="accelerate launch --cpu --num_processes 2 t.py",
           undone="accelerate launch --cpu --num_processes 1 t.py"),
-    entry("`--mpirun_hostfile` for one machine", "Starts mpirun", "Starts the workers directly", "The same", "None",
+    entry("`--mpirun_hostfile` for one machine", "Starts mpirun", "Starts the workers directly",
+          "They need no MPI", "None",
           allows={"hosts": lambda f: given(f, "mpirun_hostfile") and (f.here is None or set(f.here) == {"h0", "h1"})},
           shown="accelerate launch --mpirun_hostfile nodefile t.py"),
     entry("One process", "Python runs without `-u`", "With `-u`", "Output appears at once", "None",
@@ -369,7 +371,7 @@ OF_ACCELERATE = [
           shown="accelerate launch --use_deepspeed --num_processes 1 --offload_param_nvme_path x t.py"),
     entry("`false` for a Megatron-LM switch or `sp_seq_length_is_variable`; `1` for a ZeRO-3 switch",
           "The opposite applies", "It means what it says",
-          "The same", "None",
+          "Whoever typed it expects that", "None",
           allows={"MEGATRON_LM_*, *_ZERO3_*, PARALLELISM_CONFIG_SP_SEQ_LENGTH_IS_VARIABLE": rules.false_is_false},
           shown="accelerate launch --use_megatron_lm --num_processes 1 --megatron_lm_eod_mask_loss false t.py"),
     entry("`ACCELERATE_FP8_BACKEND`", "As typed", "In upper case", "Its workers accept only that", "None",
@@ -390,7 +392,6 @@ OF_ACCELERATE = [
 
 @dataclass(frozen=True)
 class Table:
-    page: str
     heading: str  # the table is the first one behind it
     columns: tuple
     tools: tuple
@@ -403,7 +404,7 @@ class Table:
 
     def in_page(self):
         """The page's text before the table, the table, and the text behind it."""
-        text = (ROOT / self.page).read_text()
+        text = PAGE.read_text()
         return re.fullmatch(rf"(.*?\n{self.heading}\n.*?)((?:^\|[^\n]*\n)+)(.*)", text,
                             re.DOTALL | re.MULTILINE).groups()
 
@@ -412,13 +413,12 @@ def columns(launcher):
     return "Situation", launcher, "ddlaunch", "Reason", "Undo"
 
 
-TORCHRUN_PAGE, OTHERS_PAGE = "docs/guide/from-torchrun.md", "docs/guide/other-launchers.md"
 TABLES = [
-    Table(TORCHRUN_PAGE, "### While the job runs", columns("torchrun"), TOOLS, RUNNING),
-    Table(TORCHRUN_PAGE, "### Command lines and variables", columns("torchrun"), TOOLS, LINES),
-    Table(TORCHRUN_PAGE, "### Lines that only ddlaunch accepts", ("Line", "ddlaunch"), TOOLS, ONLY_HERE),
-    Table(OTHERS_PAGE, "## DeepSpeed", columns("DeepSpeed"), (DEEPSPEED, ACCELERATE), OF_DEEPSPEED),
-    Table(OTHERS_PAGE, "## Accelerate", columns("Accelerate"), (ACCELERATE,), OF_ACCELERATE),
+    Table("### While the job runs", columns("torchrun"), TOOLS, RUNNING),
+    Table("### Command lines and variables", columns("torchrun"), TOOLS, LINES),
+    Table("### Lines that only ddlaunch accepts", ("Line", "ddlaunch"), TOOLS, ONLY_HERE),
+    Table("## DeepSpeed", columns("DeepSpeed"), (DEEPSPEED, ACCELERATE), OF_DEEPSPEED),
+    Table("## Accelerate", columns("Accelerate"), (ACCELERATE,), OF_ACCELERATE),
 ]
 ENTRIES = [one for table in TABLES for one in table.entries]
 
@@ -438,4 +438,4 @@ def unlisted(findings):
 if __name__ == "__main__":
     for table in TABLES:
         before, _, behind = table.in_page()
-        (ROOT / table.page).write_text(before + table.text() + behind)
+        PAGE.write_text(before + table.text() + behind)

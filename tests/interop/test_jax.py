@@ -14,9 +14,9 @@ FLAG = "--worker-store=worker"
 @pytest.fixture
 def launch(run, ddlaunch, trainer_python, tmp_path):
     """launch(without=…): the manual's command, for a program that begins with the manual's lines."""
-    recipe = named_block("docs/guide/other-launchers.md", "jax").text
+    recipe = named_block("docs/reference/launchers.md", "jax").text
     (tmp_path / "train.py").write_text(recipe + (ROOT / "tests/interop/scripts/jax_sum.py").read_text())
-    _, *arguments = shlex.split(named_block("docs/guide/other-launchers.md", "jax-command").text)
+    _, *arguments = shlex.split(named_block("docs/reference/launchers.md", "jax-command").text)
 
     def start(without=None):
         return run([ddlaunch, *(argument for argument in arguments if argument != without)],
