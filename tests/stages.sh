@@ -1,7 +1,7 @@
 # Sourced by tests/run: the stages of --full and --release, and the CTest tests of each.
 #
-# A stage takes at most 45 minutes on two slow cores; docs/internals/testing.md has the times. Split one that outgrows
-# this. The matrix in .github/workflows/tests.yml repeats release_stages.
+# A stage takes at most 45 minutes on two slow cores; tests/README.md has the times. Split one that outgrows this.
+# The matrix in .github/workflows/tests.yml repeats release_stages.
 
 full_stages=(tests asan)
 release_stages=(launcher upgrades torchrun pytorch faults resumable trainers finetuning unchanged platforms searches

@@ -1,4 +1,4 @@
-/* The election and the opening of rounds: the seven rules of docs/internals/protocols.md, in their order.
+/* The election and the opening of rounds: the seven rules of src/core/election/README.md, in their order.
  *
  * state.pml has the variables and bounds, properties.pml what is checked, README.md what is left out.
  * Each rule is a few steps of the form `guard -> effect`. Any step whose guard holds may be the next, or may never
