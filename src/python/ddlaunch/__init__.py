@@ -1,5 +1,9 @@
 """ddlaunch's worker library for Python: a process's place in its job, the job's store, and training that outlives the
-death of a peer. Needs nothing but the standard library; docs/library/python.md is the guide."""
+death of a peer. Needs nothing but the standard library; docs/library/python.md is the overview.
+
+Times are in seconds. The library raises Error or its subclass Timeout, and ValueError or TypeError for a wrong
+argument. Without a launcher, a program runs as a single rank. `__version__` names the release.
+"""
 from . import _program_files  # noqa: F401 (it notes the settings files that the program reads from now on)
 from ._collectives import all_gather, all_reduce, barrier, broadcast
 from ._elastic import Round, run_elastic

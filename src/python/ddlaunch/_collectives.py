@@ -1,6 +1,9 @@
 """Broadcast, all-gather, all-reduce and barrier of small values. <ddlaunch/collectives.h> has the rules.
 
 Each call blocks at most `timeout` seconds (None: 300), and then raises Timeout, which names the missing ranks.
+
+Each rank sends the store a few requests and receives only the result, and calls do not grow the store. Ranks with the
+library of release 0.2.0 can take part.
 """
 from __future__ import annotations
 
@@ -18,12 +21,19 @@ _HEADER = struct.Struct("<?Q")  # whether the value is JSON, and its size
 
 
 def barrier(timeout: float | None = None) -> None:
-    """Returns when all ranks have called it."""
+    """Returns when all ranks have called it.
+
+    Like broadcast, all_gather and all_reduce, it goes through the job's store, and works for up to 131,072 ranks. After
+    `timeout` seconds (None: 300) it raises Timeout, which names at most 16 missing ranks.
+    """
     _check(library.ddl_barrier(milliseconds(timeout)))
 
 
 def broadcast(value: Any, root: int, timeout: float | None = None) -> Any:
-    """Returns the value of rank `root`: bytes, or anything that JSON can hold. Other ranks may pass None."""
+    """Returns the value of rank `root`: bytes, or anything that JSON can hold. Other ranks may pass None.
+
+    Tuples arrive as lists. The limit is 4 MiB.
+    """
     if not -2**31 <= root < 2**31:
         raise ValueError(f"the root must be a rank, not {root}")
     data, result = _encode(value), RawBytes()
@@ -32,7 +42,10 @@ def broadcast(value: Any, root: int, timeout: float | None = None) -> Any:
 
 
 def all_gather(value: Any, timeout: float | None = None) -> list[Any]:
-    """Returns the values of all ranks, in rank order. A value is bytes, or anything that JSON can hold."""
+    """Returns the values of all ranks, in rank order. A value is bytes, or anything that JSON can hold.
+
+    Tuples arrive as lists. The limit is 4 MiB for the values of all ranks together.
+    """
     data, result = _encode(value), RawBytes()
     _check(library.ddl_all_gather_bytes(data, len(data), result, milliseconds(timeout)))
     return _decode(result)
@@ -42,6 +55,8 @@ def all_reduce(value: Any, reduction: str, timeout: float | None = None) -> Any:
     """Returns the "sum", "product", "min" or "max" of a number, or of each number in a list.
 
     The numbers are combined as 64-bit integers if all of them are integers, and otherwise as doubles.
+
+    All ranks must pass the same type. The limit is 4 MiB for the values of all ranks together.
     """
     if reduction not in _REDUCTIONS:
         raise ValueError(f"the reduction must be one of {', '.join(_REDUCTIONS)}, not {reduction!r}")

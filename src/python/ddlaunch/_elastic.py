@@ -45,7 +45,26 @@ class Round:
 
         An aborted NCCL collective returns garbage without an error. So in each step synchronise, call this in the
         thread of run_elastic, and only then update the state. A process that does not is restarted when its round
-        breaks."""
+        breaks.
+
+        A program that does call it is restarted too in these cases:
+
+        - Some steps have no check.
+        - An optimizer's step or a save comes between a collective and its check.
+        - The model has buffers, which DDP overwrites in each step unless it gets broadcast_buffers=False.
+        - The round breaks in the first step of a DDP wrapper, or in the first two steps of the process. Little is lost
+          then.
+
+        The job then resumes from what was last kept or saved. An update that is written by hand cannot be seen, so a
+        loop that checks only at its top would offer garbage through state_source.
+
+        When a round breaks, all ranks of a node hear of it before any aborts. That order does not hold between nodes,
+        nor for a rank that aborts on its own timeout or error. There a check can pass although a peer's aborted kernel
+        has sent garbage.
+
+        Once the round is broken, save(), keep() and save_shard() raise, so that no garbage is stored. A process that
+        can stay may call them again after check() has raised.
+        """
         handle = self._live()
         results.report()
         if library.ddl_round_check(handle) != OK:
@@ -162,11 +181,32 @@ def run_elastic(function):
 
     Under ddlaunch a process that loses a peer keeps its memory: what blocks the function fails, it leaves by an
     exception, torch.distributed's groups are ended, os.environ gets the new place, and the function is called again.
-    round.world.state_source is a rank whose process has stayed; broadcast state from it. Under another launcher, or
-    without one, the function is called once. An exception that no peer's death explains is passed on.
+    Make a Training inside the function to restore the state, or broadcast it from round.world.state_source. Update
+    state only after a collective has succeeded, so that each survivor holds a complete step. Under another launcher, or
+    without one, the function is called once.
 
     Call it in the main thread, one at a time. It starts one thread until it returns, and keeps what exists before the
     function is called out of Python's garbage collection (gc.freeze) until then.
+
+    An exception is passed on unless the round is broken; SystemExit and KeyboardInterrupt always are. A RuntimeError or
+    OSError may mean a dead peer, so it first waits up to 10 s for that news. If you wrap such an error, keep its text.
+
+    A survivor is restarted with a warning if it dies meanwhile, if it does not leave the function in time, or if its
+    CUDA context has failed, as after an illegal address, an ECC error or the loss of a peer's memory over NVLink. That
+    uses up no further restart. It has this long to leave:
+
+    - After a failure: 2 s, or up to 30 s while it writes or if it handles SIGTERM. --restart-grace replaces that time,
+      and it is then at least 1 s.
+    - When its node has lost the coordinator: 0.15 s, because the others may continue without it. If a new coordinator
+      is elected within that time, the normal time applies, within the node's lease.
+
+    Leaving the function ends what belongs to the round:
+
+    - Sections and heartbeat limits that were set in the round are cleared, and no on_broken callback is started any
+      more.
+    - After a failure, connections to the round's store are lost, also their clones. To abort Gloo, every TCP connection
+      is shut down that was opened inside the function and that epoll watches.
+    - The environment is replaced before the next round. Other threads may read it meanwhile, but must not change it.
     """
     run, reason = _Run(function), message_buffer()
     status = library.ddl_run_elastic(Train(run.enter), None, reason, len(reason))

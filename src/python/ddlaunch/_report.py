@@ -13,7 +13,12 @@ def _text(what):
 
 def checkpoint_requested(step):
     """Before each step, on all ranks: None, or the seconds until the workers are ended, when all of them have to write
-    a checkpoint before this very step. The next call says that it is written."""
+    a checkpoint before this very step. The next call says that it is written.
+
+    A checkpoint is requested at SIGTERM, `stop` and `drain`, with 5/6 of --shutdown-timeout to write it. It is also
+    requested near Slurm's time limit, and before the job grows with --scale-up=at-checkpoint. A program that saves on
+    its own schedule can admit waiting nodes with Round.checkpoint_written() on one rank.
+    """
     return max(_left.value, 1) / 1000 if library.ddl_checkpoint_requested(step, _left) else None
 
 
@@ -23,7 +28,10 @@ def report_error(message, details=None):
 
 
 def exclude_this_node(why):
-    """This machine takes no further part in the job. False: no agent of ddlaunch was reached."""
+    """This machine takes no further part in the job. False: no agent of ddlaunch was reached.
+
+    The node leaves as if it were lost, and is barred for as long as the same coordinator runs.
+    """
     return library.ddl_exclude_this_node(_text(why)) == OK
 
 

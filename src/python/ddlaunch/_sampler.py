@@ -10,7 +10,25 @@ from ._world import World
 
 
 class Sampler:
-    """`batch_size` counts the samples of all ranks in one step. The whole state is `position`."""
+    """`batch_size` counts the samples of all ranks in one step. The whole state is `position`.
+
+    The order depends only on the number of samples, the seed and the epoch. Use `position` as the step of your own
+    checkpoint, and seek() to go on from it. Only advance() moves the position, so a DataLoader may prefetch.
+
+    A rank's share can be empty, and that rank must still take part in the step:
+
+        def collate(items):    # an empty share becomes tensors with no rows
+            return [column[:len(items)] for column in default_collate(items or [dataset[0]])]
+
+        loader = DataLoader(dataset, batch_sampler=sampler.batches(world), collate_fn=collate)
+        while sampler.epoch < epochs:
+            for inputs, targets in loader:
+                loss = (model(inputs) - targets).square().sum() / sampler.batch_size
+                optimizer.zero_grad()
+                (loss * world.world_size).backward()    # DDP divides by the world size
+                optimizer.step()
+                sampler.advance()
+    """
 
     def __init__(self, samples: int, batch_size: int, seed: int = 0) -> None:
         self._raw = RawSampler(unsigned("the number of samples", samples, 1), unsigned("the batch size", batch_size, 1),

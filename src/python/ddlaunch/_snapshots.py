@@ -148,6 +148,11 @@ class Snapshots:
 
     Snapshots of another `identity` are left alone. With `any_world_size`, a snapshot of another world size is loaded
     too, and rank r gets the own part of rank r % snapshot.world_size. Without ddlaunch, `enabled` is false.
+
+    Put the program's settings into `identity`: without one, a launch resumes whatever is in the directory.
+    `stall_budget` is the share of the time that snapshots may cost; with None their pace follows the job's faults.
+    `disk_interval` is the least number of seconds between two writes to disk. The calls are those of
+    <ddlaunch/snapshots.hpp>.
     """
 
     def __init__(self, directory: str | os.PathLike, place: Round | World | None = None, *, identity: str = "",

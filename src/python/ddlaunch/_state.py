@@ -36,6 +36,13 @@ class Checkpoints:
 
     A part of the state is contiguous bytes-like data, or a function that writes to the file it is given. The function
     is called only on the ranks that write.
+
+    A relative `directory` follows chdir(). On a file system without rename, such as a mount of S3, a file is written
+    under its final name, and is ignored until it is whole. Old files stay there unless the mount allows deleting.
+
+    Under ddlaunch, save() and keep() compare the ranks' checksums in their 1st, 2nd, 4th, 8th... call, and warn of a
+    difference. Ignore that warning if only the serialisation differs. A function that is passed to save() is never
+    compared. A store that does not answer within 2 s ends the comparisons until the next load().
     """
 
     def __init__(self, place: Round | World, directory: str | os.PathLike, files: int = 2) -> None:
@@ -57,7 +64,22 @@ class Checkpoints:
         library.ddl_checkpoints_allow_starting_over(self._handle)
 
     def load(self, timeout: float | None = None) -> Checkpoint | None:
-        """The newest checkpoint that any node has. All ranks call it, before they save or keep."""
+        """The newest checkpoint that any node has. All ranks call it, before they save or keep.
+
+        One rank reads the file, and the others receive it. The result keeps its memory alive, so drop it once the state
+        is restored. A job never goes back silently, and never touches another training's files:
+
+        - If the newest file is damaged or lacks a shard, it warns and takes the one before. The next save adds
+          ".damaged" to a damaged file's name.
+        - If it finds only damaged files, an unreadable one, or a newer format, it raises.
+        - If it finds only an older state than the job had reached, it warns and takes that state.
+        - If it finds nothing although the job has saved, it raises, unless allow_starting_over() was called. If the job
+          has only called keep(), it warns. If the program has emptied the directory in this round, it says nothing.
+        - If a launch finds files of two trainings, it raises, and names one of each.
+        - If a node that joins has another training's files, it warns, and a save on that node fails. If the job has not
+          yet loaded, saved or kept anything, it warns and continues that training.
+        - If an earlier round's file has a higher step, it warns and takes the later round's state.
+        """
         newest = ctypes.c_void_p()
         self._call(library.ddl_checkpoints_load, newest, milliseconds(timeout))
         return Checkpoint(newest) if newest else None
@@ -67,18 +89,36 @@ class Checkpoints:
         self._write(library.ddl_checkpoints_save, step, parts, self._world.rank == 0)
 
     def keep(self, step: int, *parts: Any) -> None:
-        """Local rank 0 of each node hands a copy to its agent. All ranks load that copy, so it is not for shards."""
+        """Local rank 0 of each node hands a copy to its agent. All ranks load that copy, so it is not for shards.
+
+        A node holds two copies, which are written in turn, also by a function. They do not count towards /dev/shm, and
+        are freed when the job ends. The call warns and does nothing under another launcher, if less than a tenth of the
+        memory would stay free, and once the program has called save_shard() or has got shards from load().
+
+        If the ranks pass different bytes, a load from memory repeats the warning. If they pass a function, that load
+        warns that they were not compared. If their states are equal, avoid this by calling keep() only where local_rank
+        is 0.
+        """
         if self._world.local_rank != 0 and not self._has_unseen_state and any(map(callable, parts)):
             self._has_unseen_state = True
             library.ddl_checkpoints_note_unseen_state(self._world._raw)
         self._write(library.ddl_checkpoints_keep, step, parts, self._world.local_rank == 0)
 
     def save_shard(self, step: int, *parts: Any) -> None:
-        """Every rank writes its own part of the state, and load() gives it back. Returns when all are durable."""
+        """Every rank writes its own part of the state, and load() gives it back. Returns when all are durable.
+
+        The disk needs room for one checkpoint more than stay, since a save first removes what an interrupted one has
+        left. More than 131,072 ranks are refused. If load() had returned one rank's copy, a warning says that the job
+        is wrong if the ranks' states had differed.
+        """
         self._write(library.ddl_checkpoints_save_shard, step, parts, True)
 
     def load_shards(self, timeout: float | None = None) -> int:
-        """In place of load(), for any world size: the number of shards in the newest checkpoint, or 0."""
+        """In place of load(), for any world size: the number of shards in the newest checkpoint, or 0.
+
+            count = checkpoints.load_shards()
+            state = b"".join(checkpoints.read_shard(index).data for index in range(count))
+        """
         count = ctypes.c_int()
         self._call(library.ddl_checkpoints_load_shards, count, milliseconds(timeout))
         return count.value

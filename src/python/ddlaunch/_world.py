@@ -12,6 +12,8 @@ class Store:
 
     Each call blocks at most `timeout` seconds (None: 300) and then raises Timeout; other failures are Error. Threads
     take turns on one connection.
+
+    A forked child needs its own connection.
     """
 
     def __init__(self, handle):
@@ -67,6 +69,8 @@ class Store:
 
         Either all callers give their `rank` or none does. With ranks, Timeout names those that are missing, and
         a key can be used again on the same connection.
+
+        torchrun can keep its store across restarts, so put World.restart_count into the key there.
         """
         limit = milliseconds(timeout)
         if rank is None:

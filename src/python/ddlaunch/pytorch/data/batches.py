@@ -29,6 +29,22 @@ class Batches(StandIn):
                 training.step_done()
 
     `epoch` is the number of the first epoch. Attributes that this class lacks, such as `sampler`, are the loader's.
+
+    After your own checkpoint, start it with `epoch` and skip_first_batches(); an Accelerator's method of that name does
+    the same. state_dict() also serves your own checkpoints, and works without the launcher. These are the special
+    cases:
+
+    - A prefetcher that draws random numbers in the training's process may be up to three batches ahead.
+    - Random numbers that code before the inner loop draws are undone when the resumed pass begins. So prefer endless()
+      to a generator of your own, which begins the pass in the middle of a step.
+    - A `break` ends the epoch, once no variable holds the iterator. Test for it at the top of the body, since a resume
+      does not run what follows step_done().
+    - A look at next(iter(data)) is no epoch. After a resume it sees the next batch, and not the first.
+    - A generator that is an attribute of a data set, sampler or transform comes back. Generators that lie deeper do
+      not.
+    - A stream without workers cannot be read again exactly if it shuffles with a global generator that the model uses
+      too. Give it a generator of its own.
+    - At another world size, a shuffled loader with Accelerate's use_stateful_dataloader needs use_seedable_sampler too.
     """
 
     loader: Any = None

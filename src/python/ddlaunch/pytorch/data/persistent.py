@@ -21,6 +21,9 @@ class PersistentWorkers:
         training = ddlaunch.Training("run", model=model, validation=ddlaunch.PersistentWorkers(validation_loader))
 
     The program goes on using the loader itself. It may also be None, or have no persistent workers.
+
+    If its workers were running at the snapshot, a resume starts them at once, with new seeds. A Training prints a line
+    for such a loader that exists already and is not named.
     """
 
     def __init__(self, loader: Any) -> None:

@@ -29,6 +29,17 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
     later than the snapshot, or if the optimizer has made more steps. `identity` names the training in place of its
     arguments and files. Only a loop that runs to its end finishes the training. Without ddlaunch, the loop runs as it
     would without this call.
+
+    Leave the loop's body as it is. Variables come back also if a method of `self` or a function of the script changes
+    them. Anything else that the loop changes, such as a flag, best weights, a meter or a reader, does not come back; a
+    line names it, and so does the check of each resume. If the loop's function was edited since the start, or its file
+    cannot be read, snapshots go on without the loop's variables, and a warning says so.
+
+    If a prefetcher wraps the loader, give the prefetcher as `loader`, or the batches in it are lost. At another world
+    size, data with a length that cannot be divided anew goes on at the same share of its epoch, with a warning that
+    samples may be repeated or missed.
+
+    DDP's join(), run_elastic, and DeepSpeed with pipelines, experts, NVMe or a curriculum are refused at the start.
     """
     if "DDLAUNCH_GENERATION" not in os.environ:
         return steps if loader is None else ((epoch, loader) for epoch in steps)

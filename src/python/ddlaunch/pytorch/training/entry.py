@@ -31,6 +31,27 @@ class Training:
     names the training in place of its arguments and files. With frozen_weights="check", snapshots hold only checksums
     of frozen parameters. `place` is the present round under run_elastic, also if it is left out. `stall_budget` and
     `disk_interval` are those of Snapshots. Without ddlaunch, the object only counts steps and holds its attributes.
+
+    docs/reference/loops.md says what can be named, and which code runs again after a resume. These are the rarer cases:
+
+    - A named optimiser also keeps those of its parameters that no named object has.
+    - Lists, dicts and sets inside a named dict or list are loaded in place too, unless the program has replaced them.
+    - torchdata's StatefulDataLoader can be named without Batches, and then fixes the world size.
+    - A snapshot at an epoch's last batch is put off by a step, so that the end of an epoch runs only once.
+    - If step_done() is called for each micro-batch, it counts those, and snapshots wait for a step of any named
+      optimiser.
+    - If one optimiser accumulates while another makes steps, a snapshot waits until those gradients are used or set to
+      None. After 128 steps it is taken without them, with a warning. Gradients that FSDP has not yet reduced are not
+      seen.
+    - Under a replayed CUDA graph, state is copied at once, and the check of a resume does not cover those steps.
+    - If the program ends without finish(), the snapshots stay, and the same command goes on from them.
+
+    Parameters and optimiser state are copied during the next forward and backward pass, and the training waits only
+    before the optimiser's step. Under DDP, a node's ranks share the copying. Buffers, small tensors, parameters with
+    max_norm, and all state under a compiled optimiser are copied at once.
+
+    Checksums notice a write through `.data` during the copy, unless it only reorders values. Optimiser state on the
+    host is only sampled, so change it through `optimizer.state`, which waits for the copy.
     """
 
     def __init__(self, directory: str | os.PathLike, place: Round | World | None = None, *, step: int | None = None,
