@@ -2,11 +2,8 @@
 #   kubectl apply -f examples/kubernetes/fixed.yaml
 #   kubectl exec job/fixed -- ddlaunch status
 # Needs Kubernetes 1.31, the image of the Dockerfile, and a storage class that offers ReadWriteMany.
-#
-# For a smaller trial, set completions, parallelism and --nnodes to 2.
 # To do without PyTorch, replace train.py with --no-python and ddlaunch-digits, and keep --checkpoint.
-# Without shared storage, delete the claim below and replace the line persistentVolumeClaim with `emptyDir: {}`.
-# A checkpoint is then lost with its pod.
+# With an emptyDir in place of the claim, a checkpoint is lost with its pod.
 apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
