@@ -123,7 +123,7 @@ class TestOnOneDevice:
     def programs(self, run):
         if int(run([PROGRAMS / "nccl_probe_real", "version"]).expect(0, 60).out) < 23000:
             pytest.skip("several ranks on one device need NCCL 2.30")
-        return PROGRAMS / "nccl_probe_real", EXAMPLES / "nccl_elastic"
+        return PROGRAMS / "nccl_probe_real", PROGRAMS / "nccl_elastic"
 
     @pytest.fixture
     def one_device(self):
@@ -142,7 +142,7 @@ class TestOnOneDevice:
         process = survives(run, ddlaunch, tmp_path, [programs[0], "rounds", 4], faults=4, ranks=3, env=one_device)
         assert process.out.count("done after 4 restarts") == 3, process.describe()
 
-    def test_the_elastic_example(self, run, ddlaunch, programs, one_device):
+    def test_the_elastic_training(self, run, ddlaunch, programs, one_device):
         alone = run([programs[1], 20], env=one_device).expect(0, 120)
         shared = run(agent(ddlaunch, [programs[1], 20], workers_here=2), env=one_device).expect(0, 120)
         losses = [float(loss) for loss in re.findall(r"loss ([\d.]+) after 20", alone.out + shared.out)]

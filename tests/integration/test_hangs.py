@@ -181,7 +181,7 @@ def test_nccl_is_asked(run, ddlaunch, probe):
 def test_the_real_nccl_names_a_frozen_rank_in_the_report(cluster, ddlaunch, gpus, tmp_path):
     """The frozen rank is alone on h1, so that host's service is frozen too."""
     chatter = f'while [ ! -e {tmp_path}/quiet ]; do echo; sleep 0.1; done & exec "$0" 1 600000'
-    command = ["--no-python", "sh", "-c", chatter, gpus.program("examples/nccl_elastic")]
+    command = ["--no-python", "sh", "-c", chatter, gpus.program("tests/integration/nccl_elastic")]
     agents = launch_on(cluster(2), ddlaunch, command, f"--hang-timeout={2 * TIME_SCALE}", workers_per_host=[2, 1],
                        env=gpus.environment())
     wait_until(lambda: sum(one.out.count("at step 0") for one in agents) == 3, "all ranks have a communicator", 60)

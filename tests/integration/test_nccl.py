@@ -163,7 +163,7 @@ def test_ranks_share_a_device_when_told_to(job):
 @on_nccl("installed")
 def test_missing_gpu_is_told_at_once(gpus, host, ddlaunch):
     """The rank that keeps away is not waited for. The CUDA runtime is the real one here."""
-    script = f'[ $RANK = 0 ] || exec sleep 600; exec {gpus.program("examples/nccl_elastic")}'
+    script = f'[ $RANK = 0 ] || exec sleep 600; exec {gpus.program("tests/integration/nccl_elastic")}'
     process = host.run(agent(ddlaunch, ["/bin/sh", "-c", script], "--no-python"), env={"CUDA_VISIBLE_DEVICES": ""})
     assert "nccl_elastic: communicator world (rank 0 of 2): counting the devices: " in process.expect(1, LIMIT_S).err
     no_trace(process)

@@ -1,4 +1,4 @@
-"""examples/nccl_elastic.cpp on the real NCCL. A rank that waits for a dead peer waits until it is aborted."""
+"""workers/nccl_elastic.cpp on the real NCCL. A rank that waits for a dead peer waits until it is aborted."""
 import os
 import re
 import signal
@@ -39,7 +39,7 @@ def done(process):
 @pytest.mark.parametrize("victim", [0, pytest.param(2, marks=pytest.mark.tier("release"))])
 def test_survivors_keep_their_processes(gpus, cluster, ddlaunch, victim):
     """Rank 0 has made the unique id and has the store's node; its death is like any other's."""
-    host, example, env = cluster(1)[0], gpus.program("examples/nccl_elastic"), gpus.environment(exchange=True)
+    host, example, env = cluster(1)[0], gpus.program("tests/integration/nccl_elastic"), gpus.environment(exchange=True)
     command = [example, STEPS, STEP_MS]
     undisturbed = done(host.run(command, env=env))[0]
     disturbed = until_killed(victim, [example, STEPS // 2, STEP_MS], command)

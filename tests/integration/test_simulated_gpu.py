@@ -12,7 +12,7 @@ def test_each_version_runs_a_job_on_two_hosts(gpus, cluster, ddlaunch):
     """Twenty steps go round the eight slots of a connection more than once."""
     # By default NCCL decides by the processor's vendor whether these GPUs use P2P.
     variables = {**gpus.environment(exchange=True), "NCCL_DEBUG": "INFO", "NCCL_P2P_LEVEL": "SYS"}
-    launchers = launch_on(cluster(2), ddlaunch, ["--no-python", gpus.program("examples/nccl_elastic"), 20],
+    launchers = launch_on(cluster(2), ddlaunch, ["--no-python", gpus.program("tests/integration/nccl_elastic"), 20],
                           workers_per_host=[2, 1], env=variables)
     out = "".join(launcher.expect(0, 60).out for launcher in launchers)
     losses = re.findall(r"done, loss (\S+) after 20 steps", out)

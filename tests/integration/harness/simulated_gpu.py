@@ -72,7 +72,7 @@ class SimulatedGpus:
         return {**self.environment(exchange=True), "TORCH_NCCL_ASYNC_ERROR_HANDLING": "0", "PYTHONPATH": package}
 
     def program(self, path):
-        """A program of the build that links the real NCCL, such as "examples/nccl_elastic"."""
+        """A program of the build that links the real NCCL, such as "examples/nccl_training"."""
         if not os.access(build_folder() / path, os.X_OK):
             pytest.skip(f"{build_folder() / path} is not built")
         return str(build_folder() / path)
