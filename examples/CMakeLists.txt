@@ -12,7 +12,11 @@ endfunction()
 if(TARGET ddlaunch::nccl)
   ddl_nccl_example(nccl_allreduce nccl_allreduce.cu ddlaunch::nccl)
   ddl_nccl_example(hybrid_grid hybrid_grid.cpp ddlaunch::nccl)
-  ddl_nccl_example(nccl_elastic nccl_elastic.cpp ddlaunch::nccl)
+  ddl_nccl_example(nccl_minimal nccl_minimal.cpp ddlaunch::nccl)
   ddl_nccl_example(nccl_sharded nccl_sharded.cpp ddlaunch::nccl)
   ddl_nccl_example(nccl_training nccl_training.cpp ddlaunch::nccl)
+  # For the static checks. The patterns are no whole programs; tests/integration/test_nccl_patterns.py completes them.
+  add_library(nccl_patterns OBJECT EXCLUDE_FROM_ALL
+    nccl_patterns/adopt.cpp nccl_patterns/one_thread.cpp nccl_patterns/thread_per_gpu.cpp)
+  target_link_libraries(nccl_patterns PRIVATE ddlaunch::nccl ddl_options)
 endif()

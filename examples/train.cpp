@@ -1,4 +1,6 @@
-// Fits y = 3x + 2 on any number of ranks, and goes on when one of them dies.
+// Fits y = 3x + 2 on any number of ranks, and goes on when one of them dies. It needs no GPU.
+//
+//   ddlaunch --nproc-per-node=4 --max-restarts=3 ./train
 #include <gloo/allreduce.h>
 #include <gloo/math.h>
 
@@ -6,7 +8,7 @@
 #include <cstdio>
 #include <ddlaunch/gloo.hpp>
 #include <ddlaunch/sampler.hpp>
-#include <ddlaunch/state.hpp>
+#include <ddlaunch/training.hpp>
 #include <thread>
 
 using Weights = std::array<double, 2>;
@@ -19,19 +21,19 @@ void sum_over_ranks(const std::shared_ptr<gloo::Context>& context, Weights& valu
 }
 
 // Called again, in the same process, whenever a rank is lost or added.
-void train(ddlaunch::Round& round, const std::string& directory) {
+void train(ddlaunch::Round& round) {
     const ddlaunch::World& world = round.world();
     const auto context = ddlaunch::gloo::make_context(round);
-    ddlaunch::Checkpoints checkpoints(round, directory);
     ddlaunch::Sampler sampler(1000, 50);  // samples, and the batch size of all ranks together
     Weights weights{};
-    if (const auto newest = checkpoints.load()) {
-        newest->copy_to(weights);
-        sampler.seek(newest->step());
-    }
-    while (sampler.epoch() < 10) {
+
+    const std::vector state{ddlaunch::replicated("weights", weights), ddlaunch::replicated("sampler", sampler)};
+    ddlaunch::Training training(round, "snapshots", state);  // loads the newest snapshot
+    for (; sampler.epoch() < 10; training.step_done()) {
         Weights gradient{};
-        for (const auto sample : sampler.indices(world)) {
+        const auto batch = sampler.indices(world);
+        training.observe("batch", batch);  // lets ddlaunch check a resume
+        for (const auto sample : batch) {
             const double x = static_cast<double>(sample) / 500 - 1;
             const double error = weights[0] * x + weights[1] - (3 * x + 2);
             gradient[0] += error * x;
@@ -45,16 +47,12 @@ void train(ddlaunch::Round& round, const std::string& directory) {
         if (sampler.advance() && world.rank == 0) {  // an epoch has ended
             std::printf("epoch %lu: y = %.4f x + %.4f\n", sampler.epoch(), weights[0], weights[1]);
             std::fflush(stdout);
-            if (!directory.empty()) {
-                checkpoints.save(sampler.position(), weights);  // on disk
-            }
         }
-        checkpoints.keep(sampler.position(), weights);  // in the launcher's memory
     }
+    training.finish();
     round.store().barrier("done", world.rank, world.world_size);  // nobody leaves during a peer's last sum
 }
 
-int main(int argc, char** argv) {
-    const std::string directory = argc > 1 ? argv[1] : "";
-    ddlaunch::run_elastic([&](ddlaunch::Round& round) { train(round, directory); });
+int main() {
+    ddlaunch::run_elastic(train);
 }

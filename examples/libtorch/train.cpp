@@ -1,10 +1,15 @@
-// Fits a linear model with libtorch, data-parallel. When a rank dies, the others keep their processes and weights.
+// Fits a linear model with libtorch, data-parallel. When a rank dies, the others keep their processes, and all go on
+// from the newest snapshot.
 //
 //   ddlaunch --nproc-per-node=4 --max-restarts=3 ./train [gloo|nccl] [steps]
 //
-// docs/library/cpp.md shows how to compile it.
+// docs/guide/cpp.md#libtorch shows how to build it.
+#include <torch/nn/modules/linear.h>
+#include <torch/optim/sgd.h>
+
 #include <cstdio>
 #include <ddlaunch/c10d.hpp>
+#include <ddlaunch/libtorch.hpp>
 #include <string>
 #include <vector>
 
@@ -12,11 +17,6 @@ namespace {
 
 constexpr int kSamples = 256;
 constexpr int kFeatures = 16;
-
-struct Model {
-    at::Tensor weights = at::zeros({kFeatures});
-    at::Tensor steps = at::zeros({1}, at::kLong);
-};
 
 c10::intrusive_ptr<c10d::Backend> make_group(ddlaunch::Round& round, const std::string& backend) {
 #ifdef USE_C10D_NCCL
@@ -30,47 +30,40 @@ c10::intrusive_ptr<c10d::Backend> make_group(ddlaunch::Round& round, const std::
     return ddlaunch::libtorch::make_gloo_group(round);
 }
 
-// Into a copy, because a collective that fails leaves its tensor half written.
-at::Tensor broadcast(c10d::Backend& group, const at::Tensor& tensor, int source) {
-    std::vector<at::Tensor> copy{tensor.clone()};
-    c10d::BroadcastOptions options;
-    options.rootRank = source;
-    group.broadcast(copy, options)->wait();
-    return copy[0];
-}
-
-// NCCL's wait() does not block the host, and an aborted collective ends with garbage. So wait for the device, and only
-// then ask whether the round is whole.
-void commit(ddlaunch::Round& round, Model& model, const Model& next) {
-    static_cast<void>(next.steps.item());
-    round.check();
-    model = next;
-}
-
-void train(ddlaunch::Round& round, Model& model, const std::string& backend, int steps) {
+// Called again, in the same process, whenever a rank is lost or added.
+void train(ddlaunch::Round& round, const std::string& backend, std::uint64_t steps) {
     const ddlaunch::World& world = round.world();
     const auto group = make_group(round, backend);
     const at::Device device = group->getBoundDeviceId().value_or(at::kCPU);
-    const int source = std::max(world.state_source, 0);
-    commit(round, model,
-           {broadcast(*group, model.weights.to(device), source), broadcast(*group, model.steps.to(device), source)});
-    std::printf("rank %d of %d starts at step %d\n", world.rank, world.world_size, model.steps.item<int>());
-    std::fflush(stdout);
 
-    at::manual_seed(0);
+    at::manual_seed(0);  // all ranks make the same data and the same initial weights
     const auto inputs = at::randn({kSamples, kFeatures}).slice(0, world.rank, kSamples, world.world_size).to(device);
-    const auto truth = at::randn({kFeatures}).to(device);
-    while (model.steps.item<int>() < steps) {
-        const auto weights = model.weights.detach().requires_grad_();
-        (inputs.mv(weights) - inputs.mv(truth)).square().sum().backward();
-        std::vector<at::Tensor> gradient{weights.grad()};
+    const auto truth = at::randn({1, kFeatures}).to(device);
+    torch::nn::Linear model(torch::nn::LinearOptions(kFeatures, 1).bias(false));
+    model->to(device);
+    torch::optim::SGD optimizer(model->parameters(), torch::optim::SGDOptions(0.0005).momentum(0.9));
+
+    const std::vector state{ddlaunch::replicated("model", model), ddlaunch::replicated("optimizer", optimizer)};
+    ddlaunch::Training training(round, "snapshots", state);  // loads the newest snapshot
+    std::printf("rank %d of %d starts at step %lu\n", world.rank, world.world_size, training.step());
+    std::fflush(stdout);
+    for (; training.step() < steps; training.step_done()) {
+        training.observe("batch", inputs);  // lets ddlaunch check a resume
+        optimizer.zero_grad();
+        ((model(inputs) - inputs.mm(truth.t())).square().sum() / kSamples).backward();
+        std::vector<at::Tensor> gradient{model->weight.grad()};
         group->allreduce(gradient)->wait();
-        commit(round, model, {model.weights - gradient[0] * (0.005 / kSamples), model.steps + 1});
+        // NCCL's wait() does not block the host, and an aborted collective ends with garbage. So wait for the device,
+        // and check the round before the update.
+        static_cast<void>(gradient[0].sum().item());
+        round.check();
+        optimizer.step();
     }
+    training.finish();
     round.store().barrier("done", world.rank, world.world_size);
     group->shutdown();
-    std::printf("rank %d: error %.5f after %d steps\n", world.rank, (model.weights - truth).norm().item<double>(),
-                steps);
+    const double error = (model->weight - truth).norm().item<double>();
+    std::printf("rank %d: error %.5f after %lu steps\n", world.rank, error, steps);
 }
 
 }  // namespace
@@ -78,8 +71,7 @@ void train(ddlaunch::Round& round, Model& model, const std::string& backend, int
 // Exceptions are not caught, so that ddlaunch's report shows where they were thrown.
 int main(int argc, char** argv) {
     const std::string backend = argc > 1 ? argv[1] : "gloo";
-    const int steps = argc > 2 ? std::stoi(argv[2]) : 500;
-    Model model;  // survives restarts
-    ddlaunch::run_elastic([&](ddlaunch::Round& round) { train(round, model, backend, steps); });
+    const std::uint64_t steps = argc > 2 ? std::stoull(argv[2]) : 500;
+    ddlaunch::run_elastic([&](ddlaunch::Round& round) { train(round, backend, steps); });
     return 0;
 }

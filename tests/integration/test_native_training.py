@@ -155,7 +155,7 @@ def test_the_manuals_c_example_resumes(run, ddlaunch, tmp_path):
     library = Path(ddlaunch).absolute().parent / "src/worker"
     subprocess.run(["cc", "-std=c99", "-Wall", "-Wpedantic", "-Werror", f"-I{ROOT}/include", "-xc", "-", "-o", "train",
                     f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"], cwd=tmp_path, text=True, check=True,
-                   input=named_block("docs/library/training.md", "c").text + C_MAIN)
+                   input=named_block("docs/library/cpp.md", "c").text + C_MAIN)
     process = run(agent(ddlaunch, ["--no-python", tmp_path / "train"], "--max-restarts=1", workers_here=1))
     assert process.expect(0, 60).out == "step 0\nstep 1\nstep 2\n"
 

@@ -1,9 +1,8 @@
-"""The manual's patterns on the real NCCL: several GPUs in a process, adopting, dlopen, and state on the GPU.
+"""examples/nccl_patterns on the real NCCL: several GPUs in a process, adopting and dlopen. Also state on the GPU.
 
 Each runs as two processes, of which rank 1 is killed. workers/nccl_replica.h has the model."""
 import re
 import subprocess
-import sys
 from pathlib import Path
 
 import pytest
@@ -12,21 +11,41 @@ from harness.launching import agent
 from harness.repeats import in_release
 from harness.simulated_gpu import build_folder, on_nccl
 
-sys.path.append(str(ROOT / "tests/docs"))
-from pages import named_block
-
 CPP = """
 #include <ddlaunch/nccl.hpp>
 #include <ddlaunch/state.hpp>
-#include <future>
 #include "nccl_replica.h"
-struct Replica : replica {
-    bool fails;
-    explicit Replica(int number) : fails(number == 3 && getenv("BAD_SHARD")) { make_replica(this, number); }
-    void backward() { fails ? throw std::runtime_error("bad shard") : ::backward(this); }
-    void update() { ::update(this); }
-};
+Replica::Replica(int number) { make_replica(this, number); }
+void Replica::backward() {
+    device == 3 && getenv("BAD_SHARD") ? throw std::runtime_error("bad shard") : ::backward(this);
+}
+void Replica::update() { ::update(this); }
 @BLOCKS@
+void train_with_checkpoints(ddlaunch::Round& round) {
+    auto comm = ddlaunch::nccl::make_communicator(round);
+    Replica r(comm.device());
+    ddlaunch::Checkpoints checkpoints(round, "checkpoints");
+    std::vector<float> copy(r.size);
+    int step = 0;
+    if (const auto newest = checkpoints.load()) {
+        newest->copy_to(copy);
+        cudaMemcpy(r.weights, copy.data(), r.size * sizeof(float), cudaMemcpyHostToDevice);
+        step = static_cast<int>(newest->step());
+    }
+    while (step < steps) {
+        r.backward();
+        comm.call("all-reduce", [&](ncclComm_t c) {
+            return ncclAllReduce(r.gradient, r.gradient, r.size, ncclFloat, ncclSum, c, r.stream);
+        });
+        comm.wait(r.stream, std::chrono::seconds(60));
+        r.update();
+        if (++step % 2 == 0) {
+            cudaStreamSynchronize(r.stream);
+            cudaMemcpy(copy.data(), r.weights, r.size * sizeof(float), cudaMemcpyDeviceToHost);
+            checkpoints.keep(step, copy);
+        }
+    }
+}
 int main(int, char** argv) {
     const std::string pattern = argv[1];
     ddlaunch::run_elastic([&](ddlaunch::Round& round) {
@@ -72,8 +91,8 @@ int main(int argc, char** argv) {
 """
 
 
-def text_of(name):
-    return named_block("docs/library/cpp.md", name).text
+def including(*names):
+    return "".join(f'#include "{ROOT}/examples/nccl_patterns/{name}"\n' for name in names)
 
 
 def found(key):
@@ -96,8 +115,8 @@ def programs(tmp_path_factory):
     folder, simulation = tmp_path_factory.mktemp("patterns"), build_folder().absolute() / "simulated_gpu/libcuda.so.1"
     if not simulation.exists():
         pytest.skip(f"{simulation} is not built")
-    cpp = CPP.replace("@BLOCKS@", "".join(map(text_of, ("group", "threads", "adopt", "state"))))
-    c = C.replace("@LOADING@", text_of("dlopen")).replace("@BLOCKS@", text_of("devices"))
+    cpp = CPP.replace("@BLOCKS@", including("one_thread.cpp", "thread_per_gpu.cpp", "adopt.cpp"))
+    c = C.replace("@LOADING@", including("dlopen.c")).replace("@BLOCKS@", including("two_gpus.c"))
     return {"cpp": build("c++", cpp, folder / "linked.cpp", "-std=c++17", found("NCCL_LIBRARY"), simulation),
             "c": build("cc", c, folder / "loading.c", simulation)}
 
@@ -131,7 +150,7 @@ def test_one_threads_error_is_the_cause(gpus, programs, cluster, ddlaunch, tmp_p
 @pytest.mark.release_only
 @pytest.mark.usefixtures("programs")
 def test_loading_links_without_nccl_and_cuda(tmp_path):
-    source = text_of("dlopen") + """
+    source = including("dlopen.c") + """
         #include <ddlaunch/nccl.hpp>
         int main() try {
             auto comms = ddlaunch::nccl::make_communicators(ddlaunch::World(), 2);

@@ -1,4 +1,4 @@
-"""The manual's NCCL program before and after porting, built by the page's Makefile and run on the real NCCL."""
+"""examples/from_mpi: an NCCL program before and after porting, built by its Makefile and run on the real NCCL."""
 import os
 import re
 import subprocess
@@ -16,7 +16,7 @@ EXPECTED = ["rank 0: gradient 2, mean loss 0.5", "rank 1: gradient 2, mean loss 
 
 
 def text_of(name):
-    return named_block("docs/library/cpp.md", name).text
+    return (ROOT / "examples/from_mpi" / name).read_text()
 
 
 @pytest.fixture
@@ -43,9 +43,9 @@ def shell(gpus, cluster, ddlaunch, cuda_home, tmp_path):
     (tmp_path / "ddlaunch.pc").write_text(
         f"libdir={build_folder().absolute()}/src/worker\nName: ddlaunch\nDescription: as built\nVersion: 0\n"
         f"Cflags: -I{ROOT}/include\nLibs: -L${{libdir}} -lddlaunch_worker\n")
-    (tmp_path / "Makefile").write_text(text_of("makefile"))
+    (tmp_path / "Makefile").write_text(text_of("Makefile"))
     for name in ("train.c", "train.cu"):
-        (tmp_path / name).write_text(text_of("after"))
+        (tmp_path / name).write_text(text_of("train.c"))
     home, libraries = cuda_home
     simulation = gpus.environment(exchange=True)
     env = {**simulation, "LD_LIBRARY_PATH": ":".join([simulation["LD_LIBRARY_PATH"], *libraries]),
@@ -62,14 +62,14 @@ def shell(gpus, cluster, ddlaunch, cuda_home, tmp_path):
 @on_nccl("installed")
 def test_before(shell, tmp_path):
     need("mpicc.mpich")
-    (tmp_path / "before.c").write_text(text_of("before"))
+    (tmp_path / "before.c").write_text(text_of("before.c"))
     assert shell("mpicc.mpich before.c -o before -I$CUDA_HOME/include -L$CUDA_HOME/lib64 -lnccl -lcudart\n"
                  "UCX_TLS=sm,self mpiexec.mpich -n 2 ./before") == EXPECTED
 
 
 @on_nccl("installed")
 def test_after(shell):
-    assert shell(text_of("run")) == EXPECTED
+    assert shell(named_block("docs/library/cpp.md", "run").text) == EXPECTED
 
 
 @pytest.mark.tier("release")
@@ -85,4 +85,4 @@ def test_after_with_nvcc(shell):
 def test_header_gives_no_warning(gpus, cuda_home, language, standard):
     subprocess.run(["cc", f"-x{language}", f"-std={standard}", "-Wall", "-Wextra", "-Wpedantic", "-Werror",
                     "-fsyntax-only", f"-I{ROOT}/include", "-isystem", cuda_home[0] / "include", "-"],
-                   input=text_of("after"), text=True, check=True)
+                   input=text_of("train.c"), text=True, check=True)

@@ -44,7 +44,7 @@ def draw(seed, version):
     kind = list(CAUSES)[seed % 2]
     noticed_by = "death" if kind == "kill" else chance.choice(["deadline", "heartbeat"])
     restart = ("in_process", "plain")[seed // 2 % 2]
-    if version == "oldest" and moment == "initialising":  # its abort may crash a survivor: see docs/library/cpp.md
+    if version == "oldest" and moment == "initialising":  # its abort may crash a survivor: see nccl_communicator.hpp
         restart = "plain"
     return Fault(seed, kind, noticed_by, restart, workers,
                  chance.randrange(sum(workers)), moment, int(10 ** chance.uniform(2, MOMENTS[moment])))

@@ -2,6 +2,7 @@
 //
 //   gloo|nccl [STEPS]  the example
 //   dying N            the example's training; in each of N rounds a rank dies after 100 more steps
+//   source N           the same with a training that broadcasts from World::state_source and has no snapshots
 //   faults SIGNAL N    in each of N rounds a rank raises SIGNAL, by turns while it connects and in a large all-reduce
 //   nccl-survivor      two NCCL groups that nobody shuts down; rank 0 dies in the first round (on simulated GPUs)
 //   nccl-timeout       rank 1 never joins the second all-reduce, which libtorch's watchdog then aborts
@@ -27,18 +28,67 @@ bool is_victim(const World& world, int faults) {
     return world.restart_count < faults && world.rank == world.restart_count % world.world_size;
 }
 
-void dying(Round& round, Model& model, int deaths) {
-    if (is_victim(round.world(), deaths)) {
+struct Model {
+    at::Tensor weights = at::zeros({kFeatures});
+    at::Tensor steps = at::zeros({1}, at::kLong);
+};
+
+// Into a copy, because a collective that fails leaves its tensor half written.
+at::Tensor broadcast(c10d::Backend& group, const at::Tensor& tensor, int source) {
+    std::vector<at::Tensor> copy{tensor.clone()};
+    c10d::BroadcastOptions options;
+    options.rootRank = source;
+    group.broadcast(copy, options)->wait();
+    return copy[0];
+}
+
+void commit(Round& round, Model& model, const Model& next) {
+    round.check();
+    model = next;
+}
+
+// The survivors keep the model, and all take it from World::state_source.
+void train_from_source(Round& round, Model& model, int steps) {
+    const World& world = round.world();
+    const auto group = libtorch::make_gloo_group(round);
+    const int source = std::max(world.state_source, 0);
+    commit(round, model, {broadcast(*group, model.weights, source), broadcast(*group, model.steps, source)});
+    std::printf("rank %d of %d starts at step %d\n", world.rank, world.world_size, model.steps.item<int>());
+    std::fflush(stdout);
+
+    at::manual_seed(0);
+    const auto inputs = at::randn({kSamples, kFeatures}).slice(0, world.rank, kSamples, world.world_size);
+    const auto truth = at::randn({kFeatures});
+    while (model.steps.item<int>() < steps) {
+        const auto weights = model.weights.detach().requires_grad_();
+        (inputs.mv(weights) - inputs.mv(truth)).square().sum().backward();
+        std::vector<at::Tensor> gradient{weights.grad()};
+        group->allreduce(gradient)->wait();
+        commit(round, model, {model.weights - gradient[0] * (0.005 / kSamples), model.steps + 1});
+    }
+    round.store().barrier("done", world.rank, world.world_size);
+    group->shutdown();
+    std::printf("rank %d: error %.5f after %d steps\n", world.rank, (model.weights - truth).norm().item<double>(),
+                steps);
+}
+
+// Makes each step of this round's victim take `pause`, and kills it after 100 of them.
+void doom(const World& world, int deaths, std::chrono::milliseconds pause) {
+    static std::chrono::milliseconds step_pause;  // a callback cannot capture
+    step_pause = pause;
+    if (is_victim(world, deaths)) {
         at::addThreadLocalCallback(
             at::RecordFunctionCallback([](const at::RecordFunction& operation) -> std::unique_ptr<at::ObserverContext> {
                 static int steps = 0;
-                if (std::string_view(operation.name()) == "aten::square" && ++steps > 100) {  // once in each step
-                    std::raise(SIGKILL);
+                if (std::string_view(operation.name()) == "aten::square") {  // once in each step
+                    std::this_thread::sleep_for(step_pause);
+                    if (++steps > 100) {
+                        std::raise(SIGKILL);
+                    }
                 }
                 return nullptr;
             }));
     }
-    train(round, model, "gloo", 500);
 }
 
 int sum(c10d::Backend& group, int value, std::int64_t count = 1) {
@@ -163,8 +213,16 @@ void wrong_shape(Round& round) {
 int main(int argc, char** argv) {
     const std::vector<std::string> words(argv + 1, argv + argc);
     if (words.at(0) == "dying") {
+        run_elastic([&](Round& round) {
+            doom(round.world(), std::stoi(words.at(1)), 30ms);  // a round's first snapshot comes after a second
+            train(round, "gloo", 500);
+        });
+    } else if (words[0] == "source") {
         Model model;
-        run_elastic([&](Round& round) { dying(round, model, std::stoi(words.at(1))); });
+        run_elastic([&](Round& round) {
+            doom(round.world(), std::stoi(words.at(1)), 0ms);
+            train_from_source(round, model, 500);
+        });
     } else if (words[0] == "faults") {
         enable_stack_dumps(SIGUSR2);
         run_elastic([&](Round& round) { faults(round, std::stoi(words.at(1)), std::stoi(words.at(2))); });

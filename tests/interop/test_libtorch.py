@@ -21,11 +21,23 @@ def probe(ddlaunch, torch_python, tmp_path_factory):
     return compile_probe(ddlaunch, torch_python, tmp_path_factory.mktemp("libtorch"))
 
 
+def first_steps(process):
+    return [int(step) for step in re.findall(r"rank 0 of 3 starts at step (\d+)", process.out)]
+
+
 def test_the_example_survives_kills_and_ends_like_one_process(run, ddlaunch, probe, tmp_path):
     (alone,) = errors(run([probe, "gloo"]).expect(0, 60))
     process = survives(run, ddlaunch, tmp_path, [probe, "dying", 3], faults=3, ranks=3)
     assert 0.001 < alone < 0.2 and errors(process) == pytest.approx([alone] * 3, abs=1e-4)
-    starts = [int(step) for step in re.findall(r"rank 0 of 3 starts at step (\d+)", process.out)]
+    starts = first_steps(process)
+    assert starts[0] == 0 < starts[-1] and starts == sorted(starts), starts
+
+
+def test_a_broadcast_from_the_state_source_loses_no_step(run, ddlaunch, probe, tmp_path):
+    (alone,) = errors(run([probe, "source", 0]).expect(0, 60))
+    process = survives(run, ddlaunch, tmp_path, [probe, "source", 3], faults=3, ranks=3)
+    assert 0.001 < alone < 0.2 and errors(process) == pytest.approx([alone] * 3, abs=1e-4)
+    starts = first_steps(process)
     # A survivor may learn of the death before it has committed the victim's last step, and that in every round.
     assert starts[0] == 0 and [b - a for a, b in pairwise(starts)] == pytest.approx([100] * 3, abs=1), starts
 

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.release_only, pytest.mark.parametrize("torch_python", 
 @pytest.fixture(scope="module")
 def probe(ddlaunch, torch_python, tmp_path_factory):
     source = f'#include "{ROOT}/tests/interop/libtorch_training_probe.cpp"\n'
-    source += named_block("docs/library/training.md", "libtorch").text
+    source += named_block("docs/guide/cpp.md", "libtorch").text
     folder = tmp_path_factory.mktemp("libtorch")
     return os.environ.get("LIBTORCH_TRAINING_BIN") or compile_with_libtorch(source, ddlaunch, torch_python, folder)
 

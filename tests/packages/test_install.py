@@ -178,6 +178,25 @@ def test_a_cpp_program_links_the_wheels_library(dist, tmp_path):
         assert output.count("timeout=1 uncaught=0") == 2
 
 
+@pytest.mark.parametrize("library", ["nccl", "gloo"])
+def test_the_cpp_guide_builds_with_the_wheel(dist, tmp_path, library):
+    """tests/integration/test_guide.py runs the NCCL program, on simulated GPUs."""
+    def block(name):
+        return manual(name, page="docs/guide/cpp.md")
+
+    checked(sys.executable, "-m", "venv", tmp_path / "venv")
+    checked(tmp_path / "venv/bin/pip", "install", *dist.glob("*.whl"))
+    (tmp_path / "CMakeLists.txt").write_text(block("cmake").replace("nccl", library))
+    script = block("build")
+    if library == "nccl":
+        (tmp_path / "train.cpp").write_text(block("program"))
+    else:
+        script = ('cp "$(python -m ddlaunch --cmakedir)/share/ddlaunch/examples/train.cpp" .\n' + script +
+                  "ddlaunch --standalone --nproc_per_node=2 ./train")
+    output = checked("bash", "-ec", ". venv/bin/activate\n" + script, cwd=tmp_path)
+    assert ("Built target train" if library == "nccl" else "epoch 10: y = 3.0000 x + 2.0000") in output
+
+
 def test_the_wheel_is_manylinux_by_its_symbols(dist, tmp_path):
     (file,) = dist.glob(f"*-py3-none-manylinux_2_28_{platform.machine()}.whl")
     checked(sys.executable, "-m", "venv", tmp_path)

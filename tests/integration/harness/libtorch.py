@@ -15,7 +15,7 @@ def compile_probe(ddlaunch, torch_python, folder):
     """Compiled by the manual's command, unless C10D_PROBE_BIN names one."""
     if "C10D_PROBE_BIN" in os.environ:
         return os.environ["C10D_PROBE_BIN"]
-    source = named_block("docs/library/cpp.md", "usage").text + f'#include "{ROOT}/tests/interop/c10d_probe.cpp"\n'
+    source = f'#include "{ROOT}/tests/interop/c10d_probe.cpp"\n'
     return compile_with_libtorch(source, ddlaunch, torch_python, folder)
 
 

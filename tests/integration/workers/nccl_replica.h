@@ -1,4 +1,4 @@
-/* The model of the manual's NCCL patterns, in C99 that is also C++: one weight, to which each step adds a gradient.
+/* The model of examples/nccl_patterns, in C99 that is also C++: one weight, to which each step adds a gradient.
  *
  * Each GPU's gradient is 1, so a right result is the number of steps times the GPUs in the sum. In the first round,
  * the process of rank 1 is killed in its fourth step. */
@@ -11,14 +11,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-enum { steps = 6 };
-
-typedef struct replica {
-    int device, steps_done;
-    size_t size;
-    float *weights, *gradient;
-    cudaStream_t stream;
-} replica;
+#include "../../../examples/nccl_patterns/replica.h"
 
 static inline float fetch(const float* on_gpu) {
     float value = 0;
@@ -36,7 +29,7 @@ static inline ddl_world own_world(void) {
     return world;
 }
 
-static inline void make_replica(replica* r, int device) {
+void make_replica(replica* r, int device) {
     r->device = device;
     r->steps_done = 0;
     r->size = 1;
@@ -47,7 +40,7 @@ static inline void make_replica(replica* r, int device) {
     put(r->weights, 0);
 }
 
-static inline void backward(replica* r) {
+void backward(replica* r) {
     if (r->steps_done == 3 && own_world().rank == 1 && own_world().restart_count == 0) {
         usleep(200000); /* the peers enter their sum */
         raise(SIGKILL);
@@ -56,7 +49,7 @@ static inline void backward(replica* r) {
     put(r->gradient, 1);
 }
 
-static inline void update(replica* r) {
+void update(replica* r) {
     cudaSetDevice(r->device);
     put(r->weights, fetch(r->weights) + fetch(r->gradient));
     printf("round %d, device %d, pid %d: weight %g after %d\n", own_world().restart_count, r->device, (int)getpid(),
@@ -64,7 +57,7 @@ static inline void update(replica* r) {
     fflush(stdout);
 }
 
-static inline void free_replica(replica* r) {
+void free_replica(replica* r) {
     cudaFree(r->weights);
 }
 
