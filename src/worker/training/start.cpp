@@ -30,6 +30,12 @@ constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by ra
     throw ddlaunch::CheckpointError(error);
 }
 
+std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const TrainingDecision& decision) {
+    const std::string& named = decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
+    session.use_training(named, decision.key);
+    return session.agent.open_series(decision.series);
+}
+
 }  // namespace
 
 TrainingStart::TrainingStart(SnapshotSession& session, const ProgramFacts& program,
@@ -65,6 +71,10 @@ void TrainingStart::agree(const ProgramFacts& program, const std::optional<ddlau
         decision.resume_flag = resume_flag_of_launch();
         if (!decision.error.empty()) {
             ddlaunch::do_not_retry("snapshots: " + decision.error);
+        } else if (!decision.is_finished) {
+            // An agent keeps the first directory that it is given, and the ranks of this node may name different ones.
+            // It must keep rank 0's, which gets the record and the owner file.
+            static_cast<void>(open_series(session_, decision));
         }
         const std::string encoded = wire::encode_fields(decision);
         for (std::string& answer : offers) {
@@ -92,10 +102,7 @@ void TrainingStart::agree(const ProgramFacts& program, const std::optional<ddlau
 
 // The agent knows where this node has kept the training in earlier rounds.
 void TrainingStart::join_series() {
-    const std::string& named =
-        decision_.first_directory.empty() ? session_.agent.directory() : decision_.first_directory;
-    session_.use_training(named, decision_.key);
-    const std::optional<AgentParts::Answer> answer = session_.agent.open_series(decision_.series);
+    const std::optional<AgentParts::Answer> answer = open_series(session_, decision_);
     if (!answer) {
         return;
     }
