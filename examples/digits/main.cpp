@@ -1,138 +1,123 @@
 // Trains a small network on handwritten digits, data-parallel over the ranks that a launcher has started.
 //
+// train() names its state for ddlaunch::Training. After a fault it goes on from a snapshot, at any number of ranks.
+//
 // Exit codes: 0 done, 1 something broke while training (a file, another rank), 2 bad flags or environment.
-#include <sys/stat.h>
-
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
 #include <ddlaunch/sampler.hpp>
-#include <ddlaunch/state.hpp>
+#include <ddlaunch/training.hpp>
 #include <thread>
 
 #include "options.hpp"
-#include "single_file.hpp"
+#include "own_checkpoints.hpp"
+#include "report.hpp"
 #include "sum.hpp"
 
 namespace digits {
 namespace {
 
-// One round of stochastic gradient descent with momentum.
-struct Training {
-    const Options& options;
-    const Dataset& data;
-    ddlaunch::Round& round;
+// The gradient of these images, followed by their loss. Both are sums, so the ranks' shares may differ in size.
+Numbers gradient_of(const std::vector<std::uint64_t>& batch, const Numbers& parameters, const Dataset& data,
+                    int max_threads) {
+    const auto threads = std::clamp<std::size_t>(batch.size(), 1, static_cast<std::size_t>(max_threads));
+    std::vector<Numbers> sums(threads, Numbers(kParameters + 1));
+    const auto work = [&](std::size_t thread) {
+        for (std::size_t i = thread; i < batch.size(); i += threads) {
+            sums[thread].back() += add_gradient(parameters, data.training[batch[i]], sums[thread]).loss;
+        }
+    };
+    std::vector<std::thread> others;
+    for (std::size_t thread = 1; thread < threads; ++thread) {
+        others.emplace_back(work, thread);
+    }
+    work(0);
+    for (std::size_t thread = 1; thread < threads; ++thread) {
+        others[thread - 1].join();
+        std::transform(sums[0].begin(), sums[0].end(), sums[thread].begin(), sums[0].begin(), std::plus<>());
+    }
+    return sums[0];
+}
+
+// Stochastic gradient descent with momentum. `gradient` is the sum over so many images.
+void update(Numbers& parameters, Numbers& momentum, const Numbers& gradient, std::uint64_t images,
+            const Options& options) {
+    for (std::size_t i = 0; i < kParameters; ++i) {
+        momentum[i] = options.momentum * momentum[i] + gradient[i] / static_cast<double>(images);
+        parameters[i] -= options.rate * momentum[i];
+    }
+}
+
+// A real training names a directory that lasts, so that a later launch can go on. Without --checkpoint this demo is to
+// leave nothing behind, so it takes the folder of the workers' error files, which ddlaunch removes when the job ends.
+std::string snapshot_directory(const OwnCheckpoints& checkpoints) {
+    if (!checkpoints.directory().empty()) {
+        return checkpoints.directory() + "/snapshots";
+    }
+    const char* const variable = std::getenv("TORCHELASTIC_ERROR_FILE");
+    const std::string error_file = variable != nullptr ? variable : "";
+    return error_file.substr(0, error_file.rfind('/') + 1) + "digits-snapshots";
+}
+
+// Runs once in each round: at the start, and again after a worker was lost or the job has changed its size.
+void train(ddlaunch::Round& round, const Options& options, const Dataset& data) {
     const ddlaunch::World& world = round.world();
-    std::chrono::milliseconds timeout{options.timeout_ms};
-    Sum sum = make_sum(round, timeout);
-    ddlaunch::Sampler sampler{data.training.size(), static_cast<std::uint64_t>(options.batch)};
+    const std::chrono::milliseconds timeout(options.timeout_ms);
+    const Sum sum = make_sum(round, timeout);
+    const Report report(options, world);
+    const std::uint64_t images = data.training.size();
+    const auto batch_size = static_cast<std::uint64_t>(options.batch);
+    const std::uint64_t steps_in_epoch = (images + batch_size - 1) / batch_size;
+
+    // 1. Initialise everything that the loop changes.
     Numbers parameters = initial_parameters();
-    Numbers momentum = Numbers(kParameters);
+    Numbers momentum(kParameters);
+    ddlaunch::Sampler sampler(images, batch_size);
+    double epoch_loss = 0;
 
-    void run() {
-        ddlaunch::Checkpoints checkpoints = resume();
-        if (world.rank == 0 && epochs_done() > 0) {
-            std::printf("going on after epoch %d with %d ranks\n", epochs_done(), world.world_size);
-        }
-        while (epochs_done() < options.epochs) {
-            double loss = 0;
-            do {
-                loss += step();
-            } while (!sampler.advance());
-            if (world.rank == 0) {
-                report_epoch(loss / static_cast<double>(data.training.size()));
-            }
-            if (!options.checkpoint.empty()) {
-                checkpoints.save(sampler.epoch(), parameters, momentum);
-            }
-            Numbers barrier(1);
-            sum(barrier);  // no node keeps an epoch that rank 0 has not reported
-            if (world.source == ddlaunch::WorldSource::kDdlaunch) {
-                checkpoints.keep(sampler.epoch(), parameters, momentum);
-            }
-        }
-        round.store().barrier("end " + std::to_string(world.restart_count), world.rank, world.world_size, timeout);
-        if (world.rank == 0) {
-            report_result();
-        }
+    // 2. Load the program's own checkpoint, if it has one.
+    OwnCheckpoints checkpoints(round, options.checkpoint);
+    const std::uint64_t saved_epochs = checkpoints.load(parameters, momentum, timeout);
+    sampler.seek(saved_epochs * images);
+
+    // 3. Name the state. Training loads the newest snapshot into it, unless that is older than the checkpoint.
+    const std::vector state{ddlaunch::replicated("parameters", parameters), ddlaunch::replicated("momentum", momentum),
+                            ddlaunch::replicated("sampler", sampler), ddlaunch::replicated("epoch_loss", epoch_loss)};
+    ddlaunch::TrainingOptions training_options;
+    training_options.first_step = saved_epochs * steps_in_epoch;
+    training_options.timeout = timeout;
+    ddlaunch::Training training(round, snapshot_directory(checkpoints), state, training_options);
+    if (training.step() > 0) {
+        report.resume(training.step(), sampler.epoch());
     }
 
-    ddlaunch::Checkpoints resume() {
-        struct stat found {};
-        const bool is_file = ::stat(options.checkpoint.c_str(), &found) == 0 && S_ISREG(found.st_mode);
-        ddlaunch::Checkpoints checkpoints(round, options.checkpoint + (is_file ? ".d" : ""));
-        auto newest = checkpoints.load(timeout);
-        if (!newest && is_file && world.rank == 0) {
-            checkpoints.save(read_single_file(options.checkpoint, parameters, momentum), parameters, momentum);
-        }
-        if (newest || (newest = checkpoints.load(timeout))) {
-            newest->copy_to(parameters, momentum);
-            sampler.seek(newest->step() * data.training.size());
-        }
-        return checkpoints;
-    }
+    // 4. End each step with step_done(), which takes a snapshot when one is due.
+    for (; training.step() < static_cast<std::uint64_t>(options.epochs) * steps_in_epoch; training.step_done()) {
+        const std::vector<std::uint64_t> batch = sampler.indices(world);
+        Numbers gradient = gradient_of(batch, parameters, data, options.threads);
+        // A resume repeats some steps and compares these two, which reveals state that was not named.
+        training.observe("batch", batch);
+        training.observe("gradient", gradient);
 
-    // Adds up gradients, not their averages, so the ranks' shares may differ in size. Returns the sum of the losses.
-    double step() {
-        Numbers sums = gradient(sampler.indices(world));
-        sum(sums);
-        for (std::size_t i = 0; i < kParameters; ++i) {
-            momentum[i] = options.momentum * momentum[i] + sums[i] / static_cast<double>(sampler.batch_size());
-            parameters[i] -= options.rate * momentum[i];
-        }
+        sum(gradient);
+        update(parameters, momentum, gradient, sampler.batch_size(), options);
+        epoch_loss += gradient.back();
         std::this_thread::sleep_for(std::chrono::milliseconds(options.step_delay_ms));
-        return sums.back();
-    }
-
-    // The gradient of these images, followed by their loss.
-    [[nodiscard]] Numbers gradient(const std::vector<std::uint64_t>& images) const {
-        const auto threads = std::clamp<std::size_t>(images.size(), 1, static_cast<std::size_t>(options.threads));
-        std::vector<Numbers> sums(threads, Numbers(kParameters + 1));
-        const auto work = [&](std::size_t thread) {
-            for (std::size_t i = thread; i < images.size(); i += threads) {
-                sums[thread].back() += add_gradient(parameters, data.training[images[i]], sums[thread]).loss;
-            }
-        };
-        std::vector<std::thread> others;
-        for (std::size_t thread = 1; thread < threads; ++thread) {
-            others.emplace_back(work, thread);
-        }
-        work(0);
-        for (std::size_t thread = 1; thread < threads; ++thread) {
-            others[thread - 1].join();
-            std::transform(sums[0].begin(), sums[0].end(), sums[thread].begin(), sums[0].begin(), std::plus<>());
-        }
-        return sums[0];
-    }
-
-    [[nodiscard]] int epochs_done() const {
-        return static_cast<int>(sampler.epoch());
-    }
-
-    void report_epoch(double loss) const {
-        std::printf("epoch %d/%d loss=%.6f\n", epochs_done(), options.epochs, loss);
-        std::fflush(stdout);
-        if (options.loss_log.empty()) {
-            return;
-        }
-        std::FILE* log = std::fopen(options.loss_log.c_str(), "a");
-        if (log == nullptr || std::fprintf(log, "{\"epoch\": %d, \"loss\": %.12f}\n", epochs_done(), loss) < 0 ||
-            std::fclose(log) != 0) {
-            throw std::runtime_error("loss log " + options.loss_log + ": cannot be written");
+        if (sampler.advance()) {
+            report.epoch(sampler.epoch(), epoch_loss / static_cast<double>(images));
+            checkpoints.save(sampler.epoch(), parameters, momentum);
+            epoch_loss = 0;
         }
     }
 
-    void report_result() const {
-        double right = 0;
-        double loss = 0;
-        for (const Image& image : data.held_out) {
-            const Outcome outcome = judge(parameters, image);
-            right += outcome.right ? 1 : 0;
-            loss += outcome.loss;
-        }
-        const auto count = static_cast<double>(data.held_out.size());
-        std::printf("accuracy=%.4f loss=%.9f ranks=%d\n", right / count, loss / count, world.world_size);
-    }
-};
+    // 5. Say that the training is over. If the job then succeeds, ddlaunch removes the snapshots.
+    training.finish();
+
+    // No rank closes its connections while another still reads the last sum.
+    round.store().barrier("end " + std::to_string(world.restart_count), world.rank, world.world_size, timeout);
+    report.result(parameters, data.held_out);
+}
 
 }  // namespace
 }  // namespace digits
@@ -149,7 +134,7 @@ int main(int argc, char** argv) {
         const auto data = digits::load_dataset(options.data);
         ddlaunch::run_elastic([&](ddlaunch::Round& round) {
             world = round.world();
-            digits::Training{options, data, round}.run();
+            digits::train(round, options, data);
         });
     } catch (const std::invalid_argument& error) {
         std::fprintf(stderr, "digits: %s\n", error.what());

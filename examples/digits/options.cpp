@@ -86,6 +86,7 @@ std::string usage() {
     return "digits: trains a small network on 8x8 images of handwritten digits, data-parallel over all ranks\n"
            "  --data FILE          images (default: digits.csv beside the program, or in ../share/ddlaunch)\n"
            "  --checkpoint DIR     written by rank 0 after each epoch; training goes on from it\n"
+           "                       or from a newer snapshot in DIR/snapshots\n"
            "  --loss-log FILE      one JSON line for each epoch, written by rank 0\n"
            "  --epochs N           default 30\n"
            "  --batch N            images of one step over all ranks, default 64\n"

@@ -4,8 +4,9 @@
 #include <cstdint>
 #include <fstream>
 #include <stdexcept>
-#include <string_view>
+#include <string>
 
+#include "checksum.hpp"
 #include "model.hpp"
 
 namespace digits {
@@ -19,11 +20,7 @@ inline std::uint64_t read_single_file(const std::string& path, Numbers& paramete
     } saved{};
     std::ifstream file(path, std::ios::binary);
     const bool whole = file.read(reinterpret_cast<char*>(&saved), sizeof saved) && file.peek() < 0;
-    std::uint64_t hash = 0xcbf29ce484222325ULL;  // FNV-1a
-    for (const char byte : std::string_view(reinterpret_cast<char*>(&saved), sizeof saved - sizeof hash)) {
-        hash = (hash ^ static_cast<unsigned char>(byte)) * 0x100000001b3ULL;
-    }
-    if (!whole || hash != saved.checksum) {
+    if (!whole || checksum_of(&saved, sizeof saved - sizeof saved.checksum) != saved.checksum) {
         throw std::runtime_error("checkpoint " + path + ": not a whole one of this program; remove it to start anew");
     }
     parameters.assign(saved.parameters, saved.parameters + kParameters);

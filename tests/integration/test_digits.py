@@ -1,14 +1,17 @@
-"""The digits program by itself: its flags, its checkpoint, and what a rank does when another one dies.
+"""The digits program by itself: its flags, its checkpoint, its snapshots, and what a rank does when another one dies.
 
-Ranks are started by hand around `ddlaunch store`, so that nobody but the program itself reacts."""
+`ranks` starts them by hand around `ddlaunch store`, so that nobody but the program itself reacts."""
+import json
 import os
+import re
 import shutil
 import signal
 import struct
 
 import pytest
-
 from harness.fixtures import DIGITS_DATA, Training, assert_same_curve, result_of
+from harness.launching import agent
+from harness.procfs import workers
 from harness.waiting import TIME_SCALE, wait_until
 
 
@@ -153,3 +156,67 @@ def test_missing_and_broken_data(run, digits, tmp_path):
 
 def test_half_an_environment_is_refused(run, digits):
     run([digits], env={"RANK": "0", "WORLD_SIZE": "2"}).expect(1, 10)
+
+
+@pytest.mark.parametrize("flags", [[], ["--checkpoint", "saved"]], ids=["snapshots", "both"])
+def test_a_killed_worker_costs_no_bit(run, ddlaunch, digits, tmp_path, mark, flags):
+    """One epoch of many steps, so only a snapshot can bring back a step above 0, and the epoch's loss so far."""
+    command = [digits, "--epochs=1", "--batch=6", "--rate=0.02"]
+    undisturbed = run(agent(ddlaunch, command)).expect(0, 60)
+    process = run(agent(ddlaunch, [*command, "--step-delay-ms", int(15 * TIME_SCALE), *flags], "--max-restarts=1",
+                        "--strict", "--rdzv-id", mark))
+
+    def has_snapshot():
+        answer = run([ddlaunch, "status", "--json", mark])
+        return answer.wait(20) == 0 and json.loads(answer.out).get("snapshot")
+
+    wait_until(has_snapshot, process.describe, 30, 0.2)
+    os.kill(workers(mark, 1), signal.SIGKILL)
+    first, *rest = process.expect(0, 90).out.splitlines()
+    assert re.match(r"resumed from step [1-9]", first) and rest == undisturbed.out.splitlines(), process.describe()
+
+
+def test_two_jobs_in_one_directory_leave_nothing(run, ddlaunch, digits, tmp_path):
+    work, scratch = tmp_path / "work", tmp_path / "scratch"
+    work.mkdir()
+    scratch.mkdir()
+    command = agent(ddlaunch, [digits, "--epochs=3", "--step-delay-ms=20"])
+    jobs = [run(command, env={"TMPDIR": str(scratch), "OMP_NUM_THREADS": "1"}, cwd=work) for _ in range(2)]
+    assert [job.expect(0, 60).err for job in jobs] == ["", ""]
+    assert jobs[0].out == jobs[1].out
+    assert [*work.iterdir(), *scratch.iterdir()] == []
+
+
+def test_a_working_directory_that_cannot_be_written(run, ddlaunch, digits):
+    process = run(agent(ddlaunch, [digits, "--epochs=1"]), env={"OMP_NUM_THREADS": "1"}, cwd="/proc")
+    assert process.expect(0, 60).err == ""
+
+
+def test_a_finished_job_goes_on_with_more_epochs(run, ddlaunch, digits, tmp_path):
+    whole = run(agent(ddlaunch, [digits, "--epochs=3"])).expect(0, 60)
+    for epochs in (2, 3):
+        command = agent(ddlaunch, Training(tmp_path, digits, epochs=epochs).command)
+        last = run(command, env={"OMP_NUM_THREADS": "1"}).expect(0, 60)
+    assert last.out.startswith("resumed from step 46,") and last.err == "", last.describe()
+    assert last.out.splitlines()[1:] == whole.out.splitlines()[2:]
+
+
+def test_a_stopped_job_goes_on_from_its_snapshot(run, ddlaunch, digits, tmp_path):
+    """The loss log has grown in between, which must not make it another training."""
+    training = Training(tmp_path, digits, epochs=100_000, step_delay_ms=20)
+    for _ in range(2):
+        done = training.epochs_done()
+        process = run(agent(ddlaunch, training.command, "--strict"))
+        wait_until(lambda: training.epochs_done() > done, process.describe, 60)  # noqa: B023
+        process.signal(signal.SIGTERM)
+        process.expect(66, 30)
+    assert " was exact" in process.err, process.describe()
+
+
+@pytest.mark.parametrize("attempt", range(3))
+def test_the_ranks_of_a_node_may_name_different_directories(run, ddlaunch, digits, tmp_path, attempt):
+    """The agent takes rank 0's, which has the training's record, whichever rank is the fastest."""
+    script = f"exec {digits} --epochs=1 --checkpoint saved$RANK"
+    run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", script], workers_here=4)).expect(0, 60)
+    left = [(path.parts[-3], path.suffix) for path in tmp_path.glob("saved*/snapshots/*")]
+    assert left == [("saved0", ".finished")]
