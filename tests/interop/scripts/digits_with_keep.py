@@ -1,0 +1,60 @@
+"""examples/digits/train_elastic.py with Checkpoints.keep in place of Training. It also runs on PyTorch 1.13.
+
+It needs examples/digits in PYTHONPATH.
+"""
+from datetime import timedelta
+from functools import partial
+
+import ddlaunch
+import torch
+import torch.distributed as dist
+from torch.nn.parallel import DistributedDataParallel
+from train_ddp import (
+    load_checkpoint,
+    load_dataset,
+    make_network,
+    parse_arguments,
+    report_epoch,
+    report_result,
+    train_epoch,
+)
+
+arguments = parse_arguments()
+data, held_out = load_dataset(arguments.data)
+
+
+def resume(checkpoints, network, optimizer):
+    """Returns the epochs done: from the agents' memory, else from rank 0's file, which train_ddp.py reads too."""
+    if newest := checkpoints.load():
+        state = [newest.step, *torch.load(newest.open())]
+    else:
+        epoch = load_checkpoint(arguments.checkpoint, network, optimizer)
+        state = [epoch, network.state_dict(), optimizer.state_dict()]
+        dist.broadcast_object_list(state, src=0)
+    network.load_state_dict(state[1])
+    optimizer.load_state_dict(state[2])
+    return state[0]
+
+
+def train(entered):
+    rank, size = entered.world.rank, entered.world.world_size
+    dist.init_process_group("gloo", timeout=timedelta(seconds=arguments.timeout))
+    network = make_network()
+    optimizer = torch.optim.SGD(network.parameters(), lr=arguments.rate, momentum=arguments.momentum)
+    checkpoints = ddlaunch.Checkpoints(entered, "")
+    done = resume(checkpoints, network, optimizer)
+    model, total = DistributedDataParallel(network), torch.zeros(())
+    for epoch in range(done + 1, arguments.epochs + 1):
+        loss = train_epoch(arguments, model, optimizer, *data, epoch, rank, size, total)
+        if rank == 0:
+            report_epoch(arguments, epoch, loss, network, optimizer)
+        dist.barrier()  # no node keeps an epoch that rank 0 has not reported
+        if entered.world.local_rank == 0:  # all ranks have the same state
+            checkpoints.keep(epoch, partial(torch.save, (network.state_dict(), optimizer.state_dict())))
+    if rank == 0:
+        report_result(network, *held_out, size)
+    dist.barrier()
+    dist.destroy_process_group()
+
+
+ddlaunch.run_elastic(train)
