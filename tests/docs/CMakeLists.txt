@@ -1,6 +1,7 @@
 # The manual: its commands are run, its C++ is compiled, its links are followed.
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_examples.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_goodput_figures.py)
+ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_guide_shape.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_outputs.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_pages.py)
 ddl_pytest(docs ${CMAKE_CURRENT_SOURCE_DIR}/test_programs.py)

@@ -39,21 +39,22 @@ const auto train = [](auto&&...) {};
 
 
 @pytest.fixture
-def folder(page, tmp_path, ddlaunch):
+def folder(page, block, tmp_path, ddlaunch):
     """The reader's working directory: like a built clone, with train.py and the page's files."""
+    program = f"programs/{block.options['program']}.py" if "program" in block.options else "train.py"
     for name in ("train.py", "train"):
-        shutil.copy(Path(__file__).with_name("train.py"), tmp_path / name)
+        shutil.copy(Path(__file__).parent / program, tmp_path / name)
     shutil.copytree(ROOT / "examples", tmp_path / "examples")
     (tmp_path / "build").symlink_to(Path(ddlaunch).absolute().parent)
     for name in ("CMakeLists.txt", "LICENSE", "README.md", "cmake", "include", "src", "tests"):
         (tmp_path / name).symlink_to(ROOT / name)
     (tmp_path / "docs/reference").mkdir(parents=True)
     (tmp_path / "ranks").touch()
-    for block in page.blocks:
-        if "file" in block.options:
-            (tmp_path / block.options["file"]).write_text(block.text)
-        if "setup" in block.options:
-            subprocess.run(["bash", "-ec", block.text], cwd=tmp_path, check=True,
+    for other in page.blocks:
+        if "file" in other.options:
+            (tmp_path / other.options["file"]).write_text(other.text)
+        if "setup" in other.options:
+            subprocess.run(["bash", "-ec", other.text], cwd=tmp_path, check=True,
                            env={**os.environ, "PATH": f"{tmp_path / 'build'}:{os.environ['PATH']}"})
     return tmp_path
 
@@ -82,12 +83,43 @@ def nodes(block):
 
 @pytest.fixture
 def with_nothing(on_hosts, cluster, block):
-    return on_hosts(cluster(nodes(block)))
+    hosts = cluster(nodes(block))
+    for host in hosts:  # the README calls the first one `host`
+        host.set_hosts(f"{hosts.hosts_text(host.index)}{hosts[0].ipv4} host\n")
+    return on_hosts(hosts)
 
 
 @pytest.fixture
 def with_package(on_hosts, cluster):
     return on_hosts(cluster(1), PYTHONPATH=python_package())
+
+
+@pytest.fixture
+def with_job(with_package, folder):
+    """The block's program is running on four workers, and has made the file `ready`."""
+    (job,) = with_package(["ddlaunch", "--nproc-per-node=4", "--max-restarts=3", "train.py"])
+    wait_until((folder / "ready").exists, job.describe, LIMIT_S)
+    yield with_package
+    job.signal(signal.SIGTERM)
+    job.expect(66, LIMIT_S)
+
+
+@pytest.fixture
+def with_nan(with_package, folder):
+    """Launches of the block's program have left three snapshots, and the last has a loss of NaN."""
+    for _ in range(3):
+        (job,) = with_package(["ddlaunch", "train.py"])
+        job.expect(0, LIMIT_S)
+    assert "loss nan" in job.out
+    return with_package
+
+
+@pytest.fixture
+def with_trainer(on_hosts, cluster):
+    python = os.environ.get("TRAINER_PYTHON") or str(ROOT / ".venvs/trainer/bin/python")
+    if not os.access(python, os.X_OK):
+        pytest.skip(f"no {python} (set TRAINER_PYTHON, or run tests/run --full)")
+    return on_hosts(cluster(1), PYTHON_EXEC=python)
 
 
 @pytest.fixture

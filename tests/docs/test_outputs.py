@@ -52,7 +52,7 @@ def keys_in(value):
 
 def test_alert_rules_select_real_series(fetch):
     series = [sample for family in text_string_to_metric_families(fetch("metrics")) for sample in family.samples]
-    selectors = re.findall(r"(ddlaunch_\w+)({.*?})?", named_block("docs/guide/on-call.md", "alerts").text)
+    selectors = re.findall(r"(ddlaunch_\w+)({.*?})?", named_block("docs/reference/outputs.md", "alerts").text)
     assert selectors
     for name, labels in selectors:
         wanted = set(re.findall(r'(\w+)="(.*?)"', labels))

@@ -6,7 +6,7 @@ from functools import cache
 import pytest
 from pages import ROOT, Page, all_pages, notes_beside_code
 
-SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup"}
+SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup", "program"}
 COMMAND = re.compile(r"^ *(\$ |(\S*/)?(ddlaunch|srun|sbatch|mpirun|pip|cmake|ctest) +(-|install|.*\.py))", re.MULTILINE)
 PATH = re.compile(r"(src|include|tests|examples|docs|cmake)/[\w./-]*")
 SOURCES = ("src", "include", "tests", "examples", "cmake", "CMakeLists.txt")

@@ -1,6 +1,10 @@
 #!/usr/bin/python3
-"""The manual's `train.py`: appends RANK/WORLD_SIZE to the file `ranks`; under Ray, a line for each node."""
+"""The manual's `train.py`: prints its rank, and appends RANK/WORLD_SIZE to the file `ranks`.
+
+Under Ray, it appends a line for each node.
+"""
 import os
+import socket
 
 if "RAY_ADDRESS" in os.environ:
     import ray
@@ -15,3 +19,4 @@ else:
 
 with open("ranks", "a", encoding="ascii") as file:
     file.writelines(f"{rank}/{size}\n" for rank in ranks)
+os.write(1, f"rank {ranks[0]} of {size} on {socket.gethostname()}\n".encode())

@@ -59,7 +59,8 @@ def apply(lab, tmp_path):
     def start(name, script):
         lab.build_image(script)
         jobs.append(ExampleJob(lab, name, f"team{next(namespace_numbers)}"))
-        jobs[-1].apply()
+        applied = jobs[-1].apply()
+        assert name != "fixed" or applied == named_block("docs/guide/kubernetes.md", "applied").text
         return jobs[-1]
 
     yield start

@@ -15,7 +15,7 @@ class KillOnce(transformers.TrainerCallback):
 
 
 transformers.set_seed(0)
-model = transformers.GPT2LMHeadModel(transformers.GPT2Config(vocab_size=50, n_embd=8, n_layer=1, n_head=1))
+model = transformers.GPT2LMHeadModel(transformers.GPT2Config(n_embd=8, n_layer=1, n_head=1))
 texts = [{"input_ids": tokens, "labels": tokens} for tokens in torch.randint(50, (400, 8))]
 settings = transformers.TrainingArguments("out", use_cpu=True, ddp_backend="gloo", max_steps=70, report_to=[],
                                           disable_tqdm=True, save_strategy="no")

@@ -164,7 +164,7 @@ class ExampleJob:
 
     def apply(self):
         self._wait(lambda: self.kubectl("get", "serviceaccounts", "-o", "name"), "the namespace is usable", every=0.5)
-        self.kubectl("apply", "-f", "-", stdin=(EXAMPLES / f"{self.name}.yaml").read_bytes())
+        return self.kubectl("apply", "-f", "-", stdin=(EXAMPLES / f"{self.name}.yaml").read_bytes())
 
     def delete(self):
         self.kubectl("delete", "jobs", "--all", "--wait=false")
