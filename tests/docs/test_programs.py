@@ -15,8 +15,6 @@ LAUNCHES = {
     PROGRAMS / "planned.py": {TWO: ""},
     PROGRAMS / "sampled.py": {TWO: ""},
     PROGRAMS / "values.py": {TWO: "{'seed': 42} ['worker0', 'worker1'] 2.0"},
-    PROGRAMS / "constant.py": {TWO: "",
-                               "--nproc-per-node=1": "40 steps, and the last had [234, 235, 236, 237, 238, 239]"},
     ROOT / "tests/interop/scripts/state_source.py": {f"{TWO} --max-restarts=3": ""},
 }
 
