@@ -1,0 +1,95 @@
+#!/bin/bash
+# Trains the digits example twice with the same command: once undisturbed, and once with a worker killed by SIGKILL.
+# Fails unless the second run resumes from a step above 0, and ends with the same weights as the first.
+#
+# It uses the programs that examples/run has built, or those in DDLAUNCH_BIN and DIGITS_BIN. "..." stands for lines
+# that it leaves out.
+set -euo pipefail
+top=$(readlink -f "$(dirname "$(readlink -f "$0")")/../..")
+ddlaunch=$(realpath -sm --relative-base="$top" "${DDLAUNCH_BIN:-$top/build/ddlaunch}")
+digits=$(realpath -sm --relative-base="$top" "${DIGITS_BIN:-$top/build/examples/digits/digits}")
+cd "$top"
+
+# The first snapshot is taken after a second. With this delay, 8 epochs take about two, and the other 4 about one.
+command=("$ddlaunch" --nproc-per-node=4 --max-restarts=1 "$digits" --epochs=12 --step-delay-ms=10)
+kill_after_epoch=8
+victim_rank=2
+launcher=''
+export OMP_NUM_THREADS=1  # otherwise ddlaunch prints a line that says that it sets this
+
+fail() {
+    echo "${0##*/}: $*" >&2
+    exit 1
+}
+
+stop_launcher() {
+    if [ -n "$launcher" ]; then
+        kill "$launcher" 2>/dev/null || true
+        wait "$launcher" || true
+    fi
+}
+trap stop_launcher EXIT
+
+# Prints the pid of the launcher's child that has this rank.
+pid_of_rank() {
+    local status
+    while read -r status; do
+        if grep -qszx "RANK=$1" "${status%status}environ"; then
+            echo "${status//[^0-9]/}"
+        fi
+    done < <(grep -lsE "^PPid:\s+$launcher$" /proc/[0-9]*/status)
+}
+
+show() {
+    echo "$1"
+    is_leaving_out=false
+}
+
+leave_out() {
+    $is_leaving_out || echo "..."
+    is_leaving_out=true
+}
+
+# Runs the command, and sets `checksum`, `resumed_step` and `is_killed`. With "kill", it kills a worker on the way.
+train() {
+    local mode=$1 line output victim=''
+    checksum='' resumed_step=0 is_killed=false
+    show "\$ ${command[*]}"
+    exec {output}< <(exec "${command[@]}" 2>&1 </dev/null)
+    launcher=$!
+    while IFS= read -r -u "$output" line; do
+        case $mode:$line in
+            kill:"epoch 1/"*)
+                victim=${victim:-$(pid_of_rank "$victim_rank")}
+                leave_out ;;
+            kill:"epoch $kill_after_epoch/"*)
+                kill -KILL "$victim" 2>/dev/null && is_killed=true
+                show "$line"
+                show "\$ kill -KILL $victim    # the worker of rank $victim_rank"
+                mode=killed ;;
+            *:"epoch "* | undisturbed:accuracy=*)
+                leave_out ;;
+            *)
+                show "$line" ;;
+        esac
+        [[ ! $line =~ ^resumed\ from\ step\ ([0-9]+) ]] || resumed_step=${BASH_REMATCH[1]}
+        [[ ! $line =~ ^checksum.*:\ ([0-9a-f]+)$ ]] || checksum=${BASH_REMATCH[1]}
+    done
+    exec {output}<&-
+    local status=0
+    wait "$launcher" || status=$?
+    launcher=''
+    [ "$status" -eq 0 ] || fail "the job has ended with $status"
+    [ -n "$checksum" ] || fail "the job has printed no checksum"
+}
+
+show "# 1. An undisturbed training"
+train undisturbed
+expected=$checksum
+
+show "# 2. The same training, with a worker killed after epoch $kill_after_epoch"
+train kill
+$is_killed || fail "the kill has hit no worker"
+[ "$resumed_step" -gt 0 ] || fail "the second run has not resumed from a snapshot"
+[ "$checksum" = "$expected" ] || fail "the weights differ: $expected undisturbed, and $checksum after the kill"
+show "# Both runs have ended with the same weights."
