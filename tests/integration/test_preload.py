@@ -61,6 +61,14 @@ def test_a_fork_looks_like_an_ordinary_worker(project, program, flags):
     assert (portraits[0][1]["stdin"], portraits[0][1]["children"]) == ("typed\n", [11, 11])
 
 
+@pytest.mark.parametrize("flags", [[], ["--hang-timeout=1h"], ["--hang-timeout=auto"]], ids=str)
+def test_a_fork_gets_the_standard_modules_that_the_preloader_uses_itself(project, flags):
+    project.install("torch/__init__", SLOW + "import __future__, _operator, _socket, gc\n")
+    project.write("train.py", "import torch" + FAILS_ONCE)
+    project.restarted(*flags).expect(0)
+    assert project.forks() == [0, 0, 1, 1]
+
+
 @pytest.mark.parametrize("ending, status", [("1 / 0", 1), ("raise SystemExit(7)", 7), ("raise KeyboardInterrupt", 130)])
 def test_output_and_ending_are_the_same(project, ending, status):
     project.install("torch/__init__", SLOW + "import atexit\natexit.register(print, 'bye')\nprint('hi')\n"

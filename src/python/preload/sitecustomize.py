@@ -67,10 +67,20 @@ def observe() -> None:
         return
 
 
-def serve_recorder() -> None:
+def load_recorder() -> dict:
+    """Empty without --hang-timeout. This must come before the server's `main`, and not in a fork.
+
+    `load` borrows modules and drops them again. In a fork it would drop the preloaded ones, which others import."""
     try:
-        if SUPPORTED and os.path.exists(FOLDER + "/dumps"):
-            load("__init__", "recorder")["install"]()
+        return load("__init__", "recorder") if SUPPORTED and os.path.exists(FOLDER + "/dumps") else {}
+    except Exception:  # a hang then ends without a dump
+        return {}
+
+
+def serve_recorder(recorder: dict) -> None:
+    try:
+        if recorder:
+            recorder["install"]()
     except Exception:  # a hang then ends without a dump
         return
 
@@ -89,12 +99,13 @@ else:
         finally:
             if SUPPORTED and ROLE.isdigit():
                 observe()
-            serve_recorder()
+            serve_recorder(load_recorder())
     else:
+        recorder = load_recorder()
         try:  # Python would report an exception and go on to run the program
             load(*SERVER)["main"](FOLDER, ROLE)
         except BaseException:
             os._exit(1)
-        serve_recorder()
+        serve_recorder(recorder)
     if sys.modules.setdefault("sitecustomize", this) is this:
         raise ImportError(name="sitecustomize")
