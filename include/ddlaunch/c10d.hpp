@@ -5,6 +5,18 @@
 // It blocks at most the timeout until all have come, and as long again until all are connected. It throws StoreError
 // (kTimeout names the missing ranks) or what libtorch throws, and may be called again then. A rank without colour gets
 // nullptr. A round keeps its groups until it ends.
+//
+//   const auto group = ddlaunch::libtorch::make_gloo_group(round);  // once in each round
+//   std::vector<at::Tensor> tensors{gradient};
+//   group->allreduce(tensors)->wait();  // with Gloo, throws when a rank is lost
+//   gradient.sum().item();              // with NCCL, wait for the device,
+//   round.check();                      // and then check
+//
+// - A failed collective can leave tensors half written, so broadcast into a copy of your state.
+// - Round::check() also throws after libtorch's watchdog has aborted an NCCL group.
+// - With Gloo, a broken round interrupts only wait() on a collective. A worker that is blocked in a future, send() or
+//   recv() is restarted.
+// - Without a round, make the group once, and call its shutdown() after the last collective.
 #pragma once
 
 #ifndef USE_C10D_GLOO

@@ -5,7 +5,16 @@
  *
  * A call returns when every rank has made it, and a failed call leaves its output unchanged. ddl_last_error() has the
  * reason. DDL_TIMEOUT names the missing ranks, and the same call may then be repeated. DDL_INVALID: the ranks disagree
- * on the call, or an argument is wrong. DDL_CONNECTION: the store is gone, or the round is broken. */
+ * on the call, or an argument is wrong. DDL_CONNECTION: the store is gone, or the round is broken.
+ *
+ *   MPI_Barrier                  ddl_barrier
+ *   MPI_Bcast                    ddl_broadcast
+ *   MPI_Allgather, MPI_Gather    ddl_all_gather
+ *   MPI_Allgatherv               ddl_all_gather_bytes
+ *   MPI_Allreduce, MPI_Reduce    ddl_all_reduce
+ *
+ * Every rank gets the result, so each needs an output buffer. MPI_INT becomes DDL_INT32, MPI_LONG becomes DDL_INT64,
+ * and MPI_PROD becomes DDL_PRODUCT. */
 #ifndef DDLAUNCH_COLLECTIVES_H
 #define DDLAUNCH_COLLECTIVES_H
 

@@ -6,7 +6,10 @@
  * but its error text belongs to whoever called last.
  *
  * A NULL where something is needed is DDL_INVALID, and the text names it; a function that returns a pointer returns
- * NULL then, and one that returns nothing does nothing. */
+ * NULL then, and one that returns nothing does nothing.
+ *
+ * Release stores, bytes and checkpoints with their _close or _free function. A round's own world and store need none.
+ */
 #ifndef DDLAUNCH_H
 #define DDLAUNCH_H
 
@@ -121,7 +124,8 @@ typedef int (*ddl_train)(ddl_round* round, void* context);
 typedef void (*ddl_abort)(void* context);
 
 /* Enters `train`, again and again when a peer has died, until it returns 0 in a round that is not broken. One call at a
- * time in a process: another one is DDL_INVALID. Sections that `train` leaves open end with the round. */
+ * time in a process: another one is DDL_INVALID. Sections that `train` leaves open end with the round.
+ * If the round is broken, `train` is called again whatever it returned, so free your communicator before you return. */
 DDL_API ddl_status ddl_run_elastic(ddl_train train, void* context, char* message, size_t message_size);
 /* For `return ddl_round_failed(round, why, own);` in `train`: the agent hears why. `own` is 1 if no peer can have
  * caused the error, else 0. Returns 1. */

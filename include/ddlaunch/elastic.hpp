@@ -85,6 +85,11 @@ struct ElasticOptions {
 // itself returns when the others have left it, see World::connect_store.) An exception of the function is passed on
 // unless the round is broken. Throws EnvironmentError like World::from_environment(), RoundBroken when the agent is
 // gone, std::logic_error while another call runs, and std::system_error if its thread cannot start.
+//
+// A std::logic_error is passed on at once. An exception whose text describes a lost peer or a timeout, such as
+// "Connection refused", first waits for notice_timeout. Any other waits 0.25 s, or 2 s if it has no text, if it is the
+// first on its node; a later one waits for notice_timeout. If nothing catches it, the launcher's report shows where it
+// was first thrown.
 DDLAUNCH_API DDLAUNCH_STD void run_elastic(const std::function<void(Round&)>& function,
                                            const ElasticOptions& options = {});
 

@@ -3,6 +3,8 @@
 // The C++ interface passes types of the standard library, whose layout depends on how a program is compiled. With any
 // but the usual layout, the functions that are affected get other symbols. A library that was compiled in the same way
 // has them. With any other, linking fails, and the missing symbol's name is the remedy.
+//
+// With -fno-exceptions most C++ headers do not compile, and an error in the others ends the process. Use the C headers.
 #pragma once
 
 #include <cstddef>

@@ -7,6 +7,12 @@
 // store is reached from.
 //
 // Gloo has no version to ask for, and changed in April 2025: what differs is decided by what its classes have.
+//
+// If a peer fails while Gloo connects, Gloo's thread and sockets remain for up to five times the timeout. Gloo connects
+// every pair of ranks, so each rank reads the addresses of all.
+//
+// `using namespace ddlaunch` makes gloo:: ambiguous. Write ::gloo::, or add `namespace gloo = ::gloo;` inside the
+// function.
 #pragma once
 
 #include <gloo/rendezvous/context.h>

@@ -1,11 +1,21 @@
 // Names for the state of a ddlaunch::Training: replicated(), shard() and own().
 //
-// Each takes a number, a struct of plain data, a random engine of the standard library, a Sampler, a View, a Buffer,
-// or a vector, array, string or span of those. <ddlaunch/libtorch.hpp> adds libtorch's types.
+// Each takes a number, a struct of plain data, an engine or a normal distribution of <random>, a Sampler, a View, a
+// Buffer, or a vector, array, string or span of those. Elements that are not plain data are named NAME.0, NAME.1 and so
+// on. <ddlaunch/libtorch.hpp> adds libtorch's types.
 //
 // A variable is held by reference, and must outlive the Training. Its memory is looked up for each snapshot, so a
 // vector may be reallocated or swapped. If the program resizes a vector of plain data that is no shard, a resume does
 // so too. A View, Buffer or span is copied, so its memory must stay where it is.
+//
+// A pointer means nothing after a restart, so a type that holds one does not compile. Name its members instead. C++
+// cannot look into a union, a class with constructors or private members, or a struct with over 64 members and array
+// elements. If such a type has no pointers, say so outside any function:
+//
+//   template <>
+//   inline constexpr bool ddlaunch::kIsPlainData<Meter> = true;
+//
+// Snapshots and Checkpoints refuse the pointers that they can see, and accept types that they cannot look into.
 #pragma once
 
 #include <string>
@@ -60,6 +70,8 @@ template <class Value>
 // Names this rank's rectangular region of a larger tensor. A value with one axis is read as whole rows of that tensor.
 // The ranks' regions must cover the tensor, and may be empty or equal. A resume may divide it in another way. To resume
 // at another world size, every rank must name the tensor.
+//
+//   ddlaunch::shard(name, ddlaunch::View(weights, {rows, columns}), {all_rows, columns}, {first_row, 0})
 template <class Value>
 [[nodiscard]] NamedState shard(std::string name, Value&& value, Shape global_shape, Shape offsets) {
     return {std::move(name), detail::StateKind::kShard, detail::lister_of(std::forward<Value>(value)),

@@ -7,7 +7,10 @@
  * libddlaunch_worker, libnccl (2.18 or newer) and the CUDA runtime. ddl_last_error() has the text of a failure.
  *
  * A program that opens NCCL with dlopen defines DDL_NCCL_DLOPEN in all its files, and first passes dlopen's handle to
- * ddl_nccl_use_library(). It then links neither libnccl nor the CUDA runtime, and never closes that handle. */
+ * ddl_nccl_use_library(). It then links neither libnccl nor the CUDA runtime, and never closes that handle.
+ *
+ * For other than the default options, start from `ddl_nccl_options options = DDL_NCCL_OPTIONS_INIT;`. nccl.hpp says how
+ * ranks share a device, and how a round checks its results. */
 #ifndef DDLAUNCH_NCCL_H
 #define DDLAUNCH_NCCL_H
 

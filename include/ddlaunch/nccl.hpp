@@ -8,6 +8,9 @@
 // NCCL to initialise. It then takes up to a second to find the ranks at fault. The program links libnccl and the CUDA
 // runtime, or uses DDL_NCCL_DLOPEN as <ddlaunch/nccl.h> describes. Errors: Error; StoreError where the store is lost;
 // std::invalid_argument for contradictory colours.
+//
+// NCCL keeps a few sockets if it is aborted while it connects. A teardown that it does not finish in time goes on in
+// the background.
 #pragma once
 
 #include <chrono>
@@ -32,13 +35,14 @@ namespace ddlaunch::nccl {
 
 struct Options {
     std::string name = "world";
-    Colouring colouring;  // empty: one communicator of all ranks
+    Colouring colouring;  // empty: one communicator of all ranks; `rule = rows_of(8)` gives groups of eight
     // To make the communicator, and later for call() and close().
     std::chrono::milliseconds timeout = std::chrono::minutes(5);
-    // -1: the device of the local rank, or the only one that this rank sees.
+    // -1: the device of the local rank, or the only one that this rank sees, as under srun --gpus-per-task=1.
     int device = -1;
     // Fewer devices than local ranks: share them in turn instead of an error. NCCL takes several ranks on one device
-    // only when told so (NCCL_MULTI_RANK_GPU_ENABLE=1, from 2.30 on).
+    // only from 2.30 on, with NCCL_MULTI_RANK_GPU_ENABLE=1 and NCCL_NVLS_ENABLE=0. For more than two ranks, also lower
+    // NCCL_MAX_CTAS, or NCCL hangs.
     bool share_devices = false;
     // Ranks that bootstrap through one root. 0: kRanksPerRoot if the library has ncclCommInitRankScalable (2.23), else
     // one root for all. Any other value is an error where the library can't. The same on all ranks.
@@ -132,6 +136,17 @@ inline Communicator adopt_with(ncclComm_t handle, const Options& options, Round*
 }
 
 // The same for run_elastic: when the round breaks, this call and all calls of the communicator throw.
+//
+// An aborted kernel leaves garbage. So do one of the following in each step, before you update the state or queue the
+// update's kernels. A survivor that does not is restarted.
+// - Call Communicator::wait(), after call() or after plain calls in any thread. In C, return if ddl_nccl_wait() fails.
+// - After plain calls, call cudaStreamSynchronize. Then call Round::check(), or leave if Communicator::aborted(). In C,
+//   return if ddl_round_broken() is true or ddl_round_check() fails. This counts only in the thread of run_elastic, and
+//   in threads that have used call() or wait().
+// Also without run_elastic, checkpoints are refused after an abort that wait() has not reported.
+//
+// A plain call can fail when the round breaks. If your macro for NCCL's errors exits or aborts, make it throw or return
+// instead, or the survivor loses its process.
 [[nodiscard]] inline Communicator make_communicator(Round& round, const Options& options = {}) {
     return detail::make_with(options, round.world(), nullptr, &round);
 }
@@ -142,6 +157,16 @@ inline Communicator adopt_with(ncclComm_t handle, const Options& options, Round*
 //
 // `devices` has `count` numbers. Without it they are consecutive, from options.device or else from local rank * count;
 // a process that sees only `count` devices takes those. A process without colour gets an empty vector.
+//
+// It replaces ncclCommInitAll, or the exchange of the id and the loop around ncclCommInitRank. For eight GPUs, start
+// one process with a count of 8, or two with 4. Checkpoints, the store and ddl_barrier() count processes, so call them
+// from one thread.
+//
+// For only some of the GPUs, pass those devices, a name, and a colouring rule that gives each process's rank a Colour.
+// Processes with Colour::kNoColour need not call then.
+//
+// After an in-process restart, NCCL rank World::state_source * count has the state, unless state_source is -1. The GPUs
+// of a process may be one step apart, so broadcast to all of them.
 [[nodiscard]] inline std::vector<Communicator> make_communicators(const World& world, int count,
                                                                   const Options& options = {},
                                                                   const int* devices = nullptr) {
@@ -155,7 +180,7 @@ inline Communicator adopt_with(ncclComm_t handle, const Options& options, Round*
 // Takes over a blocking communicator that the program has made or split; an empty one for nullptr. The program may go
 // on using the handle as that of get(), but must not destroy or abort it. Only the name and the timeout of the options
 // count, and the members of group() are all -1. Any thread. Does not block. After an exception the handle is still the
-// program's.
+// program's. Without a round it gives only the deadlines. examples/nccl_patterns/adopt.cpp lists the pitfalls.
 [[nodiscard]] inline Communicator adopt(ncclComm_t handle, const Options& options = {}) {
     return detail::adopt_with(handle, options, nullptr);
 }

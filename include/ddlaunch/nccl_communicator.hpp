@@ -8,6 +8,10 @@
 // Failures: after kNccl or kTimeout all communicators of the process are aborted, because the kernels of one can wait
 // for those of another. Only NCCL's "invalid argument" aborts just the communicator concerned. After an abort the work
 // on the device ends, call() and wait() throw kAborted, and get() returns nullptr.
+//
+// Before NCCL 2.22, and with non-blocking communicators (config.blocking = 0 or NCCL_COMM_BLOCKING=0), an abort frees
+// the handle. Use call() instead of get() there; a blocked C worker is restarted instead of interrupted. An abort
+// during a call into such an old NCCL can crash the process.
 #pragma once
 
 #include <chrono>
@@ -50,7 +54,9 @@ public:
     }
     // Closes the communicator. It aborts instead after a failure, while an exception unwinds the stack, or if closing
     // fails. After two seconds it leaves the closing to a thread, so that a rank that fails alone can end. A process
-    // that exits with 0 waits for that thread, and one that exits with another code does not.
+    // that exits with 0 waits for that thread, up to the timeout, because later ranks may still need it. After five
+    // seconds it says so, unless the communicator is a global. A process that exits with another code does not wait.
+    // Queued work may thus outlast the destructor, so wait for the stream before you read results.
     ~Communicator() {
         end();
     }
@@ -142,6 +148,7 @@ public:
     // All ranks call it. NCCL waits for outstanding work, for the node's other ranks, and until CUDA graphs that use
     // the communicator are destroyed. Blocks at most the timeout of the options. Throws kNccl, kTimeout or kAborted.
     // Of those from make_communicators() only the last one waits so long; the others close in the background.
+    // Before NCCL 2.24 it creates a context on device 0, as ncclCommFinalize does.
     void close() {
         supervisor().close();
     }

@@ -188,6 +188,7 @@ public:
     DDLAUNCH_VECTORS void write_async(SnapshotPart part, const std::vector<std::string_view>& buffers);
     // An empty folder for the program's own writer. The files that done() finds there become the part's. Throws
     // CheckpointError if it can be made neither in memory nor in the directory; abandon() the snapshot then.
+    // Files are slower than buffers.
     [[nodiscard]] std::string folder(SnapshotPart part);
     // Refuses state that an aborted NCCL collective may have touched. Before a planned stop it waits until the
     // snapshot counts, and then up to two seconds for that stop. A program that calls checkpoint_requested() is

@@ -12,6 +12,9 @@
 // bytes in their 1st, 2nd, 4th, 8th… call, and warn of a difference. All three refuse state that an aborted NCCL
 // collective may have touched. An object serves one round and one thread at a time, and starts no thread.
 // Calls throw CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
+//
+// The state must lie in host memory, and a pointer to a GPU's is refused. Copy it to the host after
+// nccl::Communicator::wait(), or use a Training, which takes device memory directly.
 #pragma once
 
 #include <cstddef>

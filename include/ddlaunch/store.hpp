@@ -14,6 +14,9 @@
 // Store. A set(), append(), multi_set() or queue_push() has no answer on the wire: a server that refuses it shows up at
 // the next call.
 //
+// Only a call's own deadline, an interrupt or a broken round ends a wait. A server that is silent for less than the
+// deadline costs only that time.
+//
 // Keys and values are any bytes. Limits, checked before anything is sent: key 8191 bytes with its prefixes, value
 // 8 MiB, 131072 keys in one call.
 #pragma once
@@ -147,6 +150,8 @@ public:
     // [waits] Until all ranks below `world_size` have come to the barrier of this name. kTimeout names the ranks
     // that are missing, and it may then be tried again. Once it is passed, the name stands for a new barrier; each
     // connection counts that for itself. Two round trips; the last rank to leave removes the barrier's keys.
+    // Each name costs a connection about 130 bytes. So use one name at every step, and let all ranks use it on
+    // connections of the same age. If the server itself is silent beyond the deadline, the connection is lost.
     // (A template, so that barrier(key, world_size, {}) means the form below.)
     template <class Integer, std::enable_if_t<std::is_integral_v<Integer>, int> = 0>
     void barrier(std::string_view key, int rank, Integer world_size, Timeout timeout = kDefault) {

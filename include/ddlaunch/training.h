@@ -29,7 +29,8 @@ typedef struct ddl_named_state {
     uint64_t offsets[DDL_MAX_DIMENSIONS];
 } ddl_named_state;
 
-/* These describe a tensor with one axis. All numbers count elements. */
+/* These describe a tensor with one axis; for several, fill in a ddl_named_state yourself. All numbers count elements.
+ * Of a ddl_sampler, name the `position` as one replicated "U64". */
 DDL_API ddl_named_state ddl_replicated(const char* name, void* data, const char* type, uint64_t count);
 DDL_API ddl_named_state ddl_shard(const char* name, void* data, const char* type, uint64_t count, uint64_t global_count,
                                   uint64_t offset);

@@ -29,7 +29,8 @@ namespace ddlaunch {
 // The same on all ranks.
 struct TrainingOptions {
     // Any text that names the training. If it is empty, a new launch continues only with the same program file,
-    // arguments and settings files.
+    // arguments and settings files. A file that the arguments name counts as output, and is not compared, if rank 0 has
+    // it open for writing at its first snapshot.
     std::string identity{};
     double stall_budget = 0;  // this and the next are as in SnapshotOptions
     std::chrono::seconds disk_interval{300};
@@ -37,7 +38,8 @@ struct TrainingOptions {
     std::uint64_t first_step = 0;
     // Copy the state while the next step computes. The program must then call wait_copied() in each step.
     bool overlap = false;
-    // Set this if own() state is valid only at one world size. The job then does not grow, and waits for a lost node.
+    // Set this if own() state is valid only at one world size, as with a stream that is split by rank. The job then
+    // does not grow, and waits for a lost node.
     bool keep_world_size = false;
     Store::Timeout timeout = Store::kDefault;  // limits the constructor's wait for the other ranks (300 s)
 };
