@@ -15,7 +15,8 @@ if(TARGET ddlaunch::nccl)
   ddl_nccl_example(nccl_minimal nccl_minimal.cpp ddlaunch::nccl)
   ddl_nccl_example(nccl_sharded nccl_sharded.cpp ddlaunch::nccl)
   ddl_nccl_example(nccl_training nccl_training.cpp ddlaunch::nccl)
-  # For the static checks. The patterns are no whole programs; tests/integration/test_nccl_patterns.py completes them.
+  # This target exists for the static checks. The patterns have no main(); tests/integration/test_nccl_patterns.py adds
+  # one and runs them.
   add_library(nccl_patterns OBJECT EXCLUDE_FROM_ALL
     nccl_patterns/adopt.cpp nccl_patterns/one_thread.cpp nccl_patterns/thread_per_gpu.cpp)
   target_link_libraries(nccl_patterns PRIVATE ddlaunch::nccl ddl_options)

@@ -50,7 +50,8 @@ void train(ddlaunch::Round& round) {
         }
     }
     training.finish();
-    round.store().barrier("done", world.rank, world.world_size);  // nobody leaves during a peer's last sum
+    // Wait for all ranks, so that none closes its connections while another still reads the last sum.
+    round.store().barrier("done", world.rank, world.world_size);
 }
 
 int main() {

@@ -2,20 +2,21 @@
 # Trains the digits example twice with the same command: once undisturbed, and once with a worker killed by SIGKILL.
 # Fails unless the second run resumes from a step above 0, and ends with the same weights as the first.
 #
-# It uses the programs that examples/run has built, or those in DDLAUNCH_BIN and DIGITS_BIN. "..." stands for lines
-# that it leaves out.
+# It uses the programs that examples/run has built, or those in DDLAUNCH_BIN and DIGITS_BIN.
+# In its output, "..." stands for lines that it leaves out.
 set -euo pipefail
 top=$(readlink -f "$(dirname "$(readlink -f "$0")")/../..")
 ddlaunch=$(realpath -sm --relative-base="$top" "${DDLAUNCH_BIN:-$top/build/ddlaunch}")
 digits=$(realpath -sm --relative-base="$top" "${DIGITS_BIN:-$top/build/examples/digits/digits}")
 cd "$top"
 
-# The first snapshot is taken after a second. With this delay, 8 epochs take about two, and the other 4 about one.
+# The kill must come after the first snapshot, which is taken after a second. With this step delay, the 8 epochs before
+# the kill take about two seconds, and the 4 after it about one.
 command=("$ddlaunch" --nproc-per-node=4 --max-restarts=1 "$digits" --epochs=12 --step-delay-ms=10)
 kill_after_epoch=8
 victim_rank=2
 launcher=''
-export OMP_NUM_THREADS=1  # otherwise ddlaunch prints a line that says that it sets this
+export OMP_NUM_THREADS=1  # avoids ddlaunch's notice about this variable
 
 fail() {
     echo "${0##*/}: $*" >&2
@@ -45,12 +46,14 @@ show() {
     is_leaving_out=false
 }
 
+# Prints one "..." for each run of omitted lines.
 leave_out() {
     $is_leaving_out || echo "..."
     is_leaving_out=true
 }
 
-# Runs the command, and sets `checksum`, `resumed_step` and `is_killed`. With "kill", it kills a worker on the way.
+# Runs the command, and sets `checksum`, `resumed_step` and `is_killed`. The argument is "undisturbed", or
+# "kill" to kill a worker during the run.
 train() {
     local mode=$1 line output victim=''
     checksum='' resumed_step=0 is_killed=false

@@ -40,7 +40,7 @@ Numbers gradient_of(const std::vector<std::uint64_t>& batch, const Numbers& para
     return sums[0];
 }
 
-// Stochastic gradient descent with momentum. `gradient` is the sum over so many images.
+// Stochastic gradient descent with momentum. `gradient` is a sum, and `images` is the number of its terms.
 void update(Numbers& parameters, Numbers& momentum, const Numbers& gradient, std::uint64_t images,
             const Options& options) {
     for (std::size_t i = 0; i < kParameters; ++i) {
@@ -49,8 +49,9 @@ void update(Numbers& parameters, Numbers& momentum, const Numbers& gradient, std
     }
 }
 
-// A real training names a directory that lasts, so that a later launch can go on. Without --checkpoint this demo is to
-// leave nothing behind, so it takes the folder of the workers' error files, which ddlaunch removes when the job ends.
+// A real training uses a permanent directory, so that a later launch can resume. Without --checkpoint, this example
+// should leave no files behind. It then uses the folder of the workers' error files, which ddlaunch removes at the end
+// of the job.
 std::string snapshot_directory(const OwnCheckpoints& checkpoints) {
     if (!checkpoints.directory().empty()) {
         return checkpoints.directory() + "/snapshots";
@@ -114,7 +115,7 @@ void train(ddlaunch::Round& round, const Options& options, const Dataset& data) 
     // 5. Say that the training is over. If the job then succeeds, ddlaunch removes the snapshots.
     training.finish();
 
-    // No rank closes its connections while another still reads the last sum.
+    // Wait for all ranks, so that none closes its connections while another still reads the last sum.
     round.store().barrier("end " + std::to_string(world.restart_count), world.rank, world.world_size, timeout);
     report.result(parameters, data.held_out);
 }

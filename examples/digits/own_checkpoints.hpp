@@ -18,13 +18,14 @@ namespace digits {
 
 class OwnCheckpoints {
 public:
-    // `path` is the value of --checkpoint. If it names a single file, further checkpoints go into PATH.d.
+    // `path` is the value of --checkpoint. If it names a file (see single_file.hpp), new checkpoints go into PATH.d.
     OwnCheckpoints(ddlaunch::Round& round, const std::string& path)
         : path_(path),
           directory_(is_file(path) ? path + ".d" : path),
           rank_(round.world().rank),
           checkpoints_(round, directory_) {
-        checkpoints_.allow_starting_over();  // if the files are lost with their node, a snapshot may still be there
+        // Do not fail if the files were lost with their node, because a snapshot may still have the state.
+        checkpoints_.allow_starting_over();
     }
 
     [[nodiscard]] const std::string& directory() const {  // empty without the flag
@@ -41,7 +42,8 @@ public:
             if (rank_ == 0 && directory_ != path_) {
                 save(read_single_file(path_, parameters, momentum), parameters, momentum);
             }
-            newest = checkpoints_.load(timeout);  // the other ranks may not see the single file
+            // All ranks load what rank 0 has just saved, because the single file may exist only on its node.
+            newest = checkpoints_.load(timeout);
         }
         if (!newest) {
             return 0;

@@ -13,11 +13,11 @@
 
 namespace digits {
 
-// On the other ranks, all calls do nothing.
+// Only rank 0 reports. On the other ranks, all calls do nothing.
 class Report {
 public:
-    // The log stays open. That tells ddlaunch that it is output, and no settings file whose change starts a new
-    // training.
+    // Keeps the log open for writing, so that ddlaunch treats it as output. Otherwise ddlaunch would take it for a
+    // settings file, and the next launch would not resume because the file has changed.
     Report(const Options& options, const ddlaunch::World& world) : options_(options), world_(world) {
         if (world.rank == 0 && !options.loss_log.empty()) {
             log_.reset(std::fopen(options.loss_log.c_str(), "a"));

@@ -20,7 +20,7 @@ steps_in_epoch = math.ceil(len(images) / arguments.batch)
 
 
 def load_own_checkpoint(network, optimizer):
-    """Gives all ranks what rank 0 finds at --checkpoint, and returns its number of epochs."""
+    """Loads the file of --checkpoint, broadcasts rank 0's state, and returns the number of completed epochs."""
     epochs = load_checkpoint(arguments.checkpoint, network, optimizer)
     state = [epochs, network.state_dict(), optimizer.state_dict()]
     dist.broadcast_object_list(state, src=0)

@@ -1,6 +1,6 @@
 /* before.c without MPI: three lines replace its bootstrap, and one replaces its MPI_Allreduce.
  *
- * Further replacements, beside those of <ddlaunch/collectives.h>:
+ * <ddlaunch/collectives.h> lists the replacements for MPI's collectives. These replace other uses of MPI:
  *
  *   The local rank as a device number   ncclCommCuDevice(comm, &device)
  *   The ranks before NCCL starts        ddl_world_from_environment(&world, NULL, 0), which fills a ddl_world with rank,

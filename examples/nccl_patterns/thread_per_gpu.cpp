@@ -1,10 +1,11 @@
 // Each of a process's `count` GPUs has a thread. Start and join the threads inside the round's function, and pass their
 // exceptions on.
 //
-// An exception that destroys one of these communicators aborts the others, so the other threads leave their wait() too.
-// Their kAborted must not hide the cause. If they also meet at a barrier of your own, a thread that leaves must release
-// it. If one thread hangs, its siblings miss their deadlines like those of any other process, so set --hang-timeout
-// below that deadline to have the rank and the place named.
+// - If one thread throws, the destructor of its communicator aborts the others, whose wait() then throws kAborted.
+//   Rethrow the original exception, and not one of those.
+// - If the threads also meet at a barrier of your own, a thread that throws must release the others from it.
+// - If one thread hangs, wait() times out in all other threads, in this process as in the others. Set --hang-timeout
+//   below the timeout of wait(), so that ddlaunch reports which rank hangs, and where.
 #include <ddlaunch/nccl.hpp>
 #include <future>
 #include <vector>

@@ -1,7 +1,10 @@
-/* One thread drives two GPUs in C. The round of ddl_nccl_init_devices() may be NULL unless ddl_nccl_wait() is used.
+/* One thread drives two GPUs in C.
+ *
+ * Without ddl_run_elastic(), pass NULL as the round of ddl_nccl_init_devices(). ddl_nccl_wait() then works only after
+ * ddl_nccl_adopt().
  *
  * A plain NCCL call can also fail when the round breaks. If your macro for NCCL's errors exits or aborts, make it
- * return instead, or the survivor loses its process. */
+ * return instead. Otherwise a worker that could have stayed exits, and must be restarted. */
 #include <ddlaunch/nccl.h>
 
 #include "replica.h"

@@ -1,4 +1,6 @@
-/* Adds up the numbers to 1000. Rank 1 crashes once, and the others keep their processes; so pass --max-restarts=1. */
+/* Adds up the numbers from 1 to 1000. Rank 1 crashes once, and the other ranks keep their processes.
+ *
+ *   ddlaunch --nproc-per-node=3 --max-restarts=1 ./sum */
 #include <ddlaunch/collectives.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 # limit until you cancel it.
 #
 # - At a planned stop, the workers take their last snapshot, and the script requeues the job as often as it takes. No
-#   step is lost, unless a signal handler of the program's own exits without saving. Planned stops are the SIGTERM two
+#   step is lost, unless the program's own signal handler exits without saving. Planned stops are the SIGTERM two
 #   minutes before the time limit, preemption, `scontrol requeue`, `scancel --signal=TERM`, and a `ddlaunch drain` that
 #   leaves too few nodes. Before Slurm 23.02, pass --shutdown-timeout=110 to use those two minutes.
 # - If a node is lost or an agent is killed, the job is requeued and goes on from the last snapshot on disk. The script

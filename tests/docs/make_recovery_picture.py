@@ -70,7 +70,7 @@ def main():
     if done.returncode != 0:
         sys.exit("the demonstration has failed, so there is no picture")
     rows = select_rows(done.stdout.splitlines())
-    if len(rows) > MAX_LINES:  # an epoch has ended between two of ddlaunch's lines
+    if len(rows) > MAX_LINES:  # an epoch's line came between ddlaunch's lines, and needs further rows
         rows = select_rows(done.stdout.splitlines(), unwanted=("epoch ", "accuracy="))
     if any(re.search(r"(^|[\s=])/\w", text) for text, _ in rows):
         sys.exit("the picture would show a path of this machine; build in a folder of the repository")

@@ -1,11 +1,12 @@
-"""The manual stays short, each page of the guide begins with a command, and released pointers lead somewhere."""
+"""The manual stays short, each page of the guide begins with a command, and pages that a release names still exist."""
 import pytest
 from pages import ROOT, Page, pages_matching
 
 GUIDE = pages_matching("docs/guide/*.md")
 
-# The pages that the help, the messages and the installed headers of a release name, and what the reader wants there.
-RELEASED_POINTERS = {
+# Released versions send their users to these pages, in --help, in messages and in installed headers. So each page must
+# stay, and must contain this text, which is its subject or a link to it.
+PAGES_NAMED_BY_RELEASES = {
     "docs/guide/from-torchrun.md": "../reference/differences.md#torchrun",
     "docs/guide/other-launchers.md": "../reference/differences.md#deepspeed",
     "docs/library/cpp.md": "## libtorch",
@@ -37,7 +38,7 @@ def test_a_page_of_the_guide_begins_with_a_command_and_its_tested_output(page):
     assert "\n## " not in page.path.read_text(encoding="utf-8").partition(output.text)[0]
 
 
-@pytest.mark.parametrize("name, wanted", RELEASED_POINTERS.items())
+@pytest.mark.parametrize("name, wanted", PAGES_NAMED_BY_RELEASES.items())
 def test_a_page_that_a_release_names_has_its_subject(name, wanted):
     assert wanted in (ROOT / name).read_text(encoding="utf-8")
 

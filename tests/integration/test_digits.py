@@ -1,6 +1,6 @@
 """The digits program by itself: its flags, its checkpoint, its snapshots, and what a rank does when another one dies.
 
-`ranks` starts them by hand around `ddlaunch store`, so that nobody but the program itself reacts."""
+The fixture `ranks` starts ranks by hand around `ddlaunch store`, so that only the program itself reacts."""
 import json
 import os
 import re
@@ -159,8 +159,8 @@ def test_half_an_environment_is_refused(run, digits):
 
 
 @pytest.mark.parametrize("flags", [[], ["--checkpoint", "saved"]], ids=["snapshots", "both"])
-def test_a_killed_worker_costs_no_bit(run, ddlaunch, digits, tmp_path, mark, flags):
-    """One epoch of many steps, so only a snapshot can bring back a step above 0, and the epoch's loss so far."""
+def test_the_result_after_a_kill_is_identical(run, ddlaunch, digits, tmp_path, mark, flags):
+    """The job has one epoch, so no checkpoint precedes the kill. Step and loss must come back from a snapshot."""
     command = [digits, "--epochs=1", "--batch=6", "--rate=0.02"]
     undisturbed = run(agent(ddlaunch, command)).expect(0, 60)
     process = run(agent(ddlaunch, [*command, "--step-delay-ms", int(15 * TIME_SCALE), *flags], "--max-restarts=1",
@@ -202,7 +202,7 @@ def test_a_finished_job_goes_on_with_more_epochs(run, ddlaunch, digits, tmp_path
 
 
 def test_a_stopped_job_goes_on_from_its_snapshot(run, ddlaunch, digits, tmp_path):
-    """The loss log has grown in between, which must not make it another training."""
+    """The loss log grows between the launches. ddlaunch must not take it for a changed settings file."""
     training = Training(tmp_path, digits, epochs=100_000, step_delay_ms=20)
     for _ in range(2):
         done = training.epochs_done()
@@ -215,7 +215,7 @@ def test_a_stopped_job_goes_on_from_its_snapshot(run, ddlaunch, digits, tmp_path
 
 @pytest.mark.parametrize("attempt", range(3))
 def test_the_ranks_of_a_node_may_name_different_directories(run, ddlaunch, digits, tmp_path, attempt):
-    """The agent takes rank 0's, which has the training's record, whichever rank is the fastest."""
+    """The agent must use rank 0's directory, which has the training's record, even if another rank reports first."""
     script = f"exec {digits} --epochs=1 --checkpoint saved$RANK"
     run(agent(ddlaunch, ["--no-python", "/bin/sh", "-c", script], workers_here=4)).expect(0, 60)
     left = [(path.parts[-3], path.suffix) for path in tmp_path.glob("saved*/snapshots/*")]

@@ -39,11 +39,11 @@ def test_the_page_shows_the_whole_file():
 
 @on_nccl("installed")
 def test_two_nodes_end_the_same_after_a_kill(gpus, cluster, ddlaunch, tmp_path, mark):
-    reader = install_for_python(ddlaunch, tmp_path / "prefix")
+    reader_env = install_for_python(ddlaunch, tmp_path / "prefix")
     (tmp_path / "train.cpp").write_text(text_of("program"))
     (tmp_path / "CMakeLists.txt").write_text(text_of("cmake"))
-    checked("bash", "-ec", text_of("build"), cwd=tmp_path, **reader)
-    hosts, env = cluster(2), {**reader, **gpus.environment(exchange=True)}
+    checked("bash", "-ec", text_of("build"), cwd=tmp_path, **reader_env)
+    hosts, env = cluster(2), {**reader_env, **gpus.environment(exchange=True)}
 
     def launch():
         return [host.run(["bash", "-ec", f"cd {tmp_path}\n" + text_of("two-nodes")], env=env) for host in hosts]
@@ -53,10 +53,10 @@ def test_two_nodes_end_the_same_after_a_kill(gpus, cluster, ddlaunch, tmp_path, 
     killed = launch()
     wait_until(lambda: len(steps_of(killed)) >= 2, killed[0].describe, 180)
     os.kill(wait_for_workers(mark, 8)[2], signal.SIGKILL)
-    said = "".join(launcher.expect(0, 180).out + launcher.err for launcher in killed)
-    assert set(steps_of(killed)) == set(steps_of(undisturbed)) and len(steps_of(undisturbed)) == 4, said
-    assert re.search(r"resuming from the snapshot of step [1-9]", said), said
-    assert not [line for line in text_of("output").splitlines() if not re.search(shape_of(line), said)], said
+    output = "".join(launcher.expect(0, 180).out + launcher.err for launcher in killed)
+    assert set(steps_of(killed)) == set(steps_of(undisturbed)) and len(steps_of(undisturbed)) == 4, output
+    assert re.search(r"resuming from the snapshot of step [1-9]", output), output
+    assert not [line for line in text_of("output").splitlines() if not re.search(shape_of(line), output)], output
     numbers = [[float(number) for number in re.findall(r"[\d.]+", text)]
                for text in (steps_of(killed)[-1], re.search("step 200: .*", text_of("output"))[0])]
     assert numbers[0] == pytest.approx(numbers[1], abs=1e-4)
@@ -65,10 +65,10 @@ def test_two_nodes_end_the_same_after_a_kill(gpus, cluster, ddlaunch, tmp_path, 
 @pytest.mark.tier("full")
 @pytest.mark.release_only
 def test_without_a_gpu_and_without_python(run, ddlaunch, tmp_path):
-    reader = install_library(ddlaunch, tmp_path / "prefix")
+    reader_env = install_library(ddlaunch, tmp_path / "prefix")
     shutil.copy(tmp_path / "prefix/share/ddlaunch/examples/train.cpp", tmp_path)
     (tmp_path / "CMakeLists.txt").write_text(text_of("cmake").replace("nccl", "gloo"))
-    checked("bash", "-ec", re.sub(r" -D.*", "", text_of("build")), cwd=tmp_path, **reader)
+    checked("bash", "-ec", re.sub(r" -D.*", "", text_of("build")), cwd=tmp_path, **reader_env)
     assert run(agent(ddlaunch, ["./train"])).expect(0, 60).out.splitlines()[-1] == FITTED
 
 

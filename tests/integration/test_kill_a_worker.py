@@ -18,10 +18,10 @@ def rows_of(picture):
 
 def assert_shows_a_recovery(lines):
     text = "\n".join(lines)
-    story = (r"\$ \S*ddlaunch --.*\nchecksum of the weights: (?P<weights>\w+)\n.*\$ \S*ddlaunch --.*"
-             r"\$ kill -KILL (?P<pid>\d+) .*\(pid (?P=pid)\)[^\n]*SIGKILL.*\nresumed from step [1-9].*"
-             r"\nchecksum of the weights: (?P=weights)\n.*same weights\.")
-    assert re.search(story, text, re.DOTALL) and " differs" not in text, text
+    expected_order = (r"\$ \S*ddlaunch --.*\nchecksum of the weights: (?P<weights>\w+)\n.*\$ \S*ddlaunch --.*"
+                      r"\$ kill -KILL (?P<pid>\d+) .*\(pid (?P=pid)\)[^\n]*SIGKILL.*\nresumed from step [1-9].*"
+                      r"\nchecksum of the weights: (?P=weights)\n.*same weights\.")
+    assert re.search(expected_order, text, re.DOTALL) and " differs" not in text, text
 
 
 @pytest.mark.tier("full")
@@ -46,7 +46,12 @@ def test_the_picture_in_the_repository():
     assert_shows_a_recovery(rows_of(ROOT / "docs/images/recovery.svg"))
 
 
-# Stands in for the program. Rank 0 prints what the demonstration reads, and the kill ends the first round.
+# Stands in for the digits program. Its three branches are:
+# 1. The undisturbed run. Rank 0 prints the checksum, waits until all ranks have taken this branch, and marks the run
+#    as done.
+# 2. The second run before the kill. Rank 0 prints $BEFORE once the victim, rank 2, runs. If $AFTER is set, all ranks
+#    then wait for the kill.
+# 3. The second run after the kill. Rank 0 prints $AFTER.
 STAND_IN = """#!/bin/sh
 if [ ! -e "$0.second" ]; then
     [ $RANK != 0 ] || echo "checksum of the weights: aa"

@@ -33,7 +33,7 @@ struct Model {
     at::Tensor steps = at::zeros({1}, at::kLong);
 };
 
-// Into a copy, because a collective that fails leaves its tensor half written.
+// Broadcasts into a copy, because a collective that fails leaves its tensor half written.
 at::Tensor broadcast(c10d::Backend& group, const at::Tensor& tensor, int source) {
     std::vector<at::Tensor> copy{tensor.clone()};
     c10d::BroadcastOptions options;
@@ -72,8 +72,8 @@ void train_from_source(Round& round, Model& model, int steps) {
                 steps);
 }
 
-// Makes each step of this round's victim take `pause`, and kills it after 100 of them.
-void doom(const World& world, int deaths, std::chrono::milliseconds pause) {
+// If this rank is the round's victim, delays each of its steps by `pause`, and kills it after 100 steps.
+void arm_victim(const World& world, int deaths, std::chrono::milliseconds pause) {
     static std::chrono::milliseconds step_pause;  // a callback cannot capture
     step_pause = pause;
     if (is_victim(world, deaths)) {
@@ -214,13 +214,14 @@ int main(int argc, char** argv) {
     const std::vector<std::string> words(argv + 1, argv + argc);
     if (words.at(0) == "dying") {
         run_elastic([&](Round& round) {
-            doom(round.world(), std::stoi(words.at(1)), 30ms);  // a round's first snapshot comes after a second
+            // The pause puts the kill after the round's first snapshot, which is taken after a second.
+            arm_victim(round.world(), std::stoi(words.at(1)), 30ms);
             train(round, "gloo", 500);
         });
     } else if (words[0] == "source") {
         Model model;
         run_elastic([&](Round& round) {
-            doom(round.world(), std::stoi(words.at(1)), 0ms);
+            arm_victim(round.world(), std::stoi(words.at(1)), 0ms);
             train_from_source(round, model, 500);
         });
     } else if (words[0] == "faults") {

@@ -14,10 +14,10 @@ pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only,
 
 def test_the_recipe_builds_and_runs_the_example(run, ddlaunch, torch_python, tmp_path):
     need("nvcc")
-    reader = install_for_python(ddlaunch, tmp_path / "prefix", torch_python)
+    env = install_for_python(ddlaunch, tmp_path / "prefix", torch_python)
     shutil.copy(ROOT / "examples/libtorch/train.cpp", tmp_path)
     (tmp_path / "CMakeLists.txt").write_text(named_block("docs/guide/cpp.md", "libtorch-cmake").text)
-    job = run(["bash", "-ec", named_block("docs/guide/cpp.md", "libtorch-build").text], env=reader).expect(0, 900)
+    job = run(["bash", "-ec", named_block("docs/guide/cpp.md", "libtorch-build").text], env=env).expect(0, 900)
     first, second = errors(job)
     assert first == second < 0.2, job.describe()
 

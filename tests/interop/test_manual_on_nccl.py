@@ -14,7 +14,8 @@ KILL = """\
             ddlaunch.barrier()
 """
 REPORT = '    os.write(1, b"source %d, step %d\\n" % (current.world.state_source, {step}))\n'
-# Snapshots follow the clock. Here the newest is that of step 3, and the survivor has made two steps more.
+# Snapshots are normally due by the clock. This code takes just one, at step 3, so that the survivor is two steps past
+# it at the kill.
 SNAPSHOT_AT_STEP_3 = """\
 import ddlaunch
 

@@ -1,4 +1,4 @@
-"""Keeps its state often, and saves it before a planned stop."""
+"""Keeps its state in memory every ten steps, and saves it to disk before a planned stop."""
 import ddlaunch
 
 checkpoints = ddlaunch.Checkpoints(ddlaunch.World.from_environment(), "planned")

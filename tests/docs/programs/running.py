@@ -1,4 +1,4 @@
-"""A job that trains until it is stopped. It makes the file `ready` once it has a snapshot."""
+"""A job that trains until it is stopped. It makes the file `ready` after five seconds, enough for a snapshot."""
 import itertools
 import time
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Makes each collective on small values once."""
+"""Calls broadcast, all_gather, all_reduce and barrier once each."""
 import ddlaunch
 
 rank = ddlaunch.World.from_environment().rank

@@ -8,7 +8,7 @@ from .fixtures import PYTHON, need, python_package
 
 
 def install_library(ddlaunch, prefix):
-    """Returns the variables of a reader who has unpacked a package there, and has put its bin/ on PATH."""
+    """Installs the library and the launcher in `prefix`, as a tarball does. Returns the PATH that has its bin/."""
     need("cmake")
     launcher = Path(ddlaunch).absolute()
     checked("cmake", "--install", launcher.parent / "src/worker", "--prefix", prefix, cwd=launcher.parent)
@@ -18,7 +18,7 @@ def install_library(ddlaunch, prefix):
 
 
 def install_for_python(ddlaunch, prefix, python=PYTHON):
-    """The same, but as after `pip install`: only `python -m ddlaunch --cmakedir` knows where the library is."""
+    """Installs them as `pip install` does: only `python -m ddlaunch --cmakedir` knows where the library is."""
     install_library(ddlaunch, prefix)
     programs = (prefix / "bin").rename(prefix / "programs")
     (programs / "python").write_text(f'#!/bin/sh\nexec "{python}" "$@"\n')

@@ -24,7 +24,7 @@ data, held_out = load_dataset(arguments.data)
 
 
 def resume(checkpoints, network, optimizer):
-    """Returns the epochs done: from the agents' memory, else from rank 0's file, which train_ddp.py reads too."""
+    """Loads the state from the agents' memory, or else from rank 0's file. Returns the number of completed epochs."""
     if newest := checkpoints.load():
         state = [newest.step, *torch.load(newest.open())]
     else:
@@ -36,12 +36,12 @@ def resume(checkpoints, network, optimizer):
     return state[0]
 
 
-def train(entered):
-    rank, size = entered.world.rank, entered.world.world_size
+def train(current):
+    rank, size = current.world.rank, current.world.world_size
     dist.init_process_group("gloo", timeout=timedelta(seconds=arguments.timeout))
     network = make_network()
     optimizer = torch.optim.SGD(network.parameters(), lr=arguments.rate, momentum=arguments.momentum)
-    checkpoints = ddlaunch.Checkpoints(entered, "")
+    checkpoints = ddlaunch.Checkpoints(current, "")
     done = resume(checkpoints, network, optimizer)
     model, total = DistributedDataParallel(network), torch.zeros(())
     for epoch in range(done + 1, arguments.epochs + 1):
@@ -49,7 +49,7 @@ def train(entered):
         if rank == 0:
             report_epoch(arguments, epoch, loss, network, optimizer)
         dist.barrier()  # no node keeps an epoch that rank 0 has not reported
-        if entered.world.local_rank == 0:  # all ranks have the same state
+        if current.world.local_rank == 0:  # all ranks have the same state
             checkpoints.keep(epoch, partial(torch.save, (network.state_dict(), optimizer.state_dict())))
     if rank == 0:
         report_result(network, *held_out, size)
