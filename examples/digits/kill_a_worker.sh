@@ -10,10 +10,10 @@ ddlaunch=$(realpath -sm --relative-base="$top" "${DDLAUNCH_BIN:-$top/build/ddlau
 digits=$(realpath -sm --relative-base="$top" "${DIGITS_BIN:-$top/build/examples/digits/digits}")
 cd "$top"
 
-# The kill must come after the first snapshot, which is taken after a second. With this step delay, the 8 epochs before
-# the kill take about two seconds, and the 4 after it about one.
-command=("$ddlaunch" --nproc-per-node=4 --max-restarts=1 "$digits" --epochs=12 --step-delay-ms=10)
-kill_after_epoch=8
+# The kill must come after the first snapshot, which is taken after a second. With this step delay, the 10 epochs
+# before the kill take at least 2.3 s, and the 8 after it 1.8 s.
+command=("$ddlaunch" --nproc-per-node=4 --max-restarts=1 "$digits" --epochs=18 --step-delay-ms=10)
+kill_after_epoch=10
 victim_rank=2
 launcher=''
 export OMP_NUM_THREADS=1  # avoids ddlaunch's notice about this variable

@@ -68,7 +68,7 @@ elif [ $RANK = 0 ]; then
     printf "$AFTER"
 fi
 """
-EPOCHS = r"epoch 1/12\nepoch 8/12\n"
+EPOCHS = r"epoch 1/18\nepoch 10/18\n"
 
 
 @pytest.mark.parametrize("before, after, complaint", [
@@ -76,7 +76,7 @@ EPOCHS = r"epoch 1/12\nepoch 8/12\n"
     (EPOCHS, r"resumed from step 5\nchecksum of the weights: bb\n", "weights differ"),
     (EPOCHS, r"checksum of the weights: aa\n", "not resumed"),
     (EPOCHS, r"resumed from step 5\n", "no checksum"),
-    (r"epoch 8/12\nresumed from step 5\nchecksum of the weights: aa\n", "", "no worker")],
+    (r"epoch 10/18\nresumed from step 5\nchecksum of the weights: aa\n", "", "no worker")],
     ids=["good", "other-weights", "from-the-start", "no-result", "missed"])
 def test_the_verdict(run, ddlaunch, tmp_path, mark, before, after, complaint):
     program = tmp_path / "program"
