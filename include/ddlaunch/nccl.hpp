@@ -138,11 +138,11 @@ inline Communicator adopt_with(ncclComm_t handle, const Options& options, Round*
 // The same for run_elastic: when the round breaks, this call and all calls of the communicator throw.
 //
 // An aborted kernel leaves garbage. So do one of the following in each step, before you update the state or queue the
-// update's kernels. A survivor that does not is restarted.
+// update's kernels. Otherwise the state cannot be trusted, and ddlaunch restarts the process when the round breaks.
 // - Call Communicator::wait(), after call() or after plain calls in any thread. In C, return if ddl_nccl_wait() fails.
 // - After plain calls, call cudaStreamSynchronize. Then call Round::check(), or leave if Communicator::aborted(). In C,
-//   return if ddl_round_broken() is true or ddl_round_check() fails. This counts only in the thread of run_elastic, and
-//   in threads that have used call() or wait().
+//   return if ddl_round_broken() is true or ddl_round_check() fails. The library accepts these checks only from the
+//   thread of run_elastic, and from threads that have used call() or wait().
 // Also without run_elastic, checkpoints are refused after an abort that wait() has not reported.
 //
 // A plain call can fail when the round breaks. If your macro for NCCL's errors exits or aborts, make it throw or return

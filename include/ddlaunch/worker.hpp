@@ -67,9 +67,9 @@ struct DDLAUNCH_API World {
     // out to be another job's. The store lives until rank 0's process ends. At exit() and quick_exit(), and where
     // run_elastic returns, that process waits until the others have left, at most 10 s in all, and not for those who
     // only wait for keys that nobody can set any more. After _exit() without any of these they may miss their last
-    // answers, and so they may if rank 0 is killed. A child that rank 0 forks without exec keeps the port open. Nothing
-    // is written to another job's store. Under ddlaunch --worker-store=worker, the library leaves serving to the
-    // program.
+    // answers. The same can happen if rank 0 is killed. A child that rank 0 forks without exec keeps the port open.
+    // Nothing is written to another job's store. Under ddlaunch --worker-store=worker, the library leaves serving to
+    // the program.
     //
     // If TORCH_TCPSTORE_TLS_PSK or TORCH_TCPSTORE_TLS_PSK_FILE is set, the library serves and uses the store with TLS,
     // as PyTorch 2.16 does. It still uses a store that has no TLS, unless TORCH_TCPSTORE_TLS_REQUIRE=1. It takes no

@@ -236,7 +236,7 @@ def goodput_row(goodput):
     every, size = float(goodput.condition(r"one every (\S+) s")), goodput.condition(r"with (\S+ MiB) of weights")
     faults = goodput.condition(r"meets (\d+) faults")
     sentences = [f"One run of Trainer with {faults} faults and {size} per rank.",
-                 *(f"{name.replace('ddlaunch with seed', 'A second run with seed')} reached {value}."
+                 *(f"{re.sub('ddlaunch with seed .*', 'A second run with other random faults', name)} reached {value}."
                    for name, value in others.items()),
                  *([] if has_peers(goodput) else ["Other launchers were not part of this run."])]
     return [f"Goodput with a fault every {number(every / 60)} minutes", ours, torchrun, " ".join(sentences)]
