@@ -30,7 +30,7 @@ FAULTS_PER_JOB = 4
 JOB_SECONDS = 120
 # After a failed collective, PyTorch's flight recorder imports modules for seconds, and the abort waits for it.
 LEAN = {"TORCH_FR_BUFFER_SIZE": "0", "NCCL_RAS_ENABLE": "0", "OMP_NUM_THREADS": "1"}
-KEEP_WARNING = re.compile(r"ddlaunch: checkpoint: .*keep")
+KEEP_WARNING = re.compile(r"warning: checkpoint: .* passed different bytes to keep")
 
 
 def variants(*patterns):
