@@ -52,7 +52,7 @@ def test_fsdp2_continues_at_another_world_size(folder):
 def test_trial_runs_before_the_training_are_left_alone(folder):
     job, reference = folder(DDL_SNAPSHOTS="1"), folder("reference")
     job.launch("reference trials snapshots=all die=step7", ranks=1, restarts=1)
-    assert job.first_steps() == [1, 7] and job.err.count("resuming from") == 1
+    assert job.first_steps() == [1, 7] and job.err.count("snapshots: resuming from") == 1
     assert job.digests() == reference.launch("reference trials", ranks=1).digests()
 
 
