@@ -23,6 +23,8 @@ from ..state.tensors import has_own_memory, local_of
 
 _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning", "lightning_fabric",
                "pytorch_lightning", "ddlaunch"}
+# Wrappers replace a module's `forward`, and the hooks of ZeRO-3 keep two counters in it.
+_ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _MAX_PARTS = 50_000  # a value with more parts than this counts as a data set, and is not saved
 _CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
@@ -42,9 +44,8 @@ def is_of_a_framework(value: Any) -> bool:
 
 @functools.lru_cache(maxsize=256)
 def inherited_names(kind: Any) -> set[str]:
-    """The attributes that a class's bases in PyTorch and in the frameworks assign."""
-    # Wrappers assign `forward` from outside.
-    names = {*vars(torch.nn.Module()), "forward"} if issubclass(kind, torch.nn.Module) else set()
+    """The attributes that PyTorch and the frameworks assign, in a class's bases or from outside."""
+    names = {*vars(torch.nn.Module()), *_ASSIGNED_FROM_OUTSIDE} if issubclass(kind, torch.nn.Module) else set()
     for base in kind.__mro__:
         for member in vars(base).values() if package_of(base) in _FRAMEWORKS else ():
             function = member.fset if isinstance(member, property) else member
