@@ -61,7 +61,8 @@ fill_finetuning() {
 # The frameworks that snapshots serve, a year older than the others.
 fill_older() {
     pip_into older torch==2.9.1 numpy transformers==4.57.3 accelerate==1.12.0 lightning==2.5.6 torchdata==0.11.0 \
-        peft==0.18.0 pytorch-lightning==2.5.6 setuptools wheel einops hjson msgpack ninja psutil py-cpuinfo pydantic &&
+        datasets==4.4.1 peft==0.18.0 pytorch-lightning==2.5.6 setuptools wheel einops hjson msgpack ninja psutil \
+        py-cpuinfo pydantic &&
         pip_into older --no-deps --no-build-isolation deepspeed==0.18.3
 }
 
