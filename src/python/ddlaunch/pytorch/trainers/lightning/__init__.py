@@ -16,7 +16,7 @@ from ...state.holder import Unsupported
 from ..start import Call
 from ..training import Training
 from .checkpoint import SHARDED_STRATEGIES
-from .files import checkpoint_folders, inspect_checkpoint, list_checkpoints
+from .files import checkpoint_folders, inspect_checkpoint, list_checkpoints, remember_callbacks_without_folder
 from .loop import Hooks
 
 _STRATEGIES = ("SingleDeviceStrategy", "DDPStrategy", *SHARDED_STRATEGIES)
@@ -29,6 +29,7 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
     if not (2, 1) <= TorchVersion(lightning.__version__) < (3,):
         raise Unsupported(f"Lightning {lightning.__version__}, which is older than 2.1 or newer than 2.x")
     if trainer.fast_dev_run or _is_tuning(lightning, trainer):
+        remember_callbacks_without_folder(trainer)
         return None
     given = inspect.signature(lightning.Trainer.fit).bind(trainer, *args, **kwargs).arguments
     del given["self"]

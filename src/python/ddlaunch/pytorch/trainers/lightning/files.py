@@ -3,6 +3,7 @@ from __future__ import annotations
 
 import glob
 import os
+import weakref
 import zipfile
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,19 @@ from typing import Any
 import torch
 
 from ..own_checkpoints import OwnCheckpoint, Remarks, modified
+
+# The callbacks that had no folder before a trial run, by id. Lightning gives them one during that run.
+_without_folder: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
+
+
+def remember_callbacks_without_folder(trainer: Any) -> None:
+    _without_folder.update({id(one): one for one in callbacks_without_folder(trainer)})
+
+
+def callbacks_without_folder(trainer: Any) -> list[Any]:
+    """Returns the checkpoint callbacks for which the program has left the choice of a folder to Lightning."""
+    return [one for one in trainer.checkpoint_callbacks
+            if getattr(one, "dirpath", "") is None or id(one) in _without_folder]
 
 
 def checkpoint_folders(trainer: Any) -> dict[str, str]:

@@ -15,7 +15,7 @@ from ..start import ARRIVAL_SECONDS
 from ..training import Training, replaced
 from .checkpoint import Checkpoints
 from .data import Data
-from .files import checkpoint_folders, list_checkpoints
+from .files import callbacks_without_folder, checkpoint_folders, list_checkpoints
 from .state import State
 
 
@@ -52,9 +52,10 @@ class Hooks:
 
     def setup(self, trainer: Any, module: Any, stage: str) -> None:
         # A logger makes a new version_N in each round, and ModelCheckpoint forgets its best models in another folder.
-        for callback in trainer.checkpoint_callbacks:
-            if getattr(callback, "dirpath", "") is None and not self._training.notes.get("is_unsupported"):
-                callback.dirpath = self._training.notes.get("folders", {}).get(callback.state_key)
+        notes = self._training.notes
+        if not notes.get("is_unsupported"):
+            for callback in callbacks_without_folder(trainer):
+                callback.dirpath = notes.get("folders", {}).get(callback.state_key, callback.dirpath)
 
     def _run_stage(self, plain: Callable[[], Any]) -> Any:
         """Runs the training. Lightning has wrapped and restored the model before, and moves it to the host after."""
