@@ -57,8 +57,9 @@ def train(run, ddlaunch, tmp_path):
 
 @pytest.mark.parametrize("handler", ["-", "exit 0", "exit 1"])
 def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, tmp_path, handler):
+    # The child says "up" itself: between fork and exec it still has the trap, and would lose the signal.
     agent = run([ddlaunch, "--nproc-per-node=2", "--result-file=result", "--no-python", "sh", "-c",
-                 f"trap '{handler}' TERM; sleep 600 & echo up; wait"], env=SLURM)
+                 f"trap '{handler}' TERM; sh -c 'echo up; exec sleep 600' & wait"], env=SLURM)
     wait_until(lambda: agent.out.count("up") == 2, agent.describe)
     workers, at_start = procfs.workers(mark).values(), agent.err
     for pid in workers:
