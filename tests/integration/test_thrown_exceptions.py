@@ -11,12 +11,12 @@ from harness.native import WORKERS, place
 SOURCE = "throwing_probe.cpp"
 ABORT = 128 + signal.SIGABRT
 
+pytestmark = pytest.mark.release_only  # a build with a sanitizer has no shared library
+
 
 @pytest.fixture(scope="module", params=["-O0", "-O2"])
 def probe(request, ddlaunch, tmp_path_factory):
     library = Path(ddlaunch).absolute().parent / "src/worker"
-    if not (library / "libddlaunch_worker.so").exists():
-        pytest.xfail("a build with a sanitizer has no shared library")
     program = tmp_path_factory.mktemp("throwing") / "train"
     subprocess.run(["c++", "-std=c++17", "-g", request.param, f"-I{ROOT}/include", WORKERS / SOURCE, "-o", program,
                     f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker"], check=True)
