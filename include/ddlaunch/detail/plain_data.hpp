@@ -86,11 +86,15 @@ private:
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 #pragma GCC diagnostic ignored "-Wmissing-braces"
 #pragma GCC diagnostic ignored "-Wconversion"
-template <class Type, Contents kWorst, class Indexes, class = void>
-inline constexpr bool kTakesMembers = false;
-template <class Type, Contents kWorst, std::size_t... kIndex>
-inline constexpr bool kTakesMembers<Type, kWorst, std::index_sequence<kIndex...>,
-                                    std::void_t<decltype(Type{MemberProbe<Type, kWorst, kIndex>()...})>> = true;
+// These are overloads because g++ 11 treats the use of a private member in a partial specialisation as an error.
+template <class Type, Contents kWorst, std::size_t... kIndex,
+          class = decltype(Type{MemberProbe<Type, kWorst, kIndex>()...})>
+std::true_type takes_members(std::index_sequence<kIndex...> indexes);
+template <class Type, Contents kWorst>
+std::false_type takes_members(...);
+
+template <class Type, Contents kWorst, class Indexes>
+inline constexpr bool kTakesMembers = decltype(detail::takes_members<Type, kWorst>(Indexes()))::value;
 
 template <class Type, class Indexes, class = void>
 inline constexpr bool kHasFurtherMembers = false;
