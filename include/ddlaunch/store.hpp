@@ -150,8 +150,9 @@ public:
     // [waits] Until all ranks below `world_size` have come to the barrier of this name. kTimeout names the ranks
     // that are missing, and it may then be tried again. Once it is passed, the name stands for a new barrier; each
     // connection counts that for itself. Two round trips; the last rank to leave removes the barrier's keys.
-    // Each name costs a connection about 130 bytes. So use one name at every step. All ranks' connections must have
-    // used it equally often. If the server itself is silent beyond the deadline, the connection is lost.
+    // A connection keeps about 130 bytes for each barrier name that it has used, so reuse the same name in all steps.
+    // The connections of all ranks must have passed a barrier of that name equally often. If the store's server does
+    // not answer by the deadline, the connection is lost.
     // (A template, so that barrier(key, world_size, {}) means the form below.)
     template <class Integer, std::enable_if_t<std::is_integral_v<Integer>, int> = 0>
     void barrier(std::string_view key, int rank, Integer world_size, Timeout timeout = kDefault) {

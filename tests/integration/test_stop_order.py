@@ -57,7 +57,7 @@ def train(run, ddlaunch, tmp_path):
 
 @pytest.mark.parametrize("handler", ["-", "exit 0", "exit 1"])
 def test_workers_that_are_signalled_first_count_as_stopped(run, ddlaunch, mark, tmp_path, handler):
-    # The child says "up" itself: between fork and exec it still has the trap, and would lose the signal.
+    # The shell's child prints "up" only after its exec. Until then it has the shell's trap, and would lose the SIGTERM.
     agent = run([ddlaunch, "--nproc-per-node=2", "--result-file=result", "--no-python", "sh", "-c",
                  f"trap '{handler}' TERM; sh -c 'echo up; exec sleep 600' & wait"], env=SLURM)
     wait_until(lambda: agent.out.count("up") == 2, agent.describe)

@@ -86,7 +86,8 @@ private:
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 #pragma GCC diagnostic ignored "-Wmissing-braces"
 #pragma GCC diagnostic ignored "-Wconversion"
-// These are overloads because g++ 11 treats the use of a private member in a partial specialisation as an error.
+// takes_members() tests whether the probes can initialise `Type`. A partial specialisation cannot do that, because
+// g++ 11 reports the probe's private conversion there as an error.
 template <class Type, Contents kWorst, std::size_t... kIndex,
           class = decltype(Type{MemberProbe<Type, kWorst, kIndex>()...})>
 std::true_type takes_members(std::index_sequence<kIndex...> indexes);

@@ -23,7 +23,7 @@ from ..state.tensors import has_own_memory, local_of
 
 _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning", "lightning_fabric",
                "pytorch_lightning", "ddlaunch"}
-# Wrappers replace a module's `forward`, and the hooks of ZeRO-3 keep two counters in it.
+# Attributes that the frameworks set on the program's modules: a wrapped `forward`, and two counters of ZeRO-3's hooks.
 _ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
 _MAX_PARTS = 50_000  # a value with more parts than this counts as a data set, and is not saved
