@@ -142,18 +142,19 @@ int Driver::run() {
     signal_watch_.reset();
     lifeline_watch_.reset();
     workers_.end_preload();
-    pump_.close();
+    pump_.close_round();
     channel_.close();
     workers_.end_mpi();
     parts_.cgroup.reset();
     os::remove_private_directory(os::staging_directory_of(parts_.cleanup.socket));
-    if (!hooks_.has_work_left()) {
-        parts_.guard->let_go();  // nothing is left that it would have to remove; parts_ waits until it has gone, too
-    }
     store_.release();
     terminal_.restore();
     os::clear_leftovers(os::scratch_base());
     finish_snapshots();
+    pump_.remove_private_directory();  // a program may keep snapshots in it, and their writer would make it again
+    if (!hooks_.has_work_left()) {
+        parts_.guard->let_go();  // nothing is left that it would have to remove; parts_ waits until it has gone, too
+    }
     say_farewell();
     finish_files();
     hooks_.finish(parts_.signals.fd(), [this] { return is_told_to_hurry(); });
@@ -651,9 +652,11 @@ void Driver::say_farewell() {
 // A scheduler's SIGTERM may come after the job has ended because of another node's, and asks for no hurry.
 void Driver::finish_snapshots() {
     bool is_first_signal = !signal_policy_.is_stopping();
-    const std::string written = snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), [this, &is_first_signal] {
+    const auto hurry = [this, &is_first_signal] {
         return is_told_to_hurry() && !std::exchange(is_first_signal, false);
-    });
+    };
+    const std::string written =
+        snapshots_.finish(has_job_succeeded_, parts_.cleanup.directory, parts_.signals.fd(), hurry);
     if (!stop_report_.empty()) {
         stop_report_.insert(stop_report_.size() - 1, core::as_hint(written));  // before the newline
         pump_.end_line();

@@ -158,6 +158,14 @@ def test_half_an_environment_is_refused(run, digits):
     run([digits], env={"RANK": "0", "WORLD_SIZE": "2"}).expect(1, 10)
 
 
+def wait_for_a_snapshot(run, ddlaunch, job_id, process):
+    def has_snapshot():
+        answer = run([ddlaunch, "status", "--json", job_id])
+        return answer.wait(20) == 0 and json.loads(answer.out).get("snapshot")
+
+    wait_until(has_snapshot, process.describe, 30, 0.2)
+
+
 @pytest.mark.parametrize("flags", [[], ["--checkpoint", "saved"]], ids=["snapshots", "both"])
 def test_the_result_after_a_kill_is_identical(run, ddlaunch, digits, tmp_path, mark, flags):
     """The job has one epoch, so no checkpoint precedes the kill. Step and loss must come back from a snapshot."""
@@ -165,12 +173,7 @@ def test_the_result_after_a_kill_is_identical(run, ddlaunch, digits, tmp_path, m
     undisturbed = run(agent(ddlaunch, command)).expect(0, 60)
     process = run(agent(ddlaunch, [*command, "--step-delay-ms", int(15 * TIME_SCALE), *flags], "--max-restarts=1",
                         "--strict", "--rdzv-id", mark))
-
-    def has_snapshot():
-        answer = run([ddlaunch, "status", "--json", mark])
-        return answer.wait(20) == 0 and json.loads(answer.out).get("snapshot")
-
-    wait_until(has_snapshot, process.describe, 30, 0.2)
+    wait_for_a_snapshot(run, ddlaunch, mark, process)
     os.kill(workers(mark, 1), signal.SIGKILL)
     first, *rest = process.expect(0, 90).out.splitlines()
     assert re.match(r"resumed from step [1-9]", first) and rest == undisturbed.out.splitlines(), process.describe()
@@ -185,6 +188,18 @@ def test_two_jobs_in_one_directory_leave_nothing(run, ddlaunch, digits, tmp_path
     assert [job.expect(0, 60).err for job in jobs] == ["", ""]
     assert jobs[0].out == jobs[1].out
     assert [*work.iterdir(), *scratch.iterdir()] == []
+
+
+def test_a_stopped_job_leaves_nothing(run, ddlaunch, digits, tmp_path, mark):
+    """The launcher writes the last snapshot after the workers have ended, into the directory that it must remove."""
+    scratch = tmp_path / "scratch"
+    scratch.mkdir()
+    command = agent(ddlaunch, [digits, "--epochs=1000", "--step-delay-ms=20"], "--rdzv-id", mark)
+    process = run(command, env={"TMPDIR": str(scratch)})
+    wait_for_a_snapshot(run, ddlaunch, mark, process)
+    os.kill(process.pid, signal.SIGTERM)
+    assert "new launch" not in process.expect(66, 60).err
+    assert list(scratch.iterdir()) == [], process.describe()
 
 
 def test_a_working_directory_that_cannot_be_written(run, ddlaunch, digits):

@@ -478,8 +478,7 @@ void LogPump::close_round(const std::vector<int>& staying) {
     impl_->filters = {};
 }
 
-void LogPump::close() {
-    close_round();
+void LogPump::remove_private_directory() {
     if (impl_->process.pid() > 0) {  // $TMPDIR may be on a disk that hangs, too
         impl_->process.remove_directory(impl_->files.give_away_private_directory());
     }

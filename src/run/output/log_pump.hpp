@@ -104,8 +104,8 @@ public:
     // With --keep-children, what is still written to goes to a relay (run/output/relay.hpp).
     void close_round(const std::vector<int>& staying = {});
 
-    // The job is over: also removes the error files that nobody asked to keep.
-    void close();
+    // After the job's last round: removes the error files that nobody asked to keep, and whatever lies beside them.
+    void remove_private_directory();
 
 private:
     struct Impl;

@@ -364,7 +364,8 @@ void HeldParts::await_disk(int signals, const std::function<bool()>& hurry) {
 
 // If the job has succeeded without this node, its parts are from the middle of the training. If the program
 // has left its last training unfinished, the next launch has to get past the earlier ones, so those stay too.
-std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry) {
+std::string HeldParts::finish(bool has_job_succeeded, const std::string& temporary_directory, int signals,
+                              const std::function<bool()>& hurry) {
     announce_end();
     const bool has_program_finished = has_job_succeeded && (last_resumed_ == nullptr || last_resumed_->finished);
     for (auto& [key, series] : series_) {
@@ -383,7 +384,8 @@ std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::fu
         series.keeper.on_job_ended("the disk was not waited for any longer", os::now());
         series.keeper.stop_writing();
         advance(series);
-        if (written.empty() || &series == last_resumed_) {
+        const bool is_temporary = key.first.starts_with(temporary_directory + "/");
+        if (!is_temporary && (written.empty() || &series == last_resumed_)) {
             written = series.keeper.closing_line();
         }
     }

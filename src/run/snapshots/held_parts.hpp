@@ -44,8 +44,9 @@ public:
     void describe_disk(wire::control::NodeReport& report) const;  // for the training that has resumed last
 
     // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
-    // Returns a line on what a new launch will find; empty: nothing was written.
-    [[nodiscard]] std::string finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry);
+    // Returns a line on what a new launch will find; empty: nothing. It finds nothing below `temporary_directory`.
+    [[nodiscard]] std::string finish(bool has_job_succeeded, const std::string& temporary_directory, int signals,
+                                     const std::function<bool()>& hurry);
 
 private:
     // The snapshots of one directory and identity.
