@@ -1,4 +1,4 @@
-"""Adds up the ctest runs of tests/run: prints failures and skips with their reasons, then the closing line.
+"""Adds up the ctest runs of tests/run: prints skips and then failures with their reasons, and the closing line.
 
 Counted are test cases: where a test's output has the summary of GoogleTest, pytest or unittest its cases count one by
 one, so that a case skipped inside a passing program is seen; any other program counts as one. With --strict a skip is a
@@ -102,27 +102,26 @@ def labels_of(path: Path) -> dict[str, set[str]]:
 
 
 def add_up(folder: Path, strict: bool) -> tuple[Outcome, list[str]]:
-    total, lines, left_out = Outcome(), [], Counter()
+    total, skips, failures, left_out = Outcome(), [], [], Counter()
     for path in sorted(folder.glob("*.xml")):
         labels = labels_of(path.with_suffix(".json"))
         cases = list(ElementTree.parse(path).getroot().iter("testcase"))
         if not cases:  # a build that registers nothing must not look like one that passed
             total.failed += 1
-            lines.append(f"FAILED  {path.stem}: no tests were found")
+            failures.append(f"FAILED  {path.stem}: no tests were found")
         for case in cases:
             name, outcome = case.get("name", "?"), outcome_of(case)
             counts_as_failure = strict and "gpu" not in labels.get(name, set())
             for count, option in re.findall(r"^LEFT OUT \[(\d+)\] for (\S+)$", case.findtext("system-out") or "", re.M):
                 left_out[option] += int(count)
             if outcome.failed:
-                lines += [f"FAILED  {path.stem}: {name}", *causes_in(case.findtext("system-out") or "")]
-            lines += [f"{'SKIPPED, which counts as a failure here' if counts_as_failure else 'SKIPPED'}  "
+                failures += [f"FAILED  {path.stem}: {name}", *causes_in(case.findtext("system-out") or "")]
+            skips += [f"{'SKIPPED, which counts as a failure here' if counts_as_failure else 'SKIPPED'}  "
                       f"{path.stem}: {name}: {reason}" for reason in outcome.skips]
             total.passed += outcome.passed
             total.failed += outcome.failed + (len(outcome.skips) if counts_as_failure else 0)
             total.skips += [] if counts_as_failure else outcome.skips
-    lines[:0] = [f"  {count} cases of the files that ran belong to {option}"
-                 for option, count in sorted(left_out.items())]
+    others = [f"  {count} cases of the files that ran belong to {option}" for option, count in sorted(left_out.items())]
     extra = folder / "extra.txt"
     for line in extra.read_text(encoding="utf-8").splitlines() if extra.exists() else []:
         verdict, _, what = line.partition(" ")
@@ -130,8 +129,8 @@ def add_up(folder: Path, strict: bool) -> tuple[Outcome, list[str]]:
             total.passed += 1
         else:
             total.failed += 1
-            lines.append(f"FAILED  {what}")
-    return total, lines
+            failures.append(f"FAILED  {what}")
+    return total, others + skips + failures
 
 
 def main() -> int:

@@ -107,6 +107,14 @@ class Sums(unittest.TestCase):
     def test_strict_spares_gpu_tests_only(self):
         self.assertEqual(self.total(strict=True), (3, 2, 1))
 
+    def test_failures_come_after_skips(self):
+        with tempfile.TemporaryDirectory() as name:
+            suite = ElementTree.Element("testsuite")
+            suite[:] = [case("fail", GOOGLETEST), case("notrun", "SKIP: no GPU", "SKIP_RETURN_CODE=77")]
+            (Path(name) / "a.xml").write_bytes(ElementTree.tostring(suite))
+            _, lines = totals.add_up(Path(name), strict=False)
+            self.assertEqual([line.split()[0] for line in lines], ["SKIPPED", "SKIPPED", "FAILED", "kv_test.cpp:20:"])
+
     def test_cases_of_higher_tiers_are_named_and_not_counted(self):
         with tempfile.TemporaryDirectory() as name:
             suite = ElementTree.Element("testsuite")
