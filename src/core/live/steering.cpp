@@ -2,6 +2,7 @@
 
 #include "base/node_list.hpp"
 #include "base/text.hpp"
+#include "core/say.hpp"
 
 namespace ddl::core {
 namespace {
