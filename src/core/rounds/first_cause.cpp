@@ -244,7 +244,8 @@ void weigh_hardware(Suspects& suspects, const std::vector<NodeEvidence>& nodes) 
     for (Suspect& one : suspects) {  // a node that has left for its hardware has named the fault itself
         one.evidence = one.death.hardware.empty() ? one.evidence : Evidence::kHardware;
     }
-    std::ranges::stable_partition(suspects, [](const Suspect& one) { return one.evidence == Evidence::kHardware; });
+    std::stable_partition(suspects.begin(), suspects.end(),
+                          [](const Suspect& one) { return one.evidence == Evidence::kHardware; });
     suspects.front().death.age = std::max(suspects.front().death.age, first.age);
 }
 

@@ -29,7 +29,7 @@ MemoryWatch::Outcome PartEviction::react(wire::MemoryPressure pressure) {
         return MemoryWatch::Outcome::kHoldsNothing;
     }
     // The most valuable come first: own parts before copies, and older ones, since a newer snapshot may not be whole.
-    std::ranges::stable_partition(parts, [this](const wire::PartName& name) {
+    std::stable_partition(parts.begin(), parts.end(), [this](const wire::PartName& name) {
         return std::cmp_equal(name.index, session_.world.rank) || name.index == name.snapshot.replicated_index();
     });
     if (pressure == wire::MemoryPressure::kCritical && is_loaded_) {
