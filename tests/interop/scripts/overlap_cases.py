@@ -8,6 +8,7 @@ import copy
 import json
 import os
 import sys
+import time
 from pathlib import Path
 
 import ddlaunch
@@ -202,6 +203,13 @@ def hold_file():
     return Path(os.environ.get("SIMULATED_GPU_COPY_FOLDER", "."), f"hold{os.getpid()}")
 
 
+def wait_until_a_copy_is_held(earlier_holds):
+    """A fast processor would end its disturbance before the copy has come that far."""
+    calls = hold_file().with_name("calls")
+    while calls.read_text().splitlines().count(f"{os.getpid()} held") == earlier_holds:
+        time.sleep(0.001)
+
+
 def release_copies():
     hold_file().unlink(missing_ok=True)
 
@@ -210,6 +218,7 @@ class Spy:
     """Sees the tensors that are copied later."""
 
     later, holds, snapshots = [0, 0], False, None  # `later` counts those of the own and of the replicated part
+    held_copies = 0
 
 
 def write_memory_async(part, buffers, write=_snapshots.PartWriter.write_memory_async):
@@ -229,6 +238,9 @@ def first_round(case, record):
     digests = [case.digest()]
     for step in steps_of(case):
         if step == LAST_STEP:
+            if case.holds_last_copy and DEVICE == "cuda":
+                wait_until_a_copy_is_held(Spy.held_copies)
+                Spy.held_copies += 1
             case.disturb()
             release_copies()
         case.train(step)
