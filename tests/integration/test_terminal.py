@@ -10,14 +10,17 @@ from harness.procfs import assert_nothing_left, read, stat_fields
 from harness.waiting import wait_until
 
 # Writes down each signal and who sent it; a checkpoint is written as soon as the file `go` is there.
+# A timer ends each wait, because Python 3.11's sigtimedwait() returns garbage if a stop has outlasted its timeout.
 WORKER = '''
 import os, signal
-signals = {signal.SIGINT, signal.SIGHUP}
+signals = {signal.SIGINT, signal.SIGHUP, signal.SIGALRM}
 signal.pthread_sigmask(signal.SIG_BLOCK, signals)
+signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
 with open("log", "w", buffering=1) as log:
     log.write("ready\\n")
     while not os.path.exists("go"):
-        if got := signal.sigtimedwait(signals, 0.05):
+        got = signal.sigwaitinfo(signals)
+        if got.si_signo != signal.SIGALRM:
             sender = "the agent" if got.si_pid == os.getppid() else "others"
             log.write(f"{signal.Signals(got.si_signo).name} from {sender}\\n")
     log.write("saved\\n")
