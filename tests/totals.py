@@ -121,7 +121,8 @@ def add_up(folder: Path, strict: bool) -> tuple[Outcome, list[str]]:
             total.passed += outcome.passed
             total.failed += outcome.failed + (len(outcome.skips) if counts_as_failure else 0)
             total.skips += [] if counts_as_failure else outcome.skips
-    others = [f"  {count} cases of the files that ran belong to {option}" for option, count in sorted(left_out.items())]
+    higher_tiers = [f"  {count} cases of the files that ran belong to {option}"
+                    for option, count in sorted(left_out.items())]
     extra = folder / "extra.txt"
     for line in extra.read_text(encoding="utf-8").splitlines() if extra.exists() else []:
         verdict, _, what = line.partition(" ")
@@ -130,7 +131,7 @@ def add_up(folder: Path, strict: bool) -> tuple[Outcome, list[str]]:
         else:
             total.failed += 1
             failures.append(f"FAILED  {what}")
-    return total, others + skips + failures
+    return total, higher_tiers + skips + failures
 
 
 def main() -> int:

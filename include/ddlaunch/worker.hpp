@@ -68,8 +68,8 @@ struct DDLAUNCH_API World {
     // run_elastic returns, that process waits until the others have left, at most 10 s in all, and not for those who
     // only wait for keys that nobody can set any more. If rank 0 calls _exit() without that wait, or is killed, the
     // other ranks may miss the store's last answers. A child that rank 0 forks without exec keeps the store's port
-    // open. The library never writes to another job's store. Under ddlaunch --worker-store=worker, the library serves
-    // no store, and the program must do so.
+    // open. The library never writes to another job's store. Under ddlaunch --worker-store=worker, the library starts
+    // no store, so the program must start its own.
     //
     // If TORCH_TCPSTORE_TLS_PSK or TORCH_TCPSTORE_TLS_PSK_FILE is set, the library serves and uses the store with TLS,
     // as PyTorch 2.16 does. It still uses a store that has no TLS, unless TORCH_TCPSTORE_TLS_REQUIRE=1. It takes no

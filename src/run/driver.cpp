@@ -151,9 +151,10 @@ int Driver::run() {
     terminal_.restore();
     os::clear_leftovers(os::scratch_base());
     finish_snapshots();
-    pump_.remove_private_directory();  // a program may keep snapshots in it, and their writer would make it again
+    // A program may keep its snapshots in the private directory. Writing one after the removal would recreate it.
+    pump_.remove_private_directory();
     if (!hooks_.has_work_left()) {
-        parts_.guard->let_go();  // nothing is left that it would have to remove; parts_ waits until it has gone, too
+        parts_.guard->let_go();  // the guard has nothing left to clean up; its destructor waits for its process to end
     }
     say_farewell();
     finish_files();

@@ -86,8 +86,8 @@ private:
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"
 #pragma GCC diagnostic ignored "-Wmissing-braces"
 #pragma GCC diagnostic ignored "-Wconversion"
-// takes_members() tests whether the probes can initialise `Type`. A partial specialisation cannot do that, because
-// g++ 11 reports the probe's private conversion there as an error.
+// takes_members() tests whether the probes can initialise `Type`. It is a pair of overloads because, in a partial
+// specialisation, g++ 11 treats a probe's private conversion as a compile error and not as a failed match.
 template <class Type, Contents kWorst, std::size_t... kIndex,
           class = decltype(Type{MemberProbe<Type, kWorst, kIndex>()...})>
 std::true_type takes_members(std::index_sequence<kIndex...> indexes);

@@ -104,7 +104,8 @@ public:
     // With --keep-children, what is still written to goes to a relay (run/output/relay.hpp).
     void close_round(const std::vector<int>& staying = {});
 
-    // After the job's last round: removes the error files that nobody asked to keep, and whatever lies beside them.
+    // Removes the temporary directory of the workers' error files, with all that the workers have put into it.
+    // Call this after the job's last round.
     void remove_private_directory();
 
 private:

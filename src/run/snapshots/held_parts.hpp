@@ -44,7 +44,8 @@ public:
     void describe_disk(wire::control::NodeReport& report) const;  // for the training that has resumed last
 
     // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
-    // Returns a line on what a new launch will find; empty: nothing. It finds nothing below `temporary_directory`.
+    // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none. Snapshots
+    // below `temporary_directory` do not count, because the agent is about to remove that directory.
     [[nodiscard]] std::string finish(bool has_job_succeeded, const std::string& temporary_directory, int signals,
                                      const std::function<bool()>& hurry);
 

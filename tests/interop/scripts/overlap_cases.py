@@ -204,7 +204,7 @@ def hold_file():
 
 
 def wait_until_a_copy_is_held(earlier_holds):
-    """A fast processor would end its disturbance before the copy has come that far."""
+    """Without this wait, a fast processor finishes disturb() before the simulated GPU has begun to hold the copy."""
     calls = hold_file().with_name("calls")
     while calls.read_text().splitlines().count(f"{os.getpid()} held") == earlier_holds:
         time.sleep(0.001)
@@ -218,7 +218,7 @@ class Spy:
     """Sees the tensors that are copied later."""
 
     later, holds, snapshots = [0, 0], False, None  # `later` counts those of the own and of the replicated part
-    held_copies = 0
+    held_copies = 0  # how many copies the simulated GPU has held in earlier cases
 
 
 def write_memory_async(part, buffers, write=_snapshots.PartWriter.write_memory_async):
