@@ -1,6 +1,6 @@
 cmake_minimum_required(VERSION 3.22)
 set(ddl_parent_has_cxx ${CMAKE_CXX_COMPILER_LOADED})
-project(ddlaunch VERSION 0.4.0 LANGUAGES C CXX
+project(ddlaunch VERSION 0.5.0 LANGUAGES C CXX
         DESCRIPTION "Starts, supervises and restarts the workers of a distributed training job")
 
 set(CMAKE_CXX_STANDARD 20)
