@@ -38,6 +38,9 @@ struct DiskJob {
     std::vector<SmallFile> small_files{};   // counts of failed loads, and observations
     std::vector<wire::PartName> earlier{};  // what this node's earlier jobs were to write, and may still be there
     std::vector<wire::SnapshotId> older{};  // stay beside `keep` while the disk has room; the newest first
+    // The step that the ranks know to be complete on disk. Earlier runs may have completed later steps, so those files
+    // stay until a lack of room has emptied `older`. Only kFlush needs it.
+    std::uint64_t complete_step = UINT64_MAX;
 };
 
 // Returns whether `job` removes the files of this snapshot. If the training went back to an earlier step because it
@@ -47,7 +50,8 @@ struct DiskJob {
     if (job.kind == DiskJob::Kind::kReject || file.identity != own.identity || file.training != own.training) {
         return false;
     }
-    const bool is_kept = file == job.keep || std::ranges::count(job.older, file) > 0;
+    const bool may_be_furthest = file.run < own.run && file.step > job.complete_step && !job.older.empty();
+    const bool is_kept = file == job.keep || may_be_furthest || std::ranges::count(job.older, file) > 0;
     return job.kind == DiskJob::Kind::kRemove || (job.keep && !is_kept && file < own && file.step <= own.step);
 }
 

@@ -19,6 +19,7 @@ constexpr auto kSpeedIsKnownAfter = std::chrono::seconds(5);
 // The first snapshot whose share is at least this large is written at once. That measures the disk's speed, so the user
 // is warned early if the notice period is too short for a write.
 constexpr std::uint64_t kLargeShareBytes = std::uint64_t{1} << 30U;
+constexpr std::size_t kMaxRescuesKeptByRetry = 3;
 
 bool is_write(const DiskJob& job) {
     return job.kind == DiskJob::Kind::kFlush || job.kind == DiskJob::Kind::kLast;
@@ -88,6 +89,7 @@ void SnapshotKeeper::commit(const SnapshotId& id, const wire::CommitTerms& terms
     if (terms.order == DiskOrder::kPeriodicWrite) {
         queue(id, last_periodic_.run == id.run && keep_ < last_periodic_ ? Reason::kRetry : Reason::kPeriodic);
         periodic_before_last_ = std::exchange(last_periodic_, id);
+        share_before_periodic_ = share_written_;
         busy_time_ = {};
     } else if (terms.order != DiskOrder::kNone || notice_) {
         queue(id, Reason::kStop);
@@ -107,7 +109,11 @@ void SnapshotKeeper::rescue_what_is_not_replaced(const SnapshotId& before, bool 
             id.step <= successor.step && !is_less_safe && (id.world_size == successor.world_size || !is_bound_to_size);
         if (id != successor && may_count && !is_replaced) {
             queue(id, Reason::kRescue);
+            rescued_.insert(id);
         }
+    }
+    while (rescued_.size() > kMaxRescuesKeptByRetry) {
+        rescued_.erase(rescued_.begin());
     }
 }
 
@@ -325,7 +331,7 @@ void SnapshotKeeper::skip_what_misses_the_time_limit(Instant now) {
 
 // Files that are newer than `keep_` may be a whole snapshot of which the ranks have not heard, so they stay. But if a
 // node's disk always fails, no snapshot is ever complete, and a retry removes all but the last so that this disk does
-// not fill up.
+// not fill up. It keeps rescued snapshots and those of earlier runs, which may be the only complete ones.
 DiskJob SnapshotKeeper::write_job(const SnapshotId& id, std::vector<DiskJob::Part> parts) const {
     DiskJob job{DiskJob::Kind::kLast, directory_, id, loads_.is_in_doubt(keep_) ? SnapshotId() : keep_};
     job.parts = std::move(parts);
@@ -333,7 +339,13 @@ DiskJob SnapshotKeeper::write_job(const SnapshotId& id, std::vector<DiskJob::Par
     if (held_.at(id).queued == Reason::kRetry) {
         job.kind = DiskJob::Kind::kFlush;
         job.keep = keep_ ? keep_ : periodic_before_last_;
-        job.older.insert(job.older.begin(), {periodic_before_last_, share_written_});
+        job.complete_step = keep_.step;
+        for (const SnapshotId& rescued : rescued_) {
+            if (rescued.step > keep_.step) {
+                job.older.insert(job.older.begin(), rescued);
+            }
+        }
+        job.older.insert(job.older.begin(), {periodic_before_last_, share_before_periodic_});
     }
     return job;
 }

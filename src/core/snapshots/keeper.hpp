@@ -176,6 +176,8 @@ private:
     std::set<wire::PartName> files_;  // this node's jobs were to write these, and they may still be there
     wire::SnapshotId last_periodic_;
     wire::SnapshotId periodic_before_last_;
+    wire::SnapshotId share_before_periodic_;  // share_written_ when the last periodic write was ordered
+    std::set<wire::SnapshotId> rescued_;      // the newest few that were queued with kRescue
     wire::SnapshotId share_written_;
     wire::SnapshotId written_;
     wire::SnapshotId note_due_;   // this snapshot has observations that are not on disk yet

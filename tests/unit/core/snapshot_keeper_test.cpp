@@ -211,6 +211,47 @@ TEST_F(Keeper, WritesThatNeverBecomeCompleteDoNotPileUp) {
     EXPECT_FALSE(is_obsolete(job_, at(1)) || is_obsolete(job_, at(3)));
 }
 
+TEST_F(Keeper, BothJobsOfARetryKeepTheShareThatWasWrittenLast) {
+    commit(at(2), {DiskOrder::kPeriodicWrite});
+    commit(at(3), {DiskOrder::kWriteNext});
+    run_jobs();
+    commit(at(4), {DiskOrder::kPeriodicWrite});
+    for (const char* const parts : {"4.1 ", "4.0 "}) {
+        EXPECT_EQ(start(), parts);
+        EXPECT_TRUE(is_obsolete(job_, at(1)));
+        EXPECT_FALSE(is_obsolete(job_, at(3))) << parts;
+        end();
+    }
+}
+
+TEST_F(Keeper, ARetryKeepsTheLastThreeRescuedSnapshots) {
+    for (const std::uint64_t step : {10U, 20U, 30U, 40U}) {
+        commit(at(step));
+        commit(at(step + 1), {.order = DiskOrder::kPeriodicWrite, .is_less_safe = true});
+        run_jobs();
+    }
+    commit(at(50), {DiskOrder::kPeriodicWrite});
+    start();
+    EXPECT_TRUE(is_obsolete(job_, at(10)) && is_obsolete(job_, at(31)));
+    EXPECT_FALSE(is_obsolete(job_, at(20)) || is_obsolete(job_, at(30)) || is_obsolete(job_, at(40)));
+}
+
+TEST_F(Keeper, ARetryKeepsWhatEarlierRunsMayHaveCompletedWhileThereIsRoom) {
+    commit(at(4, 2), {DiskOrder::kPeriodicWrite});
+    run_jobs();
+    commit(at(8, 2), {DiskOrder::kPeriodicWrite});
+    start();
+    EXPECT_FALSE(is_obsolete(job_, at(1))) << "no snapshot is known to be complete";
+    end();
+
+    keeper_.keep_on_disk(at(2), {});
+    start();
+    EXPECT_TRUE(is_obsolete(job_, at(1)));
+    EXPECT_FALSE(is_obsolete(job_, at(3)));
+    job_.older.clear();
+    EXPECT_TRUE(is_obsolete(job_, at(3)));
+}
+
 TEST_F(Keeper, ARejectedSnapshotIsMovedAwayAndNotWrittenBack) {
     commit(at(1));
     keeper_.reject(at(1));
