@@ -16,15 +16,25 @@ Duration duration_of(double seconds) {
     return std::chrono::duration_cast<Duration>(std::chrono::duration<double>(seconds));
 }
 
+double replicated_fraction(std::uint64_t layout, double beside_own_parts) {
+    if ((layout & wire::SnapshotId::kHasReplicatedPart) == 0) {
+        return 0;
+    }
+    return (layout & wire::SnapshotId::kHasOwnParts) == 0 ? 1 : beside_own_parts;
+}
+
 }  // namespace
 
-SnapshotWorld::SnapshotWorld(std::uint64_t seed, Without without, bool prints)
+SnapshotWorld::SnapshotWorld(std::uint64_t seed, std::uint64_t layout, Without without, bool prints,
+                             SnapshotCounts& counts)
     : random_(seed),
+      layout_(layout),
       without_(without),
       prints_(prints),
+      counts_(counts),
       ranks_per_node_(1 + below(2)),
       node_bytes_(kGigabyte * std::array{10, 100, 600}.at(below(3))),
-      is_replicated_(below(4) == 0),
+      replicated_bytes_(node_bytes_ * replicated_fraction(layout, std::array{0.01, 0.5, 0.99}.at(below(3)))),
       is_disk_shared_(below(2) == 0),
       disk_speed_(kGigabyte * between(1, 8)),
       link_speed_(kGigabyte * std::array{1.25, 3.125, 50.0}.at(below(3))),
@@ -134,7 +144,11 @@ std::vector<worker::ResumeTask> SnapshotWorld::plan() {
     const wire::SnapshotId next{
         .generation = generation_, .nonce = generation_ << 16U, .world_size = offers.size(), .training = 1};
     // Only a program with a checkpoint of its own trains in a round that is too small for its shards.
-    return worker::plan_resume(offers, {.directory = "snapshots", .next = next, .has_own_checkpoint = true});
+    return worker::plan_resume(offers, {.directory = "snapshots",
+                                        .any_world_size = has(Layout::kAnyWorldSize),
+                                        .next = next,
+                                        .uses_pieces = has(Layout::kHasPieces),
+                                        .has_own_checkpoint = true});
 }
 
 void SnapshotWorld::start_round() {
@@ -168,7 +182,9 @@ void SnapshotWorld::load(const std::vector<worker::ResumeTask>& tasks) {
     for (std::size_t rank = 0; rank < tasks.size(); ++rank) {
         Host& host = *nodes_[rank / ranks_per_node_];
         const std::size_t first = rank - rank % ranks_per_node_;
-        ranks_.push_back({&host, worker::Committer({rank, first, ranks_per_node_}, tasks[rank])});
+        const worker::Committer::Place place{rank, first, ranks_per_node_, has(Layout::kAnyWorldSize),
+                                             has(Layout::kHasPieces)};
+        ranks_.push_back({&host, worker::Committer(place, tasks[rank])});
         if (rank == first) {
             for (const auto& [name, content] : host.memory) {
                 ranks_.back().held.insert(name);
@@ -178,18 +194,53 @@ void SnapshotWorld::load(const std::vector<worker::ResumeTask>& tasks) {
             host.keeper->keep_on_disk(common.on_disk, common.older);
         }
         for (const auto& [source, contact] : tasks[rank].fetches) {
-            Host& from = *nodes_[source.rank / ranks_per_node_];
-            const Content content =
-                source.is_on_disk ? disk_of(from).at(source.part).content.value() : from.memory.at(source.part);
-            if (content != state_of_.at(common.chosen)) {
-                throw Violation(Invariant::kNoMixedState, wire::to_text(source.part) + " is of another state");
-            }
-            hold(rank, source.part, content);
+            hold(rank, source.part, read(source));
+        }
+        for (const worker::PartSource& source : tasks[rank].checks) {
+            read(source);
         }
     }
-    for (std::size_t node = 0; common.chosen && node < nodes_.size(); ++node) {
-        nodes_[node]->keeper->commit(common.chosen, {});
-        advance(*nodes_[node]);
+    if (!common.chosen) {
+        return;
+    }
+    ++counts_.resumes[common.chosen.layout];
+    counts_.resumes_at_another_size[common.chosen.layout] += common.chosen.world_size != tasks.size() ? 1U : 0U;
+    for (Host* const host : nodes_) {
+        host->keeper->commit(common.chosen, {});
+        advance(*host);
+    }
+    if (has(Layout::kHasPieces) && has(Layout::kHasOwnParts)) {
+        read_ranges(common);
+    }
+}
+
+SnapshotWorld::Content SnapshotWorld::read(const worker::PartSource& source) {
+    Host& from = *nodes_.at(source.rank / ranks_per_node_);
+    std::optional<Content> content;
+    if (source.is_on_disk && disk_of(from).contains(source.part)) {
+        content = disk_of(from).at(source.part).content;
+    } else if (!source.is_on_disk && from.memory.contains(source.part)) {
+        content = from.memory.at(source.part);
+    }
+    if (content != state_of_.at(counted_)) {
+        throw Violation(Invariant::kNoMixedState,
+                        wire::to_text(source.part) + (content ? " is of another state" : " is not on " + from.name));
+    }
+    return *content;
+}
+
+// A rank may need named pieces from any part, so each node reads every part from the first holder that the map names.
+// The reads take no time.
+void SnapshotWorld::read_ranges(const worker::ResumeTask& common) {
+    for (std::size_t reader = 0; reader < ranks_.size(); reader += ranks_per_node_) {
+        for (wire::PartName part{common.chosen}; part.index < common.chosen.world_size; ++part.index) {
+            const auto copies = common.holders.copies_of(part.index, reader, reader);
+            if (copies.empty()) {
+                throw Violation(Invariant::kNoMixedState, wire::to_text(part) + " has no holder");
+            }
+            read({part, copies.front().node.rank, copies.front().is_on_disk});
+            ++counts_.range_reads;
+        }
     }
 }
 
@@ -261,8 +312,8 @@ void SnapshotWorld::stop_job() {
 
 // A leaving rank may have to finish one copy, and then hands on two parts.
 void SnapshotWorld::let_neighbours_leave() {
-    const bool do_copies_fit =
-        is_undisturbed() && nodes_.size() > 2 && 3 * node_bytes_ / link_speed_ < notice_seconds_ / 2;
+    const bool do_copies_fit = is_undisturbed() && nodes_.size() > 2 &&
+                               3 * (node_bytes_ - replicated_bytes_) / link_speed_ < notice_seconds_ / 2;
     const std::uint64_t promised = do_copies_fit || (is_disk_shared_ && does_write_fit()) ? counted_.step : 0;
     const std::size_t first = below(nodes_.size());
     const std::set<std::size_t> places{first, (first + 1) % nodes_.size()};

@@ -63,9 +63,23 @@ enum class SnapshotFault : std::uint8_t {
 };
 inline constexpr int kSnapshotFaults = 8;
 
+// What histories have exercised, and how often a fault has excused the loss of steps.
+struct SnapshotCounts {
+    std::uint64_t drops = 0;  // of one part from one node's memory; each is checked
+    std::uint64_t drops_excused_by_write = 0;
+    std::uint64_t drops_excused_by_copy = 0;
+    std::uint64_t removals = 0;  // of one snapshot's files from one disk; each is checked
+    std::uint64_t excused_removals = 0;
+    std::uint64_t range_reads = 0;
+    // The key is the layout that the Committer has given to the snapshot.
+    std::map<std::uint64_t, std::uint64_t> resumes;
+    std::map<std::uint64_t, std::uint64_t> resumes_at_another_size;
+};
+
 class SnapshotWorld {
 public:
-    SnapshotWorld(std::uint64_t seed, Without without, bool prints);
+    // `layout` says what the program writes, in flags of wire::SnapshotId::Layout. The world adds to `counts`.
+    SnapshotWorld(std::uint64_t seed, std::uint64_t layout, Without without, bool prints, SnapshotCounts& counts);
 
     void run_events(int count);
     void suffer(SnapshotFault fault);
@@ -73,6 +87,7 @@ public:
     void check_that_snapshots_go_on();
 
 private:
+    using Layout = wire::SnapshotId::Layout;
     using Content = std::uint64_t;
     struct Host;
     struct File {
@@ -92,6 +107,8 @@ private:
         Instant disk_full_until;
         Instant disk_hung_until;
         Instant link_broken_until;
+        std::optional<Instant> job_hangs_since;
+        std::set<wire::SnapshotId> failed_writes;  // the last attempt to write these has met a full or hung disk
         bool is_leaving = false;
     };
     struct Rank {
@@ -100,8 +117,12 @@ private:
         std::set<wire::PartName> held{};
         bool is_busy = false;
     };
-    // The highest steps from which the job could go on: from anywhere, from disk, and without each of its nodes.
+    // The highest steps from which the job could go on: with all its nodes, and without each of them.
     using Safety = std::vector<std::uint64_t>;
+
+    [[nodiscard]] bool has(Layout flag) const {
+        return (layout_ & flag) != 0;
+    }
 
     // Time.
     [[nodiscard]] double between(double least, double most);
@@ -119,6 +140,8 @@ private:
     void start_round();
     [[nodiscard]] std::vector<worker::ResumeTask> plan();
     void load(const std::vector<worker::ResumeTask>& tasks);
+    Content read(const worker::PartSource& source);
+    void read_ranges(const worker::ResumeTask& common);
     void give_notice(const std::vector<Host*>& leavers);
     void stop_job();
     void let_neighbours_leave();
@@ -138,31 +161,36 @@ private:
     // Disks.
     [[nodiscard]] Directory& disk_of(Host& host);
     [[nodiscard]] double bytes_of(const wire::PartName& name) const;
+    [[nodiscard]] double bytes_per_writer(const wire::PartName& name) const;
     [[nodiscard]] double write_seconds() const;
     [[nodiscard]] bool is_any_disk_busy() const;
     [[nodiscard]] bool is_undisturbed() const;
     [[nodiscard]] bool does_write_fit() const;
     void advance(Host& host);
+    void remove_obsolete_files(Host& host, const core::DiskJob& job);
+    [[nodiscard]] bool waits_for_hung_disk(const Host& host, const wire::PartName& name) const;
     void write_later(Host& host);
     void write_some(Host& host);
 
     // Invariants.
     [[nodiscard]] std::uint64_t best_step(bool counts_memory, const Host* lost = nullptr);
     [[nodiscard]] Safety safety();
-    void check_as_safe(const Safety& before, const std::string& what);
+    void drop_and_check(Host& host, const wire::PartName& name);
     void check_status();
     void check_memory() const;
 
     std::mt19937_64 random_;
+    std::uint64_t layout_;
     Without without_;
     bool prints_;
+    SnapshotCounts& counts_;
     Instant now_;
     std::multimap<Instant, std::function<void()>> events_;
 
     // The set-up, which the seed chooses.
     std::size_t ranks_per_node_;
     double node_bytes_;
-    bool is_replicated_;
+    double replicated_bytes_;  // of node_bytes_
     bool is_disk_shared_;
     double disk_speed_;
     double link_speed_;
@@ -179,12 +207,11 @@ private:
     std::uint64_t step_ = 0;
     Content states_ = 0;  // counts the drafts
     std::map<wire::SnapshotId, Content> state_of_;
-    std::set<wire::SnapshotId> failed_;  // a rank could not seal its part of these
-    wire::SnapshotId counted_;           // the newest snapshot that counts
+    std::set<wire::SnapshotId> failed_;         // a rank could not seal its part of these
+    std::set<wire::SnapshotId> failed_copies_;  // a broken link has kept a part of these from its second holder
+    wire::SnapshotId counted_;                  // the newest snapshot that counts
     wire::CheckpointMark mark_;
     bool is_training_ = false;
-    bool has_link_failed_ = false;
-    bool has_disk_failed_ = false;
 };
 
 }  // namespace ddl::sim

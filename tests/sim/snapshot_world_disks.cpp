@@ -8,6 +8,7 @@ namespace ddl::sim {
 namespace {
 
 constexpr int kPiecesOfShare = 16;
+constexpr std::chrono::seconds kHungWrite(60);
 constexpr std::uint64_t kReusedMemory = 0;  // the content of a part that was dropped while it was being written
 
 }  // namespace
@@ -17,13 +18,20 @@ SnapshotWorld::Directory& SnapshotWorld::disk_of(Host& host) {
 }
 
 double SnapshotWorld::bytes_of(const wire::PartName& name) const {
-    return node_bytes_ / static_cast<double>(name.index == name.snapshot.replicated_index() ? 1 : ranks_per_node_);
+    const double own_bytes = (node_bytes_ - replicated_bytes_) / static_cast<double>(ranks_per_node_);
+    return name.index == name.snapshot.replicated_index() ? replicated_bytes_ : own_bytes;
+}
+
+// Nodes that share a disk divide the replicated part among them.
+double SnapshotWorld::bytes_per_writer(const wire::PartName& name) const {
+    const bool is_divided = is_disk_shared_ && name.index == name.snapshot.replicated_index();
+    return bytes_of(name) / static_cast<double>(is_divided ? nodes_.size() : 1);
 }
 
 // On the slowest disk that a host can have.
 double SnapshotWorld::write_seconds() const {
-    const std::size_t writers = is_replicated_ && is_disk_shared_ ? nodes_.size() : 1;
-    return node_bytes_ / disk_speed_ / static_cast<double>(writers);
+    const auto writers = static_cast<double>(is_disk_shared_ ? nodes_.size() : 1);
+    return (node_bytes_ - replicated_bytes_ + replicated_bytes_ / writers) / disk_speed_;
 }
 
 bool SnapshotWorld::is_any_disk_busy() const {
@@ -47,26 +55,48 @@ void SnapshotWorld::advance(Host& host) {
         return;
     }
     print(host.name + " begins to write " + (job->parts.empty() ? "a note" : wire::to_text(job->parts.front().name)));
-    const auto is_obsolete = [&job](const auto& file) {
-        return core::is_obsolete(*job, file.first.snapshot);
-    };
-    if (std::ranges::any_of(disk_of(host), is_obsolete)) {
-        Safety before{best_step(true), best_step(false)};  // among files, any complete snapshot is as safe as another
-        // After failed writes, a snapshot may be whole by its copies although no rank knows. Such a one may go.
-        if (job->kind == core::DiskJob::Kind::kFlush && has_disk_failed_) {
-            for (std::uint64_t& step : before) {
-                step = std::min(step, host.keeper->on_disk().step);
-            }
-        }
-        std::erase_if(disk_of(host), is_obsolete);
-        check_as_safe(before, host.name + " has removed files");
-    }
+    host.failed_writes.erase(job->subject);
+    remove_obsolete_files(host, *job);
     write_later(host);
+}
+
+// Among files, any complete snapshot is as safe as another, so the loss of a node is not considered.
+void SnapshotWorld::remove_obsolete_files(Host& host, const core::DiskJob& job) {
+    std::set<wire::SnapshotId> obsolete;
+    for (const auto& [name, file] : disk_of(host)) {
+        if (core::is_obsolete(job, name.snapshot)) {
+            obsolete.insert(name.snapshot);
+        }
+    }
+    for (const wire::SnapshotId& id : obsolete) {
+        const std::pair before{best_step(true), best_step(false)};
+        std::erase_if(disk_of(host), [&id](const auto& file) { return file.first.snapshot == id; });
+        ++counts_.removals;
+        if (before == std::pair{best_step(true), best_step(false)}) {
+            continue;
+        }
+        // A snapshot that one node could not write may be whole by its copies although no rank knows. It may go.
+        const bool has_failed =
+            std::ranges::any_of(hosts_, [&id](const Host& one) { return one.failed_writes.contains(id); });
+        if (!has_failed || job.kind != core::DiskJob::Kind::kFlush || id.step <= host.keeper->on_disk().step) {
+            throw Violation(Invariant::kNothingGivenUp, host.name + " has removed " + wire::to_text(id));
+        }
+        ++counts_.excused_removals;
+    }
+}
+
+// True if the disk has hung for a minute, and the keeper would otherwise keep this part for a write.
+bool SnapshotWorld::waits_for_hung_disk(const Host& host, const wire::PartName& name) const {
+    if (!host.keeper->running_job() || !host.job_hangs_since || now_ <= *host.job_hangs_since + kHungWrite) {
+        return false;
+    }
+    core::SnapshotKeeper without_hang = *host.keeper;
+    return !without_hang.drop(name, false, *host.job_hangs_since);
 }
 
 void SnapshotWorld::write_later(Host& host) {
     const double hang = std::max(seconds(host.disk_hung_until - now_), 0.0);
-    has_disk_failed_ |= hang > 0;
+    host.job_hangs_since = hang > 0 ? std::optional(now_) : std::nullopt;
     after(hang + write_seconds() / kPiecesOfShare, [this, &host, number = host.job_number] {
         if (number == host.job_number) {
             write_some(host);
@@ -77,13 +107,18 @@ void SnapshotWorld::write_later(Host& host) {
 // A job's parts grow side by side. Hosts that write the replicated part add up, and those of another part do not.
 void SnapshotWorld::write_some(Host& host) {
     if (now_ < host.disk_full_until) {
-        has_disk_failed_ = true;
+        print(host.name + " finds its disk full");
+        host.failed_writes.insert(host.keeper->running_job()->subject);
         ++host.job_number;
         host.keeper->on_job_ended("the disk is full", now_);
         return advance(host);
     }
     const std::vector<core::DiskJob::Part>& parts = host.keeper->running_job()->parts;
-    const double piece = host.disk_speed * write_seconds() / kPiecesOfShare / static_cast<double>(parts.size());
+    const double piece = host.disk_speed * write_seconds() / kPiecesOfShare;
+    double job_bytes = 0;
+    for (const core::DiskJob::Part& part : parts) {
+        job_bytes += bytes_per_writer(part.name);
+    }
     double done_bytes = 0;
     bool is_done = true;
     for (const auto& [name, fd] : parts) {
@@ -91,8 +126,9 @@ void SnapshotWorld::write_some(Host& host) {
         if (file.writer == nullptr || file.writer->job_number != file.job_number) {
             file = {&host, host.job_number, file.content ? file.done_bytes : 0, file.content};
         }
-        if (file.writer == &host || (is_replicated_ && without_ != Without::kDividedReplicatedPart)) {
-            file.done_bytes = std::min(file.done_bytes + piece, bytes_of(name));
+        const bool is_replicated = name.index == name.snapshot.replicated_index();
+        if (file.writer == &host || (is_replicated && without_ != Without::kDividedReplicatedPart)) {
+            file.done_bytes = std::min(file.done_bytes + piece * bytes_per_writer(name) / job_bytes, bytes_of(name));
         }
         if (!file.content && file.done_bytes >= bytes_of(name)) {
             print(host.name + " has written " + wire::to_text(name));
@@ -128,7 +164,9 @@ std::uint64_t SnapshotWorld::best_step(bool counts_memory, const Host* lost) {
     }
     std::uint64_t best = 0;
     for (const auto& [id, parts] : found) {
-        const bool is_whole = static_cast<std::uint64_t>(std::popcount(parts)) == (is_replicated_ ? 1 : id.world_size);
+        const std::uint64_t all_parts =
+            (has(Layout::kHasOwnParts) ? id.world_size : 0) + (has(Layout::kHasReplicatedPart) ? 1 : 0);
+        const bool is_whole = static_cast<std::uint64_t>(std::popcount(parts)) == all_parts;
         best = is_whole && !failed_.contains(id) ? std::max(best, id.step) : best;
     }
     return best;
@@ -136,23 +174,40 @@ std::uint64_t SnapshotWorld::best_step(bool counts_memory, const Host* lost) {
 
 // While nodes leave they take no copies, so the loss of a further node may then cost steps.
 SnapshotWorld::Safety SnapshotWorld::safety() {
-    Safety steps{best_step(true), best_step(false)};
+    Safety steps{best_step(true)};
     for (std::size_t node = 0; is_training_ && node < nodes_.size(); ++node) {
         steps.push_back(best_step(true, nodes_[node]));
     }
     return steps;
 }
 
-void SnapshotWorld::check_as_safe(const Safety& before, const std::string& what) {
+// A drop may cost steps in two cases only, and both are counted.
+void SnapshotWorld::drop_and_check(Host& host, const wire::PartName& name) {
+    ++counts_.drops;
+    auto part = host.memory.extract(name);
     const Safety after = safety();
-    for (std::size_t index = 0; index < before.size(); ++index) {
-        // While copies fail, a snapshot that is complete on the nodes' own disks is as safe as one can get.
-        const bool is_on_disk_instead = has_link_failed_ && after[1] >= before[index];
-        if (after[index] < before[index] && !is_on_disk_instead) {
-            throw Violation(Invariant::kNothingGivenUp, what + ", which costs step " + std::to_string(before[index]) +
-                                                            " in case " + std::to_string(index));
-        }
+    if (std::ranges::min(after) >= name.snapshot.step) {  // this usual case needs no second search
+        return;
     }
+    host.memory.insert(std::move(part));
+    const Safety before = safety();
+    host.memory.erase(name);
+    if (after == before) {
+        return;
+    }
+    // A node gives up a snapshot that it could not write, so that snapshots go on.
+    if (host.failed_writes.contains(name.snapshot)) {
+        ++counts_.drops_excused_by_write;
+        return;
+    }
+    // If the newest snapshot lacks a copy, one that is complete on the nodes' own disks is as safe as one can get.
+    if (failed_copies_.contains(counted_) && best_step(false) >= name.snapshot.step) {
+        ++counts_.drops_excused_by_copy;
+        return;
+    }
+    const auto index = std::ranges::mismatch(before, after).in1 - before.begin();
+    throw Violation(Invariant::kNothingGivenUp, host.name + " has dropped " + wire::to_text(name) +
+                                                    ", which costs that step in case " + std::to_string(index));
 }
 
 void SnapshotWorld::check_status() {

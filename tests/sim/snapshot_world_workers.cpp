@@ -40,8 +40,8 @@ void SnapshotWorld::take_snapshot(bool is_before_stop) {
     ++states_;
     for (std::size_t rank = 0; rank < ranks_.size(); ++rank) {
         const Committer::Draft draft{.step = step_,
-                                     .has_own = !is_replicated_,
-                                     .has_replicated = is_replicated_,
+                                     .has_own = has(Layout::kHasOwnParts),
+                                     .has_replicated = has(Layout::kHasReplicatedPart),
                                      .is_before_stop = is_before_stop,
                                      .failure = below(200) == 0 ? "no room" : ""};
         perform(rank, ranks_[rank].committer.on_draft(draft, now_));
@@ -93,18 +93,18 @@ void SnapshotWorld::vote(const Committer::Values& values) {
     }
 }
 
-// The ranks of a node share its link, so each part takes as long as the node's whole state would.
+// The ranks of a node share its link, so each part takes as long as all own parts of the node would.
 void SnapshotWorld::copy(std::size_t rank, const Committer::Copy& order, int pieces_left) {
     Rank& sender = ranks_[rank];
     const Host& to = *ranks_.at(order.to.rank).host;
     auto outcome = worker::CopyOutcome::kHeld;
     if (now_ < to.link_broken_until) {
         outcome = worker::CopyOutcome::kFailed;
-        has_link_failed_ = true;
+        failed_copies_.insert(order.part.snapshot);
     } else if (to.is_leaving) {
         outcome = worker::CopyOutcome::kLeaving;
     } else if (!to.memory.contains(order.part) && pieces_left > 0) {
-        return in_round_after(node_bytes_ / link_speed_ / kPiecesOfCopy,
+        return in_round_after((node_bytes_ - replicated_bytes_) / link_speed_ / kPiecesOfCopy,
                               [this, rank, order, pieces_left] { copy(rank, order, pieces_left - 1); });
     } else if (!to.memory.contains(order.part)) {
         hold(order.to.rank, order.part, sender.host->memory.at(order.part));
@@ -148,27 +148,27 @@ void SnapshotWorld::hold(std::size_t rank, const wire::PartName& name, Content c
     host.keeper->hold(name, static_cast<std::uint64_t>(bytes_of(name)));
 }
 
-// Returns false if the agent still needs one of the parts. Only a disk that has failed excuses a loss.
+// Returns false if the agent still needs one of the parts.
 bool SnapshotWorld::drop(Rank& rank, const std::function<bool(const wire::PartName&)>& is_unwanted) {
     Host& host = *rank.host;
-    std::optional<Safety> before;
     bool are_all_dropped = true;
     for (const wire::PartName& name : std::vector(rank.held.begin(), rank.held.end())) {
         if (!is_unwanted(name)) {
             continue;
         }
         const bool is_forced = without_ == Without::kWriteBeforeDrop && name.snapshot.world_size != ranks_.size();
+        if (waits_for_hung_disk(host, name)) {
+            host.failed_writes.insert(name.snapshot);
+        }
         if (!host.keeper->drop(name, is_forced, now_)) {
             are_all_dropped = false;
             continue;
         }
         print(host.name + " drops " + wire::to_text(name));
-        before = before ? before : safety();
         rank.held.erase(name);
-        host.memory.erase(name);
-    }
-    if (before && !has_disk_failed_) {
-        check_as_safe(*before, host.name + " has dropped a part");
+        if (host.memory.contains(name)) {  // another rank of the node may have dropped it
+            drop_and_check(host, name);
+        }
     }
     advance(host);
     return are_all_dropped;
@@ -176,9 +176,11 @@ bool SnapshotWorld::drop(Rank& rank, const std::function<bool(const wire::PartNa
 
 // A snapshot is about to be taken. Those of earlier rounds can go only when one of this round counts.
 void SnapshotWorld::check_memory() const {
+    const std::size_t max_parts =
+        (has(Layout::kHasOwnParts) ? 2 * ranks_per_node_ : 0) + (has(Layout::kHasReplicatedPart) ? 1 : 0);
     for (const Host* const host : nodes_) {
-        if (counted_.generation == generation_ && host->memory.size() > 2 * ranks_per_node_) {
-            throw Violation(Invariant::kMemoryIsBounded, host->name + " holds over twice its state before a snapshot");
+        if (counted_.generation == generation_ && host->memory.size() > max_parts) {
+            throw Violation(Invariant::kMemoryIsBounded, host->name + " holds more than one snapshot before the next");
         }
     }
 }
