@@ -1,13 +1,15 @@
 // Generated rounds that fail, and whom ddlaunch blames for them. For seeds see seeds.hpp.
 //
-// A healthy node is never counted. The culprit is named, and its error quoted, wherever it left one. Its node is
-// counted where the evidence is plain. Each expectation follows from what happened, never from ddlaunch's view of it.
+// A healthy node is counted only if one of its ranks leaves the same evidence as a culprit. Where the evidence is
+// plain, the culprit is named, its error is quoted, and its node is counted. Each expectation follows from what
+// happened, never from ddlaunch's view of it.
 //
-// Some rounds leave the same evidence as a round with another culprit. passes_for_culprit() and passes_for_hung() say
-// which, and the table that the test prints says how many.
+// Expectations says which rounds are exempt from a check. kExemptions limits how many those are, and in how many of
+// them ddlaunch is wrong. The test prints both.
 #include <gtest/gtest.h>
 
 #include <algorithm>
+#include <cmath>
 #include <functional>
 #include <iomanip>
 #include <iostream>
@@ -38,11 +40,22 @@ public:
             round_.fault == Fault::kLostNode || (round_.fault == Fault::kBrokenGpu && !has_failed_of_own_error());
         return is_culprits(death.node) && (is_whole_node || death.rank == round_.culprit);
     }
-    [[nodiscard]] bool may_be_mistaken_for_sick(const std::string& node) const {
+    [[nodiscard]] bool may_be_mistaken_for_failed(const std::string& node) const {
         return any_survivor([this, &node](int rank, const Evidence& survivor) {
-            return node_name(round_.node_of(rank)) == node &&
-                   (passes_for_culprit(survivor) || passes_for_hung(survivor));
+            return node_name(round_.node_of(rank)) == node && passes_for_culprit(survivor);
         });
+    }
+    [[nodiscard]] bool may_be_mistaken_for_hung(const std::string& node) const {
+        return any_survivor([this, &node](int rank, const Evidence& survivor) {
+            return node_name(round_.node_of(rank)) == node && passes_for_hung(survivor);
+        });
+    }
+    [[nodiscard]] bool may_mistake_a_survivor() const {
+        return any_survivor(
+            [this](int, const Evidence& one) { return passes_for_culprit(one) || passes_for_hung(one); });
+    }
+    [[nodiscard]] bool has_culprit_said_why() const {
+        return culprit_.said.contains(Meaning::kOwnError) || culprit_.said.contains(Meaning::kReason);
     }
     // The report must name the culprit, unless a survivor has left the same evidence.
     [[nodiscard]] bool must_name() const {
@@ -158,37 +171,109 @@ constexpr auto kColumnNames =
                                      "not counted", "not quoted", "no end"});
 using Row = std::array<int, kColumnNames.size()>;
 
+enum Exemption {
+    kNoFailure,
+    kMayMistake,
+    kMistakenForFailed,
+    kMistakenForHung,
+    kNeedNotName,
+    kLeftUnnamed,
+    kNeedNotCount,
+    kLeftUncounted,
+    kNeedNotQuote,
+    kLeftUnquoted
+};
+struct UsualShare {
+    std::string_view name;
+    double percent;  // of all rounds
+};
+// The shares were measured in 5,000 rounds, and rounded up. An indented line has the exempt rounds in which ddlaunch is
+// wrong.
+constexpr auto kExemptions = std::to_array<UsualShare>({
+    {"no rank fails, so nothing is checked", 0.5},
+    {"a survivor looks like a culprit", 5.8},
+    {"  its healthy node is counted as failed", 2.6},
+    {"  its healthy node is counted as hung", 0.3},
+    {"the culprit need not be named", 9.4},
+    {"  it is not named", 5.8},
+    {"the culprit's node need not be counted", 17.0},
+    {"  it is not counted", 13.2},
+    {"the culprit's error need not be quoted", 1.7},
+    {"  it is not quoted", 1.2},
+});
+using Exemptions = std::array<int, kExemptions.size()>;
+
+struct Verdict {
+    Row row{};
+    Exemptions exemptions{};
+};
+
 std::string report_of(const Outcome& outcome) {
     return outcome.over ? run::failure_report(*outcome.over, outcome.over->exit_code) : "";
 }
 
-Row check(const Round& round, const Outcome& outcome) {
+Verdict check(const Round& round, const Outcome& outcome) {
     Row row{};
+    Exemptions exempt{};
     row[kRounds] = 1;
     // Ranks that answer every error with exit code 0 give the launcher no reason to fail the job.
     const bool has_failed = outcome.was_silent || round.fault == Fault::kLostNode ||
                             std::ranges::any_of(outcome.ranks, [](const Evidence& rank) { return rank.status != 0; });
     row[kNoEnd] = has_failed && !outcome.over;
+    exempt[kNoFailure] = !has_failed;
     if (!has_failed || !outcome.over) {
-        return row;
+        return {row, exempt};
     }
     const Expectations expected(round, outcome);
     bool is_counted = false;
     for (const wire::NodeFailures& node : outcome.over->account.value().nodes) {
-        if (node.in_a_row > 0 && expected.is_culprits(node.name)) {
+        if (node.in_a_row == 0) {
+            continue;
+        }
+        if (expected.is_culprits(node.name)) {
             is_counted = true;
-        } else if (node.in_a_row > 0) {
-            row[expected.may_be_mistaken_for_sick(node.name) ? kMistaken : kHealthyCounted] = 1;
+        } else if (expected.may_be_mistaken_for_failed(node.name)) {
+            row[kMistaken] = exempt[kMistakenForFailed] = 1;
+        } else if (expected.may_be_mistaken_for_hung(node.name)) {
+            row[kMistaken] = exempt[kMistakenForHung] = 1;
+        } else {
+            row[kHealthyCounted] = 1;
         }
     }
     const wire::Death first = outcome.over->deaths.empty() ? wire::Death() : outcome.over->deaths.front();
     const bool is_named = expected.names_culprit(first);
+    const bool is_quoted = report_of(outcome).find(round.reason) != std::string::npos;
     row[kToName] = expected.must_name();
     row[kToCount] = expected.must_count();
     row[kNotNamed] = expected.must_name() && !is_named;
     row[kNotCounted] = expected.must_count() && is_named && !is_counted;
-    row[kNotQuoted] = expected.must_quote() && is_named && report_of(outcome).find(round.reason) == std::string::npos;
-    return row;
+    row[kNotQuoted] = expected.must_quote() && is_named && !is_quoted;
+
+    exempt[kMayMistake] = expected.may_mistake_a_survivor();
+    exempt[kNeedNotName] = round.culprit && !expected.must_name();
+    exempt[kLeftUnnamed] = exempt[kNeedNotName] > 0 && !is_named;
+    exempt[kNeedNotCount] = round.culprit && !expected.must_count();
+    exempt[kLeftUncounted] = exempt[kNeedNotCount] > 0 && !is_counted;
+    exempt[kNeedNotQuote] = expected.has_culprit_said_why() && !(expected.must_quote() && is_named);
+    exempt[kLeftUnquoted] = exempt[kNeedNotQuote] > 0 && !is_quoted;
+    return {row, exempt};
+}
+
+// The ceiling leaves room for chance, whatever the seeds: four standard deviations, and one round more for short runs.
+int ceiling_of(const UsualShare& usual, int rounds) {
+    const double share = usual.percent / 100;
+    const double mean = share * rounds;
+    return static_cast<int>(std::ceil(mean + 4 * std::sqrt(mean * (1 - share)))) + 1;
+}
+
+void expect_few_exemptions(const Exemptions& counts, int rounds) {
+    std::cout << "\nrounds  ceiling  exemption\n";
+    for (std::size_t index = 0; index < counts.size(); ++index) {
+        const UsualShare& usual = kExemptions[index];
+        const int ceiling = ceiling_of(usual, rounds);
+        std::cout << std::setw(6) << counts[index] << std::setw(9) << ceiling << "  " << usual.name << "\n";
+        EXPECT_LE(counts[index], ceiling) << usual.name;
+    }
 }
 
 std::string headline(std::uint64_t seed, const Round& round, const Row& row) {
@@ -215,11 +300,13 @@ TEST(Blame, FollowsTheEvidenceInGeneratedRounds) {
     const Seeds seeds = chosen_seeds({.count = 5000});
     std::array<Row, kFaultNames.size()> table{};
     Row total{};
+    Exemptions all_exemptions{};
     int wrong = 0;
     for (std::uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
         const Round round = make_round(seed);
         const Outcome outcome = play(round);
-        const Row row = check(round, outcome);
+        const auto [row, exemptions] = check(round, outcome);
+        std::ranges::transform(all_exemptions, exemptions, all_exemptions.begin(), std::plus());
         for (Row* sum : {&table.at(static_cast<std::size_t>(round.fault)), &total}) {
             std::ranges::transform(*sum, row, sum->begin(), std::plus());
         }
@@ -236,6 +323,7 @@ TEST(Blame, FollowsTheEvidenceInGeneratedRounds) {
     }
     print_row("all", total);
     EXPECT_EQ(wrong, 0);
+    expect_few_exemptions(all_exemptions, total[kRounds]);
     if (seeds.count >= 200) {
         EXPECT_GT(total[kToCount], total[kRounds] / 2) << "too few rounds have plain evidence";
     }
