@@ -6,6 +6,7 @@ import pytest
 
 from harness.fixtures import WORKERS
 from harness.launching import agent, launch_on, no_trace
+from harness.waiting import wait_until
 
 WORKER_ENDS = [("exit 0", 0), ("exit 7", 7), ("exit 1", 1), ("exit 2", 2), ("exit 255", 255), ("kill -KILL $$", 137),
                ("kill -SEGV $$", 139), ("kill -ABRT $$", 134), ("kill -TERM $$", 143)]
@@ -44,8 +45,9 @@ def test_both_nodes_end_with_the_culprits_status(cluster, ddlaunch, script, stat
 def test_a_node_that_is_done_waits_for_the_others(cluster, ddlaunch, tmp_path):
     flag = tmp_path / "go"
     script = f'[ "$GROUP_RANK" = 0 ] || {{ while [ ! -e {flag} ]; do sleep 0.05; done; exit 6; }}'
-    first, second = launch_on(cluster(2), ddlaunch, shell(script))
-    first.wait_for_text("", 1)
+    events = tmp_path / "events"
+    first, second = launch_on(cluster(2), ddlaunch, shell(script), f"--events={events}")
+    wait_until(lambda: events.exists() and events.read_text().count('"worker_reaped"') == 2, "one node is done", 20)
     assert first.running and second.running
     flag.touch()
     first.expect(6, 20)
@@ -79,14 +81,14 @@ def test_last_stderr_lines_are_in_the_report_of_every_node(cluster, ddlaunch):
     ('{"message": {"message": "RuntimeError: bad shape", "extraInfo": {"py_callstack": "File train.py, line 3"}}}',
      "train.py, line 3"),
     ('{"message": "just a text"}', "just a text"),
-    ('{"message": ', ""), ("", ""), ("\x00\x01 binary", ""), ("[1, 2", ""), ('{"message": 17}', ""),
+    *((damaged, "exit code 4") for damaged in ['{"message": ', "", "\x00\x01 binary", "[1, 2", '{"message": 17}']),
 ])
 def test_error_file_in_any_state(run, ddlaunch, tmp_path, content, expected):
     source = tmp_path / "content"
     source.write_text(content)
     script = f'if [ "$RANK" = 1 ]; then cp {source} "$TORCHELASTIC_ERROR_FILE"; exit 4; fi; sleep 60'
     process = run(agent(ddlaunch, shell(script))).expect(4, 20)
-    assert expected in process.err, process.describe()
+    assert expected in process.err and "rank 1" in last_line(process), process.describe()
     no_trace(process)
 
 

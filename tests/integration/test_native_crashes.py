@@ -191,7 +191,8 @@ def test_printed_lines_count_as_activity(command, launch, build_native):
 
 
 def test_the_shells_own_pipe_is_left_alone(run, ddlaunch, probe):
-    assert run(["sh", "-c", '"$@" | wc -c', "-", ddlaunch, probe, "print_and_die"]).expect(0).out == "0\n"
+    shell = run(["sh", "-c", '"$@" | wc -c', "-", ddlaunch, probe, "print_and_die"]).expect(0)
+    assert shell.out == "0\n" and "SIGKILL" in shell.err, shell.describe()
 
 
 def test_off_loads_nothing(launch):

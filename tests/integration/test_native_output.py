@@ -9,6 +9,8 @@ import pytest
 
 ROWS = 25
 KILLED = 137
+# A stream that keeps its buffer gets the first rows and loses the second.
+FLUSH_HALF = ["printf", "flush", "printf", "kill"]
 # These start the command in their arguments with a pipe for each stream, and pass on what they read.
 COLLECT = ("import subprocess, sys; done = subprocess.run(sys.argv[1:], capture_output=True, start_new_session={}); "
            "sys.stdout.buffer.write(done.stdout); sys.stderr.buffer.write(done.stderr); sys.exit(done.returncode)")
@@ -35,12 +37,12 @@ def test_a_services_log_and_the_report_have_the_lines(shell, printing, run, ddla
 
 @pytest.mark.parametrize("script", ['"$@" > rows', '"$@" | cat > rows', 'text=$("$@"); echo "$text" > rows'])
 def test_a_scripts_data_keeps_its_buffer(script, run, ddlaunch, probe, tmp_path):
-    run([*SERVICE, "sh", "-c", script, "-", ddlaunch, probe, "printf", "kill"]).wait()
-    assert rows_in((tmp_path / "rows").read_text()) == 0
+    run([*SERVICE, "sh", "-c", script, "-", ddlaunch, probe, *FLUSH_HALF]).wait()
+    assert rows_in((tmp_path / "rows").read_text()) == ROWS
 
 
 def test_captured_data_keeps_its_buffer(run, ddlaunch, probe):
-    assert run([*PROGRAM, ddlaunch, probe, "printf", "kill"]).expect(KILLED).out == ""
+    assert rows_in(run([*PROGRAM, ddlaunch, probe, *FLUSH_HALF]).expect(KILLED).out) == ROWS
 
 
 def test_no_byte_is_changed_on_the_way_to_a_service(run, ddlaunch, probe, tmp_path):
@@ -70,5 +72,5 @@ def test_the_programs_own_redirection(actions, in_log, in_file, run, ddlaunch, p
 
 @pytest.mark.parametrize("redirection", ["> rows", "| cat > rows"])
 def test_a_wrappers_redirection(redirection, run, ddlaunch, probe, tmp_path):
-    run([*SERVICE, ddlaunch, "--no-python", "sh", "-c", f"{shlex.quote(probe)} printf kill {redirection}"]).wait()
-    assert (tmp_path / "rows").read_text() == ""
+    run([*SERVICE, ddlaunch, "--no-python", "sh", "-c", f"{shlex.join([probe, *FLUSH_HALF])} {redirection}"]).wait()
+    assert rows_in((tmp_path / "rows").read_text()) == ROWS

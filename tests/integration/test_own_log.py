@@ -51,7 +51,9 @@ def test_a_record_holds_no_token(run, tmp_path, ddlaunch, environment):
     nodes = [run(agent(ddlaunch, ["--no-python", "/bin/true"], f"--debug-log={tmp_path}/record", "-v"),
                  env={**environment, "DDLAUNCH_TOKEN": secret})]
     assert nodes[0].wait(30) == 0, nodes[0].describe()
-    assert secret not in (tmp_path / "record").read_text(encoding="utf-8") + nodes[0].err
+    record = (tmp_path / "record").read_text(encoding="utf-8")
+    assert "StartWorkers{" in record
+    assert secret not in record + nodes[0].err
 
 
 def test_each_round_has_the_launchers_own_lines_beside_the_workers(run, tmp_path, ddlaunch, mark, loopback_port):

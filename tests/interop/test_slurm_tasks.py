@@ -22,8 +22,8 @@ def test_printed_lines_outlive_a_kill(printing, slurm, ddlaunch, probe, tmp_path
 
 
 def test_a_pipeline_in_a_task_keeps_its_buffer(slurm, ddlaunch, probe):
-    step = slurm(["srun", "sh", "-c", f"{ddlaunch} --nproc-per-node=1 {probe} printf kill | wc -c"]).expect(0)
-    assert step.out == "0\n"
+    line = f"{ddlaunch} --nproc-per-node=1 {probe} printf flush printf kill | wc -l"
+    assert slurm(["srun", "sh", "-c", line]).expect(0).out == f"{ROWS}\n"
 
 
 @pytest.mark.parametrize("meeting", ["--nnodes=2 --rdzv-endpoint=n1:6000", "--nnodes=1 --master-port=6000"])

@@ -1,8 +1,12 @@
 """The loop in the docstring of Sampler. One rank's share of each epoch's last batch is empty."""
+import json
+import os
+
 import ddlaunch
 import torch
 from torch.utils.data import DataLoader, TensorDataset, default_collate
 
+torch.manual_seed(0)
 dataset = TensorDataset(torch.randn(65, 8), torch.randn(65, 1))
 model = torch.nn.Linear(8, 1)
 
@@ -18,6 +22,7 @@ if __name__ == "__main__":
     optimizer = torch.optim.SGD(model.parameters(), lr=0.01)
     sampler = ddlaunch.Sampler(len(dataset), batch_size=16)
     loader = DataLoader(dataset, batch_sampler=sampler.batches(world), collate_fn=collate, num_workers=1)
+    shares = []
     while sampler.epoch < 2:
         for inputs, targets in loader:
             loss = (parallel(inputs) - targets).square().sum() / sampler.batch_size
@@ -25,5 +30,8 @@ if __name__ == "__main__":
             (loss * world.world_size).backward()    # DDP divides by the world size
             optimizer.step()
             sampler.advance()
+            shares.append(len(inputs))
+    result = {"shares": shares, "weights": model.weight.flatten().tolist()}
+    os.write(1, f"{json.dumps(result)}\n".encode())
     torch.distributed.barrier()
     torch.distributed.destroy_process_group()
