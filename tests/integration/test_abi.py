@@ -8,7 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness.builds import ccache_basedir, checked, compiled, released_sources  # noqa: F401
 from harness.fixtures import ROOT, need
-from harness.repeats import in_release
+from harness.releases import NEWEST_RELEASE, RELEASES
+from harness.repeats import mostly_in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -22,7 +23,10 @@ extern "C" void thrown(ddlaunch::StoreError, ddlaunch::EnvironmentError error, d
 # or types nested in them, or standard templates that hold either.
 OPAQUE = """
 [suppress_type]
-name_regexp = ^(ddl_(round|store|checkpoints?|snapshots?)|ddlaunch::.*::(State|Connection)|ddl::.*|std::.*<ddl::.*)$
+name_regexp = ^ddl_(round|store|checkpoints?|snapshots?|training)$
+
+[suppress_type]
+name_regexp = ^(ddlaunch::.*::(State|Connection)|ddl::.*|std::.*<ddl::.*)$
 
 [suppress_type]
 name_regexp = ^(std::.*<)?ddlaunch::[A-Za-z]+::State::
@@ -62,7 +66,7 @@ def compare(old, new):
                           capture_output=True, text=True, check=False)
 
 
-@pytest.fixture(scope="module", params=[*map(in_release, ["9aafad0", "717f2db", "df2c6aa"]), "bfd39ef9"])
+@pytest.fixture(scope="module", params=mostly_in_release(RELEASES, in_full=[NEWEST_RELEASE]))
 def released(request, tmp_path_factory):
     """The sources of 9aafad0 need libexpected-dev."""
     need("abidiff")

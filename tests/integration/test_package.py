@@ -11,7 +11,8 @@ from harness.elf import weaknesses
 from harness.fixtures import PYTHON, ROOT, need, program
 from harness.hooked import HOOKED, write_program
 from harness.launching import agent
-from harness.repeats import in_release
+from harness.releases import NEWEST_RELEASE, RELEASES
+from harness.repeats import mostly_in_release
 
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]
 
@@ -93,8 +94,7 @@ int main() {
 """
 
 WITHOUT_PACKAGES = [f"-DCMAKE_DISABLE_FIND_PACKAGE_{name}=ON" for name in ("CLI11", "nlohmann_json", "spdlog", "GTest")]
-RELEASES = {"9aafad0": "libddlaunch_worker.so.0", "717f2db": "libddlaunch_worker.so.1",
-            "df2c6aa": "libddlaunch_worker.so.1", "bfd39ef9": "libddlaunch_worker.so.1"}  # with their SONAMEs
+SONAMES = {**dict.fromkeys(RELEASES, "libddlaunch_worker.so.1"), "9aafad0": "libddlaunch_worker.so.0"}
 
 
 @pytest.fixture(scope="module")
@@ -102,7 +102,7 @@ def prefix(tmp_path_factory):
     build = Path(program("DDLAUNCH_BIN", "build/ddlaunch")).parent
     folder = tmp_path_factory.mktemp("prefix")
     checked("cmake", "--install", build, "--prefix", folder, "--strip", cwd=folder)
-    assert not list(folder.rglob(RELEASES["9aafad0"])), "only on request"
+    assert not list(folder.rglob(SONAMES["9aafad0"])), "only on request"
     checked("cmake", "--install", build, "--prefix", folder, "--component", "first_soname", cwd=folder)
     return folder
 
@@ -290,13 +290,13 @@ def test_no_released_symbol_is_gone(prefix):
     assert not released - set(checked("nm", "--dynamic", "--defined-only", library(prefix), cwd=prefix).split())
 
 
-@pytest.mark.parametrize("release", ["9aafad0", in_release("717f2db"), in_release("df2c6aa"), "bfd39ef9"])
+@pytest.mark.parametrize("release", mostly_in_release(RELEASES, in_full=["9aafad0", NEWEST_RELEASE]))
 def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path, run, ddlaunch):
     """--full has the newest release of each SONAME."""
     released_sources(release, tmp_path, "include")
     (tmp_path / "train.cpp").write_text(TRAIN)
     # To be linked with, the released library needs only its name and its symbols.
-    old = tmp_path / RELEASES[release]
+    old = tmp_path / SONAMES[release]
     symbols = (ROOT / "tests/data/libddlaunch_worker.symbols").read_text().split()
     (tmp_path / "old.c").write_text("".join(f"void {name}(void) {{}}\n" for name in symbols))
     checked("cc", "-shared", f"-Wl,-soname,{old.name}", "old.c", "-o", old, cwd=tmp_path)
@@ -308,7 +308,7 @@ def test_a_program_compiled_with_released_headers_runs(release, prefix, tmp_path
 
 def test_ldconfig_lists_the_soname_of_every_release(prefix):
     listed = checked("/sbin/ldconfig", "-n", "-N", "-X", "-v", library(prefix).parent, cwd=prefix)
-    assert set(RELEASES.values()) <= set(re.findall(r"(\S+) -> ", listed)), listed
+    assert set(SONAMES.values()) <= set(re.findall(r"(\S+) -> ", listed)), listed
 
 
 def test_everything_installed_is_hardened(prefix):
@@ -319,7 +319,7 @@ def test_everything_installed_is_hardened(prefix):
     for path in files:
         # A module may be too small to have a call that can be fortified.
         small = {"fortified"} if path.name.startswith("ddlaunch-") else set()
-        if path.name == RELEASES["9aafad0"]:  # has no code, and finds the real library beside it
+        if path.name == SONAMES["9aafad0"]:  # has no code, and finds the real library beside it
             small = {"fortified", "stack protector", "RPATH"}
         assert not weaknesses(path) - excused - small, path
 

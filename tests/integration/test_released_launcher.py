@@ -6,18 +6,19 @@ import json
 import os
 
 import pytest
-from harness.builds import ccache_basedir, checked, compiled, current_sources, released_sources  # noqa: F401
+from harness.builds import built, ccache_basedir, checked, compiled, configured_release, current_sources  # noqa: F401
 from harness.fixtures import PYTHON, python_package
 from harness.launching import PORT, agent
+from harness.releases import RELEASE_0_2, RELEASE_0_3, releases_since
 from harness.simulated_gpu import build_folder
 from harness.snapshots import JUST_RUNS
 from harness.waiting import wait_until
 
 pytestmark = [pytest.mark.tier("release"), pytest.mark.release_only, pytest.mark.alone]
 
-RELEASES = ["df2c6aa", "bfd39ef9"]
-WITH_THIS_PROTOCOL = ["bfd39ef9"]
-WITH_SNAPSHOTS = ["bfd39ef9"]
+RELEASES = releases_since(RELEASE_0_2)
+WITH_THIS_PROTOCOL = releases_since(RELEASE_0_3)
+WITH_SNAPSHOTS = releases_since(RELEASE_0_3)
 LINE = ["--nnodes=1:3", f"--rdzv-endpoint=h0:{PORT}", "--rdzv-conf=last_call_timeout=1", "--no-python",
         "/usr/bin/python3", "-uc",
         "import os, time\ndef load(): time.sleep(600)\nprint(os.environ['WORLD_SIZE'])\nload()"]
@@ -29,17 +30,9 @@ def tree_of(tmp_path_factory):
 
     @functools.cache
     def configured(release):
-        tree = released_sources(release, tmp_path_factory.mktemp(release))
-        checked("cmake", "-GNinja", "-B", "build", "-DCMAKE_BUILD_TYPE=Release", "-DDDLAUNCH_TESTS=OFF",
-                "-DDDLAUNCH_EXAMPLES=OFF", cwd=tree)
-        return tree
+        return configured_release(release, tmp_path_factory.mktemp(release), "-DCMAKE_BUILD_TYPE=Release")
 
     return configured
-
-
-def built(tree, target):
-    checked("ninja", "-C", "build", "-j", len(os.sched_getaffinity(0)), target, cwd=tree)
-    return tree / "build" / target
 
 
 @pytest.fixture
@@ -100,7 +93,7 @@ def test_agents_of_both_versions_recover_in_one_job(cluster, ddlaunch, released,
     assert [one.expect(0, 60).out for one in agents] == ["['rank 0', 'rank 1'] 1\n"] * 2
 
 
-@pytest.mark.parametrize("release", WITH_SNAPSHOTS)
+@pytest.mark.parametrize("release", [RELEASE_0_3])
 @pytest.mark.parametrize("old_rank", [0, 1])
 def test_ranks_of_both_libraries_refuse_to_share_snapshots(run, ddlaunch, released_tree, old_rank):
     old = built(released_tree, "ddlaunch_python").parent / "python"

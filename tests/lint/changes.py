@@ -8,7 +8,7 @@ from pathlib import Path
 
 import tree
 
-LAST_RELEASE = "bfd39ef96d1ecf67bbc267b9072403a468c9155a"
+LAST_RELEASE = "43c04ad42f7d4346a163c05f8afda0a8c31dafac"
 
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)\S* @@.*\n((?:[-+\\].*\n)*)", re.MULTILINE)
 

@@ -49,6 +49,18 @@ def released_sources(commit, folder, *paths):
     return folder
 
 
+def configured_release(commit, folder, *options):
+    """Unpacks a release, configures its folder "build" with these options of CMake, and returns the folder."""
+    checked("cmake", "-GNinja", "-B", "build", "-DDDLAUNCH_TESTS=OFF", "-DDDLAUNCH_EXAMPLES=OFF", *options,
+            cwd=released_sources(commit, folder))
+    return folder
+
+
+def built(tree, target):
+    checked("ninja", "-C", "build", "-j", len(os.sched_getaffinity(0)), target, cwd=tree)
+    return tree / "build" / target
+
+
 def current_sources(folder):
     """This clone, as the symbolic link "ddlaunch" in the folder."""
     link = folder / "ddlaunch"
