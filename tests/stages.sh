@@ -9,7 +9,7 @@ release_stages=(launcher upgrades torchrun pytorch faults resumable trainers fin
 
 # These stages run the pytest cases of the release tier, in the files whose CTest names match.
 declare -A files_of_stage=(
-    [upgrades]='integration/(abi|released_.*)'
+    [upgrades]='integration/(abi|released_.*)|interop/released_snapshots'
     [torchrun]='interop/(comparison|doors|generated_lines|tools|torchrun_streams)'
     [pytorch]='interop/(ddp_script|elastic_ddp|frameworks|jax|libtorch.*|own_master_port|preloaded_programs|store_.*)'
     [faults]='interop/(results|resumable_faults|slow_ranks|torch_.*)'

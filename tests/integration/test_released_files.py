@@ -1,12 +1,7 @@
 """Files that released versions wrote still open whole, and today's files still have their keys.
 
-tests/data/releases/COMMIT holds what that release's own programs wrote. To add a release, run there:
-
-  python3 test_released_files.py DDLAUNCH STATE_PROBE      (STATE_PROBE: workers/state_probe.cpp of that release)
-
-The release's Python package must be in the folder "python" beside DDLAUNCH, as it is in a build. The files name the
-host, so call it h0 (unshare --uts). The token protects nothing.
-tests/interop/test_released_snapshots.py records the folder "snapshots".
+tests/data/releases/COMMIT holds what that release's own programs wrote. tests/record_release.py adds a release.
+The recorded token protects nothing.
 """
 import json
 import shutil
@@ -19,9 +14,10 @@ from harness.environment import clean_environment
 from harness.fixtures import ROOT, python_package
 from harness.launching import agent
 from harness.ports import reserved_port
+from harness.releases import RELEASES
 from harness.states import SOURCES, lines
 
-FOLDERS = sorted((ROOT / "tests/data/releases").iterdir())
+FOLDERS = [ROOT / "tests/data/releases" / release for release in RELEASES]
 each_release = pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 
 # Rank 1 fails in both rounds.
@@ -56,11 +52,13 @@ def each_release_with(name):
     return pytest.mark.parametrize("folder", folders, ids=lambda folder: folder.name)
 
 
-def record(ddlaunch, state_probe):
-    environment = {**clean_environment(), "PYTHONPATH": str(Path(ddlaunch).parent / "python")}
+def record(build, folder):
+    """Lets the programs in a release's build folder write their files into `folder`."""
+    ddlaunch, state_probe = build / "ddlaunch", build / "tests/integration/state_probe"
+    environment = clean_environment(PYTHONPATH=str(build / "python"), PYTHONDONTWRITEBYTECODE="1")
 
     def start(*command):
-        return subprocess.run([ddlaunch, *command], env=environment, check=False).returncode
+        return subprocess.run([ddlaunch, *command], cwd=folder, env=environment, check=False).returncode
 
     assert start("config", "--default", "--output", "job.conf") == 0
     assert start(*JOB) == 7
@@ -155,7 +153,3 @@ def test_a_token_file_admits_only_its_whole_secret(folder, run, ddlaunch, tmp_pa
         assert "token" in node("--rdzv-conf=is_host=0", DDLAUNCH_TOKEN=secret[:-1]).expect(2).err
         node("--rdzv-conf=is_host=0", DDLAUNCH_TOKEN=secret).expect(0)
         first.expect(0)
-
-
-if __name__ == "__main__":
-    record(*sys.argv[1:])

@@ -1,47 +1,85 @@
 """A snapshot that a release has written resumes at its step, and gives the results of an undisturbed run.
 
 tests/data/releases/COMMIT/snapshots has the programs, and for each a folder with its snapshot directory and the
-undisturbed run's steps.txt. All results are exact, so they are the same on any CPU. Never edit the programs: their
-names and numbers are part of a training's identity. To record a release, copy the last one's folder "programs", and run
+undisturbed run's steps.txt. All results are exact, so they are the same on any CPU. Never edit a recorded program: its
+text is part of a training's identity.
 
-  python3 test_released_snapshots.py BUILD PYTHON tests/data/releases/COMMIT/snapshots
-
-BUILD is the folder "build" in that release's sources, and PYTHON is that of .venvs/trainer. Call the host h0
-(unshare --uts). A framework's defaults are part of the identity too, so if a newer framework changes them, record again
-with the same release.
+tests/record_release.py records a release. Under 0.3.0 a framework's defaults are part of the identity too, so if a
+newer framework changes them, record again with the same release.
 """
+import dataclasses
+import json
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 from pathlib import Path
 
 import pytest
-
-sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "integration"))  # for recording, without conftest.py
-
-from harness.builds import ccache_basedir, checked, compiled, current_sources  # noqa: E402, F401
-from harness.environment import clean_environment  # noqa: E402
-from harness.fixtures import ROOT, python_package  # noqa: E402
-from harness.launching import agent  # noqa: E402
+from harness.builds import ccache_basedir, checked, compiled, current_sources  # noqa: F401
+from harness.environment import clean_environment
+from harness.fixtures import ROOT, python_package
+from harness.launching import agent
+from harness.releases import NEWEST_RELEASE, RELEASE_0_3, RELEASE_0_4, releases_since
+from harness.repeats import mostly_in_release
 
 pytestmark = pytest.mark.release_only
 
-FOLDERS = sorted(ROOT.glob("tests/data/releases/*/snapshots"))
-KINDS = ["cpp", "resumable", "trainer", "lightning"]
 RECORDED_STEP = 6  # of 12, in the middle of the second epoch
 ENV = {"HF_HUB_OFFLINE": "1", "GLOO_SOCKET_IFNAME": "lo", "OMP_NUM_THREADS": "1", "PYTHONDONTWRITEBYTECODE": "1"}
 
 
-def prepare(kind, folder, launcher, sources, python):
-    """Returns the command of a job in a folder that has the programs."""
-    if kind != "cpp":
-        return agent(launcher, ["--no-python", python, f"with_{kind}.py"], workers_here=1)
-    library = Path(launcher).absolute().parent / "src/worker"
-    code = compiled("c++", "with_cpp.cpp", "-std=c++17", f"-I{sources}/include", cwd=folder)
-    checked("c++", code, "-o", "with_cpp", f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker", cwd=folder)
-    return agent(launcher, ["--no-python", "./with_cpp"], workers_here=2)
+@dataclasses.dataclass(frozen=True)
+class Kind:
+    """How to run the program with_KIND."""
+
+    since: str  # the first release that has recorded it
+    directory: str = "snapshots"
+    ranks: int = 2
+    flags: tuple = ()
+    needs_torch: bool = True
+
+
+KINDS = {
+    "cpp": Kind(RELEASE_0_3, needs_torch=False),
+    "resumable": Kind(RELEASE_0_3, "ddlaunch-snapshots", ranks=1),
+    "trainer": Kind(RELEASE_0_3, "_snapshots", ranks=1),
+    "lightning": Kind(RELEASE_0_3, "_snapshots", ranks=1),
+    # This program has no identity, so it needs the flag once it has been compiled again.
+    "training_c": Kind(RELEASE_0_4, flags=("--resume=latest",), needs_torch=False),
+    "training_cpp": Kind(RELEASE_0_4, needs_torch=False),
+    "libtorch": Kind(RELEASE_0_4),
+    "training": Kind(RELEASE_0_4),
+    "fsdp2": Kind(RELEASE_0_4),
+    "unchanged_trainer": Kind(RELEASE_0_4, "output/_snapshots", ranks=1, flags=("--snapshots",)),
+    "unchanged_lightning": Kind(RELEASE_0_4, "_snapshots", ranks=1, flags=("--snapshots",)),
+}
+FINISHED_KIND = "training_cpp"  # the folder "finished" has what its undisturbed run has left
+
+CASES = [(release, name) for name, kind in KINDS.items() for release in releases_since(kind.since)]
+# Release 0.3.0 has readers of its own. In later ones, train() and fit() store the same state as --snapshots does.
+CASES_IN_FULL = [(release, kind) for release, kind in CASES if release == RELEASE_0_3]
+CASES_IN_FULL += [(NEWEST_RELEASE, kind) for kind in KINDS if kind not in ("trainer", "lightning")]
+
+
+def records_of(release):
+    return ROOT / "tests/data/releases" / release / "snapshots"
+
+
+def prepare(kind, folder, build, sources, python):
+    """Returns the workers' command in a folder that has the programs. It compiles those in C and C++."""
+    (source,) = folder.glob(f"with_{kind}.*")
+    if source.suffix == ".py":
+        return ["--no-python", python, source.name]
+    compiler, flags = ("cc", ["-std=c99"]) if source.suffix == ".c" else ("c++", ["-std=c++17"])
+    if KINDS[kind].needs_torch:
+        python = Path(python).parent.resolve() / Path(python).name  # so that ccache sees one path from all clones
+        flags = checked(python, sources / "examples/libtorch/flags.py", cwd=folder).split()
+    library = build / "src/worker"
+    code = compiled(compiler, source.name, *flags, f"-I{sources}/include", cwd=folder)
+    checked(compiler, code, "-o", source.stem, *flags, f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker",
+            cwd=folder)
+    return ["--no-python", f"./{source.stem}"]
 
 
 def steps_in(folder, after=0):
@@ -49,36 +87,78 @@ def steps_in(folder, after=0):
     return sorted(line for line in lines if int(line.split()[0]) > after)
 
 
-@pytest.mark.parametrize("kind", KINDS)
-@pytest.mark.parametrize("recorded", FOLDERS, ids=lambda folder: folder.parent.name)
-def test_a_released_snapshot_is_resumed(recorded, kind, run, ddlaunch, tmp_path, request):
-    folder = shutil.copytree(recorded / kind, tmp_path / "job", ignore=shutil.ignore_patterns("steps.txt"))
-    shutil.copytree(recorded / "programs", folder, dirs_exist_ok=True)
-    python = None if kind == "cpp" else request.getfixturevalue("trainer_python")
-    command = prepare(kind, folder, ddlaunch, current_sources(tmp_path), python)
-    job = run(command, env={**ENV, "PYTHONPATH": python_package()}, cwd=folder).expect(0, 300)
-    assert steps_in(folder) == steps_in(recorded / kind, after=RECORDED_STEP), job.describe()
+@pytest.fixture
+def folder(tmp_path):
+    return tmp_path / "job"
 
 
-def record(kind, build, python, recorded):
+@pytest.fixture
+def launch(folder, run, ddlaunch, tmp_path, request):
+    """launch(recorded, kind, flags…): runs that program to its end, in a copy of the recorded folder."""
+
+    def start(recorded, kind, *flags, ranks=None):
+        shutil.copytree(recorded, folder, ignore=shutil.ignore_patterns("steps.txt"))
+        shutil.copytree(recorded.parent / "programs", folder, dirs_exist_ok=True)
+        python = request.getfixturevalue("trainer_python") if KINDS[kind].needs_torch else None
+        program = prepare(kind, folder, Path(ddlaunch).absolute().parent, current_sources(tmp_path), python)
+        command = agent(ddlaunch, program, *KINDS[kind].flags, *flags, workers_here=ranks or KINDS[kind].ranks)
+        return run(command, env={**ENV, "PYTHONPATH": python_package()}, cwd=folder).expect(0, 300)
+
+    return start
+
+
+@pytest.mark.parametrize(("release", "kind"), mostly_in_release(CASES, in_full=CASES_IN_FULL))
+def test_a_released_snapshot_is_resumed(release, kind, launch, folder):
+    recorded = records_of(release) / kind
+    job = launch(recorded, kind, "--result-file=result.json")
+    assert steps_in(folder) == steps_in(recorded, after=RECORDED_STEP), job.describe()
+    if release != RELEASE_0_3 and kind != "cpp":  # those have stored no observations
+        (resume,) = json.loads((folder / "result.json").read_text())["resumes"]
+        assert (resume["step"], resume["check"]) == (RECORDED_STEP, "exact"), job.describe()
+
+
+@pytest.mark.parametrize("kind", mostly_in_release(["training_c", "training_cpp", "fsdp2"], in_full=["training_cpp"]))
+@pytest.mark.parametrize("release", releases_since(RELEASE_0_4))
+def test_one_rank_resumes_the_shards_of_two(release, kind, launch, folder):
+    recorded = records_of(release) / kind
+    job = launch(recorded, kind, ranks=1)
+    expected = [line for line in steps_in(recorded, after=RECORDED_STEP) if " rank 1:" not in line]
+    assert steps_in(folder) == expected, job.describe()
+
+
+@pytest.mark.parametrize("release", releases_since(RELEASE_0_4))
+def test_a_finished_training_stays_finished(release, launch, folder):
+    job = launch(records_of(release) / "finished", FINISHED_KIND, "--resume=latest")
+    assert not (folder / "steps.txt").exists(), job.describe()
+
+
+@pytest.mark.parametrize(("release", "kind"), CASES)
+def test_a_released_snapshot_is_listed_and_verified(release, kind, run, ddlaunch, folder):
+    shutil.copytree(records_of(release) / kind / KINDS[kind].directory, folder)
+    newest = run([ddlaunch, "snapshots", "list", folder]).expect(0).out.splitlines()[1]
+    assert newest.split()[0] == str(RECORDED_STEP) and " complete " in newest
+    assert release == RELEASE_0_3 or f"with_{kind}" in newest, "the command comes from the training's record"
+    verdict = run([ddlaunch, "snapshots", "verify", folder]).expect(0).out.splitlines()[0]
+    assert verdict.startswith(f"step {RECORDED_STEP} ") and verdict.endswith("intact")
+
+
+def record(kind, build, python, records):
+    """Runs one of the programs in `records` twice with a release's build: to its end, and until it fails."""
     environment = clean_environment(**ENV, PYTHONPATH=str(build / "python"))
     with tempfile.TemporaryDirectory() as name:
-        folder = shutil.copytree(recorded / "programs", Path(name) / "job")
-        command = prepare(kind, folder, build / "ddlaunch", build.parent, python)
-        subprocess.run(command, cwd=folder, env=environment, check=True)
-        shutil.rmtree(recorded / kind, ignore_errors=True)
-        (recorded / kind).mkdir()
-        shutil.move(folder / "steps.txt", recorded / kind)
-        for directory in folder.glob("*snapshots"):  # it would mark the training as finished
-            shutil.rmtree(directory)
+        job = shutil.copytree(records / "programs", Path(name) / "job")
+        directory = job / KINDS[kind].directory
+        program = prepare(kind, job, build, build.parent, python)
+        command = agent(build / "ddlaunch", program, *KINDS[kind].flags, workers_here=KINDS[kind].ranks)
+        subprocess.run(command, cwd=job, env=environment, check=True)
+        steps = sorted(steps_in(job), key=lambda line: int(line.split()[0]))
+        if kind == FINISHED_KIND:
+            shutil.rmtree(records / "finished", ignore_errors=True)
+            shutil.copytree(directory, records / "finished" / KINDS[kind].directory)
+        shutil.rmtree(directory, ignore_errors=True)
 
         environment["STOP_IN_STEP"] = str(RECORDED_STEP + 1)
-        assert subprocess.run(command, cwd=folder, env=environment, check=False).returncode == 3
-        (directory,) = folder.glob("*snapshots")
+        assert subprocess.run(command, cwd=job, env=environment, check=False).returncode == 3
         assert list(directory.glob(f"*-step{RECORDED_STEP}-*")), os.listdir(directory)
-        shutil.move(directory, recorded / kind)
-
-
-if __name__ == "__main__":
-    for one in KINDS:
-        record(one, Path(sys.argv[1]).absolute(), Path(sys.argv[2]).absolute(), Path(sys.argv[3]))
+        shutil.copytree(directory, records / kind / KINDS[kind].directory)
+        (records / kind / "steps.txt").write_text("\n".join(steps) + "\n")
