@@ -182,7 +182,8 @@ REFUSED = {  # each with a word of its remedy
     'own("x", some<Layer<1>>)': "View", 'own("x", some<float*>)': "View",
     'own("x", some<std::vector<Layer<2>>>)': "View", 'own("x", some<Meter>)': "kIsPlainData<Type>",
     'own("x", std::vector<int>())': "name a variable", 'own("x", some<const std::vector<int>>)': "cannot be const",
-    "some<Snapshots>.take(1, some<Layer<3>>)": "Buffer(", "some<Checkpoints>.keep(1, some<Layer<4>[2]>)": "Buffer(",
+    "some<Snapshots>.take(1, some<float*>)": "plain value",
+    "some<Checkpoints>.keep(1, some<std::vector<int*>>)": "plain value",
     "some<Snapshots>.take_async(1, std::vector<std::string>())": "pass a variable",
 }
 

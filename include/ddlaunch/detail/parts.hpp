@@ -16,6 +16,14 @@ inline constexpr bool kIsContiguous = false;
 template <class Part>
 inline constexpr bool kIsContiguous<Part, std::void_t<decltype(std::data(std::declval<Part&>()))>> = true;
 
+// Stricter than kIsContiguous: it also has a size, and its elements are not void.
+template <class Value, class = void>
+inline constexpr bool kIsSequence = false;
+template <class Value>
+inline constexpr bool kIsSequence<
+    Value, std::void_t<decltype(*std::data(std::declval<Value&>())), decltype(std::size(std::declval<Value&>()))>> =
+    true;
+
 // A part is a plain value, or a vector, array, string or span of plain values.
 template <class Part>
 auto* first_value(Part& part) {

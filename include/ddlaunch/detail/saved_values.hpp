@@ -1,7 +1,8 @@
 // The memory of the values that a program passes to Snapshots and Checkpoints.
 //
-// A value is plain data, a vector, array, string, span or Buffer of plain data, or a vector or array of those. A type
-// that is known to hold pointers is refused at compile time.
+// A value is plain data, a vector, array, string, span or Buffer of plain data, or a vector or array of those. A struct
+// that holds pointers is saved byte for byte, with a warning at run time. It must compile without a diagnostic, because
+// a correct program may ignore those pointers or set them again.
 #pragma once
 
 #include <cstddef>
@@ -11,14 +12,31 @@
 
 #include <ddlaunch/detail/parts.hpp>
 #include <ddlaunch/detail/plain_data.hpp>
+#include <ddlaunch/export.hpp>
 
 namespace ddlaunch::detail {
+
+// Warns once in a process, and only on rank 0. `signature` is a result of signature_with().
+DDLAUNCH_API void warn_of_saved_pointers(const char* signature);
+
+// A text that contains the type's name. Unlike typeid, it also works under -fno-rtti.
+template <class Type>
+const char* signature_with() {
+    return __PRETTY_FUNCTION__;
+}
 
 // Whether each of its elements has memory elsewhere, as in a vector of Buffers.
 template <class Value>
 constexpr bool is_list() {
     using Element = ElementOf<Value>;
-    return kIsContiguous<Value> && kIsContiguous<Element> && contents_of<Element>() == Contents::kPointers;
+    if constexpr (!kIsContiguous<Value> || !kIsSequence<Element>) {
+        return false;
+    } else if constexpr (std::is_aggregate_v<Element> && std::is_trivially_copyable_v<Element> &&
+                         contents_of<ElementOf<Element>>() == Contents::kPointers) {
+        return is_list<Element>();  // false for std::array<int*, 2>, which is saved like any struct with pointers
+    } else {
+        return contents_of<Element>() == Contents::kPointers;
+    }
 }
 
 // Whether the memory that is saved of it ends with the value.
@@ -39,10 +57,10 @@ void visit_memory(Value& value, const Visit& visit) {
             detail::visit_memory(std::data(value)[index], visit);
         }
     } else {
-        static_assert(contents_of<ElementOf<Value>>() != Contents::kPointers,
-                      "this type holds pointers, which mean nothing after a restart: pass its members one by one, "
-                      "and ddlaunch::Buffer(pointer, bytes) for what they point to; if you do want the addresses, "
-                      "specialise ddlaunch::kIsPlainData");
+        using Element = std::remove_cv_t<ElementOf<Value>>;
+        if constexpr (contents_of<Element>() == Contents::kPointers) {
+            warn_of_saved_pointers(signature_with<Element>());
+        }
         visit(detail::first_value(value), detail::bytes_of_part(value).size());
     }
 }

@@ -93,13 +93,6 @@ void list_pieces(const std::string& name, const Value& value, PieceList& pieces)
     StateAdapter<Value>::list(name, const_cast<Value&>(value), pieces);
 }
 
-template <class Value, class = void>
-inline constexpr bool kIsSequence = false;
-template <class Value>
-inline constexpr bool kIsSequence<
-    Value, std::void_t<decltype(*std::data(std::declval<Value&>())), decltype(std::size(std::declval<Value&>()))>> =
-    true;
-
 // A vector, array, string, span or Buffer. Plain elements make one tensor, and others are named NAME.0, NAME.1, ...
 template <class Sequence>
 struct StateAdapter<Sequence, std::enable_if_t<kIsSequence<Sequence>>> {
