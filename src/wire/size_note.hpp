@@ -4,10 +4,11 @@
 // Every agent reads it, since any may coordinate next.
 #pragma once
 
+#include <optional>
 #include <string>
 #include <string_view>
 
-#include "wire/fields.hpp"
+#include "wire/word_codec.hpp"
 
 namespace ddl::wire {
 
@@ -18,9 +19,16 @@ struct SizeNote {
     int world_size = 0;   // the only one at which its snapshot loads; 0: any
     int nodes = 0;        // that have so many ranks; 0: no number of this job's nodes has
     std::string cause{};  // what ties the snapshot to that size
+    // The program has loaded a checkpoint of its own, so it can go on at another size without the snapshot.
+    bool has_own_checkpoint = false;
 
     friend bool operator==(const SizeNote&, const SizeNote&) = default;
 };
-DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause)
+DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint)
+
+// A note of 0.4.0 ends before has_own_checkpoint, so a zero is added in its place. nullopt: the note is damaged.
+[[nodiscard]] inline std::optional<SizeNote> decode_size_note(const std::string& text) {
+    return decode_fields<SizeNote>(text + encode_words({0}));
+}
 
 }  // namespace ddl::wire

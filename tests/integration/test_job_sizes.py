@@ -1,8 +1,10 @@
 """The sizes that a job takes: --node-multiple, snapshots that load at one size only, and the snapshot before growth."""
+import signal
+
 import pytest
 from harness.repeats import in_release
 from harness.snapshots import coordinator, found, holding, parts_on_disk
-from harness.waiting import wait_until
+from harness.waiting import TIME_SCALE, wait_until
 
 pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
 
@@ -14,6 +16,12 @@ def train(current):
     probe.resume()
     probe.idle()
 ddlaunch.run_elastic(train)
+"""
+# The program has a checkpoint of step 1 as soon as the file exists. Its snapshots are newer.
+WITH_CHECKPOINT = """
+probe = Probe()
+assert probe.resume(int(os.path.exists("checkpoint"))) or probe.take_all(2)
+probe.idle()
 """
 
 
@@ -59,6 +67,32 @@ def test_a_job_that_waits_in_vain_leaves_its_snapshot_on_disk(probes, cluster, d
     probes.agents[leader].expect(TOO_FEW_NODES, 60)
     assert rounds(probes) == 1 and probes.lines_with(KEEPS, "--resume=never")
     assert probes.load() == {("disk", 2)}
+
+
+@pytest.mark.parametrize("victim", ["follower", "coordinator"])
+@pytest.mark.parametrize("number", [signal.SIGKILL, signal.SIGTERM], ids=["lost", "leaves"])
+def test_a_job_that_waits_in_vain_goes_on_from_its_own_checkpoint(probes, cluster, ddlaunch, victim, number):
+    probes.launch_on(cluster(3), WITH_CHECKPOINT, f"--rdzv-conf=rejoin_timeout={2 * TIME_SCALE}",
+                     "--shutdown-timeout=1", nodes="2:3", workers=[1, 1, 1])
+    probes.next_round(3)
+    (probes.folder / "checkpoint").touch()
+    leader = coordinator(probes.job, ddlaunch)
+    probes.agents[leader if victim == "coordinator" else (leader + 1) % 3].signal(number)
+    assert found(probes.next_round(2)) == {("nothing", 0)}
+    assert probes.lines_with("own checkpoint", "step 1") and probes.lines_with("step 2", "size 3")
+
+
+def test_a_job_that_has_loaded_its_own_checkpoint_can_be_resized_and_drained(probes, cluster, ddlaunch):
+    hosts = cluster(2)
+    (probes.folder / "checkpoint").touch()
+    probes.launch_on(hosts, WITH_CHECKPOINT.replace("idle()", "note('idle')\nprobe.train()"),
+                     "--rdzv-conf=rejoin_timeout=1", nodes="1:2", workers=[1])
+    probes.next_round(1)
+    probes.add_spare(1)
+    for command, ranks in [(["resize", "2"], 2), (["drain", "h1"], 1)]:
+        hosts[0].run([ddlaunch, *command]).expect(0)
+        assert len(probes.next_round(ranks)) == ranks
+    assert [note["source"] for note in probes.log.lines("resumed")][:3] == ["nothing"] * 3
 
 
 @pytest.mark.parametrize("script", [holding(), in_release(ELASTIC)], ids=["plain", "run_elastic"])

@@ -52,8 +52,7 @@ Turnout VoterMandate::turnout(const Job& job, const RoundHistory& history) const
     Turnout turnout = Mandate::turnout(job, history);
     if (interim_) {
         // Use the flags' maximum. A snapshot may fix a smaller size, at which other nodes could be running a round.
-        const wire::JobConfig& terms = job.settings.terms;
-        turnout.max = job_sizes(terms.min_nodes, terms.max_nodes, terms.node_multiple).max;
+        turnout.max = job.sizes_by_flags().max;
         turnout.more_expected = true;
         const std::vector<wire::RoundConfig>& known = quorum_.rounds();
         const Duration listen = job.settings.terms.nodes_are_replaced && known.empty() ? kStaleNameLasts : kListen;

@@ -54,10 +54,11 @@ SnapshotNeeds JobNotes::snapshot_needs() const {
     std::ranges::sort(notes, {}, time_of_note);
     SnapshotNeeds needs;
     for (const wire::JobNote& note : notes) {
-        const auto size = wire::decode_fields<wire::SizeNote>(note.text);
+        const auto size = wire::decode_size_note(note.text);
         needs.takes_snapshots = needs.takes_snapshots || (size && !size->is_finished);
         if (size && size->world_size > 0) {
-            needs = {needs.takes_snapshots, size->world_size, size->nodes, printable(size->cause)};
+            needs = {needs.takes_snapshots, size->world_size, size->nodes, printable(size->cause),
+                     size->has_own_checkpoint};
         }
     }
     return needs;

@@ -80,7 +80,7 @@ DDL_FIELDS(FollowLeader, term, leader)
 DDL_FIELDS(MayLeadUntil, until)
 DDL_FIELDS(LeadLost, why, lapsed)
 DDL_FIELDS(Resized, nodes)
-DDL_FIELDS(SnapshotNeeds, takes_snapshots, world_size, nodes, cause)
+DDL_FIELDS(SnapshotNeeds, takes_snapshots, world_size, nodes, cause, has_own_checkpoint)
 DDL_FIELDS(StuckRanksFound, ranks, have_exited)
 DDL_FIELDS(RoundWritten, generation, written)
 

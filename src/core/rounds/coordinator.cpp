@@ -18,6 +18,10 @@ using wire::StopReason;
 
 constexpr Duration kNoticeInterval = std::chrono::seconds(10);
 
+int world_size_of(const Proposal& round) {
+    return assign_ranks(round.order).front().world_size;
+}
+
 bool is_own_node_leaving(const Job& job) {
     return job.roster.contains(PeerId::kLocal) && job.roster.at(PeerId::kLocal).leaving;
 }
@@ -124,6 +128,9 @@ void Coordinator::on_resized(int nodes) {
 void Coordinator::on_snapshot_needs(const SnapshotNeeds& needs) {
     const SnapshotNeeds before = std::exchange(job_.snapshot_needs, needs);
     const bool is_new_size = needs.world_size != before.world_size || needs.nodes != before.nodes;
+    if (needs.world_size != before.world_size) {
+        job_.size_waiver.reset();
+    }
     auto* const round = in<Running>();
     if (round == nullptr) {
         if (is_new_size && is<Gathering>() && job_.roster.counts().ready > 0) {
@@ -150,6 +157,29 @@ void Coordinator::on_snapshot_needs(const SnapshotNeeds& needs) {
 bool Coordinator::is_round_of_wrong_size() const {
     const JobSizes sizes = job_.sizes();
     return sizes.is_kept() && !sizes.contains(static_cast<int>(history_.places().size()));
+}
+
+// Postpones the verdict and returns true if the remaining nodes satisfy the flags, and only the snapshot needs more.
+bool Coordinator::try_waive_size(const wire::JobOver& verdict, int nodes_left) {
+    const JobSizes allowed = job_.sizes_by_flags();
+    if (job_.size_waiver || !allowed.contains(job_.snapshot_needs.nodes) || nodes_left < allowed.min) {
+        return false;
+    }
+    job_.size_waiver = SizeWaiver{verdict};
+    return true;
+}
+
+void Coordinator::update_size_waiver(const Proposal& opened) {
+    if (!job_.size_waiver) {
+        return;
+    }
+    const int world_size = world_size_of(opened);
+    if (world_size == job_.snapshot_needs.world_size) {
+        job_.size_waiver.reset();
+    } else if (!std::exchange(job_.size_waiver->has_opened_round, true)) {
+        job_.notify_all("trying world size " + std::to_string(world_size) +
+                        ", at which the snapshot does not load: the program needs a checkpoint of its own to go on");
+    }
 }
 
 // ---- messages ---------------------------------------------------------------------------------------------------
@@ -441,7 +471,7 @@ void Coordinator::on_progress(PeerId id, const wire::RoundProgress& progress) {
 }
 
 // The verdict is ignored if the round has the wrong size for the snapshot, because the next round will have the right
-// one.
+// one. Under a SizeWaiver, it means that the program cannot go on with the remaining nodes.
 void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
     if (is_over() || verdict.generation != job_.generation || is_round_of_wrong_size()) {
         return;
@@ -449,6 +479,17 @@ void Coordinator::on_do_not_retry(PeerId id, const wire::DoNotRetry& verdict) {
     wire::JobOver over = launcher_verdict(
         kExitDontRetry, "rank " + std::to_string(verdict.rank) + " on " + job_.roster.at(id).node().name +
                             " reported an error that a restart cannot fix: " + verdict.why);
+    if (job_.size_waiver && job_.size_waiver->has_opened_round) {
+        wire::JobOver postponed = std::move(job_.size_waiver->verdict_if_refused);
+        job_.size_waiver.reset();
+        const auto missing = job_.snapshot_needs.nodes - std::ssize(history_.places());
+        if (missing > 0 && job_.roster.counts().ready_and_healthy >= missing) {  // replacements have come after all
+            stop_round(StopReason::kMembership, job_.sizes().why_kept);
+            return;
+        }
+        postponed.why += "; then " + over.why;
+        over = std::move(postponed);
+    }
     over.deaths = settlement_.deaths(job_.now);
     end_job(std::move(over));
 }
@@ -487,11 +528,14 @@ void Coordinator::on_leaving(PeerId id, const wire::Leaving& leaving) {
     const bool may_reboot =
         id != PeerId::kLocal && job_.settings.terms.rejoin_timeout > kShortestReboot && !policy_.is_used_up(job_.now);
     const bool may_return = leaving.signal == SIGTERM && (job_.settings.terms.nodes_are_replaced || may_reboot);
-    if (!may_return && (!enough || (id == PeerId::kLocal && !(begun && mandate_->successor(job_))))) {
+    const bool lacks_successor = id == PeerId::kLocal && !(begun && mandate_->successor(job_));
+    if (!may_return && (!enough || lacks_successor)) {
         wire::JobOver over = launcher_verdict(begun ? kExitStopped : kExitSignalBase + leaving.signal, why);
         over.signal = leaving.signal;
-        end_job(std::move(over));
-        return;
+        if (lacks_successor || !try_waive_size(over, job_.roster.counts().present)) {
+            end_job(std::move(over));
+            return;
+        }
     }
     // If the coordinator's own node is being stopped too, its report tells of that.
     job_.say(is_own_node_leaving(job_) ? Severity::kDebug : Severity::kWarning, why);
@@ -763,7 +807,7 @@ bool Coordinator::has_enough_ready() const {
     if (job_.roster.counts().ready < sizes.min) {
         return false;
     }
-    return !sizes.is_kept() || assign_ranks(draft({}).order).front().world_size == job_.snapshot_needs.world_size;
+    return !sizes.is_kept() || world_size_of(draft({})) == job_.snapshot_needs.world_size;
 }
 
 void Coordinator::propose_round() {
@@ -807,6 +851,7 @@ void Coordinator::open_round() {
     policy_.work() = {};
     ledger_.open_round(job_.now);
     update_exclusions(job_, ledger_, round.left_out, round.order);
+    update_size_waiver(round);
     const wire::JobRecord record = ledger_.record(job_.now);
     for (wire::Assignment& assignment : assignments_of(job_, round)) {
         const PeerId id = round.order[static_cast<std::size_t>(assignment.group_rank)].peer;
@@ -915,7 +960,11 @@ void Coordinator::count_loss(const std::optional<wire::Death>& loss) {
 
 void Coordinator::end_if_too_few_can_come() {
     if (auto verdict = is<Gathering>() ? absences_.give_up(job_) : std::nullopt) {
-        end_job(std::move(*verdict));
+        if (try_waive_size(*verdict, job_.roster.counts().present)) {
+            advance();
+        } else {
+            end_job(std::move(*verdict));
+        }
     }
 }
 
@@ -945,6 +994,11 @@ void Coordinator::give_up_gathering() {
         history_.has_begun()
             ? launcher_verdict(kExitTooFewNodes, "lost nodes were not replaced within " + limit + where)
             : launcher_verdict(kExitJoinTimeout, "too few nodes joined within " + limit + where);
+    if (backed && try_waive_size(verdict, job_.roster.counts().ready)) {
+        std::get<Gathering>(phase_).extend(job_.now + settings.terms.lease);
+        advance();
+        return;
+    }
     if (job_.sizes().is_kept() && settings.terms.min_nodes < settings.terms.max_nodes) {
         verdict.why += "; launch again at that size, or start anew with --resume=never";
     }

@@ -125,6 +125,8 @@ private:
     [[nodiscard]] Proposal draft(Generation generation) const;
     [[nodiscard]] bool has_enough_ready() const;
     [[nodiscard]] bool is_round_of_wrong_size() const;
+    [[nodiscard]] bool try_waive_size(const wire::JobOver& verdict, int nodes_left);
+    void update_size_waiver(const Proposal& opened);
     void propose_round();
     void withdraw_proposal();
     [[nodiscard]] bool awaits_beats() const;

@@ -11,7 +11,20 @@
 namespace ddl::core {
 
 JobSizes Job::sizes() const {
-    return job_sizes(settings.terms.min_nodes, settings.terms.max_nodes, settings.terms.node_multiple, snapshot_needs);
+    const wire::JobConfig& terms = settings.terms;
+    const int needed = snapshot_needs.nodes;
+    if (size_waiver) {
+        return job_sizes(terms.min_nodes, std::min(needed, terms.max_nodes), terms.node_multiple);
+    }
+    // The user has asked for another size, and the program can reach it through its own checkpoint.
+    if (snapshot_needs.has_own_checkpoint && resized_to && *resized_to != needed && sizes_by_flags().contains(needed)) {
+        return job_sizes(std::min(*resized_to, needed), std::max(*resized_to, needed), terms.node_multiple);
+    }
+    return job_sizes(terms.min_nodes, terms.max_nodes, terms.node_multiple, snapshot_needs);
+}
+
+JobSizes Job::sizes_by_flags() const {
+    return job_sizes(settings.terms.min_nodes, settings.terms.max_nodes, settings.terms.node_multiple);
 }
 
 int Job::most_nodes() const {

@@ -26,10 +26,12 @@ struct Job {
     std::vector<wire::JobEvent> news{};  // of this step, for the node's chronicle
     std::optional<int> resized_to{};
     SnapshotNeeds snapshot_needs{};
+    std::optional<SizeWaiver> size_waiver{};
 
     [[nodiscard]] JobSizes sizes() const;
-    [[nodiscard]] int most_nodes() const;          // in a round: the largest size that `ddlaunch resize` leaves
-    [[nodiscard]] int size_with(int nodes) const;  // of a round for which so many are there; 0: they are too few
+    [[nodiscard]] JobSizes sizes_by_flags() const;  // as if the job had no snapshot
+    [[nodiscard]] int most_nodes() const;           // in a round: the largest size that `ddlaunch resize` leaves
+    [[nodiscard]] int size_with(int nodes) const;   // of a round for which so many are there; 0: they are too few
     [[nodiscard]] bool has_opened() const {
         return generation.counter > 0;
     }

@@ -1,21 +1,34 @@
 // The sizes that a job can take: the numbers of nodes with which a round may open. All further nodes are spares.
 //
 // Pure. They are the multiples of --node-multiple within --nnodes. A job with a snapshot that loads only at its own
-// world size can take only that one size. Whatever changes the membership asks Job::sizes().
+// world size can take only that one size, unless the coordinator waives it. Whatever changes the membership asks
+// Job::sizes().
 #pragma once
 
 #include <string>
+
+#include "wire/agent_message.hpp"
 
 namespace ddl::core {
 
 // What the snapshots of the job's unfinished trainings ask of its rounds (wire/size_note.hpp).
 struct SnapshotNeeds {
-    bool takes_snapshots = false;  // so a planned change of size waits for one
-    int world_size = 0;            // the only one at which they load; 0: any
-    int nodes = 0;                 // that have so many ranks
-    std::string cause{};           // what ties them to that size
+    bool takes_snapshots = false;     // so a planned change of size waits for one
+    int world_size = 0;               // the only one at which they load; 0: any
+    int nodes = 0;                    // that have so many ranks
+    std::string cause{};              // what ties them to that size
+    bool has_own_checkpoint = false;  // the program has loaded one
 
     friend bool operator==(const SnapshotNeeds&, const SnapshotNeeds&) = default;
+};
+
+// Lets a job that would end for lack of nodes open a round of a size at which its snapshot does not load. A program
+// with a checkpoint of its own goes on from that, and any other program refuses the round. The coordinator has to try,
+// because a program tells of its checkpoint only when it resumes. The waiver ends when the workers no longer need the
+// snapshot's world size, or when a round has that size again. A new coordinator first waits for the nodes again.
+struct SizeWaiver {
+    wire::JobOver verdict_if_refused;
+    bool has_opened_round = false;
 };
 
 struct JobSizes {

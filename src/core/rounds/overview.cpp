@@ -24,7 +24,7 @@ Overview overview_of(const Job& job, const std::vector<FormerPlace>& places, wir
     view.status.state = state;
     view.status.generation = job.generation.number();
     view.status.resized_to = job.resized_to;
-    view.sizes = job.sizes();
+    view.sizes = job.snapshot_needs.has_own_checkpoint ? job.sizes_by_flags() : job.sizes();
     std::vector<int> base_ranks;
     for (const FormerPlace& place : places) {
         base_ranks.push_back(view.status.world_size);

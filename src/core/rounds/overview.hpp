@@ -19,7 +19,7 @@ struct Overview {
     wire::JobStatus status;
     std::vector<PeerId> peers;  // of the first of status.nodes; the rest are gone
     bool can_hand_over = false;
-    JobSizes sizes{};
+    JobSizes sizes{};  // those that `resize` and `drain` may lead to
 };
 
 // `places`: of the current or last round.

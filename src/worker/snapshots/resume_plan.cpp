@@ -196,11 +196,16 @@ private:
         return fits(id) && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
     }
 
+    // False if the job has never committed this step. A new launch does not know, and assumes that it has.
+    [[nodiscard]] bool may_be_committed(const SnapshotId& id) const {
+        return job_.training == 0 || id.step <= job_.step;
+    }
+
     // Says why a snapshot cannot be loaded, unless a fault has merely cut it short.
     void pass_over(const SnapshotId& id, const Copies& copies) {
         if (const auto missing = missing_part(id, copies.in_memory, copies.on_disk)) {
             common_.incomplete.push_back(id);
-            if (job_.training == 0 || id.step <= job_.step) {
+            if (may_be_committed(id)) {
                 say({snapshot_text(id), " is incomplete: no node has a usable copy of ",
                      *missing == id.replicated_index() ? "the replicated part"
                                                        : "the part of rank " + std::to_string(*missing)});
@@ -273,8 +278,8 @@ private:
         }
         for (const auto& [id, copies] : catalogue_) {
             const bool is_further = id > common_.chosen && id.step > common_.chosen.step;
-            // A new launch may still lack the nodes whose disks have the other parts.
-            const bool may_be_whole = job_.training == 0 && !common_.chosen && id.world_size > offers_.size();
+            // A smaller round may lack the nodes whose disks have the other parts.
+            const bool may_be_whole = may_be_committed(id) && !common_.chosen && id.world_size > offers_.size();
             if (is_further && is_wanted(id) && !fits(id) && !rejected_.contains(id) &&
                 (may_be_whole || !missing_part(id, copies.in_memory, copies.on_disk))) {
                 return id;

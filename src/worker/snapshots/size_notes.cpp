@@ -17,7 +17,7 @@ void SizeNotes::open(std::uint64_t training, const ResumeRules& rules) {
 // Does nothing if a note already requires another world size, because the job would then alternate between the two.
 void SizeNotes::ask_for(const NeededSize& size) {
     const auto needs_another_size = [&size](const wire::JobNote& note) {
-        const int kept = wire::decode_fields<wire::SizeNote>(note.text).value_or(wire::SizeNote()).world_size;
+        const int kept = wire::decode_size_note(note.text).value_or(wire::SizeNote()).world_size;
         return kept != 0 && kept != size.world_size;
     };
     const auto notes = notes_with_prefix(wire::kSizeNotePrefix);
@@ -27,9 +27,9 @@ void SizeNotes::ask_for(const NeededSize& size) {
 }
 
 void SizeNotes::on_newest(const wire::SnapshotId& id) {
-    put(loads_at_any_size(id, rules_)
-            ? wire::SizeNote()
-            : wire::SizeNote{false, world_.world_size, world_.nodes, cause_of_fixed_size(rules_)});
+    put(loads_at_any_size(id, rules_) ? wire::SizeNote()
+                                      : wire::SizeNote{false, world_.world_size, world_.nodes,
+                                                       cause_of_fixed_size(rules_), rules_.has_own_checkpoint});
 }
 
 // Normally this lifts the size requirement. It stays if the training had already finished before this resume, because

@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include <csignal>
+
 #include "core/live/job_notes.hpp"
 #include "core/live/steering.hpp"
 #include "core/rounds/sick_nodes.hpp"
@@ -25,6 +27,15 @@ SnapshotNeeds only_at(int nodes) {
     return {true, nodes, nodes, "flat buffers"};
 }
 
+SnapshotNeeds with_own_checkpoint(SnapshotNeeds needs) {
+    needs.has_own_checkpoint = true;
+    return needs;
+}
+
+wire::DoNotRetry refusal_of_round(std::uint32_t round) {
+    return {{0, round}, 0, "wrong size"};
+}
+
 // Runs round 1 of a job for one to five nodes, of which so many have come.
 CoordinatorHarness running(int nodes, int multiple = 1) {
     CoordinatorSettings settings = coordinator_settings();
@@ -42,9 +53,9 @@ CoordinatorHarness running(int nodes, int multiple = 1) {
     return job;
 }
 
-void end_workers(CoordinatorHarness& job, int nodes) {
+void end_workers(CoordinatorHarness& job, int nodes, std::uint32_t round = 1) {
     for (int node = 0; node < nodes; ++node) {
-        job.say(node, CoordinatorHarness::ready(node, 1));
+        job.say(node, CoordinatorHarness::ready(node, round));
     }
 }
 
@@ -89,6 +100,14 @@ TEST(JobSizes, FollowFromTheNotesOfAllTrainings) {
     EXPECT_EQ(notes.snapshot_needs(), SnapshotNeeds{true});
 }
 
+TEST(JobSizes, FollowFromANoteWithOrWithoutItsLastField) {
+    JobNotes notes;
+    notes.put({"size/1", wire::encode_words({0, 2, 2, 12}) + "flat buffers"});
+    EXPECT_EQ(notes.snapshot_needs(), only_at(2));
+    notes.put({"size/1", wire::encode_fields(wire::SizeNote{false, 2, 2, "flat buffers", true})});
+    EXPECT_EQ(notes.snapshot_needs(), with_own_checkpoint(only_at(2)));
+}
+
 TEST(JobSizes, LimitResizeAndDrain) {
     Job job = job_of(4, true);
     const auto refusal = [&job](const auto& command) {
@@ -103,6 +122,8 @@ TEST(JobSizes, LimitResizeAndDrain) {
     job.snapshot_needs = only_at(4);
     EXPECT_THAT(refusal(control::ResizeJob{2}), HasSubstr("flat buffers"));
     EXPECT_THAT(refusal(control::DrainNode{"n3"}), HasSubstr("flat buffers"));
+    job.snapshot_needs = with_own_checkpoint(only_at(4));
+    EXPECT_EQ(refusal(control::ResizeJob{2}) + refusal(control::DrainNode{"n3"}), "");
     job.snapshot_needs = {};
     job.settings.terms.min_nodes = 3;
     EXPECT_THAT(refusal(control::DrainNode{"n3"}), HasSubstr("minimum of 4"));
@@ -177,8 +198,10 @@ TEST(KeptSize, OnlyANodeWithAsManyWorkersReplacesALostOne) {
             EXPECT_EQ(job.sent<wire::Assignment>(3).world_size, 2);
         } else {
             after(job, 60);
+            EXPECT_EQ(job.sent<wire::Assignment>(0).world_size, 3);
+            job.say(0, refusal_of_round(2));
             EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
-            EXPECT_THAT(job.sent<wire::JobOver>(0).why, AllOf(HasSubstr("flat buffers"), HasSubstr("--resume=never")));
+            EXPECT_THAT(job.sent<wire::JobOver>(0).why, AllOf(HasSubstr("flat buffers"), HasSubstr("wrong size")));
         }
     }
 }
@@ -187,7 +210,7 @@ TEST(KeptSize, ARoundOfAnotherSizeMakesWayWithoutARestart) {
     for (const int nodes : {1, 3}) {
         CoordinatorHarness job = running(2);
         EXPECT_EQ(job.text(only_at(nodes)), kBothStop);
-        EXPECT_EQ(job.say(0, wire::DoNotRetry{{0, 1}, 0, "wrong size"}), "-");
+        EXPECT_EQ(job.say(0, refusal_of_round(1)), "-");
         job.join(2);
         end_workers(job, 2);
         EXPECT_EQ(opened_size(job), nodes);
@@ -198,8 +221,106 @@ TEST(KeptSize, ARoundOfAnotherSizeMakesWayWithoutARestart) {
 TEST(KeptSize, OneThatTheFlagsRuleOutEndsTheJob) {
     CoordinatorHarness job = running(2, 2);
     EXPECT_EQ(job.text(only_at(3)), "-");
-    job.say(0, wire::DoNotRetry{{0, 1}, 0, "wrong size"});
+    job.say(0, refusal_of_round(1));
     EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitDontRetry);
+}
+
+// A job whose snapshot needs two nodes has waited in vain for the second, and runs round 2 without it.
+class WaivedSize : public ::testing::Test {
+protected:
+    void SetUp() override {
+        job_.step(only_at(2));
+        job_.gone(1);
+        end_workers(job_, 1);
+        after(job_, 59);
+        ASSERT_EQ(opened_size(job_), 0);
+        after(job_, 1);
+        ASSERT_EQ(opened_size(job_), 1);
+    }
+
+    CoordinatorHarness job_ = running(2);
+};
+
+TEST_F(WaivedSize, CostsNoFurtherRestartAndIsAnnounced) {
+    EXPECT_EQ(job_.sent<wire::Assignment>(0).restart_count, 1);
+    EXPECT_THAT(job_.sent<wire::Notice>(0).text, HasSubstr("world size 1"));
+}
+
+TEST_F(WaivedSize, EndsWhenTheProgramGoesOn) {
+    EXPECT_EQ(job_.text(SnapshotNeeds{true}), "-");
+    job_.say(0, wire::DoNotRetry{{0, 2}, 0, "bad data"});
+    EXPECT_EQ(job_.sent<wire::JobOver>(0).exit_code, kExitDontRetry);
+}
+
+TEST_F(WaivedSize, EndsWhenNodesComeBeforeTheProgramResumes) {
+    job_.join(2);
+    job_.join(3);
+    after(job_, 1);
+    job_.say(0, wire::StepReport{{0, 2}, 1, false});
+    after(job_, 0);
+    end_workers(job_, 1, 2);
+    EXPECT_EQ(opened_size(job_), 2);
+    job_.gone(3);
+    job_.gone(2);
+    end_workers(job_, 1, 3);
+    EXPECT_EQ(opened_size(job_), 0);
+}
+
+TEST_F(WaivedSize, ARefusalDoesNotEndAJobThatHasItsNodesAgain) {
+    job_.join(2);
+    job_.say(0, refusal_of_round(2));
+    end_workers(job_, 1, 2);
+    EXPECT_EQ(opened_size(job_), 2);
+    EXPECT_EQ(job_.sent<wire::Assignment>(0).restart_count, 1);
+}
+
+TEST(KeptSize, AJobThatIsToGrowStillWaitsForALostNode) {
+    CoordinatorHarness job = running(2);
+    job.step(Resized{4});
+    job.step(with_own_checkpoint(only_at(2)));
+    job.gone(1);
+    end_workers(job, 1);
+    EXPECT_EQ(opened_size(job), 0);
+    after(job, 60);
+    EXPECT_EQ(opened_size(job), 1);
+}
+
+TEST(KeptSize, IsWaivedAtOnceForANodeThatLeavesForGood) {
+    CoordinatorHarness job = running(2);
+    job.step(only_at(2));
+    job.say(1, wire::Leaving{SIGINT, ""});
+    job.gone(1);
+    end_workers(job, 1);
+    EXPECT_EQ(opened_size(job), 1);
+    job.say(0, refusal_of_round(2));
+    EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitStopped);
+}
+
+TEST(KeptSize, IsNotWaivedBelowWhatTheFlagsAllow) {
+    CoordinatorHarness job = running(2, 2);
+    job.step(only_at(2));
+    job.gone(1);
+    end_workers(job, 1);
+    after(job, 60);
+    EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
+    EXPECT_THAT(job.sent<wire::JobOver>(0).why, HasSubstr("--resume=never"));
+}
+
+TEST(KeptSize, ReturnsIfTheProgramRefusesAResize) {
+    CoordinatorHarness job = running(2);
+    job.step(with_own_checkpoint(only_at(2)));
+    job.step(Resized{1});
+    EXPECT_EQ(after(job, 1), kBothAreAsked);
+    take_snapshot(job);
+    EXPECT_EQ(after(job, 0), kBothStop);
+    end_workers(job, 2);
+    EXPECT_EQ(opened_size(job), 1);
+    job.step(only_at(2));  // its checkpoint is gone
+    job.say(0, refusal_of_round(2));
+    end_workers(job, 1, 2);
+    EXPECT_EQ(opened_size(job), 2);
+    EXPECT_EQ(job.sent<wire::Assignment>(0).restart_count, 0);
+    EXPECT_EQ(after(job, 10), "-");
 }
 
 class SnapshotBeforeGrowth : public ::testing::Test {

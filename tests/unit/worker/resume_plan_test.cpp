@@ -207,6 +207,16 @@ TEST(ResumePlan, ASmallerLaunchExpectsMissingPartsOnTheMissingNodes) {
     EXPECT_EQ(first_task(offers).needed.nodes, 3);
 }
 
+TEST(ResumePlan, ASmallerRoundExpectsMissingPartsOnlyOfASnapshotThatHasCounted) {
+    const auto needed_nodes = [](std::uint64_t reached) {
+        auto offers = nodes_of(1, reached);
+        offers[0].in_memory = {{snapshot_of(10, 3), 0, 2}};
+        return first_task(offers).needed.nodes;
+    };
+    EXPECT_EQ(needed_nodes(10), 3);
+    EXPECT_EQ(needed_nodes(0), 0);
+}
+
 TEST(ResumePlan, TriesAnotherCopyOfADamagedPartBeforeAnOlderSnapshot) {
     auto offers = nodes_of(3, 10);
     const wire::PartName part{snapshot_of(10, 3), 0};
