@@ -72,6 +72,30 @@ bool speaks_of_checkpoint(std::string_view text) {
     return std::ranges::any_of(kSigns, [text](std::string_view sign) { return text.find(sign) != text.npos; });
 }
 
+// Leaves out the program's own request to go on from its newest state, such as `--resume` or `--resume=auto`. A request
+// that names a checkpoint or a step stays.
+std::vector<std::string> without_resume_switch(std::vector<std::string> arguments) {
+    constexpr std::array<std::string_view, 6> kNewest{"", "auto", "last", "latest", "true", "True"};
+    const auto flag = std::ranges::find_if(arguments, [](std::string_view argument) {
+        const std::string_view name = argument.substr(0, argument.find('='));
+        return name == "--resume" || name == "--resume-from-checkpoint" || name == "--resume_from_checkpoint";
+    });
+    if (flag == arguments.end()) {
+        return arguments;
+    }
+    auto end = flag + 1;
+    std::string value;
+    if (const std::size_t equals = flag->find('='); equals != std::string::npos) {
+        value = flag->substr(equals + 1);
+    } else if (end != arguments.end() && !end->starts_with('-')) {
+        value = *end++;
+    }
+    if (std::ranges::count(kNewest, value) > 0) {
+        arguments.erase(flag, end);
+    }
+    return arguments;
+}
+
 class TrainingChooser {
 public:
     TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request)
@@ -120,7 +144,8 @@ private:
     // ---- comparing a stored training with this launch
 
     [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
-        return one.record.description.arguments == now_.arguments;
+        const std::vector<std::string>& earlier = one.record.description.arguments;
+        return earlier == now_.arguments || (!one.is_finished && earlier == without_resume_switch(now_.arguments));
     }
     [[nodiscard]] bool is_own_task(const StoredTraining& one) const {
         return one.record.description.array_task == now_.array_task;

@@ -75,6 +75,23 @@ TEST_F(TrainingChoiceTest, NamesWhatDiffersAndTheWayToGoOn) {
     EXPECT_THAT(said, HasSubstr("--seed 2"));
 }
 
+TEST_F(TrainingChoiceTest, TheProgramMayBeToldToResumeFromItsNewestState) {
+    const auto continues_with = [this](const std::vector<std::string>& added) {
+        now.arguments = then().arguments;
+        now.arguments.insert(now.arguments.begin() + 1, added.begin(), added.end());
+        return choose() == 1U;
+    };
+    EXPECT_FALSE(continues_with({"--resume", "good.pt"}));
+    EXPECT_FALSE(continues_with({"--resume=100"}));
+    EXPECT_FALSE(continues_with({"--resume-weights-only"}));
+    EXPECT_FALSE(continues_with({"--resume", "--lr=2"}));
+    EXPECT_TRUE(continues_with({"--resume=auto"}));
+    EXPECT_TRUE(continues_with({"--resume_from_checkpoint", "latest"}));
+    EXPECT_TRUE(continues_with({"--resume"}));
+    std::swap(now.arguments, then().arguments);
+    EXPECT_EQ(choose(), 0U) << "a launch that drops the flag starts anew";
+}
+
 TEST_F(TrainingChoiceTest, AFileOfUnknownContentEqualsNothing) {
     then().files.front().digest = now.files.front().digest = "";
     EXPECT_EQ(choose(), 0U);
