@@ -50,7 +50,8 @@ struct DiskJob {
     if (job.kind == DiskJob::Kind::kReject || file.identity != own.identity || file.training != own.training) {
         return false;
     }
-    const bool may_be_furthest = file.run < own.run && file.step > job.complete_step && !job.older.empty();
+    const bool has_room = !job.older.empty();
+    const bool may_be_furthest = file.run < own.run && file.step > job.complete_step && has_room;
     const bool is_kept = file == job.keep || may_be_furthest || std::ranges::count(job.older, file) > 0;
     return job.kind == DiskJob::Kind::kRemove || (job.keep && !is_kept && file < own && file.step <= own.step);
 }

@@ -19,6 +19,7 @@ constexpr auto kSpeedIsKnownAfter = std::chrono::seconds(5);
 // The first snapshot whose share is at least this large is written at once. That measures the disk's speed, so the user
 // is warned early if the notice period is too short for a write.
 constexpr std::uint64_t kLargeShareBytes = std::uint64_t{1} << 30U;
+// Without a limit, rescued snapshots would fill this disk while another node's disk keeps failing.
 constexpr std::size_t kMaxRescuesKeptByRetry = 3;
 
 bool is_write(const DiskJob& job) {
