@@ -32,3 +32,31 @@ jobs:
             dist/*.deb
             dist/*.tar.gz
           if-no-files-found: error
+
+  # Only this job may write, and it runs none of the code that the build has fetched.
+  release:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          pattern: packages-*
+          merge-multiple: true
+      - name: Attach the packages and their checksums to the tag's release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        # The release exists already if the tag was made on its web page, or if this job runs again.
+        run: |
+          packages=(ddlaunch-*.whl ddlaunch_*.deb ddlaunch-*.tar.gz)
+          sha256sum "${packages[@]}" >SHA256SUMS
+          if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then
+            gh release upload "$GITHUB_REF_NAME" --clobber "${packages[@]}" SHA256SUMS
+          else
+            gh release create "$GITHUB_REF_NAME" --verify-tag --title "ddlaunch ${GITHUB_REF_NAME#v}" \
+              --notes "See the [changelog]($GITHUB_SERVER_URL/$GH_REPO/blob/$GITHUB_REF_NAME/CHANGELOG.md)." \
+              "${packages[@]}" SHA256SUMS
+          fi
