@@ -15,6 +15,8 @@ target_compile_options(ddl_options INTERFACE
   $<$<COMPILE_LANGUAGE:CXX>:-Woverloaded-virtual>
   # Without it ccache cannot tell what a precompiled header stands for.
   $<$<CXX_COMPILER_ID:GNU>:-fpch-preprocess>
+  # g++ begins to collect its garbage at 128 MB, which the precompiled header almost fills. The unit is KB.
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:--param=ggc-min-heapsize=600000>
   # g++ takes the files of a unity batch for headers.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-subobject-linkage>
   # g++ 12 reports impossible overlaps in std::string's operator+ (GCC bug 105329).

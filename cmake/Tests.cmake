@@ -20,36 +20,30 @@ function(ddl_sanitize_in_full_tier)
 endfunction()
 add_custom_target(unit_tests_sanitized_in_full)
 
-# Most test code is compiled often and runs for milliseconds: unoptimised, it compiles up to three times faster.
+# Test code compiles as fast with -Og as with -O0, which has to emit each of the templates' tiny functions, and it runs
+# much faster.
 add_library(ddl_test_options INTERFACE)
-target_compile_options(ddl_test_options INTERFACE -O0)
-add_library(ddl_optimised_test_options INTERFACE)
-target_compile_options(ddl_optimised_test_options INTERFACE $<$<CONFIG:Release>:-O1>)
-foreach(kind test optimised_test)
-  target_link_libraries(ddl_${kind}_options INTERFACE ddl_options)
-  # Every assertion holds __FILE__, which is absolute in a unity batch. Strip the clone's path from it, so that clones
-  # share ccache's entries.
-  target_compile_options(ddl_${kind}_options INTERFACE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
-  ddl_precompile(ddl_${kind}_headers test_headers.hpp ddl_${kind}_options GTest::gmock)
-  set_target_properties(ddl_${kind}_headers PROPERTIES EXCLUDE_FROM_ALL ON)
-endforeach()
+target_compile_options(ddl_test_options INTERFACE $<$<CONFIG:Release>:-Og>)
+target_link_libraries(ddl_test_options INTERFACE ddl_options)
+# Every assertion holds __FILE__, which is absolute in a unity batch. Strip the clone's path from it, so that clones
+# share ccache's entries.
+target_compile_options(ddl_test_options INTERFACE -fmacro-prefix-map=${PROJECT_SOURCE_DIR}/=)
+ddl_precompile(ddl_test_headers test_headers.hpp ddl_test_options GTest::gmock)
+set_target_properties(ddl_test_headers PROPERTIES EXCLUDE_FROM_ALL ON)
 
 add_library(ddl_source_path STATIC ${PROJECT_SOURCE_DIR}/tests/support/source_path.cpp)
 target_link_libraries(ddl_source_path PRIVATE ddl_test_options)
 target_compile_definitions(ddl_source_path PRIVATE DDLAUNCH_SOURCE_DIR="${PROJECT_SOURCE_DIR}")
 
-# ddl_test_code(<target> [OPTIMISED]): flags, precompiled header and unity batches. OPTIMISED is for simulations.
+# ddl_test_code(<target>): flags, precompiled header and unity batches.
 function(ddl_test_code target)
-  set(kind test)
-  if(OPTIMISED IN_LIST ARGN)
-    set(kind optimised_test)
-  endif()
-  target_link_libraries(${target} PRIVATE ddl_${kind}_options GTest::gmock)
-  target_precompile_headers(${target} REUSE_FROM ddl_${kind}_headers)
+  target_link_libraries(${target} PRIVATE ddl_test_options GTest::gmock)
+  target_precompile_headers(${target} REUSE_FROM ddl_test_headers)
   ddl_unity(${target})
 endfunction()
 
 # ddl_unit_test(<name> [ALONE] SOURCES a_test.cpp … LINKS ddl_x …): GoogleTest program registered with CTest under unit/.
+# Add a new file to an existing program where you can, because only the files of one program share batches.
 # ALONE: nothing runs beside it, because it depends on fixed time limits of the product or on free ports.
 function(ddl_unit_test name)
   cmake_parse_arguments(ARG ALONE "" "SOURCES;LINKS" ${ARGN})

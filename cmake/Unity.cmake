@@ -1,13 +1,19 @@
-# Unity batches: files of one folder are compiled together, so that the templates that all of them use are made once.
+# Unity batches: a target's files are compiled together, so that their headers are read once, and the templates that all
+# of them use are made once. That work takes several seconds in each batch, however few files it has.
 #
-# Files that define the same name go into different batches. The names are read when CMake runs: after an edit that
-# ends in "redefinition", run it again. The source property SKIP_UNITY_BUILD_INCLUSION keeps a file by itself.
+# A file with a private name never shares a batch with another file that defines the same name. The names are read when
+# CMake runs: after an edit that ends in "redefinition", run it again. The source property SKIP_UNITY_BUILD_INCLUSION
+# keeps a file by itself. A private name that hides a header's from later files is not detected, and must be changed.
 
-# The names that a file defines in a namespace. With the project's format, their lines are those without indentation.
-function(ddl_defined_names file variable)
-  file(READ ${file} text)
+# Larger batches would save little more, need more memory, and take longer to compile again after an edit.
+set(ddl_files_in_a_batch 32)
+
+# The names that a text defines in a namespace. With the project's format, their lines are those without indentation.
+function(ddl_defined_names text variable)
   string(REGEX REPLACE "\\[\\[[a-z_]+\\]\\] " "" text "${text}")
   string(REGEX MATCHALL "\n[A-Za-z][^][\n(={;]*" heads "${text}")
+  # The names of enumerators are not known here, so all files that import any count as defining one name.
+  list(TRANSFORM heads REPLACE "^\nusing enum .*" "\nusing imported_enumerators")
   list(FILTER heads EXCLUDE REGEX "^\n(namespace|template|using namespace) ")
   list(TRANSFORM heads REPLACE "( final)?( : .*| +)$" "")
   list(FILTER heads INCLUDE REGEX " [A-Za-z0-9_]+$")
@@ -15,30 +21,48 @@ function(ddl_defined_names file variable)
   set(${variable} ${heads} PARENT_SCOPE)
 endfunction()
 
+# A name counts as private if it stands before the end of the file's last unnamed namespace.
+function(ddl_read_names file all_variable private_variable)
+  file(READ ${file} text)
+  ddl_defined_names("${text}" all)
+  string(FIND "${text}" "\n}  // namespace\n" end REVERSE)
+  set(private "")
+  if(end GREATER 0)
+    string(SUBSTRING "${text}" 0 ${end} text)
+    ddl_defined_names("${text}" private)
+  endif()
+  set(${all_variable} ${all} PARENT_SCOPE)
+  set(${private_variable} ${private} PARENT_SCOPE)
+endfunction()
+
+function(ddl_lists_overlap first second variable)
+  set(rest ${first})
+  list(REMOVE_ITEM rest "" ${second})
+  string(COMPARE NOTEQUAL "${rest}" "${first}" overlap)
+  set(${variable} ${overlap} PARENT_SCOPE)
+endfunction()
+
 function(ddl_unity target)
   set_target_properties(${target} PROPERTIES UNITY_BUILD ${DDLAUNCH_UNITY} UNITY_BUILD_MODE GROUP)
   if(NOT DDLAUNCH_UNITY)
     return()
   endif()
-  set(files_in_a_batch 10)
   get_target_property(sources ${target} SOURCES)
   foreach(source ${sources})
     cmake_path(ABSOLUTE_PATH source)
-    get_filename_component(folder "${source}" DIRECTORY) # PARENT_PATH does nothing in some builds of CMake 3.22
-    cmake_path(GET folder FILENAME folder)
-    ddl_defined_names(${source} names)
-    foreach(number RANGE 1 999)
-      set(batch ${folder}_${number})
-      set(new_names ${names})
-      list(REMOVE_ITEM new_names "" ${names_of_${batch}})
+    ddl_read_names(${source} names private_names)
+    foreach(batch RANGE 1 999)
+      ddl_lists_overlap("${private_names}" "${names_of_${batch}}" own_name_clashes)
+      ddl_lists_overlap("${names}" "${private_names_of_${batch}}" other_name_clashes)
       list(LENGTH files_of_${batch} count)
-      if(count LESS files_in_a_batch AND "${new_names}" STREQUAL "${names}")
+      if(count LESS ddl_files_in_a_batch AND NOT own_name_clashes AND NOT other_name_clashes)
+        list(APPEND files_of_${batch} ${source})
+        list(APPEND names_of_${batch} ${names})
+        list(APPEND private_names_of_${batch} ${private_names})
+        set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${target}_${batch})
         break()
       endif()
     endforeach()
-    list(APPEND files_of_${batch} ${source})
-    list(APPEND names_of_${batch} ${names})
-    set_source_files_properties(${source} PROPERTIES UNITY_GROUP ${batch})
   endforeach()
 endfunction()
 

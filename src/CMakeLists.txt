@@ -50,6 +50,9 @@ endforeach()
 
 # Loads nothing but libc (and what the kernel maps): a launch must not pay for libraries it does not need.
 add_executable(ddlaunch ${on_demand} main.cpp)
+# The linker keeps the first copy of a template that it meets. So the hot layers' objects precede the cold libraries.
+target_link_libraries(ddlaunch PRIVATE
+  $<TARGET_OBJECTS:ddl_common> $<TARGET_OBJECTS:ddl_wire> $<TARGET_OBJECTS:ddl_core> $<TARGET_OBJECTS:ddl_net>)
 ddl_product_code(ddlaunch)
 target_link_libraries(ddlaunch PRIVATE ddl_cli ddl_commands)
 target_link_options(ddlaunch PRIVATE -pie)

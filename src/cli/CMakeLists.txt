@@ -1,5 +1,5 @@
 find_package(CLI11 REQUIRED)
-ddl_layer(cli LINKS ddl_plan)
+ddl_layer(cli COLD LINKS ddl_plan)
 target_link_libraries(ddl_cli PRIVATE CLI11::CLI11)
 target_compile_definitions(ddl_cli PRIVATE DDLAUNCH_VERSION="${PROJECT_VERSION}")
 set_source_files_properties(options.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)

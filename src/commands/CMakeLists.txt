@@ -1,4 +1,4 @@
-ddl_layer(commands LINKS ddl_run)
+ddl_layer(commands COLD LINKS ddl_run)
 
 # `ddlaunch replace-torchrun` needs no installed Python package. Since src/python copies the hook, a change of it
 # runs CMake again.

@@ -20,7 +20,7 @@ constexpr auto kLongestHurriedPause = std::chrono::milliseconds(250);
 constexpr auto kHurriedSilenceLimit = std::chrono::seconds(3);
 constexpr auto kConnectLimit = std::chrono::seconds(2);  // a host that drops packets must not hold up the next try
 constexpr auto kProofLimit = std::chrono::seconds(10);
-constexpr std::size_t kMaxUnsentBytes = 16U << 20U;
+constexpr std::size_t kMaxUnsentLinkBytes = 16U << 20U;
 constexpr std::size_t kStrangersWords = 64;
 
 std::string magic() {
@@ -138,7 +138,7 @@ void AgentLink::Impl::connected(os::Fd fd) {
     if (hurried) {
         tune_socket(fd.get(), kHurriedSilenceLimit);
     }
-    connection = Connection::open(loop, std::move(fd), kMaxUnsentBytes);
+    connection = Connection::open(loop, std::move(fd), kMaxUnsentLinkBytes);
     connection->start({.received = [this](std::string_view bytes) { read(bytes); },
                        .closed =
                            [this](const std::string& why) {

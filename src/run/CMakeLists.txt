@@ -1,13 +1,12 @@
 find_package(nlohmann_json REQUIRED)
 find_package(spdlog REQUIRED)
-ddl_layer(run LINKS ddl_base ddl_os ddl_wire ddl_plan ddl_core ddl_net ddl_stacks ddlaunch_worker)
+ddl_layer(run COLD LINKS ddl_base ddl_os ddl_wire ddl_plan ddl_core ddl_net ddl_stacks ddlaunch_worker)
 target_link_libraries(ddl_run PRIVATE nlohmann_json::nlohmann_json)
 # The headers alone: linked libraries would cost every start a search.
 target_include_directories(ddl_run SYSTEM PRIVATE
   $<TARGET_PROPERTY:spdlog::spdlog_header_only,INTERFACE_INCLUDE_DIRECTORIES>)
 set_source_files_properties(output/console.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
-set_source_files_properties(snapshots/trainer_hook.cpp PROPERTIES
-  COMPILE_DEFINITIONS DDLAUNCH_PYTHON_PATH="${ddl_python_path}" SKIP_PRECOMPILE_HEADERS ON)
+target_compile_definitions(ddl_run PRIVATE DDLAUNCH_PYTHON_PATH="${ddl_python_path}")
 
 file(READ views/status_page.html page)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS views/status_page.html)

@@ -18,9 +18,9 @@ std::string field(std::string_view text) {
 
 // Takes values off the front of some bytes; remembers when there were too few, or a length above its limit (which makes
 // them too few for good).
-class Fields {
+class HandshakeReader {
 public:
-    explicit Fields(std::string_view bytes) : left_(bytes) {
+    explicit HandshakeReader(std::string_view bytes) : left_(bytes) {
     }
 
     std::string take(std::size_t count) {
@@ -69,13 +69,13 @@ struct Claim {
     std::string proof;
 };
 
-Claim take_claim(Fields& fields) {
+Claim take_claim(HandshakeReader& fields) {
     std::string job = fields.text(kMaxJobIdBytes);
     return {std::move(job), fields.text(kMaxProofBytes)};
 }
 
 // Where no whole claim has come: more is waited for, or it never becomes one.
-HandshakeStep without_claim(const Fields& fields) {
+HandshakeStep without_claim(const HandshakeReader& fields) {
     return fields.bad() ? HandshakeStep{{}, HandshakeEnd::kNoHandshake} : HandshakeStep{};
 }
 
@@ -167,7 +167,7 @@ HandshakeStep Handshake::receive_text(std::string_view text) {
 }
 
 HandshakeStep Handshake::greeted() {
-    Fields fields(input_);
+    HandshakeReader fields(input_);
     const char kind = fields.letter();
     if (!fields.incomplete() && kind != credentials_->kind) {
         return {std::string(1, credentials_->kind), HandshakeEnd::kNoSecret};
@@ -183,7 +183,7 @@ HandshakeStep Handshake::greeted() {
 }
 
 HandshakeStep Handshake::challenged() {
-    Fields fields(input_);
+    HandshakeReader fields(input_);
     const char kind = fields.letter();
     if (!fields.incomplete() && kind != credentials_->kind) {
         const bool letter = kind == kNoProofs || (kind >= 'A' && kind <= 'Z');
@@ -200,7 +200,7 @@ HandshakeStep Handshake::challenged() {
 }
 
 HandshakeStep Handshake::proved() {
-    Fields fields(input_);
+    HandshakeReader fields(input_);
     Claim claim = take_claim(fields);
     if (fields.incomplete()) {
         return without_claim(fields);
@@ -214,7 +214,7 @@ HandshakeStep Handshake::proved() {
 }
 
 HandshakeStep Handshake::judged() {
-    Fields fields(input_);
+    HandshakeReader fields(input_);
     const char verdict = fields.letter();
     if (!fields.incomplete() && verdict != kAccepted) {
         return {{}, verdict == kDenied ? HandshakeEnd::kWrongSecret : HandshakeEnd::kNoHandshake};

@@ -12,7 +12,7 @@ add_custom_target(fuzz_corpus DEPENDS ${corpus}.stamp)
 
 if(NOT DDLAUNCH_FUZZERS)
   add_library(fuzz_replay OBJECT replay.cpp)
-  ddl_test_code(fuzz_replay OPTIMISED)
+  ddl_test_code(fuzz_replay)
 endif()
 
 function(ddl_fuzz_target name mutations)

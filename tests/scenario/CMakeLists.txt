@@ -2,7 +2,7 @@
 add_library(ddl_scenario STATIC cluster.cpp replay.cpp transcript.cpp)
 target_include_directories(ddl_scenario PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(ddl_scenario PUBLIC ddl_core)
-ddl_test_code(ddl_scenario OPTIMISED)
+ddl_test_code(ddl_scenario)
 
 add_executable(scenario_test scenario_test.cpp)
 target_link_libraries(scenario_test PRIVATE ddl_scenario)

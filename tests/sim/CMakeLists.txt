@@ -2,17 +2,17 @@
 # network, of snapshots at real sizes, and of rounds that fail.
 add_executable(random_job_test random_job_test.cpp)
 target_link_libraries(random_job_test PRIVATE ddl_scenario GTest::gmock GTest::gtest_main)
-ddl_test_code(random_job_test OPTIMISED)
+ddl_test_code(random_job_test)
 
 add_executable(takeover_test budget_test.cpp every_order_test.cpp interruption_test.cpp takeover_test.cpp network_world.cpp network_world_wires.cpp network_world_workers.cpp)
 target_include_directories(takeover_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(takeover_test PRIVATE ddl_core GTest::gtest_main)
-ddl_test_code(takeover_test OPTIMISED)
+ddl_test_code(takeover_test)
 
 add_executable(snapshot_test snapshot_test.cpp snapshot_world.cpp snapshot_world_disks.cpp snapshot_world_workers.cpp)
 target_include_directories(snapshot_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(snapshot_test PRIVATE ddlaunch::worker_static ddl_core GTest::gtest_main)
-ddl_test_code(snapshot_test OPTIMISED)
+ddl_test_code(snapshot_test)
 
 add_executable(blame_test blame_job.cpp blame_round.cpp blame_shell.cpp blame_test.cpp blame_texts.cpp)
 target_include_directories(blame_test PRIVATE ${PROJECT_SOURCE_DIR}/tests)

@@ -13,15 +13,15 @@
 namespace ddl::commands {
 namespace {
 
-constexpr auto kPatience = std::chrono::seconds(15);     // beyond the agents' own grace
-constexpr auto kTimeToBegin = std::chrono::seconds(15);  // after which it is said who has not begun
-constexpr auto kLastWords = std::chrono::seconds(2);     // on their way when the last agent has left
-constexpr auto kTimeToLeave = std::chrono::seconds(4);   // of one that is reached and has nothing left to do
+constexpr auto kAgentTimeout = std::chrono::seconds(15);  // beyond the agents' own grace
+constexpr auto kTimeToBegin = std::chrono::seconds(15);   // after which it is said who has not begun
+constexpr auto kLastWords = std::chrono::seconds(2);      // on their way when the last agent has left
+constexpr auto kTimeToLeave = std::chrono::seconds(4);    // of one that is reached and has nothing left to do
 
 // What agents may take to end their workers and leave.
 Duration time_to_end(const plan::RemotePlan& plan) {
     const Duration now = std::chrono::system_clock::now().time_since_epoch();
-    return core::grace_before_limit(plan.shutdown_timeout, plan.ends_at.value_or(now) - now) + kPatience;
+    return core::grace_before_limit(plan.shutdown_timeout, plan.ends_at.value_or(now) - now) + kAgentTimeout;
 }
 
 }  // namespace
@@ -179,7 +179,7 @@ void Starter::look_for_lost_ones() {
     for (const auto& session : sessions_) {
         if (!session->over() && !session->farewell()) {
             silent.push_back(session.get());
-            look_at = std::max<Instant>(look_at, session->last_heard() + (all_have_left_ ? kLastWords : kPatience));
+            look_at = std::max<Instant>(look_at, session->last_heard() + (all_have_left_ ? kLastWords : kAgentTimeout));
         }
     }
     if (silent.empty()) {
@@ -245,11 +245,11 @@ void Starter::kill_beginners() {
     }
 }
 
-// An agent that waits for a dying worker says so more often than kPatience.
+// An agent that waits for a dying worker says so more often than kAgentTimeout.
 void Starter::give_up() {
     for (const auto& session : sessions_) {
-        if (!session->over() && os::now() < session->last_heard() + kPatience) {
-            loop_.set_alarm(session->last_heard() + kPatience, [this] { give_up(); });
+        if (!session->over() && os::now() < session->last_heard() + kAgentTimeout) {
+            loop_.set_alarm(session->last_heard() + kAgentTimeout, [this] { give_up(); });
             return;
         }
     }

@@ -11,10 +11,9 @@ namespace {
 
 using std::chrono::milliseconds;
 using std::chrono::seconds;
-using C = CoordinatorHarness;
 
 wire::Failed saying(const std::string& error, int rank) {
-    wire::Failed failed = C::failed(rank, 1);
+    wire::Failed failed = CoordinatorHarness::failed(rank, 1);
     failed.death.stderr_tail = {"Traceback (most recent call last):", "  File \"a.py\", line 7", error};
     return failed;
 }
@@ -23,7 +22,7 @@ const std::string kClosed = "RuntimeError: Connection closed by peer [::1]:7";
 const std::string kStops = "0:stop failure, 1:stop failure";
 
 TEST(AwaitedCause, EndsTheRoundWhenItIsThere) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     EXPECT_EQ(coordinator.say(0, saying(kClosed, 0)), "-");
     coordinator.advance(milliseconds(300));
@@ -32,7 +31,7 @@ TEST(AwaitedCause, EndsTheRoundWhenItIsThere) {
 }
 
 TEST(AwaitedCause, IsAwaitedForAMoment) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.say(0, saying(kClosed, 0));
     coordinator.advance(milliseconds(1500));
@@ -42,21 +41,21 @@ TEST(AwaitedCause, IsAwaitedForAMoment) {
 }
 
 TEST(AwaitedCause, IsNotAwaitedWhereAllHaveDied) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     EXPECT_EQ(coordinator.say(0, saying(kClosed, 0)), "-");
     EXPECT_EQ(coordinator.say(1, saying(kClosed, 1)), kStops);
 }
 
 TEST(AwaitedCause, MayBeALostNode) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.say(0, saying(kClosed, 0));
     EXPECT_EQ(coordinator.gone(1), "0:stop failure");
 }
 
 TEST(AwaitedCause, IsAFailureWhateverStopsTheRoundMeanwhile) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.say(0, saying(kClosed, 0));
     coordinator.join(2);  // there is room: the job would grow
@@ -65,7 +64,7 @@ TEST(AwaitedCause, IsAFailureWhateverStopsTheRoundMeanwhile) {
 }
 
 TEST(AwaitedCause, MayBeANodeThatASignalHasStopped) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.join(2);  // the job can go on without node 1
     coordinator.say(0, saying(kClosed, 0));
@@ -74,7 +73,7 @@ TEST(AwaitedCause, MayBeANodeThatASignalHasStopped) {
 }
 
 TEST(AwaitedCause, IsNotAwaitedAfterTheEnd) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.say(0, saying(kClosed, 0));
     coordinator.say(1, wire::DoNotRetry{{0, 1}, 1, "no such data set"});
@@ -83,7 +82,7 @@ TEST(AwaitedCause, IsNotAwaitedAfterTheEnd) {
 }
 
 TEST(AwaitedCause, OfATimeoutIsFoundByWhatTheOthersDo) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     EXPECT_EQ(coordinator.say(0, saying("RuntimeError: Timed out waiting 60ms", 0)), kStops);
     EXPECT_TRUE(coordinator.sent<wire::Stop>(0).trace);

@@ -16,45 +16,44 @@ namespace ddl::core {
 namespace {
 
 using Happen = std::function<std::string(CoordinatorHarness&)>;
-using C = CoordinatorHarness;
 
 const std::vector<std::pair<std::string, Happen>>& events() {
     const auto from = [](int peer, wire::Message message) -> Happen {
-        return [=](C& c) {
+        return [=](CoordinatorHarness& c) {
             return c.say(peer, message);
         };
     };
     static const std::vector<std::pair<std::string, Happen>> kEvents = {
         {"arrived",
-         [](C& c) {
-             return c.text(PeerArrived{C::id(9), "10.0.0.10"});
+         [](CoordinatorHarness& c) {
+             return c.text(PeerArrived{CoordinatorHarness::id(9), "10.0.0.10"});
          }},
         {"hello",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.say(2, c.hello(2));
          }},
         {"hello that does not fit",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              wire::Hello hello = c.hello(2);
              hello.terms.max_nodes = 7;
              return c.say(2, hello);
          }},
         {"hello again",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.say(3, c.hello(3));
          }},
         {"hello of the guest's next session",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.say(2, c.hello(1));
          }},
-        {"no hello", from(2, C::ready(2))},
-        {"unknown peer", from(77, C::ready(2))},
-        {"ready of a newcomer", from(3, C::ready(3))},
-        {"ready of the round", from(1, C::ready(1, 1))},
-        {"ready of another round", from(1, C::ready(1, 0))},
-        {"failed", from(1, C::failed(1, 1))},
-        {"failed in another round", from(1, C::failed(1, 7))},
-        {"failed elsewhere", from(3, C::failed(1, 1))},
+        {"no hello", from(2, CoordinatorHarness::ready(2))},
+        {"unknown peer", from(77, CoordinatorHarness::ready(2))},
+        {"ready of a newcomer", from(3, CoordinatorHarness::ready(3))},
+        {"ready of the round", from(1, CoordinatorHarness::ready(1, 1))},
+        {"ready of another round", from(1, CoordinatorHarness::ready(1, 0))},
+        {"failed", from(1, CoordinatorHarness::failed(1, 1))},
+        {"failed in another round", from(1, CoordinatorHarness::failed(1, 7))},
+        {"failed elsewhere", from(3, CoordinatorHarness::failed(1, 1))},
         {"first exit", from(1, wire::FirstExit{{0, 1}})},
         {"finished", from(1, wire::Finished{{0, 1}})},
         {"finished another round", from(1, wire::Finished{{0, 7}})},
@@ -73,27 +72,27 @@ const std::vector<std::pair<std::string, Happen>>& events() {
         {"store used by nobody", from(0, wire::StoreClients{{0, 1}, "h0:40000", std::chrono::seconds(30), {}})},
         {"coordinators' message", from(3, wire::Welcome{"job", 0, {}})},
         {"local gone",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.gone(0);
          }},
         {"guest gone",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.gone(1);
          }},
         {"newcomer gone",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.gone(3);
          }},
         {"silent peer gone",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.gone(2);
          }},
         {"unknown peer gone",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.gone(77);
          }},
         {"time",
-         [](C& c) {
+         [](CoordinatorHarness& c) {
              return c.time();
          }},
     };
@@ -102,14 +101,14 @@ const std::vector<std::pair<std::string, Happen>>& events() {
 
 struct PhaseRow {
     const char* name;
-    std::function<void(C&)> reach;
+    std::function<void(CoordinatorHarness&)> reach;
     std::map<std::string, std::string> effects;  // by event
 };
 
 const std::vector<PhaseRow>& phases() {
     static const std::vector<PhaseRow> kPhases = {
         {"gathering",
-         [](C& c) { c.gather(); },
+         [](CoordinatorHarness& c) { c.gather(); },
          {{"hello", "2:welcome, say"},
           {"hello that does not fit", "say, 3:notice, 2:refused, drop 2"},
           {"hello again", "say, 3:refused, drop 3, say"},
@@ -124,7 +123,7 @@ const std::vector<PhaseRow>& phases() {
           {"newcomer gone", "say"},
           {"time", "0:notice, 3:notice"}}},
         {"running",
-         [](C& c) { c.run(); },
+         [](CoordinatorHarness& c) { c.run(); },
          {{"hello", "2:welcome"},
           {"hello that does not fit", "say, 2:refused, drop 2"},
           {"hello again", "say, 3:refused, drop 3"},
@@ -145,7 +144,7 @@ const std::vector<PhaseRow>& phases() {
           {"local gone", "1:job_over 68, 2:job_over 68, 3:job_over 68"},
           {"guest gone", "0:stop failure"}}},
         {"stopping",
-         [](C& c) { c.stop(); },
+         [](CoordinatorHarness& c) { c.stop(); },
          {{"hello", "2:welcome"},
           {"hello that does not fit", "say, 2:refused, drop 2"},
           {"hello again", "say, 3:refused, drop 3"},
@@ -161,7 +160,7 @@ const std::vector<PhaseRow>& phases() {
           {"local gone", "1:job_over 68, 2:job_over 68, 3:job_over 68"},
           {"time", "0:notice, 1:notice, 3:notice"}}},
         {"stopping, n0 is ready",
-         [](C& c) { c.stop_with_one_ready(); },
+         [](CoordinatorHarness& c) { c.stop_with_one_ready(); },
          {{"hello", "2:welcome"},
           {"hello that does not fit", "say, 2:refused, drop 2"},
           {"hello again", "say, 3:refused, drop 3"},
@@ -179,7 +178,7 @@ const std::vector<PhaseRow>& phases() {
           {"guest gone", "0:notice, 3:notice"},
           {"time", "0:notice, 1:notice, 3:notice"}}},
         {"gathering again",
-         [](C& c) { c.gather_again(); },
+         [](CoordinatorHarness& c) { c.gather_again(); },
          {{"hello", "2:welcome, say"},
           {"hello that does not fit", "say, 3:notice, 2:refused, drop 2"},
           {"hello again", "say, 3:refused, drop 3, say"},
@@ -195,7 +194,7 @@ const std::vector<PhaseRow>& phases() {
           {"newcomer gone", "say"},
           {"time", "0:notice, 3:notice"}}},
         {"growing",
-         [](C& c) { c.grow(); },
+         [](CoordinatorHarness& c) { c.grow(); },
          {{"hello", "2:welcome"},
           {"hello that does not fit", "say, 2:refused, drop 2"},
           {"hello again", "say, 3:refused, drop 3"},
@@ -217,7 +216,7 @@ const std::vector<PhaseRow>& phases() {
           {"guest gone", "0:stop failure"},
           {"time", "0:stop membership, 1:stop membership"}}},
         {"over",
-         [](C& c) { c.be_over(); },
+         [](CoordinatorHarness& c) { c.be_over(); },
          {{"hello", "2:job_over 0"},
           {"hello that does not fit", "2:job_over 0"},
           {"hello again", "3:job_over 0"},
@@ -231,7 +230,7 @@ const std::vector<PhaseRow>& phases() {
 }
 
 std::string after(const PhaseRow& phase, const Happen& happen) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     phase.reach(coordinator);
     coordinator.arrive(2);
     coordinator.greet(3);

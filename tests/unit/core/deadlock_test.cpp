@@ -57,7 +57,7 @@ wire::Death silence() {
     return death;
 }
 
-struct Row {
+struct DeadlockRow {
     const char* name;
     std::vector<wire::Death> deaths;
     std::vector<wire::Trace> traces;
@@ -65,7 +65,7 @@ struct Row {
 };
 
 TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
-    const std::vector<Row> rows = {
+    const std::vector<DeadlockRow> rows = {
         {"among many who wait",
          {saying(0, kTimedOut)},
          {{{1, 3}, wire::parse_stack(kReduces)}, {{2}, wire::parse_stack(kLoads)}},
@@ -166,7 +166,7 @@ TEST(Deadlock, IsTheFaultOfWhoNeverCame) {
          std::nullopt},
         {"no deaths", {}, {{{2}, wire::parse_stack(kLoads)}}, std::nullopt},
     };
-    for (const Row& row : rows) {
+    for (const DeadlockRow& row : rows) {
         const std::optional<wire::Death> death = stuck_rank(row.deaths, row.traces);
         EXPECT_EQ(death ? std::optional(death->rank) : std::nullopt, row.stuck) << row.name;
         if (death) {

@@ -22,7 +22,7 @@ using Candidate = World::Candidate;
 
 const RoundRecord kRound{{2, 1}, 0, {{"a", 2}, {"b", 4}}};
 
-class Election : public testing::Test {
+class EtcdCandidate : public testing::Test {
 protected:
     void start(int count) {
         for (int i = 0; i < count; ++i) {
@@ -52,7 +52,7 @@ protected:
     World world;
 };
 
-TEST_F(Election, TheFirstLeadsAndTheNextFollows) {
+TEST_F(EtcdCandidate, TheFirstLeadsAndTheNextFollows) {
     start(2);
     ASSERT_THAT(all<WonElection>(0), SizeIs(1));
     const WonElection won = all<WonElection>(0)[0];
@@ -64,21 +64,21 @@ TEST_F(Election, TheFirstLeadsAndTheNextFollows) {
     EXPECT_FALSE(leads(1));
 }
 
-TEST_F(Election, NothingIsSaidBeforeTheStart) {
+TEST_F(EtcdCandidate, NothingIsSaidBeforeTheStart) {
     EtcdElection election(settings_of("a"));
     EXPECT_THAT(election.step(EtcdTime{}, world.now), IsEmpty());
     EXPECT_EQ(election.next_deadline(), std::nullopt);
     EXPECT_TRUE(election.idle());
 }
 
-TEST_F(Election, TheAddressIsThatOfTheConnectionToEtcd) {
+TEST_F(EtcdCandidate, TheAddressIsThatOfTheConnectionToEtcd) {
     world.candidates.push_back(std::make_unique<Candidate>(settings_of("a")));
     world.step(at(0), EtcdStart{"", "10.1.1.1", 1});
     world.advance(0s);
     EXPECT_EQ(all<WonElection>(0)[0].address, "10.9.9.9");
 }
 
-TEST_F(Election, ALoopbackAddressIsOfNoUseToOthers) {
+TEST_F(EtcdCandidate, ALoopbackAddressIsOfNoUseToOthers) {
     EtcdElection election(settings_of("a"));
     (void)election.step(EtcdStart{"", "10.1.1.1", 1}, world.now);
     const auto effects = election.step(HttpReply{CallId{1}, 200, R"({"ID":"7","TTL":"6"})", "127.0.0.1"}, world.now);
@@ -89,7 +89,7 @@ TEST_F(Election, ALoopbackAddressIsOfNoUseToOthers) {
     EXPECT_THAT(call->body, HasSubstr(wire::base64(wire::encode(wire::LeaderRecord{"a", "a-i", "10.1.1.1", 1, 7}))));
 }
 
-TEST_F(Election, ALeaderStaysOneForAsLongAsEtcdAnswers) {
+TEST_F(EtcdCandidate, ALeaderStaysOneForAsLongAsEtcdAnswers) {
     start(2);
     world.advance(100s);
     EXPECT_THAT(all<LeadLost>(0), IsEmpty());
@@ -99,7 +99,7 @@ TEST_F(Election, ALeaderStaysOneForAsLongAsEtcdAnswers) {
     EXPECT_NEAR(static_cast<double>(calls(0, wire::kEtcdKeepAlive)), 50, 1) << "a third of the lease apart";
 }
 
-TEST_F(Election, TheLeaseIsWhatEtcdGranted) {
+TEST_F(EtcdCandidate, TheLeaseIsWhatEtcdGranted) {
     world.etcd.shortest_lease = 30;
     start(1);
     EXPECT_EQ(*at(0).election.lead_until(), world.now + 30s);
@@ -107,7 +107,7 @@ TEST_F(Election, TheLeaseIsWhatEtcdGranted) {
     EXPECT_EQ(calls(0, wire::kEtcdKeepAlive), 2U);
 }
 
-TEST_F(Election, ARoundIsWrittenAndTheNextLeaderKnowsIt) {
+TEST_F(EtcdCandidate, ARoundIsWrittenAndTheNextLeaderKnowsIt) {
     start(2);
     do_step(0, CommitRound{kRound});
     EXPECT_THAT(all<RoundWritten>(0), ElementsAre(RoundWritten{kRound.generation, true}));
@@ -118,7 +118,7 @@ TEST_F(Election, ARoundIsWrittenAndTheNextLeaderKnowsIt) {
     EXPECT_GT(all<WonElection>(1)[0].term, all<WonElection>(0)[0].term);
 }
 
-TEST_F(Election, TheRecordOutlivesManyLeasesOfItsOwn) {
+TEST_F(EtcdCandidate, TheRecordOutlivesManyLeasesOfItsOwn) {
     start(1);
     do_step(0, CommitRound{kRound});
     world.advance(500s);
@@ -128,7 +128,7 @@ TEST_F(Election, TheRecordOutlivesManyLeasesOfItsOwn) {
     EXPECT_EQ(world.etcd.pairs.count("/ddlaunch/j/round"), 0U) << "but not the job";
 }
 
-TEST_F(Election, ARecordThatWasLostIsWrittenAgain) {
+TEST_F(EtcdCandidate, ARecordThatWasLostIsWrittenAgain) {
     start(1);
     do_step(0, CommitRound{kRound});
     world.etcd.end_lease(world.etcd.pairs.at("/ddlaunch/j/round").lease);
@@ -137,14 +137,14 @@ TEST_F(Election, ARecordThatWasLostIsWrittenAgain) {
     EXPECT_THAT(all<RoundWritten>(0), SizeIs(1)) << "nobody has asked for it twice";
 }
 
-TEST_F(Election, OnlyTheLeaderWritesRounds) {
+TEST_F(EtcdCandidate, OnlyTheLeaderWritesRounds) {
     start(2);
     do_step(1, CommitRound{kRound});
     EXPECT_THAT(all<RoundWritten>(1), ElementsAre(RoundWritten{kRound.generation, false}));
     EXPECT_EQ(world.etcd.pairs.count("/ddlaunch/j/round"), 0U);
 }
 
-TEST_F(Election, ALaterRoundReplacesOneThatIsStillBeingWritten) {
+TEST_F(EtcdCandidate, ALaterRoundReplacesOneThatIsStillBeingWritten) {
     start(1);
     at(0).cut = true;
     do_step(0, CommitRound{kRound});
@@ -157,7 +157,7 @@ TEST_F(Election, ALaterRoundReplacesOneThatIsStillBeingWritten) {
                 ElementsAre(RoundWritten{kRound.generation, false}, RoundWritten{later.generation, true}));
 }
 
-TEST_F(Election, ALeaderThatCannotRenewItsLeaseLosesAtItsEnd) {
+TEST_F(EtcdCandidate, ALeaderThatCannotRenewItsLeaseLosesAtItsEnd) {
     start(1);
     world.advance(1s);
     at(0).cut = true;
@@ -176,7 +176,7 @@ TEST_F(Election, ALeaderThatCannotRenewItsLeaseLosesAtItsEnd) {
     EXPECT_TRUE(all<WonElection>(0)[1].after_outage);
 }
 
-TEST_F(Election, ALeadersDeathIsNoOutage) {
+TEST_F(EtcdCandidate, ALeadersDeathIsNoOutage) {
     start(2);
     at(0).paused = true;
     world.advance(7s);
@@ -184,7 +184,7 @@ TEST_F(Election, ALeadersDeathIsNoOutage) {
     EXPECT_FALSE(all<WonElection>(1)[0].after_outage);
 }
 
-TEST_F(Election, APausedLeaderHasLostBeforeAnythingElse) {
+TEST_F(EtcdCandidate, APausedLeaderHasLostBeforeAnythingElse) {
     start(2);
     at(0).paused = true;
     world.advance(1s);
@@ -200,7 +200,7 @@ TEST_F(Election, APausedLeaderHasLostBeforeAnythingElse) {
     EXPECT_TRUE(leads(1));
 }
 
-TEST_F(Election, ALeaderWhoseLeaseWasEndedHasLost) {
+TEST_F(EtcdCandidate, ALeaderWhoseLeaseWasEndedHasLost) {
     start(1);
     world.etcd.end_lease(world.etcd.pairs.at("/ddlaunch/j/leader").lease);
     world.advance(0s);
@@ -208,7 +208,7 @@ TEST_F(Election, ALeaderWhoseLeaseWasEndedHasLost) {
     EXPECT_THAT(all<LeadLost>(0)[0].why, HasSubstr("deleted"));
 }
 
-TEST_F(Election, ADeadLeaseIsNoticedWithoutAWatch) {
+TEST_F(EtcdCandidate, ADeadLeaseIsNoticedWithoutAWatch) {
     start(1);
     world.candidates[0]->watches.clear();  // deaf, and nobody tells
     world.etcd.end_lease(world.etcd.pairs.at("/ddlaunch/j/leader").lease);
@@ -217,7 +217,7 @@ TEST_F(Election, ADeadLeaseIsNoticedWithoutAWatch) {
     EXPECT_THAT(all<LeadLost>(0)[0].why, HasSubstr("has ended its lease"));
 }
 
-TEST_F(Election, AStaleLeaderCannotWriteARound) {
+TEST_F(EtcdCandidate, AStaleLeaderCannotWriteARound) {
     start(1);
     world.candidates[0]->watches.clear();
     world.etcd.erase("/ddlaunch/j/leader");
@@ -228,7 +228,7 @@ TEST_F(Election, AStaleLeaderCannotWriteARound) {
     EXPECT_EQ(world.etcd.pairs.count("/ddlaunch/j/round"), 0U);
 }
 
-TEST_F(Election, AMajorityThatSawTheLeadersEndEndsItsLease) {
+TEST_F(EtcdCandidate, AMajorityThatSawTheLeadersEndEndsItsLease) {
     start(3);
     at(0).paused = true;
     do_step(1, LeaderGone{3});
@@ -238,7 +238,7 @@ TEST_F(Election, AMajorityThatSawTheLeadersEndEndsItsLease) {
     EXPECT_EQ(world.now, Instant{} + 1000s) << "no time has passed";
 }
 
-TEST_F(Election, WhoeverWasAwayAloneHasSeenNoOutage) {
+TEST_F(EtcdCandidate, WhoeverWasAwayAloneHasSeenNoOutage) {
     start(3);
     at(1).cut = true;
     at(0).paused = true;
@@ -253,7 +253,7 @@ TEST_F(Election, WhoeverWasAwayAloneHasSeenNoOutage) {
 }
 
 // Whether somebody may still run the last round.
-TEST_F(Election, LeasesAreOverWhenTheLeadersOwnRanOut) {
+TEST_F(EtcdCandidate, LeasesAreOverWhenTheLeadersOwnRanOut) {
     start(2);
     RoundRecord round = kRound;
     round.generation.term = all<WonElection>(0)[0].term;
@@ -265,7 +265,7 @@ TEST_F(Election, LeasesAreOverWhenTheLeadersOwnRanOut) {
     EXPECT_TRUE(all<WonElection>(1)[0].leases_over);
 }
 
-TEST_F(Election, LeasesMayGoOnAfterReportsHaveEndedTheLeaders) {
+TEST_F(EtcdCandidate, LeasesMayGoOnAfterReportsHaveEndedTheLeaders) {
     start(3);
     RoundRecord round = kRound;
     round.generation.term = all<WonElection>(0)[0].term;
@@ -278,7 +278,7 @@ TEST_F(Election, LeasesMayGoOnAfterReportsHaveEndedTheLeaders) {
     EXPECT_FALSE(all<WonElection>(next)[0].leases_over);
 }
 
-TEST_F(Election, LeasesOfAnEarlierLeadersRoundMayGoOn) {
+TEST_F(EtcdCandidate, LeasesOfAnEarlierLeadersRoundMayGoOn) {
     start(2);
     RoundRecord round = kRound;
     round.generation.term = 1;
@@ -289,7 +289,7 @@ TEST_F(Election, LeasesOfAnEarlierLeadersRoundMayGoOn) {
     EXPECT_FALSE(all<WonElection>(1)[0].leases_over);
 }
 
-TEST_F(Election, ExactlyHalfIsNoMajority) {
+TEST_F(EtcdCandidate, ExactlyHalfIsNoMajority) {
     start(3);
     do_step(1, LeaderGone{4});
     do_step(2, LeaderGone{4});
@@ -297,7 +297,7 @@ TEST_F(Election, ExactlyHalfIsNoMajority) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, WhoReachesTheLeaderAgainTakesItsReportBack) {
+TEST_F(EtcdCandidate, WhoReachesTheLeaderAgainTakesItsReportBack) {
     start(3);
     do_step(1, LeaderGone{3});
     do_step(1, LeaderReached{});
@@ -307,7 +307,7 @@ TEST_F(Election, WhoReachesTheLeaderAgainTakesItsReportBack) {
     EXPECT_FALSE(leads(0));
 }
 
-TEST_F(Election, TheReportOfOneThatIsGoneDoesNotCount) {
+TEST_F(EtcdCandidate, TheReportOfOneThatIsGoneDoesNotCount) {
     start(3);
     do_step(1, LeaderGone{3});
     at(1).paused = true;
@@ -316,7 +316,7 @@ TEST_F(Election, TheReportOfOneThatIsGoneDoesNotCount) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, AReportIsAboutOneTermOnly) {
+TEST_F(EtcdCandidate, AReportIsAboutOneTermOnly) {
     start(3);
     do_step(1, LeaderGone{3});
     do_step(2, LeaderGone{3});
@@ -326,7 +326,7 @@ TEST_F(Election, AReportIsAboutOneTermOnly) {
     EXPECT_TRUE(leads(leader)) << "the reports about the leader before are not counted";
 }
 
-TEST_F(Election, TheLateCountOfReportsDoesNotEndTheNextLeader) {
+TEST_F(EtcdCandidate, TheLateCountOfReportsDoesNotEndTheNextLeader) {
     start(2);
     world.step(at(1), LeaderGone{3});
     const CallId report = at(1).calls.back().id;
@@ -341,13 +341,13 @@ TEST_F(Election, TheLateCountOfReportsDoesNotEndTheNextLeader) {
     EXPECT_EQ(calls(1, wire::kEtcdRevoke), 0U);
 }
 
-TEST_F(Election, WithoutAFormerRoundThereIsNoReport) {
+TEST_F(EtcdCandidate, WithoutAFormerRoundThereIsNoReport) {
     start(2);
     do_step(1, LeaderGone{0});
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, ACandidacyWhoseReplyWasLostIsWonAllTheSame) {
+TEST_F(EtcdCandidate, ACandidacyWhoseReplyWasLostIsWonAllTheSame) {
     EtcdElection election(settings_of("a"));
     (void)election.step(EtcdStart{"10.0.0.1", "", 1}, world.now);
     const auto granted = world.etcd.post(wire::kEtcdGrant, R"({"TTL":"6"})", "", world.now);
@@ -364,7 +364,7 @@ TEST_F(Election, ACandidacyWhoseReplyWasLostIsWonAllTheSame) {
     EXPECT_EQ(std::get<WonElection>(effects[0]).term, 2U);
 }
 
-TEST_F(Election, AnOldLeaseOfItsOwnIsEnded) {
+TEST_F(EtcdCandidate, AnOldLeaseOfItsOwnIsEnded) {
     start(1);
     const std::int64_t lease = world.etcd.next_lease + 1000;  // not the id that it will be granted next
     world.etcd.leases[lease] = {600, world.now + 600s};
@@ -377,7 +377,7 @@ TEST_F(Election, AnOldLeaseOfItsOwnIsEnded) {
     EXPECT_THAT(all<FollowLeader>(0), IsEmpty()) << "nobody follows itself";
 }
 
-TEST_F(Election, AnUnreadableLeaderIsWaitedFor) {
+TEST_F(EtcdCandidate, AnUnreadableLeaderIsWaitedFor) {
     world.etcd.put("/ddlaunch/j/leader", "what", 0);
     start(1);
     EXPECT_FALSE(leads(0));
@@ -387,7 +387,7 @@ TEST_F(Election, AnUnreadableLeaderIsWaitedFor) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, AnUnreadableRoundIsGoneWithout) {
+TEST_F(EtcdCandidate, AnUnreadableRoundIsGoneWithout) {
     world.etcd.put("/ddlaunch/j/round", "what", 0);
     start(1);
     EXPECT_EQ(all<WonElection>(0)[0].last, std::nullopt);
@@ -395,7 +395,7 @@ TEST_F(Election, AnUnreadableRoundIsGoneWithout) {
 }
 
 // A shared etcd gets there within weeks.
-TEST_F(Election, RevisionsHave64Bits) {
+TEST_F(EtcdCandidate, RevisionsHave64Bits) {
     for (const std::int64_t revision : {4'294'967'294, 4'294'967'296, 1'000'000'000'000}) {
         World other;
         other.etcd.revision = revision;
@@ -417,7 +417,7 @@ TEST_F(Election, RevisionsHave64Bits) {
     }
 }
 
-TEST_F(Election, AWatchThatEndsMissesNothing) {
+TEST_F(EtcdCandidate, AWatchThatEndsMissesNothing) {
     start(2);
     world.end_watches(at(1));
     at(1).cut = true;
@@ -429,7 +429,7 @@ TEST_F(Election, AWatchThatEndsMissesNothing) {
     EXPECT_TRUE(leads(1));
 }
 
-TEST_F(Election, ALeadersWatchEndsWithoutHarm) {
+TEST_F(EtcdCandidate, ALeadersWatchEndsWithoutHarm) {
     start(1);
     world.end_watches(at(0));
     world.advance(1s);
@@ -438,7 +438,7 @@ TEST_F(Election, ALeadersWatchEndsWithoutHarm) {
     EXPECT_EQ(at(0).watches.size(), 1U);
 }
 
-TEST_F(Election, AfterAFailureTheWatchGoesWhereTheOtherCallsGo) {
+TEST_F(EtcdCandidate, AfterAFailureTheWatchGoesWhereTheOtherCallsGo) {
     start(2);
     const std::size_t before = calls(1, wire::kEtcdWatch);
     at(1).cut = true;
@@ -449,7 +449,7 @@ TEST_F(Election, AfterAFailureTheWatchGoesWhereTheOtherCallsGo) {
     EXPECT_THAT(all<FollowLeader>(1), SizeIs(1)) << "no news";
 }
 
-TEST_F(Election, SilenceIsSaidOnceAMinute) {
+TEST_F(EtcdCandidate, SilenceIsSaidOnceAMinute) {
     start(1);
     at(0).cut = true;
     world.advance(20s);
@@ -466,7 +466,7 @@ TEST_F(Election, SilenceIsSaidOnceAMinute) {
     EXPECT_THAT(all<Say>(0), SizeIs(3));
 }
 
-TEST_F(Election, AShortSilenceIsNotWorthALine) {
+TEST_F(EtcdCandidate, AShortSilenceIsNotWorthALine) {
     start(1);
     at(0).cut = true;
     world.advance(3s);
@@ -476,7 +476,7 @@ TEST_F(Election, AShortSilenceIsNotWorthALine) {
     EXPECT_THAT(all<LeadLost>(0), IsEmpty());
 }
 
-TEST_F(Election, TriesAreNotTooMany) {
+TEST_F(EtcdCandidate, TriesAreNotTooMany) {
     start(1);
     at(0).cut = true;
     const std::size_t before = at(0).calls.size();
@@ -484,7 +484,7 @@ TEST_F(Election, TriesAreNotTooMany) {
     EXPECT_LT(at(0).calls.size() - before, 120U);
 }
 
-TEST_F(Election, StandingDownLetsAnotherLead) {
+TEST_F(EtcdCandidate, StandingDownLetsAnotherLead) {
     start(2);
     do_step(0, StandDown{});
     EXPECT_TRUE(leads(1));
@@ -493,7 +493,7 @@ TEST_F(Election, StandingDownLetsAnotherLead) {
     EXPECT_THAT(all<LeadLost>(0), IsEmpty()) << "it was asked to";
 }
 
-TEST_F(Election, WhoStandsDownAloneLeadsAgain) {
+TEST_F(EtcdCandidate, WhoStandsDownAloneLeadsAgain) {
     start(1);
     do_step(0, StandDown{});
     EXPECT_FALSE(leads(0));
@@ -501,7 +501,7 @@ TEST_F(Election, WhoStandsDownAloneLeadsAgain) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Election, StandingDownLeavesNoDeadlineDueDuringAPause) {
+TEST_F(EtcdCandidate, StandingDownLeavesNoDeadlineDueDuringAPause) {
     start(1);
     world.step(at(0), StandDown{});
     EtcdElection& election = at(0).election;
@@ -510,7 +510,7 @@ TEST_F(Election, StandingDownLeavesNoDeadlineDueDuringAPause) {
     EXPECT_GT(election.next_deadline(), world.now + 500ms);
 }
 
-TEST_F(Election, LeavingLeavesNothing) {
+TEST_F(EtcdCandidate, LeavingLeavesNothing) {
     start(2);
     do_step(0, CommitRound{kRound});
     world.step(at(0), StandDown{true, true});
@@ -525,14 +525,14 @@ TEST_F(Election, LeavingLeavesNothing) {
     EXPECT_EQ(at(0).election.next_deadline(), std::nullopt);
 }
 
-TEST_F(Election, LeavingWithoutTheJobsEndKeepsItsRound) {
+TEST_F(EtcdCandidate, LeavingWithoutTheJobsEndKeepsItsRound) {
     start(2);
     do_step(0, CommitRound{kRound});
     do_step(0, StandDown{true, false});
     EXPECT_EQ(all<WonElection>(1)[0].last, kRound);
 }
 
-TEST_F(Election, LeavingDoesNotWaitForASilentEtcd) {
+TEST_F(EtcdCandidate, LeavingDoesNotWaitForASilentEtcd) {
     start(1);
     at(0).cut = true;
     world.step(at(0), StandDown{true, false});
@@ -541,7 +541,7 @@ TEST_F(Election, LeavingDoesNotWaitForASilentEtcd) {
     EXPECT_EQ(at(0).election.next_deadline(), std::nullopt);
 }
 
-class Users : public Election {
+class EtcdUsers : public EtcdCandidate {
 protected:
     void start_user(const std::string& password) {
         EtcdSettings settings = settings_of("a");
@@ -552,7 +552,7 @@ protected:
     }
 };
 
-TEST_F(Users, SignInFirst) {
+TEST_F(EtcdUsers, SignInFirst) {
     world.etcd.password = "p";
     start_user("p");
     EXPECT_TRUE(leads(0));
@@ -562,7 +562,7 @@ TEST_F(Users, SignInFirst) {
 }
 
 // As etcd 3.4, 3.5 and 3.6 say it: of a simple token, and of a JWT after a change to users or roles.
-TEST_F(Users, SignInAgainWhenTheTokenIsTooOld) {
+TEST_F(EtcdUsers, SignInAgainWhenTheTokenIsTooOld) {
     world.etcd.password = "p";
     start_user("p");
     std::vector<RoundWritten> written;
@@ -581,7 +581,7 @@ TEST_F(Users, SignInAgainWhenTheTokenIsTooOld) {
     EXPECT_THAT(all<EtcdTrouble>(0), IsEmpty());
 }
 
-TEST_F(Users, CallsUnderWayWithAnOldTokenDoNotSpoilTheNext) {
+TEST_F(EtcdUsers, CallsUnderWayWithAnOldTokenDoNotSpoilTheNext) {
     world.etcd.password = "p";
     start_user("p");
     world.etcd.valid_token = "t2";
@@ -592,7 +592,7 @@ TEST_F(Users, CallsUnderWayWithAnOldTokenDoNotSpoilTheNext) {
     EXPECT_LE(calls(0, wire::kEtcdAuthenticate), 2U);
 }
 
-TEST_F(Users, SignInWhenAuthenticationIsSwitchedOnLater) {
+TEST_F(EtcdUsers, SignInWhenAuthenticationIsSwitchedOnLater) {
     start_user("p");
     ASSERT_TRUE(leads(0));
     world.etcd.password = "p";
@@ -601,7 +601,7 @@ TEST_F(Users, SignInWhenAuthenticationIsSwitchedOnLater) {
     EXPECT_EQ(world.now, Instant{} + 1000s) << "without a pause";
 }
 
-TEST_F(Users, WhoHasNoUserIsToldThatOneIsWanted) {
+TEST_F(EtcdUsers, WhoHasNoUserIsToldThatOneIsWanted) {
     start(1);
     world.etcd.password = "p";
     do_step(0, CommitRound{kRound});
@@ -610,7 +610,7 @@ TEST_F(Users, WhoHasNoUserIsToldThatOneIsWanted) {
     EXPECT_THAT(all<EtcdTrouble>(0)[0].why, HasSubstr("--rdzv-conf user=NAME"));
 }
 
-TEST_F(Users, AWrongPasswordIsSaidAndTriedAgain) {
+TEST_F(EtcdUsers, AWrongPasswordIsSaidAndTriedAgain) {
     world.etcd.password = "p";
     start_user("wrong");
     world.advance(10s);
@@ -622,13 +622,13 @@ TEST_F(Users, AWrongPasswordIsSaidAndTriedAgain) {
     EXPECT_TRUE(leads(0));
 }
 
-TEST_F(Users, AnEtcdWithoutUsersIsFine) {
+TEST_F(EtcdUsers, AnEtcdWithoutUsersIsFine) {
     start_user("p");
     EXPECT_TRUE(leads(0));
     EXPECT_THAT(all<Say>(0), SizeIs(1));
 }
 
-TEST_F(Users, ATokenThatIsNeverAcceptedIsNotTriedWithoutEnd) {
+TEST_F(EtcdUsers, ATokenThatIsNeverAcceptedIsNotTriedWithoutEnd) {
     world.etcd.password = "p";
     start_user("p");
     world.on_effect = nullptr;

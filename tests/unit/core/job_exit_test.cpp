@@ -7,14 +7,14 @@ namespace {
 
 using wire::ExitOrigin;
 
-struct Row {
+struct ExitRow {
     int exit_code;
     wire::ExitOrigin origin;
     int expected;
 };
 
 TEST(ExitCodeClass, SaysOnlyWhetherToTryAgain) {
-    const Row table[] = {
+    const ExitRow table[] = {
         {0, ExitOrigin::kSuccess, 0},     {1, ExitOrigin::kWorker, 67},
         {2, ExitOrigin::kWorker, 67},   // a worker's own 2 is no usage error of ours
         {65, ExitOrigin::kWorker, 67},  // nor is its 65 our advice
@@ -24,7 +24,7 @@ TEST(ExitCodeClass, SaysOnlyWhetherToTryAgain) {
         {67, ExitOrigin::kLauncher, 67},  {68, ExitOrigin::kLauncher, 65},
         {143, ExitOrigin::kLauncher, 65},
     };
-    for (const Row& row : table) {
+    for (const ExitRow& row : table) {
         wire::JobOver over;
         over.exit_code = row.exit_code;
         over.origin = row.origin;
@@ -34,13 +34,13 @@ TEST(ExitCodeClass, SaysOnlyWhetherToTryAgain) {
 }
 
 TEST(ExitCodeOfPod, Is128OrMoreOnlyWhereANewPodCanHelp) {
-    const std::vector<Row> table = {
+    const std::vector<ExitRow> table = {
         {0, ExitOrigin::kSuccess, 0},     {1, ExitOrigin::kWorker, 1},      {65, ExitOrigin::kWorker, 65},
         {137, ExitOrigin::kWorker, 67},   {143, ExitOrigin::kWorker, 67},   {2, ExitOrigin::kLauncher, 2},
         {64, ExitOrigin::kLauncher, 193}, {65, ExitOrigin::kLauncher, 193}, {66, ExitOrigin::kLauncher, 143},
         {67, ExitOrigin::kLauncher, 67},  {68, ExitOrigin::kLauncher, 193}, {130, ExitOrigin::kLauncher, 143},
     };
-    for (const Row& row : table) {
+    for (const ExitRow& row : table) {
         wire::JobOver over;
         over.exit_code = row.exit_code;
         over.origin = row.origin;

@@ -13,7 +13,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 
-struct Row {
+struct FailureRow {
     const char* what;
     JobSettings rules;
     int code;
@@ -30,14 +30,14 @@ JobSettings rules(int restarts, std::vector<int> never = {}, bool free_node_loss
 }
 
 TEST(LastFailure, IsSaidAsSoonAsItIsKnown) {
-    const std::vector<Row> table = {
+    const std::vector<FailureRow> table = {
         {"no restarts", rules(0), 1, true, false},
         {"restarts left", rules(1), 1, false, false},
         {"a code that is never restarted", rules(1, {3}), 3, false, true},
         {"another code", rules(1, {3}), 1, false, false},
         {"a lost node may turn out to be the cause", rules(0, {}, true), 1, false, true},
     };
-    for (const Row& row : table) {
+    for (const FailureRow& row : table) {
         CoordinatorSettings settings = coordinator_settings();
         settings.terms.adopt(row.rules);
         CoordinatorHarness coordinator(settings);

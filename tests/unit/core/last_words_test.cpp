@@ -23,16 +23,16 @@ std::string traceback(const std::string& error) {
     return "Traceback (most recent call last):\n  File \"train.py\", line 7, in step\n    model(x)\n" + error;
 }
 
-struct Row {
+struct ErrorTextRow {
     const char* name;
     std::string text;
     Words kind;
     const char* error;
 };
 
-const std::vector<Row>& rows() {
+const std::vector<ErrorTextRow>& rows() {
     static const std::string kLinked = "During handling of the above exception, another exception occurred:\n";
-    static const std::vector<Row> kRows = {
+    static const std::vector<ErrorTextRow> kRows = {
         {"nothing", "", Words::kNoError, ""},
         {"a log", "loading shard 7\nstep 100: loss 0.25", Words::kNoError, "step 100: loss 0.25"},
         {"a warning", "train.py:3: UserWarning: slow path\n  warnings.warn(\"slow path\")", Words::kNoError,
@@ -165,7 +165,7 @@ const std::vector<Row>& rows() {
 }
 
 TEST(LastWords, OfStderr) {
-    for (const Row& row : rows()) {
+    for (const ErrorTextRow& row : rows()) {
         const LastWords words = last_words("", lines_of(row.text));
         EXPECT_EQ(words.kind, row.kind) << row.name;
         EXPECT_EQ(words.error, row.error) << row.name;

@@ -13,127 +13,127 @@ namespace {
 
 using namespace std::chrono_literals;
 
-Instant second(int count) {
+Instant at_second(int count) {
     return Instant(std::chrono::seconds(count));
 }
 
 // 5 s of waiting, 10 s of start, 100 steps of 1 s, a hang of 30 s, and 2 s to stop.
 Ledger after_a_hang() {
-    Ledger ledger(second(0));
-    ledger.open_round(second(5));
-    ledger.note_progress({{}, 10s}, second(20));
-    ledger.note_stall(30s, second(145));
-    ledger.stop_round(second(145));
-    ledger.note_progress({{}, 10s, 0, 100}, second(146));
-    ledger.end_round(second(147));
+    Ledger ledger(at_second(0));
+    ledger.open_round(at_second(5));
+    ledger.note_progress({{}, 10s}, at_second(20));
+    ledger.note_stall(30s, at_second(145));
+    ledger.stop_round(at_second(145));
+    ledger.note_progress({{}, 10s, 0, 100}, at_second(146));
+    ledger.end_round(at_second(147));
     ledger.note_failure({.node = "n1", .on_this_node = 1});
     return ledger;
 }
 
 TEST(Ledger, BooksEachPartOfAFailureToItsCause) {
     Ledger ledger = after_a_hang();
-    ledger.open_round(second(150));
-    ledger.note_progress({{}, 1s, 80}, second(152));
-    ledger.note_progress({{}, 1s, 80, 200}, second(271));
-    EXPECT_EQ(ledger.record(second(271)).account,
+    ledger.open_round(at_second(150));
+    ledger.note_progress({{}, 1s, 80}, at_second(152));
+    ledger.note_progress({{}, 1s, 80, 200}, at_second(271));
+    EXPECT_EQ(ledger.record(at_second(271)).account,
               (wire::JobAccount{2, 1, 271s, 200s, 30s, 2s, 8s, 11s, 20s, 20, {{"n1", 1, 1}}}));
 }
 
 TEST(Ledger, ARoundWithoutAStepDoesNotHideTheRepetition) {
     Ledger ledger = after_a_hang();
-    ledger.open_round(second(147));
-    ledger.end_round(second(148));
-    ledger.open_round(second(148));
-    ledger.note_progress({{}, {}, 90}, second(149));
-    EXPECT_EQ(ledger.record(second(149)).account.repeated_steps, 10);
+    ledger.open_round(at_second(147));
+    ledger.end_round(at_second(148));
+    ledger.open_round(at_second(148));
+    ledger.note_progress({{}, {}, 90}, at_second(149));
+    EXPECT_EQ(ledger.record(at_second(149)).account.repeated_steps, 10);
 }
 
 TEST(Ledger, ARestartThatConnectsButMakesNoStepIsNoTraining) {
     Ledger ledger = after_a_hang();
-    ledger.open_round(second(147));
-    ledger.note_progress({{}, 2s}, second(150));
-    ledger.end_round(second(187));
-    EXPECT_EQ(ledger.account(second(187)).training, 100s);
-    EXPECT_EQ(ledger.account(second(187)).starting, 50s);
+    ledger.open_round(at_second(147));
+    ledger.note_progress({{}, 2s}, at_second(150));
+    ledger.end_round(at_second(187));
+    EXPECT_EQ(ledger.account(at_second(187)).training, 100s);
+    EXPECT_EQ(ledger.account(at_second(187)).starting, 50s);
 }
 
 TEST(Ledger, AStandstillIsNoTrainingWhileItLastsAndIsBookedOnce) {
-    Ledger ledger(second(0));
-    ledger.open_round(second(0));
-    ledger.note_progress({{}, 1s, 0}, second(2));
-    ledger.begin_standstill(5s, second(106));
-    EXPECT_EQ(ledger.account(second(200)).training, 100s);
-    ledger.end_standstill(second(201));
-    ledger.note_stall(100s, second(202));  // a collective's timeout tells of the same pause
-    ledger.end_round(second(202));
-    const wire::JobAccount account = ledger.account(second(202));
+    Ledger ledger(at_second(0));
+    ledger.open_round(at_second(0));
+    ledger.note_progress({{}, 1s, 0}, at_second(2));
+    ledger.begin_standstill(5s, at_second(106));
+    EXPECT_EQ(ledger.account(at_second(200)).training, 100s);
+    ledger.end_standstill(at_second(201));
+    ledger.note_stall(100s, at_second(202));  // a collective's timeout tells of the same pause
+    ledger.end_round(at_second(202));
+    const wire::JobAccount account = ledger.account(at_second(202));
     EXPECT_EQ(std::tuple(account.training, account.detecting, account.standstill), std::tuple(100s, 101s, 100s));
 }
 
 TEST(Ledger, ThePauseBeforeAFailureIsNoTraining) {
     for (const int told_at : {50, 101}) {
-        Ledger ledger(second(0));
-        ledger.open_round(second(0));
-        ledger.note_progress({.generation = {}, .start_time = 10s, .overdue = told_at == 50 ? 4s : 0s}, second(50));
-        ledger.stop_round(second(100));
+        Ledger ledger(at_second(0));
+        ledger.open_round(at_second(0));
+        ledger.note_progress({.generation = {}, .start_time = 10s, .overdue = told_at == 50 ? 4s : 0s}, at_second(50));
+        ledger.stop_round(at_second(100));
         if (told_at > 100) {
-            ledger.note_progress({.generation = {}, .overdue = 5s}, second(told_at));
+            ledger.note_progress({.generation = {}, .overdue = 5s}, at_second(told_at));
         }
-        ledger.end_round(second(102));
-        EXPECT_EQ(ledger.account(second(102)).training, told_at > 100 ? 86s : 90s);
+        ledger.end_round(at_second(102));
+        EXPECT_EQ(ledger.account(at_second(102)).training, told_at > 100 ? 86s : 90s);
     }
 }
 
 TEST(Ledger, AFailedStartIsNoTrainingOnceAnyStartWasSeen) {
-    Ledger ledger(second(0));
-    ledger.open_round(second(0));
-    ledger.end_round(second(20));
-    ledger.open_round(second(20));
-    EXPECT_EQ(ledger.account(second(20)).starting, 0s);
-    ledger.note_progress({{}, 5s}, second(30));
-    ledger.end_round(second(40));
-    ledger.open_round(second(40));
-    ledger.end_round(second(43));
-    EXPECT_EQ(ledger.account(second(43)).starting, 28s);
-    EXPECT_EQ(ledger.account(second(43)).training, 15s);
+    Ledger ledger(at_second(0));
+    ledger.open_round(at_second(0));
+    ledger.end_round(at_second(20));
+    ledger.open_round(at_second(20));
+    EXPECT_EQ(ledger.account(at_second(20)).starting, 0s);
+    ledger.note_progress({{}, 5s}, at_second(30));
+    ledger.end_round(at_second(40));
+    ledger.open_round(at_second(40));
+    ledger.end_round(at_second(43));
+    EXPECT_EQ(ledger.account(at_second(43)).starting, 28s);
+    EXPECT_EQ(ledger.account(at_second(43)).training, 15s);
 }
 
 TEST(Ledger, WithoutStepsTrainingIsUnknownUntilTheProgramEnds) {
-    Ledger ledger(second(0));
-    ledger.open_round(second(0));
-    EXPECT_EQ(ledger.account(second(9)).unknown, 9s);
-    EXPECT_EQ(ledger.account(second(9), true).unknown, std::nullopt);
+    Ledger ledger(at_second(0));
+    ledger.open_round(at_second(0));
+    EXPECT_EQ(ledger.account(at_second(9)).unknown, 9s);
+    EXPECT_EQ(ledger.account(at_second(9), true).unknown, std::nullopt);
     ledger.note_steps();
-    EXPECT_EQ(ledger.account(second(9)).unknown, std::nullopt);
+    EXPECT_EQ(ledger.account(at_second(9)).unknown, std::nullopt);
 }
 
 TEST(Ledger, ASuccessorGoesOnFromTheLatestRecordWhateverItsClock) {
-    const wire::JobRecord latest = after_a_hang().record(second(147));
+    const wire::JobRecord latest = after_a_hang().record(at_second(147));
     wire::JobRecord stale = latest;
     stale.account.failures = 0;
-    Ledger successor(second(9000));
-    EXPECT_TRUE(successor.adopt_if_later(latest, second(9001)));
-    EXPECT_FALSE(successor.adopt_if_later(stale, second(9002)));
-    EXPECT_EQ(successor.record(second(9004)), after_a_hang().record(second(150)));
+    Ledger successor(at_second(9000));
+    EXPECT_TRUE(successor.adopt_if_later(latest, at_second(9001)));
+    EXPECT_FALSE(successor.adopt_if_later(stale, at_second(9002)));
+    EXPECT_EQ(successor.record(at_second(9004)), after_a_hang().record(at_second(150)));
 }
 
 TEST(Ledger, AFailureOutsideTheStreakCountsForNoNode) {
     Ledger ledger = after_a_hang();
     ledger.note_failure({.node = "n1", .on_this_node = 1}, false);
-    const wire::JobAccount account = ledger.record(second(147)).account;
+    const wire::JobAccount account = ledger.record(at_second(147)).account;
     EXPECT_EQ(account.failures, 2);
     EXPECT_EQ(account.nodes.at(0).failures, 1);
 }
 
 TEST(Ledger, AFullListKeepsTheExcludedAndTheWorstNodes) {
-    Ledger ledger(second(0));
+    Ledger ledger(at_second(0));
     ledger.set_excluded("excluded", true);
     ledger.note_failure({"worst"});
     ledger.note_failure({"worst"});
     for (int i = 0; i < 100; ++i) {
         ledger.note_failure({"n" + std::to_string(i)});
     }
-    const wire::JobAccount account = ledger.record(second(0)).account;
+    const wire::JobAccount account = ledger.record(at_second(0)).account;
     EXPECT_EQ(account.failures, 102);
     ASSERT_EQ(account.nodes.size(), wire::kMaxAccountNodes);
     EXPECT_EQ(account.nodes.front().name, "worst");
@@ -145,9 +145,9 @@ TEST(Ledger, ThePartsAddUpToTheElapsedTimeInAnyHistory) {
     const auto below = [&random](unsigned limit) {
         return static_cast<int>(random() % limit);
     };
-    Ledger ledger(second(0));
+    Ledger ledger(at_second(0));
     for (int time = 0; time < 20'000; time += below(5)) {
-        const Instant now = second(time);
+        const Instant now = at_second(time);
         const Duration any = std::chrono::seconds(below(40) - 5);
         switch (below(7)) {
             case 0:
@@ -178,7 +178,7 @@ TEST(Ledger, ThePartsAddUpToTheElapsedTimeInAnyHistory) {
             ASSERT_GE(account.*lost.time, 0s) << time;
             sum += account.*lost.time;
         }
-        ASSERT_EQ(sum, now - second(0));
+        ASSERT_EQ(sum, now - at_second(0));
         ASSERT_EQ(sum, account.total);
     }
 }

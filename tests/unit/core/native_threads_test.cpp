@@ -97,7 +97,7 @@ TEST(LibraryThreads, AreKnownByWhereTheyBegan) {
     EXPECT_FALSE(is_library_thread(thread("train", "ncclGroupEnd (libnccl.so.2) < train (a.out)")));
 }
 
-TEST(Waits, EndAtTheCallThatTheProgramMade) {
+TEST(NativeWaits, EndAtTheCallThatTheProgramMade) {
     wire::Frames frames =
         wire::parse_stack("poll (libc.so.6) < 0x7 (libmpi.so.40) < PMPI_Wait (libmpi.so.40) < f (a.c:2)").frames;
     ASSERT_TRUE(drop_frames_inside_wait(frames));
@@ -112,7 +112,7 @@ std::string native_wait(const std::string& name, std::string_view frames) {
     return wire::stack_text({wait_below_python(stack)});
 }
 
-TEST(Waits, OfPythonAreSeenInItsNativeFrames) {
+TEST(NativeWaits, OfPythonAreSeenInItsNativeFrames) {
     EXPECT_EQ(native_wait("", "sched_yield (libc.so.6) < 0x7 (libcuda.so.570.86)"), "... (libcuda.so.570.86)");
     EXPECT_EQ(native_wait("", "ioctl (libc.so.6) < 0x7 (libhsa-runtime64.so)"), "... (libhsa-runtime64.so)");
     EXPECT_EQ(native_wait("train", "cudaLaunchKernel (a.so) < 0x7 (python3.11)"), "cudaLaunchKernel (a.so)");

@@ -62,7 +62,8 @@ protected:
         keeper_.on_leaving(30s, now_);
         start();
         now_ += elapsed;
-        keeper_.on_progress(static_cast<std::uint64_t>(kPartBytes * seconds(elapsed) / seconds(write_time)), now_);
+        keeper_.on_progress(static_cast<std::uint64_t>(kPartBytes * ddl::seconds(elapsed) / ddl::seconds(write_time)),
+                            now_);
         return wire::order_before_stop(keeper_.outlook(now_));
     }
 

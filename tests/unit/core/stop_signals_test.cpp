@@ -17,7 +17,7 @@ struct Came {
     Duration at;
 };
 
-struct Row {
+struct SignalRow {
     const char* who;
     std::vector<Came> signals;
     std::string meanings;  // s: stop, -: nothing new, r: requested, K: kill
@@ -34,7 +34,7 @@ std::string meanings_of(const std::vector<Came>& signals) {
 }
 
 TEST(StopSignals, WhoSendsWhatAndWhatItMeans) {
-    const std::vector<Row> table = {
+    const std::vector<SignalRow> table = {
         {"kill", {{SIGTERM, 0ms}}, "s"},
         {"tini -g: the wrapper and the group", {{SIGTERM, 0ms}, {SIGTERM, 1ms}}, "s-"},
         {"a batch script with a trap", {{SIGTERM, 0ms}, {SIGTERM, 200ms}}, "s-"},
@@ -50,7 +50,7 @@ TEST(StopSignals, WhoSendsWhatAndWhatItMeans) {
         {"a closed terminal, then kill twice", {{SIGHUP, 0ms}, {SIGTERM, 3000ms}, {SIGTERM, 5000ms}}, "srK"},
         {"after the kill nothing is left to ask for", {{SIGINT, 0ms}, {SIGINT, 2000ms}, {SIGINT, 2001ms}}, "sKK"},
     };
-    for (const Row& row : table) {
+    for (const SignalRow& row : table) {
         EXPECT_EQ(meanings_of(row.signals), row.meanings) << row.who;
     }
 }

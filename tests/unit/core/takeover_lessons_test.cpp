@@ -13,11 +13,9 @@ using std::chrono::seconds;
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-using C = CoordinatorHarness;
-
 wire::Contact voter(int node) {
     const std::string name = "n" + std::to_string(node);
-    return {name, "process of " + name, C::address(node), 29400};
+    return {name, "process of " + name, CoordinatorHarness::address(node), 29400};
 }
 
 // Round 1 had the voters n9 (its coordinator, now lost) and the given ones.
@@ -40,14 +38,14 @@ CoordinatorSettings settings_for(int max_nodes) {
 }
 
 // n0 coordinates, and hears of round 1 by those who were in it.
-class After : public C {
+class After : public CoordinatorHarness {
 public:
-    explicit After(const CoordinatorSettings& settings) : C(settings) {
+    explicit After(const CoordinatorSettings& settings) : CoordinatorHarness(settings) {
     }
     After(const CoordinatorSettings& settings, const Predecessor& former,
           const std::optional<Claim>& elsewhere = std::nullopt)
-        : C(settings,
-            std::make_unique<VoterMandate>(settings.terms.lease, settings.self.incarnation, 2, former, elsewhere)) {
+        : CoordinatorHarness(settings, std::make_unique<VoterMandate>(settings.terms.lease, settings.self.incarnation,
+                                                                      2, former, elsewhere)) {
     }
 
     std::string comes(int node, const wire::RoundConfig& config, Term promised = 0, int group_rank = -1) {
@@ -332,9 +330,9 @@ TEST(Lessons, WhenEveryHostIsBackNobodyIsLeftToGoOnElsewhere) {
     last.voters.front().address = "h9";
     After coordinator = elected(last, 3);
     coordinator.comes(0, last, 0, 1);
-    coordinator.returns(9, C::address(9));
+    coordinator.returns(9, CoordinatorHarness::address(9));
     EXPECT_THAT(coordinator.pass(seconds(6)), Not(HasSubstr("assignment"))) << "n1 may live";
-    coordinator.returns(1, C::address(5));
+    coordinator.returns(1, CoordinatorHarness::address(5));
     EXPECT_THAT(coordinator.pass(seconds(6)), HasSubstr("assignment"));
 }
 
@@ -342,8 +340,8 @@ TEST(Lessons, VotersThatWereReplacedStaySoWhenANodeGoesAgain) {
     const wire::RoundConfig last = round_of({0, 1});
     After coordinator = elected(last, 3);
     coordinator.comes(0, last, 0, 1);
-    coordinator.returns(9, C::address(9));
-    coordinator.returns(1, C::address(1));
+    coordinator.returns(9, CoordinatorHarness::address(9));
+    coordinator.returns(1, CoordinatorHarness::address(1));
     coordinator.gone(9);
     EXPECT_THAT(coordinator.pass(seconds(6)), HasSubstr("assignment"));
 }
@@ -355,7 +353,7 @@ TEST(Lessons, WhoeverWasElectedLastMustBeBackToo) {
         After coordinator(settings_for(3), {{last}}, Claim{voter(elected_last), 1});
         coordinator.comes(0, last, 0, 1);
         for (const int node : {9, 1}) {
-            coordinator.returns(node, C::address(node));
+            coordinator.returns(node, CoordinatorHarness::address(node));
         }
         EXPECT_EQ(coordinator.pass(seconds(6)).find("assignment") != std::string::npos, elected_last == 1);
     }
@@ -368,7 +366,7 @@ TEST(Lessons, OfNodesWithOneNameTheAddressTellsWhoIsBack) {
         After coordinator = elected(last, 3);
         coordinator.comes(0, last, 0, 1);
         for (const int node : {9, returned}) {
-            coordinator.returns(node, C::address(node), "localhost");
+            coordinator.returns(node, CoordinatorHarness::address(node), "localhost");
         }
         EXPECT_EQ(coordinator.pass(seconds(6)).find("assignment") != std::string::npos, returned == 1);
     }
@@ -475,9 +473,9 @@ TEST(Lessons, AnOwnerThatHasBegunAnewIsToldOfTheRestLater) {
     survivor.accepted = {round_of({1})};  // it had agreed to that one, which nobody opened
     survivor.accepted.back().generation = {0, 9};
     coordinator.say(1, survivor);
-    coordinator.say(1, wire::Ready{{0, 7}, C::port(1), {}, {}});
+    coordinator.say(1, wire::Ready{{0, 7}, CoordinatorHarness::port(1), {}, {}});
     coordinator.pass(seconds(2));
-    coordinator.say(0, wire::Ready{{0, 1}, C::port(0), {}, {}});
+    coordinator.say(0, wire::Ready{{0, 1}, CoordinatorHarness::port(0), {}, {}});
     EXPECT_EQ(coordinator.sent<wire::Assignment>(0).restart_count, 2);
     EXPECT_EQ(coordinator.sent<wire::Assignment>(0).generation.counter, 10U) << "else it would be refused";
 }
@@ -507,7 +505,7 @@ TEST(Lessons, OnlyANewcomerIsSentAwayByAWrongPassword) {
     EXPECT_EQ(member.text(JoinForbidden{"user x"}), "-");
 }
 
-wire::Redirect redirect(int leader, Term term, bool opened) {
+wire::Redirect redirect_to(int leader, Term term, bool opened) {
     const CoordinatorSettings settings = settings_for(5);
     return {settings.terms, term, opened, voter(leader), {}};
 }
@@ -520,16 +518,16 @@ VoterElection follower_in_term(Term term) {
 
 TEST(Lessons, AnOwnerThatHasOpenedNothingTakesNobodyAway) {
     VoterElection takeover = follower_in_term(2);
-    const auto told = takeover.step(CallerSaid{PeerId{7}, redirect(0, 0, false)}, Instant{});
+    const auto told = takeover.step(CallerSaid{PeerId{7}, redirect_to(0, 0, false)}, Instant{});
     ASSERT_EQ(told.size(), 1U);
     EXPECT_TRUE(std::holds_alternative<Reply>(told.front()));
-    EXPECT_TRUE(
-        std::holds_alternative<Follow>(takeover.step(CallerSaid{PeerId{7}, redirect(0, 5, true)}, Instant{}).back()));
+    EXPECT_TRUE(std::holds_alternative<Follow>(
+        takeover.step(CallerSaid{PeerId{7}, redirect_to(0, 5, true)}, Instant{}).back()));
 }
 
 TEST(Lessons, ALeaderOfAnEarlierTermIsToldOfTheLater) {
     VoterElection takeover = follower_in_term(6);
-    const auto effects = takeover.step(CallerSaid{PeerId{7}, redirect(2, 2, true)}, Instant{});
+    const auto effects = takeover.step(CallerSaid{PeerId{7}, redirect_to(2, 2, true)}, Instant{});
     ASSERT_EQ(effects.size(), 1U);
     EXPECT_EQ(std::get<wire::Redirect>(std::get<Reply>(effects[0]).message).leader.name, "n1");
 }
@@ -546,16 +544,17 @@ TEST(Lessons, OfTwoLeadersInOneTermOneGoesOn) {
         const auto effects = takeover.step(CallSaid{"endpoint", other}, Instant{});
         return !effects.empty() && std::holds_alternative<StepDown>(effects.front());
     };
-    EXPECT_TRUE(steps_down(leader(1), redirect(3, 2, true)));
-    EXPECT_FALSE(steps_down(leader(3), redirect(1, 2, true)));
-    EXPECT_FALSE(steps_down(leader(1), redirect(3, 2, false))) << "it has opened no round";
+    EXPECT_TRUE(steps_down(leader(1), redirect_to(3, 2, true)));
+    EXPECT_FALSE(steps_down(leader(3), redirect_to(1, 2, true)));
+    EXPECT_FALSE(steps_down(leader(1), redirect_to(3, 2, false))) << "it has opened no round";
 
     VoterElection of_the_first = follower_in_term(2);
-    EXPECT_EQ(of_the_first.step(CallerSaid{PeerId{7}, redirect(1, 2, true)}, Instant{}).size(), 0U) << "its own leader";
-    const auto told = of_the_first.step(CallerSaid{PeerId{7}, redirect(0, 2, true)}, Instant{});
+    EXPECT_EQ(of_the_first.step(CallerSaid{PeerId{7}, redirect_to(1, 2, true)}, Instant{}).size(), 0U)
+        << "its own leader";
+    const auto told = of_the_first.step(CallerSaid{PeerId{7}, redirect_to(0, 2, true)}, Instant{});
     ASSERT_EQ(told.size(), 1U) << "n0 must hear of n1, or both go on for ever";
     EXPECT_TRUE(std::holds_alternative<Reply>(told.front()));
-    const auto drawn = of_the_first.step(CallerSaid{PeerId{7}, redirect(3, 2, true)}, Instant{});
+    const auto drawn = of_the_first.step(CallerSaid{PeerId{7}, redirect_to(3, 2, true)}, Instant{});
     EXPECT_TRUE(std::any_of(drawn.begin(), drawn.end(),
                             [](const ElectionEffect& effect) { return std::holds_alternative<Follow>(effect); }));
 }
@@ -634,7 +633,7 @@ TEST(Lessons, AnIdThatNobodyTypedSeparatesNoVoters) {
 TEST(Lessons, AVoterPassesOnWhomTheNextLeaderAwaits) {
     VoterElection takeover = follower_in_term(0);
     static_cast<void>(takeover.step(LeaderLost{true}, Instant{}));
-    wire::Redirect elected = redirect(2, 2, false);
+    wire::Redirect elected = redirect_to(2, 2, false);
     elected.last = {0, 7};
     Follow follow;
     for (const ElectionEffect& effect : takeover.step(CallSaid{"n2", elected}, Instant{})) {

@@ -8,7 +8,6 @@
 namespace ddl::core {
 namespace {
 
-using C = CoordinatorHarness;
 using ::testing::HasSubstr;
 
 struct Visitor {
@@ -43,7 +42,7 @@ TEST(CoordinatorWaiting, TellsAnotherJobFromAnotherCommandLine) {
     for (const Visitor& visitor : kVisitors) {
         CoordinatorSettings settings = coordinator_settings();
         settings.self.port = 29400;
-        C coordinator(settings);
+        CoordinatorHarness coordinator(settings);
         const auto hello = [&coordinator](int peer) {
             wire::Hello made = coordinator.hello(peer);
             made.node.program = {"train.py", {1, 2}, "abc", 100, 0};
@@ -64,18 +63,18 @@ TEST(CoordinatorWaiting, TellsAnotherJobFromAnotherCommandLine) {
 }
 
 TEST(CoordinatorWaiting, AddsTheAddressWhereHostsHaveOneName) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     const auto join = [&coordinator](int peer) {
         coordinator.arrive(peer);
         wire::Hello hello = coordinator.hello(peer);
         hello.node.name = "trainer";
         coordinator.say(peer, hello);
-        return coordinator.say(peer, C::ready(peer));
+        return coordinator.say(peer, CoordinatorHarness::ready(peer));
     };
     join(0);
     join(1);
     join(2);
-    coordinator.say(1, C::failed(1, 1));
+    coordinator.say(1, CoordinatorHarness::failed(1, 1));
     EXPECT_THAT(coordinator.sent<wire::Stop>(0).why, HasSubstr("rank 1 on trainer (10.0.0.2)"));
 }
 
@@ -83,7 +82,7 @@ TEST(CoordinatorWaiting, IgnoresTheLauncherOfAnotherJob) {
     CoordinatorSettings settings = coordinator_settings();
     settings.terms.job_id_typed = true;
     settings.node_names = {"n0", "n1"};
-    C coordinator(settings);
+    CoordinatorHarness coordinator(settings);
     coordinator.gather();
     coordinator.arrive(5);
     EXPECT_EQ(coordinator.say(5, wire::Unable{"night", "n1", 2, "no such file"}), "drop 5");
@@ -95,7 +94,7 @@ TEST(CoordinatorWaiting, IgnoresTheLauncherOfAnotherJob) {
 TEST(CoordinatorWaiting, GoesOnWhileEnoughNodesCanCome) {
     CoordinatorSettings settings = coordinator_settings();
     settings.node_names = {"n0", "n1", "n2"};
-    C coordinator(settings);
+    CoordinatorHarness coordinator(settings);
     coordinator.gather();
     coordinator.arrive(5);
     EXPECT_EQ(coordinator.say(5, wire::Unable{"", "n1", 2, "no such file"}), "drop 5, 0:notice");
@@ -104,7 +103,7 @@ TEST(CoordinatorWaiting, GoesOnWhileEnoughNodesCanCome) {
 }
 
 TEST(CoordinatorWaiting, NamesWhyANodeWasLostIfItCouldSay) {
-    C coordinator;
+    CoordinatorHarness coordinator;
     coordinator.run();
     coordinator.say(1, wire::Unable{"", "n1", 68, "worker store: no port is left"});
     coordinator.gone(1);

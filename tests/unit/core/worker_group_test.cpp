@@ -63,21 +63,21 @@ WorkerGroup in_state(State state) {
     return group;
 }
 
-struct Row {
+struct TransitionRow {
     State before;
     std::vector<State> after;  // by event
 };
 
 TEST(WorkerGroup, FollowsItsTable) {
     using enum State;
-    const Row kRows[] = {
+    const TransitionRow kRows[] = {
         {kNotStarted, {kRunning, kFailed, kNotStarted, kNotStarted, kNotStarted, kNotStarted}},
         {kRunning, {kRunning, kRunning, kSucceeded, kFailed, kStopped, kStopped}},
         {kSucceeded, {kSucceeded, kSucceeded, kSucceeded, kSucceeded, kSucceeded, kSucceeded}},
         {kFailed, {kFailed, kFailed, kFailed, kFailed, kFailed, kFailed}},
         {kStopped, {kStopped, kStopped, kStopped, kStopped, kStopped, kStopped}},
     };
-    for (const Row& row : kRows) {
+    for (const TransitionRow& row : kRows) {
         for (std::size_t i = 0; i < events().size(); ++i) {
             WorkerGroup group = in_state(row.before);
             ASSERT_EQ(group.state(0), row.before);

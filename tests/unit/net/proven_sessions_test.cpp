@@ -27,7 +27,7 @@ std::shared_ptr<const wire::Credentials> knows(const std::string& token, const s
                           }});
 }
 
-wire::Message notice(const std::string& text) {
+wire::Message notice_saying(const std::string& text) {
     return wire::Notice{text};
 }
 
@@ -81,13 +81,13 @@ protected:
 TEST_F(Proven, TheRightTokenOpensASession) {
     open_hub(knows("t", "j"));
     dial(knows("t", "j"));
-    link->send(notice("too early: dropped"));
+    link->send(notice_saying("too early: dropped"));
     ASSERT_TRUE(until([this] { return ups == 1 && peers.size() == 1; }));
-    link->send(notice("from the link"));
-    hub->send(peers.front(), notice("from the hub"));
+    link->send(notice_saying("from the link"));
+    hub->send(peers.front(), notice_saying("from the hub"));
     ASSERT_TRUE(until([this] { return !at_hub.empty() && !at_link.empty(); }));
-    EXPECT_THAT(at_hub, ElementsAre(notice("from the link")));
-    EXPECT_THAT(at_link, ElementsAre(notice("from the hub")));
+    EXPECT_THAT(at_hub, ElementsAre(notice_saying("from the link")));
+    EXPECT_THAT(at_link, ElementsAre(notice_saying("from the hub")));
     EXPECT_THAT(warnings, IsEmpty());
     hub.reset();
     EXPECT_TRUE(until([this] { return downs == 1; }));

@@ -29,6 +29,7 @@ ddl_unit_test(plan_test
     make_plan_test.cpp
     torchrun_values_test.cpp
     meeting_matrix_test.cpp
+    mpi_choice_test.cpp
     mpi_environment_test.cpp
     pasted_text_test.cpp
     platform_table_test.cpp

@@ -29,7 +29,7 @@ Texts cpus_of(const Result<std::vector<WorkerPlacement>>& placements) {
     return texts;
 }
 
-BindRequest request(BindMode mode, int workers, std::vector<int> gpu_nodes = {}) {
+BindRequest bind_request(BindMode mode, int workers, std::vector<int> gpu_nodes = {}) {
     BindRequest wanted;
     wanted.mode = mode;
     wanted.workers = workers;
@@ -50,7 +50,8 @@ class Binding : public ::testing::TestWithParam<Case> {};
 
 TEST_P(Binding, GivesTheseCpus) {
     const Case& one = GetParam();
-    EXPECT_EQ(cpus_of(bind_workers(machine_of(one.shape), request(one.mode, one.workers, one.gpu_nodes))), one.cpus)
+    EXPECT_EQ(cpus_of(bind_workers(machine_of(one.shape), bind_request(one.mode, one.workers, one.gpu_nodes))),
+              one.cpus)
         << one.what;
 }
 
@@ -118,7 +119,7 @@ INSTANTIATE_TEST_SUITE_P(
               "the flag"}}));
 
 TEST(Shares, AreForAllGpusWhereTorchrunDoesSo) {
-    BindRequest wanted = request(BindMode::kCores, 2, {0, 0, 0, 0});
+    BindRequest wanted = bind_request(BindMode::kCores, 2, {0, 0, 0, 0});
     EXPECT_THAT(cpus_of(bind_workers(machine_of(kFourCores), wanted)), ElementsAre("0-1", "2-3"));
     wanted.for_all_gpus = true;
     EXPECT_THAT(cpus_of(bind_workers(machine_of(kFourCores), wanted)), ElementsAre("0", "1"));
@@ -130,8 +131,8 @@ TEST(Restriction, KeepsTheCoresThatMayBeUsed) {
     EXPECT_EQ(rest.cores[0], (Core{1, {5}, 0, 0, 0}));
     EXPECT_EQ(rest.cores[1], (Core{2, {2, 6}, 0, 0, 0}));
     EXPECT_EQ(rest.nodes, machine_of(kFourCoresSmt).nodes);
-    EXPECT_THAT(cpus_of(bind_workers(rest, request(BindMode::kCores, 2))), ElementsAre("5", "2,6"));
-    EXPECT_THAT(cpus_of(bind_workers(restricted_to(rest, {}), request(BindMode::kNuma, 1))),
+    EXPECT_THAT(cpus_of(bind_workers(rest, bind_request(BindMode::kCores, 2))), ElementsAre("5", "2,6"));
+    EXPECT_THAT(cpus_of(bind_workers(restricted_to(rest, {}), bind_request(BindMode::kNuma, 1))),
                 ElementsAre(HasSubstr("no core that this process may use")));
 }
 
@@ -139,23 +140,24 @@ TEST(Restriction, MovesWorkersToWhereTheCoresAre) {
     std::vector<int> allowed(5);  // all of node 0, one core of node 1
     std::iota(allowed.begin(), allowed.end(), 0);
     const Topology rest = restricted_to(machine_of(kTwoSockets), allowed);
-    EXPECT_THAT(cpus_of(bind_workers(rest, request(BindMode::kCores, 4))), ElementsAre("0-1", "2", "3", "4"));
+    EXPECT_THAT(cpus_of(bind_workers(rest, bind_request(BindMode::kCores, 4))), ElementsAre("0-1", "2", "3", "4"));
 }
 
 TEST(Complexes, LargestFirst) {
     const Topology rest = restricted_to(machine_of({1, 1, 3, 3, 1}), {0, 3, 4, 6, 7, 8});
-    EXPECT_THAT(cpus_of(bind_workers(rest, request(BindMode::kCoreComplex, 4))), ElementsAre("6-8", "3-4", "0", "6-8"));
+    EXPECT_THAT(cpus_of(bind_workers(rest, bind_request(BindMode::kCoreComplex, 4))),
+                ElementsAre("6-8", "3-4", "0", "6-8"));
 }
 
 TEST(Memory, IsPreferredWhereOneOfSeveralNodesIsMeant) {
     const auto of = [](const Shape& shape, int workers) {
-        return bind_workers(machine_of(shape), request(BindMode::kNuma, workers))->front();
+        return bind_workers(machine_of(shape), bind_request(BindMode::kNuma, workers))->front();
     };
     EXPECT_EQ(of(kTwoSockets, 2).memory, MemoryRule::kPrefer);
     EXPECT_THAT(of(kTwoSockets, 2).memory_nodes, ElementsAre(0));
     EXPECT_EQ(of(kTwoSockets, 1).memory, MemoryRule::kNone) << "two nodes";
     EXPECT_EQ(of(kFourCores, 1).memory, MemoryRule::kNone) << "no other node";
-    BindRequest wanted = request(BindMode::kNuma, 2);
+    BindRequest wanted = bind_request(BindMode::kNuma, 2);
     wanted.prefer_local_memory = false;
     EXPECT_EQ(bind_workers(machine_of(kTwoSockets), wanted)->front().memory, MemoryRule::kNone);
 }
@@ -164,7 +166,7 @@ TEST(Every, CoreHasOneWorkerAtMostAndNoneIsForgotten) {
     for (const Shape& shape : {kFourCores, kFourCoresSmt, kTwoSockets, kThreeNodes, kTwoSocketsOfTwo}) {
         const Topology topology = machine_of(shape);
         for (int workers = 1; workers <= static_cast<int>(topology.cores.size()); ++workers) {
-            const auto placements = bind_workers(topology, request(BindMode::kCores, workers));
+            const auto placements = bind_workers(topology, bind_request(BindMode::kCores, workers));
             ASSERT_TRUE(placements) << placements.error().message;
             std::vector<int> given(topology.cores.size() * static_cast<std::size_t>(shape.threads));
             for (const WorkerPlacement& placement : *placements) {
@@ -178,7 +180,7 @@ TEST(Every, CoreHasOneWorkerAtMostAndNoneIsForgotten) {
 }
 
 std::vector<int> threads_of(const Topology& topology, BindMode mode, int workers, double quota = 0) {
-    auto placements = *bind_workers(topology, request(mode, workers));
+    auto placements = *bind_workers(topology, bind_request(mode, workers));
     set_threads(topology, quota, placements);
     std::vector<int> threads;
     for (const WorkerPlacement& placement : placements) {

@@ -24,7 +24,7 @@ constexpr std::array kTable = {
     ForeignFlag{"autotuning", "", '\0', "MODE", Support::kRefused, "elsewhere"},
 };
 
-std::string error_of(const std::vector<std::string>& words) {
+std::string foreign_error(const std::vector<std::string>& words) {
     const Result<ForeignWords> read = read_foreign_line(kTable, words);
     return read ? "no error" : read.error().message;
 }
@@ -48,7 +48,7 @@ TEST(ForeignLine, ReadsValuesAttachedToALetter) {
         EXPECT_EQ(read_foreign_line(kTable, {word, "x"})->text("num_nodes"), "2") << word;
     }
     EXPECT_EQ(read_foreign_line(kTable, {"-na=b", "x"})->text("num_nodes"), "a=b");
-    EXPECT_THAT(error_of({"-z2", "x"}), HasSubstr("-z2: no such flag"));
+    EXPECT_THAT(foreign_error({"-z2", "x"}), HasSubstr("-z2: no such flag"));
 }
 
 TEST(ForeignLine, ReadsLettersThatShareADash) {
@@ -56,7 +56,7 @@ TEST(ForeignLine, ReadsLettersThatShareADash) {
     ASSERT_TRUE(read) << read.error().message;
     EXPECT_TRUE(read->has("module"));
     EXPECT_EQ(read->text("num_nodes"), "a b");
-    EXPECT_THAT(error_of({"-mz", "x"}), HasSubstr("-mz: "));
+    EXPECT_THAT(foreign_error({"-mz", "x"}), HasSubstr("-mz: "));
 }
 
 TEST(ForeignLine, EndsAtTheProgram) {
@@ -69,14 +69,14 @@ TEST(ForeignLine, EndsAtTheProgram) {
 }
 
 TEST(ForeignLine, NamesWhatIsWrong) {
-    EXPECT_THAT(error_of({"--num_gpu_s", "1"}), HasSubstr("did you mean --num_gpus?"));
-    EXPECT_THAT(error_of({"--zzzzzzzz"}), HasSubstr("--zzzzzzzz" + messages::kNoSuchFlag));
-    EXPECT_THAT(error_of({"--num", "1"}), HasSubstr("can mean --num_nodes or --num_gpus"));
-    EXPECT_THAT(error_of({"-z"}), HasSubstr("-z: no such flag"));
-    EXPECT_THAT(error_of({"--num_gpus"}), HasSubstr("needs a value (N)"));
-    EXPECT_THAT(error_of({"--num_gpus", "--module"}), HasSubstr("needs a value (N)"));
-    EXPECT_THAT(error_of({"--module=1"}), HasSubstr("takes no value, but \"1\" was given"));
-    EXPECT_EQ(error_of({"--autotuning", "tune", "x"}), "--autotuning: elsewhere");
+    EXPECT_THAT(foreign_error({"--num_gpu_s", "1"}), HasSubstr("did you mean --num_gpus?"));
+    EXPECT_THAT(foreign_error({"--zzzzzzzz"}), HasSubstr("--zzzzzzzz" + messages::kNoSuchFlag));
+    EXPECT_THAT(foreign_error({"--num", "1"}), HasSubstr("can mean --num_nodes or --num_gpus"));
+    EXPECT_THAT(foreign_error({"-z"}), HasSubstr("-z: no such flag"));
+    EXPECT_THAT(foreign_error({"--num_gpus"}), HasSubstr("needs a value (N)"));
+    EXPECT_THAT(foreign_error({"--num_gpus", "--module"}), HasSubstr("needs a value (N)"));
+    EXPECT_THAT(foreign_error({"--module=1"}), HasSubstr("takes no value, but \"1\" was given"));
+    EXPECT_EQ(foreign_error({"--autotuning", "tune", "x"}), "--autotuning: elsewhere");
 }
 
 TEST(ForeignLine, TakesOurFlagsByTheirWholeNames) {
@@ -91,9 +91,9 @@ TEST(ForeignLine, TakesOurFlagsByTheirWholeNames) {
     EXPECT_FALSE(read->own[Flag::kQuiet]) << "the script's";
     EXPECT_EQ(read->own.inherited.size(), 1U);
     EXPECT_EQ(read->text("num_gpus"), "2");
-    EXPECT_THAT(error_of({"--max_restart", "2"}), HasSubstr("no such flag"));
-    EXPECT_THAT(error_of({"--events"}), HasSubstr("--events: needs a value (FILE)"));
-    EXPECT_THAT(error_of({"--num_gpus=2\r"}), HasSubstr("a carriage return"));
+    EXPECT_THAT(foreign_error({"--max_restart", "2"}), HasSubstr("no such flag"));
+    EXPECT_THAT(foreign_error({"--events"}), HasSubstr("--events: needs a value (FILE)"));
+    EXPECT_THAT(foreign_error({"--num_gpus=2\r"}), HasSubstr("a carriage return"));
 }
 
 TEST(ForeignLine, OurFlagsGoBeforeWhatTheLineDoesUnasked) {

@@ -66,7 +66,7 @@ const std::vector<HostingRow>& table() {
     return rows;
 }
 
-LaunchPlan plan_of(const HostingRow& row, std::size_t node, const char* host, bool name_backend) {
+LaunchPlan hosting_plan(const HostingRow& row, std::size_t node, const char* host, bool name_backend) {
     const bool is_static = std::string(row.backend) == "static";
     Requested requested = request({{Flag::kNnodes, "2"}, {is_static ? Flag::kMasterAddr : Flag::kRdzvEndpoint, host}});
     const auto set = [&requested](Flag flag, const std::string& text) {
@@ -130,8 +130,8 @@ void check(const HostingRow& row, std::size_t endpoint, bool name_backend) {
     const EndpointCase& where = kEndpoints[endpoint];
     const std::string what = std::string(row.backend) + ", node ranks " + row.ranks[0] + "/" + row.ranks[1] +
                              ", is_host " + row.is_host[0] + "/" + row.is_host[1] + ", endpoint: " + where.name;
-    const std::array<Node, kNodes> nodes = {Node(plan_of(row, 0, where.hosts[0], name_backend), 0),
-                                            Node(plan_of(row, 1, where.hosts[1], name_backend), 1)};
+    const std::array<Node, kNodes> nodes = {Node(hosting_plan(row, 0, where.hosts[0], name_backend), 0),
+                                            Node(hosting_plan(row, 1, where.hosts[1], name_backend), 1)};
     const std::size_t first = meets_at(nodes, 0);
     const bool one_job = first != kNodes && first == meets_at(nodes, 1);
     // Without a backend, node rank 0 hosts behind a service, as in torchrun's static form.

@@ -7,21 +7,21 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr Instant kStart{1000s};
+constexpr Instant kRoundStart{1000s};
 
 TEST(Standstill, WhoTakesALittleIsSlowAndWhoTakesNothingHangs) {
     Standstill reader;
-    EXPECT_FALSE(reader.hangs(kStart + 1h)) << "nothing waits for him";
-    reader.something_waits(kStart);
-    reader.something_waits(kStart + 900ms);
-    EXPECT_FALSE(reader.hangs(kStart + 999ms));
-    EXPECT_TRUE(reader.hangs(kStart + 1s)) << "since the first byte that waits";
-    reader.has_taken(kStart + 1s, true);
-    EXPECT_FALSE(reader.hangs(kStart + 1900ms));
-    EXPECT_TRUE(reader.hangs(kStart + 2s));
-    reader.has_taken(kStart + 2s, false);
+    EXPECT_FALSE(reader.hangs(kRoundStart + 1h)) << "nothing waits for him";
+    reader.something_waits(kRoundStart);
+    reader.something_waits(kRoundStart + 900ms);
+    EXPECT_FALSE(reader.hangs(kRoundStart + 999ms));
+    EXPECT_TRUE(reader.hangs(kRoundStart + 1s)) << "since the first byte that waits";
+    reader.has_taken(kRoundStart + 1s, true);
+    EXPECT_FALSE(reader.hangs(kRoundStart + 1900ms));
+    EXPECT_TRUE(reader.hangs(kRoundStart + 2s));
+    reader.has_taken(kRoundStart + 2s, false);
     EXPECT_FALSE(reader.is_waiting());
-    EXPECT_FALSE(reader.hangs(kStart + 1h));
+    EXPECT_FALSE(reader.hangs(kRoundStart + 1h));
 }
 
 }  // namespace

@@ -9,8 +9,8 @@ namespace ddl::run {
 namespace {
 
 using namespace std::chrono_literals;
-using testing::HasSubstr;
-using testing::Not;
+using ::testing::HasSubstr;
+using ::testing::Not;
 
 wire::JobStatus job_of(int nodes, int workers) {
     wire::JobStatus job{.job_id = "j",
@@ -138,7 +138,7 @@ TEST(StatusTable, SuggestsDrainingTheNodeBehindTheFailures) {
     EXPECT_THAT(metrics_text(job), HasSubstr("node_failures_total{node=\"h1\"} 4\n"));
     EXPECT_THAT(metrics_text(job), HasSubstr("lost_seconds{cause=\"waiting\"} 2.000\n"));
     job.account->nodes[0].excluded = true;
-    EXPECT_THAT(status_table(job), testing::AllOf(HasSubstr("4, excluded"), Not(HasSubstr("drain"))));
+    EXPECT_THAT(status_table(job), ::testing::AllOf(HasSubstr("4, excluded"), Not(HasSubstr("drain"))));
 }
 
 TEST(Views, ShowAStandstillAndTheNewestSnapshot) {
@@ -165,7 +165,7 @@ TEST(Views, ShowNoNumberForWhatIsUnknown) {
     wire::JobStatus job = job_of(1, 1);
     job.account = {.rounds = 2, .total = 100s, .training = 99s, .steps_reported = false, .unknown = 99s};
     job.nodes[0].ranks[0].stdout_seen = false;
-    EXPECT_THAT(status_table(job), testing::AllOf(HasSubstr("at most 1m 39s"), Not(HasSubstr("%"))));
+    EXPECT_THAT(status_table(job), ::testing::AllOf(HasSubstr("at most 1m 39s"), Not(HasSubstr("%"))));
     EXPECT_THAT(wire::status_json(job), HasSubstr("\"training_s\":null"));
     for (const char* name : {"\nddlaunch_training", "\nddlaunch_standstill", "\nddlaunch_rank_silent"}) {
         EXPECT_THAT(metrics_text(job), Not(HasSubstr(name)));

@@ -1,17 +1,24 @@
 find_package(nlohmann_json REQUIRED)
 
-ddl_unit_test(store_client_test
-  SOURCES store_limits_test.cpp store_recorded_test.cpp store_test.cpp stream_test.cpp
+ddl_unit_test(worker_test
+  SOURCES box_test.cpp buffer_test.cpp collectives_test.cpp committer_test.cpp exchange_test.cpp group_test.cpp
+          holder_choice_test.cpp leftovers_test.cpp load_plan_test.cpp named_state_test.cpp overlap_test.cpp
+          pacing_test.cpp part_reader_test.cpp piece_finder_test.cpp resume_plan_test.cpp route_test.cpp
+          sampler_test.cpp snapshot_format_test.cpp store_limits_test.cpp store_recorded_test.cpp store_test.cpp
+          stream_test.cpp training_choice_test.cpp training_record_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads nlohmann_json::nlohmann_json)
+
+# The other tests change the environment or the library's global state, or need options of their own.
+ddl_unit_test(state_test
+  SOURCES load_choice_test.cpp result_checks_test.cpp state_test.cpp
+  LINKS ddlaunch::worker_static ddl_core)
+ddl_unit_test(part_transfer_test SOURCES part_transfer_test.cpp LINKS ddlaunch::worker_static ddl_base Threads::Threads)
 ddl_unit_test(world_test SOURCES world_test.cpp LINKS ddlaunch::worker_static)
-ddl_unit_test(route_test SOURCES route_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(elastic_test SOURCES elastic_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
 ddl_unit_test(progress_calls_test SOURCES progress_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
 ddl_unit_test(c_api_test ALONE SOURCES c_api_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
-ddl_unit_test(collectives_test SOURCES collectives_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
 ddl_unit_test(traffic_test SOURCES traffic_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
 target_link_options(traffic_test PRIVATE LINKER:--wrap=opendir,--wrap=unlink)
-ddl_unit_test(group_test SOURCES group_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(nccl_test ALONE SOURCES nccl_test.cpp root_listener_test.cpp LINKS ddlaunch::worker_static Threads::Threads)
 target_include_directories(nccl_test PRIVATE ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
 ddl_unit_test(meeting_test ALONE SOURCES meeting_test.cpp LINKS ddlaunch::worker_static ddl_core Threads::Threads)
@@ -19,22 +26,6 @@ target_include_directories(meeting_test PRIVATE ${PROJECT_SOURCE_DIR})
 ddl_unit_test(store_host_test
   SOURCES store_host_test.cpp store_service_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads)
-ddl_unit_test(state_test
-  SOURCES leftovers_test.cpp load_choice_test.cpp load_plan_test.cpp result_checks_test.cpp sampler_test.cpp state_test.cpp
-  LINKS ddlaunch::worker_static ddl_core)
-ddl_unit_test(snapshots_test
-  SOURCES buffer_test.cpp exchange_test.cpp resume_plan_test.cpp snapshot_format_test.cpp training_choice_test.cpp
-          training_record_test.cpp
-  LINKS ddlaunch::worker_static ddl_core Threads::Threads)
-ddl_unit_test(pieces_test
-  SOURCES box_test.cpp part_reader_test.cpp piece_finder_test.cpp
-  LINKS ddlaunch::worker_static ddl_wire)
-ddl_unit_test(pacing_test SOURCES pacing_test.cpp LINKS ddlaunch::worker_static ddl_wire)
-ddl_unit_test(overlap_test SOURCES overlap_test.cpp LINKS ddlaunch::worker_static ddl_base Threads::Threads)
-ddl_unit_test(part_copies_test
-  SOURCES committer_test.cpp holder_choice_test.cpp part_transfer_test.cpp
-  LINKS ddlaunch::worker_static ddl_base Threads::Threads)
-ddl_unit_test(named_state_test SOURCES named_state_test.cpp LINKS ddlaunch::worker_static ddl_base)
 ddl_unit_test(report_test SOURCES report_test.cpp LINKS ddlaunch::worker_static)
 ddl_unit_test(checkpoint_test SOURCES checkpoint_test.cpp LINKS ddlaunch::worker_static ddl_wire Threads::Threads)
 target_include_directories(checkpoint_test PRIVATE ${PROJECT_SOURCE_DIR}/src)
