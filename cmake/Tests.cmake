@@ -24,6 +24,9 @@ add_custom_target(unit_tests_sanitized_in_full)
 # much faster.
 add_library(ddl_test_options INTERFACE)
 target_compile_options(ddl_test_options INTERFACE $<$<CONFIG:Release>:-Og>)
+# Assertions make many temporaries, and g++ is faster if it does not track where their lives end.
+target_compile_options(ddl_test_options INTERFACE
+  "$<$<AND:$<CONFIG:Release>,$<COMPILE_LANG_AND_ID:CXX,GNU>>:-fstack-reuse=none;-fno-lifetime-dse>")
 target_link_libraries(ddl_test_options INTERFACE ddl_options)
 # Every assertion holds __FILE__, which is absolute in a unity batch. Strip the clone's path from it, so that clones
 # share ccache's entries.

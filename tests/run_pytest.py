@@ -67,7 +67,16 @@ def mount_own_shm():
     os.close(shared_locks)
 
 
+def keep_bytecode_in_build():
+    """Lets all test files share the compiled harness. Not under sudo, where root would own the files."""
+    build = os.path.dirname(os.environ.get("DDLAUNCH_BIN", ""))
+    if build and "SUDO_UID" not in os.environ:
+        sys.pycache_prefix = os.path.join(os.path.abspath(build), "tests/bytecode")
+        sys.dont_write_bytecode = False
+
+
 def main():
+    keep_bytecode_in_build()
     leave_session()
     mount_own_shm()
     outcomes, selection = Outcomes(), Selection()

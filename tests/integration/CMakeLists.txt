@@ -136,6 +136,17 @@ if(TARGET ddlaunch::nccl AND NOT DDLAUNCH_SANITIZE)
   set_target_properties(nccl_c_probe PROPERTIES C_STANDARD 99 C_EXTENSIONS OFF)
 endif()
 
+# The default tier of tests/run starts no program that uses NCCL, so it builds only this target.
+add_custom_target(probes_without_nccl)
+get_directory_property(targets BUILDSYSTEM_TARGETS)
+foreach(target ${targets})
+  get_target_property(type ${target} TYPE)
+  get_target_property(libraries ${target} LINK_LIBRARIES)
+  if(type STREQUAL EXECUTABLE AND NOT ddlaunch::nccl IN_LIST libraries)
+    add_dependencies(probes_without_nccl ${target})
+  endif()
+endforeach()
+
 set_property(TEST integration/binding integration/rank_figures integration/sick_nodes APPEND PROPERTY
   ENVIRONMENT "STAND_IN_NVML_DIR=$<TARGET_FILE_DIR:stand_in_nvml>")
 
