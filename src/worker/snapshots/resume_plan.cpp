@@ -302,7 +302,8 @@ private:
         common_.needed = {static_cast<int>(id.world_size), static_cast<int>(nodes_for(id.world_size))};
         common_.error = concat({misfit_text(id), "; it stays in ", rules_.directory, ". Launch at world size ",
                                 std::to_string(id.world_size),
-                                ", have the program load a checkpoint of its own, or start anew with --resume=never"});
+                                ", have the program load a checkpoint of its own (with the class Snapshots, pass its ",
+                                "step as at_least), or start anew with --resume=never"});
     }
 
     void refuse_exact_step() {
