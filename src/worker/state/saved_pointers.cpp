@@ -19,8 +19,12 @@ std::string_view type_in_signature(std::string_view signature) {
     return signature.substr(0, signature.rfind(']'));
 }
 
-bool may_be_rank_0() try { return World::from_environment().rank == 0; } catch (const EnvironmentError&) {
-    return true;  // the program has filled in its World itself
+bool may_be_rank_0() {
+    try {
+        return World::from_environment().rank == 0;
+    } catch (const EnvironmentError&) {
+        return true;  // the variables give no rank, so every process warns
+    }
 }
 
 }  // namespace
