@@ -13,7 +13,7 @@ namespace {
 constexpr char kMetadataKey[] = "__metadata__";
 constexpr std::size_t kMaxSafetensorsHeaderBytes = 100'000'000;  // the library refuses a larger one
 
-bool has_safetensors_type(const worker::Piece& piece) {
+bool has_safetensors_type(const state::Piece& piece) {
     static const std::map<std::string_view, std::uint64_t> sizes{
         {"BOOL", 1},        {"U8", 1},  {"I8", 1},  {"F8_E5M2", 1}, {"F8_E4M3", 1}, {"F8_E8M0", 1}, {"F8_E4M3FNUZ", 1},
         {"F8_E5M2FNUZ", 1}, {"I16", 2}, {"U16", 2}, {"F16", 2},     {"BF16", 2},    {"I32", 4},     {"U32", 4},
@@ -36,10 +36,10 @@ std::string json_string_of(std::string_view text) {
     return json + '"';
 }
 
-std::string header_entry_of(const worker::Piece& tensor) {
+std::string header_entry_of(const state::Piece& tensor) {
     return concat({json_string_of(tensor.name), R"(:{"dtype":")", tensor.type, R"(","shape":)",
-                   worker::extents_text(tensor.global_shape), R"(,"data_offsets":)",
-                   worker::extents_text({tensor.position, tensor.position + tensor.bytes()}), "}"});
+                   state::extents_text(tensor.global_shape), R"(,"data_offsets":)",
+                   state::extents_text({tensor.position, tensor.position + tensor.bytes()}), "}"});
 }
 
 std::string metadata_entry_of(const std::map<std::string, std::string>& metadata) {
@@ -52,15 +52,15 @@ std::string metadata_entry_of(const std::map<std::string, std::string>& metadata
 
 }  // namespace
 
-std::string ExportPlan::name_in_file(std::uint64_t part, const worker::Piece& piece) const {
+std::string ExportPlan::name_in_file(std::uint64_t part, const state::Piece& piece) const {
     const auto first = tensors_.find(piece.name);
     const bool is_later_rank = first != tensors_.end() && first->second.first_part != part;
-    return piece.kind == worker::PieceKind::kOwn && is_later_rank
+    return piece.kind == state::PieceKind::kOwn && is_later_rank
                ? concat({"rank", std::to_string(part), ".", piece.name})
                : piece.name;
 }
 
-Result<void> ExportPlan::add(std::uint64_t part, const worker::Piece& piece) {
+Result<void> ExportPlan::add(std::uint64_t part, const state::Piece& piece) {
     if (piece.name.starts_with('.')) {
         return {};
     }
@@ -68,10 +68,10 @@ Result<void> ExportPlan::add(std::uint64_t part, const worker::Piece& piece) {
     const auto [entry, is_new] = tensors_.try_emplace(name);
     Tensor& tensor = entry->second;
     if (is_new) {
-        const worker::Box box = worker::whole_box(piece.global_shape);
+        const state::Box box = state::whole_box(piece.global_shape);
         tensor = {{name, piece.type, piece.element_bytes, piece.kind, piece.global_shape, box}, part, {box}};
     }
-    const bool is_own = piece.kind == worker::PieceKind::kOwn || tensor.whole.kind == worker::PieceKind::kOwn;
+    const bool is_own = piece.kind == state::PieceKind::kOwn || tensor.whole.kind == state::PieceKind::kOwn;
     if (name == kMetadataKey || (is_own && !is_new)) {
         return fail("two entries of the file would have the name " + name);
     }
@@ -84,26 +84,26 @@ Result<void> ExportPlan::add(std::uint64_t part, const worker::Piece& piece) {
 }
 
 Result<std::string> ExportPlan::finish(std::map<std::string, std::string> metadata) {
-    std::vector<worker::Piece*> in_file;
+    std::vector<state::Piece*> in_file;
     for (auto& [name, tensor] : tensors_) {
-        worker::Piece& whole = tensor.whole;
+        state::Piece& whole = tensor.whole;
         if (whole.bytes() > 0 && !tensor.missing.empty()) {
             return fail(concat(
-                {"no shard of ", name, " has the element at ", worker::extents_text(tensor.missing.front().offsets)}));
+                {"no shard of ", name, " has the element at ", state::extents_text(tensor.missing.front().offsets)}));
         }
         tensor.missing = {whole.box};
         if (!has_safetensors_type(whole)) {  // the bytes of an element become a further axis
             metadata["type:" + name] = std::exchange(whole.type, "U8");
             whole.global_shape.push_back(std::exchange(whole.element_bytes, 1));
-            whole.box = worker::whole_box(whole.global_shape);
+            whole.box = state::whole_box(whole.global_shape);
         }
         in_file.push_back(&whole);
     }
     // The format allows no gaps, so only this order aligns each tensor.
-    std::ranges::stable_sort(in_file, std::greater<>(), &worker::Piece::element_bytes);
+    std::ranges::stable_sort(in_file, std::greater<>(), &state::Piece::element_bytes);
     std::string json = "{" + metadata_entry_of(metadata);
     std::uint64_t end = 0;
-    for (worker::Piece* tensor : in_file) {
+    for (state::Piece* tensor : in_file) {
         tensor->position = end;
         end += tensor->bytes();
         json += "," + header_entry_of(*tensor);
@@ -116,7 +116,7 @@ Result<std::string> ExportPlan::finish(std::map<std::string, std::string> metada
     return wire::encode_words({json.size()}) + json;
 }
 
-ExportPlan::Claim ExportPlan::claim(std::uint64_t part, const worker::Piece& piece) {
+ExportPlan::Claim ExportPlan::claim(std::uint64_t part, const state::Piece& piece) {
     const auto entry = tensors_.find(name_in_file(part, piece));
     if (entry == tensors_.end()) {
         return {};

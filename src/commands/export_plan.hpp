@@ -7,7 +7,7 @@
 
 #include <map>
 
-#include "worker/pieces/piece.hpp"
+#include "state/format/piece.hpp"
 
 namespace ddl::commands {
 
@@ -16,14 +16,14 @@ public:
     // The regions of a piece that no earlier piece has supplied.
     struct Claim {
         std::uint64_t position = 0;  // of the whole tensor, counted from the header's end
-        std::vector<worker::Box> regions{};
+        std::vector<state::Box> regions{};
     };
 
     // Errors name a tensor.
-    [[nodiscard]] Result<void> add(std::uint64_t part, const worker::Piece& piece);
+    [[nodiscard]] Result<void> add(std::uint64_t part, const state::Piece& piece);
     // Returns the file's header, with its length in front.
     [[nodiscard]] Result<std::string> finish(std::map<std::string, std::string> metadata);
-    [[nodiscard]] Claim claim(std::uint64_t part, const worker::Piece& piece);
+    [[nodiscard]] Claim claim(std::uint64_t part, const state::Piece& piece);
 
     [[nodiscard]] std::size_t tensors() const {
         return tensors_.size();
@@ -31,12 +31,12 @@ public:
 
 private:
     struct Tensor {
-        worker::Piece whole;  // its position is that in the file
+        state::Piece whole;  // its position is that in the file
         std::uint64_t first_part = 0;
-        std::vector<worker::Box> missing{};
+        std::vector<state::Box> missing{};
     };
 
-    [[nodiscard]] std::string name_in_file(std::uint64_t part, const worker::Piece& piece) const;
+    [[nodiscard]] std::string name_in_file(std::uint64_t part, const state::Piece& piece) const;
 
     std::map<std::string, Tensor> tensors_;
 };

@@ -11,13 +11,13 @@
 #include "commands/export_plan.hpp"
 #include "os/durable_file.hpp"
 #include "os/write_all.hpp"
-#include "worker/pieces/part_reader.hpp"
+#include "state/pieces/part_reader.hpp"
 
 namespace ddl::commands {
 namespace {
 
-using worker::Box;
-using worker::Piece;
+using state::Box;
+using state::Piece;
 
 // So many bytes are copied at a time. That also bounds the list of reads, which may have an entry for each element.
 constexpr std::uint64_t kExportSlabBytes = std::uint64_t{1} << 20U;
@@ -27,22 +27,22 @@ unexpected<Error> cannot_write_export(const std::string& output, int error) {
 }
 
 // Returns the bytes of a slab of the piece, in row-major order.
-Result<std::string> read_row_major(worker::PartReader& reader, const Piece& piece, const Box& slab) {
+Result<std::string> read_row_major(state::PartReader& reader, const Piece& piece, const Box& slab) {
     const std::uint64_t size = piece.element_bytes;
     std::string stored(slab.elements() * size, '\0');
-    std::vector<worker::PartStretch> stretches;
+    std::vector<state::PartStretch> stretches;
     const auto add = [&stretches, &piece, &stored, size](std::uint64_t from, std::uint64_t to, std::uint64_t count) {
         stretches.push_back({piece.position + from * size, count * size, &stored[to * size]});
     };
     for_each_run(slab, piece.layout(), {slab, piece.order}, add);
-    if (const Result<void> got = reader.read(std::move(stretches), worker::fill_host_memory); !got) {
+    if (const Result<void> got = reader.read(std::move(stretches), state::fill_host_memory); !got) {
         return unexpected(got.error());
     }
     std::string reordered(stored.size(), '\0');
     const auto copy = [&reordered, &stored, size](std::uint64_t from, std::uint64_t to, std::uint64_t count) {
         std::memcpy(&reordered[to * size], &stored[from * size], count * size);
     };
-    for_each_run(slab, {slab, piece.order}, {slab, worker::row_major(slab.shape.size())}, copy);
+    for_each_run(slab, {slab, piece.order}, {slab, state::row_major(slab.shape.size())}, copy);
     return reordered;
 }
 
@@ -71,7 +71,7 @@ public:
     }
 
 private:
-    using PieceStep = Result<void> (SafetensorsExport::*)(std::uint64_t part, worker::PartReader&, const Piece&);
+    using PieceStep = Result<void> (SafetensorsExport::*)(std::uint64_t part, state::PartReader&, const Piece&);
 
     [[nodiscard]] Result<void> for_each_piece(PieceStep step) {
         std::vector<std::uint64_t> parts;
@@ -83,8 +83,8 @@ private:
         }
         for (const std::uint64_t part : parts) {
             const wire::PartName name{id_, part};
-            worker::PartReader reader(name, {worker::copy_in_file(concat({directory_, "/", wire::to_text(name)}))});
-            const Result<worker::PieceTable> table = reader.read_table();
+            state::PartReader reader(name, {state::copy_in_file(concat({directory_, "/", wire::to_text(name)}))});
+            const Result<state::PieceTable> table = reader.read_table();
             if (!table) {
                 return unexpected(table.error());
             }
@@ -97,11 +97,11 @@ private:
         return {};
     }
 
-    [[nodiscard]] Result<void> plan_piece(std::uint64_t part, worker::PartReader& /*reader*/, const Piece& piece) {
+    [[nodiscard]] Result<void> plan_piece(std::uint64_t part, state::PartReader& /*reader*/, const Piece& piece) {
         return plan_.add(part, piece);
     }
 
-    [[nodiscard]] Result<void> write_piece(std::uint64_t part, worker::PartReader& reader, const Piece& piece) {
+    [[nodiscard]] Result<void> write_piece(std::uint64_t part, state::PartReader& reader, const Piece& piece) {
         const ExportPlan::Claim claim = plan_.claim(part, piece);
         for (const Box& region : claim.regions) {
             for (const Box& slab : split_into_slabs(region, piece.order, kExportSlabBytes / piece.element_bytes)) {
@@ -128,8 +128,8 @@ private:
                 error = write_at(start + to * size, bytes.substr(from * size, count * size));
             }
         };
-        const worker::Extents order = worker::row_major(slab.shape.size());
-        for_each_run(slab, {slab, order}, {worker::whole_box(piece.global_shape), order}, write_run);
+        const state::Extents order = state::row_major(slab.shape.size());
+        for_each_run(slab, {slab, order}, {state::whole_box(piece.global_shape), order}, write_run);
         return error;
     }
 

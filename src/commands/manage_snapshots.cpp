@@ -17,18 +17,18 @@
 #include "commands/export_snapshot.hpp"
 #include "commands/subcommands.hpp"
 #include "run/views/view_text.hpp"
-#include "worker/snapshots/part_file.hpp"
-#include "worker/training/directory.hpp"
-#include "worker/training/ownership.hpp"
+#include "state/pieces/part_file.hpp"
+#include "state/training/directory.hpp"
+#include "state/training/ownership.hpp"
 
 namespace ddl::commands {
 namespace {
 
-using StoredTrainings = std::map<std::uint64_t, worker::TrainingFiles>;
+using StoredTrainings = std::map<std::uint64_t, state::TrainingFiles>;
 using StoredSnapshots = std::map<wire::SnapshotId, std::vector<wire::PartName>, std::greater<>>;  // the newest first
 using SnapshotRow = std::array<std::string, 7>;
 
-StoredSnapshots snapshots_of(const worker::TrainingFiles& files) {
+StoredSnapshots snapshots_of(const state::TrainingFiles& files) {
     StoredSnapshots snapshots;
     for (const wire::PartName& part : files.parts) {
         snapshots[part.snapshot].push_back(part);
@@ -56,7 +56,7 @@ std::string completeness(const wire::SnapshotId& id, std::size_t present) {
     return present >= parts_needed(id) ? "complete" : run::filled("{} of {} parts", {present, parts_needed(id)});
 }
 
-bool is_abandoned(const wire::SnapshotId& id, const std::optional<worker::TrainingRecord>& record) {
+bool is_abandoned(const wire::SnapshotId& id, const std::optional<state::TrainingRecord>& record) {
     return record && id.run <= record->history.abandoned_run &&
            (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
 }
@@ -116,7 +116,7 @@ public:
     [[nodiscard]] int list() {
         std::vector<SnapshotRow> rows{{"STEP", "AGE", "SIZE", "WORLD SIZE", "STATE", "TRAINING", "COMMAND"}};
         for (const auto& [key, files] : trainings_) {
-            const std::optional<worker::TrainingRecord> record = read_record(files);
+            const std::optional<state::TrainingRecord> record = read_record(files);
             const std::string name = wire::training_name(key);
             const std::string command = record ? command_of(record->description) : "(unknown)";
             if (files.is_finished) {
@@ -163,8 +163,8 @@ public:
                                      "the snapshot, before ",
                                      output})});
         }
-        const worker::TrainingFiles& files = trainings_.begin()->second;
-        const std::optional<worker::TrainingRecord> record = read_record(files);
+        const state::TrainingFiles& files = trainings_.begin()->second;
+        const std::optional<state::TrainingRecord> record = read_record(files);
         for (const auto& [id, parts] : snapshots_of(files)) {
             if (parts.size() < parts_needed(id)) {
                 report_fault(run::filled("step {} has only {}", {id.step, completeness(id, parts.size())}));
@@ -181,7 +181,7 @@ public:
             return complain({"snapshots: several trainings have that step; discard one of them by its name"});
         }
         for (const auto& [key, files] : trainings_) {
-            if (worker::is_any_owner_alive(path_, files.owners)) {
+            if (state::is_any_owner_alive(path_, files.owners)) {
                 return complain({concat(
                     {"snapshots: a running job uses ", wire::training_name(key), " in ", path_, "; stop it first"})});
             }
@@ -208,7 +208,7 @@ private:
         std::error_code error;
         for (std::filesystem::directory_iterator entry(path_, error), end; !error && entry != end;
              entry.increment(error)) {
-            if (const auto below = worker::list_trainings(entry->path()); below && !below->empty()) {
+            if (const auto below = state::list_trainings(entry->path()); below && !below->empty()) {
                 text += concat({"There are some in ", printable(entry->path().string()), "\n"});
             }
         }
@@ -224,11 +224,11 @@ private:
         has_found_fault_ = true;
     }
 
-    [[nodiscard]] std::optional<worker::TrainingRecord> read_record(const worker::TrainingFiles& files) {
+    [[nodiscard]] std::optional<state::TrainingRecord> read_record(const state::TrainingFiles& files) {
         if (files.record.empty()) {
             return std::nullopt;
         }
-        const Result<worker::TrainingRecord> record = worker::read_training_record(path_of(files.record));
+        const Result<state::TrainingRecord> record = state::read_training_record(path_of(files.record));
         if (!record) {
             report_fault(record.error().message);
             return std::nullopt;
@@ -236,9 +236,9 @@ private:
         return *record;
     }
 
-    [[nodiscard]] static std::string command_of(const worker::Description& description) {
+    [[nodiscard]] static std::string command_of(const state::Description& description) {
         const std::string task = description.array_task.empty() ? "" : " (array task " + description.array_task + ")";
-        return printable(worker::command_text(description.arguments) + task);
+        return printable(state::command_text(description.arguments) + task);
     }
 
     [[nodiscard]] std::string age_of(const std::string& name) const {
@@ -262,7 +262,7 @@ private:
     [[nodiscard]] std::string damage_in(const std::vector<wire::PartName>& parts) const {
         std::string damage;
         for (const wire::PartName& part : parts) {
-            if (const Result<void> intact = worker::verify_part_file(path_of(wire::to_text(part)), part); !intact) {
+            if (const Result<void> intact = state::verify_part_file(path_of(wire::to_text(part)), part); !intact) {
                 damage += concat({"; ", wire::to_text(part), ": ", intact.error().message});
             }
         }
@@ -270,7 +270,7 @@ private:
     }
 
     // The record goes last. Without it, parts that an interrupted call leaves would look like those of release 0.3.0.
-    void remove_files(const worker::TrainingFiles& files) {
+    void remove_files(const state::TrainingFiles& files) {
         std::vector<std::string> names = files.others;
         for (const wire::PartName& part : files.parts) {
             names.push_back(wire::to_text(part));
@@ -304,7 +304,7 @@ int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*
     if (request.verb == "export" && named) {
         return export_and_report(request.directory, *named, request.output);
     }
-    Result<StoredTrainings> trainings = worker::list_trainings(request.directory);
+    Result<StoredTrainings> trainings = state::list_trainings(request.directory);
     if (!trainings) {
         return complain({"snapshots: " + trainings.error().message});
     }

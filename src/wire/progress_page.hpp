@@ -62,7 +62,7 @@ struct SnapshotNews {
     std::atomic<std::uint64_t> finished;  // StepWords::asked when the program said that its training is over
 };
 
-// How far the agent is with stopping its workers (worker/snapshots/deferred_signals.hpp).
+// How far the agent is with stopping its workers (state/engine/deferred_signals.hpp).
 enum class StopPhase : std::uint32_t {
     kUnknown,         // an older agent does not say
     kRunning,         // it has had no stop signal

@@ -1,4 +1,4 @@
-// The names of snapshots and their parts, in the agents' memory and on disk (worker/snapshots/README.md). Pure.
+// The names of snapshots and their parts, in the agents' memory and on disk (state/engine/README.md). Pure.
 //
 // A name says all that is needed to choose a snapshot, so nobody opens a part for that:
 // "run2-gen5-step1000-of8-3-IDENTITY-TRAINING-NONCE.rank7", or "….replicated".
@@ -25,7 +25,7 @@ struct SnapshotId {
     std::uint64_t nonce = 0;  // random for each resume, and one more for each snapshot after it
     std::uint64_t world_size = 0;
     std::uint64_t layout = 0;
-    std::uint64_t identity = 0;  // the key of its training's record (worker/training/README.md)
+    std::uint64_t identity = 0;  // the key of its training's record (state/training/README.md)
     std::uint64_t training = 0;  // random, and inherited from the snapshot before
 
     [[nodiscard]] explicit operator bool() const {

@@ -1,6 +1,7 @@
 # The library that workers link: the public headers, and nothing but libc and libstdc++ behind them. It carries the code
 # that it has in common with the launcher, hidden, so that a static or shared ddlaunch_worker stands alone.
-file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.cpp)
+# The layer `state` is linked into the same file, since released programs look for its symbols there.
+file(GLOB_RECURSE sources CONFIGURE_DEPENDS *.cpp ${PROJECT_SOURCE_DIR}/src/state/*.cpp)
 # The launcher's store is optimised for speed. The library's, which serves only jobs without an agent, is for size.
 set(common_objects $<FILTER:$<TARGET_OBJECTS:ddl_common>,EXCLUDE,/store_requests\\.cpp>)
 if(DDLAUNCH_UNITY)

@@ -14,7 +14,7 @@ FAULTS_PER_GPU_SECOND = {"Llama 3": 419 / (16_384 * 54 * DAY), "RSC-1": 6.5 / (1
 STATE_GB, STORAGE_GB_S, COPY_GB_S, NETWORK_GB_S = 4, 2000 / 16_000, 4, 1  # for each GPU
 RESTART_SECONDS, STALL_BUDGET = 300, 0.03
 JOB_DAYS, DRAWN_FAULTS = 30, 400
-MAX_SLOWDOWN = 0.1  # of the steps beside a copy, as in src/worker/snapshots/link_sharing.cpp
+MAX_SLOWDOWN = 0.1  # of the steps beside a copy, as in src/state/peers/link_sharing.cpp
 
 
 class Saves(NamedTuple):
@@ -68,7 +68,7 @@ def goodput(saves, between_faults, restart=RESTART_SECONDS):
 
 
 def default_interval(cost, spent, age, faults, ranks):
-    """The rule of src/worker/snapshots/pacing.cpp. tests/data/snapshot_intervals.txt holds both to the same results."""
+    """The rule of src/state/engine/pacing.cpp. tests/data/snapshot_intervals.txt holds both to the same results."""
     charged = max(0, cost - max(0, 0.5 - spent))
     by_young = math.sqrt(2 * charged * age / (faults + 0.5))
     return max(by_young, charged / (0.03 if faults else 0.006), 1 + ranks / 1000)

@@ -6,20 +6,20 @@
 #include "base/text.hpp"
 #include "ddlaunch/state.hpp"
 #include "fuzz_target.hpp"
+#include "state/compat/load_plan.hpp"
+#include "state/compat/shards.hpp"
+#include "state/engine/resume_codec.hpp"
+#include "state/format/checksum.hpp"
+#include "state/format/part_format.hpp"
+#include "state/format/record.hpp"
+#include "state/memory/image.hpp"
 #include "wire/job_note.hpp"
 #include "wire/memory_advice.hpp"
 #include "wire/part_request.hpp"
 #include "wire/state_request.hpp"
-#include "worker/snapshots/part_format.hpp"
-#include "worker/snapshots/resume_codec.hpp"
-#include "worker/state/checksum.hpp"
-#include "worker/state/image.hpp"
-#include "worker/state/load_plan.hpp"
-#include "worker/state/shards.hpp"
-#include "worker/training/record.hpp"
 
 using namespace ddl;
-using namespace ddl::worker;
+using namespace ddl::state;
 
 namespace {
 

@@ -1,13 +1,13 @@
 // Arbitrary bytes as a table of pieces, as a part of format 2, as a request for ranges and as a map of holders.
 #include "fuzz_target.hpp"
+#include "state/engine/resume_codec.hpp"
+#include "state/format/part_format.hpp"
+#include "state/pieces/byte_ranges.hpp"
+#include "state/pieces/piece_finder.hpp"
 #include "wire/words.hpp"
-#include "worker/pieces/byte_ranges.hpp"
-#include "worker/pieces/piece_finder.hpp"
-#include "worker/snapshots/part_format.hpp"
-#include "worker/snapshots/resume_codec.hpp"
 
 using namespace ddl;
-using namespace ddl::worker;
+using namespace ddl::state;
 
 namespace {
 

@@ -40,7 +40,8 @@ ABIDIFF_ABI_CHANGE = 4
 
 def sources(tree):
     """Those that define something public; the rest of the library may stay undefined."""
-    return [path.relative_to(tree) for path in sorted((tree / "src/worker").rglob("*.cpp"))
+    sources = [*(tree / "src/worker").rglob("*.cpp"), *(tree / "src/state").rglob("*.cpp")]
+    return [path.relative_to(tree) for path in sorted(sources)
             if re.search(r'^(namespace ddlaunch|extern "C")', path.read_text(), re.MULTILINE)]
 
 

@@ -25,6 +25,12 @@ class Layer:
     libraries: set[str] = field(default_factory=set)    # "asio", or "nlohmann@files" for some files, "@*1" for any one
 
 
+# The parts of os and net that are linked into the library too.
+LIBRARY_HEADERS = {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp", "os/unix_socket.hpp", "os/write_all.hpp",
+                   "os/renaming.hpp", "net/socket.hpp", "net/tls.hpp"}
+# A folder of src/state includes only those before it. So nothing but its public headers leads into `compat`.
+STATE_FOLDERS = ["format", "io", "memory", "pieces", "peers", "engine", "training", "api", "compat"]
+
 LAYERS = {
     # A pipe without a writer can be told only by what POSIX has.
     "base": Layer(headers={header + "@small_file.cpp" for header in ("fcntl.h", "poll.h", "sys/stat.h", "unistd.h")}),
@@ -38,17 +44,15 @@ LAYERS = {
     "run": Layer({"base", "wire", "plan", "core", "os", "net", "stacks", "ddlaunch"}, posix=True,
                 libraries={"nlohmann@event_log.cpp", "nlohmann@report*.cpp", "nlohmann@error_file.cpp", "spdlog@*1"}),
     "commands": Layer({"base", "wire", "plan", "core", "os", "net", "run", "ddlaunch"},
-                      {"worker/store_service.hpp", "worker/tls_keys.hpp", "worker/snapshots/part_file.hpp",
-                       "worker/snapshots/round_trip.hpp", "worker/training/directory.hpp",
-                       "worker/training/ownership.hpp", "worker/pieces/piece.hpp", "worker/pieces/part_reader.hpp"},
+                      {"worker/store_service.hpp", "worker/tls_keys.hpp", "state/format/piece.hpp",
+                       "state/pieces/part_file.hpp", "state/pieces/part_reader.hpp", "state/engine/round_trip.hpp",
+                       "state/training/directory.hpp", "state/training/ownership.hpp"},
                       posix=True),
     "cli": Layer({"base", "plan"}, libraries={"CLI@*1"}),
     # Of net the store's server alone, which rank 0 serves where no launcher does.
-    "worker": Layer({"ddlaunch", "base", "wire"}, {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp",
-                                                    "os/durable_file.hpp",
-                                                    "os/renaming.hpp", "os/unix_socket.hpp", "os/write_all.hpp",
-                                                    "net/socket.hpp", "net/store_server.hpp", "net/tls.hpp"},
-                    posix=True),
+    "worker": Layer({"ddlaunch", "base", "wire"}, LIBRARY_HEADERS | {"net/store_server.hpp"}, posix=True),
+    "state": Layer({"ddlaunch", "base", "wire", "worker"}, LIBRARY_HEADERS | {"os/durable_file.hpp"},
+                   posix=True),
     "modules": Layer(headers={"net/http_abi.hpp", "os/topology_abi.hpp",
                               "plan/config/yaml_abi.hpp", "stacks/unwind_abi.hpp", "stacks/crash_record.hpp",
                               "stacks/shim_target.hpp"}, posix=True,
@@ -91,6 +95,13 @@ def library_allowed(layer: Layer, library: str, name: Path, users: dict[str, set
     return False
 
 
+def check_state_order(own: str, included: str) -> str | None:
+    if own not in STATE_FOLDERS:
+        return f"state/{own} has no place in the order of src/state/README.md"
+    allowed = STATE_FOLDERS[:STATE_FOLDERS.index(own) + 1]
+    return None if included in allowed else f"state/{own} must not include state/{included}"
+
+
 def check_include(name: Path, layer_name: str, header: str, ours: bool, users: dict[str, set[Path]]) -> str | None:
     layer = LAYERS[layer_name]
     library = None if ours else library_of(header)
@@ -102,6 +113,8 @@ def check_include(name: Path, layer_name: str, header: str, ours: bool, users: d
     folder, slash, _ = header.partition("/")
     if not slash:
         return "write the layer: \"layer/file.hpp\"" if ours else None  # <vector>, <stdint.h>
+    if folder == layer_name == "state":
+        return check_state_order(name.parts[2], header.split("/")[1])
     if folder == layer_name or folder in layer.layers or header in layer.headers:
         return None
     if folder in LAYERS:

@@ -122,8 +122,8 @@ void SnapshotWorld::end_round() {
     voters_ = 0;
 }
 
-std::vector<worker::ResumeTask> SnapshotWorld::plan() {
-    std::vector<worker::ResumeOffer> offers;
+std::vector<state::ResumeTask> SnapshotWorld::plan() {
+    std::vector<state::ResumeOffer> offers;
     for (std::uint64_t node = 0; node < nodes_.size(); ++node) {
         offers.resize(offers.size() + ranks_per_node_, {node, {}});
         std::set<wire::PartName> in_memory;
@@ -136,19 +136,19 @@ std::vector<worker::ResumeTask> SnapshotWorld::plan() {
                 on_disk.insert(name);
             }
         }
-        worker::ResumeOffer& first = offers[node * ranks_per_node_];
-        first.in_memory = worker::ranges_of(in_memory);
-        first.on_disk = worker::ranges_of(on_disk);
+        state::ResumeOffer& first = offers[node * ranks_per_node_];
+        first.in_memory = state::ranges_of(in_memory);
+        first.on_disk = state::ranges_of(on_disk);
         first.mark = mark_;
     }
     const wire::SnapshotId next{
         .generation = generation_, .nonce = generation_ << 16U, .world_size = offers.size(), .training = 1};
     // Only a program with a checkpoint of its own trains in a round that is too small for its shards.
-    return worker::plan_resume(offers, {.directory = "snapshots",
-                                        .any_world_size = has(Layout::kAnyWorldSize),
-                                        .next = next,
-                                        .uses_pieces = has(Layout::kHasPieces),
-                                        .has_own_checkpoint = true});
+    return state::plan_resume(offers, {.directory = "snapshots",
+                                       .any_world_size = has(Layout::kAnyWorldSize),
+                                       .next = next,
+                                       .uses_pieces = has(Layout::kHasPieces),
+                                       .has_own_checkpoint = true});
 }
 
 void SnapshotWorld::start_round() {
@@ -159,7 +159,7 @@ void SnapshotWorld::start_round() {
         const core::SnapshotKeeper::Round all{generation_, 0, nodes_.size() * ranks_per_node_};
         nodes_[node]->keeper->begin_round(without_ == Without::kOwnPartsFirst ? all : own);
     }
-    std::vector<worker::ResumeTask> tasks = plan();
+    std::vector<state::ResumeTask> tasks = plan();
     if (tasks.front().misses_parts && is_disk_shared_ && without_ != Without::kWaitForLeavers) {
         run_until(300, [this] { return !is_any_disk_busy(); });
         tasks = plan();
@@ -172,8 +172,8 @@ void SnapshotWorld::start_round() {
     in_round_after(1, [this] { pace(); });
 }
 
-void SnapshotWorld::load(const std::vector<worker::ResumeTask>& tasks) {
-    const worker::ResumeTask& common = tasks.front();
+void SnapshotWorld::load(const std::vector<state::ResumeTask>& tasks) {
+    const state::ResumeTask& common = tasks.front();
     print("resume from " + wire::to_text(common.chosen));
     counted_ = common.chosen;
     failed_.erase(counted_);  // one node's replicated part is enough
@@ -182,9 +182,9 @@ void SnapshotWorld::load(const std::vector<worker::ResumeTask>& tasks) {
     for (std::size_t rank = 0; rank < tasks.size(); ++rank) {
         Host& host = *nodes_[rank / ranks_per_node_];
         const std::size_t first = rank - rank % ranks_per_node_;
-        const worker::Committer::Place place{rank, first, ranks_per_node_, has(Layout::kAnyWorldSize),
-                                             has(Layout::kHasPieces)};
-        ranks_.push_back({&host, worker::Committer(place, tasks[rank])});
+        const state::Committer::Place place{rank, first, ranks_per_node_, has(Layout::kAnyWorldSize),
+                                            has(Layout::kHasPieces)};
+        ranks_.push_back({&host, state::Committer(place, tasks[rank])});
         if (rank == first) {
             for (const auto& [name, content] : host.memory) {
                 ranks_.back().held.insert(name);
@@ -196,7 +196,7 @@ void SnapshotWorld::load(const std::vector<worker::ResumeTask>& tasks) {
         for (const auto& [source, contact] : tasks[rank].fetches) {
             hold(rank, source.part, read(source));
         }
-        for (const worker::PartSource& source : tasks[rank].checks) {
+        for (const state::PartSource& source : tasks[rank].checks) {
             read(source);
         }
     }
@@ -214,7 +214,7 @@ void SnapshotWorld::load(const std::vector<worker::ResumeTask>& tasks) {
     }
 }
 
-SnapshotWorld::Content SnapshotWorld::read(const worker::PartSource& source) {
+SnapshotWorld::Content SnapshotWorld::read(const state::PartSource& source) {
     Host& from = *nodes_.at(source.rank / ranks_per_node_);
     std::optional<Content> content;
     if (source.is_on_disk && disk_of(from).contains(source.part)) {
@@ -231,7 +231,7 @@ SnapshotWorld::Content SnapshotWorld::read(const worker::PartSource& source) {
 
 // A rank may need named pieces from any part, so each node reads every part from the first holder that the map names.
 // The reads take no time.
-void SnapshotWorld::read_ranges(const worker::ResumeTask& common) {
+void SnapshotWorld::read_ranges(const state::ResumeTask& common) {
     for (std::size_t reader = 0; reader < ranks_.size(); reader += ranks_per_node_) {
         for (wire::PartName part{common.chosen}; part.index < common.chosen.world_size; ++part.index) {
             const auto copies = common.holders.copies_of(part.index, reader, reader);

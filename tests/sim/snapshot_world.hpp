@@ -1,6 +1,6 @@
 // A job that takes snapshots of 10 to 600 GB a node, in simulated time.
 //
-// The decisions are the product's: worker::Committer for each rank, core::SnapshotKeeper for each agent, and
+// The decisions are the product's: state::Committer for each rank, core::SnapshotKeeper for each agent, and
 // plan_resume() for each round. This file stands in for what is around them: the store's votes, links, disks, signals.
 // A part has no bytes, only a number that says from which state it was taken. A broken invariant throws Violation.
 #pragma once
@@ -17,7 +17,7 @@
 #include <vector>
 
 #include "core/snapshots/keeper.hpp"
-#include "worker/snapshots/committer.hpp"
+#include "state/engine/committer.hpp"
 
 namespace ddl::sim {
 
@@ -113,7 +113,7 @@ private:
     };
     struct Rank {
         Host* host = nullptr;
-        worker::Committer committer;
+        state::Committer committer;
         std::set<wire::PartName> held{};
         bool is_busy = false;
     };
@@ -138,10 +138,10 @@ private:
     void kill_agent(Host& host);
     void end_round();
     void start_round();
-    [[nodiscard]] std::vector<worker::ResumeTask> plan();
-    void load(const std::vector<worker::ResumeTask>& tasks);
-    Content read(const worker::PartSource& source);
-    void read_ranges(const worker::ResumeTask& common);
+    [[nodiscard]] std::vector<state::ResumeTask> plan();
+    void load(const std::vector<state::ResumeTask>& tasks);
+    Content read(const state::PartSource& source);
+    void read_ranges(const state::ResumeTask& common);
     void give_notice(const std::vector<Host*>& leavers);
     void stop_job();
     void let_neighbours_leave();
@@ -149,10 +149,10 @@ private:
     // Workers.
     void pace();
     void take_snapshot(bool is_before_stop);
-    void perform(std::size_t rank, const worker::Committer::Action& action);
-    void vote(const worker::Committer::Values& values);
-    void copy(std::size_t rank, const worker::Committer::Copy& order, int pieces_left);
-    void commit(std::size_t rank, const worker::Committer::Commit& order);
+    void perform(std::size_t rank, const state::Committer::Action& action);
+    void vote(const state::Committer::Values& values);
+    void copy(std::size_t rank, const state::Committer::Copy& order, int pieces_left);
+    void commit(std::size_t rank, const state::Committer::Commit& order);
     void on_idle(std::size_t rank);
     void hold(std::size_t rank, const wire::PartName& name, Content content);
     bool drop(Rank& rank, const std::function<bool(const wire::PartName&)>& is_unwanted);
@@ -202,7 +202,7 @@ private:
     Directory shared_disk_;
     std::vector<Rank> ranks_;
     std::uint64_t generation_ = 0;
-    worker::Committer::Values greatest_;
+    state::Committer::Values greatest_;
     std::size_t voters_ = 0;
     std::uint64_t step_ = 0;
     Content states_ = 0;  // counts the drafts

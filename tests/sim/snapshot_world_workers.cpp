@@ -7,7 +7,7 @@
 namespace ddl::sim {
 namespace {
 
-using worker::Committer;
+using state::Committer;
 
 constexpr int kPiecesOfCopy = 3;
 constexpr double kLongestMessage = 0.02;  // seconds
@@ -97,12 +97,12 @@ void SnapshotWorld::vote(const Committer::Values& values) {
 void SnapshotWorld::copy(std::size_t rank, const Committer::Copy& order, int pieces_left) {
     Rank& sender = ranks_[rank];
     const Host& to = *ranks_.at(order.to.rank).host;
-    auto outcome = worker::CopyOutcome::kHeld;
+    auto outcome = state::CopyOutcome::kHeld;
     if (now_ < to.link_broken_until) {
-        outcome = worker::CopyOutcome::kFailed;
+        outcome = state::CopyOutcome::kFailed;
         failed_copies_.insert(order.part.snapshot);
     } else if (to.is_leaving) {
-        outcome = worker::CopyOutcome::kLeaving;
+        outcome = state::CopyOutcome::kLeaving;
     } else if (!to.memory.contains(order.part) && pieces_left > 0) {
         return in_round_after((node_bytes_ - replicated_bytes_) / link_speed_ / kPiecesOfCopy,
                               [this, rank, order, pieces_left] { copy(rank, order, pieces_left - 1); });

@@ -13,7 +13,7 @@
 #include "base/text.hpp"
 #include "os/clock.hpp"
 #include "os/process.hpp"
-#include "worker/snapshots/round_trip.hpp"
+#include "state/engine/round_trip.hpp"
 
 namespace ddl::commands::health {
 namespace {
@@ -169,7 +169,7 @@ private:
 
     [[noreturn]] void try_snapshot() {
         tell(Outcome::kHung, "a copy");
-        const Result<worker::RoundTrip> trip = worker::try_round_trip({static_cast<char*>(output_), bytes()});
+        const Result<state::RoundTrip> trip = state::try_round_trip({static_cast<char*>(output_), bytes()});
         if (!trip) {
             end(Outcome::kFailed, trip.error().message);
         }

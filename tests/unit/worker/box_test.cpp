@@ -1,5 +1,5 @@
 // Box arithmetic against a model that lists every element, on seeded random boxes.
-#include "worker/pieces/box.hpp"
+#include "state/format/box.hpp"
 
 #include <gtest/gtest.h>
 
@@ -7,7 +7,7 @@
 #include <random>
 #include <set>
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 constexpr unsigned kBoxSeeds = 1000;
@@ -121,4 +121,4 @@ TEST(Box, SlabsAreSmallAndFollowEachOtherInMemory) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

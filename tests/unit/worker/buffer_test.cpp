@@ -5,10 +5,10 @@
 
 #include <filesystem>
 
-#include "worker/state/checksum.hpp"
-#include "worker/state/image.hpp"
+#include "state/format/checksum.hpp"
+#include "state/memory/image.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 constexpr std::size_t kMebibyte = std::size_t{1} << 20U;
@@ -96,4 +96,4 @@ TEST(StateBuffer, GivesUpWithoutAnyRoom) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,10 +1,10 @@
-#include "worker/snapshots/committer.hpp"
+#include "state/engine/committer.hpp"
 
 #include <gmock/gmock.h>
 
 #include "base/one_of.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using namespace std::chrono_literals;
@@ -125,4 +125,4 @@ TEST_F(Committing, OrdersAWriteWhenOneIsDueAndNoDiskIsBusy) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,5 +1,5 @@
 // Ranks in threads that agree on numbers through a store.
-#include "worker/snapshots/exchange.hpp"
+#include "state/peers/exchange.hpp"
 
 #include <gmock/gmock.h>
 
@@ -7,7 +7,7 @@
 
 #include "unit/worker/loopback.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using namespace std::chrono_literals;
@@ -81,4 +81,4 @@ TEST(Exchange, TakesAHundredThousandRanks) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,5 +1,5 @@
 // The rules of holder_choice.hpp, on random clusters.
-#include "worker/snapshots/holder_choice.hpp"
+#include "state/peers/holder_choice.hpp"
 
 #include <gmock/gmock.h>
 
@@ -8,7 +8,7 @@
 #include <random>
 #include <set>
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 struct Cluster {
@@ -125,4 +125,4 @@ TEST(HolderChoice, WithoutATopologyTheNextNodeHolds) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

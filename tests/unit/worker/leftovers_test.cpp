@@ -1,8 +1,8 @@
-#include "worker/state/leftovers.hpp"
+#include "state/compat/leftovers.hpp"
 
 #include <gmock/gmock.h>
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using testing::ElementsAre;
@@ -33,4 +33,4 @@ TEST(Leftovers, OnADiskWithoutListsAreTheShardsBeyondThoseThatStay) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,5 +1,5 @@
 // Which state a round loads: single cases, and random histories on real directories.
-#include "worker/state/load_choice.hpp"
+#include "state/compat/load_choice.hpp"
 
 #include <gmock/gmock.h>
 
@@ -10,9 +10,9 @@
 #include <set>
 
 #include "core/live/checkpoint_marks.hpp"
-#include "worker/state/directory.hpp"
+#include "state/compat/directory.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 namespace fs = std::filesystem;
@@ -243,4 +243,4 @@ TEST(LoadChoice, CheckpointsOnlyGoForwardInRandomHistories) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

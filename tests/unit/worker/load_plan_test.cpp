@@ -1,4 +1,4 @@
-#include "worker/state/load_plan.hpp"
+#include "state/compat/load_plan.hpp"
 
 #include <gmock/gmock.h>
 
@@ -6,7 +6,7 @@
 #include <random>
 #include <set>
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 TEST(LoadPlan, AllGetTheNewestWithOneTransferPerNodeAtMost) {
@@ -72,4 +72,4 @@ TEST(LoadPlan, AThousandNodesTakeTheTimeOfTenTransfers) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -5,8 +5,8 @@
 #include <span>
 
 #include "ddlaunch/training.hpp"
-#include "worker/named_state/state_writer.hpp"
-#include "worker/named_state/step_notes.hpp"
+#include "state/api/state_writer.hpp"
+#include "state/api/step_notes.hpp"
 
 namespace named_state_test {
 
@@ -27,7 +27,7 @@ inline constexpr bool ddlaunch::kIsPlainData<named_state_test::Declared> = true;
 
 namespace named_state_test {
 
-using namespace ddl::worker;
+using namespace ddl::state;
 using ddlaunch::NamedState;
 using ddlaunch::detail::Contents;
 using Comparison = StepNotes::Comparison;

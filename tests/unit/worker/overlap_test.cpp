@@ -3,9 +3,9 @@
 
 #include <filesystem>
 
-#include "worker/snapshots/background_copy.hpp"
+#include "state/engine/background_copy.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 constexpr std::size_t kBlock = PinnableMapping::kBlockBytes;
@@ -200,4 +200,4 @@ TEST_F(PlannedDraft, TheLenderCopiesTheSliceOfARankThatHasGivenUp) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,15 +1,15 @@
 // The time between two snapshots, and how their copies share a link with the training.
-#include "worker/snapshots/pacing.hpp"
+#include "state/engine/pacing.hpp"
 
 #include <gtest/gtest.h>
 
 #include <fstream>
 #include <string>
 
+#include "state/peers/link_sharing.hpp"
 #include "support/source_path.hpp"
-#include "worker/snapshots/link_sharing.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using namespace std::chrono_literals;
@@ -159,4 +159,4 @@ TEST(LinkShare, HoldsForBurstsThatOverrunAndAllBeginAtWholePeriods) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,14 +1,14 @@
 // Parts of format 2: their tables, and reading ranges of copies that are damaged or gone.
-#include "worker/pieces/part_reader.hpp"
+#include "state/pieces/part_reader.hpp"
 
 #include <gmock/gmock.h>
 
 #include <algorithm>
 #include <random>
 
-#include "worker/snapshots/draft.hpp"
+#include "state/engine/draft.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using testing::AllOf;
@@ -138,4 +138,4 @@ TEST(PieceTable, RefusesPiecesThatAreNotValid) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,5 +1,5 @@
 // A PartServer and its callers on loopback, with an agent that only holds descriptors.
-#include "worker/snapshots/part_transfer.hpp"
+#include "state/engine/part_transfer.hpp"
 
 #include <gmock/gmock.h>
 #include <unistd.h>
@@ -8,22 +8,22 @@
 #include <map>
 
 #include "os/unix_socket.hpp"
+#include "state/format/part_format.hpp"
 #include "worker/agent_link.hpp"
-#include "worker/snapshots/part_format.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using Outcome = CopyOutcome;
 
 void begin_to_leave() {
-    progress_page().stop_phase = wire::StopPhase::kAwaitsSnapshot;
+    worker::progress_page().stop_phase = wire::StopPhase::kAwaitsSnapshot;
 }
 
 class HoldingAgent {
 public:
     HoldingAgent() {
-        progress_page().stop_phase = wire::StopPhase::kRunning;  // the page is made before an agent is named
+        worker::progress_page().stop_phase = wire::StopPhase::kRunning;  // the page is made before an agent is named
         ::setenv("DDLAUNCH_AGENT_SOCKET", path_.c_str(), 1);
     }
     ~HoldingAgent() {
@@ -134,4 +134,4 @@ TEST_F(PartTransfer, APeerThatHasGoneIsNotWaitedFor) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

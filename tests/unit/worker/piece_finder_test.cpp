@@ -1,12 +1,12 @@
 // Which tables a rank reads to find its boxes, and what it says when they are not there.
-#include "worker/pieces/piece_finder.hpp"
+#include "state/pieces/piece_finder.hpp"
 
 #include <gmock/gmock.h>
 
 #include <algorithm>
 #include <random>
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using testing::HasSubstr;
@@ -149,4 +149,4 @@ TEST(PieceFinder, NamesWhatDoesNotFit) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,15 +1,15 @@
 // Which snapshot is chosen, and who fetches and holds its parts.
-#include "worker/snapshots/resume_plan.hpp"
+#include "state/engine/resume_plan.hpp"
 
 #include <gmock/gmock.h>
 
 #include <algorithm>
 #include <random>
 
-#include "worker/snapshots/resume_codec.hpp"
-#include "worker/snapshots/retention.hpp"
+#include "state/engine/resume_codec.hpp"
+#include "state/engine/retention.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using testing::AllOf;
@@ -325,4 +325,4 @@ TEST(ResumePlan, SpreadsTheFetchesOfNewNodesOverTheHolders) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

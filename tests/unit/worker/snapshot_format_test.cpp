@@ -1,10 +1,10 @@
 // The names and bytes of snapshots, which users store.
 #include <gmock/gmock.h>
 
+#include "state/format/part_format.hpp"
 #include "wire/words.hpp"
-#include "worker/snapshots/part_format.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 constexpr wire::SnapshotId kStoredId{2, 5, 1000, 0xC, 8, 3, 0xA, 0xB};
@@ -43,4 +43,4 @@ TEST(SnapshotParts, KeepTheirFilesInTheFolder) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -16,10 +16,10 @@
 #include <set>
 
 #include "run/workers/held_states.hpp"
-#include "worker/state/checksum.hpp"
-#include "worker/state/format.hpp"
+#include "state/format/checkpoint_format.hpp"
+#include "state/format/checksum.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 namespace fs = std::filesystem;
@@ -414,4 +414,4 @@ TEST_F(State, AnOlderAgentLeavesTheDisk) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -10,9 +10,9 @@
 #include <mutex>
 
 #include "ddlaunch/state.hpp"
+#include "state/compat/comparison.hpp"
 #include "unit/worker/loopback.hpp"
 #include "worker/collectives/channel.hpp"
-#include "worker/state/comparison.hpp"
 
 namespace {
 std::atomic<int> listings = 0;
@@ -34,7 +34,7 @@ int __wrap_unlink(const char* path) {
 }
 // NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 namespace fs = std::filesystem;
@@ -113,8 +113,8 @@ protected:
         }
     }
 
-    std::vector<CollectiveChannel> channels() const {
-        std::vector<CollectiveChannel> all;
+    std::vector<worker::CollectiveChannel> channels() const {
+        std::vector<worker::CollectiveChannel> all;
         all.reserve(static_cast<std::size_t>(size));
         for (int rank = 0; rank < size; ++rank) {
             all.emplace_back(connect(), rank, size);
@@ -122,10 +122,11 @@ protected:
         return all;
     }
 
-    void gather(std::vector<CollectiveChannel>& all, int rank, std::chrono::milliseconds limit = 60s) const {
-        const CollectiveCall call{CollectiveKind::kAllGather, 8};
-        const std::string request = request_or_throw(call, "8 bytes.", rank, size);
-        EXPECT_THAT(all[static_cast<std::size_t>(rank)].run(call, request, Deadline(limit)), testing::Each("8 bytes."));
+    void gather(std::vector<worker::CollectiveChannel>& all, int rank, std::chrono::milliseconds limit = 60s) const {
+        const worker::CollectiveCall call{worker::CollectiveKind::kAllGather, 8};
+        const std::string request = worker::request_or_throw(call, "8 bytes.", rank, size);
+        EXPECT_THAT(all[static_cast<std::size_t>(rank)].run(call, request, worker::Deadline(limit)),
+                    testing::Each("8 bytes."));
     }
 
     static constexpr std::size_t kHandshakeBytes = 5;
@@ -265,4 +266,4 @@ TEST_P(Ranks, ComparisonsShareOneKeyAndOneRankIsFirstToFindADifference) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

@@ -1,9 +1,9 @@
 // Which stored training a new launch continues, and what it says about the others.
 #include <gmock/gmock.h>
 
-#include "worker/training/choice.hpp"
+#include "state/training/choice.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 using ::testing::AllOf;
@@ -223,4 +223,4 @@ TEST_F(TrainingChoiceTest, ARequeueDoesNotGoBackAgain) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

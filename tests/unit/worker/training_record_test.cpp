@@ -1,10 +1,10 @@
 // The text of a training's record, and the arguments that go into it.
 #include <gmock/gmock.h>
 
-#include "worker/training/launch_facts.hpp"
-#include "worker/training/record.hpp"
+#include "state/format/record.hpp"
+#include "state/training/launch_facts.hpp"
 
-namespace ddl::worker {
+namespace ddl::state {
 namespace {
 
 TrainingRecord sample_record() {
@@ -88,4 +88,4 @@ TEST(TrainingRecord, ArgumentsForPlacementAndSecretsStayOut) {
 }
 
 }  // namespace
-}  // namespace ddl::worker
+}  // namespace ddl::state

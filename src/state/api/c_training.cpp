@@ -1,0 +1,143 @@
+// ddlaunch/detail/training.h: each function is one of SnapshotsAccess, with its exceptions turned into values.
+#include "base/text.hpp"
+#include "ddlaunch/detail/training.h"
+#include "state/api/access.hpp"
+#include "state/api/c_handles.hpp"
+#include "worker/agent_notes.hpp"
+
+namespace {
+
+namespace c = ddl::worker::c;
+using ddl::state::ProgramFacts;
+using ddl::state::TrainingLead;
+using ddl::state::TrainingStart;
+using ddlaunch::detail::SnapshotsAccess;
+
+void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact, const std::string& value) {
+    switch (fact) {
+        case DDL_FACT_ARGUMENT:
+            program.arguments.push_back(value);
+            break;
+        case DDL_FACT_MODEL:
+            program.model = value;
+            program.is_named_by_command = true;
+            break;
+        case DDL_FACT_CALL:
+            program.call = static_cast<std::uint64_t>(ddl::parse_integer(value).value_or(0));
+            break;
+        case DDL_FACT_MODULE:
+            program.files.push_back({value.substr(value.find('=') + 1), value.substr(0, value.find('='))});
+            if (lead != nullptr) {
+                lead->on_module(program.files.back());
+            }
+            break;
+        case DDL_FACT_SETTINGS:
+            program.files.push_back({value});
+            break;
+        case DDL_FACT_OUTPUT:
+            program.outputs.insert(value);
+            if (lead != nullptr) {
+                lead->on_output(value);
+            }
+            break;
+        case DDL_FACT_CHECKPOINT:
+            program.checkpoint = value;
+            program.has_loaded_checkpoint = true;
+            break;
+        case DDL_FACT_LEGACY_IDENTITY:
+            program.legacy_identity = value;
+            break;
+        case DDL_FACT_REMARKS:
+            if (lead != nullptr) {
+                lead->set_remarks(value);
+            }
+            break;
+    }
+}
+
+ddl_training_choice choice_for_c(TrainingStart* start) {
+    const TrainingLead* const lead = start != nullptr ? start->lead() : nullptr;
+    const int is_finished = start != nullptr && start->is_finished() ? 1 : 0;
+    if (lead == nullptr) {
+        return {is_finished, 1, 0, 0, 0, ""};
+    }
+    return {is_finished,
+            lead->is_new() ? 1 : 0,
+            lead->is_of_release_0_3() ? 1 : 0,
+            lead->is_directory_used_by_others() ? 1 : 0,
+            lead->step_to_go_back_to() ? 1 : 0,
+            lead->record().remarks.c_str()};
+}
+
+}  // namespace
+
+extern "C" {
+
+ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value) {
+    return c::status_of(snapshots, [&] {
+        c::need(value, "value");
+        TrainingStart* const start = SnapshotsAccess::chosen(snapshots->snapshots);
+        add_fact(SnapshotsAccess::program(snapshots->snapshots), start != nullptr ? start->lead() : nullptr, fact,
+                 value);
+    });
+}
+
+ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_choice* choice, int64_t timeout_ms) {
+    return c::status_of(snapshots, [&] {
+        c::need(choice, "choice");
+        *choice = choice_for_c(SnapshotsAccess::choose(snapshots->snapshots, c::limit(timeout_ms)));
+    });
+}
+
+void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line) {
+    c::status_of(snapshots, [&] {
+        c::need(line, "line");
+        SnapshotsAccess::observe(snapshots->snapshots, line);
+    });
+}
+
+const char* ddl_snapshots_observed(ddl_snapshots* snapshots) {
+    const ddl_status status =
+        c::status_of(snapshots, [&] { snapshots->observed = SnapshotsAccess::observed(snapshots->snapshots); });
+    return status == DDL_OK ? snapshots->observed.c_str() : "";
+}
+
+void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check, const char* line) {
+    c::status_of(snapshots, [&] {
+        c::need(line, "line");
+        if (TrainingStart* const start = SnapshotsAccess::chosen(snapshots->snapshots)) {
+            start->report_check(static_cast<ddl::wire::ResumeCheck>(check), line);
+        }
+    });
+}
+
+int ddl_is_launch_strict() {
+    return ddl::state::is_launch_strict() ? 1 : 0;
+}
+
+ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part part, const ddl_expected_sum* sums,
+                                     size_t count) {
+    const auto which = part == DDL_REPLICATED ? ddlaunch::SnapshotPart::kReplicated : ddlaunch::SnapshotPart::kOwn;
+    return c::status_of(snapshots, [&] {
+        for (std::size_t index = 0; index < count; ++index) {
+            c::need(sums, "sums");
+            const ddl_expected_sum& sum = sums[index];
+            SnapshotsAccess::expect_sum(snapshots->snapshots, which, {sum.offset, sum.size, sum.sum});
+        }
+    });
+}
+
+void ddl_snapshots_delay_stop(ddl_snapshots* snapshots) {
+    c::status_of(snapshots, [&] { SnapshotsAccess::delay_stop(snapshots->snapshots); });
+}
+
+ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots) {
+    return c::status_of(snapshots, [&] { SnapshotsAccess::allow_stop(snapshots->snapshots); });
+}
+
+void ddl_tell_user(int is_warning, const char* line) {
+    c::status_of(
+        line, [&] { ddl::worker::tell_user(is_warning != 0 ? ddl::LogLevel::kWarning : ddl::LogLevel::kInfo, line); });
+}
+
+}  // extern "C"

@@ -1,0 +1,158 @@
+#include "state/api/state_loader.hpp"
+
+#include <array>
+#include <cstdio>
+#include <set>
+#include <stdexcept>
+
+#include "base/concat.hpp"
+#include "state/api/access.hpp"
+#include "state/api/state_listing.hpp"
+#include "state/format/checksum.hpp"
+
+namespace ddl::state {
+namespace {
+
+using ddlaunch::detail::SnapshotsAccess;
+
+std::string ranks_between(int first, int end) {
+    return first + 1 == end ? "rank " + std::to_string(first)
+                            : concat({"ranks ", std::to_string(first), " to ", std::to_string(end - 1)});
+}
+
+std::string setting_text(double value) {
+    std::array<char, 32> text{};
+    std::snprintf(text.data(), text.size(), "%.15g", value);
+    return text.data();
+}
+
+class StateLoader {
+public:
+    StateLoader(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world, PieceReader& reader,
+                int old_world_size)
+        : world_(world), reader_(reader), old_world_size_(old_world_size) {
+        read_tables();
+        listing_ = list_state(state, world.rank, &contents_);
+        for (const ListedPiece& piece : listing_.pieces) {
+            wanted_.push_back(piece.stored);
+            targets_.push_back(piece.memory.data);
+        }
+    }
+
+    // Empty: the state fits.
+    [[nodiscard]] std::string find_misfit() try {
+        reader_.check(world_.rank, wanted_);
+        std::set<std::string_view> named;
+        for (const Piece& piece : wanted_) {
+            named.insert(piece.name);
+        }
+        for (const auto& [name, shape] : contents_.shapes) {
+            if (!name.starts_with('.') && !named.contains(name)) {
+                return concat(
+                    {"the snapshot has ", name, ", which rank ", std::to_string(world_.rank), " does not name"});
+            }
+        }
+        return "";
+    } catch (const Misfit& misfit) {
+        return misfit.what();
+    }
+
+    void load(std::uint64_t step) {
+        reader_.load(world_.rank, wanted_, targets_);
+        for (const auto& action : listing_.after_load) {
+            action();
+        }
+        for (std::size_t index = 0; const ListedGenerator& generator : listing_.generators_to_seed) {
+            generator.seed(checksum_of(
+                concat({std::to_string(world_.rank), " ", std::to_string(step), " ", std::to_string(index++)})));
+        }
+    }
+
+    // Each message is printed once, by rank 0 or by the first new rank.
+    void report() const {
+        if (world_.rank == old_world_size_) {
+            report_new_ranks();
+        }
+        if (world_.rank != 0) {
+            return;
+        }
+        if (!dropped_.empty()) {
+            tell_of_snapshots(LogLevel::kInfo,
+                              concat({"the own state of the former ", ranks_between(world_.world_size, old_world_size_),
+                                      " is dropped: ", quoted_state_names(dropped_)}));
+        }
+        for (const ListedSetting& setting : listing_.settings) {
+            if (*setting.loaded != setting.value) {
+                warn_of_snapshots(concat({"`", setting.name, "` was ", setting_text(*setting.loaded), " and is ",
+                                          setting_text(setting.value), ", ", setting.consequence}));
+            }
+        }
+    }
+
+private:
+    // The ranks divide the tables of former ranks among them, so that no shard is dropped unnoticed.
+    void read_tables() {
+        constexpr int kReplicatedTable = -1;
+        contents_.is_new_rank = world_.rank >= old_world_size_;
+        for (const Piece& piece : reader_.table(kReplicatedTable).pieces()) {
+            contents_.shapes.emplace(piece.name, piece.global_shape);
+        }
+        for (int rank = world_.rank; rank < old_world_size_; rank += world_.world_size) {
+            for (const Piece& piece : reader_.table(rank).pieces()) {
+                if (rank == world_.rank || piece.kind != PieceKind::kOwn) {
+                    contents_.shapes.emplace(piece.name, piece.global_shape);
+                } else if (rank == world_.world_size && !piece.name.starts_with('.')) {
+                    dropped_.push_back(piece.name);
+                }
+            }
+        }
+    }
+
+    void report_new_ranks() const {
+        const std::string place = "on the new " + ranks_between(old_world_size_, world_.world_size);
+        if (!listing_.kept_fresh.empty()) {
+            tell_of_snapshots(LogLevel::kInfo, concat({place, ", own state stays as the program has made it: ",
+                                                       quoted_state_names(listing_.kept_fresh)}));
+        }
+        std::set<std::string> seeded;
+        for (const ListedGenerator& generator : listing_.generators_to_seed) {
+            seeded.insert(generator.name);
+        }
+        if (!seeded.empty()) {
+            tell_of_snapshots(LogLevel::kInfo, concat({place, ", new random streams begin for ",
+                                                       quoted_state_names({seeded.begin(), seeded.end()})}));
+        }
+    }
+
+    const ddlaunch::World& world_;
+    PieceReader& reader_;
+    const int old_world_size_;
+    SnapshotContents contents_;
+    std::vector<std::string> dropped_;  // the own pieces of the first rank that the job no longer has
+    StateListing listing_;
+    std::vector<Piece> wanted_;
+    std::vector<void*> targets_;
+};
+
+void agree_that_state_fits(ddlaunch::Snapshots& snapshots, const std::string& own_misfit) try {
+    SnapshotsAccess::agree_on_fit(snapshots, own_misfit);
+} catch (const Misfit& misfit) {
+    throw std::invalid_argument(misfit.what());
+}
+
+}  // namespace
+
+void load_named_state(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world,
+                      ddlaunch::Snapshots& snapshots, const ddlaunch::Snapshot& snapshot) {
+    PieceReader* const reader = SnapshotsAccess::pieces(snapshot);
+    if (reader == nullptr) {
+        throw std::invalid_argument("training: the snapshot has no names; load it with ddlaunch::Snapshots");
+    }
+    StateLoader loader(state, world, *reader, snapshot.world_size());
+    agree_that_state_fits(snapshots, loader.find_misfit());
+    loader.load(snapshot.step());
+    snapshots.mark_loaded();
+    loader.report();
+}
+
+}  // namespace ddl::state

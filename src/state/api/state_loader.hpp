@@ -1,0 +1,17 @@
+// Loads a snapshot into a program's named state, at any world size.
+//
+// All ranks call it from the training thread, and it blocks until all have loaded. No rank changes its state before
+// all have found that theirs fits. Otherwise all throw std::invalid_argument, which names the tensor.
+#pragma once
+
+#include <span>
+
+#include "ddlaunch/named_state.hpp"
+#include "ddlaunch/snapshots.hpp"
+
+namespace ddl::state {
+
+void load_named_state(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world,
+                      ddlaunch::Snapshots& snapshots, const ddlaunch::Snapshot& snapshot);
+
+}  // namespace ddl::state

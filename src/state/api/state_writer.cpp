@@ -1,0 +1,99 @@
+#include "state/api/state_writer.hpp"
+
+#include <utility>
+
+#include "base/concat.hpp"
+#include "state/api/access.hpp"
+
+namespace ddl::state {
+namespace {
+
+using ddlaunch::SnapshotPart;
+
+ListedPiece resize_mark(const Piece& resized) {
+    ListedPiece mark{{}, resized, {}};
+    mark.stored.name.insert(0, kResizedPrefix);
+    mark.stored.global_shape.front() = 0;
+    mark.stored.box.shape.front() = 0;
+    return mark;
+}
+
+// The pieces that are copied at once come first in the part.
+void write_listed_part(ddlaunch::Snapshots& snapshots, SnapshotPart part, const std::vector<ListedPiece>& pieces,
+                       CopyTiming timing) {
+    std::vector<Piece> table;
+    std::uint64_t position = 0;
+    const auto lay_out = [&table, &position, &pieces, part, timing](CopyTiming wanted) {
+        std::vector<std::string_view> buffers;
+        for (const ListedPiece& piece : pieces) {
+            const bool is_in_part =
+                (piece.stored.kind == PieceKind::kReplicated) == (part == SnapshotPart::kReplicated);
+            const bool lasts = !piece.memory.copy && !piece.memory.is_module_buffer;
+            if (is_in_part && (lasts ? timing : CopyTiming::kAtOnce) == wanted) {
+                table.push_back(piece.stored);
+                table.back().position = position;
+                position += piece.bytes.size();
+                buffers.push_back(piece.bytes);
+            }
+        }
+        std::erase(buffers, std::string_view());
+        return buffers;
+    };
+    if (const auto buffers = lay_out(CopyTiming::kAtOnce); !buffers.empty()) {
+        snapshots.write(part, buffers);
+    }
+    if (const auto buffers = lay_out(CopyTiming::kOverlapped); !buffers.empty()) {
+        snapshots.write_async(part, buffers);
+    }
+    ddlaunch::detail::SnapshotsAccess::set_pieces(snapshots, part, 0, table);
+}
+
+}  // namespace
+
+StateWriter::StateWriter(std::span<const ddlaunch::NamedState> state, int rank) : state_(state), rank_(rank) {
+    for (const ddlaunch::NamedState& one : state) {
+        if (one.name.empty() || one.name.starts_with('.')) {
+            refuse_named_state(one.name, "cannot be a name, which must not be empty or begin with a dot");
+        }
+    }
+    for (const ListedPiece& piece : list_state(state, rank).pieces) {
+        if (!first_shapes_.emplace(piece.memory.name, piece.memory.shape).second) {
+            refuse_named_state(piece.memory.name, "is named twice");
+        }
+    }
+}
+
+void StateWriter::take(ddlaunch::Snapshots& snapshots, std::uint64_t step, CopyTiming timing) {
+    snapshots.begin(step);
+    try {
+        StateListing listing = list_state(state_, rank_);
+        note_changed_shapes(listing.pieces);
+        write_listed_part(snapshots, SnapshotPart::kReplicated, listing.pieces, timing);
+        write_listed_part(snapshots, SnapshotPart::kOwn, listing.pieces, timing);
+    } catch (const std::invalid_argument& error) {
+        snapshots.abandon(error.what());  // only the snapshot fails; the training continues
+        return;
+    }
+    snapshots.done();
+}
+
+void StateWriter::note_changed_shapes(std::vector<ListedPiece>& pieces) {
+    std::vector<ListedPiece> marks;
+    for (const auto& [memory, stored, bytes] : pieces) {
+        const auto first = first_shapes_.find(memory.name);
+        const bool is_known = first != first_shapes_.end();
+        if (memory.is_made_on_load || (is_known && first->second == memory.shape)) {
+            continue;
+        }
+        if (is_known && memory.is_resizable) {
+            marks.push_back(resize_mark(stored));
+        } else if (!std::exchange(has_warned_of_shape_, true)) {
+            warn_of_snapshots(concat({"`", memory.name, "` did not have the shape ", extents_text(memory.shape),
+                                      " when it was named, so a resume will not fit it; allocate it before the "
+                                      "Training is made"}));
+        }
+    }
+    pieces.insert(pieces.end(), marks.begin(), marks.end());
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,438 @@
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <set>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "ddlaunch/state.hpp"
+#include "state/compat/comparison.hpp"
+#include "state/compat/directory.hpp"
+#include "state/compat/kept_state.hpp"
+#include "state/compat/shards.hpp"
+#include "state/format/checksum.hpp"
+#include "state/peers/agent_memory.hpp"
+#include "state/peers/agreement.hpp"
+#include "state/peers/transfer.hpp"
+#include "worker/host_memory.hpp"
+#include "worker/tls_keys.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr TaskCodec<Offer, LoadTask> kLoadCodec{encode_offer, decode_offer, encode_task, decode_task};
+
+// mpirun does not number its nodes.
+std::uint64_t node_key(const ddlaunch::World& world) {
+    std::array<char, 256> host{};
+    if (world.nodes > 0 || ::gethostname(host.data(), host.size() - 1) != 0) {
+        return static_cast<std::uint64_t>(world.node);
+    }
+    return checksum_of(host.data());
+}
+
+// Only rank 0 numbers marks, so one clock orders all of a generation.
+std::uint64_t next_sequence() {
+    return static_cast<std::uint64_t>(std::chrono::steady_clock::now().time_since_epoch().count());
+}
+
+void refuse_unreadable(Parts parts) {
+    for (int index = 0; const std::string_view part : parts) {
+        if (!part.empty() && !(worker::is_host_memory(&part.front()) && worker::is_host_memory(&part.back()))) {
+            throw std::invalid_argument(
+                concat({"checkpoint: part ", std::to_string(index),
+                        " is not readable host memory: copy a GPU's state to the host first, or use snapshots"}));
+        }
+        ++index;
+    }
+}
+
+std::optional<Image> intact_copy(AgentMemory& memory, const WaitLimit& limit) {
+    std::optional<Image> image = memory.get(limit);
+    if (image && !image->is_intact()) {
+        warn_of_checkpoint(concat({"the copy of step ", std::to_string(image->stamp().step), " in memory is damaged"}));
+        return std::nullopt;
+    }
+    return image;
+}
+
+struct LoadAttempt {
+    LoadTask task;
+    std::optional<Image> image;
+    std::string damage;  // what is wrong with the file that the task names
+};
+
+LoadAttempt try_to_load(const ddlaunch::World& world, CheckpointDirectory& directory, AgentMemory& memory,
+                        LoadAgreement& agreement, const LoadRules& rules, const WaitLimit& limit) {
+    const bool first_on_node = is_first_on_node(world);
+    std::optional<Image> image = first_on_node ? intact_copy(memory, limit) : std::nullopt;
+    RankListener server(world, world.world_size > 1 ? worker::checkpoint_key() : "");
+    Offer offer{node_key(world), {}, server.contact()};
+    if (first_on_node) {
+        const auto mark = memory.get_mark(limit);  // first: a file is there before its mark
+        const Stamp on_disk = directory.note_earlier_files();
+        offer.holdings = {image ? image->stamp() : Stamp(), on_disk, on_disk.run > 0 ? directory.training() : 0, mark};
+    }
+    const LoadTask task = agree_on_task(agreement, kLoadCodec, offer, plan_load, rules);
+    if (!task.error.empty()) {
+        throw_checkpoint_error(task.error);
+    }
+    if (task.newest == Stamp()) {
+        return {task, std::nullopt, {}};
+    }
+    if (task.source != static_cast<std::uint64_t>(world.rank)) {
+        if (const std::string damage = task.from_disk ? agreement.await_damage() : ""; !damage.empty()) {
+            return {task, std::nullopt, damage};
+        }
+        image = fetch_image(world, task.contact, task.source, task.newest, limit);
+    } else if (task.from_disk) {
+        auto file = directory.read(task.newest, limit);
+        agreement.tell_damage(file ? "" : file.error().message);
+        if (!file) {
+            return {task, std::nullopt, file.error().message};
+        }
+        image = std::move(*file);
+    }
+    if (first_on_node && !task.from_disk && offer.holdings.in_memory != task.newest) {
+        memory.put(image->fd(), limit);  // the next node to fail may be the source
+    }
+    serve_image(server, *image, task.receivers, limit);
+    return {task, std::move(image), {}};
+}
+
+}  // namespace
+}  // namespace ddl::state
+
+namespace ddlaunch {
+
+namespace state = ddl::state;
+
+struct __attribute__((visibility("hidden"))) Checkpoint::State {
+    state::Image image;
+    bool from_memory = false;
+
+    [[nodiscard]] int count() const {
+        return image.is_shard_list() ? state::shard_count(image) : 1;
+    }
+};
+
+Checkpoint::Checkpoint(std::shared_ptr<const State> state) : state_(std::move(state)) {
+}
+
+std::uint64_t Checkpoint::step() const noexcept {
+    return state_->image.stamp().step;
+}
+
+std::string_view Checkpoint::bytes() const noexcept {
+    return state_->image.bytes().substr(state::kCheckpointHeaderBytes);
+}
+
+bool Checkpoint::from_memory() const noexcept {
+    return state_->from_memory;
+}
+
+void Checkpoint::expect_size(std::size_t size) const {
+    if (size != bytes().size()) {
+        throw std::invalid_argument(
+            ddl::concat({"checkpoint: step ", std::to_string(step()), " has ", std::to_string(bytes().size()),
+                         " bytes, but the parts to fill have ", std::to_string(size)}));
+    }
+}
+
+struct __attribute__((visibility("hidden"))) Checkpoints::State {
+    World world;
+    state::CheckpointDirectory directory;
+    state::AgentMemory memory;
+    state::KeptState kept{world.generation};
+    std::optional<Round> round{};
+    state::Stamp last{};  // its run is 0 until a load has succeeded
+    ddl::wire::CheckpointMark mark{};
+    bool may_start_over = false;
+    bool warned = false;
+    std::optional<state::ShardExchange> shards{};  // of the last load
+    std::optional<Checkpoint> opened{};            // by load_shards(): a list of shards, or the only one
+
+    enum class Wanted { kOwnState, kShardList };
+    struct SinceLoad {
+        Wanted wanted = Wanted::kOwnState;
+        state::Stamp loaded{};
+        bool came_from_memory = false;
+        bool has_copy_in_memory = false;
+        bool is_sharded = false;  // load() has to give each rank its own state
+        state::StateComparison of_saves{""};
+        state::StateComparison of_keeps{""};
+    };
+    SinceLoad since_load{};
+
+    [[nodiscard]] state::WaitLimit limit() const {
+        return {round ? &*round : nullptr};
+    }
+
+    // Under ddlaunch a single rank asks the store, too: the answer shows that no later round had begun when it listed
+    // the directory.
+    [[nodiscard]] std::optional<Store> connect(Store::Timeout timeout) {
+        if (world.world_size == 1 && !(world.source == WorldSource::kDdlaunch && world.store_is_served)) {
+            return std::nullopt;
+        }
+        StoreOptions options;
+        options.connect_timeout = timeout;
+        return round ? round->store(options) : world.connect_store(options);
+    }
+
+    void move_to(std::uint64_t step) {
+        if (last.run == 0) {
+            throw std::invalid_argument("checkpoint: call load() on all ranks before save() or keep()");
+        }
+        if (step < last.step) {
+            throw std::invalid_argument(ddl::concat({"checkpoint: step ", std::to_string(step), " comes after step ",
+                                                     std::to_string(last.step), ", but steps must not decrease"}));
+        }
+        last.step = step;
+        opened.reset();
+    }
+
+    void prepare_save(std::uint64_t step) {
+        if (directory.path().empty()) {
+            throw std::invalid_argument("checkpoint: save() needs a directory");
+        }
+        move_to(step);
+    }
+
+    void warn_once(const std::string& warning) {
+        if (!std::exchange(warned, true)) {
+            state::warn_of_checkpoint(warning);
+        }
+    }
+
+    // Returns the warning, which the first rank that finds a difference also prints. Empty: none was found.
+    std::string compare(state::StateComparison& comparison, const char* call, state::Parts parts, bool writes) const {
+        const bool is_possible = world.world_size > 1 && world.store_is_served && memory.available();
+        if (is_possible || writes) {
+            state::refuse_unreadable(parts);
+        }
+        const auto difference = is_possible ? comparison.compare(world, last.step, parts) : std::nullopt;
+        if (!difference) {
+            return {};
+        }
+        std::string warning = ddl::concat({"ranks ", std::to_string(difference->other_rank), " and ",
+                                           std::to_string(world.rank), " passed different bytes to ", call, " at step ",
+                                           std::to_string(last.step), state::kOneStateForAll});
+        if (difference->is_first) {
+            state::warn_of_checkpoint(warning);
+        }
+        return warning;
+    }
+
+    // From now on a copy in memory, which is one rank's, must not win against the shards.
+    void begin_shards() {
+        if (world.world_size == 1 || since_load.wanted != Wanted::kOwnState ||
+            std::exchange(since_load.is_sharded, true)) {
+            return;
+        }
+        if (since_load.loaded.run > 0 && world.rank == 0) {
+            state::warn_of_checkpoint(
+                ddl::concat({"save_shard() is called, but all ranks have resumed from one rank's ",
+                             since_load.came_from_memory ? "keep()" : "save()", " of step ",
+                             std::to_string(since_load.loaded.step), ": if their states differed, this job is wrong"}));
+        }
+        if (since_load.has_copy_in_memory && state::is_first_on_node(world)) {
+            memory.put(state::Image::of({}, {}).fd(), limit());
+        }
+    }
+
+    void note_progress(ddl::wire::Durability durability) {
+        if (world.rank == 0) {
+            mark.sequence = state::next_sequence();
+            mark.step = last.step;
+            mark.durability = std::max(mark.durability, durability);
+            memory.put_mark(mark);
+        }
+    }
+
+    void finish_load(const state::LoadTask& task, std::uint64_t run) {
+        last = {run, world.generation, 0};
+        mark = task.mark;
+        mark.run = run;
+        directory.write_for(mark.training, memory.available());
+        since_load.loaded = task.newest;
+        since_load.came_from_memory = since_load.has_copy_in_memory = task.newest.run > 0 && !task.from_disk;
+        if (!task.warning.empty()) {
+            state::warn_of_checkpoint(task.warning);
+        }
+        if (!state::is_first_on_node(world)) {
+            return;
+        }
+        memory.put_mark(mark);
+        const std::string doubt = since_load.came_from_memory ? state::warning_for_load(world.generation, limit()) : "";
+        if (!doubt.empty()) {
+            state::warn_of_checkpoint(
+                ddl::concat({"resuming from step ", std::to_string(task.newest.step), ": ", doubt}));
+        }
+    }
+
+    // Puts this rank's shard in place of the list, if that is wanted. Returns what is damaged; empty: nothing.
+    std::string check_shards(state::Image& image, Wanted wanted, const state::WaitLimit& wait) {
+        const int count = state::shard_count(image);
+        if (wanted == Wanted::kOwnState && count != world.world_size) {
+            state::throw_checkpoint_error(
+                ddl::concat({"step ", std::to_string(image.stamp().step), " was saved in shards by a world of size ",
+                             std::to_string(count), ", but the world size is now ", std::to_string(world.world_size),
+                             ": start as many ranks as before, or read the shards with load_shards()"}));
+        }
+        auto own = shards->check(directory, image, wait);
+        if (own && wanted == Wanted::kOwnState) {
+            image = std::move(**own);
+        }
+        return own ? "" : own.error().message;
+    }
+
+    std::optional<Checkpoint::State> load(Store::Timeout timeout, Wanted wanted) {
+        state::WaitLimit wait = limit();
+        wait.timeout = timeout.count() < 0 ? wait.timeout : timeout;
+        last = {};
+        kept.forget();
+        opened.reset();
+        state::LoadAgreement agreement(world, connect(wait.timeout), wait, "load");
+        std::uint64_t run = 0;  // above the damaged files, too
+        std::string last_damage;
+        for (std::set<state::Stamp> damaged;;) {
+            directory.ignore(damaged);
+            const state::LoadRules rules{world.generation, state::next_sequence(), state::random_word() | 1U,
+                                         may_start_over, !damaged.empty()};
+            auto [task, image, damage] = state::try_to_load(world, directory, memory, agreement, rules, wait);
+            if (!damaged.empty() && task.newest == state::Stamp()) {
+                state::throw_checkpoint_error(last_damage +
+                                              ", and no other checkpoint is left: empty the directory to start over");
+            }
+            if (!damaged.empty() && world.rank == 0) {
+                state::warn_of_checkpoint(
+                    ddl::concat({last_damage, "; trying step ", std::to_string(task.newest.step)}));
+            }
+            run = std::max(run, task.mark.run);
+            shards.emplace(world, agreement.attempt(), task, wait.timeout);
+            const std::string name =
+                ddl::concat({std::to_string(world.generation), "/", std::to_string(agreement.attempt())});
+            since_load = {.wanted = wanted,
+                          .of_saves = state::StateComparison(name + "/save"),
+                          .of_keeps = state::StateComparison(name + "/keep")};
+            if (image && image->is_shard_list()) {
+                since_load.is_sharded = wanted == Wanted::kOwnState && world.world_size > 1;
+                damage = check_shards(*image, wanted, wait);
+            }
+            if (damage.empty()) {
+                finish_load(task, run);
+                return image ? std::optional(Checkpoint::State{std::move(*image), !task.from_disk}) : std::nullopt;
+            }
+            damaged.insert(task.newest);
+            last_damage = damage;
+        }
+    }
+};
+
+Checkpoints::Checkpoints(const World& world, const std::string& directory, int files)
+    : state_(new State{world, {directory, static_cast<std::size_t>(files)}, {directory, world.generation}}) {
+    if (files < 1) {
+        throw std::invalid_argument("checkpoint: the number of files must be at least 1");
+    }
+}
+
+Checkpoints::Checkpoints(Round& round, const std::string& directory, int files)
+    : Checkpoints(round.world(), directory, files) {
+    state_->round = round;
+}
+
+state::KeptState& detail::CheckpointsAccess::kept_state(Checkpoints& checkpoints) {
+    return checkpoints.state_->kept;
+}
+
+void Checkpoints::allow_starting_over() noexcept {
+    state_->may_start_over = true;
+}
+
+std::optional<Checkpoint> Checkpoints::load(Store::Timeout timeout) {
+    auto found = state_->load(timeout, State::Wanted::kOwnState);
+    return found ? std::optional(Checkpoint(std::make_shared<Checkpoint::State>(std::move(*found)))) : std::nullopt;
+}
+
+int Checkpoints::load_shards(Store::Timeout timeout) {
+    auto found = state_->load(timeout, State::Wanted::kShardList);
+    if (!found) {
+        return 0;
+    }
+    const int count = found->count();
+    state_->opened = Checkpoint(std::make_shared<Checkpoint::State>(std::move(*found)));
+    return count;
+}
+
+Checkpoint Checkpoints::read_shard(int index) const {
+    if (!state_->opened || index < 0 || index >= state_->opened->state_->count()) {
+        throw std::invalid_argument(
+            ddl::concat({"checkpoint: there is no shard ", std::to_string(index),
+                         ": use an index below the count from load_shards(), before the next save() or keep()"}));
+    }
+    const state::Image& list = state_->opened->state_->image;
+    if (!list.is_shard_list()) {
+        return *state_->opened;
+    }
+    auto shard = state_->directory.read(list.stamp(), state_->limit(), state::shard_in(list, index));
+    if (!shard) {
+        state::throw_checkpoint_error(shard.error().message + "; do all nodes share the directory?");
+    }
+    return Checkpoint(std::make_shared<Checkpoint::State>(Checkpoint::State{std::move(*shard)}));
+}
+
+void Checkpoints::save(std::uint64_t step, const std::vector<std::string_view>& parts) {
+    State& state = *state_;
+    state.prepare_save(step);
+    state::refuse_aborted_results(step, state.world.rank == 0);
+    state.compare(state.since_load.of_saves, "save()", parts, state.world.rank == 0);
+    if (state.world.rank == 0) {
+        state.directory.make_room(state.last, state.since_load.loaded);
+        state.directory.write(state.last, parts);
+    }
+    state.note_progress(ddl::wire::Durability::kDisk);
+}
+
+void Checkpoints::save_shard(std::uint64_t step, const std::vector<std::string_view>& parts) {
+    state_->prepare_save(step);
+    state::refuse_aborted_results(step, true);
+    state::refuse_unreadable(parts);
+    state_->begin_shards();
+    state_->shards->save(state_->directory, state_->last, parts);
+    state_->note_progress(ddl::wire::Durability::kDisk);
+}
+
+void Checkpoints::keep(std::uint64_t step, const std::vector<std::string_view>& parts) {
+    State& state = *state_;
+    state.move_to(step);
+    state::refuse_aborted_results(step, state.world.local_rank == 0);
+    if (state.since_load.is_sharded) {
+        if (state.world.rank == 0) {
+            state.warn_once("keep() has no effect after save_shard(): it cannot hold a shard for each rank");
+        }
+        return;
+    }
+    const bool writes = state.world.local_rank == 0 && state.memory.available();
+    // First: after a load all ranks have the same state, so a difference that is stored unseen may never be found.
+    if (const std::string warning = state.compare(state.since_load.of_keeps, "keep()", parts, writes);
+        !warning.empty()) {
+        state::leave_warning_for_load(state.world.generation, warning, state.limit());
+    }
+    if (writes) {
+        state.since_load.has_copy_in_memory = true;
+        if (const std::string why = state.kept.keep(state.memory, state.last, parts, state.limit()); why.empty()) {
+            state.note_progress(ddl::wire::Durability::kMemory);
+        } else {
+            state.warn_once(
+                ddl::concat({"step ", std::to_string(step), " is not kept, and later ones may not be: ", why}));
+        }
+    }
+    // Without a launcher nothing restarts this process, so nothing is lost.
+    if (state.world.local_rank == 0 && state.world.launched && !state.memory.available()) {
+        state.warn_once("keep() has no effect: no ddlaunch agent that holds state can be reached");
+    }
+}
+
+}  // namespace ddlaunch

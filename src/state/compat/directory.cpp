@@ -1,0 +1,351 @@
+#include "state/compat/directory.hpp"
+
+#include <dirent.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <memory>
+#include <vector>
+
+#include "base/concat.hpp"
+#include "os/write_all.hpp"
+#include "state/format/checksum.hpp"
+
+namespace ddl::state {
+namespace {
+
+std::vector<std::string> names_in(const std::string& path) {
+    std::vector<std::string> names;
+    const std::unique_ptr<DIR, int (*)(DIR*)> directory(::opendir(path.c_str()), ::closedir);
+    while (directory) {
+        errno = 0;
+        const dirent* const entry = ::readdir(directory.get());
+        if (entry == nullptr) {
+            break;
+        }
+        names.emplace_back(entry->d_name);
+    }
+    if (errno != 0 && errno != ENOENT) {
+        throw_with_errno("cannot list the directory " + path);
+    }
+    return names;
+}
+
+Stamp newest_in(const std::set<Stamp>& stamps) {
+    return stamps.empty() ? Stamp() : *stamps.rbegin();
+}
+
+void sync_directory(const std::string& path) {
+    errno = os::sync_directory(path);
+    if (errno != 0) {
+        throw_with_errno("cannot sync the directory " + path);
+    }
+}
+
+void make_directories(const std::string& path) {
+    for (std::size_t end = 0; end != std::string::npos;) {
+        end = path.find('/', end + 1);
+        const std::string part = path.substr(0, end);
+        if (::mkdir(part.c_str(), 0777) == 0) {
+            sync_directory(part + "/..");
+        } else if (errno != EEXIST) {
+            throw_with_errno("cannot create the directory " + part);
+        }
+    }
+}
+
+// Only the mark tells the remains of a save from a file that was damaged later.
+bool is_cut_short(const std::string& path) {
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+    std::array<char, kCheckpointHeaderBytes> start{};
+    const ssize_t count = file ? ::read(file.get(), start.data(), start.size()) : -1;
+    const auto header = decode_header({start.data(), start.size()});
+    return count >= 0 &&
+           (!header || ::lseek(file.get(), 0, SEEK_END) < static_cast<off_t>(start.size() + header->size));
+}
+
+// A mark stays for as long as the file that it disowns.
+void remove_leftover(const std::string& path) {
+    const std::string marked =
+        path.ends_with(os::kInPlaceMark) ? path.substr(0, path.size() - os::kInPlaceMark.size()) : "";
+    if (marked.empty() || !is_cut_short(marked) || ::unlink(marked.c_str()) == 0) {
+        ::unlink(path.c_str());
+    }
+}
+
+// Sums each chunk while it is in the processor's cache, so the header is written last. Returns 0 or errno.
+int write_header_last(int file, CheckpointHeader header, Parts parts) {
+    if (::lseek(file, kCheckpointHeaderBytes, SEEK_SET) < 0) {
+        return errno;
+    }
+    Checksum checksum;
+    for (const std::string_view part : parts) {
+        for (std::size_t at = 0; at < part.size(); at += kChunkBytes) {
+            const std::string_view chunk = part.substr(at, kChunkBytes);
+            checksum.add(chunk);
+            if (const int error = os::write_all(file, chunk)) {
+                return error;
+            }
+        }
+        header.size += part.size();
+    }
+    header.checksum = checksum.value();
+    return ::lseek(file, 0, SEEK_SET) < 0 ? errno : os::write_all(file, encode_header(header));
+}
+
+// Reads the parts twice. Returns 0 or errno.
+int write_in_order(int file, CheckpointHeader header, Parts parts) {
+    Checksum checksum;
+    for (const std::string_view part : parts) {
+        checksum.add(part);
+        header.size += part.size();
+    }
+    header.checksum = checksum.value();
+    int error = os::write_all(file, encode_header(header));
+    for (auto part = parts.begin(); part != parts.end() && error == 0; ++part) {
+        error = os::write_all(file, *part);
+    }
+    return error;
+}
+
+}  // namespace
+
+// A broken round does not end it: the step is complete, and the disk may soon have its only copy.
+void CheckpointDirectory::write_file(const std::string& path, const Stamp& stamp, Parts parts,
+                                     std::uint64_t format) const {
+    errno = writer_.write(path, [&stamp, parts, format](int file, bool in_order) {
+        const CheckpointHeader header{format, stamp};
+        return in_order ? write_in_order(file, header, parts) : write_header_last(file, header, parts);
+    });
+    if (errno != 0) {
+        throw_with_errno("cannot write " + path);
+    }
+}
+
+std::string CheckpointDirectory::path_of(const Stamp& stamp) const {
+    return path_of(file_name_of(stamp));
+}
+
+std::set<Stamp> CheckpointDirectory::complete(const std::vector<std::string>& names) const {
+    std::set<Stamp> stamps;
+    for (const std::string& name : names) {
+        const auto stamp = stamp_in_name(name);
+        if (stamp && name == file_name_of(*stamp) && !damaged_.contains(*stamp) &&
+            (std::ranges::count(names, concat({name, os::kInPlaceMark})) == 0 || !is_cut_short(path_of(name)))) {
+            stamps.insert(*stamp);
+        }
+    }
+    return stamps;
+}
+
+Stamp CheckpointDirectory::newest() const {
+    return newest_in(complete(names_in(path_)));
+}
+
+Stamp CheckpointDirectory::newest_with_damaged() const {
+    return std::max(newest(), newest_in(damaged_));
+}
+
+Result<Image> CheckpointDirectory::read(const Stamp& stamp, const WaitLimit& limit,
+                                        const std::optional<Shard>& shard) const {
+    const std::string path = shard ? path_of(file_name_of(stamp, *shard)) : path_of(stamp);
+    if (os::Fd fd{::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC)}) {
+        ByteStream file(std::move(fd), path);
+        ::posix_fadvise(file.fd(), 0, 0, POSIX_FADV_SEQUENTIAL);
+        auto image = Image::read(file, stamp, limit);
+        if (image && ::lseek(file.fd(), 0, SEEK_END) > static_cast<off_t>(image->bytes().size())) {
+            return fail(path + " is longer than its header says");
+        }
+        return image;
+    }
+    if (errno != ENOENT) {
+        throw_with_errno("cannot read " + path);
+    }
+    return fail(path + " is missing");
+}
+
+std::string CheckpointDirectory::path_of(std::string_view name) const {
+    return concat({path_, "/", name});
+}
+
+std::uint64_t CheckpointDirectory::training() const {
+    const std::string path = path_of(kLabelName);
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
+    std::array<char, 64> text{};
+    const ssize_t count = file ? ::read(file.get(), text.data(), text.size()) : -1;
+    if (count < 0 && errno != ENOENT) {
+        throw_with_errno("cannot read " + path);
+    }
+    return count > 0 ? training_in_label({text.data(), static_cast<std::size_t>(count)}) : 0;
+}
+
+bool CheckpointDirectory::has_files() const {
+    const std::vector<std::string> names = names_in(path_);
+    return std::any_of(names.begin(), names.end(), [](const std::string& name) {
+        const auto stamp = stamp_in_name(name);
+        return stamp && !name.ends_with(kUnfinished) && (name == file_name_of(*stamp) || is_shard_name(name));
+    });
+}
+
+void CheckpointDirectory::refuse_if_overtaken(const Stamp& stamp, const Stamp& found) const {
+    if (found > stamp) {
+        throw_checkpoint_error(concat({"step ", std::to_string(stamp.step),
+                                       " is not saved: a later round or another job has written ", path_of(found)}));
+    }
+}
+
+// Afterwards the directory has this training's label, or none.
+void CheckpointDirectory::refuse_if_foreign(const Stamp& stamp) const {
+    const std::uint64_t label = training();
+    if (label == training_) {
+        return;
+    }
+    const Stamp found = newest();
+    refuse_if_overtaken(stamp, found);
+    // Without agents, a round cannot know the id of an earlier one that had not saved when this one loaded.
+    const bool is_of_earlier_round = found.run == stamp.run && found.generation < stamp.generation && !has_agent_;
+    if (const std::uint64_t owner = has_files() ? training() : 0;
+        owner != 0 && owner != training_ && !is_of_earlier_round) {
+        throw_checkpoint_error(
+            concat({"step ", std::to_string(stamp.step), " is not saved: ", path_,
+                    " holds the checkpoints of another training run; move them, or use another directory"}));
+    }
+    if (label != 0) {
+        ::unlink(path_of(kLabelName).c_str());
+    }
+}
+
+// Only a complete checkpoint gets a label, so the remains of a first save are in nobody's way. Several nodes may write
+// the same bytes at once. If it fails, the next save tries again.
+void CheckpointDirectory::write_label() const {
+    if (training() != training_) {
+        const std::string label = encode_label(training_);
+        const os::Fd file(::open(path_of(kLabelName).c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0666));
+        if (file && ::write(file.get(), label.data(), label.size()) > 0) {
+            ::fsync(file.get());
+        }
+    }
+}
+
+Stamp CheckpointDirectory::write(const Stamp& stamp, Parts parts, std::uint64_t format) {
+    refuse_if_overtaken(stamp, newest());
+    refuse_if_foreign(stamp);
+    make_directories(path_);
+    remove_unfinished(stamp);
+    write_file(path_of(stamp), stamp, parts, format);
+    write_label();
+    sync_directory(path_);
+    return tidy_up(stamp);
+}
+
+void CheckpointDirectory::write_shard(const Stamp& stamp, const Shard& shard, Parts parts, bool may_list) const {
+    if (may_list || training() != 0) {
+        refuse_if_foreign(stamp);
+    }
+    make_directories(path_);
+    write_file(path_of(file_name_of(stamp, shard)), stamp, parts, kCheckpointFormat);
+    sync_directory(path_);
+}
+
+void CheckpointDirectory::remove_shard(const Stamp& stamp, const Shard& shard) const {
+    ::unlink(path_of(file_name_of(stamp, shard)).c_str());
+}
+
+void CheckpointDirectory::remove_shards(const Stamp& older_than) const {
+    for (const std::string& name : names_in(path_)) {
+        if (is_shard_name(name) && *stamp_in_name(name) < older_than) {
+            ::unlink(path_of(name).c_str());
+        }
+    }
+}
+
+// Also those of later steps: a job that died in its first save has had the same run. But other ranks may be
+// writing their next shards.
+void CheckpointDirectory::remove_unfinished(const Stamp& up_to) const {
+    for (const std::string& name : names_in(path_)) {
+        const auto stamp = stamp_in_name(name);
+        if (stamp && name.ends_with(kUnfinished) && !is_shard_name(name) &&
+            Stamp{stamp->run, stamp->generation, 0} <= up_to) {
+            remove_leftover(path_of(name));
+        }
+    }
+}
+
+Stamp CheckpointDirectory::note_earlier_files() {
+    return newest_in(complete(earlier_files_.emplace(names_in(path_))));
+}
+
+// The file's name makes it a leftover, should its maker die.
+bool CheckpointDirectory::elect_cleaner(const Stamp& election) const {
+    make_directories(path_);
+    const os::Fd file(::open((path_of(election) + kUnfinished).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    return file || errno != EEXIST;
+}
+
+void CheckpointDirectory::end_election(const Stamp& election) const {
+    ::unlink((path_of(election) + kUnfinished).c_str());
+}
+
+std::optional<std::set<std::string>> CheckpointDirectory::shards_of(const Stamp& stamp) const {
+    const Result<Image> list = read(stamp, {});
+    if (!list) {
+        return std::nullopt;
+    }
+    std::set<std::string> names;
+    for (int index = 0; list->is_shard_list() && index < shard_count(*list); ++index) {
+        names.insert(file_name_of(stamp, shard_in(*list, index)));
+    }
+    return names;
+}
+
+void CheckpointDirectory::make_room(const Stamp& stamp, const Stamp& elsewhere) {
+    if (!earlier_files_) {
+        return;
+    }
+    refuse_if_overtaken(stamp, newest());
+    refuse_if_foreign(stamp);
+    const std::vector<std::string> names = *std::exchange(earlier_files_, std::nullopt);
+    ShardNames listed;
+    for (const Stamp& one : damaged_) {
+        listed[one] = std::nullopt;
+    }
+    // There is one too many if a writer has died between its file and the removal of the oldest.
+    static_cast<void>(keep_newest(stamp, files_));
+    const std::set<Stamp> checkpoints = complete(names_in(path_));
+    for (const std::string& name : names) {
+        const auto one = is_shard_name(name) ? stamp_in_name(name) : std::nullopt;
+        if (one && checkpoints.contains(*one) && !listed.contains(*one)) {
+            listed[*one] = shards_of(*one);
+        }
+    }
+    const Stamp anywhere = std::max(elsewhere, newest_with_damaged());
+    for (const std::string& name : find_leftovers(names, listed, anywhere, files_ + damaged_.size())) {
+        remove_leftover(path_of(name));
+    }
+}
+
+// Of the checkpoints before that one. Returns those that stay.
+std::set<Stamp> CheckpointDirectory::keep_newest(const Stamp& before, std::size_t count) const {
+    std::set<Stamp> older = complete(names_in(path_));
+    older.erase(older.lower_bound(before), older.end());
+    for (; older.size() > count; older.erase(older.begin())) {
+        ::unlink(path_of(*older.begin()).c_str());
+    }
+    return older;
+}
+
+Stamp CheckpointDirectory::tidy_up(const Stamp& written) {
+    const std::set<Stamp> older = keep_newest(written, files_ - 1);
+    for (const Stamp& stamp : std::exchange(damaged_, {})) {
+        std::rename(path_of(stamp).c_str(), (path_of(stamp) + ".damaged").c_str());
+    }
+    const Stamp oldest = older.empty() ? written : *older.begin();
+    remove_shards(oldest);
+    return oldest;
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,43 @@
+// Keeps a program alive until its last snapshot when a scheduler signals the workers as well as their agent.
+//
+// While a Snapshots object runs, the library catches SIGTERM and SIGUSR1, unless the program handles, ignores or blocks
+// them. A handler that the program installs later replaces the library's.
+//
+//  - SIGTERM still ends the process, but later: when the agent ends its workers, or after one second if the agent has
+//    had no signal of its own.
+//  - SIGUSR1 does nothing here. The agent answers it with a snapshot.
+//
+// Under an agent that knows nothing of this, both signals end the process at once.
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <thread>
+
+namespace ddl::state {
+
+class DeferredSignals {
+public:
+    // All Snapshots objects of a process share one. The signals get their default action back with its last owner.
+    [[nodiscard]] static std::shared_ptr<DeferredSignals> share();
+
+    // How many signals the library has caught. A change explains why a system call was interrupted.
+    [[nodiscard]] static std::uint32_t count() noexcept;
+
+    DeferredSignals();
+    DeferredSignals(const DeferredSignals&) = delete;
+    DeferredSignals& operator=(const DeferredSignals&) = delete;
+    ~DeferredSignals();
+
+private:
+    void watch();
+
+    std::mutex mutex_;
+    std::condition_variable closing_changed_;
+    bool is_closing_ = false;
+    std::thread thread_;
+};
+
+}  // namespace ddl::state

@@ -1,0 +1,136 @@
+#include "state/engine/pacer.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "worker/agent_link.hpp"
+#include "worker/agent_notes.hpp"
+#include "worker/quiet_thread.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr std::chrono::milliseconds kLookAtTime(20);
+constexpr std::chrono::microseconds kLookAtVotes(50);
+// A vote that takes longer is held again on a later step, since the training may be waiting for it.
+constexpr std::chrono::milliseconds kVoteTimeout(2000);
+constexpr std::chrono::microseconds kObservedStepCost(700);  // for the check of a resume
+constexpr int kVotesPerMillisecond = 10;
+constexpr std::uint64_t kMaxDistance = std::uint64_t{1} << 30U;
+
+// An agent of 0.3.0 does not know the request. The job then counts as no older than this round.
+wire::FaultHistory ask_for_fault_history(const ddlaunch::World& world) {
+    const auto notes = worker::notes_with_prefix(wire::kFaultHistoryKey);
+    const std::string text = notes && !notes->empty() ? notes->front().text : "";
+    const wire::FaultHistory by_restarts{0, static_cast<std::uint64_t>(world.restart_count)};
+    return wire::decode_fields<wire::FaultHistory>(text).value_or(by_restarts);
+}
+
+}  // namespace
+
+Pacer::Pacer(SnapshotSession& session, Copier& copier, Exchange exchange)
+    : session_(session),
+      copier_(copier),
+      exchange_(std::move(exchange)),
+      idle_since_(worker::Deadline::Clock::now()),
+      history_(ask_for_fault_history(session.world)),
+      thread_(worker::start_quiet_thread([this] { run(); })) {
+}
+
+Pacer::~Pacer() {
+    session_.is_closing = true;
+    exchange_.interrupt();
+    thread_.join();
+    exchange_.retire();
+}
+
+bool Pacer::is_due(std::uint64_t step) noexcept {
+    if (meter_.wants_steps()) {
+        meter_.on_step(sample());
+        contention_ = meter_.contention();
+    }
+    wire::StepWord word = wire::ask_about(words_, step);
+    for (; word == wire::StepWord::kWait; word = wire::word_about(words_, step)) {
+        std::this_thread::sleep_for(kLookAtVotes);
+    }
+    if (word == wire::StepWord::kStop) {
+        on_done();  // the program may not take it
+        wire::withdraw_step(words_);
+    }
+    return word == wire::StepWord::kStop;
+}
+
+void Pacer::on_begin() noexcept {
+    idle_since_ = worker::Deadline::Clock::time_point::max();
+    earlier_link_time_ = session_.link.time.load();
+    earlier_observed_steps_ = session_.observed_steps.load();
+    if (session_.world.local_world_size < session_.world.world_size) {
+        meter_.on_snapshot(sample());
+        contention_ = meter_.contention();
+        session_.link.share = link_share(contention_, session_.options.stall_budget);
+    }
+}
+
+void Pacer::on_done() noexcept {
+    idle_since_ = worker::Deadline::Clock::now();
+}
+
+// The copier says what has become of a store that is lost.
+void Pacer::run() try {
+    while (!session_.is_closing) {
+        if (is_time()) {
+            spent_ += facts(copier_.await()).cost;
+            session_.pool.prepare(session_.is_closing);  // only now has the training taken the memory that it needs
+            agree();
+        } else {
+            std::this_thread::sleep_for(kLookAtTime);
+        }
+    }
+} catch (const std::exception& error) {
+    wire::withdraw_step(words_);
+    copier_.give_up(error.what());
+}
+
+bool Pacer::is_time() {
+    if (words_.asked == 0 || words_.order != 0) {
+        return false;
+    }
+    const worker::Deadline::Clock::time_point idle_since = idle_since_;
+    const Copier::Progress copier = copier_.await();
+    const auto now = worker::Deadline::Clock::now();
+    return !copier.is_busy && !copier.is_over && !copier.is_pinned &&
+           idle_since <= now - snapshot_interval(facts(copier));
+}
+
+PaceFacts Pacer::facts(const Copier::Progress& copier) const {
+    const std::chrono::nanoseconds link_time = session_.link.time.load() - earlier_link_time_.load();
+    const auto observed_steps = static_cast<double>(session_.observed_steps - earlier_observed_steps_);
+    return {.cost = copier.stall + contention_.load() * link_time + observed_steps * kObservedStepCost,
+            .spent = spent_,
+            .budget = session_.options.stall_budget,
+            .job_age = PaceFacts::Seconds(history_.age_seconds) + (worker::Deadline::Clock::now() - began_),
+            .faults = history_.faults,
+            .world_size = session_.world.world_size,
+            .failures = copier.failures};
+}
+
+ContentionMeter::Sample Pacer::sample() const {
+    const std::chrono::microseconds stalled(worker::progress_page().snapshot.stalled.load());
+    return {worker::Deadline::Clock::now() - began_ - stalled, session_.link.time, session_.link.is_copying};
+}
+
+// The first exchange also waits until it is time for every rank.
+void Pacer::agree() {
+    const auto limit = kVoteTimeout + std::chrono::milliseconds(session_.world.world_size / kVotesPerMillisecond);
+    for (distance_ = std::max<std::uint64_t>(distance_ / 2, 1);; distance_ = std::min(2 * distance_, kMaxDistance)) {
+        const std::uint64_t step = exchange_.greatest({words_.asked - 1}).front() + distance_;
+        const auto refusals = exchange_.greatest_within({!wire::propose_step(words_, step)}, limit);
+        if (refusals && refusals->front() == 0) {
+            wire::agree_on_step(words_, step, 0);
+            return;
+        }
+        wire::withdraw_step(words_);
+    }
+}
+
+}  // namespace ddl::state

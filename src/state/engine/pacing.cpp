@@ -1,0 +1,38 @@
+#include "state/engine/pacing.hpp"
+
+#include <cmath>
+
+namespace ddl::state {
+namespace {
+
+// Snapshots should cost a job without faults at most 1 % of its time. This share is lower, to leave a margin for
+// kAllowanceSeconds and for costs that are not measured, such as checksums.
+constexpr double kShareWithoutFaults = 0.006;
+constexpr double kShareAfterFaults = 0.03;
+// The interval ignores this much snapshot cost at the start of each round. A small state thus gets its first snapshots
+// early, which is when many jobs fail.
+constexpr double kAllowanceSeconds = 0.5;
+
+// Young's interval balances the cost of snapshots against the work that a fault loses. Half a fault is added to the
+// count (Jeffreys' prior), so that a job which has met none expects one after twice its age.
+double seconds_by_faults(const PaceFacts& facts) {
+    const double allowance = std::max(kAllowanceSeconds - facts.spent.count(), 0.0);
+    const double cost = std::max(facts.cost.count() - allowance, 0.0);
+    const double between_faults = facts.job_age.count() / (static_cast<double>(facts.faults) + 0.5);
+    const double max_share = facts.faults == 0 ? kShareWithoutFaults : kShareAfterFaults;
+    return std::max(std::sqrt(2 * cost * between_faults), cost / max_share);
+}
+
+}  // namespace
+
+std::chrono::nanoseconds snapshot_interval(const PaceFacts& facts) {
+    constexpr double kLongestRetry = 300;
+    constexpr double kLongest = 1e6;
+    const double shortest = 1 + 0.001 * facts.world_size;  // a snapshot costs the store some requests from every rank
+    const double retry = std::min(std::ldexp(shortest, std::min(facts.failures, 16)), kLongestRetry);
+    const double wanted = facts.budget > 0 ? facts.cost.count() / facts.budget : seconds_by_faults(facts);
+    const PaceFacts::Seconds interval(std::max({shortest, retry, std::min(wanted, kLongest)}));
+    return std::chrono::duration_cast<std::chrono::nanoseconds>(interval);
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,374 @@
+#include "state/engine/part_transfer.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "state/format/part_format.hpp"
+#include "state/pieces/part_file.hpp"
+#include "worker/planned_stop.hpp"
+#include "worker/quiet_thread.hpp"
+
+namespace ddl::state {
+namespace {
+
+// A request is one of these and the part's name. The last answer to a copy is kHasIt, kIsLeaving or the
+// reason why the part is not held. Before that, kSendIt asks for the bytes, and the last answer may interrupt them.
+// A call for ranges goes on as byte_ranges.hpp says.
+enum class PartCall : char {
+    kCopy = 'c',
+    kSurplusCopy = 's',
+    kFromMemory = 'm',
+    kFromDisk = 'd',
+    kRangesFromMemory = 'M',
+    kRangesFromDisk = 'D'
+};
+constexpr std::size_t kPartTextBytes = 256;
+constexpr std::uint64_t kCallersAtOnce = 64;
+constexpr std::string_view kHasIt = "=";
+constexpr std::string_view kIsLeaving = "<";
+constexpr std::string_view kSendIt = ">";
+constexpr std::chrono::milliseconds kServerPause(10);
+// No caller waits for a copy, but the next snapshot does. The copier tries again later.
+constexpr std::chrono::seconds kCopyDialTimeout(10);
+constexpr int kFetchRetries = 3;
+constexpr std::chrono::milliseconds kFetchPause(250);
+
+void send_text(ByteStream& to, std::string text, const WaitLimit& limit) {
+    text.resize(kPartTextBytes - 1);
+    to.send(text + '\0', limit);
+}
+
+std::string receive_text(ByteStream& from, const WaitLimit& limit) {
+    std::string text(kPartTextBytes, '\0');
+    if (!from.fill(text, limit)) {
+        throw_peer_lost("cannot receive from " + from.name());
+    }
+    return text.substr(0, text.find('\0'));
+}
+
+// A fetch outwaits a rank that has gone, because the round then ends and nothing is wrong with the part.
+ByteStream call_server(const SnapshotSession& session, const Contact& contact, std::uint64_t rank, PartCall call,
+                       const wire::PartName& name, const WaitLimit& limit) {
+    const bool is_fetch = call == PartCall::kFromMemory || call == PartCall::kFromDisk;
+    ByteStream server = call_rank(session.world, session.key, contact, rank, "rank " + std::to_string(rank), limit,
+                                  is_fetch ? OnRefusal::kRetry : OnRefusal::kFail);
+    send_text(server, static_cast<char>(call) + wire::to_text(name), limit);
+    return server;
+}
+
+// Stops when the receiver answers. Throws if the file cannot be read, or is emptied because memory is short.
+void send_file(ByteStream& to, int file, const WaitLimit& limit, PacedCopy* pace = nullptr) {
+    std::string piece(kChunkBytes, '\0');
+    for (off_t offset = 0; !to.has_input();) {
+        const ssize_t count = ::pread(file, piece.data(), piece.size(), offset);
+        if (struct stat facts{}; count == 0 && ::fstat(file, &facts) == 0 && facts.st_size > 0) {
+            return;
+        }
+        if (count <= 0) {
+            throw_checkpoint_error("the part can no longer be read");
+        }
+        to.send({piece.data(), static_cast<std::size_t>(count)}, limit);
+        offset += count;
+        if (pace != nullptr) {
+            pace->after_piece();
+        }
+    }
+}
+
+// The caller learns of any failure by the end of the connection.
+void serve_ranges(ByteStream& caller, int file, const WaitLimit& limit) {
+    std::string count(wire::kWordBytes, '\0');
+    if (!caller.fill(count, limit)) {
+        return;
+    }
+    std::string rest(range_request_bytes(count).value_or(0), '\0');
+    if (const auto ranges = caller.fill(rest, limit) ? decode_range_request(count + rest) : std::nullopt) {
+        static_cast<void>(read_file_ranges(file, *ranges, [&caller, &limit](std::string_view bytes) {
+            caller.send(bytes, limit);
+            return Result<void>();
+        }));
+    }
+}
+
+// Turns the exceptions of a connection into an error that is_missing.
+Result<void> try_connection(const std::function<void()>& use) try {
+    use();
+    return {};
+} catch (const ddlaunch::CheckpointError& error) {
+    return unexpected(Error{error.what(), true});
+} catch (const ddlaunch::StoreError& error) {
+    return unexpected(Error{error.what(), true});
+}
+
+std::string path_of_part(const AgentParts& agent, const wire::PartName& name) {
+    return concat({agent.directory(), "/", wire::to_text(name)});
+}
+
+os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk) {
+    return is_on_disk ? os::Fd(::open(path_of_part(agent, name).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC))
+                      : agent.get(name);
+}
+
+// Call it right after open_part() has failed.
+std::string why_not_open(const PartSource& source) {
+    return source.is_on_disk ? std::generic_category().message(errno) : "the agent has dropped it";
+}
+
+unexpected<Error> unusable_copy(const AgentParts& agent, const PartSource& source, std::string_view reason) {
+    return fail(concat({place_of_copy(agent, source), " is damaged or cannot be fetched: ", reason}));
+}
+
+Result<Image> checked_image(os::Fd file) try {
+    Image image(std::move(file));
+    return image.is_intact() ? Result<Image>(std::move(image)) : fail("it has a wrong checksum");
+} catch (const ddlaunch::CheckpointError&) {
+    return fail("its header is damaged");
+}
+
+// Without room for a copy, the file itself is mapped.
+Result<Image> read_part(SnapshotSession& session, const PartSource& source, const WaitLimit& limit) {
+    os::Fd file = open_part(session.agent, source.part, source.is_on_disk);
+    if (!file) {
+        return fail(why_not_open(source));
+    }
+    if (source.is_on_disk) {
+        try {
+            ByteStream stream(os::Fd(::fcntl(file.get(), F_DUPFD_CLOEXEC, 0)), "it");
+            return Image::read(stream, stamp_of(source.part.snapshot), limit, {session.pool.space().memory_room});
+        } catch (const NoRoom&) {
+            return checked_image(std::move(file));
+        }
+    }
+    return checked_image(std::move(file));
+}
+
+// An error is_missing unless the bytes that came were wrong.
+Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetch, bool is_local,
+                         const WaitLimit& limit) try {
+    const PartSource& source = fetch.source;
+    if (is_local) {
+        return read_part(session, source, limit);
+    }
+    const PartCall call = source.is_on_disk ? PartCall::kFromDisk : PartCall::kFromMemory;
+    ByteStream server = call_server(session, fetch.contact, source.rank, call, source.part, limit);
+    return Image::read(server, stamp_of(source.part.snapshot), limit, session.pool.space());
+} catch (const ddlaunch::CheckpointError& error) {
+    return unexpected(Error{error.what(), true});
+} catch (const ddlaunch::StoreError& error) {
+    return unexpected(Error{error.what(), true});
+}
+
+}  // namespace
+
+PartServer::PartServer(SnapshotSession& session)
+    : session_(session), listener_(session.world, session.key), thread_(worker::start_quiet_thread([this] { run(); })) {
+}
+
+PartServer::~PartServer() {
+    session_.is_closing = true;
+    thread_.join();
+}
+
+// A caller that is not served says so itself.
+void PartServer::run() {
+    while (!session_.is_closing) {
+        join_finished_calls();
+        if (calls_.size() >= kCallersAtOnce) {
+            std::this_thread::sleep_for(kServerPause);
+            continue;
+        }
+        try {
+            const WaitLimit limit = session_.in_background();
+            start_call(listener_.next(kCallersAtOnce, worker::Deadline(limit.timeout), "a caller", limit).stream);
+        } catch (const std::exception&) {
+            std::this_thread::sleep_for(session_.is_closing ? std::chrono::milliseconds() : kServerPause);
+        }
+    }
+    for (Call& call : calls_) {
+        call.thread.join();
+    }
+}
+
+void PartServer::start_call(ByteStream caller) {
+    Call& call = calls_.emplace_back();
+    try {
+        call.thread = worker::start_quiet_thread([this, &call, stream = std::move(caller)]() mutable {
+            serve(std::move(stream));
+            call.is_done = true;
+        });
+    } catch (const std::exception&) {
+        calls_.pop_back();
+        throw;
+    }
+}
+
+void PartServer::join_finished_calls() {
+    for (Call& call : calls_) {
+        if (call.is_done) {
+            call.thread.join();
+        }
+    }
+    calls_.remove_if([](const Call& call) { return !call.thread.joinable(); });
+}
+
+void PartServer::serve(ByteStream caller) noexcept try {
+    const WaitLimit limit = session_.in_background();
+    const std::string request = receive_text(caller, limit);
+    const auto name = request.empty() ? std::nullopt : wire::parse_part_name(std::string_view(request).substr(1));
+    if (!name || name->snapshot.identity != session_.agent.identity()) {
+        return;
+    }
+    const auto call = static_cast<PartCall>(request.front());
+    if (call == PartCall::kFromMemory || call == PartCall::kFromDisk) {
+        send_file(caller, open_part(session_.agent, *name, call == PartCall::kFromDisk).get(), limit);
+        return;
+    }
+    if (call == PartCall::kRangesFromMemory || call == PartCall::kRangesFromDisk) {
+        serve_ranges(caller, open_part(session_.agent, *name, call == PartCall::kRangesFromDisk).get(), limit);
+        return;
+    }
+    const std::string answer = take_copy(caller, *name, call == PartCall::kSurplusCopy);
+    // A rank that has begun to leave meanwhile may not know of this part, and would not hand it on.
+    send_text(caller, worker::is_node_leaving() ? std::string(kIsLeaving) : answer, limit);
+    // Closing with unread bytes would reset the connection, and the answer could be lost.
+    for (std::string rest(kChunkBytes, '\0'); caller.fill(rest, limit);) {
+    }
+} catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the caller sees the connection end
+}
+
+// Returns the last answer.
+std::string PartServer::take_copy(ByteStream& caller, const wire::PartName& name, bool is_surplus) try {
+    WaitLimit limit = session_.in_background();
+    limit.should_stop = worker::is_node_leaving;
+    limit.check_round();
+    if (os::Fd held = session_.agent.get(name); held && checked_image(std::move(held))) {
+        return std::string(kHasIt);
+    }
+    send_text(caller, std::string(kSendIt), session_.in_background());
+    StateBuffer buffer = is_surplus ? surplus_buffer(name.index) : session_.pool.take(name.index);
+    if (!buffer.receive(caller, stamp_of(name.snapshot), limit)) {
+        return "it has arrived damaged";
+    }
+    session_.pool.hold(name, std::move(buffer));
+    return std::string(kHasIt);
+} catch (const NoRoom& error) {
+    return error.what();
+} catch (const ddlaunch::RoundBroken& error) {
+    return error.what();
+}
+
+// A buffer that has no memory goes to its overflow file. If there can be none, a copy in memory is better than no copy.
+StateBuffer PartServer::surplus_buffer(std::uint64_t index) {
+    const auto tell_once = [this](LogLevel level, std::string_view where) {
+        if (!has_told_of_surplus_.exchange(true)) {
+            tell_of_snapshots(level, concat({"another node has over half of all ranks, so rank ",
+                                             std::to_string(session_.world.rank), " holds surplus copies ", where}));
+        }
+    };
+    const std::string& directory = session_.agent.directory();
+    StateBuffer on_disk({[] { return std::uint64_t{0}; }, directory});
+    try {
+        on_disk.append("-");
+    } catch (const NoRoom&) {
+        tell_once(LogLevel::kWarning,
+                  concat({"in memory, beyond four times its state: ", directory, " is not on a writable disk"}));
+        return session_.pool.take(index);
+    }
+    tell_once(LogLevel::kInfo, "on disk, which is slower: " + directory);
+    return on_disk;
+}
+
+CopyResult copy_to(SnapshotSession& session, const Peer& peer, const wire::PartName& name, int file) try {
+    const WaitLimit limit = session.in_background();
+    const PartCall call = peer.uses_disk ? PartCall::kSurplusCopy : PartCall::kCopy;
+    ByteStream server =
+        call_server(session, peer.contact, peer.rank, call, name, session.in_background(kCopyDialTimeout));
+    std::string answer = receive_text(server, limit);
+    if (answer == kSendIt) {
+        PacedCopy pace(session.link, server.fd(), limit);
+        send_file(server, file, limit, &pace);
+        pace.finish();
+        answer = receive_text(server, limit);
+    }
+    if (answer == kIsLeaving) {
+        return {CopyOutcome::kLeaving, "its node is leaving"};
+    }
+    return answer == kHasIt ? CopyResult() : CopyResult{CopyOutcome::kFailed, answer};
+} catch (const ddlaunch::StoreError& error) {
+    return {CopyOutcome::kFailed, error.what()};
+} catch (const ddlaunch::CheckpointError& error) {
+    return {CopyOutcome::kFailed, error.what()};
+}
+
+Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetch, const WaitLimit& limit) {
+    const PartSource& source = fetch.source;
+    const auto first_on_node = static_cast<std::uint64_t>(session.world.rank - session.world.local_rank);
+    const bool is_local = source.rank == first_on_node;
+    const worker::Deadline deadline(limit.timeout);
+    Result<Image> image = fetch_once(session, fetch, is_local, limit);
+    // A copy that is given up may have been the only one, and the snapshot's other parts are dropped with it.
+    for (int pause = 1; !image && image.error().is_missing && !is_local && pause <= kFetchRetries && !deadline.passed();
+         ++pause) {
+        std::this_thread::sleep_for(pause * kFetchPause);
+        image = fetch_once(session, fetch, is_local, limit);
+    }
+    if (image && decode_part(source.part, image->bytes().substr(kCheckpointHeaderBytes))) {
+        return image;
+    }
+    return unusable_copy(session.agent, source,
+                         image ? "it is another part, or of a newer format" : image.error().message);
+}
+
+std::string place_of_copy(const AgentParts& agent, const PartSource& source) {
+    const std::string place = source.is_on_disk ? path_of_part(agent, source.part)
+                                                : "the copy of " + wire::to_text(source.part) + " in memory";
+    return concat({place, " at rank ", std::to_string(source.rank)});
+}
+
+Result<void> verify_local_copy(const AgentParts& agent, const PartSource& source) {
+    const os::Fd file = open_part(agent, source.part, source.is_on_disk);
+    const Result<void> intact = file ? verify_part_file(file.get(), source.part) : fail(why_not_open(source));
+    return intact ? intact : unusable_copy(agent, source, intact.error().message);
+}
+
+Result<void> read_local_ranges(const AgentParts& agent, const PartSource& source, std::span<const ByteRange> ranges,
+                               const RangeConsumer& consume) {
+    const os::Fd file = open_part(agent, source.part, source.is_on_disk);
+    if (!file) {
+        return unexpected(Error{why_not_open(source), !source.is_on_disk});
+    }
+    return read_file_ranges(file.get(), ranges, consume);
+}
+
+// Each request has a connection of its own, since an idle one would occupy a thread of the server.
+Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key, const ResumeTask::Fetch& fetch,
+                          std::span<const ByteRange> ranges, const RangeConsumer& consume, const WaitLimit& limit) {
+    std::optional<ByteStream> server;
+    Result<void> result = try_connection([&server, &world, &key, &fetch, ranges, &limit] {
+        const auto& [name, rank, is_on_disk] = fetch.source;
+        const PartCall call = is_on_disk ? PartCall::kRangesFromDisk : PartCall::kRangesFromMemory;
+        server = call_rank(world, key, fetch.contact, rank, "rank " + std::to_string(rank), limit, OnRefusal::kFail);
+        send_text(*server, static_cast<char>(call) + wire::to_text(name), limit);
+        server->send(encode_range_request(ranges), limit);
+    });
+    std::string bytes;
+    for (auto range = ranges.begin(); result && range != ranges.end(); ++range) {
+        bytes.resize(range->size);
+        result = try_connection([&server, &bytes, &limit] {
+            if (!server->fill(bytes, limit)) {
+                throw ddlaunch::CheckpointError("its holder has stopped sending");
+            }
+        });
+        if (result) {
+            result = consume(bytes);
+        }
+    }
+    return result;
+}
+
+}  // namespace ddl::state

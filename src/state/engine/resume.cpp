@@ -1,0 +1,236 @@
+#include "state/engine/resume.hpp"
+
+#include <poll.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "ddlaunch/report.hpp"
+#include "os/durable_file.hpp"
+#include "state/engine/leavers.hpp"
+#include "state/engine/part_transfer.hpp"
+#include "state/engine/resume_codec.hpp"
+#include "state/engine/resumed_parts.hpp"
+#include "state/engine/staging.hpp"
+#include "state/peers/agreement.hpp"
+#include "state/peers/exchange.hpp"
+
+namespace ddl::state {
+namespace {
+
+using wire::PartAction;
+
+using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
+
+// A directory that is there and cannot be read is not taken for an empty one.
+std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
+    std::set<wire::PartName> parts;
+    std::set<std::string> in_place_marks;
+    std::set<std::uint64_t> other_keys;
+    std::set<std::uint64_t> recorded_keys;  // keys that have a record, which choose_training() has judged
+    std::error_code error;
+    for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
+         file.increment(error)) {
+        const std::string name = file->path().filename();
+        const auto part = wire::parse_part_name(name);
+        if (const std::uint64_t count = part ? 0 : wire::failed_loads_in_name(name)) {
+            std::uint64_t& most = failed[wire::snapshot_in_name(name).value_or(wire::SnapshotId())];
+            most = std::max(most, count);
+        } else if (name.ends_with(os::kInPlaceMark)) {
+            in_place_marks.insert(name);
+        } else if (part && part->snapshot.identity == agent.identity()) {
+            parts.insert(*part);
+        } else if (part) {
+            other_keys.insert(part->snapshot.identity);
+        } else if (const auto key = wire::training_in_name(name); key && !name.ends_with(".json")) {
+            recorded_keys.insert(*key);
+        }
+    }
+    // Where there is no rename, an unfinished part has its final name already.
+    std::erase_if(parts, [&in_place_marks](const wire::PartName& part) {
+        return in_place_marks.contains(concat({wire::to_text(part), os::kInPlaceMark}));
+    });
+    offer.sees_other_identity = !std::ranges::includes(recorded_keys, other_keys);
+    offer.on_disk = ranges_of(parts);
+    return error == std::errc::no_such_file_or_directory ? std::error_code() : error;
+}
+
+FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
+    StagingFolder::remove_leftovers(session.agent, session.world.generation);
+    offer.location = own_location();
+    offer.mark = session.marks.get_mark(limit);
+    std::set<wire::PartName> parts;
+    const std::string list = session.agent.ask(PartAction::kList).text;
+    for (const std::string_view line : split(list, '\n')) {
+        if (const auto part = wire::parse_part_name(line)) {
+            parts.insert(*part);
+            session.pool.note_held(*part);
+        } else if (const auto snapshot = wire::snapshot_in_name(line)) {
+            offer.rejected.push_back(*snapshot);
+        }
+    }
+    offer.in_memory = ranges_of(parts);
+    FailedLoads failed;
+    if (const std::error_code error = list_disk(session.agent, offer, failed)) {
+        warn_of_snapshots(concat({"cannot read ", session.agent.directory(), ": ", error.message()}));
+    }
+    for (const auto& [snapshot, count] : failed) {
+        if (count >= wire::kMaxFailedLoads) {
+            offer.rejected.push_back(snapshot);
+        }
+    }
+    return failed;
+}
+
+constexpr TaskCodec<ResumeOffer, ResumeTask> kResumeCodec{encode_resume_offer, decode_resume_offer, encode_resume_task,
+                                                          decode_resume_task};
+
+// False: the offer says what was wrong.
+bool fetch_parts(SnapshotSession& session, Resumed& resumed, ResumeOffer& offer, const WaitLimit& limit) {
+    for (const ResumeTask::Fetch& fetch : resumed.task.fetches) {
+        const wire::PartName& name = fetch.source.part;
+        Result<Image> image = fetch_part(session, fetch, limit);
+        if (!image) {
+            offer.unusable.push_back(fetch.source);
+            offer.damage = image.error().message;
+            return false;
+        }
+        session.agent.hold(name, image->fd());
+        session.pool.note_held(name);
+        resumed.is_from_memory = resumed.is_from_memory && !fetch.source.is_on_disk;
+        (name.index == name.snapshot.replicated_index() ? resumed.replicated : resumed.own) = std::move(*image);
+    }
+    return true;
+}
+
+// False: the offer says what was wrong.
+bool check_parts(const SnapshotSession& session, Resumed& resumed, ResumeOffer& offer, const WaitLimit& limit) {
+    for (const PartSource& source : resumed.task.checks) {
+        limit.check_round();
+        if (const Result<void> intact = verify_local_copy(session.agent, source); !intact) {
+            offer.unusable.push_back(source);
+            offer.damage = intact.error().message;
+            return false;
+        }
+        resumed.is_from_memory = resumed.is_from_memory && !source.is_on_disk;
+    }
+    return true;
+}
+
+// The coordinator ends this round if the job can take that size, and otherwise the job. The ranks wait for that, since
+// their errors would count as a failure if they came first.
+void ask_for_needed_size(SnapshotSession& session, const ResumeTask& task, const WaitLimit& limit) {
+    constexpr int kLookAtRoundMs = 20;
+    if (session.world.rank == 0) {
+        session.size_notes.ask_for(task.needed);
+        ddlaunch::do_not_retry("snapshots: " + task.error);
+    }
+    const worker::Deadline end(std::chrono::seconds(10));
+    while (!end.passed() && ::poll(nullptr, 0, kLookAtRoundMs) == 0) {  // a signal that the program handles ends it
+        limit.check_round();
+    }
+}
+
+void conclude(SnapshotSession& session, Resumed& resumed) {
+    const ResumeTask& task = resumed.task;
+    session.size_notes.on_newest(task.chosen);
+    for (const std::string& line : task.warnings) {
+        warn_of_snapshots(line);
+    }
+    if (!task.outcome.empty()) {
+        tell_of_snapshots(LogLevel::kInfo, task.outcome);
+    }
+    if (!is_first_on_node(session.world)) {
+        if (task.chosen.has(wire::SnapshotId::kHasReplicatedPart)) {
+            resumed.replicated.emplace(session.agent.get({task.chosen, task.chosen.replicated_index()}));
+        }
+        return;
+    }
+    wire::SnapshotId reached = task.next;
+    reached.step = task.chosen.step;
+    session.put_mark(reached, 0);
+    session.agent.ask(PartAction::kDisk, kept_on_disk(task.on_disk, task.older));
+    for (const wire::SnapshotId& id : task.rejected) {
+        session.agent.ask(PartAction::kReject, wire::to_text(id));
+    }
+    if (task.chosen) {
+        session.agent.commit(task.chosen, {});
+    }
+}
+
+}  // namespace
+
+Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::optional<ddlaunch::Store>& store,
+                        ResumeRules rules, const WaitLimit& limit) {
+    const ddlaunch::World& world = session.world;
+    ResumeOffer offer{static_cast<std::uint64_t>(world.node), std::move(contact)};
+    FailedLoads failed = is_first_on_node(world) ? list_node(session, offer, limit) : FailedLoads();
+    rules.uses_pieces = session.uses_pieces;
+    if (rules.uses_pieces && world.rank == 0) {
+        rules.unreadable = last_unreadable_snapshot(session.agent.identity());
+    }
+    bool has_waited_for_leavers = false;
+    for (LoadAgreement agreement(world, store, limit, "resume");;) {
+        rules.next = {.generation = world.generation,
+                      .nonce = random_word() >> 16U,
+                      .world_size = static_cast<std::uint64_t>(world.world_size),
+                      .identity = session.agent.identity(),
+                      .training = (random_word() >> 16U) | 1U};
+        Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan_resume, rules)};
+        const ResumeTask& task = resumed.task;
+        if (!task.error.empty()) {
+            if (task.needed.nodes > 0) {
+                ask_for_needed_size(session, task, limit);
+            } else if (rules.exact_step || task.needed.world_size > 0) {
+                ddlaunch::do_not_retry("snapshots: " + task.error);
+            }
+            throw_checkpoint_error(task.error);
+        }
+        if (store) {
+            Exchange::remove_retired(*store);
+        }
+        Exchange exchange(prefixed(store, task.next, "resume"), world.rank, world.world_size);
+        if (task.misses_parts && !std::exchange(has_waited_for_leavers, true)) {
+            if (world.rank == 0) {
+                await_writes_of_leavers(session, limit);
+            }
+            static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
+            if (is_first_on_node(world)) {
+                static_cast<void>(list_disk(session.agent, offer, failed));  // list_node() has reported any error
+            }
+            continue;
+        }
+        // That makes room for what is fetched.
+        session.pool.drop([&task](const auto& part) { return std::ranges::count(task.incomplete, part.snapshot) > 0; });
+        // Each rank reports its load before the vote, so none finishes before another has begun.
+        const std::string chosen = wire::to_text(task.chosen);
+        if (task.chosen) {
+            session.agent.ask(PartAction::kLoading, chosen, -1, failed[task.chosen]);
+        }
+        if (store && !task.holders.nodes.empty()) {
+            publish_holders(*store, task);
+        }
+        const bool has_parts =
+            fetch_parts(session, resumed, offer, limit) && check_parts(session, resumed, offer, limit);
+        const Exchange::Values worst = exchange.greatest({!has_parts, !resumed.is_from_memory});
+        if (worst.front() == 0) {
+            resumed.is_from_memory = worst.back() == 0;
+            conclude(session, resumed);
+            return resumed;
+        }
+        session.agent.ask(PartAction::kLoaded, chosen, -1, wire::kFetchFailed);
+    }
+}
+
+bool has_snapshot_files(const AgentParts& agent) {
+    ResumeOffer offer;
+    FailedLoads failed;
+    static_cast<void>(list_disk(agent, offer, failed));
+    return !offer.on_disk.empty();
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,483 @@
+#include "state/engine/resume_plan.hpp"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "state/engine/retention.hpp"
+#include "state/format/chooser.hpp"
+#include "state/format/part_format.hpp"
+#include "state/peers/holder_choice.hpp"
+#include "state/pieces/piece_finder.hpp"
+
+namespace ddl::state {
+namespace {
+
+using wire::PartName;
+using wire::SnapshotId;
+
+// A file that two nodes could not read is taken to be shared by all.
+constexpr std::size_t kDamagedCopiesOfSharedFile = 2;
+
+// Who has which parts of one snapshot, in memory or on disk. Nodes with the same range share an entry.
+class Holders {
+public:
+    void add(const PartRange& range, std::uint64_t rank) {  // in ascending order of ranks
+        if (range.first < range.end) {
+            ranks_[{range.first, range.end}].push_back(rank);
+            longest_ = std::max(longest_, range.end - range.first);
+        }
+    }
+
+    // `preferred` if it has the part, else one of the others, which `spread` chooses. Both are first ranks of nodes.
+    [[nodiscard]] std::optional<std::uint64_t> find(std::uint64_t index, std::uint64_t preferred = 0,
+                                                    std::uint64_t spread = 0) const {
+        std::optional<std::uint64_t> found;
+        auto entry = ranks_.lower_bound({index - std::min(index, longest_), 0});
+        for (; entry != ranks_.end() && entry->first.first <= index; ++entry) {
+            const std::vector<std::uint64_t>& ranks = entry->second;
+            if (index < entry->first.second && found != preferred) {
+                found = std::ranges::binary_search(ranks, preferred) ? preferred : ranks[spread % ranks.size()];
+            }
+        }
+        return found;
+    }
+
+    void add_to(HolderMap& map, bool is_on_disk) const {
+        for (const auto& [range, ranks] : ranks_) {
+            map.ranges.push_back({range.first, range.second, is_on_disk, ranks});
+        }
+    }
+
+private:
+    std::map<std::pair<std::uint64_t, std::uint64_t>, std::vector<std::uint64_t>> ranks_;
+    std::uint64_t longest_ = 0;
+};
+
+struct Copies {
+    Holders in_memory;
+    Holders on_disk;
+};
+using Catalogue = std::map<SnapshotId, Copies, std::greater<>>;  // the newest first
+using Unusable = std::map<PartName, std::set<std::uint64_t>>;    // with the ranks that have those copies
+
+void add_usable(Holders& holders, PartRange range, std::uint64_t rank, const Unusable& unusable, std::size_t shared) {
+    const auto end = unusable.lower_bound({range.snapshot, std::max(range.first, range.end)});
+    for (auto entry = unusable.lower_bound({range.snapshot, range.first}); entry != end; ++entry) {
+        if (entry->second.contains(rank) || entry->second.size() >= shared) {
+            holders.add({range.snapshot, range.first, entry->first.index}, rank);
+            range.first = entry->first.index + 1;
+        }
+    }
+    holders.add(range, rank);
+}
+
+Catalogue catalogue_of(const std::vector<ResumeOffer>& offers) {
+    Unusable in_memory;
+    Unusable on_disk;
+    for (const ResumeOffer& offer : offers) {
+        for (const PartSource& source : offer.unusable) {
+            (source.is_on_disk ? on_disk : in_memory)[source.part].insert(source.rank);
+        }
+    }
+    Catalogue catalogue;
+    for (std::uint64_t rank = 0; rank < offers.size(); ++rank) {
+        for (const PartRange& range : offers[rank].in_memory) {
+            add_usable(catalogue[range.snapshot].in_memory, range, rank, in_memory, SIZE_MAX);
+        }
+        for (const PartRange& range : offers[rank].on_disk) {
+            add_usable(catalogue[range.snapshot].on_disk, range, rank, on_disk, kDamagedCopiesOfSharedFile);
+        }
+    }
+    return catalogue;
+}
+
+std::optional<std::uint64_t> missing_part(const SnapshotId& id, const Holders& some, const Holders& others = {}) {
+    const std::uint64_t end = id.world_size + (id.has(SnapshotId::kHasReplicatedPart) ? 1 : 0);
+    for (std::uint64_t index = id.has(SnapshotId::kHasOwnParts) ? 0 : id.world_size; index < end; ++index) {
+        if (!some.find(index) && !others.find(index)) {
+            return index;
+        }
+    }
+    return std::nullopt;
+}
+
+std::string snapshot_text(const SnapshotId& id) {
+    return "the snapshot of step " + std::to_string(id.step);
+}
+
+class ResumePlanner {
+public:
+    ResumePlanner(const std::vector<ResumeOffer>& offers, const ResumeRules& rules)
+        : offers_(offers), rules_(rules), catalogue_(catalogue_of(offers)), common_{.next = rules.next} {
+        for (std::uint64_t rank = 0; rank < offers.size(); ++rank) {
+            const auto [entry, is_new] = index_of_node_.emplace(offers[rank].node, nodes_.size());
+            if (is_new) {
+                nodes_.push_back({{}, offers[rank].location});
+            }
+            nodes_[entry->second].ranks.push_back(rank);
+            job_ = offers[rank].mark.is_later_than(job_) ? offers[rank].mark : job_;
+            rejected_.insert(offers[rank].rejected.begin(), offers[rank].rejected.end());
+        }
+    }
+
+    std::vector<ResumeTask> plan() {
+        note_damage();
+        choose_training();
+        choose_snapshot();
+        name_further_snapshot();
+        std::vector<ResumeTask> tasks(offers_.size(), common_);
+        assign_fetches(tasks);
+        assign_checks(tasks);
+        tasks.front().holders = holder_map();
+        tasks.front().outcome = outcome(tasks);
+        assign_holders(tasks);
+        tasks.front().warnings = warnings_;
+        return tasks;
+    }
+
+private:
+    void say(std::initializer_list<std::string_view> parts) {
+        warnings_.push_back(concat(parts));
+    }
+
+    void note_damage() {
+        const auto damaged = std::ranges::find_if(offers_, [](const auto& offer) { return !offer.damage.empty(); });
+        if (damaged != offers_.end()) {
+            say({damaged->damage});
+        }
+    }
+
+    // A job without a training takes up the one that it finds.
+    void choose_training() {
+        std::uint64_t& training = common_.next.training;
+        if (job_.training != 0) {
+            training = job_.training;
+        } else if (!catalogue_.empty()) {
+            std::vector<FoundState> complete;
+            for (const auto& [id, copies] : catalogue_) {
+                if (!missing_part(id, copies.in_memory, copies.on_disk)) {
+                    complete.push_back({id.training, concat({rules_.directory, "/", wire::to_text(id)})});
+                }
+            }
+            if (const auto found = take_up_training(complete, catalogue_.begin()->first.training)) {
+                training = *found;
+            } else {
+                common_.error = found.error().message;
+            }
+        }
+        const auto is_foreign = [training](const auto& entry) {
+            return entry.first.training != training;
+        };
+        const bool has_foreign = std::erase_if(catalogue_, is_foreign) > 0;
+        if (has_foreign || (job_.training == 0 && std::ranges::any_of(offers_, &ResumeOffer::sees_other_identity))) {
+            say({"snapshots of another training in ", rules_.directory, " are left alone"});
+        }
+        common_.next.run = std::max(job_.run, catalogue_.empty() ? 0 : catalogue_.begin()->first.run) + 1;
+    }
+
+    [[nodiscard]] bool is_wanted(const SnapshotId& id) const {
+        return id.step >= rules_.at_least && (rules_.exact_step ? id.step == *rules_.exact_step : !is_abandoned(id));
+    }
+
+    [[nodiscard]] bool fits(const SnapshotId& id) const {
+        return id.world_size == offers_.size() || loads_at_any_size(id, rules_);
+    }
+
+    [[nodiscard]] std::string misfit_text(const SnapshotId& id) const {
+        return concat({snapshot_text(id), " loads only in a world of size ", std::to_string(id.world_size), " (",
+                       cause_of_fixed_size(rules_), "), but the world size is now ", std::to_string(offers_.size())});
+    }
+
+    [[nodiscard]] bool can_load(const SnapshotId& id, const Copies& copies) const {
+        return fits(id) && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
+    }
+
+    // False if the job has never committed this step. A new launch does not know, and assumes that it has.
+    [[nodiscard]] bool may_be_committed(const SnapshotId& id) const {
+        return job_.training == 0 || id.step <= job_.step;
+    }
+
+    // Says why a snapshot cannot be loaded, unless a fault has merely cut it short.
+    void pass_over(const SnapshotId& id, const Copies& copies) {
+        if (const auto missing = missing_part(id, copies.in_memory, copies.on_disk)) {
+            common_.incomplete.push_back(id);
+            if (may_be_committed(id)) {
+                say({snapshot_text(id), " is incomplete: no node has a usable copy of ",
+                     *missing == id.replicated_index() ? "the replicated part"
+                                                       : "the part of rank " + std::to_string(*missing)});
+            }
+        } else if (rejected_.contains(id)) {
+            common_.rejected.push_back(id);
+            say({"the program has failed twice after loading ", snapshot_text(id), ", which is moved to ",
+                 rules_.directory, "/", wire::kRejectedFolder});
+        } else {
+            say({misfit_text(id)});
+        }
+    }
+
+    // The user has gone back to a step before this snapshot, now or earlier.
+    [[nodiscard]] bool is_abandoned(const SnapshotId& id) const {
+        if (rules_.exact_step) {
+            return id < common_.chosen ? id.step > *rules_.exact_step : id.step != *rules_.exact_step;
+        }
+        return id.run <= rules_.abandoned_run && (id.step > rules_.went_back_to || id.run > rules_.went_back_run);
+    }
+
+    void choose_snapshot() {
+        std::vector<Stamp> candidates;
+        for (const auto& [id, copies] : catalogue_) {
+            candidates.push_back(is_wanted(id) && can_load(id, copies) ? stamp_of(id) : Stamp());
+        }
+        if (const std::optional<std::size_t> index = choose_newest(candidates)) {
+            common_.chosen = std::next(catalogue_.begin(), static_cast<std::ptrdiff_t>(*index))->first;
+        }
+        for (const auto& [id, copies] : catalogue_) {
+            if (is_abandoned(id)) {
+                continue;
+            }
+            if (!rejected_.contains(id) && !missing_part(id, copies.on_disk)) {
+                keep_on_disk(id);
+            }
+            if (id > common_.chosen && is_wanted(id)) {
+                pass_over(id, copies);
+            }
+        }
+        common_.older = thin_out(common_.on_disk, std::move(common_.older));
+        if (const SnapshotId misfit = snapshot_of_another_size(); misfit && common_.error.empty()) {
+            refuse_size(misfit);
+        } else if (rules_.exact_step && !common_.chosen) {
+            refuse_exact_step();
+        } else if (std::max(common_.chosen.step, rules_.at_least) < job_.step) {
+            say({"this job had reached a snapshot of step ", std::to_string(job_.step), ", and has to go back"});
+            common_.misses_parts = std::ranges::none_of(catalogue_, [this](const auto& entry) {
+                const auto& [id, copies] = entry;
+                return id.run == job_.run && id.step == job_.step &&
+                       !missing_part(id, copies.in_memory, copies.on_disk);
+            });
+        }
+    }
+
+    // Called for each snapshot that is complete on disk, the newest first.
+    void keep_on_disk(const SnapshotId& id) {
+        if (!common_.on_disk) {
+            common_.on_disk = id;
+        } else if (id.step < (common_.older.empty() ? common_.on_disk : common_.older.back()).step) {
+            common_.older.push_back(id);
+        }
+    }
+
+    // The newest snapshot whose steps would be lost only because of this round's size. A program with a checkpoint of
+    // its own goes on from that, as it would without snapshots.
+    [[nodiscard]] SnapshotId snapshot_of_another_size() const {
+        if (!rules_.exact_step && (rules_.at_least > 0 || rules_.has_own_checkpoint)) {
+            return {};
+        }
+        for (const auto& [id, copies] : catalogue_) {
+            const bool is_further = id > common_.chosen && id.step > common_.chosen.step;
+            // A smaller round may lack the nodes whose disks have the other parts.
+            const bool may_be_whole = may_be_committed(id) && !common_.chosen && id.world_size > offers_.size();
+            if (is_further && is_wanted(id) && !fits(id) && !rejected_.contains(id) &&
+                (may_be_whole || !missing_part(id, copies.in_memory, copies.on_disk))) {
+                return id;
+            }
+        }
+        return {};
+    }
+
+    // A smaller round has the first nodes of this one. Further nodes are expected to be like the last.
+    [[nodiscard]] std::uint64_t nodes_for(std::uint64_t world_size) const {
+        if (world_size < offers_.size()) {
+            return first_on_node_of(world_size) == world_size ? index_of_node_.at(offers_[world_size].node) : 0;
+        }
+        const std::uint64_t further = world_size - offers_.size();
+        const std::uint64_t per_node = nodes_.back().ranks.size();
+        return further % per_node == 0 ? nodes_.size() + further / per_node : 0;
+    }
+
+    void refuse_size(const SnapshotId& id) {
+        common_.needed = {static_cast<int>(id.world_size), static_cast<int>(nodes_for(id.world_size))};
+        common_.error = concat({misfit_text(id), "; it stays in ", rules_.directory, ". Launch at world size ",
+                                std::to_string(id.world_size),
+                                ", have the program load a checkpoint of its own (with the class Snapshots, pass its ",
+                                "step as at_least), or start anew with --resume=never"});
+    }
+
+    void refuse_exact_step() {
+        std::string reason = warnings_.empty() ? "no node has a snapshot of that step" : warnings_.back();
+        if (*rules_.exact_step < rules_.at_least) {
+            reason = concat({"the program has loaded its own checkpoint of step ", std::to_string(rules_.at_least),
+                             "; move the checkpoints after that step away"});
+        }
+        common_.error = concat({"--resume=", std::to_string(*rules_.exact_step), ": ", reason});
+    }
+
+    // An earlier launch could not use that snapshot, and has started from an older state.
+    void name_further_snapshot() {
+        const std::uint64_t start = std::max(common_.chosen.step, rules_.at_least);
+        std::uint64_t furthest = start;
+        for (const auto& [id, copies] : catalogue_) {
+            if (id < common_.chosen || is_abandoned(id)) {
+                const bool is_whole = !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
+                furthest = is_whole ? std::max(furthest, id.step) : furthest;
+            }
+        }
+        if (furthest > start && job_.training == 0 && !rules_.exact_step) {
+            const std::string step = std::to_string(furthest);
+            say({"passing over the snapshot of step ", step, " in ", rules_.directory,
+                 ", because the training has gone back since it was taken; --resume=", step, " goes on from it"});
+        }
+    }
+
+    // The own node's memory comes first, then another's, then the disks. Nodes without a copy ask different holders.
+    [[nodiscard]] ResumeTask::Fetch fetch_of(std::uint64_t index, std::uint64_t first_on_node) const {
+        const Copies& copies = catalogue_.at(common_.chosen);
+        const bool is_on_disk = !copies.in_memory.find(index);
+        const Holders& holders = is_on_disk ? copies.on_disk : copies.in_memory;
+        const std::uint64_t rank = holders.find(index, first_on_node, offers_[first_on_node].node).value_or(0);
+        return {{{common_.chosen, index}, rank, is_on_disk}, offers_[rank].contact};
+    }
+
+    [[nodiscard]] std::uint64_t first_on_node_of(std::uint64_t rank) const {
+        return nodes_[index_of_node_.at(offers_[rank].node)].ranks.front();
+    }
+
+    [[nodiscard]] bool may_read_ranges() const {
+        return rules_.uses_pieces && common_.chosen.has(SnapshotId::kHasPieces) &&
+               common_.chosen.has(SnapshotId::kHasOwnParts);
+    }
+
+    [[nodiscard]] bool reads_only_ranges() const {
+        return may_read_ranges() && common_.chosen.world_size != offers_.size();
+    }
+
+    void assign_fetches(std::vector<ResumeTask>& tasks) const {
+        const SnapshotId& chosen = common_.chosen;
+        for (std::uint64_t rank = 0; rank < tasks.size(); ++rank) {
+            const std::uint64_t first = first_on_node_of(rank);
+            tasks[rank].secret = offers_[rank].contact.secret;
+            if (chosen.has(SnapshotId::kHasReplicatedPart) && rank == first) {
+                tasks[rank].fetches.push_back(fetch_of(chosen.replicated_index(), first));
+            }
+            if (chosen.has(SnapshotId::kHasOwnParts) && !reads_only_ranges()) {
+                tasks[rank].fetches.push_back(fetch_of(rank % chosen.world_size, first));
+            }
+        }
+    }
+
+    // Damage that shows only during the load costs a restart. So a part that is only on disk is verified first, if
+    // possible by the rank that will read most of it. Parts in memory are verified only after such a restart.
+    void assign_checks(std::vector<ResumeTask>& tasks) const {
+        for (std::uint64_t index = 0; reads_only_ranges() && index < common_.chosen.world_size; ++index) {
+            const std::uint64_t reader = proportional_rank(index, common_.chosen.world_size, tasks.size());
+            const PartSource source = fetch_of(index, first_on_node_of(reader)).source;
+            if (source.is_on_disk || common_.chosen == rules_.unreadable) {
+                const auto& ranks = nodes_[index_of_node_.at(offers_[source.rank].node)].ranks;
+                const bool is_with_reader = source.rank == first_on_node_of(reader);
+                tasks[is_with_reader ? reader : ranks[index % ranks.size()]].checks.push_back(source);
+            }
+        }
+    }
+
+    [[nodiscard]] HolderMap holder_map() const {
+        HolderMap map;
+        if (!may_read_ranges()) {
+            return map;
+        }
+        catalogue_.at(common_.chosen).in_memory.add_to(map, false);
+        catalogue_.at(common_.chosen).on_disk.add_to(map, true);
+        for (const NodeRanks& node : nodes_) {
+            const std::uint64_t first = node.ranks.front();
+            map.nodes.push_back({first, offers_[first].contact});
+            if (!reads_only_ranges()) {  // the node is about to fetch its ranks' parts
+                map.ranges.push_back({first, node.ranks.back() + 1, false, {first}});
+            }
+        }
+        return map;
+    }
+
+    void assign_holders(std::vector<ResumeTask>& tasks) {
+        const std::vector<HolderChoice> choices = choose_holders(nodes_);
+        for (std::uint64_t rank = 0; rank < tasks.size(); ++rank) {
+            const HolderChoice& choice = choices[rank];
+            tasks[rank].holder = {choice.holder, offers_[choice.holder].contact, choice.is_surplus};
+            for (const std::uint64_t heir : choice.heirs) {
+                tasks[rank].heirs.push_back({heir, offers_[heir].contact});
+            }
+            tasks[first_on_node_of(rank)].stays.push_back(rank);
+            tasks[first_on_node_of(choice.holder)].stays.push_back(rank);
+        }
+        if (const auto exposed = std::ranges::find_if(choices, &HolderChoice::stays_on_host);
+            exposed != choices.end()) {
+            say({"the machine of rank ", std::to_string(exposed - choices.begin()),
+                 " runs over half of all ranks, so some copies stay on it: if it is lost, the job resumes from disk"});
+        }
+    }
+
+    [[nodiscard]] std::string outcome(const std::vector<ResumeTask>& tasks) const {
+        if (common_.chosen) {
+            const bool reads_disk = std::ranges::any_of(tasks, [](const ResumeTask& task) {
+                return std::ranges::any_of(task.checks, &PartSource::is_on_disk) ||
+                       std::ranges::any_of(task.fetches, [](const auto& fetch) { return fetch.source.is_on_disk; });
+            });
+            return concat({"resuming from ", snapshot_text(common_.chosen), " in ",
+                           reads_disk ? std::string_view(rules_.directory) : "memory"});
+        }
+        if (rules_.at_least > 0 && (!catalogue_.empty() || job_.step > 0)) {
+            return concat({"the program's own checkpoint of step ", std::to_string(rules_.at_least),
+                           " or later is the newest usable state"});
+        }
+        return warnings_.empty() ? "" : "no snapshot is loaded: the program starts from its own checkpoint, or anew";
+    }
+
+    const std::vector<ResumeOffer>& offers_;
+    const ResumeRules& rules_;
+    Catalogue catalogue_;
+    ResumeTask common_;
+    std::vector<NodeRanks> nodes_;
+    std::map<std::uint64_t, std::size_t> index_of_node_;
+    wire::CheckpointMark job_;
+    std::set<SnapshotId> rejected_;
+    std::vector<std::string> warnings_;
+};
+
+}  // namespace
+
+std::vector<PartRange> ranges_of(const std::set<PartName>& parts) {
+    std::vector<PartRange> ranges;
+    for (const auto& [snapshot, index] : parts) {
+        if (ranges.empty() || ranges.back().snapshot != snapshot || ranges.back().end != index) {
+            ranges.push_back({snapshot, index});
+        }
+        ranges.back().end = index + 1;
+    }
+    return ranges;
+}
+
+bool loads_at_any_size(const SnapshotId& id, const ResumeRules& rules) {
+    const bool needs_consent = id.has(SnapshotId::kHasOwnParts) || id.has(SnapshotId::kHasPieces);
+    return !needs_consent || (id.has(SnapshotId::kAnyWorldSize) && rules.any_world_size);
+}
+
+std::string cause_of_fixed_size(const ResumeRules& rules) {
+    constexpr std::size_t kMaxCauseBytes = 500;
+    return rules.fixed_size_cause.empty() ? "each rank has a part of its own"
+                                          : rules.fixed_size_cause.substr(0, kMaxCauseBytes);
+}
+
+std::string kept_on_disk(const SnapshotId& newest, const std::vector<SnapshotId>& older) {
+    std::string names = wire::to_text(newest);
+    for (const SnapshotId& id : older) {
+        names += '\n' + wire::to_text(id);
+    }
+    return names;
+}
+
+std::vector<ResumeTask> plan_resume(const std::vector<ResumeOffer>& offers, const ResumeRules& rules) {
+    return ResumePlanner(offers, rules).plan();
+}
+
+}  // namespace ddl::state

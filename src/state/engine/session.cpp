@@ -1,0 +1,68 @@
+#include "state/engine/session.hpp"
+
+#include <filesystem>
+#include <stdexcept>
+
+#include "base/concat.hpp"
+#include "state/format/checksum.hpp"
+#include "worker/agent_link.hpp"
+#include "worker/agent_notes.hpp"
+#include "worker/tls_keys.hpp"
+
+namespace ddl::state {
+namespace {
+
+std::string absolute_directory(const std::string& directory) {
+    std::error_code error;
+    std::string path = std::filesystem::absolute(directory, error);
+    if (error || path.empty() || path.size() > wire::kMaxPartDirectoryBytes || path.find('\0') != std::string::npos) {
+        throw std::invalid_argument(concat({"snapshots: the directory needs a name, without null bytes and of at most ",
+                                            std::to_string(wire::kMaxPartDirectoryBytes), " bytes as a whole path"}));
+    }
+    return path;
+}
+
+}  // namespace
+
+void tell_of_snapshots(LogLevel level, std::string_view what) {
+    worker::tell_user(level, concat({"snapshots: ", what}));
+}
+
+void warn_of_snapshots(std::string_view what) {
+    tell_of_snapshots(LogLevel::kWarning, what);
+}
+
+SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& directory,
+                                 ddlaunch::SnapshotOptions own_options)
+    : world(std::move(own_world)),
+      options(std::move(own_options)),
+      named_directory(directory),
+      agent(world.generation, absolute_directory(directory), checksum_of(options.identity)),
+      marks(directory, world.generation),
+      key(world.source == ddlaunch::WorldSource::kDdlaunch && world.local_world_size < world.world_size
+              ? worker::checkpoint_key()
+              : "") {
+    if (!(options.stall_budget >= 0 && options.stall_budget <= 1) || options.disk_interval.count() < 0) {
+        throw std::invalid_argument(
+            "snapshots: the stall budget must be from 0 to 1, and the disk interval not negative");
+    }
+}
+
+// Marks go by the directory as the program names it, since the nodes may have different working directories.
+void SnapshotSession::use_training(std::string directory, std::uint64_t training_key) {
+    const std::string name = directory == absolute_directory(named_directory) ? named_directory : directory;
+    marks = AgentMemory(concat({name, "\nsnapshots\n", std::to_string(training_key)}), world.generation);
+    agent = AgentParts(world.generation, std::move(directory), training_key);
+}
+
+void SnapshotSession::put_mark(const wire::SnapshotId& id, std::uint64_t count) const {
+    marks.put_mark({0, world.generation, (id.run << 32U) + count, id.training, id.run, id.step});
+}
+
+void publish_snapshot(std::uint64_t step, std::uint64_t taken_at) {
+    wire::SnapshotNews& news = worker::progress_page().snapshot;
+    news.taken_at = taken_at;
+    news.step = step + 1;
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,52 @@
+// What the threads of one Snapshots object share.
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <string>
+#include <utility>
+
+#include "base/log_level.hpp"
+#include "ddlaunch/snapshots.hpp"
+#include "state/engine/part_pool.hpp"
+#include "state/engine/size_notes.hpp"
+#include "state/peers/agent_memory.hpp"
+#include "state/peers/agent_parts.hpp"
+#include "state/peers/link_pace.hpp"
+
+namespace ddl::state {
+
+void tell_of_snapshots(LogLevel level, std::string_view what);
+void warn_of_snapshots(std::string_view what);
+
+struct SnapshotSession {
+    // `directory` as the program has named it.
+    SnapshotSession(ddlaunch::World own_world, const std::string& directory, ddlaunch::SnapshotOptions own_options);
+
+    // Before the threads start. `directory` is absolute, and `training_key` is that of the training's record.
+    void use_training(std::string directory, std::uint64_t training_key);
+
+    [[nodiscard]] WaitLimit in_background(std::chrono::milliseconds timeout = WaitLimit().timeout) const {
+        return {nullptr, timeout, &is_closing};
+    }
+    // Tells all agents of the job of this training, and of its newest step.
+    void put_mark(const wire::SnapshotId& id, std::uint64_t count) const;
+
+    const ddlaunch::World world;
+    const ddlaunch::SnapshotOptions options;
+    const std::string named_directory;
+    AgentParts agent;
+    AgentMemory marks;
+    const std::string key;     // read once, since the program may change its environment while the threads run
+    bool uses_pieces = false;  // is set before the threads start
+    PartPool pool{agent};
+    LinkPace link;
+    SizeNotes size_notes{world};
+    std::atomic<bool> is_closing = false;
+    std::atomic<std::uint64_t> observed_steps = 0;  // counts the steps that were observed for the check of a resume
+};
+
+// For the job's status.
+void publish_snapshot(std::uint64_t step, std::uint64_t taken_at);
+
+}  // namespace ddl::state

@@ -1,0 +1,49 @@
+#include "state/engine/size_notes.hpp"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "base/concat.hpp"
+#include "worker/agent_notes.hpp"
+
+namespace ddl::state {
+
+void SizeNotes::open(std::uint64_t training, const ResumeRules& rules) {
+    key_ = concat({wire::kSizeNotePrefix, std::to_string(training)});
+    rules_ = rules;
+}
+
+// Does nothing if a note already requires another world size, because the job would then alternate between the two.
+void SizeNotes::ask_for(const NeededSize& size) {
+    const auto needs_another_size = [&size](const wire::JobNote& note) {
+        const int kept = wire::decode_size_note(note.text).value_or(wire::SizeNote()).world_size;
+        return kept != 0 && kept != size.world_size;
+    };
+    const auto notes = worker::notes_with_prefix(wire::kSizeNotePrefix);
+    if (notes && std::ranges::none_of(*notes, needs_another_size)) {
+        put({false, size.world_size, size.nodes, cause_of_fixed_size(rules_)});
+    }
+}
+
+void SizeNotes::on_newest(const wire::SnapshotId& id) {
+    put(loads_at_any_size(id, rules_) ? wire::SizeNote()
+                                      : wire::SizeNote{false, world_.world_size, world_.nodes,
+                                                       cause_of_fixed_size(rules_), rules_.has_own_checkpoint});
+}
+
+// Normally this lifts the size requirement. It stays if the training had already finished before this resume, because
+// the program will load the same snapshot again after each restart.
+void SizeNotes::on_finished() {
+    wire::SizeNote note = rules_.has_ended ? last_.value_or(wire::SizeNote()) : wire::SizeNote();
+    note.is_finished = true;
+    put(note);
+}
+
+void SizeNotes::put(const wire::SizeNote& note) {
+    if (world_.rank == 0 && std::exchange(last_, note) != note) {
+        worker::put_note(world_.generation, key_, wire::encode_fields(note));
+    }
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,43 @@
+// Tells the job's agents which world size a training's snapshots need (wire/size_note.hpp).
+//
+// Owned by SnapshotSession. All ranks make the calls, and rank 0 puts the notes. The copier's thread calls
+// set_cause() and on_newest() only between the resume and the finish, so no two calls overlap.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "ddlaunch/worker.hpp"
+#include "state/engine/resume_plan.hpp"
+#include "wire/size_note.hpp"
+
+namespace ddl::state {
+
+class SizeNotes {
+public:
+    explicit SizeNotes(const ddlaunch::World& world) : world_(world) {
+    }
+
+    // Before the resume. `training` is the same number in each round.
+    void open(std::uint64_t training, const ResumeRules& rules);
+    // Requests the size that the snapshot needs. The coordinator restarts the round if the job's flags allow that size.
+    void ask_for(const NeededSize& size);
+    // Why the next snapshots need this world size. A program may find that out only while it trains.
+    void set_cause(const std::string& cause) {
+        rules_.fixed_size_cause = cause;
+    }
+    // Call it when a snapshot is chosen for a resume or committed. `id` is empty if the round begins without one.
+    void on_newest(const wire::SnapshotId& id);
+    void on_finished();
+
+private:
+    void put(const wire::SizeNote& note);
+
+    const ddlaunch::World& world_;
+    std::string key_;
+    ResumeRules rules_;
+    std::optional<wire::SizeNote> last_;
+};
+
+}  // namespace ddl::state

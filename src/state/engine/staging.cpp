@@ -1,0 +1,131 @@
+#include "state/engine/staging.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <sys/sysinfo.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <string>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "os/unix_socket.hpp"
+
+namespace ddl::state {
+namespace {
+
+namespace fs = std::filesystem;
+
+// A tmpfs may take half of the memory by default. One with much less, as in a container, is not tried blindly.
+constexpr std::uint64_t kAmpleShareOfMemory = 8;
+
+bool has_room_in_memory(const AgentParts& agent, const fs::path& folder, std::optional<std::uint64_t> bytes) {
+    struct statvfs files {};
+    struct sysinfo machine {};
+    if (folder.empty() || ::statvfs(folder.parent_path().c_str(), &files) != 0 || ::sysinfo(&machine) != 0) {
+        return false;
+    }
+    const std::uint64_t room = std::min<std::uint64_t>(files.f_bavail * files.f_frsize, agent.memory_room());
+    return bytes ? *bytes <= room / 2 : room >= machine.totalram * machine.mem_unit / kAmpleShareOfMemory;
+}
+
+bool make_private_folder(const fs::path& folder) {
+    struct stat facts {};
+    ::mkdir(folder.c_str(), S_IRWXU);
+    return ::lstat(folder.c_str(), &facts) == 0 && S_ISDIR(facts.st_mode) && facts.st_uid == ::geteuid();
+}
+
+void move_file_into(StateBuffer& part, const fs::path& file, const std::string& name) {
+    ByteStream source(os::Fd(::open(file.c_str(), O_RDONLY | O_CLOEXEC)), file);
+    // Its pages go as they are read, unless the program has it under another name too.
+    const os::Fd for_freeing(fs::hard_link_count(file) == 1 ? ::open(file.c_str(), O_WRONLY | O_CLOEXEC) : -1);
+    const std::uint64_t size = fs::file_size(file);
+    part.append(encode_file_head(name, size));
+    part.append(size, [&source, &for_freeing](std::span<char> piece, std::uint64_t offset) {
+        if (!source.fill(piece, {})) {
+            throw_checkpoint_error(source.name() + " has changed after done()");
+        }
+        ::fallocate(for_freeing.get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(offset),
+                    std::ssize(piece));
+    });
+}
+
+}  // namespace
+
+StagingFolder::StagingFolder(const AgentParts& agent, wire::SnapshotId snapshot, std::optional<std::uint64_t> bytes)
+    : owner_(::getpid()) {
+    ++snapshot.run;  // so that it is not old before the next round
+    const fs::path in_memory = os::staging_directory_of(agent.socket());
+    const std::string name = concat({wire::to_text(snapshot), ".files", std::to_string(random_word())});
+    const bool fits = has_room_in_memory(agent, in_memory, bytes) && make_private_folder(in_memory);
+    std::error_code error;
+    if (path_ = (fits ? in_memory : fs::path(agent.directory())) / name; !fs::create_directories(path_, error)) {
+        const std::string why = concat({"cannot create ", path_.native(), ": ", error.message()});
+        // What may be too small is better than nothing.
+        if (path_ = in_memory / name; !make_private_folder(in_memory) || !fs::create_directories(path_, error)) {
+            throw NoRoom(why);
+        }
+    }
+}
+
+StagingFolder::~StagingFolder() {
+    if (std::error_code ignored; owner_ == ::getpid()) {
+        fs::remove_all(path_, ignored);
+    }
+}
+
+// In a fixed order, since the nodes compare their replicated parts.
+void StagingFolder::move_into(StateBuffer& part) const try {
+    std::vector<fs::path> entries{fs::recursive_directory_iterator(path_), fs::recursive_directory_iterator()};
+    std::ranges::sort(entries);
+    for (const fs::path& entry : entries) {
+        const std::string name = entry.lexically_relative(path_);
+        if (fs::is_directory(fs::symlink_status(entry))) {
+            part.append(encode_file_head(name + '/', 0));
+        } else if (fs::is_regular_file(fs::symlink_status(entry))) {
+            move_file_into(part, entry, name);
+            fs::remove(entry);
+        } else {
+            throw_checkpoint_error(name + " in the snapshot's folder is neither a file nor a folder");
+        }
+    }
+} catch (const fs::filesystem_error& error) {
+    throw_checkpoint_error(error.what());
+}
+
+void StagingFolder::fill(const std::vector<PartFile>& files) const {
+    for (auto [name, bytes] : files) {
+        const fs::path path = path_ / name;
+        if (name.ends_with('/')) {
+            ::mkdir(path.c_str(), 0777);  // the files in it will say what is wrong
+            continue;
+        }
+        const os::Fd file(::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+        while (file && !bytes.empty()) {
+            const ssize_t count = ::write(file.get(), bytes.data(), bytes.size());
+            if (count < 0 && errno != EINTR) {
+                break;
+            }
+            bytes.remove_prefix(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
+        }
+        if (!file || !bytes.empty()) {
+            throw_with_errno("cannot write " + path.native());
+        }
+    }
+}
+
+void StagingFolder::remove_leftovers(const AgentParts& agent, std::uint64_t generation) {
+    std::error_code ignored;
+    for (fs::directory_iterator entry(os::staging_directory_of(agent.socket()), ignored);
+         entry != fs::directory_iterator(); entry.increment(ignored)) {
+        const auto snapshot = wire::snapshot_in_name(entry->path().filename().native());
+        if (snapshot && snapshot->generation != generation) {
+            fs::remove_all(entry->path(), ignored);
+        }
+    }
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,168 @@
+#include "state/format/record.hpp"
+
+#include <map>
+#include <type_traits>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "wire/snapshot_name.hpp"
+
+namespace ddl::state {
+
+DDL_FIELDS(SourceFile, path, module, digest)
+DDL_FIELDS(Description, named_by, identity, model, call, checkpoint, arguments, files, outputs, job, requeues,
+           array_task)
+DDL_FIELDS(TrainingRecord, description, history, remarks)
+
+namespace {
+
+constexpr std::string_view kRecordHeading = "ddlaunch training record, format ";
+constexpr std::uint64_t kRecordFormat = 1;
+constexpr std::string_view kRecordChecksum = "checksum=";
+
+// A value stays on its line.
+std::string escape_value(std::string_view value) {
+    std::string text;
+    for (const char c : value) {
+        text += c == '\\' ? "\\\\" : c == '\n' ? "\\n" : c == '\r' ? "\\r" : std::string(1, c);
+    }
+    return text;
+}
+
+std::string unescape_value(std::string_view text) {
+    std::string value;
+    for (std::size_t at = 0; at < text.size(); ++at) {
+        if (text[at] == '\\' && at + 1 < text.size()) {
+            const char c = text[++at];
+            value += c == 'n' ? '\n' : c == 'r' ? '\r' : c;
+        } else {
+            value += text[at];
+        }
+    }
+    return value;
+}
+
+// Writes a line "name=value" for each member. A vector's line has its size, and its elements follow.
+class RecordLineWriter {
+public:
+    template <class Field>
+    void operator()(std::string_view name, Field& field) {
+        if constexpr (std::is_integral_v<Field> || std::is_enum_v<Field>) {
+            text += concat({name, "=", std::to_string(static_cast<std::uint64_t>(field)), "\n"});
+        } else if constexpr (std::is_same_v<Field, std::string>) {
+            text += concat({name, "=", escape_value(field), "\n"});
+        } else if constexpr (requires { field.size(); }) {
+            text += concat({name, "=", std::to_string(field.size()), "\n"});
+            for (auto& element : field) {
+                (*this)(name, element);
+            }
+        } else {
+            fields(*this, field);
+        }
+    }
+
+    std::string text;
+};
+
+// Gives each member the next line of its name. Lines that no member asks for are ignored, so a format may gain some.
+class RecordLineReader {
+public:
+    explicit RecordLineReader(std::string_view text) {
+        for (const std::string_view line : split(text, '\n')) {
+            if (const std::size_t equals = line.find('='); equals != std::string_view::npos) {
+                values_.emplace(line.substr(0, equals), line.substr(equals + 1));
+            }
+        }
+    }
+
+    template <class Field>
+    void operator()(std::string_view name, Field& field) {
+        if constexpr (std::is_integral_v<Field> || std::is_enum_v<Field>) {
+            field = static_cast<Field>(take_number(name));
+        } else if constexpr (std::is_same_v<Field, std::string>) {
+            field = unescape_value(take(name));
+        } else if constexpr (requires { field.size(); }) {
+            for (std::uint64_t left = take_number(name); left > 0 && is_whole; --left) {
+                (*this)(name, field.emplace_back());
+            }
+        } else {
+            fields(*this, field);
+        }
+    }
+
+    bool is_whole = true;
+
+private:
+    std::string_view take(std::string_view name) {
+        const auto first = values_.lower_bound(name);
+        if (first == values_.end() || first->first != name) {
+            is_whole = false;
+            return {};
+        }
+        return values_.extract(first).mapped();
+    }
+
+    std::uint64_t take_number(std::string_view name) {
+        std::string_view text = take(name);
+        std::uint64_t number = 0;
+        is_whole = wire::take_field(text, "", number) && is_whole;
+        return number;
+    }
+
+    std::multimap<std::string_view, std::string_view> values_;  // equal names keep the order of the file
+};
+
+}  // namespace
+
+std::string encode_training_record(TrainingRecord record) {
+    RecordLineWriter writer{concat({kRecordHeading, std::to_string(kRecordFormat), "\n"})};
+    writer("", record);
+    return concat({writer.text, kRecordChecksum, digest(writer.text), "\n"});
+}
+
+Result<TrainingRecord> decode_training_record(std::string_view text) {
+    std::string lines(text);
+    std::erase(lines, '\r');  // a record that was copied on Windows may have CRLF line ends
+    std::string_view rest = lines;
+    std::uint64_t format = 0;
+    if (wire::take_field(rest, kRecordHeading, format) && format > kRecordFormat) {
+        return fail("was written by a later release of ddlaunch");
+    }
+    const std::string_view body = std::string_view(lines).substr(0, lines.rfind(kRecordChecksum));
+    const bool has_checksum =
+        trim(std::string_view(lines).substr(body.size())) == concat({kRecordChecksum, digest(body)});
+    TrainingRecord record;
+    RecordLineReader reader(body);
+    reader("", record);
+    if (format != kRecordFormat || !has_checksum || !reader.is_whole) {
+        return fail("is damaged");
+    }
+    return record;
+}
+
+std::string output_pattern(std::string_view path) {
+    std::string pattern;
+    for (const char c : path) {
+        if (c < '0' || c > '9') {
+            pattern += c;
+        } else if (!pattern.ends_with('#')) {
+            pattern += '#';
+        }
+    }
+    return pattern;
+}
+
+std::string command_text(const std::vector<std::string>& arguments) {
+    std::vector<std::string> shown;
+    for (const std::string& argument : arguments) {
+        const bool is_plain = !argument.empty() && argument.find_first_of(" \t\n'\"\\$`&|;<>()") == std::string::npos;
+        std::string escaped;
+        for (const char c : argument) {
+            escaped += c == '\'' ? R"('\'')" : std::string(1, c);
+        }
+        shown.push_back(is_plain ? argument : concat({"'", escaped, "'"}));
+    }
+    return join(shown, " ");
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,222 @@
+#include "state/memory/device_memory.hpp"
+
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+namespace ddl::state {
+namespace {
+
+// A few small values on a device are no reason to pin a large state of the host.
+constexpr std::size_t kMinBytesToPin = std::size_t{64} << 10U;
+constexpr std::size_t kUnmappedPieceBytes = std::size_t{4} << 20U;
+
+// The kernel answers with an error for memory that is no longer mapped. The source is the local side, since the
+// remote side cannot be a driver's memory.
+bool copy_through_kernel(char* to, std::string_view from) {
+    const iovec source{const_cast<char*>(from.data()), from.size()};
+    const iovec target{to, from.size()};
+    return ::process_vm_writev(::getpid(), &source, 1, &target, 1, 0) == std::ssize(from);
+}
+
+}  // namespace
+
+bool can_copy_host_memory_safely() {
+    char target = 0;
+    return copy_through_kernel(&target, "x");
+}
+
+// Makes a context current. The relaxed mode allows our calls while another thread captures a CUDA graph.
+class DeviceMemory::Scope {
+public:
+    Scope(const CudaDriver& driver, const CudaDriver::Location& location) : driver_(driver), location_(location) {
+        void* const context = location.context != nullptr ? location.context : context_of_device();
+        check_driver(driver_.push_context(context), "cuCtxPushCurrent");
+        driver_.exchange_capture_mode(&capture_mode_);
+    }
+    Scope(const Scope&) = delete;
+    Scope& operator=(const Scope&) = delete;
+    ~Scope() {
+        if (stream_ != nullptr) {
+            driver_.synchronize_stream(stream_);
+            driver_.destroy_stream(stream_);
+        }
+        driver_.exchange_capture_mode(&capture_mode_);
+        void* popped = nullptr;
+        driver_.pop_context(&popped);
+        if (retained_device_) {
+            driver_.release_primary_context(*retained_device_);
+        }
+    }
+
+    [[nodiscard]] const CudaDriver::Location& location() const {
+        return location_;
+    }
+
+    void start_copy(char* to, std::string_view from) {
+        if (stream_ == nullptr) {
+            check_driver(driver_.create_stream(&stream_, CudaDriver::kNonBlockingStream), "cuStreamCreate");
+        }
+        const auto address = reinterpret_cast<std::uintptr_t>(from.data());
+        check_driver(driver_.to_host(to, address, from.size(), stream_), "cuMemcpyDtoHAsync");
+    }
+
+    void finish_copies() {
+        if (stream_ != nullptr) {
+            check_driver(driver_.synchronize_stream(stream_), "cuStreamSynchronize");
+        }
+    }
+
+private:
+    // Returns the thread's context if that is on the memory's device, and otherwise the device's primary context.
+    void* context_of_device() {
+        int device = 0;
+        check_driver(driver_.get_device(&device, location_.ordinal), "cuDeviceGet");
+        void* context = nullptr;
+        int current = 0;
+        const bool has_context = driver_.get_current_context(&context) == 0 && context != nullptr;
+        if (has_context && driver_.get_current_device(&current) == 0 && current == device) {
+            return context;
+        }
+        check_driver(driver_.retain_primary_context(&context, device), "cuDevicePrimaryCtxRetain");
+        retained_device_ = device;
+        return context;
+    }
+
+    const CudaDriver& driver_;
+    const CudaDriver::Location location_;
+    std::optional<int> retained_device_;
+    int capture_mode_ = CudaDriver::kRelaxedCaptureMode;  // the thread's own mode while the scope lasts
+    void* stream_ = nullptr;
+};
+
+DeviceMemory::DeviceMemory() : driver_(CudaDriver::find()) {
+}
+
+DeviceMemory::~DeviceMemory() = default;
+
+bool DeviceMemory::enter(std::string_view buffer) {
+    if (driver_ == nullptr || buffer.empty()) {
+        return false;
+    }
+    const CudaDriver::Location location = driver_->locate(&buffer.front());
+    if (location.is_device && (!scope_ || scope_->location() != location)) {
+        finish_copies();
+        scope_.reset();
+        scope_ = std::make_unique<Scope>(*driver_, location);
+    }
+    return location.is_device;
+}
+
+bool DeviceMemory::await_work(std::string_view buffer) {
+    const bool is_device = enter(buffer);
+    if (is_device && std::ranges::count(idle_, scope_->location()) == 0) {
+        const auto began = std::chrono::steady_clock::now();
+        check_driver(driver_->synchronize_context(), "cuCtxSynchronize");
+        time_waited_ += std::chrono::steady_clock::now() - began;
+        idle_.push_back(scope_->location());
+    }
+    return is_device;
+}
+
+// Returns null if the driver refuses; copies are only slower then. The context is looked up again for unpinning,
+// because the program may have destroyed it, and the registration with it.
+std::shared_ptr<void> DeviceMemory::pin(std::span<char> pages) {
+    if (driver_->pin(pages.data(), pages.size(), CudaDriver::kPinForAllContexts) != 0) {
+        return nullptr;
+    }
+    const auto unpin = [driver = driver_](char* start) {
+        std::optional<Scope> scope;
+        try {
+            if (const CudaDriver::Location location = driver->locate(start); location.context != nullptr) {
+                scope.emplace(*driver, location);
+            }
+        } catch (const ddlaunch::CheckpointError&) {  // NOLINT(bugprone-empty-catch): the context has failed
+        }
+        driver->unpin(start);
+    };
+    return {pages.data(), unpin};
+}
+
+void DeviceMemory::start_copy(char* to, std::string_view from) {
+    if (enter(from)) {
+        scope_->start_copy(to, from);
+    } else if (!copy_through_kernel(to, from)) {
+        throw_checkpoint_error("memory was freed before wait_copied()");
+    }
+}
+
+// Each copy lies either inside the pinned range or outside it.
+void DeviceMemory::start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from) {
+    if (from.size() >= kMinBytesToPin && to.wants_pin() && enter(from)) {
+        finish_copies();
+        to.pin([this](std::span<char> pages) { return pin(pages); });
+    }
+    if (position < to.pinned_end() && position + from.size() > to.pinned_end()) {
+        const std::size_t inside = to.pinned_end() - position;
+        start_copy(to.at(position), from.substr(0, inside));
+        position += inside;
+        from.remove_prefix(inside);
+    }
+    start_copy(to.at(position), from);
+}
+
+void DeviceMemory::finish_copies() {
+    if (scope_) {
+        scope_->finish_copies();
+    }
+}
+
+// For a device the buffer grows once, so that it is pinned once.
+void DeviceMemory::append(StateBuffer& to, const std::vector<std::string_view>& buffers) {
+    std::uint64_t size = 0;
+    bool has_device_memory = false;
+    for (const std::string_view buffer : buffers) {
+        size += buffer.size();
+        has_device_memory = await_work(buffer) || has_device_memory;
+    }
+    std::uint64_t offset = to.size();
+    if (has_device_memory) {
+        to.extend(size);
+    }
+    for (const std::string_view buffer : buffers) {
+        write_at(to, offset, buffer);
+        offset += buffer.size();
+    }
+}
+
+void DeviceMemory::write_at(StateBuffer& to, std::uint64_t offset, std::string_view from) {
+    if (!await_work(from)) {
+        to.write_at(offset, from);
+        return;
+    }
+    if (PinnableMapping* const mapping = offset + from.size() <= to.size() ? to.mapping() : nullptr) {
+        start_copy(*mapping, kCheckpointHeaderBytes + offset, from);
+        finish_copies();
+        return;
+    }
+    std::string piece;
+    for (std::size_t done = 0; done < from.size(); done += piece.size()) {
+        piece.resize(std::min(from.size() - done, kUnmappedPieceBytes));
+        start_copy(piece.data(), from.substr(done, piece.size()));
+        finish_copies();
+        to.write_at(offset + done, piece);
+    }
+}
+
+// A copy from pageable memory may return before it has arrived.
+void DeviceMemory::fill(std::span<char> to, std::string_view from) {
+    if (!await_work({to.data(), to.size()})) {
+        from.copy(to.data(), to.size());
+        return;
+    }
+    const auto address = reinterpret_cast<std::uintptr_t>(to.data());
+    check_driver(driver_->to_device(address, from.data(), to.size()), "cuMemcpyHtoD");
+    check_driver(driver_->synchronize_context(), "cuCtxSynchronize");
+}
+
+}  // namespace ddl::state

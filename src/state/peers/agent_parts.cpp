@@ -1,0 +1,110 @@
+#include "state/peers/agent_parts.hpp"
+
+#include <cstdlib>
+#include <utility>
+
+#include "os/unix_socket.hpp"
+#include "state/io/io.hpp"
+#include "wire/word_codec.hpp"
+#include "wire/worker_message.hpp"
+#include "worker/agent_link.hpp"
+
+namespace ddl::state {
+
+AgentParts::AgentParts(std::uint64_t generation, std::string directory, std::uint64_t identity)
+    : request_{.generation = generation, .identity = identity, .directory = std::move(directory)} {
+    if (const char* const path = std::getenv(wire::kAgentSocketVariable)) {
+        socket_ = path;
+    }
+}
+
+std::optional<AgentParts::Answer> AgentParts::exchange(const wire::PartRequest& request, int passed) const {
+    const os::Fd agent = socket_.empty() ? os::Fd() : worker::connect_to_agent(socket_);
+    if (!agent || !os::send_whole(agent.get(), wire::encode_part_request(request), passed)) {
+        return std::nullopt;
+    }
+    os::Fd file;
+    const std::string bytes = receive_agent_answer(agent.get(), file, WaitLimit());
+    std::optional<wire::PartAnswer> answer = wire::decode_part_answer(bytes);
+    return answer ? std::optional(Answer{std::move(*answer), std::move(file)}) : std::nullopt;
+}
+
+bool AgentParts::is_served() const {
+    return exchange(request_, -1).has_value();
+}
+
+std::uint64_t AgentParts::memory_room() const {
+    const std::optional<Answer> answer = exchange(request_, -1);
+    return answer && answer->code == wire::PartAnswer::Code::kDone ? answer->value : UINT64_MAX / 2;
+}
+
+wire::MemoryAdvice AgentParts::memory_advice() const {
+    const std::optional<Answer> answer = exchange(request_, -1);
+    if (!answer || answer->code != wire::PartAnswer::Code::kDone) {
+        return {};
+    }
+    return wire::decode_memory_advice(answer->text).value_or(wire::MemoryAdvice{answer->value});
+}
+
+AgentParts::Answer AgentParts::ask(wire::PartAction action, const std::string& name, int passed,
+                                   std::uint64_t number) const {
+    const wire::PartRequest request = request_for(action, name, number);
+    std::optional<Answer> answer = exchange(request, passed);
+    if (!answer || answer->code == wire::PartAnswer::Code::kRefused) {
+        throw_checkpoint_error(answer ? "the agent cannot hold another part" : "the agent does not answer");
+    }
+    if (answer->code == wire::PartAnswer::Code::kOtherRound) {
+        throw ddlaunch::RoundBroken("snapshots: generation " + std::to_string(request.generation) +
+                                    " is over: create a new Snapshots object in each round");
+    }
+    return std::move(*answer);
+}
+
+void AgentParts::hold(const wire::PartName& name, int file) const {
+    ask(wire::PartAction::kHold, wire::to_text(name), file);
+}
+
+os::Fd AgentParts::get(const wire::PartName& name) const {
+    return ask(wire::PartAction::kGet, wire::to_text(name)).passed;
+}
+
+std::optional<AgentParts::Answer> AgentParts::open_series(std::uint64_t series) const {
+    std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOpen, {}, series), -1);
+    return answer && answer->code == wire::PartAnswer::Code::kDone ? std::move(answer) : std::nullopt;
+}
+
+bool AgentParts::commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const {
+    return exchange(request_for(wire::PartAction::kCommit, wire::to_text(id), wire::to_number(terms)), -1).has_value();
+}
+
+// An agent of 0.3.0 finishes each write that it has begun, so the other nodes must not give theirs up.
+wire::StopOutlook AgentParts::outlook() const {
+    const std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOutlook, {}, 0), -1);
+    return wire::decode_fields<wire::StopOutlook>(answer ? answer->text : "")
+        .value_or(wire::StopOutlook{.has_no_time_for_newer = true, .has_much_to_lose = true});
+}
+
+void AgentParts::observe(const wire::PartName& part, const std::string& line) const {
+    const os::Fd agent = line.size() <= wire::kMaxObservationBytes ? worker::connect_to_agent(socket_) : os::Fd();
+    if (agent) {
+        const std::string name = concat({wire::to_text(part.snapshot), "\n", line});
+        static_cast<void>(os::send_whole(
+            agent.get(), wire::encode_part_request(request_for(wire::PartAction::kObserve, name, part.index))));
+    }
+}
+
+std::string AgentParts::observed(const wire::PartName& part) const {
+    const auto answer =
+        exchange(request_for(wire::PartAction::kObserved, wire::to_text(part.snapshot), part.index), -1);
+    return answer ? answer->text : "";
+}
+
+wire::PartRequest AgentParts::request_for(wire::PartAction action, std::string name, std::uint64_t number) const {
+    wire::PartRequest request = request_;
+    request.action = action;
+    request.name = std::move(name);
+    request.number = number;
+    return request;
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,168 @@
+#include "state/peers/agreement.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "worker/store_steps.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr std::size_t kRanksPerRequest = 4096;   // a request holds up the server's other clients
+constexpr std::int64_t kMaxClearedAttempts = 4;  // more than one is due only after a timeout
+
+std::string load_key(std::int64_t attempt, const char* what, int rank = 0) {
+    return std::to_string(attempt) + "/" + what + "/" + std::to_string(rank);
+}
+
+}  // namespace
+
+LoadAgreement::LoadAgreement(const ddlaunch::World& world, const std::optional<ddlaunch::Store>& store,
+                             const WaitLimit& limit, std::string call)
+    : world_(world), limit_(limit), call_(std::move(call)) {
+    if (store) {
+        store_ = store->prefixed("ddlaunch/" + call_ + "2");
+    }
+}
+
+std::string LoadAgreement::agree(const std::string& offer, const Planner& planner, const IsAnswer& is_answer,
+                                 const std::function<void()>& before_offer) {
+    if (!store_) {
+        return planner({offer}).front();
+    }
+    try {
+        {
+            worker::StoreSteps steps(*store_, limit_.timeout, call_);
+            steps.post_add("attempts", world_.rank == 0 ? 1 : 0);
+            steps.post_add("idle", 0);
+            attempt_ = steps.integer();
+            idle_ = steps.integer();
+        }
+        return world_.rank == 0 ? lead(offer, planner) : follow(offer, is_answer, before_offer);
+    } catch (const ddlaunch::StoreError&) {
+        limit_.check_round();
+        throw;
+    }
+}
+
+void LoadAgreement::wake_early_ranks() {
+    worker::StoreSteps steps(*store_, limit_.timeout, call_);
+    steps.set(load_key(attempt_, "open"), "-");
+    steps.flush();
+    for (std::size_t rank = 1; std::cmp_less(rank, world_.world_size); rank += kRanksPerRequest) {
+        const std::vector<std::string> keys = keys_from(rank, attempt_ - 1, "task");
+        if (idle_ == attempt_ - 1) {
+            steps.multi_set(keys, std::vector<std::string>(keys.size(), "-"));
+            continue;
+        }
+        for (const std::string& key : keys) {
+            steps.append(key, "-");  // spares a task that the rank has yet to read
+        }
+    }
+}
+
+std::vector<std::string> LoadAgreement::await_offers(const std::string& own) {
+    std::vector<std::string> offers{own};
+    while (std::cmp_less(offers.size(), world_.world_size)) {
+        const std::vector<std::string> keys = keys_from(offers.size(), attempt_, "offer");
+        const worker::Deadline deadline(limit_.timeout);
+        worker::StoreSteps steps(*store_, limit_.timeout, call_);
+        if (auto some = steps.read_all(keys)) {
+            std::ranges::move(*some, std::back_inserter(offers));
+            continue;
+        }
+        for (const std::size_t index : steps.find_absent(keys, 1)) {
+            limit_.check(deadline, concat({"rank ", std::to_string(offers.size() + index), " to call ", call_, "()"}));
+        }
+    }
+    return offers;
+}
+
+// With all offers in, no rank needs a key of an earlier attempt. The idle attempt begins before any rank has its task.
+std::string LoadAgreement::lead(const std::string& offer, const Planner& planner) {
+    wake_early_ranks();
+    const std::vector<std::string> tasks = planner(await_offers(offer));
+    worker::StoreSteps steps(*store_, limit_.timeout, call_);
+    for (std::int64_t attempt = oldest_to_clear() - 1; attempt <= attempt_; ++attempt) {
+        steps.remove(load_key(attempt, "open"));
+        steps.remove(load_key(attempt, "damage"));
+    }
+    steps.set(load_key(attempt_ + 1, "open"), "-");
+    steps.post_add("attempts", 1);
+    steps.set("idle", std::to_string(attempt_ + 1));
+    for (std::size_t rank = 1; rank < tasks.size(); rank += kRanksPerRequest) {
+        steps.multi_set(keys_from(rank, attempt_, "task"), std::span(tasks).subspan(rank));
+    }
+    // Without an answer, the next attempt could overtake the tasks on another connection.
+    steps.remove(load_key(attempt_, "task"));
+    static_cast<void>(steps.integer());
+    steps.settle();
+    return tasks.front();
+}
+
+std::string LoadAgreement::follow(const std::string& offer, const IsAnswer& is_answer,
+                                  const std::function<void()>& before_offer) {
+    for (bool is_over = attempt_ == idle_;; is_over = true) {
+        if (is_over) {
+            worker::StoreSteps steps(*store_, limit_.timeout, call_);
+            await(steps, load_key(++attempt_, "open"), "rank 0 to call " + call_ + "()");
+        }
+        if (before_offer) {
+            before_offer();
+        }
+        worker::StoreSteps steps(*store_, limit_.timeout, call_);
+        const std::string key = load_key(attempt_, "task", world_.rank);
+        steps.set(load_key(attempt_, "offer", world_.rank), offer);
+        await(steps, key, "all ranks to call " + call_ + "()");
+        steps.post_get(key);
+        for (std::int64_t attempt = oldest_to_clear(); attempt <= attempt_; ++attempt) {
+            steps.remove(load_key(attempt, "offer", world_.rank));
+            steps.remove(load_key(attempt, "task", world_.rank));
+        }
+        std::string task = steps.blob();
+        steps.tidy([] {});  // awaits the removals, which may fail
+        if (is_answer(task)) {
+            return task;
+        }
+    }
+}
+
+void LoadAgreement::tell_damage(const std::string& damage) {
+    if (store_) {
+        store_->set(load_key(attempt_, "damage"), damage, limit_.timeout);
+    }
+}
+
+std::string LoadAgreement::await_damage() try {
+    worker::StoreSteps steps(*store_, limit_.timeout, call_);
+    await(steps, load_key(attempt_, "damage"), "another rank to read the file");
+    steps.post_get(load_key(attempt_, "damage"));
+    return steps.blob();
+} catch (const ddlaunch::StoreError&) {
+    limit_.check_round();
+    throw;
+}
+
+void LoadAgreement::await(worker::StoreSteps& steps, const std::string& key, const std::string& awaited) {
+    const worker::Deadline deadline(limit_.timeout);
+    for (steps.post_wait(key); !steps.await(deadline.left()); steps.post_wait(key)) {
+        limit_.check(deadline, awaited);
+    }
+}
+
+// As many as one request takes.
+std::vector<std::string> LoadAgreement::keys_from(std::size_t rank, std::int64_t attempt, const char* what) const {
+    std::vector<std::string> keys;
+    for (; keys.size() < kRanksPerRequest && std::cmp_less(rank, world_.world_size); ++rank) {
+        keys.push_back(load_key(attempt, what, static_cast<int>(rank)));
+    }
+    return keys;
+}
+
+std::int64_t LoadAgreement::oldest_to_clear() const {
+    return std::max(idle_, attempt_ - kMaxClearedAttempts);
+}
+
+}  // namespace ddl::state

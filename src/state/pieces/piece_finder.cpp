@@ -1,0 +1,103 @@
+#include "state/pieces/piece_finder.hpp"
+
+#include "base/concat.hpp"
+#include "state/pieces/shard_search.hpp"
+
+namespace ddl::state {
+namespace {
+
+// The search for a name that no rank has reads all tables. Beyond this number, those without the name are not kept.
+constexpr std::size_t kMaxUnusedTables = 64;
+
+}  // namespace
+
+// What has been found of one wanted piece.
+struct PieceFinder::Assembly {
+    const Piece& wanted;
+    std::vector<Box> missing{};
+    std::vector<PieceSource> sources{};
+    std::string misfit{};
+    bool has_seen_name = false;
+
+    [[nodiscard]] bool is_open() const {
+        return misfit.empty() && !missing.empty();
+    }
+
+    // Takes what the table has of the missing boxes. Returns the stored box, or null if none fits.
+    const Box* take_from(std::uint64_t part, const PieceTable& table) {
+        const Piece* const stored = table.find(wanted.name);
+        if (stored == nullptr) {
+            return nullptr;
+        }
+        has_seen_name = true;
+        if (!have_same_type_and_shape(*stored, wanted)) {
+            misfit = concat({wanted.name, " is ", type_and_shape_text(*stored), " in the snapshot, but ",
+                             type_and_shape_text(wanted), " in the program"});
+            return nullptr;
+        }
+        if (stored->kind == PieceKind::kOwn && wanted.kind != PieceKind::kOwn) {
+            misfit = wanted.name + " is one rank's own in the snapshot, but the program shares it between the ranks";
+            return nullptr;
+        }
+        for (Box& region : take_overlap(missing, stored->box)) {
+            sources.push_back({part, stored, std::move(region)});
+        }
+        return &stored->box;
+    }
+};
+
+const PieceTable& PieceFinder::table(std::uint64_t part) {
+    const auto known = tables_.find(part);
+    return known != tables_.end() ? known->second : tables_.emplace(part, read_table_(part)).first->second;
+}
+
+Result<std::vector<PieceSource>> PieceFinder::find(const Piece& wanted, std::uint64_t owner) {
+    const bool is_own = wanted.kind == PieceKind::kOwn;
+    Assembly assembly{wanted};
+    if (wanted.box.elements() > 0) {
+        assembly.missing.push_back(wanted.box);
+    }
+    if (is_own && owner < world_size_) {
+        assembly.take_from(owner, table(owner));
+    }
+    if (!assembly.has_seen_name) {
+        assembly.take_from(world_size_, table(world_size_));
+    }
+    if (!assembly.has_seen_name && !is_own) {
+        search_shards(assembly);
+    }
+    if (!assembly.misfit.empty()) {
+        return fail(assembly.misfit);
+    }
+    if (assembly.missing.empty()) {
+        return std::move(assembly.sources);
+    }
+    if (assembly.has_seen_name) {
+        return fail(concat({"no shard of ", wanted.name, " in the snapshot has the element at ",
+                            extents_text(assembly.missing.front().offsets)}));
+    }
+    return fail(concat({wanted.name, " is not in the snapshot", is_own ? " of rank " + std::to_string(owner) : ""}));
+}
+
+void PieceFinder::search_shards(Assembly& assembly) {
+    ShardSearch search(world_size_, start_);
+    search.on_table(start_, assembly.take_from(start_, table(start_)));
+    for (auto known = tables_.begin(); known != tables_.end() && assembly.is_open(); ++known) {
+        if (known->first != start_ && known->first != world_size_) {
+            search.on_table(known->first, assembly.take_from(known->first, known->second));
+        }
+    }
+    while (assembly.is_open()) {
+        const std::optional<std::uint64_t> rank = search.next_rank(assembly.missing.front().offsets);
+        if (!rank) {
+            return;
+        }
+        const Box* const box = assembly.take_from(*rank, table(*rank));
+        search.on_table(*rank, box);
+        if (box == nullptr && tables_.size() > kMaxUnusedTables) {
+            tables_.erase(*rank);
+        }
+    }
+}
+
+}  // namespace ddl::state

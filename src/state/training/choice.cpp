@@ -1,0 +1,427 @@
+#include "state/training/choice.hpp"
+
+#include <algorithm>
+#include <array>
+#include <tuple>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "wire/snapshot_name.hpp"
+
+namespace ddl::state {
+namespace {
+
+using Trainings = std::vector<const StoredTraining*>;
+
+constexpr std::size_t kMaxShownCommand = 300;
+
+std::string shown_command(const std::vector<std::string>& arguments) {
+    const std::string text = command_text(arguments);
+    return concat({"`", text.substr(0, kMaxShownCommand), text.size() > kMaxShownCommand ? "..." : "", "`"});
+}
+
+// A long command is shown from the flag before its first difference.
+std::string argument_difference(std::vector<std::string> earlier, std::vector<std::string> now) {
+    const auto equal = std::ranges::mismatch(earlier, now).in1 - earlier.begin();
+    if (command_text(earlier).size() > kMaxShownCommand && equal > 2) {
+        for (auto* const arguments : {&earlier, &now}) {
+            arguments->erase(arguments->begin() + 1, arguments->begin() + equal - 1);
+            arguments->insert(arguments->begin() + 1, "...");
+        }
+    }
+    return concat({"its command was ", shown_command(earlier), ", and this one is ", shown_command(now)});
+}
+
+std::string task_name(const Description& description) {
+    if (description.array_task.empty()) {
+        return "a job outside any array";
+    }
+    return concat({"array task ", description.array_task, description.job.empty() ? "" : " of job ", description.job});
+}
+
+std::uint64_t furthest_step(const StoredTraining* training) {
+    return training == nullptr || training->steps.empty() ? 0 : *training->steps.rbegin();
+}
+
+// A module is found by its name, since the program may now import it from another place. A new module is no
+// difference, since an import may depend on what there is to resume.
+std::string file_difference(const Description& earlier, const ChoiceRequest& request) {
+    const std::vector<SourceFile>& present = request.description.files;
+    for (const SourceFile& file : earlier.files) {
+        const auto same = std::ranges::find_if(present, [&file](const SourceFile& other) {
+            return file.module.empty() ? other.path == file.path : other.module == file.module;
+        });
+        const std::string digest = same != present.end() ? same->digest : request.digest_of(file.path);
+        if (file.digest.empty() || digest != file.digest) {
+            return file.path + " has changed";
+        }
+    }
+    for (const SourceFile& file : present) {
+        const bool is_known = std::ranges::count(earlier.files, file.path, &SourceFile::path) > 0;
+        if (file.module.empty() && !is_known && !is_output_of(earlier, file)) {
+            return "it did not read " + file.path;
+        }
+    }
+    return "";
+}
+
+// Tells a path that may be a checkpoint from one of data or of a scratch folder. `text` includes the flag before it.
+bool speaks_of_checkpoint(std::string_view text) {
+    constexpr std::array<std::string_view, 7> kSigns{"resume", "restore", "load",        "checkpoint",
+                                                     "ckpt",   ".pt",     ".safetensors"};
+    return std::ranges::any_of(kSigns, [text](std::string_view sign) { return text.find(sign) != text.npos; });
+}
+
+// Leaves out the program's own request to go on from its newest state, such as `--resume` or `--resume=auto`. A request
+// that names a checkpoint or a step stays.
+std::vector<std::string> without_resume_switch(std::vector<std::string> arguments) {
+    constexpr std::array<std::string_view, 6> kNewest{"", "auto", "last", "latest", "true", "True"};
+    const auto flag = std::ranges::find_if(arguments, [](std::string_view argument) {
+        const std::string_view name = argument.substr(0, argument.find('='));
+        return name == "--resume" || name == "--resume-from-checkpoint" || name == "--resume_from_checkpoint";
+    });
+    if (flag == arguments.end()) {
+        return arguments;
+    }
+    auto end = flag + 1;
+    std::string value;
+    if (const std::size_t equals = flag->find('='); equals != std::string::npos) {
+        value = flag->substr(equals + 1);
+    } else if (end != arguments.end() && !end->starts_with('-')) {
+        value = *end++;
+    }
+    if (std::ranges::count(kNewest, value) > 0) {
+        arguments.erase(flag, end);
+    }
+    return arguments;
+}
+
+class TrainingChooser {
+public:
+    TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request)
+        : request_(request), now_(request.description) {
+        for (const StoredTraining& training : stored) {
+            if (training.record.description.call == now_.call &&
+                (is_own_task(training) || !request.ignores_other_tasks)) {
+                candidates_.push_back(&training);
+            }
+        }
+        std::ranges::stable_sort(candidates_, std::greater(), [this](const StoredTraining* one) {
+            return std::tuple(is_requeued(*one), is_own_task(*one), has_same_arguments(*one),
+                              one->record.history.used_at);
+        });
+        matches_ = candidates_where([this](const StoredTraining& one) { return difference(one).empty(); });
+    }
+
+    TrainingChoice choose() {
+        switch (effective_mode()) {
+            case ResumeMode::Kind::kAuto:
+                choose_unasked();
+                break;
+            case ResumeMode::Kind::kLatest:
+                choose_latest();
+                break;
+            case ResumeMode::Kind::kStep:
+                choose_step();
+                break;
+            case ResumeMode::Kind::kNever:
+                break;
+        }
+        if (choice_.kind == TrainingChoice::Kind::kNew) {
+            for (const StoredTraining* match : matches_) {
+                if (match->is_finished && is_own_task(*match)) {
+                    choice_.superseded.push_back(match->record.history.key);
+                }
+            }
+        }
+        if (choice_.kind == TrainingChoice::Kind::kNew || choice_.kind == TrainingChoice::Kind::kContinue) {
+            name_what_is_passed_over();
+        }
+        return std::move(choice_);
+    }
+
+private:
+    // ---- comparing a stored training with this launch
+
+    [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
+        const std::vector<std::string>& earlier = one.record.description.arguments;
+        return earlier == now_.arguments || (!one.is_finished && earlier == without_resume_switch(now_.arguments));
+    }
+    [[nodiscard]] bool is_own_task(const StoredTraining& one) const {
+        return one.record.description.array_task == now_.array_task;
+    }
+    [[nodiscard]] bool is_same_job(const StoredTraining& one) const {
+        return !now_.job.empty() && one.record.description.job == now_.job && is_own_task(one);
+    }
+    [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
+        return is_same_job(one) && now_.requeues > one.record.description.requeues && has_same_arguments(one);
+    }
+    [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
+        return one.record.description.model == now_.model;
+    }
+    [[nodiscard]] bool has_same_name(const StoredTraining& one) const {
+        return one.record.description.named_by == now_.named_by && one.record.description.identity == now_.identity;
+    }
+
+    // The checkpoint that this launch names and the stored training did not; empty: there is none.
+    [[nodiscard]] std::string newly_named_checkpoint(const Description& earlier) const {
+        if (!now_.checkpoint.empty()) {
+            return now_.checkpoint == earlier.checkpoint ? "" : now_.checkpoint;
+        }
+        if (request_.has_loaded_checkpoint && now_.named_by != NamedBy::kDirectory) {
+            for (std::size_t at = 1; at < now_.arguments.size(); ++at) {
+                const std::string& argument = now_.arguments[at];
+                if (std::ranges::count(earlier.arguments, argument) == 0 &&
+                    speaks_of_checkpoint(now_.arguments[at - 1] + argument) && request_.names_a_path(argument)) {
+                    return argument;
+                }
+            }
+        }
+        return "";
+    }
+
+    // Why this launch does not continue that training unasked; empty: it may.
+    [[nodiscard]] std::string difference(const StoredTraining& one) const {
+        const Description& earlier = one.record.description;
+        if (!has_same_name(one)) {
+            return earlier.identity.empty() ? "it had no identity"
+                                            : concat({"its identity was \"", earlier.identity.substr(0, 200), "\""});
+        }
+        const bool is_in_array = !now_.array_task.empty() || !is_own_task(one);
+        const bool needs_arguments = now_.named_by == NamedBy::kCommand || !is_own_task(one) ||
+                                     (now_.named_by == NamedBy::kDirectory && is_in_array);
+        if (needs_arguments && !has_same_arguments(one)) {
+            const std::string files = now_.named_by == NamedBy::kCommand ? file_difference(earlier, request_) : "";
+            return concat({files, files.empty() ? "" : "; ", argument_difference(earlier.arguments, now_.arguments)});
+        }
+        if (!has_same_model(one)) {
+            return "its model had other parameters";
+        }
+        if (is_requeued(one)) {
+            return "";
+        }
+        if (const std::string checkpoint = newly_named_checkpoint(earlier); !checkpoint.empty()) {
+            return "this launch names the checkpoint " + checkpoint;
+        }
+        return now_.named_by == NamedBy::kCommand ? file_difference(earlier, request_) : "";
+    }
+
+    [[nodiscard]] Trainings candidates_where(const std::function<bool(const StoredTraining&)>& is_wanted) const {
+        Trainings found = candidates_;
+        std::erase_if(found, [&is_wanted](const StoredTraining* one) { return !is_wanted(*one); });
+        return found;
+    }
+
+    // Several trainings fit equally well, and something that we cannot see may tell them apart.
+    [[nodiscard]] bool is_ambiguous() const {
+        const StoredTraining& best = *matches_.front();
+        if (is_requeued(best) || best.record.history.launch == request_.launch) {
+            return false;
+        }
+        Trainings equals = matches_;
+        std::erase_if(equals, [this, &best](const StoredTraining* one) {
+            return is_own_task(*one) != is_own_task(best) || has_same_arguments(*one) != has_same_arguments(best);
+        });
+        return equals.size() > 1 && std::ranges::any_of(equals, [&best](const StoredTraining* one) {
+                   return one->record.history.has_twin ||
+                          one->record.description.array_task != best.record.description.array_task;
+               });
+    }
+
+    // ---- choosing
+
+    // A requeued job does not go back or start anew a second time. If a program runs several trainings, a step applies
+    // only to the one that was interrupted.
+    [[nodiscard]] ResumeMode::Kind effective_mode() const {
+        const StoredTraining* const match = matches_.empty() ? nullptr : matches_.front();
+        if (match != nullptr && match->record.history.launch == request_.launch) {
+            return ResumeMode::Kind::kAuto;
+        }
+        if (request_.mode.kind == ResumeMode::Kind::kNever && match != nullptr && is_requeued(*match)) {
+            return ResumeMode::Kind::kAuto;
+        }
+        if (request_.mode.kind != ResumeMode::Kind::kStep) {
+            return request_.mode.kind;
+        }
+        if (match == nullptr) {
+            return request_.is_first_of_launch ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
+        }
+        const TrainingHistory& history = match->record.history;
+        const bool has_gone_back = history.abandoned_run > 0 && history.went_back_to == request_.mode.step;
+        const bool is_done = (has_gone_back && is_requeued(*match)) || history.has_successor;
+        return is_done ? ResumeMode::Kind::kAuto : ResumeMode::Kind::kStep;
+    }
+
+    void choose_unasked() {
+        if (matches_.empty()) {
+            return;
+        }
+        const StoredTraining& best = *matches_.front();
+        if (best.is_running) {
+            choice_.has_twin = true;
+            has_explained_ = true;
+            say(is_own_task(best) ? LogLevel::kWarning : LogLevel::kInfo,
+                {is_own_task(best) ? "another job" : task_name(best.record.description),
+                 " is running this training in ", request_.directory, ", so this job starts one of its own"});
+        } else if (is_ambiguous()) {
+            choice_.has_twin = true;
+            reason_ = "several trainings have this command, and ddlaunch cannot tell which one to continue";
+        } else if (best.is_finished) {
+            say(LogLevel::kWarning,
+                {"the training in ", request_.directory,
+                 " had finished, and starts anew; under --resume=latest the job would end at once"});
+        } else {
+            continue_with(best);
+        }
+    }
+
+    void choose_latest() {
+        Trainings allowed = matches_;
+        if (allowed.empty()) {
+            allowed = candidates_where([this](const StoredTraining& one) {
+                const bool is_of_this_command = has_same_arguments(one) && (one.is_finished || !one.steps.empty());
+                const bool has_state = is_own_task(one) && !one.is_finished && !one.is_running && !one.steps.empty();
+                return has_same_name(one) && has_same_model(one) && (is_of_this_command || has_state) &&
+                       (one.is_finished || newly_named_checkpoint(one.record.description).empty());
+            });
+        }
+        if (allowed.empty()) {
+            return;
+        }
+        const StoredTraining& best = *allowed.front();
+        if (!is_own_task(best) && (best.is_running || (!matches_.empty() && is_ambiguous()))) {
+            choose_unasked();  // the tasks of this array run side by side
+        } else if (!best.is_finished) {
+            continue_with(best);
+        } else {
+            choice_.kind = TrainingChoice::Kind::kFinished;
+            say(LogLevel::kInfo,
+                {"the training in ", request_.directory, " has finished, so the job ends here (--resume=latest)"});
+        }
+    }
+
+    void choose_step() {
+        const std::uint64_t step = request_.mode.step;
+        const auto has_step = [step](const StoredTraining* one) {
+            return one->steps.contains(step);
+        };
+        Trainings allowed = matches_;  // the matches are tried first
+        std::ranges::copy(candidates_where([this](const StoredTraining& one) {
+                              return has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
+                          }),
+                          std::back_inserter(allowed));
+        if (const auto found = std::ranges::find_if(allowed, has_step); found != allowed.end()) {
+            choice_.goes_back = true;
+            const Trainings holders =
+                candidates_where([&has_step](const StoredTraining& one) { return has_step(&one); });
+            const bool is_only_match =
+                found < allowed.begin() + std::ssize(matches_) && std::ranges::count_if(matches_, has_step) == 1;
+            if (holders.size() > 1 && !is_only_match) {
+                say(LogLevel::kWarning, {"several trainings have step ", std::to_string(step), "; this launch takes ",
+                                         wire::training_name((*found)->record.history.key),
+                                         ", and would take the next one if that were discarded"});
+            }
+            continue_with(**found);
+            return;
+        }
+        const bool is_foreign = std::ranges::any_of(candidates_, has_step);
+        refuse({"--resume=", std::to_string(step), ": ", request_.directory,
+                is_foreign ? " has that step only of another model or array task" : " has no snapshot of that step",
+                "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
+    }
+
+    void continue_with(const StoredTraining& one) {
+        const Description& earlier = one.record.description;
+        if (one.is_running) {
+            refuse({"another job is running the training in ", request_.directory,
+                    "; stop it first, or pass --resume=never to start one beside it"});
+            return;
+        }
+        choice_.kind = TrainingChoice::Kind::kContinue;
+        choice_.continued = &one;
+        if (one.steps.empty()) {
+            return;
+        }
+        if (!is_own_task(one)) {
+            say(LogLevel::kInfo,
+                {task_name(now_), " continues the training of ", task_name(earlier), ", which has ended"});
+        }
+        if (const std::string reason = difference(one); !reason.empty()) {
+            say(LogLevel::kWarning, {"continuing the training as --resume asks, although ", reason});
+        } else if (!has_same_arguments(one)) {
+            const bool has_identity = now_.named_by == NamedBy::kIdentity;
+            say(has_identity ? LogLevel::kInfo : LogLevel::kWarning,
+                {"continuing the training that ", has_identity ? "the identity" : "the directory", " names, although ",
+                 argument_difference(earlier.arguments, now_.arguments), "; --resume=never starts anew"});
+        }
+    }
+
+    // ---- lines
+
+    // Warns of the most advanced snapshot that this launch skips. It ignores the program's other trainings and, when it
+    // continues one, other array tasks.
+    void name_what_is_passed_over() {
+        const StoredTraining* const continued = choice_.continued;
+        Trainings passed = candidates_where([this, continued](const StoredTraining& one) {
+            const std::uint64_t launch = one.record.history.launch;
+            const bool is_sibling =
+                launch == request_.launch ||
+                (continued != nullptr && launch == continued->record.history.launch && !has_same_name(one));
+            return !is_sibling && &one != continued && furthest_step(&one) > furthest_step(continued) &&
+                   (is_own_task(one) || continued == nullptr);
+        });
+        if (passed.empty() || has_explained_) {
+            return;
+        }
+        const StoredTraining& one = **std::ranges::max_element(passed, {}, [this](const StoredTraining* other) {
+            return std::tuple(is_own_task(*other), has_same_arguments(*other), furthest_step(other));
+        });
+        const std::string step = std::to_string(furthest_step(&one));
+        const bool can_load = has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
+        say(is_own_task(one) ? LogLevel::kWarning : LogLevel::kInfo,
+            {continued == nullptr ? "starting a new training and passing" : "passing", " over the snapshot of step ",
+             step, " in ", request_.directory, ": ", reason_for_passing(one), "; ",
+             can_load ? concat({"--resume=", step, " goes on from it, and "}) : "", "`ddlaunch snapshots discard ",
+             command_text({request_.directory}), " ", wire::training_name(one.record.history.key), "` removes it"});
+    }
+
+    [[nodiscard]] std::string reason_for_passing(const StoredTraining& one) const {
+        if (std::string reason = difference(one); !reason.empty()) {
+            return reason;
+        }
+        if (request_.mode.kind == ResumeMode::Kind::kNever) {
+            return "--resume=never asks for that";
+        }
+        return reason_.empty() ? "a later launch has started this training anew" : reason_;
+    }
+
+    void say(LogLevel level, std::initializer_list<std::string_view> parts) {
+        choice_.lines.push_back({level, concat(parts)});
+    }
+
+    void refuse(std::initializer_list<std::string_view> parts) {
+        choice_ = {.kind = TrainingChoice::Kind::kRefused};
+        say(LogLevel::kError, parts);
+    }
+
+    const ChoiceRequest& request_;
+    const Description& now_;
+    Trainings candidates_;  // those of the same call, the most likely one first
+    Trainings matches_;     // the candidates that this launch may continue unasked
+    TrainingChoice choice_;
+    std::string reason_;          // why a match is not continued
+    bool has_explained_ = false;  // a line has said why a new training starts
+};
+
+}  // namespace
+
+TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
+    return TrainingChooser(stored, request).choose();
+}
+
+bool is_output_of(const Description& earlier, const SourceFile& file) {
+    return file.module.empty() && std::ranges::count(earlier.files, file.path, &SourceFile::path) == 0 &&
+           std::ranges::count(earlier.outputs, output_pattern(file.path)) > 0;
+}
+
+}  // namespace ddl::state

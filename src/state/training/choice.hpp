@@ -1,0 +1,67 @@
+// Which training in a directory a new launch continues, if any, and what it tells the user about the others.
+//
+// Pure. In doubt the launch starts a new training, and a line says what differs and how to go on from the old one.
+// README.md in this folder lists the rules. A restart within a launch does not come here.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/log_level.hpp"
+#include "state/format/record.hpp"
+
+namespace ddl::state {
+
+// The value of --resume.
+struct ResumeMode {
+    enum class Kind : std::uint8_t { kAuto, kNever, kLatest, kStep };
+
+    Kind kind = Kind::kAuto;
+    std::uint64_t step = 0;
+};
+
+struct StoredTraining {
+    TrainingRecord record{};
+    bool is_finished = false;
+    std::set<std::uint64_t> steps{};  // the steps of the snapshots that have a part in the directory
+    bool is_running = false;          // another job owns it; the caller learns that only when it tries to own it
+};
+
+struct ChoiceRequest {
+    Description description{};
+    std::string directory{};  // the directory as messages name it
+    ResumeMode mode{};
+    std::uint64_t launch = 0;
+    bool is_first_of_launch = true;      // this launch has opened no other training
+    bool ignores_other_tasks = false;    // the user has said that the tasks of this array are no chain
+    bool has_loaded_checkpoint = false;  // the program has loaded one of its own, or will
+    // The present digest of a file that a record lists and the description does not; empty: it cannot be read.
+    std::function<std::string(const std::string& path)> digest_of{};
+    std::function<bool(const std::string& argument)> names_a_path{};
+};
+
+struct TrainingChoice {
+    enum class Kind : std::uint8_t { kNew, kContinue, kFinished, kRefused };
+    struct Line {
+        LogLevel level = LogLevel::kInfo;
+        std::string text{};
+    };
+
+    Kind kind = Kind::kNew;
+    const StoredTraining* continued = nullptr;  // with kContinue: points into the caller's list
+    bool goes_back = false;                     // the launch goes back to the step that --resume names
+    bool has_twin = false;                      // with kNew: see TrainingHistory
+    std::vector<std::uint64_t> superseded{};    // the keys of finished trainings whose place the new one takes
+    std::vector<Line> lines{};                  // the messages; with kRefused, only the error
+};
+
+[[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);
+
+// Whether a file of this launch is one that the earlier training has written, and none of its settings.
+[[nodiscard]] bool is_output_of(const Description& earlier, const SourceFile& file);
+
+}  // namespace ddl::state

@@ -1,0 +1,71 @@
+#include "state/training/directory.hpp"
+
+#include <filesystem>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "os/durable_file.hpp"
+#include "os/write_all.hpp"
+#include "state/io/io.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr std::size_t kMaxRecordBytes = std::size_t{16} << 20U;
+
+void add_training_file(std::map<std::uint64_t, TrainingFiles>& trainings, const std::string& name) {
+    if (const auto part = wire::parse_part_name(name)) {
+        trainings[part->snapshot.identity].parts.push_back(*part);
+    } else if (const auto snapshot = wire::snapshot_in_name(name)) {
+        trainings[snapshot->identity].others.push_back(name);
+    } else if (const auto key = wire::training_in_name(name)) {
+        const std::string_view suffix = std::string_view(name).substr(wire::training_name(*key).size());
+        if (suffix.starts_with(wire::kOwnerSuffix)) {
+            trainings[*key].owners.push_back(name);
+        } else if (suffix == wire::kRecordSuffix || suffix == wire::kFinishedSuffix) {
+            TrainingFiles& files = trainings[*key];
+            if (files.record.empty() || files.is_finished) {  // with both files, the training has started anew
+                files.record = name;
+                files.is_finished = suffix == wire::kFinishedSuffix;
+            }
+        }
+    }
+}
+
+}  // namespace
+
+Result<std::map<std::uint64_t, TrainingFiles>> list_trainings(const std::string& directory) {
+    std::map<std::uint64_t, TrainingFiles> trainings;
+    std::error_code error;
+    for (std::filesystem::directory_iterator file(directory, error); file != decltype(file)(); file.increment(error)) {
+        add_training_file(trainings, file->path().filename());
+    }
+    if (error && error != std::errc::no_such_file_or_directory) {
+        return fail(concat({"cannot read ", directory, ": ", error.message()}));
+    }
+    return trainings;
+}
+
+Result<TrainingRecord> read_training_record(const std::string& path) {
+    const Result<std::string> text = read_start_of_file(path, kMaxRecordBytes);
+    if (!text) {
+        return unexpected(text.error());
+    }
+    Result<TrainingRecord> record = decode_training_record(*text);
+    return record ? std::move(record) : fail(concat({path, " ", record.error().message}));
+}
+
+Result<void> write_training_record(const std::string& directory, std::uint64_t key, const std::string& text) {
+    std::error_code ignored;  // opening the file tells more
+    std::filesystem::create_directories(directory, ignored);
+    const std::string path = concat({directory, "/", wire::training_name(key), wire::kRecordSuffix});
+    const auto fill = [&text](int file, bool /*in_order*/) {
+        return os::write_all(file, text);
+    };
+    if (const int error = os::DurableWriter().write(path, fill)) {
+        return fail(std::generic_category().message(error));
+    }
+    return {};
+}
+
+}  // namespace ddl::state

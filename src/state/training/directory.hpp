@@ -1,0 +1,34 @@
+// Reads and writes the records in a directory of snapshots, and lists the files of each training there.
+//
+// For rank 0 at the start of a round, and for `ddlaunch snapshots`. The calls block on the disk, and open no part.
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "base/result.hpp"
+#include "state/format/record.hpp"
+#include "wire/snapshot_name.hpp"
+
+namespace ddl::state {
+
+struct TrainingFiles {
+    std::string record{};  // the file's name; empty: it has none, like the trainings of 0.3.0
+    bool is_finished = false;
+    std::vector<std::string> owners{};
+    std::vector<wire::PartName> parts{};
+    std::vector<std::string> others{};  // unfinished parts, and the small files beside snapshots
+};
+
+// By the trainings' keys. A directory that does not exist is empty. Files with other names are left out.
+[[nodiscard]] Result<std::map<std::uint64_t, TrainingFiles>> list_trainings(const std::string& directory);
+
+// The error names the file and what is wrong with it.
+[[nodiscard]] Result<TrainingRecord> read_training_record(const std::string& path);
+// Creates the directory, and replaces the record of `key` as a whole. The error is the system's reason.
+[[nodiscard]] Result<void> write_training_record(const std::string& directory, std::uint64_t key,
+                                                 const std::string& text);
+
+}  // namespace ddl::state

@@ -1,0 +1,277 @@
+#include "state/training/launch_facts.hpp"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <cerrno>
+#include <chrono>
+#include <ctime>
+#include <filesystem>
+#include <system_error>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "state/format/checksum.hpp"
+#include "state/io/io.hpp"
+#include "wire/snapshot_name.hpp"
+#include "worker/world_variables.hpp"
+
+namespace ddl::state {
+namespace {
+
+using FileTime = std::chrono::nanoseconds;  // the time since 1970
+
+constexpr std::size_t kMaxSettingsBytes = std::size_t{1} << 20U;
+
+// `--rank` is also a setting of LoRA, so it is compared. Only rank 0's arguments are, where a process's rank is always
+// 0.
+constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-rank", "master-addr", "master-port",
+                                                          "dist-url"};
+// These may be settings of a model too, so their value must be the job's size.
+constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
+constexpr std::array<std::string_view, 5> kSecretFlagEndings{"token", "password", "secret", "api-key", "access-key"};
+
+struct SchedulerVariables {
+    const char* job;
+    const char* array_task;
+    const char* requeues;     // null: the scheduler does not count them
+    std::int64_t first_task;  // a lower index, or a word, means that the job is in no array
+};
+constexpr std::array<SchedulerVariables, 6> kSchedulerVariables{{
+    {"SLURM_JOB_ID", "SLURM_ARRAY_TASK_ID", "SLURM_RESTART_COUNT", 0},
+    {"PBS_JOBID", "PBS_ARRAY_INDEX", nullptr, 0},
+    {"PBS_JOBID", "PBS_ARRAYID", nullptr, 0},
+    {"LSB_JOBID", "LSB_JOBINDEX", nullptr, 1},
+    {"JOB_ID", "SGE_TASK_ID", nullptr, 1},
+    {"AWS_BATCH_JOB_ID", "AWS_BATCH_JOB_ARRAY_INDEX", "AWS_BATCH_JOB_ATTEMPT", 0},
+}};
+
+void add_scheduler_facts(Description& description) {
+    for (const SchedulerVariables& scheduler : kSchedulerVariables) {
+        const bool is_in_array =
+            parse_integer(worker::text_of(scheduler.array_task)).value_or(-1) >= scheduler.first_task;
+        if (is_in_array || (scheduler.requeues != nullptr && worker::variable(scheduler.job))) {
+            const std::string requeues = scheduler.requeues != nullptr ? worker::text_of(scheduler.requeues) : "";
+            description.job = worker::text_of(scheduler.job);
+            description.array_task = is_in_array ? worker::text_of(scheduler.array_task) : "";
+            description.requeues = static_cast<std::uint64_t>(parse_integer(requeues).value_or(0));
+            return;
+        }
+    }
+}
+
+// "--Master_Port=1" gives "master-port". Empty: the argument is neither a flag nor an assignment.
+std::string flag_name_of(std::string_view argument) {
+    if (!argument.starts_with('-') && argument.find('=') == std::string_view::npos) {
+        return "";
+    }
+    argument = argument.substr(0, argument.find('='));
+    std::string name(argument.substr(std::min(argument.find_first_not_of('-'), argument.size())));
+    std::ranges::transform(name, name.begin(),
+                           [](unsigned char c) { return c == '_' ? '-' : static_cast<char>(std::tolower(c)); });
+    return name;
+}
+
+// The digest is too short to give a secret away, and long enough to notice another --pad-token.
+std::string hidden_value(std::string_view value) {
+    constexpr std::size_t kDigits = 5;
+    const std::string whole = digest(value);
+    return "***" + whole.substr(whole.size() - kDigits);
+}
+
+// The path in "config.yaml", "--config=config.yaml" or "@config.yaml".
+std::string path_in_argument(const std::string& argument) {
+    if (::access(argument.c_str(), F_OK) == 0) {
+        return argument;
+    }
+    const std::string value = argument.substr(argument.find('=') + 1);
+    return value.starts_with('@') ? value.substr(1) : value;
+}
+
+std::vector<std::string> arguments_of_process() {
+    const std::string text = read_start_of_file("/proc/self/cmdline", kMaxSettingsBytes).value_or("");
+    const std::vector<std::string_view> arguments = split(text, '\0');
+    return {arguments.begin(), arguments.end() - 1};  // each one ends with a null byte
+}
+
+// A small text file. Checkpoints and large data are not settings.
+bool is_settings_file(const std::string& path) {
+    std::error_code ignored;
+    if (!std::filesystem::is_regular_file(path, ignored)) {  // reading a pipe would take the program's input
+        return false;
+    }
+    const Result<std::string> text = read_start_of_file(path, kMaxSettingsBytes + 1);
+    const bool is_utf16 = text && (text->starts_with("\xff\xfe") || text->starts_with("\xfe\xff"));
+    return text && text->size() <= kMaxSettingsBytes && (is_utf16 || text->find('\0') == std::string::npos);
+}
+
+FileTime file_time_of(const timespec& time) {
+    return std::chrono::seconds(time.tv_sec) + FileTime(time.tv_nsec);
+}
+
+FileTime read_clock(clockid_t clock) {
+    timespec time{};
+    ::clock_gettime(clock, &time);
+    return file_time_of(time);
+}
+
+// Field 22 of /proc/self/stat has the start in clock ticks since boot. If that is unknown, the answer is "now".
+FileTime start_of_process() {
+    constexpr std::size_t kStartAfterName = 19;
+    const std::string status = read_start_of_file("/proc/self/stat", kMaxSettingsBytes).value_or("");
+    const auto values = split(trim(std::string_view(status).substr(status.rfind(')') + 1)), ' ');
+    const auto ticks = values.size() > kStartAfterName ? parse_integer(values[kStartAfterName]) : std::nullopt;
+    const FileTime tick = FileTime(std::chrono::seconds(1)) / ::sysconf(_SC_CLK_TCK);
+    const FileTime age = ticks ? read_clock(CLOCK_BOOTTIME) - tick * (*ticks + 1) : FileTime();
+    return read_clock(CLOCK_REALTIME) - age;
+}
+
+// The process may have read a file before it was saved again, so the present content says nothing about this training.
+bool is_saved_since(const std::string& path, FileTime start) {
+    struct stat facts {};
+    return ::stat(path.c_str(), &facts) == 0 && file_time_of(facts.st_mtim) > start &&
+           file_time_of(facts.st_mtim) <= read_clock(CLOCK_REALTIME);
+}
+
+std::vector<SourceFile> source_files(const ProgramFacts& program, const std::vector<std::string>& arguments) {
+    std::vector<SourceFile> wanted = program.files;
+    for (const std::string& argument : arguments) {
+        if (const std::string path = path_in_argument(argument); is_settings_file(path)) {
+            wanted.push_back({path});
+        }
+    }
+    std::set<std::string> seen;
+    for (const std::string& output : program.outputs) {
+        seen.insert(path_in_record(output));
+    }
+    const FileTime start = start_of_process();
+    std::vector<SourceFile> files;
+    for (SourceFile& file : wanted) {
+        file.path = path_in_record(file.path);
+        if (seen.insert(file.path).second) {
+            file.digest = is_saved_since(file.path, start) ? "" : digest_of_file(file.path);
+            files.push_back(std::move(file));
+        }
+    }
+    return files;
+}
+
+}  // namespace
+
+Description describe_launch(const ProgramFacts& program, const std::string& identity) {
+    std::vector<std::string> arguments = program.arguments.empty() ? arguments_of_process() : program.arguments;
+    if (!arguments.empty() && ::access(arguments.front().c_str(), F_OK) == 0) {
+        arguments.front() = path_in_record(arguments.front());
+    }
+    Description description{.identity = identity,
+                            .model = program.model,
+                            .call = program.call,
+                            .checkpoint = program.checkpoint,
+                            .arguments = comparable_arguments(
+                                arguments, {worker::text_of("WORLD_SIZE"), worker::text_of("GROUP_WORLD_SIZE")})};
+    if (!identity.empty()) {
+        description.named_by = NamedBy::kIdentity;
+    } else if (program.is_named_by_command) {
+        description.named_by = NamedBy::kCommand;
+        description.files = source_files(program, arguments);
+    }
+    add_scheduler_facts(description);
+    return description;
+}
+
+// The launcher has checked the value.
+std::string resume_flag_of_launch() {
+    const std::string value = worker::text_of("DDLAUNCH_RESUME");
+    return value.empty() ? "auto" : value;
+}
+
+ResumeMode resume_mode_of_launch() {
+    const std::string value = resume_flag_of_launch();
+    std::string_view rest = value;
+    if (std::uint64_t step = 0; wire::take_field(rest, "", step)) {
+        return {ResumeMode::Kind::kStep, step};
+    }
+    if (value == "never") {
+        return {ResumeMode::Kind::kNever};
+    }
+    return {value == "latest" ? ResumeMode::Kind::kLatest : ResumeMode::Kind::kAuto};
+}
+
+bool are_array_tasks_separate() {
+    return worker::text_of("DDLAUNCH_SEPARATE_ARRAY_TASKS") == "1";
+}
+
+bool is_launch_strict() {
+    return worker::text_of("DDLAUNCH_STRICT") == "1";
+}
+
+std::vector<std::string> comparable_arguments(const std::vector<std::string>& arguments,
+                                              const std::set<std::string>& job_sizes) {
+    std::vector<std::string> kept;
+    for (std::size_t at = 0; at < arguments.size(); ++at) {
+        const std::string& argument = arguments[at];
+        const std::string name = flag_name_of(argument);
+        const std::size_t equals = argument.find('=');
+        const bool is_value_next =
+            equals == std::string::npos && at + 1 < arguments.size() && !arguments[at + 1].starts_with("--");
+        const bool is_secret =
+            std::ranges::any_of(kSecretFlagEndings, [&name](std::string_view end) { return name.ends_with(end); });
+        const std::string value = is_value_next ? arguments[at + 1] : argument.substr(equals + 1);
+        const bool is_placement = std::ranges::count(kPlacementFlags, name) > 0 ||
+                                  (std::ranges::count(kSizeFlags, name) > 0 && job_sizes.contains(value)) ||
+                                  (name == "init-method" && value.find("://") != std::string::npos);
+        if (is_placement) {
+            at += is_value_next ? 1 : 0;
+        } else if (is_secret && is_value_next) {
+            kept.push_back(argument);
+            kept.push_back(hidden_value(arguments[++at]));
+        } else if (is_secret && equals != std::string::npos) {
+            kept.push_back(argument.substr(0, equals + 1) + hidden_value(argument.substr(equals + 1)));
+        } else {
+            kept.push_back(argument);
+        }
+    }
+    return kept;
+}
+
+std::string path_in_record(const std::string& path) {
+    std::error_code ignored;
+    const std::filesystem::path whole = std::filesystem::absolute(path, ignored).lexically_normal();
+    const std::string relative = whole.lexically_relative(std::filesystem::current_path(ignored));
+    return relative.empty() || relative.starts_with("..") ? whole.string() : relative;
+}
+
+bool is_newer_than_process(const std::string& path) {
+    return is_saved_since(path, start_of_process());
+}
+
+std::string digest_of_file(const std::string& path) {
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));
+    Checksum checksum;
+    std::string piece(kChunkBytes, '\0');
+    ssize_t count = 0;
+    while ((count = ::read(file.get(), piece.data(), piece.size())) > 0) {
+        checksum.add({piece.data(), static_cast<std::size_t>(count)});
+    }
+    return count == 0 ? std::to_string(checksum.value()) : "";
+}
+
+bool names_a_path(const std::string& argument) {
+    return ::access(path_in_argument(argument).c_str(), F_OK) == 0;
+}
+
+std::vector<std::string> paths_in_process_arguments() {
+    std::vector<std::string> paths;
+    for (const std::string& argument : arguments_of_process()) {
+        if (names_a_path(argument)) {
+            paths.push_back(path_in_argument(argument));
+        }
+    }
+    return paths;
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,162 @@
+#include "state/training/ownership.hpp"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <filesystem>
+#include <map>
+#include <thread>
+
+#include "base/concat.hpp"
+#include "os/write_all.hpp"
+#include "state/io/io.hpp"
+#include "state/training/directory.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr auto kOwnerSilence = 8 * wire::kOwnerHeartbeat;  // after which an owner on another host counts as dead
+constexpr std::chrono::milliseconds kLookAtOwners(100);
+constexpr std::chrono::minutes kLongestEnding(4);  // less than the other ranks wait for rank 0
+constexpr int kClaimAttempts = 4;
+constexpr std::size_t kMaxOwnerTextBytes = 512;
+
+// The host's name and the id of its boot. Only on the same kernel does a free lock prove that its holder is dead: some
+// file systems lock on each host separately, and NFS keeps the locks of a host that has died.
+std::string this_kernel() {
+    std::array<char, 256> host{};
+    ::gethostname(host.data(), host.size() - 1);
+    return concat({host.data(), " ", read_start_of_file("/proc/sys/kernel/random/boot_id", 64).value_or("\n")});
+}
+
+std::string owner_prefix(std::uint64_t key, std::uint64_t launch) {
+    return concat({wire::training_name(key), wire::kOwnerSuffix, std::to_string(launch), "-"});
+}
+
+std::vector<std::string> foreign_owners(const std::string& directory, std::uint64_t key, std::uint64_t launch) {
+    auto trainings = list_trainings(directory);
+    std::vector<std::string> owners = trainings ? (*trainings)[key].owners : std::vector<std::string>();
+    std::erase_if(owners, [own = owner_prefix(key, launch)](const std::string& name) { return name.starts_with(own); });
+    return owners;
+}
+
+enum class OwnerSign : std::uint8_t { kDead, kAlive, kUnknown };
+
+// An owner that has been killed a moment ago may still hold its lock, so a held lock is tried for a while.
+OwnerSign ask_owner_lock(const std::string& path) {
+    const Result<std::string> kernel = read_start_of_file(path, kMaxOwnerTextBytes);
+    if (!kernel || !kernel->starts_with(this_kernel())) {
+        return !kernel && kernel.error().is_missing ? OwnerSign::kDead : OwnerSign::kUnknown;
+    }
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    for (const worker::Deadline deadline(3 * kLookAtOwners); ::flock(file.get(), LOCK_SH | LOCK_NB) != 0;) {
+        if (errno != EWOULDBLOCK || deadline.passed()) {
+            return errno == EWOULDBLOCK ? OwnerSign::kAlive : OwnerSign::kUnknown;
+        }
+        std::this_thread::sleep_for(kLookAtOwners);
+    }
+    return OwnerSign::kDead;
+}
+
+// Opening the file makes NFS ask its server. nullopt: the file is gone.
+std::optional<std::pair<time_t, long>> touched_at(const std::string& path) {
+    const os::Fd file(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+    struct stat facts {};
+    if ((file ? ::fstat(file.get(), &facts) : ::stat(path.c_str(), &facts)) != 0) {
+        return std::nullopt;
+    }
+    return std::pair(facts.st_mtim.tv_sec, facts.st_mtim.tv_nsec);
+}
+
+// False: the owner is gone, or is being stopped and worth waiting for.
+bool is_staying(const std::string& path) {
+    const Result<std::string> text = read_start_of_file(path, kMaxOwnerTextBytes);
+    return text ? !text->ends_with(wire::kOwnerIsEnding) : !text.error().is_missing;
+}
+
+// Only a change of the time counts, so the hosts' clocks need not agree.
+bool is_any_touched(const std::vector<std::string>& paths) {
+    std::map<std::string, std::pair<time_t, long>> watched;
+    for (const std::string& path : paths) {
+        if (const auto time = touched_at(path)) {
+            watched[path] = *time;
+        }
+    }
+    for (const worker::Deadline deadline(kOwnerSilence); !watched.empty() && !deadline.passed();) {
+        std::this_thread::sleep_for(kLookAtOwners);
+        for (auto entry = watched.begin(); entry != watched.end();) {
+            const auto time = touched_at(entry->first);
+            if (time && *time != entry->second) {
+                return true;
+            }
+            entry = time ? std::next(entry) : watched.erase(entry);
+        }
+    }
+    return false;
+}
+
+}  // namespace
+
+OwnerClaim add_owner(const std::string& directory, std::uint64_t key, std::uint64_t launch) {
+    std::error_code ignored;
+    std::filesystem::create_directories(directory, ignored);
+    OwnerClaim claim{owner_prefix(key, launch) + std::to_string(random_word() >> 32U)};
+    claim.lock.reset(::open((directory + "/" + claim.name).c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    if (!claim.lock) {
+        return {};
+    }
+    // The text follows the lock, so nobody finds this kernel's name in a living owner's file that is not locked.
+    if (::flock(claim.lock.get(), LOCK_EX | LOCK_NB) == 0) {
+        static_cast<void>(os::write_all(claim.lock.get(), this_kernel()));
+    }
+    return claim;
+}
+
+// Of two launches that claim at once, at least one sees the other's file after it has made its own, and steps back.
+std::optional<OwnerClaim> claim_training(const std::string& directory, std::uint64_t key, std::uint64_t launch) {
+    for (int attempt = 0; attempt < kClaimAttempts; ++attempt) {
+        const std::vector<std::string> earlier = foreign_owners(directory, key, launch);
+        for (const worker::Deadline deadline(kLongestEnding); is_any_owner_alive(directory, earlier);) {
+            const auto stays = [&directory](const std::string& name) {
+                return is_staying(concat({directory, "/", name}));
+            };
+            if (deadline.passed() || std::ranges::any_of(earlier, stays)) {
+                return std::nullopt;
+            }
+        }
+        for (const std::string& name : earlier) {
+            ::unlink(concat({directory, "/", name}).c_str());
+        }
+        OwnerClaim claim = add_owner(directory, key, launch);
+        const auto is_dead = [&earlier](const std::string& name) {
+            return std::ranges::count(earlier, name) > 0;
+        };
+        if (claim.name.empty() || std::ranges::all_of(foreign_owners(directory, key, launch), is_dead)) {
+            return claim;
+        }
+        ::unlink(concat({directory, "/", claim.name}).c_str());
+        std::this_thread::sleep_for(std::chrono::milliseconds(random_word() % 200));
+    }
+    return std::nullopt;
+}
+
+bool is_any_owner_alive(const std::string& directory, const std::vector<std::string>& owners) {
+    std::vector<std::string> unknown;
+    for (const std::string& name : owners) {
+        const std::string path = concat({directory, "/", name});
+        const OwnerSign sign = ask_owner_lock(path);
+        if (sign == OwnerSign::kAlive) {
+            return true;
+        }
+        if (sign == OwnerSign::kUnknown) {
+            unknown.push_back(path);
+        }
+    }
+    return is_any_touched(unknown);
+}
+
+}  // namespace ddl::state
