@@ -108,5 +108,5 @@ def test_a_resume_after_a_planned_stop_reports_lost_data_and_strict_fails(run, d
 
 def test_without_ddlaunch_nothing_more_is_imported():
     code = ("import sys, ddlaunch; steps = range(3); assert ddlaunch.resumable(steps, object()) is steps; "
-            "assert not {'torch', 'ddlaunch.pytorch.resumable.loop'} & set(sys.modules)")
+            "assert not {'torch', 'ddlaunch.pytorch.compat.resumable.loop'} & set(sys.modules)")
     subprocess.run([PYTHON, "-c", code], env={"PYTHONPATH": python_package()}, check=True)

@@ -11,7 +11,9 @@ from pathlib import Path
 import tree
 
 PACKAGE = Path("src/python/ddlaunch")
-LEVELS = {"data": 0, "state": 1, "training": 2, "resumable": 3, "trainers": 3}  # the folders in ddlaunch/pytorch
+LEVELS = {"data": 0, "state": 1, "training": 2, "compat": 3, "trainers": 4}  # the folders in ddlaunch/pytorch
+COMPAT = "ddlaunch.pytorch.compat"
+ENTRIES = {f"{COMPAT}.resumable.entry": "ddlaunch", f"{COMPAT}.release_0_3": "ddlaunch.pytorch.trainers.start"}
 
 
 def module_of(name: Path) -> str:
@@ -34,6 +36,10 @@ def is_against_the_layers(importer: str, imported: str) -> bool:
     return own != other and own in LEVELS and other in LEVELS and LEVELS[other] >= LEVELS[own]
 
 
+def bypasses_the_entries(importer: str, imported: str) -> bool:
+    return imported.startswith(COMPAT) and not importer.startswith(COMPAT) and ENTRIES.get(imported) != importer
+
+
 def main() -> None:
     top = tree.root()
     names = [name for name in tree.files(top) if name.suffix == ".py"]
@@ -44,6 +50,8 @@ def main() -> None:
         for imported in graph[module]:
             if is_against_the_layers(module, imported):
                 findings.append(f"{name}:1: {imported} is not in a lower layer; see src/python/README.md")
+            elif bypasses_the_entries(module, imported):
+                findings.append(f"{name}:1: {imported} is no entry to compat/ from here; see src/python/README.md")
     try:
         graphlib.TopologicalSorter(graph).prepare()
     except graphlib.CycleError as error:

@@ -12,7 +12,7 @@ HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE))
 
 import sizes  # noqa: E402
-import tree   # noqa: E402
+import tree  # noqa: E402
 
 
 def write(folder: str, sources: dict[str, str]) -> None:
@@ -58,6 +58,11 @@ class PythonImports(unittest.TestCase):
     def test_layers(self):
         self.assertEqual(self.findings({"pytorch/training/a": "from ..state.b import f"}), "clean\n")
         self.assertIn("lower layer", self.findings({"pytorch/state/b": "from ..training.a import f"}))
+
+    def test_compat_has_one_entry(self):
+        self.assertEqual(self.findings({"pytorch/trainers/start": "from ..compat.release_0_3 import f"}), "clean\n")
+        self.assertIn("no entry", self.findings({"pytorch/trainers/start": "from ..compat.release_0_3.a import f"}))
+        self.assertIn("no entry", self.findings({"pytorch/trainers/a": "from ..compat.release_0_3 import f"}))
 
 
 class IncludeRules(unittest.TestCase):

@@ -15,11 +15,11 @@ from ._sampler import Sampler
 from ._snapshots import Snapshot, Snapshots
 from ._state import Checkpoint, Checkpoints
 from ._world import Store, World
-from .pytorch.fields import Fields
-from .pytorch.resumable.entry import (
+from .pytorch.compat.resumable.entry import (
     enumerate as enumerate,  # not in __all__, so that only an import by name replaces Python's
 )
-from .pytorch.resumable.entry import resumable
+from .pytorch.compat.resumable.entry import resumable
+from .pytorch.fields import Fields
 from .pytorch.trainers.entry import fit, train
 from .pytorch.training.entry import Training
 

@@ -22,7 +22,8 @@ import torch
 from accelerate import skip_first_batches
 from data_loaders import Augmented, draw
 from ddlaunch import _lines
-from ddlaunch.pytorch.data import loop_pass, random_state, replay
+from ddlaunch.pytorch.compat.resumable import loop_pass
+from ddlaunch.pytorch.data import random_state, replay
 from ddlaunch.pytorch.data.batches import Batches
 from ddlaunch.pytorch.data.loader import Loader
 from torch.utils.data import DataLoader, DistributedSampler

@@ -17,9 +17,9 @@ import ddlaunch
 import torch
 from ddlaunch import resumable
 from ddlaunch.pytorch import check as _check
+from ddlaunch.pytorch.compat.release_0_3 import payload as _tensors
+from ddlaunch.pytorch.compat.release_0_3.state import LoopState
 from ddlaunch.pytorch.data import replay as _replay
-from ddlaunch.pytorch.state import NamedState
-from ddlaunch.pytorch.state import payload as _tensors
 from loop_harness import Noisy, Part, case, exact, lines, main, note, refused, run, taken, train, verdicts
 from release_0_3_parts import write_state
 from torch import nn
@@ -512,7 +512,7 @@ def a_wrapped_optimizer_keeps_the_identity_and_the_state_of_release_0_3():
 
     model = nn.Linear(2, 1, bias=False)
     optimizer = accelerate.Accelerator(cpu=True).prepare(torch.optim.Adam(model.parameters(), 0.1))
-    state = NamedState({"model": model, "optimizer": optimizer}, unpickles_anything=True)
+    state = LoopState({"model": model, "optimizer": optimizer})
     assert state.describe_as_0_3() == "['Linear', 'AcceleratedOptimizer'] False [('weight', (1, 2), torch.float32)]"
     snapshot = types.SimpleNamespace(has_pieces=False, replicated=written((model.state_dict(), None)),
                                      own=written({"state": (({}, [True], [True], None), optimizer.state_dict())}))

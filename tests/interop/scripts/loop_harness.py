@@ -16,7 +16,7 @@ import torch
 from ddlaunch import _lines, _pieces
 from ddlaunch._buffers import Sink
 from ddlaunch.pytorch import check as _check
-from ddlaunch.pytorch.resumable.progress import Progress
+from ddlaunch.pytorch.compat.resumable.progress import Progress
 from ddlaunch.pytorch.training import loaders, session, timing
 from ddlaunch.pytorch.training import loop as named_loop
 from torch import nn

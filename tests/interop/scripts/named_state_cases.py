@@ -18,6 +18,7 @@ from unittest import mock
 import ddlaunch
 import numpy as np
 import torch
+from ddlaunch.pytorch.compat.release_0_3.state import LoopState
 from ddlaunch.pytorch.state import NamedState, get_state, has_state, unpickling
 from host_kernels import HostKernels
 from release_0_3_parts import write_state
@@ -678,7 +679,7 @@ def run(name):
         gc.collect()
         torch.cuda.reset_peak_memory_stats()
     is_old = isinstance(case, OfRelease03)
-    state = NamedState(case.objects, case.frozen, unpickles_anything=is_old)
+    state = LoopState(case.objects) if is_old else NamedState(case.objects, case.frozen)
     snapshots = ddlaunch.Snapshots(name, identity=name, any_world_size=state.fixed_size_cause is None)
     if IS_LOADING or not is_old:
         state.attach(snapshots)

@@ -15,7 +15,7 @@ import ddlaunch
 import step_log
 import torch
 from ddlaunch import _snapshots
-from ddlaunch.pytorch.resumable.progress import Progress
+from ddlaunch.pytorch.compat.resumable.progress import Progress
 from host_kernels import HostKernels
 from torch import nn
 

@@ -2,7 +2,7 @@
 from typing import Any
 
 import torch
-from ddlaunch.pytorch.state.payload import _SIZES, _Pickler
+from ddlaunch.pytorch.compat.release_0_3.payload import _SIZES, _Pickler
 from ddlaunch.pytorch.state.tensors import ADDRESSABLE, device_type, is_addressable, span_of
 
 

@@ -1,6 +1,6 @@
 """Keeps a training's position in its data, and its random state. docs/reference/data.md has the rules.
 
-batches, loop_pass, trainer_epoch   adapt a Pass to ddlaunch.Batches, resumable() and the trainers
+batches, trainer_epoch              adapt a Pass to ddlaunch.Batches and the trainers
 persistent                          ddlaunch.PersistentWorkers, for a loader that does not train
 resize                              turns a position into one for another number of ranks
 position                            Pass: one pass over a loader, which tells its position and continues from one

@@ -21,7 +21,7 @@ from .division import Division, Order, samples_in
 from .fingerprint import Fingerprint
 from .loader import Loader, iterable
 from .replay import Indices, Shortcut, replay
-from .start import Start
+from .start import PassStart
 
 _MAX_FETCHED_AHEAD = 3  # the most batches that a wrapper in this process may have fetched ahead
 # Accelerate's state lacks the batch that it has fetched ahead. So an older state is kept, and these fetches repeated.
@@ -46,7 +46,7 @@ class Position(TypedDict, total=False):
     """Plain values, apart from what the loader's own state holds. Only `batch` and `start` are always there."""
 
     batch: int                  # the number of fetches that are done
-    start: Start
+    start: PassStart
     layout: Layout
     before: dict[int, Any]      # the random state before the first fetch and the last ones
     digests: dict[int, str]     # the digests of the first batch and the last
@@ -75,7 +75,7 @@ def index_of(position: Position) -> int:
 
 def skipping(batches: int) -> Position:
     """Returns the position of a new pass without its first batches."""
-    return Position(batch=0, start=Start(), layout=Layout(first=batches, is_skipping=True))
+    return Position(batch=0, start=PassStart(), layout=Layout(first=batches, is_skipping=True))
 
 
 def _indices(loader: Loader, layout: Layout) -> Iterable[Any]:
@@ -110,7 +110,7 @@ class Pass:
         self._states: dict[int, Any] = {}
         self._fingerprints: dict[int, Fingerprint] = {}
         self._saved = Position()  # what resume() was given
-        self.start = Start()
+        self.start = PassStart()
         self.layout = Layout()
         self.fetches = 0    # the number of fetches, including one that has found the end
         self.mismatch = ""  # says what resume() has found changed; empty: nothing

@@ -6,7 +6,7 @@ from . import own_state, random_state
 from .division import Division
 from .loader import Loader
 from .position import Layout, Position, describe, index_of
-from .start import Start
+from .start import PassStart
 
 
 def obstacle(loader: Loader) -> str | None:
@@ -40,7 +40,7 @@ def announce_global_batch(loader: Loader, position: Position) -> None:
 def carried_over(loader: Loader, position: Position) -> Position | None:
     """Returns the start of a pass over the rest of the epoch, or None. `position` can be that of any old rank."""
     old = position.get("layout", Layout())
-    begin = Start(epochs=dict(position["start"].get("epochs", {})))
+    begin = PassStart(epochs=dict(position["start"].get("epochs", {})))
     layout = describe(loader)
     division = Division.of(loader)
     if loader.sampler and "sampler" in position["start"]:
@@ -61,7 +61,7 @@ def carried_over(loader: Loader, position: Position) -> Position | None:
     return Position(batch=0, start=begin, layout=layout)
 
 
-def sampler_position(loader: Loader, begin: Start, layout: Layout, batches: int | None) -> int:
+def sampler_position(loader: Loader, begin: PassStart, layout: Layout, batches: int | None) -> int:
     """Returns the position of ddlaunch's Sampler after so many batches of a pass. None: after all."""
     if layout.get("is_empty"):
         return begin["sampler"]
@@ -71,7 +71,7 @@ def sampler_position(loader: Loader, begin: Start, layout: Layout, batches: int 
     return loader.sampler.position_after(begin["sampler"], (skipped + batches) * layout["global_batch"])
 
 
-def _continue_sampler(loader: Loader, position: Position, begin: Start, layout: Layout) -> None:
+def _continue_sampler(loader: Loader, position: Position, begin: PassStart, layout: Layout) -> None:
     begin["sampler"] = sampler_position(loader, position["start"], position["layout"], position["batch"])
     loader.sampler.seek(begin["sampler"])
     layout["is_empty"] = begin["sampler"] == sampler_position(loader, position["start"], position["layout"], None)
@@ -79,7 +79,7 @@ def _continue_sampler(loader: Loader, position: Position, begin: Start, layout: 
     layout["length"] = layout["first"] + (0 if layout["is_empty"] else len(loader.outer))
 
 
-def _continue_order(division: Division, position: Position, begin: Start, layout: Layout) -> None:
+def _continue_order(division: Division, position: Position, begin: PassStart, layout: Layout) -> None:
     old, loader = position["layout"], division.loader
     batches_done = position["batch"] if "done" in old else index_of(position)
     done = min(old.get("done", 0) + batches_done * old["global_batch"], division.samples)

@@ -11,7 +11,7 @@ from . import random_state, workers
 from .loader import Loader, has_state, is_of_accelerate, is_of_datasets, is_of_fabric
 
 
-class Start(TypedDict, total=False):
+class PassStart(TypedDict, total=False):
     """rewind() leaves alone what is missing. The keys of the dictionaries are the paths of the loader's parts."""
 
     random: dict[str, Any]      # the global generators
@@ -23,8 +23,9 @@ class Start(TypedDict, total=False):
     is_prepared: bool           # torchdata had made this pass's iterator already, for a call of state_dict()
 
 
-def capture(loader: Loader, device: torch.device | None) -> Start:
-    start = Start(random=random_state.capture(device), generators=loader.generators.capture(), epochs=epochs(loader))
+def capture(loader: Loader, device: torch.device | None) -> PassStart:
+    start = PassStart(random=random_state.capture(device), generators=loader.generators.capture(),
+                      epochs=epochs(loader))
     start["states"] = {path: copy.deepcopy(part.state_dict()) for path, part in stateful_parts(loader).items()}
     if loader.sampler:
         start["sampler"] = loader.sampler.position
@@ -35,7 +36,7 @@ def capture(loader: Loader, device: torch.device | None) -> Start:
     return start
 
 
-def rewind(loader: Loader, start: Start, device: torch.device | None) -> None:
+def rewind(loader: Loader, start: PassStart, device: torch.device | None) -> None:
     for path, epoch in epochs(loader).items():
         if (wanted := start.get("epochs", {}).get(path, epoch)) != epoch:
             _set_epoch(loader.parts[path], wanted)

@@ -4,7 +4,6 @@ from __future__ import annotations
 from typing import Any
 
 from ..._lines import warn
-from . import release_0_3
 from .loader import Loader
 from .position import Pass
 
@@ -36,7 +35,7 @@ class Epoch(Pass):
 
     def resume_at(self, position: Any, is_first_epoch: bool) -> None:
         begin = position["start"]
-        begin = release_0_3.trainer_start(self._loader, begin) if isinstance(begin, tuple) else dict(begin)
+        begin = begin(self._loader) if callable(begin) else dict(begin)  # converting an old start needs the loader
         begin.pop("epochs", None)
         position = {**position, "start": begin}
         position.pop("generators", None)  # they are from after the unused fetches

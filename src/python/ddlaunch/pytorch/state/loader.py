@@ -11,7 +11,7 @@ from ..._snapshots import Snapshot
 from . import rebuilding
 from .flattening import FlatState
 from .holder import LAYOUT
-from .records import Record, SavedTensor
+from .records import ObjectRecord, SavedTensor
 from .targets import Targets, empty_like
 from .tensors import as_plain, is_dense, order_of
 from .unpickling import Global, globals_in, unpickle
@@ -25,7 +25,7 @@ class RecordLoad:
 
     The constructor checks, and raises Misfit. The entries in `kept` stay as the program has them."""
 
-    def __init__(self, snapshot: Snapshot, record: Record, state: FlatState, targets: Targets,
+    def __init__(self, snapshot: Snapshot, record: ObjectRecord, state: FlatState, targets: Targets,
                  kept: Collection[str] = ()) -> None:
         self._snapshot, self._record, self._state, self._targets = snapshot, record, state, targets
         self.holder = state.holder

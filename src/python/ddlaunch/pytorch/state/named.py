@@ -6,7 +6,7 @@ import functools
 import gc
 import os
 import weakref
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, MutableMapping
 from typing import Any
 
 import torch
@@ -24,9 +24,7 @@ from .model import Model
 from .objects import CallerValues, Container, Generator
 from .optimizer import Optimizer
 from .overlap import Overlap
-from .payload import read_state
-from .records import Record, read_records
-from .release_0_3 import UnnamedState, load_trainer_state
+from .records import ObjectRecord, read_records
 from .resizing import Entry, Resizing
 from .size_check import SizeCheck, cause_in
 from .targets import Targets, empty_like
@@ -75,46 +73,38 @@ class NamedState:
         self._choose_checked = without_gradients if frozen == "check" else frozen
         self._rank, self._world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
         _world_sizes.add(self._world_size)
-        self._holders = find_holders(objects, self._world_size)
-        self._unnamed = UnnamedState(list(objects.values()), self._holders, self._world_size)
+        self.holders = find_holders(objects, self._world_size)
         self._own = CallerValues(unpickles_anything)
         # What has been read of a snapshot, and decided for it, stays for further loads of the same one.
-        self._records: weakref.WeakKeyDictionary[Snapshot, dict[int, dict[str, Record]]] = weakref.WeakKeyDictionary()
-        self._own_entries: weakref.WeakKeyDictionary[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
+        self._records: MutableMapping[Snapshot, dict[int, dict[str, ObjectRecord]]] = weakref.WeakKeyDictionary()
+        self._own_entries: MutableMapping[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
 
         assign_loose_parameters(self._inspect())
         states = self._inspect()
-        mark_trained(self._holders)
+        mark_trained(self.holders)
         for state in states:
             _note_first_state(state, unpickles_anything)
         self.fixed_size_cause = cause_in(states)
-        engines = [one for one in self._holders if isinstance(one, Engine)]
+        engines = [one for one in self.holders if isinstance(one, Engine)]
         self.engines = [one.value for one in engines if one.is_trained]
-        self.models = [one.outermost for one in self._holders if isinstance(one, Model)]
+        self.models = [one.outermost for one in self.holders if isinstance(one, Model)]
         self.models += [one.value for one in engines]
-        self.optimizers = [one.outermost for one in self._holders if isinstance(one, Optimizer)]
+        self.optimizers = [one.outermost for one in self.holders if isinstance(one, Optimizer)]
         self.optimizers += [engine.optimizer for engine in self.engines]
-        self.generators = [one.value for one in self._holders if isinstance(one, Generator)]
+        self.generators = [one.value for one in self.holders if isinstance(one, Generator)]
         devices = (leaf.local.device for state in states for leaf in state.leaves.values())
         self.device = next((one for one in devices if one.type != "cpu"), None)
 
     def describe(self) -> str:
         """The models' parameters and the kinds of the optimizers. The text does not depend on the world size."""
         facts: dict[str, Any] = {}
-        for holder in self._holders:
+        for holder in self.holders:
             if isinstance(holder, (Model, Engine)):
                 named = holder.parameters.items() if isinstance(holder, Model) else holder.value.named_parameters()
                 facts[holder.name] = [(key, shape_of(one), one.dtype) for key, one in named]
             elif isinstance(holder, Optimizer):
                 facts[holder.name] = type(holder.value).__name__
         return repr(sorted(facts.items()))
-
-    def describe_as_0_3(self) -> str:
-        return self._unnamed.describe()
-
-    def held_values(self) -> list[Any]:
-        """The given objects, without wrappers such as DDP."""
-        return self._unnamed.values
 
     def attach(self, snapshots: Snapshots) -> None:
         """Binds the state to `snapshots`, and installs the optimizer hooks. Call it before Snapshots.resume()."""
@@ -137,14 +127,14 @@ class NamedState:
         """Takes a snapshot, with the further values that `own` returns. If that raises, the snapshot fails.
 
         With `at_once`, nothing is copied after the call."""
-        for holder in self._holders:
+        for holder in self.holders:
             if isinstance(holder, Container):
-                holder.follow_replacements(self._holders)
+                holder.follow_replacements(self.holders)
         with self._overlap.taking(step, at_once) as writer:
             try:
                 values = own()  # `own` runs first, since it may change the named objects
             finally:  # these checks are collective, so a rank whose `own` has failed must join them too
-                states = [FlatState(holder, holder.capture()) for holder in self._holders]
+                states = [FlatState(holder, holder.capture()) for holder in self.holders]
                 self._size_check.before_snapshot(states)
                 if self._size_check.cause != self.fixed_size_cause:
                     self._pass_on_cause()
@@ -178,19 +168,10 @@ class NamedState:
         tensors = (one for record in records.values() for some in record.tensors.values() for one in some)
         return self._frozen.accept({one.name: one.checksum for one in tensors if one.checksum is not None})
 
-    def read_0_3(self, snapshot: Snapshot) -> Any:
-        """The own part of a snapshot without pieces. The objects' tensors stay on the host."""
-        self._refuse_unasked_pickles()
-        return read_state(snapshot.own, self.device, on_host=lambda part: part["state"])
-
     def load(self, snapshot: Snapshot, only: Collection[str] | None = None) -> None:
         """Loads the snapshot into the named objects, or `only` into those of these names.
 
         Raises Error on all ranks, and changes nothing, if the state of any rank does not fit."""
-        if not snapshot.has_pieces:
-            self._refuse_unasked_pickles()
-            self._unnamed.load(snapshot, self.device, self._rank)
-            return
         loads, misfit = [], None
         try:
             loads = [one for one in self._plan(snapshot) if only is None or one.holder.name in only]
@@ -201,35 +182,30 @@ class NamedState:
         while loads:  # each is dropped after its turn, with the tensors that its object has replaced
             self._carry_out(loads.pop(0), snapshot)
 
-    def load_trainer_of_0_3(self, state: dict[str, Any]) -> None:
-        load_trainer_state(state, self._holders)
-
     def close(self) -> None:
         self._overlap.close()
 
     def _inspect(self) -> list[FlatState]:
-        return [FlatState(holder, holder.capture_before_training()) for holder in self._holders]
+        return [FlatState(holder, holder.capture_before_training()) for holder in self.holders]
 
     def _steady_tensors(self) -> list[tuple[str, Any]]:
-        return [named for holder in self._holders for named in holder.steady_tensors().items()]
+        return [named for holder in self.holders for named in holder.steady_tensors().items()]
 
     def _pass_on_cause(self) -> None:
         self.fixed_size_cause = self._size_check.cause
         if self.fixed_size_cause:
             explain_fixed_size(self._snapshots, self.fixed_size_cause)
 
-    def _refuse_unasked_pickles(self) -> None:
-        if not self._own.permits.allows_anything:
-            agree_on_fit(self._snapshots, "it has no named state, and loading it could run code")
-
-    def _records_of(self, snapshot: Snapshot, owner: int) -> dict[str, Record]:
+    def _records_of(self, snapshot: Snapshot, owner: int) -> dict[str, ObjectRecord]:
+        if not snapshot.has_pieces:
+            raise Misfit("it has no named state, and loading it could run code")
         known = self._records.setdefault(snapshot, {})
         records = known.get(owner) or read_records(snapshot, owner)
         if owner in (0, self._rank):
             known[owner] = records
         return records
 
-    def _records_to_load(self, snapshot: Snapshot) -> dict[str, Record]:
+    def _records_to_load(self, snapshot: Snapshot) -> dict[str, ObjectRecord]:
         """This rank's records, or those of rank 0 for a rank that is new."""
         return self._records_of(snapshot, self._rank if self._rank < snapshot.world_size else 0)
 
@@ -245,7 +221,7 @@ class NamedState:
         is_resized = snapshot.world_size != self._world_size
         own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
         records = self._records_to_load(snapshot)
-        if unused := records.keys() - {holder.name for holder in (*self._holders, self._own)}:
+        if unused := records.keys() - {holder.name for holder in (*self.holders, self._own)}:
             warn_once(f"the snapshot has {quoted_names(sorted(unused))}, which the program no longer names")
         targets, loads = Targets(states, self.device, self._frozen.checksums), []
         for state in states:

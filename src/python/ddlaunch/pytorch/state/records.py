@@ -76,7 +76,7 @@ def encode_record(state: FlatState, tensors: bytes) -> dict[str, bytes]:
     return {f"{_PREFIX}tensors.{state.holder.name}": tensors, f"{_PREFIX}entries.{state.holder.name}": entries}
 
 
-class Record:
+class ObjectRecord:
     """The saved state of one object on the rank `owner`."""
 
     def __init__(self, owner: int, tensors: bytes, entries: bytes) -> None:
@@ -94,11 +94,11 @@ class Record:
             self.tensors[saved.entry].append(saved)
 
 
-def read_records(snapshot: Snapshot, owner: int) -> dict[str, Record]:
+def read_records(snapshot: Snapshot, owner: int) -> dict[str, ObjectRecord]:
     """Returns the records that the rank `owner` saved, by object name."""
     data, records = load_bytes(snapshot, owner, _PREFIX), {}
     for key in sorted(data):
         what, _, name = key.partition(".")
         if what == "entries":
-            records[name] = Record(owner, data[f"tensors.{name}"], data[key])
+            records[name] = ObjectRecord(owner, data[f"tensors.{name}"], data[key])
     return records

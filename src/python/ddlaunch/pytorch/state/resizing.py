@@ -19,7 +19,7 @@ from .checksums import digest_of, memory_checksum
 from .flattening import FlatState
 from .objects import Generator
 from .rebuilding import torch_constant
-from .records import Record, SavedTensor, element_bytes
+from .records import ObjectRecord, SavedTensor, element_bytes
 from .tensors import is_dtensor
 from .unpickling import canonical_text
 
@@ -39,8 +39,8 @@ class Resizing:
 
     The constructor is collective. `own` then has the entries that no other rank gets."""
 
-    def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, Record]], states: list[FlatState],
-                 rank: int, world_size: int, is_survivor: bool) -> None:
+    def __init__(self, snapshot: Snapshot, records_of: Callable[[int], dict[str, ObjectRecord]],
+                 states: list[FlatState], rank: int, world_size: int, is_survivor: bool) -> None:
         self._snapshot, self._grows = snapshot, world_size > snapshot.world_size
         self._states = {state.holder.name: state for state in states}
         self.own: set[Entry] = set()
@@ -69,7 +69,7 @@ class Resizing:
             effect = "new ranks keep what they began with" if self._grows else "that of the ranks that left is dropped"
             warn(f"each rank has its own {quoted_names(names[:_MAX_NAMES])}{more}, so {effect}")
 
-    def _is_in_doubt(self, entry: Entry, record: Record) -> bool:
+    def _is_in_doubt(self, entry: Entry, record: ObjectRecord) -> bool:
         if entry.holder not in self._states:
             return False
         holder = self._states[entry.holder].holder
@@ -100,7 +100,7 @@ class Resizing:
         whole = [leaf for leaf in state.leaves_by_entry[entry.key] if not is_dtensor(leaf.value)]
         return _digest(state.pickles[entry.key], {leaf.name: memory_checksum(leaf.local) for leaf in whole})
 
-    def _saved_digests(self, records: dict[str, Record], entries: list[Entry]) -> list[int]:
+    def _saved_digests(self, records: dict[str, ObjectRecord], entries: list[Entry]) -> list[int]:
         digests = dict.fromkeys(entries, _ABSENT)
         if self._snapshot.world_size == 1:  # there is nothing to compare with
             return list(digests.values())

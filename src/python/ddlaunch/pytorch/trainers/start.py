@@ -2,7 +2,6 @@
 from __future__ import annotations
 
 import dataclasses
-import itertools
 import json
 import os
 from collections.abc import Callable
@@ -15,14 +14,13 @@ from ..._identity import open_training
 from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
-from .. import release_0_3
+from ..compat import release_0_3
 from ..state.tensors import shape_of
 from . import own_checkpoints
 from .own_checkpoints import OwnCheckpoint, Remarks, Start
 
 ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
 _FOLDER = "_snapshots"  # Trainer uploads no name that begins with an underscore
-_calls = itertools.count()  # numbers this process's trainer calls as release 0.3.0 did
 
 
 @dataclasses.dataclass
@@ -36,7 +34,7 @@ class Call:
     # Takes Remarks.notes; returns each checkpoint's time by its path, the newest first.
     list_checkpoints: Callable[[dict[str, Any]], dict[str, int]]
     inspect: Callable[[str, Remarks], OwnCheckpoint | None]
-    describe_for_0_3: Callable[[], release_0_3.Request]
+    subjects: tuple[Any, ...]  # the trainer, and for Lightning also its model and its data
     device: torch.device  # this rank's device
     run: Callable[[Any], Any]  # takes the Training, and calls the framework with the adapter's hooks
 
@@ -63,7 +61,7 @@ class Record:
                                        any_world_size=True)
         use_pieces(self.snapshots)
         self._remarks: Remarks | None = None  # only rank 0 has the remarks
-        self._legacy: release_0_3.Record | None = None  # only rank 0 has the old record
+        self._legacy: release_0_3.OldRecord | None = None  # only rank 0 has the old record
         choice = None
         if own_rank() == 0:
             start = self._choose_start(call, named)
@@ -82,6 +80,11 @@ class Record:
             self._legacy.remove()
         return snapshot
 
+    def converted(self, snapshot: Snapshot | None, device: torch.device) -> release_0_3.OldSnapshot | None:
+        """None unless the snapshot has an old format."""
+        is_old = snapshot and not snapshot.has_pieces
+        return release_0_3.OldSnapshot(snapshot, device, self.directory) if snapshot and is_old else None
+
     def note(self, foreign: dict[str, int] | None = None, **notes: Any) -> None:
         self.notes.update(notes)
         if self._remarks:
@@ -95,7 +98,7 @@ class Record:
         if named:
             snapshots._describe(Fact.CHECKPOINT, chosen_by_user or "")
         folder = os.path.join(call.output, _FOLDER)
-        legacy = release_0_3.find(folder, call.describe_for_0_3, next(_calls), chosen_by_user)
+        legacy = release_0_3.find_training(folder, call.subjects, chosen_by_user)
         if legacy:
             snapshots._describe(Fact.LEGACY_IDENTITY, legacy.identity)
         choice = snapshots._choose(ARRIVAL_SECONDS)

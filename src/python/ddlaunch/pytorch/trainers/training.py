@@ -26,7 +26,6 @@ from .. import check
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Unsupported
-from ..state.release_0_3 import read_trainer_state
 from ..state.tensors import get_modes, set_modes
 from . import pretrained
 from .attributes import MAX_NAMES, Attributes, some_names
@@ -73,11 +72,11 @@ class Training:
         self._snapshots, self.is_required = record.snapshots, options is not None
         self._check = check.ResumeCheck(self._snapshots, own_rank(), job_size())
         self._snapshot = snapshot = record.resume()  # complete_resume() drops the snapshot
-        self.has_snapshot, self.is_of_release_0_3 = bool(snapshot), bool(snapshot and not snapshot.has_pieces)
+        self.has_snapshot, self._converted = bool(snapshot), record.converted(snapshot, call.device)
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
         self._reader = NamedState({}, unpickles_anything=True)  # reads small values before the state has been named
         self._reader.device = call.device
-        self.values = self._read_values(snapshot, call.device) if snapshot else {}
+        self.values = self._read_values(snapshot) if snapshot else {}
         self._saved = self.values.pop("(training)", {})  # what _collect() has added to the adapter's values
         self._closed = self._saved.get("closable", ()) if self.values.get("has_ended") else ()
         self._modes: list[Any] = []  # each model with its modes, as they were loaded
@@ -89,10 +88,9 @@ class Training:
             say(f"this call is taken for the finished training in {self.directory}, so it loads the last state and "
                 "does not train; if a restart skips calls, give each call an output folder of its own")
 
-    def _read_values(self, snapshot: Snapshot, device: torch.device) -> Any:
-        if not snapshot.has_pieces:
-            values, self.old_state = read_trainer_state(snapshot, device)
-            return values
+    def _read_values(self, snapshot: Snapshot) -> Any:
+        if self._converted:
+            return self._converted.values
         return self._reader.own_values(snapshot, own_rank() if own_rank() < snapshot.world_size else 0)
 
     def values_of_rank_0(self) -> Any:
@@ -149,8 +147,8 @@ class Training:
         """Loads the large state into place. It may be repeated until mark_loaded()."""
         if not self._snapshot:
             return
-        if self.is_of_release_0_3:
-            self._state.load_trainer_of_0_3(self.old_state)
+        if self._converted:
+            self._converted.load(self._state)
         else:
             self._differing += self._state.accept_other_frozen_weights(self._snapshot)
             self._state.load(self._snapshot)
@@ -181,7 +179,7 @@ class Training:
                  "training goes on with the new ones, and keeps them from now on")
         if self._snapshot:
             self._check.on_resume(self._snapshot, (self._differing[:1] + lost)[:MAX_NAMES])
-        self._has_begun, self._snapshot, self.old_state, self._modes = True, None, {}, []
+        self._has_begun, self._snapshot, self._converted, self._modes = True, None, None, []
 
     def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False) -> bool:
         """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.

@@ -15,7 +15,7 @@ from ..refusal import refuse
 from ..state import NamedState, Unsupported
 from .gradients import PendingGradients
 from .loaders import Loaders
-from .session import MAX_ITERATIONS_WITHOUT_STEP, Options, Session, Start, say_that_snapshots_stay
+from .session import MAX_ITERATIONS_WITHOUT_STEP, Options, Resume, Session, say_that_snapshots_stay
 from .timing import Timing
 
 
@@ -99,7 +99,7 @@ class NamedLoop:
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
 
-    def _choose(self, own_step: int | None) -> Start | None:
+    def _choose(self, own_step: int | None) -> Resume | None:
         """Returns the snapshot to load, or None if there is none or the program's own checkpoint is newer.
 
         Without `own_step`, the optimizer's step count stands for the checkpoint's step. Under run_elastic that count is
@@ -119,7 +119,7 @@ class NamedLoop:
                  "program's checkpoint as step=N, or step=0")
         return start
 
-    def _prepare_for_survivors(self, start: Start | None, step: int) -> None:
+    def _prepare_for_survivors(self, start: Resume | None, step: int) -> None:
         """Clears an interrupted step's gradients after a load, or else takes an initial snapshot.
 
         Under run_elastic, objects may outlive a round, so the next round needs a snapshot to reset them from."""

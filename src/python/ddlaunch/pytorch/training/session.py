@@ -48,7 +48,7 @@ class Options:
 
 
 @dataclasses.dataclass
-class Start:
+class Resume:
     """A snapshot from which the training can go on."""
 
     snapshot: Snapshot
@@ -82,33 +82,31 @@ class Session:
         self.optimizer_watch = OptimizerWatch(state.optimizers, state.engines, self._step_watch.on_optimizer_step)
         self._joinable = [one for model in state.models for one in wrappers_of(model) if "_join_config" in vars(one)]
 
-    def find(self, at_least: int) -> Start | None:
+    def find(self, at_least: int) -> Resume | None:
         """The newest snapshot, unless it is older than `at_least`."""
         snapshot = self.snapshots.resume(at_least)
         if not snapshot:
             return None
         try:
-            return Start(snapshot, self.read_values(snapshot), self.rank >= snapshot.world_size)
+            return Resume(snapshot, self.read_values(snapshot), self.rank >= snapshot.world_size)
         except Misfit as misfit:
             agree_on_fit(self.snapshots, str(misfit))  # ends the job, and holds nothing against the snapshot
             raise
 
     def read_values(self, snapshot: Snapshot) -> Any:
-        if not snapshot.has_pieces:
-            return self.state.read_0_3(snapshot)
         return self.state.own_values(snapshot, self.rank if self.rank < snapshot.world_size else 0)
 
-    def accept(self, start: Start) -> None:
+    def accept(self, start: Resume) -> None:
         """Starts the check of a resume from `start`, and warns if the snapshot overrides a new learning rate."""
         self.check.on_resume(start.snapshot, start.values.get("lost", ()))
         if start.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
             warn_of_overruled_rates(start.values.get("rates"), configured_rates(self.state.optimizers))
 
-    def load(self, start: Start) -> None:
+    def load(self, start: Resume) -> None:
         self.state.load(start.snapshot)
         self.load_random_state(start)
 
-    def load_random_state(self, start: Start) -> None:
+    def load_random_state(self, start: Resume) -> None:
         random_state.restore(start.values["random"], self.state.device)
         if start.is_new_rank:
             random_state.branch(start.snapshot.step, self.rank, self.state.device)

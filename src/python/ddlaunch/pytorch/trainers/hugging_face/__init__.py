@@ -7,7 +7,6 @@ from typing import Any
 
 import transformers
 
-from ... import release_0_3
 from ...state.holder import Unsupported
 from ..start import Call
 from .checkpoints import inspect_checkpoint, list_checkpoints
@@ -29,7 +28,7 @@ def describe(_framework: str, plain: Callable[..., Any], trainer: Any, args: tup
                 checkpoint=None if asked is True else asked, wants_newest=asked is True,
                 list_checkpoints=lambda _: list_checkpoints(output),
                 inspect=functools.partial(inspect_checkpoint, trainer),
-                describe_for_0_3=lambda: release_0_3.trainer_request(trainer),
+                subjects=(trainer,),
                 run=lambda training: Run(trainer, training).train(train_from))
 
 

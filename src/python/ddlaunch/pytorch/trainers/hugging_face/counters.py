@@ -67,13 +67,12 @@ def write_state_file(trainer: Any, kept: dict[str, Any], folder: str, step: int)
 
 
 def restore(trainer: Any, kept: dict[str, Any]) -> None:
-    """A snapshot of release 0.3.0 has log_history inside the TrainerState, and "flos" in place of "sums"."""
     for name, value in vars(kept["trainer"]).items():
         if name not in (*_IN_FILE, *_RECOMPUTED):
             setattr(trainer.state, name, value)
-    if "history" in kept:
+    if "history" in kept:  # a converted snapshot has it inside the TrainerState
         trainer.state.log_history = History.entries_of(kept["history"])
-    vars(trainer).update(kept.get("sums") or {"current_flos": kept["flos"]})
+    vars(trainer).update(kept["sums"])
 
 
 def restore_schedules(trainer: Any, kept: dict[str, Any]) -> None:

@@ -11,7 +11,6 @@ from typing import Any
 from torch.torch_version import TorchVersion
 
 from ...._lines import warn_once
-from ... import release_0_3
 from ...state.holder import Unsupported
 from ..start import Call
 from ..training import Training
@@ -56,7 +55,7 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
                 model=given["model"], device=trainer.strategy.root_device,
                 checkpoint=None if asked == "last" else asked, wants_newest=asked == "last", list_checkpoints=listed,
                 inspect=functools.partial(inspect_checkpoint, bool(given.get("weights_only"))),
-                describe_for_0_3=lambda: release_0_3.lightning_request(trainer, given["model"], data), run=run)
+                subjects=(trainer, given["model"], data), run=run)
 
 
 def _is_tuning(lightning: Any, trainer: Any) -> bool:

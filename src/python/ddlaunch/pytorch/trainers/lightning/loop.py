@@ -7,10 +7,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from ...._collectives import all_reduce
-from ...._library import Error
 from ...._progress import heartbeat
-from ...._report import do_not_retry
-from ... import release_0_3
 from ..start import ARRIVAL_SECONDS
 from ..training import Training, replaced
 from .checkpoint import Checkpoints
@@ -93,13 +90,8 @@ class Hooks:
     def on_train_start(self, trainer: Any, module: Any) -> None:
         if len(trainer.fit_loop._combined_loader.flattened) > 1:
             self._training.give_up("Lightning with several training loaders")
-        before = self._kept.get("facts")  # only snapshots of release 0.3.0 record these settings of the training
-        facts = release_0_3.lightning_facts(trainer) if before else {}
-        if before and any(before.get(name, fact) != fact for name, fact in facts.items()):
-            line = (f"the snapshots in {self._training.directory} are of a training with {before}, and this one has "
-                    f"{facts}; start anew with --resume=never")
-            do_not_retry(line)
-            raise Error(line)
+        if check := self._kept.get("check_trainer"):  # a converted snapshot has one
+            check(trainer)
 
     def _begin_batches(self, plain: Callable[..., None], *args: Any) -> None:
         """Lightning calls it after the hooks of an epoch's start, and before it fetches the epoch's batches."""

@@ -51,10 +51,7 @@ class State:
         self._trainer._checkpoint_connector._ckpt_path = self._training.checkpoint  # hooks may open trainer.ckpt_path
         if self._checkpoints.is_sharded:  # only these strategies have wrapped the model by now
             self.attach_and_load()
-        if self._training.is_of_release_0_3:
-            old = self._training.old_state
-            kept["checkpoint"].update(state_dict=copy.copy(old["model"]), optimizer_states=old["optimizers"])
-        else:
+        if "packed" in kept:
             kept.update(self._checkpoints.unpack(*kept.pop("packed")))
         checkpoint = kept.pop("checkpoint")
         if not kept["has_ended"]:

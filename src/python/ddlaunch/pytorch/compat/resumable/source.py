@@ -20,7 +20,7 @@ from typing import Any
 
 import torch
 
-from ..state.changes import has_changed, outline
+from ...state.changes import has_changed, outline
 from .running_source import code_on_disk, line_on_disk, nodes_in
 
 _CLOCKS = ("time", "perf_counter", "monotonic", "time_ns", "perf_counter_ns", "monotonic_ns")

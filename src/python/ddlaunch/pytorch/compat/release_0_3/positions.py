@@ -5,15 +5,15 @@ from typing import Any
 
 import torch
 
-from .fingerprint import Fingerprint
-from .loader import Loader, has_state
-from .position import Layout, Position
-from .start import Start
+from ...data.fingerprint import Fingerprint
+from ...data.loader import Loader, has_state
+from ...data.position import Layout, Position
+from ...data.start import PassStart
 
 
 def loop_position(loader: Loader, saved: dict[str, Any]) -> Position:
     """Returns the position after the item that resumable() has saved."""
-    old, begin = saved["start"], Start()
+    old, begin = saved["start"], PassStart()
     if old:
         begin = _start(loader, old["random"], _sources(loader.outer), old["sources"])
         if old["had_workers"]:
@@ -28,17 +28,17 @@ def loop_position(loader: Loader, saved: dict[str, Any]) -> Position:
     return position
 
 
-def trainer_start(loader: Loader, saved: tuple[Any, Any]) -> Start:
+def trainer_start(loader: Loader, saved: tuple[Any, Any]) -> PassStart:
     return _start(loader, saved[0], _generators(loader.outer), saved[1])
 
 
-def _start(loader: Loader, random: dict[str, Any], sources: list[Any], states: list[Any]) -> Start:
+def _start(loader: Loader, random: dict[str, Any], sources: list[Any], states: list[Any]) -> PassStart:
     by_id = dict(zip(map(id, sources), states))  # noqa: B905 (a sampler may make its generator later)
 
     def by_path(parts: dict[str, Any]) -> dict[str, Any]:
         return {path: by_id[id(part)] for path, part in parts.items() if id(part) in by_id}
 
-    return Start(random=random, generators=by_path(loader.generators.by_path), states=by_path(loader.parts))
+    return PassStart(random=random, generators=by_path(loader.generators.by_path), states=by_path(loader.parts))
 
 
 def _sources(data: Any) -> list[Any]:

@@ -11,15 +11,16 @@ from typing import Any, NoReturn
 
 import torch
 
-from ..._lines import say, warn_once
-from ..._snapshots import Fact, identity_text
-from .. import release_0_3
-from ..data.loop_pass import LoopPass, fixed_size_cause
-from ..data.skipping import StandIn, serve_accelerate
-from ..refusal import refuse
-from ..state import NamedState, Unsupported, has_state
-from ..state.payload import digest
-from ..training.session import MAX_ITERATIONS_WITHOUT_STEP, Options, Session, Start, say_that_snapshots_stay
+from ...._lines import say, warn_once
+from ...._snapshots import Fact, identity_text
+from ...data.skipping import StandIn, serve_accelerate
+from ...refusal import refuse
+from ...state import Unsupported, has_state
+from ...training.session import MAX_ITERATIONS_WITHOUT_STEP, Options, Resume, Session, say_that_snapshots_stay
+from ..release_0_3 import records
+from ..release_0_3.payload import digest
+from ..release_0_3.state import LoopState
+from .loop_pass import LoopPass, fixed_size_cause
 from .lost import LostVariables
 from .progress import Progress
 from .source import Statement
@@ -82,7 +83,7 @@ class Loop:
         self._steps, self._loader = steps, loader
         named = _named(objects)
         try:
-            self._state = NamedState(named, unpickles_anything=True)
+            self._state = LoopState(named)
         except Unsupported as error:
             _refuse(str(error))
         self._names = sorted(named)
@@ -90,13 +91,13 @@ class Loop:
         if loader is not None and not self._is_numbered:
             _refuse("with loader=, the epochs must be a range or an itertools.count")
         self._statements: list[Statement] = []  # the outer loop's, and the inner loop's while that runs
-        self._pending: Start | None = None      # the snapshot to resume, until the loop has reached its position
+        self._pending: Resume | None = None      # the snapshot to resume, until the loop has reached its position
         self._saved: dict[str, Any] = {}        # the loop's position in that snapshot
         self._number = self._passes = self._items_without_step = 0
         self._step = -1  # the last step at which a snapshot could be taken
         self._taken = 0  # the number of snapshots that this process has taken
         self._lost = LostVariables(self._state, objects, [steps, loader])
-        self._legacy: release_0_3.Record | None = None
+        self._legacy: records.OldRecord | None = None
 
     def run(self, options: Options) -> Iterator[Any]:
         self._statements = [self._consumer() or _refuse("its result must be used by a for statement")]
@@ -135,8 +136,8 @@ class Loop:
         if options.identity is not None:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, identity_text(f"{options.identity} {model}"))
         elif self._session.rank == 0:
-            objects = self._state.held_values()
-            self._legacy = release_0_3.find(options.directory, lambda: release_0_3.loop_request(model, objects))
+            objects = self._state.values
+            self._legacy = records.find(options.directory, lambda: records.loop_request(model, objects))
         if self._legacy:
             self._snapshots._describe(Fact.LEGACY_IDENTITY, self._legacy.identity)
 
@@ -231,7 +232,7 @@ class Loop:
         if for_good:
             self._pending, self._saved, Progress.may_skip = None, {}, False
 
-    def _assign_variables(self, start: Start) -> None:
+    def _assign_variables(self, start: Resume) -> None:
         """Assigns the saved variables in the frames of the program's loops.
 
         They are read anew for each load, since the program may have changed the last ones in place. A new rank gets

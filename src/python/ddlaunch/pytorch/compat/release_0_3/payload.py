@@ -15,9 +15,9 @@ from typing import Any
 
 import torch
 
-from ..._snapshots import PartReader
-from .shards import wrap_shard
-from .tensors import ADDRESSABLE, is_dtensor, is_strided
+from ...._snapshots import PartReader
+from ...state.shards import wrap_shard
+from ...state.tensors import ADDRESSABLE, is_dtensor, is_strided
 
 _MODULE_IN_RELEASE_0_3 = "ddlaunch._tensors"
 _SIZES = struct.Struct("<QQ")

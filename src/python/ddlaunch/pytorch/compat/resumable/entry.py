@@ -11,8 +11,8 @@ import os
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ..._elastic import Round
-from ..refusal import refuse
+from ...._elastic import Round
+from ...refusal import refuse
 from .progress import Progress
 
 
@@ -47,7 +47,7 @@ def resumable(steps: Iterable[Any], *state: Any, loader: Any = None,
         refuse("resumable()", "it was called a second time; wrap the outermost loop, and give the batches as loader=")
     if Round._present:
         refuse("resumable()", "it does not work under run_elastic; use ddlaunch.Training there")
-    from ..training.session import Options
+    from ...training.session import Options
     from .loop import Loop
     Progress.has_begun = Progress.may_skip = True
     return Loop(steps, state, loader).run(Options(os.fspath(directory), identity, stall_budget, disk_interval))

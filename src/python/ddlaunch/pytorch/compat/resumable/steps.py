@@ -4,9 +4,9 @@ from __future__ import annotations
 import weakref
 from typing import Any
 
-from ..state.optimizer import unwrapped
-from ..training.optimizer_watch import parameters_of
-from ..training.session import Session
+from ...state.optimizer import unwrapped
+from ...training.optimizer_watch import parameters_of
+from ...training.session import Session
 
 
 class _OptimizerSteps:

@@ -3,8 +3,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from ..._lines import quoted_names, say, warn
-from ..state import NamedState
+from ...._lines import quoted_names, say, warn
+from ...state import NamedState
 from .source import Statement
 
 

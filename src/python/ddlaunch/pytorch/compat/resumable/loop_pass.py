@@ -8,12 +8,13 @@ from typing import Any
 import torch
 from torch.utils.data import RandomSampler, SubsetRandomSampler, WeightedRandomSampler
 
-from ..._lines import warn_once
-from ..refusal import refuse
-from . import random_state, release_0_3, resize
-from .loader import Loader
-from .position import Pass, Position, describe, index_of, skipping
-from .start import Start
+from ...._lines import warn_once
+from ...data import random_state, resize
+from ...data.loader import Loader
+from ...data.position import Pass, Position, describe, index_of, skipping
+from ...data.start import PassStart
+from ...refusal import refuse
+from ..release_0_3.positions import loop_position
 
 
 def fixed_size_cause(data: Any) -> str | None:
@@ -49,7 +50,7 @@ class LoopPass:
     def resume(self, saved: dict[str, Any], old_world_size: int, world_size: int) -> Iterator[Any]:
         """Returns the remaining items of the saved pass, and sets `index`. Changes the global random state."""
         loader, current = self._loader, self._pass
-        after = saved["after"] if "after" in saved else release_0_3.loop_position(loader, saved)
+        after = saved["after"] if "after" in saved else loop_position(loader, saved)
         before = after.copy()
         before["batch"] -= 1
         if old_world_size == world_size and not self._has_other_batches(after):
@@ -83,7 +84,7 @@ class LoopPass:
                 begin["workers"] = []
             sampler = getattr(self._loader.batch_sampler, "sampler", None)
             if type(sampler) in (RandomSampler, SubsetRandomSampler, WeightedRandomSampler):
-                begin = Start(epochs=begin.get("epochs", {}))  # or this rank would draw an old rank's order
+                begin = PassStart(epochs=begin.get("epochs", {}))  # or this rank would draw an old rank's order
                 self._loader.generators.restore(position.get("generators", {}))
                 for generator in self._loader.generators.by_path.values():
                     random_state.branch_generator(generator, batch, layout["rank"])

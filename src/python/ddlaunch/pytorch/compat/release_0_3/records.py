@@ -19,8 +19,8 @@ from typing import Any
 
 import torch
 
-from .._identity import digest
-from .._lines import warn
+from ...._identity import digest
+from ...._lines import warn
 
 _PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")
 _OUTPUT_FLAG = re.compile(r"--?(o|(\w+[-_])?(out|output|log|results?|metrics|report|history|stats)"
@@ -39,7 +39,7 @@ class Request:
 
 
 @dataclasses.dataclass
-class Record:
+class OldRecord:
     path: str
     identity: str  # the identity that release 0.3.0 gave to this training's snapshots
     foreign: dict[str, int]  # these three as in own_checkpoints.Remarks
@@ -51,7 +51,8 @@ class Record:
             os.remove(self.path)
 
 
-def find(folder: str, describe: Callable[[], Request], call: int = 0, checkpoint: str | None = None) -> Record | None:
+def find(folder: str, describe: Callable[[], Request], call: int = 0,
+         checkpoint: str | None = None) -> OldRecord | None:
     """The unfinished training that the release would have continued. `call` counts the process's earlier trainings."""
     paths = glob.glob(os.path.join(glob.escape(folder), "training-*.json"))
     request = describe() if paths else None
@@ -64,7 +65,7 @@ def find(folder: str, describe: Callable[[], Request], call: int = 0, checkpoint
                 continue
             is_alike = asked["batch"] == request.batch or world_size != int(os.environ.get("WORLD_SIZE", "1"))
             if is_alike and not kept["is_finished"] and checkpoint in (None, asked["path"]):
-                return Record(path, kept["identity"], kept["foreign"], kept["notes"], world_size)
+                return OldRecord(path, kept["identity"], kept["foreign"], kept["notes"], world_size)
         except (OSError, ValueError, TypeError, KeyError):
             warn(f"ignoring {path}, which is damaged")
     return None
@@ -87,23 +88,15 @@ def trainer_request(trainer: Any) -> Request:
     config = getattr(trainer.model, "config", None)
     description = _describe(trainer.model, _plain_values(chosen), _plain_values(getattr(config, "__dict__", {})),
                             [_plain_values(group) for group in getattr(trainer.optimizer, "param_groups", [])],
-                            _length(trainer.train_dataset))
+                            length_or_none(trainer.train_dataset))
     return Request(description, repr((trainer.args.train_batch_size, trainer.args.gradient_accumulation_steps)))
 
 
 def lightning_request(trainer: Any, model: Any, data: Any) -> Request:
     description = _describe(model, [getattr(trainer, name) for name in _LIGHTNING_SETTINGS],
                             [_plain_values(getattr(one, "hparams", {})) for one in (model, data)],
-                            _length(getattr(data, "dataset", None)))
+                            length_or_none(getattr(data, "dataset", None)))
     return Request(description, repr((getattr(data, "batch_size", None), trainer.accumulate_grad_batches)))
-
-
-def lightning_facts(trainer: Any) -> dict[str, Any]:
-    """What Lightning learns only after it has loaded a snapshot. The release kept it in the snapshot."""
-    facts: dict[str, Any] = {"optimisers": [type(one).__name__ for one in trainer.optimizers]}
-    if not trainer.reload_dataloaders_every_n_epochs:
-        facts["data size"] = _length(getattr(trainer.train_dataloader, "dataset", None))
-    return facts
 
 
 def _command() -> str:
@@ -139,7 +132,7 @@ def _describe(model: torch.nn.Module, *more: Any) -> str:
     return digest(type(model).__name__, shapes, *more)
 
 
-def _length(data: Any) -> int | None:
+def length_or_none(data: Any) -> int | None:
     try:
         return len(data)
     except (TypeError, NotImplementedError):

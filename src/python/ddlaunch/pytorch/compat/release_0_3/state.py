@@ -1,4 +1,4 @@
-"""Loads what resumable() and the trainers of release 0.3.0 have saved. Those snapshots have no names and no pieces."""
+"""Loads what resumable() of release 0.3.0 has saved. Those snapshots have no names and no pieces."""
 from __future__ import annotations
 
 from typing import Any
@@ -6,26 +6,27 @@ from typing import Any
 import torch
 from torch.nn.parallel import DistributedDataParallel
 
-from ..._snapshots import Snapshot
-from .deepspeed_engine import Engine
-from .discovery import core_of
-from .holder import LAYOUT, Holder
-from .model import Model, wrappers_of
-from .objects import Generator
-from .optimizer import Optimizer, ZeroOptimizer
+from ...._snapshots import Snapshot
+from ...state import NamedState
+from ...state.deepspeed_engine import Engine
+from ...state.discovery import core_of
+from ...state.holder import LAYOUT, Holder
+from ...state.model import Model, wrappers_of
+from ...state.objects import Generator
+from ...state.optimizer import Optimizer, ZeroOptimizer
+from ...state.tensors import is_dtensor, shape_of
 from .payload import read_state
-from .tensors import is_dtensor, shape_of
 
 
-class UnnamedState:
-    """Each part has a tuple with one state for each of `values`."""
+class LoopState(NamedState):
+    """Also loads a snapshot without pieces, in which each part has a tuple with one state for each of `values`."""
 
-    def __init__(self, objects: list[Any], holders: list[Holder], world_size: int) -> None:
-        self._holders = {id(core_of(holder.value)): holder for holder in holders}
-        self._world_size = world_size
-        engines = [holder for holder in holders if isinstance(holder, Engine)]
+    def __init__(self, objects: dict[str, Any]) -> None:
+        super().__init__(objects, unpickles_anything=True)
+        self._holders_by_id = {id(core_of(holder.value)): holder for holder in self.holders}
+        engines = [holder for holder in self.holders if isinstance(holder, Engine)]
         covered = {id(None), *(id(part) for engine in engines for part in engine.parts)}
-        rest = [one for one in objects if id(one) not in covered]
+        rest = [one for one in objects.values() if id(one) not in covered]
         self._engines = [engine.value for engine in engines]
         self._models = [_wrappers(one) for one in rest if isinstance(one, torch.nn.Module)]
         self._optimizers = [one for one in rest if isinstance(one, torch.optim.Optimizer)]
@@ -33,19 +34,30 @@ class UnnamedState:
         self._modules = self._engines + [wrappers[-1] for wrappers in self._models]
         self.values = self._modules + self._optimizers + others
 
-    def describe(self) -> str:
+    def describe_as_0_3(self) -> str:
         """It was part of a training's identity, so it must not change."""
         named = [pair for module in self._modules for pair in module.named_parameters()]
         shapes = [(name, shape_of(one), one.dtype) for name, one in named]
         return f"{[type(one).__name__ for one in self.values]} {self._is_plain()} {shapes}"
 
-    def load(self, snapshot: Snapshot, device: torch.device | None, rank: int) -> None:
+    def own_values(self, snapshot: Snapshot, rank: int | None = None) -> Any:
+        if snapshot.has_pieces:
+            return super().own_values(snapshot, rank)
+        return read_state(snapshot.own, self.device, on_host=lambda part: part["state"])
+
+    def load(self, snapshot: Snapshot, *args: Any, **options: Any) -> None:
+        if snapshot.has_pieces:
+            super().load(snapshot, *args, **options)
+        else:
+            self._load_unnamed(snapshot, self.device, self._rank)
+
+    def _load_unnamed(self, snapshot: Snapshot, device: torch.device | None, rank: int) -> None:
         """Models and optimizers copy from the host, so the device never holds their state twice."""
         copying = len(self._modules) + len(self._optimizers)
         own = read_state(snapshot.own, device, on_host=lambda part: part["state"][:copying])["state"]
         replicated = read_state(snapshot.replicated, device, on_host=lambda part: part)
         for number, value in enumerate(self.values):
-            holder = self._holders.get(id(core_of(value)))
+            holder = self._holders_by_id.get(id(core_of(value)))
             if holder:
                 entries = _entries(holder, replicated[number], own[number])
                 holder.prepare(entries.get(LAYOUT))
@@ -65,26 +77,6 @@ class UnnamedState:
             return False
         groups = [group for optimizer in self._optimizers for group in optimizer.param_groups]
         return bool(replicated) and all(id(one) in replicated for group in groups for one in group["params"])
-
-
-def read_trainer_state(snapshot: Snapshot, device: torch.device) -> tuple[dict[str, Any], dict[str, Any]]:
-    """Returns a trainer's small values, and the state for load_trainer_state(), which stays on the host."""
-    values = read_state(snapshot.own, device, on_host=lambda part: part["model"])
-    replicated = read_state(snapshot.replicated, device, on_host=lambda part: part)
-    values["model"].update(replicated["parameters"])
-    for number, optimizer in enumerate(values["optimizers"]):
-        optimizer["state"] = replicated["optimizers"][number]
-    return values, {key: values.pop(key, None) for key in ("model", "optimizers", "modes", "buckets")}
-
-
-def load_trainer_state(state: dict[str, Any], holders: list[Holder]) -> None:
-    """Loads what read_trainer_state() has returned. The first model in `holders` is the trained one."""
-    model = next(one for one in holders if isinstance(one, Model))
-    layout = (*(state["modes"] or ([], [])), (state["buckets"] or [], True))
-    model.prepare(layout)
-    model.load({**state["model"], LAYOUT: layout})
-    for number, optimizer in enumerate(one for one in holders if isinstance(one, Optimizer)):
-        optimizer.load({"": state["optimizers"][number]})
 
 
 def _wrappers(model: Any) -> list[Any]:
