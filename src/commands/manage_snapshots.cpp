@@ -24,7 +24,7 @@
 namespace ddl::commands {
 namespace {
 
-using StoredTrainings = std::map<std::uint64_t, state::TrainingFiles>;
+using StoredTrainings = std::map<wire::TrainingKey, state::TrainingFiles>;
 using StoredSnapshots = std::map<wire::SnapshotId, std::vector<wire::PartName>, std::greater<>>;  // the newest first
 using SnapshotRow = std::array<std::string, 7>;
 

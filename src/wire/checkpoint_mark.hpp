@@ -28,7 +28,7 @@ struct CheckpointMark {
     std::uint64_t name = 0;  // of the directory
     std::uint64_t generation = 0;
     std::uint64_t sequence = 0;  // grows within a generation
-    std::uint64_t training = 0;  // a random id that later jobs inherit with the files; 0: this is no mark
+    std::uint64_t training = 0;  // the LineageId, which later jobs inherit with the files; 0: this is no mark
     std::uint64_t run = 0;
     std::uint64_t step = 0;
     Durability durability = Durability::kNoState;

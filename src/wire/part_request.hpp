@@ -12,6 +12,7 @@
 
 #include "base/concat.hpp"
 #include "base/text.hpp"
+#include "wire/state_ids.hpp"
 #include "wire/words.hpp"
 
 namespace ddl::wire {
@@ -35,7 +36,7 @@ enum class PartAction : std::uint8_t {
     kReject,  // move it out of the way
     kFinish,  // remove this training's snapshots if the job succeeds
     // Since 0.4.0.
-    kOpen,      // `number` is a series. text: the directory that it had first on this node; value: see below
+    kOpen,      // `number` is a SeriesId. text: the directory that it had first on this node; value: see below
     kOwn,       // the name is that of an owner file, whose locked descriptor comes along
     kObserve,   // `number` is a rank, and the name a snapshot's with a line behind it: add that to the rank's
                 // observations
@@ -53,7 +54,7 @@ inline constexpr std::uint64_t kSeriesIsTakenOver = 2;  // by another job
 struct PartRequest {
     PartAction action = PartAction::kRoom;
     std::uint64_t generation = 0;
-    std::uint64_t identity = 0;
+    TrainingKey key{};
     std::uint64_t number = 0;  // for kDisk: seconds between two writes; for kLoading: failed loads of earlier launches
     std::string directory{};   // absolute
     std::string name{};        // of a part or a snapshot
@@ -68,8 +69,8 @@ struct PartAnswer {
 };
 
 [[nodiscard]] inline std::string encode_part_request(const PartRequest& request) {
-    const std::string words = encode_words(
-        {static_cast<std::uint64_t>(request.action), request.generation, request.identity, request.number});
+    const std::string words =
+        encode_words({static_cast<std::uint64_t>(request.action), request.generation, request.key, request.number});
     return concat({kPartMagic, words, request.directory, std::string_view("\0", 1), request.name});
 }
 
@@ -85,7 +86,7 @@ struct PartAnswer {
     }
     return PartRequest{static_cast<PartAction>(word_at(bytes, 1)),
                        word_at(bytes, 2),
-                       word_at(bytes, 3),
+                       TrainingKey{word_at(bytes, 3)},
                        word_at(bytes, 4),
                        std::string(texts[0]),
                        std::string(texts[1])};

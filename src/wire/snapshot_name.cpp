@@ -6,20 +6,18 @@
 namespace ddl::wire {
 namespace {
 
-struct NameField {
-    std::string_view label;
-    std::uint64_t SnapshotId::*member;
-    int base;
-};
-
-constexpr std::array<NameField, 8> kNameFields{{{"run", &SnapshotId::run, 10},
-                                                {"-gen", &SnapshotId::generation, 10},
-                                                {"-step", &SnapshotId::step, 10},
-                                                {"-of", &SnapshotId::world_size, 10},
-                                                {"-", &SnapshotId::layout, 10},
-                                                {"-", &SnapshotId::identity, 16},
-                                                {"-", &SnapshotId::training, 16},
-                                                {"-", &SnapshotId::nonce, 16}}};
+// Calls `visit` with the label, the value and the base of each field in a snapshot's name.
+template <class Id, class Visit>
+void visit_name_fields(Id& id, const Visit& visit) {
+    visit("run", id.run, 10);
+    visit("-gen", id.generation, 10);
+    visit("-step", id.step, 10);
+    visit("-of", id.world_size, 10);
+    visit("-", id.layout, 10);
+    visit("-", id.key, 16);
+    visit("-", id.lineage, 16);
+    visit("-", id.nonce, 16);
+}
 
 }  // namespace
 
@@ -34,11 +32,11 @@ bool take_field(std::string_view& text, std::string_view label, std::uint64_t& n
 
 std::string to_text(const SnapshotId& id) {
     std::string text;
-    for (const auto& [label, member, base] : kNameFields) {
+    visit_name_fields(id, [&text](std::string_view label, std::uint64_t number, int base) {
         std::array<char, 20> digits{};
-        const char* const end = std::to_chars(digits.data(), digits.data() + digits.size(), id.*member, base).ptr;
+        const char* const end = std::to_chars(digits.data(), digits.data() + digits.size(), number, base).ptr;
         text.append(label).append(digits.data(), static_cast<std::size_t>(end - digits.data()));
-    }
+    });
     return text;
 }
 
@@ -50,13 +48,14 @@ std::string to_text(const PartName& part) {
 std::optional<SnapshotId> snapshot_in_name(std::string_view name) {
     SnapshotId id;
     std::string_view rest = name;
-    for (const auto& [label, member, base] : kNameFields) {
-        if (!take_field(rest, label, id.*member, base)) {
-            return std::nullopt;
-        }
-    }
+    bool is_whole = true;
+    visit_name_fields(id, [&rest, &is_whole]<class Field>(std::string_view label, Field& field, int base) {
+        std::uint64_t number = 0;
+        is_whole = is_whole && take_field(rest, label, number, base);
+        field = Field{number};
+    });
     const bool is_possible = id && id.run < UINT64_MAX && id.world_size > 0 && id.world_size <= kMaxSnapshotRanks;
-    return is_possible && name.starts_with(to_text(id)) ? std::optional(id) : std::nullopt;
+    return is_whole && is_possible && name.starts_with(to_text(id)) ? std::optional(id) : std::nullopt;
 }
 
 std::optional<PartName> parse_part_name(std::string_view name) {
@@ -88,7 +87,7 @@ std::string observations_name(const PartName& part) {
     return to_text(part.snapshot) + ".check" + std::to_string(part.index);
 }
 
-std::string training_name(std::uint64_t key) {
+std::string training_name(TrainingKey key) {
     std::string name = "training-";
     for (int shift = 60; shift >= 0; shift -= 4) {
         name += "0123456789abcdef"[(key >> shift) & 15U];
@@ -96,11 +95,12 @@ std::string training_name(std::uint64_t key) {
     return name;
 }
 
-std::optional<std::uint64_t> training_in_name(std::string_view name) {
+std::optional<TrainingKey> training_in_name(std::string_view name) {
     std::string_view rest = name;
     std::uint64_t key = 0;
-    return take_field(rest, "training-", key, 16) && name.starts_with(training_name(key)) ? std::optional(key)
-                                                                                          : std::nullopt;
+    return take_field(rest, "training-", key, 16) && name.starts_with(training_name(TrainingKey{key}))
+               ? std::optional(TrainingKey{key})
+               : std::nullopt;
 }
 
 }  // namespace ddl::wire

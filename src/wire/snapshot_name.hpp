@@ -1,7 +1,7 @@
 // The names of snapshots and their parts, in the agents' memory and on disk (state/engine/README.md). Pure.
 //
 // A name says all that is needed to choose a snapshot, so nobody opens a part for that:
-// "run2-gen5-step1000-of8-3-IDENTITY-TRAINING-NONCE.rank7", or "….replicated".
+// "run2-gen5-step1000-of8-3-KEY-LINEAGE-NONCE.rank7", or "….replicated".
 #pragma once
 
 #include <chrono>
@@ -10,6 +10,8 @@
 #include <optional>
 #include <string>
 #include <string_view>
+
+#include "wire/state_ids.hpp"
 
 namespace ddl::wire {
 
@@ -25,8 +27,8 @@ struct SnapshotId {
     std::uint64_t nonce = 0;  // random for each resume, and one more for each snapshot after it
     std::uint64_t world_size = 0;
     std::uint64_t layout = 0;
-    std::uint64_t identity = 0;  // the key of its training's record (state/training/README.md)
-    std::uint64_t training = 0;  // random, and inherited from the snapshot before
+    TrainingKey key{};
+    LineageId lineage{};
 
     [[nodiscard]] explicit operator bool() const {
         return run > 0;
@@ -63,8 +65,8 @@ inline constexpr std::uint64_t kMaxFailedLoads = 2;
 [[nodiscard]] std::string observations_name(const PartName& part);
 
 // The names of a training's own files are "training-KEY" and one of these suffixes.
-[[nodiscard]] std::string training_name(std::uint64_t key);
-[[nodiscard]] std::optional<std::uint64_t> training_in_name(std::string_view name);
+[[nodiscard]] std::string training_name(TrainingKey key);
+[[nodiscard]] std::optional<TrainingKey> training_in_name(std::string_view name);
 inline constexpr std::string_view kRecordSuffix = ".record";
 inline constexpr std::string_view kFinishedSuffix = ".finished";   // the record, once the training is over
 inline constexpr std::string_view kOwnerSuffix = ".owner";         // the launch's id and a random number follow

@@ -141,8 +141,10 @@ std::vector<state::ResumeTask> SnapshotWorld::plan() {
         first.on_disk = state::ranges_of(on_disk);
         first.mark = mark_;
     }
-    const wire::SnapshotId next{
-        .generation = generation_, .nonce = generation_ << 16U, .world_size = offers.size(), .training = 1};
+    const wire::SnapshotId next{.generation = generation_,
+                                .nonce = generation_ << 16U,
+                                .world_size = offers.size(),
+                                .lineage = wire::LineageId{1}};
     // Only a program with a checkpoint of its own trains in a round that is too small for its shards.
     return state::plan_resume(offers, {.directory = "snapshots",
                                        .any_world_size = has(Layout::kAnyWorldSize),

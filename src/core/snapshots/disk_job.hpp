@@ -47,7 +47,7 @@ struct DiskJob {
 // could not use a snapshot, that snapshot stays until the training has reached its step again.
 [[nodiscard]] inline bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file) {
     const wire::SnapshotId& own = job.kind == DiskJob::Kind::kLast ? job.keep : job.subject;
-    if (job.kind == DiskJob::Kind::kReject || file.identity != own.identity || file.training != own.training) {
+    if (job.kind == DiskJob::Kind::kReject || file.key != own.key || file.lineage != own.lineage) {
         return false;
     }
     const bool has_room = !job.older.empty();

@@ -139,7 +139,7 @@ void move_record(const std::string& from, const std::string& to) {
 
 // The record comes first: after a kill in between, the next launch must not take the training for one without state.
 void finish_training(const DiskJob& job) {
-    const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.identity)});
+    const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
     move_record(concat({stem, wire::kRecordSuffix}), concat({stem, wire::kFinishedSuffix}));
     clear_directory(job, job.directory);
     ::rmdir(job.directory.c_str());  // a library of 0.3.0 keeps no record there

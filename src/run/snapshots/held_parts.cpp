@@ -153,8 +153,7 @@ void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd 
     } else if (request.action == PartAction::kOpen) {
         answer = open_series(request);
     } else {
-        Series& series =
-            series_.try_emplace({request.directory, request.identity}, *this, request.directory).first->second;
+        Series& series = series_.try_emplace({request.directory, request.key}, *this, request.directory).first->second;
         series.unused_rounds = 0;
         series.keeper.set_retiring(false);
         answer = act(series, request, passed);
@@ -212,8 +211,9 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
 
 wire::PartAnswer HeldParts::open_series(const wire::PartRequest& request) {
     awaits_choice_ = false;
-    const std::string& directory = first_directories_.try_emplace(request.number, request.directory).first->second;
-    const auto series = series_.find({directory, request.identity});
+    const std::string& directory =
+        first_directories_.try_emplace(wire::SeriesId{request.number}, request.directory).first->second;
+    const auto series = series_.find({directory, request.key});
     if (series == series_.end() || !series->second.owner) {
         return {.text = directory};
     }
@@ -221,8 +221,7 @@ wire::PartAnswer HeldParts::open_series(const wire::PartRequest& request) {
 }
 
 void HeldParts::own(Series& series, const wire::PartRequest& request, const os::Fd& lock) {
-    if (!lock || wire::training_in_name(request.name) != request.identity ||
-        request.name.find('/') != std::string::npos) {
+    if (!lock || wire::training_in_name(request.name) != request.key || request.name.find('/') != std::string::npos) {
         return;
     }
     const auto on_taken_over = [this, &series, directory = request.directory] {
@@ -233,8 +232,8 @@ void HeldParts::own(Series& series, const wire::PartRequest& request, const os::
                        " while this one gave no sign of life; this node writes no more snapshots there"})});
     };
     series.owner.emplace(children_, concat({request.directory, "/", request.name}),
-                         concat({request.directory, "/", wire::training_name(request.identity), wire::kRecordSuffix}),
-                         lock, on_taken_over);
+                         concat({request.directory, "/", wire::training_name(request.key), wire::kRecordSuffix}), lock,
+                         on_taken_over);
 }
 
 void HeldParts::observe(Series& series, const wire::PartRequest& request) {

@@ -50,7 +50,7 @@ public:
                                      const std::function<bool()>& hurry);
 
 private:
-    // The snapshots of one directory and identity.
+    // The snapshots of one directory and key.
     struct Series {
         Series(HeldParts& holder, const std::string& directory);
 
@@ -86,8 +86,8 @@ private:
     MemoryAdvisor memory_;
     net::Timer memory_timer_;
     core::SnapshotKeeper::Round round_;
-    std::map<std::pair<std::string, std::uint64_t>, Series> series_;
-    std::map<std::uint64_t, std::string> first_directories_;  // each series' first directory, by the series' number
+    std::map<std::pair<std::string, wire::TrainingKey>, Series> series_;
+    std::map<wire::SeriesId, std::string> first_directories_;
     bool awaits_choice_;  // --resume was passed, and no worker has shown that it knows the flag
     const Series* last_resumed_ = nullptr;
     bool has_announced_end_ = false;

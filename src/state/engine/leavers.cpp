@@ -27,7 +27,7 @@ UnfinishedFiles list_unfinished(const AgentParts& agent) {
          entry.increment(ignored)) {
         const std::string name = entry->path().filename();
         const std::optional<wire::SnapshotId> id = wire::snapshot_in_name(name);
-        if (!id || id->identity != agent.identity() || name.find(".partial") == std::string::npos) {
+        if (!id || id->key != agent.key() || name.find(".partial") == std::string::npos) {
             continue;
         }
         const os::Fd file(::open(entry->path().c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));

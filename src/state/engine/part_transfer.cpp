@@ -55,7 +55,7 @@ std::string receive_text(ByteStream& from, const WaitLimit& limit) {
 ByteStream call_server(const SnapshotSession& session, const Contact& contact, std::uint64_t rank, PartCall call,
                        const wire::PartName& name, const WaitLimit& limit) {
     const bool is_fetch = call == PartCall::kFromMemory || call == PartCall::kFromDisk;
-    ByteStream server = call_rank(session.world, session.key, contact, rank, "rank " + std::to_string(rank), limit,
+    ByteStream server = call_rank(session.world, session.tls_key, contact, rank, "rank " + std::to_string(rank), limit,
                                   is_fetch ? OnRefusal::kRetry : OnRefusal::kFail);
     send_text(server, static_cast<char>(call) + wire::to_text(name), limit);
     return server;
@@ -166,7 +166,9 @@ Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetc
 }  // namespace
 
 PartServer::PartServer(SnapshotSession& session)
-    : session_(session), listener_(session.world, session.key), thread_(worker::start_quiet_thread([this] { run(); })) {
+    : session_(session),
+      listener_(session.world, session.tls_key),
+      thread_(worker::start_quiet_thread([this] { run(); })) {
 }
 
 PartServer::~PartServer() {
@@ -220,7 +222,7 @@ void PartServer::serve(ByteStream caller) noexcept try {
     const WaitLimit limit = session_.in_background();
     const std::string request = receive_text(caller, limit);
     const auto name = request.empty() ? std::nullopt : wire::parse_part_name(std::string_view(request).substr(1));
-    if (!name || name->snapshot.identity != session_.agent.identity()) {
+    if (!name || name->snapshot.key != session_.agent.key()) {
         return;
     }
     const auto call = static_cast<PartCall>(request.front());

@@ -30,8 +30,8 @@ using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
 std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
     std::set<wire::PartName> parts;
     std::set<std::string> in_place_marks;
-    std::set<std::uint64_t> other_keys;
-    std::set<std::uint64_t> recorded_keys;  // keys that have a record, which choose_training() has judged
+    std::set<wire::TrainingKey> other_keys;
+    std::set<wire::TrainingKey> recorded_keys;  // keys that have a record, which choose_training() has judged
     std::error_code error;
     for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
          file.increment(error)) {
@@ -42,10 +42,10 @@ std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoa
             most = std::max(most, count);
         } else if (name.ends_with(os::kInPlaceMark)) {
             in_place_marks.insert(name);
-        } else if (part && part->snapshot.identity == agent.identity()) {
+        } else if (part && part->snapshot.key == agent.key()) {
             parts.insert(*part);
         } else if (part) {
-            other_keys.insert(part->snapshot.identity);
+            other_keys.insert(part->snapshot.key);
         } else if (const auto key = wire::training_in_name(name); key && !name.ends_with(".json")) {
             recorded_keys.insert(*key);
         }
@@ -54,7 +54,7 @@ std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoa
     std::erase_if(parts, [&in_place_marks](const wire::PartName& part) {
         return in_place_marks.contains(concat({wire::to_text(part), os::kInPlaceMark}));
     });
-    offer.sees_other_identity = !std::ranges::includes(recorded_keys, other_keys);
+    offer.sees_other_key = !std::ranges::includes(recorded_keys, other_keys);
     offer.on_disk = ranges_of(parts);
     return error == std::errc::no_such_file_or_directory ? std::error_code() : error;
 }
@@ -171,15 +171,15 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     FailedLoads failed = is_first_on_node(world) ? list_node(session, offer, limit) : FailedLoads();
     rules.uses_pieces = session.uses_pieces;
     if (rules.uses_pieces && world.rank == 0) {
-        rules.unreadable = last_unreadable_snapshot(session.agent.identity());
+        rules.unreadable = last_unreadable_snapshot(session.agent.key());
     }
     bool has_waited_for_leavers = false;
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         rules.next = {.generation = world.generation,
                       .nonce = random_word() >> 16U,
                       .world_size = static_cast<std::uint64_t>(world.world_size),
-                      .identity = session.agent.identity(),
-                      .training = (random_word() >> 16U) | 1U};
+                      .key = session.agent.key(),
+                      .lineage = wire::LineageId{(random_word() >> 16U) | 1U}};
         Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan_resume, rules)};
         const ResumeTask& task = resumed.task;
         if (!task.error.empty()) {

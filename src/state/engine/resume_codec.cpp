@@ -4,7 +4,7 @@
 
 namespace ddl::wire {
 
-DDL_FIELDS(SnapshotId, run, generation, step, nonce, world_size, layout, identity, training)
+DDL_FIELDS(SnapshotId, run, generation, step, nonce, world_size, layout, key, lineage)
 DDL_FIELDS(PartName, snapshot, index)
 DDL_FIELDS(CheckpointMark, name, generation, sequence, training, run, step, durability)
 
@@ -22,8 +22,7 @@ DDL_FIELDS(HolderMap::Node, rank, contact)
 DDL_FIELDS(HolderMap, ranges, nodes)
 DDL_FIELDS(PartSource, part, rank, is_on_disk)
 DDL_FIELDS(ResumeTask::Fetch, source, contact)
-DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_identity, mark,
-           location)
+DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_key, mark, location)
 DDL_FIELDS(ResumeTask, secret, chosen, next, on_disk, older, rejected, incomplete, misses_parts, fetches, stays, holder,
            heirs, checks, error, needed, warnings, outcome, holders)
 

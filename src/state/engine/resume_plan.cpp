@@ -126,7 +126,7 @@ public:
 
     std::vector<ResumeTask> plan() {
         note_damage();
-        choose_training();
+        choose_lineage();
         choose_snapshot();
         name_further_snapshot();
         std::vector<ResumeTask> tasks(offers_.size(), common_);
@@ -151,29 +151,29 @@ private:
         }
     }
 
-    // A job without a training takes up the one that it finds.
-    void choose_training() {
-        std::uint64_t& training = common_.next.training;
+    // A job without a lineage takes up the one that it finds.
+    void choose_lineage() {
+        wire::LineageId& lineage = common_.next.lineage;
         if (job_.training != 0) {
-            training = job_.training;
+            lineage = wire::LineageId{job_.training};
         } else if (!catalogue_.empty()) {
             std::vector<FoundState> complete;
             for (const auto& [id, copies] : catalogue_) {
                 if (!missing_part(id, copies.in_memory, copies.on_disk)) {
-                    complete.push_back({id.training, concat({rules_.directory, "/", wire::to_text(id)})});
+                    complete.push_back({id.lineage, concat({rules_.directory, "/", wire::to_text(id)})});
                 }
             }
-            if (const auto found = take_up_training(complete, catalogue_.begin()->first.training)) {
-                training = *found;
+            if (const auto found = take_up_training(complete, catalogue_.begin()->first.lineage)) {
+                lineage = wire::LineageId{*found};
             } else {
                 common_.error = found.error().message;
             }
         }
-        const auto is_foreign = [training](const auto& entry) {
-            return entry.first.training != training;
+        const auto is_foreign = [lineage](const auto& entry) {
+            return entry.first.lineage != lineage;
         };
         const bool has_foreign = std::erase_if(catalogue_, is_foreign) > 0;
-        if (has_foreign || (job_.training == 0 && std::ranges::any_of(offers_, &ResumeOffer::sees_other_identity))) {
+        if (has_foreign || (job_.training == 0 && std::ranges::any_of(offers_, &ResumeOffer::sees_other_key))) {
             say({"snapshots of another training in ", rules_.directory, " are left alone"});
         }
         common_.next.run = std::max(job_.run, catalogue_.empty() ? 0 : catalogue_.begin()->first.run) + 1;

@@ -45,7 +45,7 @@ struct ResumeOffer {
     std::vector<PartRange> in_memory{};
     std::vector<PartRange> on_disk{};
     std::vector<wire::SnapshotId> rejected{};  // loading them has failed twice
-    bool sees_other_identity = false;          // parts of another key, which has no record
+    bool sees_other_key = false;               // parts of another key, which has no record
     wire::CheckpointMark mark{};
     Location location{};
 };

@@ -18,11 +18,11 @@ constexpr std::chrono::milliseconds kRangeRetryPause(500);
 
 // Each resume of a training replaces the map of the one before.
 std::string holders_key(const wire::SnapshotId& id) {
-    return "ddlaunch/part-holders/" + std::to_string(id.identity);
+    return "ddlaunch/part-holders/" + std::to_string(id.key);
 }
 
-std::string unreadable_note_key(std::uint64_t identity) {
-    return "unreadable-snapshot/" + wire::training_name(identity);
+std::string unreadable_note_key(wire::TrainingKey key) {
+    return "unreadable-snapshot/" + wire::training_name(key);
 }
 
 }  // namespace
@@ -31,15 +31,15 @@ void publish_holders(ddlaunch::Store store, const ResumeTask& task) {
     store.set(holders_key(task.chosen), encode_holder_map(task.holders));
 }
 
-wire::SnapshotId last_unreadable_snapshot(std::uint64_t identity) {
-    const auto notes = worker::notes_with_prefix(unreadable_note_key(identity));
+wire::SnapshotId last_unreadable_snapshot(wire::TrainingKey key) {
+    const auto notes = worker::notes_with_prefix(unreadable_note_key(key));
     return wire::snapshot_in_name(notes && !notes->empty() ? notes->front().text : "").value_or(wire::SnapshotId());
 }
 
 ResumedParts::ResumedParts(const SnapshotSession& session, const ResumeTask& task, std::optional<ddlaunch::Store> store,
                            const WaitLimit& limit)
     : world_(session.world),
-      key_(session.key),
+      key_(session.tls_key),
       agent_(session.agent),
       id_(task.chosen),
       timeout_(limit.timeout),
@@ -96,7 +96,7 @@ void ResumedParts::read_or_throw(std::uint64_t part, const std::function<Result<
         }
         error = result.error();
     }
-    worker::put_note(world_.generation, unreadable_note_key(id_.identity), wire::to_text(id_));
+    worker::put_note(world_.generation, unreadable_note_key(id_.key), wire::to_text(id_));
     const std::string what =
         concat({"cannot read the snapshot of step ", std::to_string(id_.step), ": ", error.message});
     if (error.is_missing) {

@@ -16,7 +16,7 @@ namespace ddl::state {
 // Rank 0 calls it before any rank can leave the resume.
 void publish_holders(ddlaunch::Store store, const ResumeTask& task);
 // Returns the last snapshot of this training of which a rank of this launch could not read a part.
-[[nodiscard]] wire::SnapshotId last_unreadable_snapshot(std::uint64_t identity);
+[[nodiscard]] wire::SnapshotId last_unreadable_snapshot(wire::TrainingKey key);
 
 class ResumedParts final : public PartAccess {
 public:

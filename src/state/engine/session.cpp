@@ -37,11 +37,11 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
     : world(std::move(own_world)),
       options(std::move(own_options)),
       named_directory(directory),
-      agent(world.generation, absolute_directory(directory), checksum_of(options.identity)),
+      agent(world.generation, absolute_directory(directory), wire::TrainingKey{checksum_of(options.identity)}),
       marks(directory, world.generation),
-      key(world.source == ddlaunch::WorldSource::kDdlaunch && world.local_world_size < world.world_size
-              ? worker::checkpoint_key()
-              : "") {
+      tls_key(world.source == ddlaunch::WorldSource::kDdlaunch && world.local_world_size < world.world_size
+                  ? worker::checkpoint_key()
+                  : "") {
     if (!(options.stall_budget >= 0 && options.stall_budget <= 1) || options.disk_interval.count() < 0) {
         throw std::invalid_argument(
             "snapshots: the stall budget must be from 0 to 1, and the disk interval not negative");
@@ -49,14 +49,14 @@ SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& d
 }
 
 // Marks go by the directory as the program names it, since the nodes may have different working directories.
-void SnapshotSession::use_training(std::string directory, std::uint64_t training_key) {
+void SnapshotSession::use_training(std::string directory, wire::TrainingKey training_key) {
     const std::string name = directory == absolute_directory(named_directory) ? named_directory : directory;
     marks = AgentMemory(concat({name, "\nsnapshots\n", std::to_string(training_key)}), world.generation);
     agent = AgentParts(world.generation, std::move(directory), training_key);
 }
 
 void SnapshotSession::put_mark(const wire::SnapshotId& id, std::uint64_t count) const {
-    marks.put_mark({0, world.generation, (id.run << 32U) + count, id.training, id.run, id.step});
+    marks.put_mark({0, world.generation, (id.run << 32U) + count, id.lineage, id.run, id.step});
 }
 
 void publish_snapshot(std::uint64_t step, std::uint64_t taken_at) {

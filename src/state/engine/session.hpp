@@ -24,7 +24,7 @@ struct SnapshotSession {
     SnapshotSession(ddlaunch::World own_world, const std::string& directory, ddlaunch::SnapshotOptions own_options);
 
     // Before the threads start. `directory` is absolute, and `training_key` is that of the training's record.
-    void use_training(std::string directory, std::uint64_t training_key);
+    void use_training(std::string directory, wire::TrainingKey training_key);
 
     [[nodiscard]] WaitLimit in_background(std::chrono::milliseconds timeout = WaitLimit().timeout) const {
         return {nullptr, timeout, &is_closing};
@@ -37,8 +37,8 @@ struct SnapshotSession {
     const std::string named_directory;
     AgentParts agent;
     AgentMemory marks;
-    const std::string key;     // read once, since the program may change its environment while the threads run
-    bool uses_pieces = false;  // is set before the threads start
+    const std::string tls_key;  // read once, since the program may change its environment while the threads run
+    bool uses_pieces = false;   // is set before the threads start
     PartPool pool{agent};
     LinkPace link;
     SizeNotes size_notes{world};

@@ -9,8 +9,8 @@
 
 namespace ddl::state {
 
-void SizeNotes::open(std::uint64_t training, const ResumeRules& rules) {
-    key_ = concat({wire::kSizeNotePrefix, std::to_string(training)});
+void SizeNotes::open(wire::SeriesId series, const ResumeRules& rules) {
+    key_ = concat({wire::kSizeNotePrefix, std::to_string(series)});
     rules_ = rules;
 }
 

@@ -19,8 +19,8 @@ public:
     explicit SizeNotes(const ddlaunch::World& world) : world_(world) {
     }
 
-    // Before the resume. `training` is the same number in each round.
-    void open(std::uint64_t training, const ResumeRules& rules);
+    // Before the resume.
+    void open(wire::SeriesId series, const ResumeRules& rules);
     // Requests the size that the snapshot needs. The coordinator restarts the round if the job's flags allow that size.
     void ask_for(const NeededSize& size);
     // Why the next snapshots need this world size. A program may find that out only while it trains.

@@ -10,6 +10,7 @@
 
 #include "base/result.hpp"
 #include "wire/fields.hpp"
+#include "wire/state_ids.hpp"
 
 namespace ddl::state {
 
@@ -48,8 +49,8 @@ struct Description {
 
 // What has happened to a training.
 struct TrainingHistory {
-    std::uint64_t key = 0;       // in the names of all its files, as wire::SnapshotId::identity
-    std::uint64_t launch = 0;    // a random id of the launch that has used it last
+    wire::TrainingKey key{};     // in the names of all its files
+    wire::LaunchId launch{};     // a random id of the launch that has used it last
     std::uint64_t used_at = 0;   // the start of that launch's last round, in milliseconds of the Unix time
     bool has_twin = false;       // it was started although another unfinished training had the same description
     bool has_ended = false;      // the program has called finish(), but the job may have failed afterwards

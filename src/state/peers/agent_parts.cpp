@@ -11,8 +11,8 @@
 
 namespace ddl::state {
 
-AgentParts::AgentParts(std::uint64_t generation, std::string directory, std::uint64_t identity)
-    : request_{.generation = generation, .identity = identity, .directory = std::move(directory)} {
+AgentParts::AgentParts(std::uint64_t generation, std::string directory, wire::TrainingKey key)
+    : request_{.generation = generation, .key = key, .directory = std::move(directory)} {
     if (const char* const path = std::getenv(wire::kAgentSocketVariable)) {
         socket_ = path;
     }
@@ -68,7 +68,7 @@ os::Fd AgentParts::get(const wire::PartName& name) const {
     return ask(wire::PartAction::kGet, wire::to_text(name)).passed;
 }
 
-std::optional<AgentParts::Answer> AgentParts::open_series(std::uint64_t series) const {
+std::optional<AgentParts::Answer> AgentParts::open_series(wire::SeriesId series) const {
     std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOpen, {}, series), -1);
     return answer && answer->code == wire::PartAnswer::Code::kDone ? std::move(answer) : std::nullopt;
 }

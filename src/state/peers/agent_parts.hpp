@@ -22,7 +22,7 @@ public:
         os::Fd passed{};
     };
 
-    explicit AgentParts(std::uint64_t generation, std::string directory = {}, std::uint64_t identity = 0);
+    explicit AgentParts(std::uint64_t generation, std::string directory = {}, wire::TrainingKey key = {});
 
     [[nodiscard]] bool is_served() const;                    // by an agent that knows snapshots
     [[nodiscard]] std::uint64_t memory_room() const;         // without such an agent there is no limit
@@ -31,7 +31,7 @@ public:
     Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
     void hold(const wire::PartName& name, int file) const;
     [[nodiscard]] os::Fd get(const wire::PartName& name) const;                     // none: it is not held
-    [[nodiscard]] std::optional<Answer> open_series(std::uint64_t series) const;    // nullopt: the agent is of 0.3.0
+    [[nodiscard]] std::optional<Answer> open_series(wire::SeriesId series) const;   // nullopt: the agent is of 0.3.0
     bool commit(const wire::SnapshotId& id, const wire::CommitTerms& terms) const;  // false: the agent is of 0.3.0
     [[nodiscard]] wire::StopOutlook outlook() const;
 
@@ -42,8 +42,8 @@ public:
     [[nodiscard]] const std::string& directory() const {
         return request_.directory;
     }
-    [[nodiscard]] std::uint64_t identity() const {
-        return request_.identity;
+    [[nodiscard]] wire::TrainingKey key() const {
+        return request_.key;
     }
     [[nodiscard]] const std::string& socket() const {
         return socket_;

@@ -363,7 +363,7 @@ private:
     void name_what_is_passed_over() {
         const StoredTraining* const continued = choice_.continued;
         Trainings passed = candidates_where([this, continued](const StoredTraining& one) {
-            const std::uint64_t launch = one.record.history.launch;
+            const wire::LaunchId launch = one.record.history.launch;
             const bool is_sibling =
                 launch == request_.launch ||
                 (continued != nullptr && launch == continued->record.history.launch && !has_same_name(one));

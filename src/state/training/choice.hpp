@@ -35,7 +35,7 @@ struct ChoiceRequest {
     Description description{};
     std::string directory{};  // the directory as messages name it
     ResumeMode mode{};
-    std::uint64_t launch = 0;
+    wire::LaunchId launch{};
     bool is_first_of_launch = true;      // this launch has opened no other training
     bool ignores_other_tasks = false;    // the user has said that the tasks of this array are no chain
     bool has_loaded_checkpoint = false;  // the program has loaded one of its own, or will
@@ -52,11 +52,11 @@ struct TrainingChoice {
     };
 
     Kind kind = Kind::kNew;
-    const StoredTraining* continued = nullptr;  // with kContinue: points into the caller's list
-    bool goes_back = false;                     // the launch goes back to the step that --resume names
-    bool has_twin = false;                      // with kNew: see TrainingHistory
-    std::vector<std::uint64_t> superseded{};    // the keys of finished trainings whose place the new one takes
-    std::vector<Line> lines{};                  // the messages; with kRefused, only the error
+    const StoredTraining* continued = nullptr;    // with kContinue: points into the caller's list
+    bool goes_back = false;                       // the launch goes back to the step that --resume names
+    bool has_twin = false;                        // with kNew: see TrainingHistory
+    std::vector<wire::TrainingKey> superseded{};  // the keys of finished trainings whose place the new one takes
+    std::vector<Line> lines{};                    // the messages; with kRefused, only the error
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);

@@ -13,11 +13,11 @@ namespace {
 
 constexpr std::size_t kMaxRecordBytes = std::size_t{16} << 20U;
 
-void add_training_file(std::map<std::uint64_t, TrainingFiles>& trainings, const std::string& name) {
+void add_training_file(std::map<wire::TrainingKey, TrainingFiles>& trainings, const std::string& name) {
     if (const auto part = wire::parse_part_name(name)) {
-        trainings[part->snapshot.identity].parts.push_back(*part);
+        trainings[part->snapshot.key].parts.push_back(*part);
     } else if (const auto snapshot = wire::snapshot_in_name(name)) {
-        trainings[snapshot->identity].others.push_back(name);
+        trainings[snapshot->key].others.push_back(name);
     } else if (const auto key = wire::training_in_name(name)) {
         const std::string_view suffix = std::string_view(name).substr(wire::training_name(*key).size());
         if (suffix.starts_with(wire::kOwnerSuffix)) {
@@ -34,8 +34,8 @@ void add_training_file(std::map<std::uint64_t, TrainingFiles>& trainings, const 
 
 }  // namespace
 
-Result<std::map<std::uint64_t, TrainingFiles>> list_trainings(const std::string& directory) {
-    std::map<std::uint64_t, TrainingFiles> trainings;
+Result<std::map<wire::TrainingKey, TrainingFiles>> list_trainings(const std::string& directory) {
+    std::map<wire::TrainingKey, TrainingFiles> trainings;
     std::error_code error;
     for (std::filesystem::directory_iterator file(directory, error); file != decltype(file)(); file.increment(error)) {
         add_training_file(trainings, file->path().filename());
@@ -55,7 +55,7 @@ Result<TrainingRecord> read_training_record(const std::string& path) {
     return record ? std::move(record) : fail(concat({path, " ", record.error().message}));
 }
 
-Result<void> write_training_record(const std::string& directory, std::uint64_t key, const std::string& text) {
+Result<void> write_training_record(const std::string& directory, wire::TrainingKey key, const std::string& text) {
     std::error_code ignored;  // opening the file tells more
     std::filesystem::create_directories(directory, ignored);
     const std::string path = concat({directory, "/", wire::training_name(key), wire::kRecordSuffix});

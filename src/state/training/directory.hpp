@@ -23,12 +23,12 @@ struct TrainingFiles {
 };
 
 // By the trainings' keys. A directory that does not exist is empty. Files with other names are left out.
-[[nodiscard]] Result<std::map<std::uint64_t, TrainingFiles>> list_trainings(const std::string& directory);
+[[nodiscard]] Result<std::map<wire::TrainingKey, TrainingFiles>> list_trainings(const std::string& directory);
 
 // The error names the file and what is wrong with it.
 [[nodiscard]] Result<TrainingRecord> read_training_record(const std::string& path);
 // Creates the directory, and replaces the record of `key` as a whole. The error is the system's reason.
-[[nodiscard]] Result<void> write_training_record(const std::string& directory, std::uint64_t key,
+[[nodiscard]] Result<void> write_training_record(const std::string& directory, wire::TrainingKey key,
                                                  const std::string& text);
 
 }  // namespace ddl::state

@@ -48,7 +48,7 @@ std::uint64_t unix_time_in_ms() {
                                       std::chrono::milliseconds(1));
 }
 
-std::string record_path(const std::string& directory, std::uint64_t key, std::string_view suffix) {
+std::string record_path(const std::string& directory, wire::TrainingKey key, std::string_view suffix) {
     return concat({directory, "/", wire::training_name(key), suffix});
 }
 
@@ -76,7 +76,7 @@ TrainingLead::TrainingLead(std::uint64_t generation, std::string directory, cons
 TrainingDecision TrainingLead::decide() {
     const auto notes = worker::notes_with_prefix(kTrainingNotePrefix);
     has_notes_ = notes.has_value();
-    request_.launch = id_of_launch(generation_);
+    request_.launch = wire::LaunchId{id_of_launch(generation_)};
     request_.is_first_of_launch = !notes || notes->empty();
     if (!request_.is_first_of_launch) {
         const wire::JobNote& last = *std::ranges::max_element(
@@ -135,11 +135,11 @@ Result<std::vector<StoredTraining>> TrainingLead::read_stored() const {
     if (!trainings) {
         return std::vector<StoredTraining>();  // the resume warns of that
     }
-    std::optional<std::uint64_t> legacy_key;
+    std::optional<wire::TrainingKey> legacy_key;
     if (!program_.is_named_by_command) {
-        legacy_key = checksum_of(request_.description.identity);
+        legacy_key = wire::TrainingKey{checksum_of(request_.description.identity)};
     } else if (!program_.legacy_identity.empty()) {
-        legacy_key = checksum_of(program_.legacy_identity);
+        legacy_key = wire::TrainingKey{checksum_of(program_.legacy_identity)};
     }
     if (legacy_key && request_.description.named_by == NamedBy::kCommand) {
         trainings->try_emplace(*legacy_key);  // it may have nothing but the program's own checkpoints
@@ -185,7 +185,7 @@ TrainingDecision TrainingLead::start_launch() {
         if (choice.kind == TrainingChoice::Kind::kRefused) {
             return {.error = choice.lines.front().text};
         }
-        const std::uint64_t key =
+        const wire::TrainingKey key =
             choice.continued != nullptr ? choice.continued->record.history.key : key_of_new_training(*stored, choice);
         std::optional<OwnerClaim> claim = has_notes_ && choice.kind != TrainingChoice::Kind::kFinished
                                               ? claim_training(launched_.directory, key, request_.launch)
@@ -205,8 +205,8 @@ TrainingDecision TrainingLead::start_launch() {
 
 // Where it is free, the key follows from the description. So a launch whose rank 0 has an empty disk of its own still
 // finds the parts on the other nodes.
-std::uint64_t TrainingLead::key_of_new_training(const std::vector<StoredTraining>& stored,
-                                                const TrainingChoice& choice) const {
+wire::TrainingKey TrainingLead::key_of_new_training(const std::vector<StoredTraining>& stored,
+                                                    const TrainingChoice& choice) const {
     Description stable = request_.description;
     stable.job.clear();
     stable.requeues = 0;
@@ -214,16 +214,17 @@ std::uint64_t TrainingLead::key_of_new_training(const std::vector<StoredTraining
         stable.arguments.clear();
     }
     const bool is_released_rule = !program_.is_named_by_command && stable.array_task.empty();
-    const std::uint64_t key = checksum_of(is_released_rule ? stable.identity : encode_training_record({stable}));
+    const wire::TrainingKey key =
+        wire::TrainingKey{checksum_of(is_released_rule ? stable.identity : encode_training_record({stable}))};
     const bool is_superseded = std::ranges::count(choice.superseded, key) > 0;
     const bool is_taken = std::ranges::any_of(stored, [key, is_superseded](const StoredTraining& one) {
         return one.record.history.key == key && (!is_superseded || !one.steps.empty());
     });
-    return is_taken || request_.mode.kind == ResumeMode::Kind::kNever ? random_word() : key;
+    return is_taken || request_.mode.kind == ResumeMode::Kind::kNever ? wire::TrainingKey{random_word()} : key;
 }
 
 TrainingDecision TrainingLead::accept(const std::vector<StoredTraining>& stored, const TrainingChoice& choice,
-                                      std::uint64_t key) {
+                                      wire::TrainingKey key) {
     for (const TrainingChoice::Line& line : choice.lines) {
         tell_of_snapshots(line.level, line.text);
     }
@@ -238,7 +239,7 @@ TrainingDecision TrainingLead::accept(const std::vector<StoredTraining>& stored,
     if (choice.goes_back) {
         step_to_go_back_to_ = request_.mode.step;
     }
-    launched_.series = checksum_of(concat({launched_.directory, "\n", std::to_string(key)}));
+    launched_.series = wire::SeriesId{checksum_of(concat({launched_.directory, "\n", std::to_string(key)}))};
     return {.is_finished = choice.kind == TrainingChoice::Kind::kFinished};
 }
 
@@ -284,7 +285,7 @@ void TrainingLead::on_resumed(const wire::SnapshotId& loaded, std::uint64_t run)
     const bool has_progressed = history.resumes == 1 && !step_to_go_back_to_;
     save(is_restart_with_record_ && has_progressed ? Writing::kInBackground : Writing::kAtOnce);
     mark_predecessor();
-    for (const std::uint64_t key : superseded_) {
+    for (const wire::TrainingKey key : superseded_) {
         ::unlink(record_path(launched_.directory, key, wire::kFinishedSuffix).c_str());
     }
 }
@@ -293,7 +294,7 @@ void TrainingLead::mark_predecessor() const {
     if (!predecessor_ || !predecessor_->history.has_ended || predecessor_->series == launched_.series) {
         return;
     }
-    const std::uint64_t key = predecessor_->history.key;
+    const wire::TrainingKey key = predecessor_->history.key;
     if (auto record = read_training_record(record_path(predecessor_->directory, key, wire::kRecordSuffix))) {
         record->history.has_successor = true;
         static_cast<void>(write_training_record(predecessor_->directory, key, encode_training_record(*record)));

@@ -19,9 +19,9 @@ namespace ddl::state {
 
 // What all ranks learn about their training.
 struct TrainingDecision {
-    std::uint64_t key = 0;
-    std::uint64_t launch = 0;
-    std::uint64_t series = 0;       // names the training within this launch, whatever its directory is called now
+    wire::TrainingKey key{};
+    wire::LaunchId launch{};
+    wire::SeriesId series{};        // names the training within this launch, whatever its directory is called now
     std::string first_directory{};  // as an absolute path; empty unless the program has named another one since
     bool is_finished = false;       // under --resume=latest: the job ends at once
     std::string resume_flag{};      // the value of --resume on rank 0's node
@@ -30,7 +30,7 @@ struct TrainingDecision {
 
 // What this launch remembers of a training, in a note.
 struct LaunchedTraining {
-    std::uint64_t series = 0;
+    wire::SeriesId series{};
     std::string directory{};            // absolute
     std::uint64_t identity_digest = 0;  // a digest of what names the training, and of its model
     std::uint64_t arguments_digest = 0;
@@ -82,10 +82,10 @@ private:
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored() const;
     [[nodiscard]] TrainingDecision restart(const LaunchedTraining& known);
     [[nodiscard]] TrainingDecision start_launch();
-    [[nodiscard]] std::uint64_t key_of_new_training(const std::vector<StoredTraining>& stored,
-                                                    const TrainingChoice& choice) const;
+    [[nodiscard]] wire::TrainingKey key_of_new_training(const std::vector<StoredTraining>& stored,
+                                                        const TrainingChoice& choice) const;
     [[nodiscard]] TrainingDecision accept(const std::vector<StoredTraining>& stored, const TrainingChoice& choice,
-                                          std::uint64_t key);
+                                          wire::TrainingKey key);
     void continue_record(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
     void mark_predecessor() const;
     void save(Writing writing = Writing::kAtOnce);
@@ -98,7 +98,7 @@ private:
     TrainingRecord record_;
     std::optional<LaunchedTraining> predecessor_;  // that this round has opened last
     OwnerClaim claim_;
-    std::vector<std::uint64_t> superseded_;
+    std::vector<wire::TrainingKey> superseded_;
     std::optional<std::uint64_t> step_to_go_back_to_;
     bool has_notes_ = false;  // the agent keeps notes and owner files, as it does since 0.4.0
     bool is_restart_with_record_ = false;

@@ -33,11 +33,11 @@ std::string this_kernel() {
     return concat({host.data(), " ", read_start_of_file("/proc/sys/kernel/random/boot_id", 64).value_or("\n")});
 }
 
-std::string owner_prefix(std::uint64_t key, std::uint64_t launch) {
+std::string owner_prefix(wire::TrainingKey key, wire::LaunchId launch) {
     return concat({wire::training_name(key), wire::kOwnerSuffix, std::to_string(launch), "-"});
 }
 
-std::vector<std::string> foreign_owners(const std::string& directory, std::uint64_t key, std::uint64_t launch) {
+std::vector<std::string> foreign_owners(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     auto trainings = list_trainings(directory);
     std::vector<std::string> owners = trainings ? (*trainings)[key].owners : std::vector<std::string>();
     std::erase_if(owners, [own = owner_prefix(key, launch)](const std::string& name) { return name.starts_with(own); });
@@ -101,7 +101,7 @@ bool is_any_touched(const std::vector<std::string>& paths) {
 
 }  // namespace
 
-OwnerClaim add_owner(const std::string& directory, std::uint64_t key, std::uint64_t launch) {
+OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     std::error_code ignored;
     std::filesystem::create_directories(directory, ignored);
     OwnerClaim claim{owner_prefix(key, launch) + std::to_string(random_word() >> 32U)};
@@ -117,7 +117,7 @@ OwnerClaim add_owner(const std::string& directory, std::uint64_t key, std::uint6
 }
 
 // Of two launches that claim at once, at least one sees the other's file after it has made its own, and steps back.
-std::optional<OwnerClaim> claim_training(const std::string& directory, std::uint64_t key, std::uint64_t launch) {
+std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
     for (int attempt = 0; attempt < kClaimAttempts; ++attempt) {
         const std::vector<std::string> earlier = foreign_owners(directory, key, launch);
         for (const worker::Deadline deadline(kLongestEnding); is_any_owner_alive(directory, earlier);) {

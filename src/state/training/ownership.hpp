@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "os/fd.hpp"
+#include "wire/state_ids.hpp"
 
 namespace ddl::state {
 
@@ -19,11 +20,11 @@ struct OwnerClaim {
 };
 
 // Adds an owner file for a launch that owns the training already.
-[[nodiscard]] OwnerClaim add_owner(const std::string& directory, std::uint64_t key, std::uint64_t launch);
+[[nodiscard]] OwnerClaim add_owner(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch);
 
 // Removes the files of dead owners, and adds one for `launch`. nullopt: another launch owns the training, and lives.
-[[nodiscard]] std::optional<OwnerClaim> claim_training(const std::string& directory, std::uint64_t key,
-                                                       std::uint64_t launch);
+[[nodiscard]] std::optional<OwnerClaim> claim_training(const std::string& directory, wire::TrainingKey key,
+                                                       wire::LaunchId launch);
 
 // `owners`: the names of owner files in the directory.
 [[nodiscard]] bool is_any_owner_alive(const std::string& directory, const std::vector<std::string>& owners);

@@ -25,7 +25,7 @@ public:
     [[nodiscard]] TrainingLead* lead() {  // null except on rank 0
         return lead_ ? &*lead_ : nullptr;
     }
-    [[nodiscard]] std::uint64_t series() const {
+    [[nodiscard]] wire::SeriesId series() const {
         return decision_.series;
     }
     // Adds what the record and --resume say about the choice of a snapshot.

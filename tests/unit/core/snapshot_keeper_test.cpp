@@ -17,7 +17,8 @@ protected:
     static constexpr std::uint64_t kPartBytes = 100'000'000;
 
     static wire::SnapshotId at(std::uint64_t step, std::uint64_t run = 1, std::uint64_t world_size = 3) {
-        return {run, run, step, step, world_size, wire::SnapshotId::kHasOwnParts, 7, 7};
+        return {
+            run, run, step, step, world_size, wire::SnapshotId::kHasOwnParts, wire::TrainingKey{7}, wire::LineageId{7}};
     }
     void hold(const wire::SnapshotId& id) {
         keeper_.hold({id, 0}, kPartBytes);

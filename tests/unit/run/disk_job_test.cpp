@@ -13,7 +13,7 @@ namespace {
 using Kind = DiskJob::Kind;
 
 wire::SnapshotId stored(std::uint64_t run, std::uint64_t step, std::uint64_t training = 7) {
-    return {run, 1, step, 0, 1, 1, 0, training};
+    return {run, 1, step, 0, 1, 1, {}, wire::LineageId{training}};
 }
 
 TEST(DiskJob, RemovesOnlyWhatACompleteSnapshotReplaces) {
@@ -54,7 +54,7 @@ TEST_F(DiskJobFiles, TwoOfTheNodesThatShareADirectoryListIt) {
     for (const std::uint64_t nodes : {4U, 16U}) {
         for (const bool is_shared : {true, false}) {
             const auto id = [nodes](std::uint64_t step) {
-                return wire::SnapshotId{2, 1, step, 0, nodes, 1, 0, 7};
+                return wire::SnapshotId{2, 1, step, 0, nodes, 1, {}, wire::LineageId{7}};
             };
             std::uint64_t listings = 0;
             std::vector<DiskJob> jobs;

@@ -71,7 +71,7 @@ protected:
     }
 
     testing::ScratchDirectory directory;
-    wire::PartName name{{1, 1, 10, 0, 2, 3, 0, 7}, 2};
+    wire::PartName name{{1, 1, 10, 0, 2, 3, {}, wire::LineageId{7}}, 2};
     std::string path = directory / wire::to_text(name);
     WriteClaim claim{path};  // of a node that the test plays
 };

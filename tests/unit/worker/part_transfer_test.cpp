@@ -85,7 +85,7 @@ struct PartTransfer : testing::Test {
     SnapshotSession receiver{world_of_two(), "unused", {}};
     std::optional<PartServer> server{std::in_place, receiver};
     Peer peer{1, server->contact()};
-    wire::PartName name{{1, 1, 5, 1, 2, wire::SnapshotId::kHasOwnParts, receiver.agent.identity(), 7}, 0};
+    wire::PartName name{{1, 1, 5, 1, 2, wire::SnapshotId::kHasOwnParts, receiver.agent.key(), wire::LineageId{7}}, 0};
     std::string data = std::string(8 * kChunkBytes, 'x');
     Image image = Image::of(stamp_of(name.snapshot), std::vector<std::string_view>{data});
 };

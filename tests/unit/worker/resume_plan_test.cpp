@@ -18,10 +18,10 @@ using testing::HasSubstr;
 using testing::Not;
 using wire::SnapshotId;
 
-constexpr std::uint64_t kTraining = 77;
+constexpr wire::LineageId kTraining{77};
 
 SnapshotId snapshot_of(std::uint64_t step, std::uint64_t ranks, std::uint64_t layout = SnapshotId::kHasOwnParts) {
-    return {1, 1, step, step, ranks, layout, 0, kTraining};
+    return {1, 1, step, step, ranks, layout, {}, kTraining};
 }
 
 // One rank on each node.
@@ -31,7 +31,7 @@ std::vector<ResumeOffer> nodes_of(std::uint64_t count, std::optional<std::uint64
         offers[node].node = node;
         offers[node].contact.secret = 100 + node;
     }
-    offers.back().mark = {.training = reached ? kTraining : 0, .run = 1, .step = reached.value_or(0)};
+    offers.back().mark = {.training = reached ? kTraining : wire::LineageId(), .run = 1, .step = reached.value_or(0)};
     return offers;
 }
 
@@ -42,7 +42,7 @@ void put_on_shared_disk(std::vector<ResumeOffer>& offers, const SnapshotId& id) 
 }
 
 ResumeTask first_task(const std::vector<ResumeOffer>& offers, std::uint64_t at_least = 0, bool any_size = false) {
-    return plan_resume(offers, {"/dir", at_least, any_size, {.training = 5}}).front();
+    return plan_resume(offers, {"/dir", at_least, any_size, {.lineage = wire::LineageId{5}}}).front();
 }
 
 std::string lines_of(const ResumeTask& task) {
@@ -128,7 +128,7 @@ TEST(ResumePlan, SaysNothingAtTheStartOfATraining) {
     const ResumeTask task = first_task(nodes_of(2));
     EXPECT_FALSE(task.chosen);
     EXPECT_EQ(lines_of(task), "");
-    EXPECT_EQ(task.next, (SnapshotId{.run = 1, .training = 5}));
+    EXPECT_EQ(task.next, (SnapshotId{.run = 1, .lineage = wire::LineageId{5}}));
 }
 
 TEST(ResumePlan, PassesOverASnapshotThatAFaultHasCutShortInSilence) {
@@ -248,13 +248,13 @@ TEST(ResumePlan, SetsAsideWhatHasFailedToLoadTwice) {
 
 TEST(ResumePlan, NeverLoadsAnotherTraining) {
     SnapshotId foreign = snapshot_of(500, 1);
-    foreign.training = 78;
+    foreign.lineage = wire::LineageId{78};
     auto offers = nodes_of(1, 0);
     put_on_shared_disk(offers, foreign);
     EXPECT_FALSE(first_task(offers).chosen);
     EXPECT_THAT(lines_of(first_task(offers)), HasSubstr("another training"));
     offers[0].mark = {};
-    EXPECT_EQ(first_task(offers).next.training, 78U) << "a launch takes up the training that it finds";
+    EXPECT_EQ(first_task(offers).next.lineage, 78U) << "a launch takes up the training that it finds";
     put_on_shared_disk(offers, snapshot_of(4, 1));
     EXPECT_THAT(first_task(offers).error, AllOf(HasSubstr("step500"), HasSubstr("step4")));
 }

@@ -7,7 +7,7 @@
 namespace ddl::state {
 namespace {
 
-constexpr wire::SnapshotId kStoredId{2, 5, 1000, 0xC, 8, 3, 0xA, 0xB};
+constexpr wire::SnapshotId kStoredId{2, 5, 1000, 0xC, 8, 3, wire::TrainingKey{0xA}, wire::LineageId{0xB}};
 
 TEST(SnapshotNames, AreThoseOfFormat1) {
     const std::string stem = "run2-gen5-step1000-of8-3-a-b-c";

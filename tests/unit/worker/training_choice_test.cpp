@@ -18,7 +18,7 @@ protected:
         request.description = {.named_by = NamedBy::kCommand,
                                .arguments = {"train.py", "--seed", "1"},
                                .files = {{"train.py", "__main__", "a"}, {"net.py", "net", "b"}}};
-        request.launch = 99;
+        request.launch = wire::LaunchId{99};
         request.digest_of = [](const std::string& path) {
             return path == "net.py" ? "b" : "";
         };
@@ -31,7 +31,8 @@ protected:
 
     StoredTraining& add(std::set<std::uint64_t> steps) {
         const std::uint64_t number = stored.size() + 1;
-        return stored.emplace_back(StoredTraining{{now, {number, number, number}}, false, std::move(steps)});
+        return stored.emplace_back(StoredTraining{
+            {now, {wire::TrainingKey{number}, wire::LaunchId{number}, number}}, false, std::move(steps)});
     }
     void name_by(NamedBy named_by) {
         now.named_by = then().named_by = named_by;
@@ -47,7 +48,7 @@ protected:
         for (const TrainingChoice::Line& line : choice.lines) {
             said += line.text + "\n";
         }
-        return choice.continued != nullptr ? choice.continued->record.history.key : 0;
+        return choice.continued != nullptr ? choice.continued->record.history.key : wire::TrainingKey();
     }
 
     ChoiceRequest request;

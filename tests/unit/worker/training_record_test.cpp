@@ -11,7 +11,7 @@ TrainingRecord sample_record() {
     return {{.named_by = NamedBy::kCommand,
              .arguments = {"train.py", "", "two\nlines\r", "back\\n", "checksum=1"},
              .files = {{"a b.py", "__main__", "17"}, {"c.yaml"}}},
-            {.key = UINT64_MAX, .has_twin = true},
+            {.key = wire::TrainingKey{UINT64_MAX}, .has_twin = true},
             "{\"notes\": \"\xff\"}"};
 }
 
