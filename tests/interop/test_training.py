@@ -47,6 +47,11 @@ def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, 
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 
+def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):
+    outcomes = json.loads(run([trainer_python, SCRIPTS / "trait_cases.py"], env=env).expect(0, 120).out)
+    assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
+
+
 def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_path):
     hosts, log = cluster(4), Log(tmp_path / "notes")
     job = Job(hosts, ddlaunch, tmp_path, "2:4", workers=1, lease=3 * TIME_SCALE, agents=0,

@@ -1,0 +1,262 @@
+"""Describes what can be seen of a training when it opens, so that the library can tell it from the launch's others.
+
+A text must be the same after each restart, so whatever may vary is left out. Only attributes are read: fetching an item
+could draw random numbers or move a reader. Large values are sampled, and what cannot be read adds nothing.
+"""
+from __future__ import annotations
+
+import argparse
+import dataclasses
+import enum
+import functools
+import hashlib
+import itertools
+import numbers
+import os
+import re
+import types
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+import torch
+from torch.utils.data import DataLoader, Dataset, IterableDataset
+
+from .data.loader import Loader, is_a, length_of
+from .state.discovery import core_of
+from .state.optimizer import unwrapped
+from .state.tensors import as_plain, has_own_memory, local_of
+
+_MAX_DEPTH = 8
+_MAX_MEMBERS = 32  # the tensors, rows or other objects that are sampled from one collection
+_MAX_ELEMENTS = 1 << 16  # the numbers that are sampled from one data set; its members share them
+_MAX_READS = 256  # the elements that are sampled from a weight, or from an array that may be on disk
+_MAX_SETTINGS = 512
+_MAX_TEXT = 256
+
+
+def _has_word(words: str) -> Callable[[str], Any]:
+    return re.compile(rf"(^|[\W_])({words.replace(' ', '|')})s?($|[\W_])", re.IGNORECASE).search
+
+
+_is_of_the_launch = _has_word("run job id uuid pid name dir folder path file output log timestamp date host addr port "
+                              "url world node gpu device worker resume ckpt checkpoint version ^rank local_rank "
+                              "global_rank differentiable foreach fused capturable")
+_is_hyperparameter = _has_word("^lr$ ^learning_rate$ weight_decay dropout drop_prob drop_rate smoothing fold")
+_selects_data = _has_word("fold seed split subset task lang language ^train$")
+_names_a_file = _has_word("path file filename")
+_is_filled_by_use = _has_word("cache cached memo buffer seen log history count order perm permutation state epoch")
+_VARYING_TEXT = re.compile(r"/|\d{5}|\d\d[-:_]\d\d")  # a path, an id or a time
+_TIMES = (1e9, 1e10)  # the range of time.time()
+
+
+def of_settings(*objects: Any) -> str:
+    """Takes optimizers, schedulers, models, plain values, and mappings, namespaces and dataclasses of those.
+
+    Of a loader it takes the batch size, which a script may adapt to the world size."""
+    return ascii([one if isinstance(one, str) else _settings(one, _MAX_DEPTH) for one in objects])
+
+
+def of_data(*sources: Any) -> str | None:
+    """Takes data sets and loaders. None if nothing can be seen of them."""
+    seen = [_source(one) for one in sources if one is not None]
+    return ascii(seen) if any(seen) else None
+
+
+def of_tensors(tensors: Iterable[Any]) -> str:
+    """Takes tensors and arrays. Of a distributed tensor it reads this rank's shard."""
+    return ascii([_elements(one, _MAX_READS) for one in _sample(list(tensors), _MAX_MEMBERS)])
+
+
+def _none_on_error(function: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def guarded(*args: Any) -> Any:
+        try:
+            return function(*args)
+        except Exception:  # the program's objects may raise anything
+            return None
+
+    return guarded
+
+
+@_none_on_error
+def _settings(value: Any, depth: int) -> Any:
+    if isinstance(value, enum.Enum):
+        return value.name
+    if isinstance(value, str):
+        return None if _VARYING_TEXT.search(value) else value[:_MAX_TEXT]
+    if isinstance(value, numbers.Number):
+        return None if isinstance(value, float) and _TIMES[0] < value < _TIMES[1] else str(value)
+    if not depth:
+        return None
+    if isinstance(value, Mapping):
+        keys = [key for key in itertools.islice(value, _MAX_SETTINGS) if isinstance(key, (str, int))]
+        found = {str(key): _settings(value[key], depth - 1) for key in keys if not _is_of_the_launch(str(key))}
+        return sorted(pair for pair in found.items() if pair[1] is not None)
+    if isinstance(value, Sequence):
+        return [_settings(one, depth // 2) for one in _sample(value, _MAX_MEMBERS)]
+    return _settings_of_object(core_of(value), depth - 1)
+
+
+def _settings_of_object(value: Any, depth: int) -> Any:
+    if isinstance(value, torch.nn.Module):
+        return list(filter(None, map(_settings_of_layer, value.modules())))
+    if isinstance(value, torch.optim.Optimizer):  # schedulers and checkpoints change its groups, but not its defaults
+        inner = unwrapped(value, "optimizer", "optim")
+        return type(inner).__name__, _settings(inner.defaults, depth)
+    if type(value).__module__ == "torch.optim.lr_scheduler":  # its numbers of steps often depend on the world size
+        return type(value).__name__, _settings([vars(value).get(name) for name in ("gamma", "factor")], depth)
+    if dataclasses.is_dataclass(value):
+        return _settings({one.name: getattr(value, one.name, None) for one in dataclasses.fields(value)}, depth)
+    if isinstance(value, (argparse.Namespace, types.SimpleNamespace)):
+        return _settings(vars(value), depth)
+    sizes = [getattr(part, "__dict__", {}).get("batch_size") for part in Loader(value).parts.values()]
+    return next((one for one in sizes if isinstance(one, int)), None)
+
+
+def _settings_of_layer(layer: torch.nn.Module) -> Any:
+    """Other layers' classes are left out, since wrapping a model for several ranks changes them."""
+    found = {name: one for name, one in vars(layer).items() if type(one) in (int, float) and _is_hyperparameter(name)}
+    if type(layer).__module__ in (f"torch.nn.modules.{kind}" for kind in ("activation", "dropout", "loss", "pooling")):
+        return type(layer).__name__, layer.extra_repr(), sorted(found.items())
+    return sorted(found.items())
+
+
+@_none_on_error
+def _source(source: Any) -> Any:
+    return _data(source if isinstance(source, Dataset) else Loader(source).base, _MAX_ELEMENTS, _MAX_DEPTH)
+
+
+@_none_on_error
+def _data(value: Any, budget: int, depth: int) -> Any:
+    """`budget` is the number of elements that may be read."""
+    if isinstance(value, (numbers.Number, range, str, bytes, os.PathLike)):
+        return _plain(value)
+    if not depth or not budget:
+        return None
+    if _is_array(value):
+        return _elements(value, budget)
+    if is_a(value, "pandas", "DataFrame") or is_a(value, "pandas", "Series"):
+        rows = value.iloc[_sample(range(len(value)), _MAX_MEMBERS)].to_numpy().tolist()
+        return _members([value.index[:budget].to_numpy(), rows], budget, depth)
+    if is_a(value, "datasets", "Dataset"):
+        return len(value), _members(_arrow_rows(value), budget, depth)
+    if isinstance(value, dict) or is_a(value, "collections", "UserDict"):
+        keys = sorted(itertools.islice(value, _MAX_ELEMENTS), key=str)
+        return _members([value[key] for key in _sample(keys, _MAX_MEMBERS)], budget, depth)
+    if isinstance(value, (list, tuple)):
+        return _members(value, budget, depth)
+    if isinstance(value, DataLoader):
+        return _of_loader(Loader(value), budget // 2, depth - 1)
+    if is_a(value, "accelerate.data_loader", "IterableDatasetShard"):
+        return _data(value.dataset, budget, depth)
+    return _of_attributes(value, budget, depth)
+
+
+def _plain(value: Any) -> str:
+    """Each job may copy its data to another folder, so only a path's last part counts."""
+    text = str(value[:_MAX_TEXT] if isinstance(value, (str, bytes)) else value)
+    return os.path.basename(text) if text.startswith("/") else text
+
+
+def _members(members: Sequence[Any], budget: int, depth: int) -> Any:
+    """The order of indices and file names is left out, since programs shuffle them in place."""
+    sample = _sample(members, budget)
+    if all(isinstance(one, (int, float, str, numbers.Number)) for one in sample):
+        return len(members), _digest(sorted(map(_plain, sample)))
+    sample = _sample(sample, _MAX_MEMBERS)
+    return len(members), _digest([_data(one, budget // len(sample), depth - 1) for one in sample])
+
+
+def _of_loader(loader: Loader, budget: int, depth: int) -> Any:
+    """The samplers' classes and lengths depend on the world size, so only the indices that they were given count."""
+    given = {}
+    for path, part in loader.parts.items():
+        if path.endswith("sampler"):
+            indices = getattr(part, "__dict__", {}).get("indices", part)
+            if _is_array(indices) or isinstance(indices, (list, tuple, range)):
+                given[id(indices)] = indices
+    return list(filter(None, (_data(one, budget, depth) for one in (loader.dataset, *given.values()))))
+
+
+def _of_attributes(data: Any, budget: int, depth: int) -> Any:
+    """Reads a data set of an unknown class. A stream's arrays may be what it has read last, so they are left out."""
+    is_indexed = _is_indexed(data)
+    length = length_of(data) if is_indexed else None
+    choices, contents = [], []
+    for name, value in sorted(getattr(data, "__dict__", {}).items()):
+        if _is_filled_by_use(name):
+            continue
+        if isinstance(value, (numbers.Number, str, os.PathLike)):
+            if _names_a_file(name):
+                if is_indexed and os.path.isfile(str(value)):
+                    choices.append(str(os.path.getsize(str(value))))
+            elif _selects_data(name):
+                choices.append(_plain(value))
+        elif isinstance(value, Dataset) or (is_indexed and _may_hold_items(value, length)):
+            contents.append(value)
+    return (length, choices, _members(contents, budget, depth)) if length or choices or contents else None
+
+
+def _may_hold_items(value: Any, length: int | None) -> bool:
+    """A short list of plain values, or a dict by index, is more likely a note of what has been read."""
+    if isinstance(value, dict):
+        return bool(value) and all(isinstance(key, str) and _is_column(one, length)
+                                   for key, one in itertools.islice(value.items(), _MAX_MEMBERS))
+    if isinstance(value, list):
+        return _is_column(value, length) or (bool(value) and _is_indexed(value[0]))
+    return _is_indexed(value) and not isinstance(value, torch.nn.Module)
+
+
+def _is_column(value: Any, length: int | None) -> bool:
+    return (length_of(value) or 0) >= (length or 1)
+
+
+def _is_indexed(value: Any) -> bool:
+    return hasattr(type(value), "__getitem__") and not isinstance(value, IterableDataset)
+
+
+def _is_array(value: Any) -> bool:
+    return isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray")
+
+
+def _arrow_rows(dataset: Any) -> list[Any]:
+    """Reads the table itself, which runs no transform. The data set's fingerprint can be random."""
+    rows = _sample(range(len(dataset)), _MAX_MEMBERS)
+    indices = []
+    if dataset._indices is not None:
+        column = dataset._indices.column(0)
+        rows, indices = [column[row].as_py() for row in rows], column[:_MAX_ELEMENTS].to_pylist()
+    return [indices, [dataset.data.fast_slice(row, 1).to_pydict() for row in rows]]
+
+
+@_none_on_error
+def _elements(array: Any, count: int) -> Any:
+    if not isinstance(array, torch.Tensor):
+        count = min(count, _MAX_READS) if is_a(array, "numpy", "memmap") else count
+        sample = array.flat[_sample(range(array.size), count)].tolist()
+        return array.shape, _members(sample, count, 2) if array.dtype.kind in "OU" else _digest(sample)
+    tensor = local_of(array)
+    if not has_own_memory(tensor) or tensor.device.type == "xla":
+        return None
+    tensor = as_plain(tensor)
+    flat = tensor.view(-1) if tensor.is_contiguous() else _thinned(tensor, count).reshape(-1)
+    stride = 1 if len(flat) <= count else (len(flat) // count) | 1  # odd, so that it does not keep to one column
+    return tuple(array.shape), _digest(flat[::stride].contiguous().tolist())
+
+
+def _thinned(tensor: torch.Tensor, count: int) -> torch.Tensor:
+    """A view with at most `count` elements."""
+    while tensor.numel() > count:
+        tensor = tensor.transpose(0, tensor.shape.index(max(tensor.shape)))[::2]
+    return tensor
+
+
+def _sample(members: Sequence[Any], count: int) -> list[Any]:
+    """Evenly spaced, from the first to the last."""
+    if len(members) <= count:
+        return list(members)
+    return [members[number * (len(members) - 1) // max(count - 1, 1)] for number in range(count)]
+
+
+def _digest(values: list[Any]) -> str:
+    return hashlib.sha256(ascii(values).encode()).hexdigest()[:16]
