@@ -62,6 +62,7 @@ class Holder:
         self.assumed: Collection[str] = ()  # those of them that nothing keeps equal, so that the ranks compare them
         self.permits = Permits()
         self.first_tensors: dict[str, FirstTensor] = {}
+        self.new: Collection[str] = ()  # during a load that allows new state: what find_new() has returned
 
     def name_of(self, key: str) -> str:
         return f"{self.name}.{key}" if key else self.name
@@ -82,6 +83,10 @@ class Holder:
 
         The keys name them in messages."""
         return {}
+
+    def find_new(self, _keys: Collection[str], _live: dict[str, Any], _layout: Any) -> Collection[str]:
+        """What the snapshot lacks, and a load could leave as it is. The arguments are those of check()."""
+        return ()
 
     def check(self, keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
         """Raises Misfit if the saved entries with these keys cannot be loaded. `layout` is the entry LAYOUT."""

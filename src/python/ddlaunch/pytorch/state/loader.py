@@ -26,11 +26,10 @@ class RecordLoad:
     The constructor checks, and raises Misfit. The entries in `kept` stay as the program has them."""
 
     def __init__(self, snapshot: Snapshot, record: ObjectRecord, state: FlatState, targets: Targets,
-                 kept: Collection[str] = ()) -> None:
+                 kept: Collection[str] = (), allows_new: bool = False) -> None:
         self._snapshot, self._record, self._state, self._targets = snapshot, record, state, targets
         self.holder = state.holder
         self._keys = [key for key in record.pickles if key not in kept]
-        self._kept = {key: state.entries[key] for key in kept if key in state.entries}
         self._values: dict[str, Any] = {}  # the tensors, by name
         self._pieces: list[Piece] = []
         self._memory: list[torch.Tensor] = []  # the tensor that receives each piece
@@ -40,6 +39,8 @@ class RecordLoad:
         for key in self._keys:
             self._check_pickle(key)
         self.layout = self._entry(LAYOUT) if LAYOUT in self._keys else None
+        self.holder.new = self.holder.find_new(record.pickles, state.entries, self.layout) if allows_new else ()
+        self._kept = {key: state.entries[key] for key in (*kept, *self.holder.new) if key in state.entries}
         self.holder.check(record.pickles, state.entries, self.layout)
         for key in self._keys:
             for saved in record.tensors[key]:

@@ -101,9 +101,12 @@ class Model(Holder):
     def steady_tensors(self) -> dict[str, Any]:
         return self.parameters
 
+    def find_new(self, keys: Collection[str], live: dict[str, Any], _layout: Any) -> Collection[str]:
+        return (live.keys() & {*self.parameters, *self._buffers}) - set(keys)
+
     def check(self, keys: Collection[str], live: dict[str, Any], _layout: Any) -> None:
         for key in live:
-            if key not in keys and self.in_place(key) is InPlace.ALWAYS:
+            if key not in keys and key not in self.new and self.in_place(key) is InPlace.ALWAYS:
                 raise Misfit(f"the snapshot has no `{self.name_of(key)}`")
         for key in keys:
             if key not in live and not self._has_own_loading(key) and not self._is_unset_buffer(key):
@@ -127,7 +130,24 @@ class Model(Holder):
         result = self.value.load_state_dict(state, **options)
         if refused := getattr(result, "unexpected_keys", None):
             self._warn_of_lost_tensors({key: entries.get(key) for key in refused})
-        set_modes(self.value, training, requires_grad)
+        if self.new:
+            self._set_old_modes(training, requires_grad, state.keys() - self.new)
+        else:
+            set_modes(self.value, training, requires_grad)
+
+    def _set_old_modes(self, training: list[bool], requires_grad: list[bool], old_keys: Collection[str]) -> None:
+        """Modes are saved by position, so new modules and parameters must not be counted."""
+        modules = dict(self.value.named_modules())
+        if len(modules) != len(training):
+            added = tuple(_prefixes_of(self.new) - _prefixes_of(old_keys))
+            modules = {path: one for path, one in modules.items() if not f"{path}.".startswith(added)}
+        new_ids = {id(self.parameters.get(key)) for key in self.new}
+        parameters = [one for one in self.value.parameters() if id(one) not in new_ids]
+        for members, name, flags in ((list(modules.values()), "training", training),
+                                     (parameters, "requires_grad", requires_grad)):
+            if len(members) == len(flags):  # otherwise they stay as the program has set them
+                for number, member in enumerate(members):
+                    setattr(member, name, flags[number])
 
     def in_place(self, key: str) -> InPlace:
         if key in self.parameters or (key in self._buffers and not self._has_own_loading(key)):
@@ -223,6 +243,10 @@ class FlatModel(Model):
             elif key.endswith("_extra_state"):
                 self._owner(key).set_extra_state(value)
         set_modes(self.value, *entries[LAYOUT])
+
+
+def _prefixes_of(keys: Collection[str]) -> set[str]:
+    return {key[:end + 1] for key in keys for end, letter in enumerate(key) if letter == "."}
 
 
 def _is_outside_fsdp(parameter: Any) -> bool:

@@ -11,14 +11,14 @@ from typing import Any
 
 import torch
 
-from ..._lines import quoted_names, warn_once
+from ..._lines import quoted_names, say, warn_once
 from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, load_pieces, use_pieces
 from ..._snapshots import Snapshot, Snapshots
 from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
 from .frozen import FrozenWeights, without_gradients
-from .holder import FirstTensor
+from .holder import FirstTensor, Holder
 from .loader import ALLOWING, RecordLoad
 from .model import Model
 from .objects import CallerValues, Container, Generator
@@ -32,6 +32,7 @@ from .tensors import shape_of
 from .unpickling import Permits
 from .writer import Rules, StateWriter
 
+_MAX_NAMES = 8  # a line lists at most this many
 _world_sizes: set[int] = set()  # the world sizes at which this process has trained
 
 
@@ -75,6 +76,7 @@ class NamedState:
         _world_sizes.add(self._world_size)
         self.holders = find_holders(objects, self._world_size)
         self._own = CallerValues(unpickles_anything)
+        self._has_mentioned_new_state = False
         # What has been read of a snapshot, and decided for it, stays for further loads of the same one.
         self._records: MutableMapping[Snapshot, dict[int, dict[str, ObjectRecord]]] = weakref.WeakKeyDictionary()
         self._own_entries: MutableMapping[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
@@ -168,19 +170,26 @@ class NamedState:
         tensors = (one for record in records.values() for some in record.tensors.values() for one in some)
         return self._frozen.accept({one.name: one.checksum for one in tensors if one.checksum is not None})
 
-    def load(self, snapshot: Snapshot, only: Collection[str] | None = None) -> None:
+    def load(self, snapshot: Snapshot, only: Collection[str] | None = None, allows_new: bool = False) -> None:
         """Loads the snapshot into the named objects, or `only` into those of these names.
 
-        Raises Error on all ranks, and changes nothing, if the state of any rank does not fit."""
-        loads, misfit = [], None
+        Raises Error on all ranks, and changes nothing, if the state of any rank does not fit. With `allows_new`, the
+        objects, parameters and buffers that the snapshot lacks keep their values, and a line names them."""
+        loads, new, misfit = [], [], None
         try:
-            loads = [one for one in self._plan(snapshot) if only is None or one.holder.name in only]
+            new = self._new_holders(snapshot) if allows_new else []
+            self._set_new_models(new)
+            loads = [one for one in self._plan(snapshot, new, allows_new) if only is None or one.holder.name in only]
         except Misfit as error:
             misfit = str(error)
-        agree_on_fit(self._snapshots, misfit)
-        _prepare(loads)
-        while loads:  # each is dropped after its turn, with the tensors that its object has replaced
-            self._carry_out(loads.pop(0), snapshot)
+        try:
+            agree_on_fit(self._snapshots, misfit)
+            self._mention_new_state(new)
+            _prepare(loads)
+            while loads:  # each is dropped after its turn, with the tensors that its object has replaced
+                self._carry_out(loads.pop(0), snapshot)
+        finally:
+            self._set_new_models([])
 
     def close(self) -> None:
         self._overlap.close()
@@ -216,7 +225,27 @@ class NamedState:
         states = self._inspect() if any(saved.distribution for saved in record.tensors[""]) else []  # for their meshes
         return RecordLoad(snapshot, record, FlatState(self._own, {}), Targets(states, self.device, {})).read()[""]
 
-    def _plan(self, snapshot: Snapshot) -> list[RecordLoad]:
+    def _new_holders(self, snapshot: Snapshot) -> list[Holder]:
+        """A trained object that may only have been renamed is not new: it would lose all that it has learnt."""
+        records, names = self._records_to_load(snapshot), {holder.name for holder in self.holders}
+        unused_kinds = {record.kind for name, record in records.items() if name not in names}
+        absent = [holder for holder in self.holders if holder.name not in records]
+        return [holder for holder in absent if not (holder.is_trained and holder.kind in unused_kinds)]
+
+    def _set_new_models(self, new: list[Holder]) -> None:
+        for holder in self.holders:
+            if isinstance(holder, Optimizer):
+                holder.new_models = [one for one in new if isinstance(one, Model)]
+
+    def _mention_new_state(self, new: list[Holder]) -> None:
+        names = [holder.name for holder in new]
+        names += [holder.name_of(key) for holder in self.holders for key in sorted(holder.new)]
+        if names and not self._has_mentioned_new_state:
+            self._has_mentioned_new_state = True
+            more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+            say(f"state that the snapshot lacks keeps its initial value: {quoted_names(names[:_MAX_NAMES])}{more}")
+
+    def _plan(self, snapshot: Snapshot, new: list[Holder], allows_new: bool) -> list[RecordLoad]:
         states, is_new = self._inspect(), self._rank >= snapshot.world_size
         is_resized = snapshot.world_size != self._world_size
         own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
@@ -228,14 +257,14 @@ class NamedState:
             holder = state.holder
             source = self._records_of(snapshot, 0) if is_resized and holder.resizes_itself else records
             if holder.name not in source:
-                if is_new and not holder.is_trained:  # only some ranks have it
+                if holder in new or (is_new and not holder.is_trained):  # only some ranks may have it
                     continue
                 raise Misfit(f"the snapshot has nothing named `{holder.name}`")
             kept: set[str] = set()
             if is_new and not isinstance(holder, Generator):
                 kept = {entry.key for entry in own_entries if entry.holder == holder.name}
             if "" not in kept:
-                loads.append(RecordLoad(snapshot, source[holder.name], state, targets, kept))
+                loads.append(RecordLoad(snapshot, source[holder.name], state, targets, kept, allows_new))
         return loads
 
     def _find_own_entries(self, snapshot: Snapshot, states: list[FlatState]) -> set[Entry]:

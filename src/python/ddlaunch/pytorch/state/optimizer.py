@@ -45,6 +45,7 @@ class Optimizer(Holder):
         self._parameters: dict[str, Any] = {}  # of the models and the optimizer at the last capture, by name
         self._groups: list[list[str]] = []
         self.loose: dict[str, Any] = {}  # the parameters that no other holder has; each is an entry such as "#3"
+        self.new_models: list[Model] = []  # during a load: those that the snapshot lacks
 
     def parameters(self) -> list[Any]:
         return [one for group in self.value.param_groups for one in group["params"]]
@@ -62,6 +63,13 @@ class Optimizer(Holder):
         settings = [{**group, "params": None} for group in state["param_groups"]]
         return {**state, "state": by_name, "param_groups": settings, LAYOUT: self._groups}
 
+    def find_new(self, _keys: Collection[str], _live: dict[str, Any], layout: Any) -> Collection[str]:
+        """The parameters that have joined a group. Those without a name could be taken for each other."""
+        saved = {name for group in layout or () for name in group}
+        new = {name for group in self._groups for name in group} - saved
+        is_ambiguous = all(any(name.startswith("#") for name in names) for names in (saved, new))
+        return () if layout is None or is_ambiguous else new
+
     def check(self, _keys: Collection[str], _live: dict[str, Any], layout: list[list[str]] | None) -> None:
         if layout is None:
             return
@@ -70,7 +78,7 @@ class Optimizer(Holder):
         for number, saved in enumerate(layout):
             is_present = number < len(self._groups)
             odd = set(saved) ^ set(self._groups[number]) if is_present else set(saved) - self._parameters.keys()
-            if odd:
+            if odd := odd.difference(self.new):
                 where = "the snapshot" if min(odd) in saved else "the program"
                 raise Misfit(f"group {number} of `{self.name}` has the parameter `{min(odd)}` only in {where}")
 
@@ -90,7 +98,17 @@ class Optimizer(Holder):
         state["state"] = {numbers[name]: one for name, one in entries["state"].items()}
         state["param_groups"] = [{**group, "params": [numbers[name] for name in self._groups[number]]}
                                  for number, group in enumerate(entries["param_groups"])]
+        if self.new:
+            self._keep_new_parameters(state, {numbers[name] for name in self.new})
         load_without_copies(self.value, state)
+
+    def _keep_new_parameters(self, state: dict[str, Any], numbers: set[int]) -> None:
+        """Some optimizers, such as Adagrad, make a parameter's state in their constructor."""
+        present = self.value.state_dict()
+        state["state"].update({number: one for number, one in present["state"].items() if number in numbers})
+        for number, group in enumerate(present["param_groups"]):
+            if "param_names" in group:
+                state["param_groups"][number]["param_names"] = group["param_names"]
 
     def in_place(self, key: str) -> InPlace:
         return InPlace.ALWAYS if key in self.loose else InPlace.IF_IT_FITS
@@ -104,9 +122,12 @@ class Optimizer(Holder):
     def _name_parameters(self) -> None:
         names: dict[int, str] = {}
         self._parameters, replicated = {}, set()
-        for model in self._models:
+        saved = [one for one in self._models if one not in self.new_models]
+        for model in saved + self.new_models:
             for key, parameter in model.parameters.items():
-                name = key if len(self._models) == 1 else model.name_of(key)
+                name = key if saved == [model] else model.name_of(key)
+                if name in self._parameters:  # a new model is named like a layer of the saved one
+                    name += " (new)"
                 self._parameters[names.setdefault(id(parameter), name)] = parameter
                 if key in model.replicated:
                     replicated.add(id(parameter))
@@ -141,6 +162,9 @@ class ZeroOptimizer(Optimizer):
     @staticmethod
     def holds(optimizer: Any) -> bool:
         return is_a(unwrapped(optimizer), "torch.distributed.optim", "ZeroRedundancyOptimizer")
+
+    def find_new(self, _keys: Collection[str], _live: dict[str, Any], _layout: Any) -> Collection[str]:
+        return ()  # a new parameter would change the partitions
 
     def _capture_state(self) -> dict[str, Any]:
         settings = [{**group, "params": None} for group in self.value.param_groups]
