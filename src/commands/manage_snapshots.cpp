@@ -10,6 +10,7 @@
 #include <ctime>
 #include <filesystem>
 #include <functional>
+#include <set>
 
 #include "base/concat.hpp"
 #include "base/plural.hpp"
@@ -27,6 +28,28 @@ namespace {
 using StoredTrainings = std::map<wire::TrainingKey, state::TrainingFiles>;
 using StoredSnapshots = std::map<wire::SnapshotId, std::vector<wire::PartName>, std::greater<>>;  // the newest first
 using SnapshotRow = std::array<std::string, 7>;
+
+constexpr char kTrainersFolder[] = "_snapshots";
+
+// A trainer keeps out/_snapshots in .out.snapshots while `out` is empty. A link of that name is left when they move in,
+// and is removed later. Either name leads to the files.
+std::string place_of(const std::string& directory) {
+    constexpr std::string_view kBeside = ".snapshots";
+    std::error_code error;
+    if (std::filesystem::exists(directory, error)) {
+        return directory;
+    }
+    std::filesystem::path path = std::filesystem::weakly_canonical(std::filesystem::absolute(directory, error), error);
+    path = path.has_filename() ? path : path.parent_path();
+    std::filesystem::path other;
+    if (path.filename() == kTrainersFolder) {
+        other = path.parent_path();
+        other.replace_filename(concat({".", other.filename().native(), kBeside}));
+    } else if (path.extension() == kBeside && path.stem().native().starts_with('.')) {
+        other = path.parent_path() / path.stem().native().substr(1) / kTrainersFolder;
+    }
+    return std::filesystem::is_directory(other, error) ? other.native() : directory;
+}
 
 StoredSnapshots snapshots_of(const state::TrainingFiles& files) {
     StoredSnapshots snapshots;
@@ -205,11 +228,15 @@ private:
     // A trainer's snapshots are in a folder of its output directory, so the folders below are looked at too.
     [[nodiscard]] std::string nothing_found() const {
         std::string text = concat({"No snapshots are on disk in ", printable(path_), "\n"});
+        std::set<std::string> folders{std::filesystem::path(path_) / kTrainersFolder};
         std::error_code error;
         for (std::filesystem::directory_iterator entry(path_, error), end; !error && entry != end;
              entry.increment(error)) {
-            if (const auto below = state::list_trainings(entry->path()); below && !below->empty()) {
-                text += concat({"There are some in ", printable(entry->path().string()), "\n"});
+            folders.insert(entry->path());
+        }
+        for (const std::string& folder : folders) {
+            if (const auto below = state::list_trainings(place_of(folder)); below && !below->empty()) {
+                text += concat({"There are some in ", printable(folder), "\n"});
             }
         }
         return text;
@@ -296,21 +323,21 @@ private:
 }  // namespace
 
 int perform(const plan::ManageSnapshots& request, const plan::HostFacts& /*host*/) {
-    if (std::error_code error; !std::filesystem::is_directory(request.directory, error)) {
-        return complain(
-            {concat({"snapshots: ", request.directory, ": ", error ? error.message() : "Not a directory"})});
+    const std::string path = place_of(request.directory);
+    if (std::error_code error; !std::filesystem::is_directory(path, error)) {
+        return complain({concat({"snapshots: ", path, ": ", error ? error.message() : "Not a directory"})});
     }
     const auto named = wire::snapshot_in_name(std::filesystem::path(request.selection).filename().native());
     if (request.verb == "export" && named) {
-        return export_and_report(request.directory, *named, request.output);
+        return export_and_report(path, *named, request.output);
     }
-    Result<StoredTrainings> trainings = state::list_trainings(request.directory);
+    Result<StoredTrainings> trainings = state::list_trainings(path);
     if (!trainings) {
         return complain({"snapshots: " + trainings.error().message});
     }
-    SnapshotDirectory directory(request.directory, std::move(*trainings));
+    SnapshotDirectory directory(path, std::move(*trainings));
     if (!request.selection.empty() && !directory.select(request.selection)) {
-        return complain({concat({"snapshots: ", request.directory, " has no step or training ", request.selection,
+        return complain({concat({"snapshots: ", path, " has no step or training ", request.selection,
                                  "; `ddlaunch snapshots list` shows what it has"})});
     }
     if (request.verb == "export") {

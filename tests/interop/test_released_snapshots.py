@@ -156,6 +156,8 @@ def record(kind, build, python, records):
             shutil.rmtree(records / "finished", ignore_errors=True)
             shutil.copytree(directory, records / "finished" / KINDS[kind].directory)
         shutil.rmtree(directory, ignore_errors=True)
+        directory.mkdir(parents=True)  # a trainer's snapshots would lie beside an empty output folder
+        shutil.rmtree(job / ".output.snapshots", ignore_errors=True)
 
         environment["STOP_IN_STEP"] = str(RECORDED_STEP + 1)
         assert subprocess.run(command, cwd=job, env=environment, check=False).returncode == 3

@@ -151,4 +151,4 @@ def test_an_unsupported_training_is_refused_without_a_restart(framework, folders
 def test_without_ddlaunch_the_script_trains_as_before(framework, folders, run, python):
     job, _ = folders(framework)
     run([python, job.script], env=job.env, cwd=job.path).expect(0, LIMIT_S)
-    assert len(job.notes()) == STEPS + 1 and not list(job.path.rglob("_snapshots"))
+    assert len(job.notes()) == STEPS + 1 and not list(job.path.rglob("*[._]snapshots"))

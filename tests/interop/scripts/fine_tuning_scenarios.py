@@ -108,13 +108,14 @@ class Job:
         return steps[0]
 
     def files(self):
-        return sorted(str(one.relative_to(self.path)) for one in self.path.rglob("*") if "_snapshots" not in one.parts)
+        paths = (one.relative_to(self.path) for one in self.path.rglob("*"))
+        return sorted(str(one) for one in paths if {"_snapshots", ".out.snapshots"}.isdisjoint(one.parts))
 
     def survives(self, failures=(2, 4, 5, 8, "end"), **options):
         expect([self.train(fail, **options) for fail in (*failures, None)], [1, *failures])
         reference = Job(self.make, self.observe)
         reference.train(call=inspect.unwrap(Trainer.train))
-        assert not list(reference.path.rglob("_snapshots"))
+        assert not list(reference.path.rglob("*[._]snapshots"))
         assert self.notes == reference.notes, sorted(self.notes ^ reference.notes)[:4]
         expect(self.files(), reference.files())
 

@@ -17,10 +17,10 @@ from ..._snapshots import Fact, Snapshot
 from ..compat import release_0_3
 from ..state.tensors import shape_of
 from . import own_checkpoints
+from .folder import INSIDE, Folder
 from .own_checkpoints import OwnCheckpoint, Remarks, Start
 
 ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
-_FOLDER = "_snapshots"  # Trainer uploads no name that begins with an underscore
 
 
 @dataclasses.dataclass
@@ -52,8 +52,8 @@ class Record:
 
     def __init__(self, call: Call, options: dict[str, Any]) -> None:
         named = os.fspath(call.checkpoint) if call.checkpoint else None
-        output = broadcast(os.fspath(call.output), 0)  # a folder that is named by the time may differ between ranks
-        self.directory = os.fspath(options.get("directory") or os.path.join(output, _FOLDER))
+        self.folder = Folder(call.output, options.get("directory"), ARRIVAL_SECONDS)
+        self.directory = self.folder.path
         options = {"identity": None, **options, "directory": self.directory}
         parameters = () if call.model is None else call.model.named_parameters()
         # Whether the state fits other world sizes shows once the model is wrapped. Each snapshot records that.
@@ -97,7 +97,7 @@ class Record:
         chosen_by_user = None if own_checkpoints.is_newest(named, call.list_checkpoints({})) else named
         if named:
             snapshots._describe(Fact.CHECKPOINT, chosen_by_user or "")
-        folder = os.path.join(call.output, _FOLDER)
+        folder = os.path.join(call.output, INSIDE)
         legacy = release_0_3.find_training(folder, call.subjects, chosen_by_user)
         if legacy:
             snapshots._describe(Fact.LEGACY_IDENTITY, legacy.identity)

@@ -68,7 +68,7 @@ class Training:
     def __init__(self, call: Call, options: dict[str, Any] | None) -> None:
         record = Record(call, options or {})
         self.directory, self.checkpoint, self.is_continued = record.directory, record.checkpoint, record.is_continued
-        self.notes, self.note = record.notes, record.note
+        self.notes, self.note, self._folder = record.notes, record.note, record.folder
         self._snapshots, self.is_required = record.snapshots, options is not None
         self._check = check.ResumeCheck(self._snapshots, own_rank(), job_size())
         self._snapshot = snapshot = record.resume()  # complete_resume() drops the snapshot
@@ -190,6 +190,7 @@ class Training:
             return False
         self.complete_resume()
         self._state.settle()
+        self._folder.on_step(has_saved=force)
         self._check.begin_step()
         if not (self._snapshots.due(step) or (force and self._snapshots.enabled)):
             self.observe(inputs)
@@ -233,3 +234,4 @@ class Training:
         vars(self).pop("_side_models", None)
         self.is_active, self._snapshot, self.values = False, None, {}
         self._snapshots.close()
+        self._folder.settle()
