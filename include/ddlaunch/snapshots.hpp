@@ -39,10 +39,6 @@
 
 namespace ddlaunch {
 
-namespace detail {
-struct SnapshotsAccess;
-}
-
 // A snapshot has one part for each rank, and one for the state that is the same on all ranks.
 enum class SnapshotPart { kOwn, kReplicated };
 
@@ -104,7 +100,6 @@ public:
 
 private:
     friend class Snapshots;
-    friend struct detail::SnapshotsAccess;
     struct State;
     explicit Snapshot(std::shared_ptr<State> state);
     DDLAUNCH_VECTORS void fill(const std::vector<Buffer>& buffers) const;
@@ -212,7 +207,6 @@ private:
         return detail::bytes_to_save(values...);
     }
 
-    friend struct detail::SnapshotsAccess;
     struct State;
     std::shared_ptr<State> state_;
 };

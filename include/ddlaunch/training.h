@@ -56,6 +56,8 @@ DDL_API ddl_status ddl_round_open_training(ddl_round* round, const char* directo
 DDL_API void ddl_training_close(ddl_training* training);
 
 DDL_API uint64_t ddl_training_step(const ddl_training* training);
+DDL_API int ddl_training_resumed(const ddl_training* training);
+DDL_API int ddl_training_finished(const ddl_training* training);
 DDL_API ddl_status ddl_training_step_done(ddl_training* training);
 DDL_API ddl_status ddl_training_observe(ddl_training* training, const char* name, const void* data, size_t bytes);
 DDL_API ddl_status ddl_training_wait_copied(ddl_training* training);

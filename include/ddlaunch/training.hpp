@@ -7,8 +7,8 @@
 //   }
 //   training.finish();
 //
-// named_state.hpp says what can be named. The state is kept by Snapshots, and snapshots.hpp describes their threads
-// and signals. Without an agent of ddlaunch, a Training only counts the steps.
+// named_state.hpp says what can be named. snapshots.hpp describes the threads and signals that keep the
+// state. Without an agent of ddlaunch, a Training only counts the steps.
 //
 // All ranks make the same calls for the same steps. An object serves one round and one thread at a time. Calls throw
 // CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.
@@ -30,7 +30,7 @@ namespace ddlaunch {
 struct TrainingOptions {
     // Any text that names the training. If it is empty, a new launch continues only with the same program file,
     // arguments and settings files. A file that the arguments name counts as output, and is not compared, if rank 0 has
-    // it open for writing at its first snapshot.
+    // it open for writing at its first snapshot. Give each training of a program, such as a fold, its own text.
     std::string identity{};
     double stall_budget = 0;  // this and the next are as in SnapshotOptions
     std::chrono::seconds disk_interval{300};
@@ -49,9 +49,10 @@ public:
     // Loads the newest snapshot of this training into the state, if there is one. If a name, type or shape does not
     // fit on any rank, all throw std::invalid_argument with the tensor's name; state and snapshot stay as they are,
     // and the job is not restarted. Under --resume=latest, if the training has finished, the process exits with 0.
+    // Under --resume=latest or a step, state that the snapshot lacks keeps its initial value.
     DDLAUNCH_VECTORS Training(const World& world, const std::string& directory, std::vector<NamedState> state,
                               const TrainingOptions& options = {});
-    // Initialise the state in each round: before the first snapshot, a new round begins at the first step again.
+    // If there is no snapshot yet, this takes one, so that the next round can reset state that has outlived this one.
     DDLAUNCH_VECTORS Training(Round& round, const std::string& directory, std::vector<NamedState> state,
                               const TrainingOptions& options = {});
     Training(Training&& other) noexcept;
@@ -59,6 +60,9 @@ public:
     ~Training();
 
     [[nodiscard]] std::uint64_t step() const noexcept;  // the number of steps that are done
+    [[nodiscard]] bool resumed() const noexcept;        // whether the state has come from a snapshot
+    // Whether finish() was called, also before a resume. A loop that ends by `break` must then be skipped.
+    [[nodiscard]] bool finished() const noexcept;
 
     // Counts a step, after its last change to the state, and takes a snapshot if one is due. The second call after a
     // resume waits for the other ranks, to conclude the check. Otherwise it costs some nanoseconds.

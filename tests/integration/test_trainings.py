@@ -153,9 +153,12 @@ def test_a_nan_is_undone_by_the_command_in_the_report(project, run):
 
 def test_snapshots_that_the_user_has_gone_back_from_stay_abandoned(project):
     assert [step for _ in range(3) for step in project.launch()] == [0, 10, 20]
+    before = project.files()
     project.launch("--resume=10", "--max-restarts=1", status=1, NAN_AT="0")
+    assert project.files() == before, "a launch without a snapshot has not gone back for good"
+    assert project.launch("--resume=10") == [10]
     assert "abandoned" in project.command("list", "snapshots").out
-    assert project.launch() == [10] and "--resume=30" in project.job.err
+    assert project.launch() == [20] and "--resume=30" in project.job.err
 
 
 def test_a_choice_that_rank_0_lacks_is_not_ignored_in_silence(project, loopback_port):

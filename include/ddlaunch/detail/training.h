@@ -14,14 +14,17 @@ extern "C" {
 typedef enum ddl_training_fact {
     DDL_FACT_ARGUMENT = 0, /* the next one of the command, which begins with the program */
     DDL_FACT_MODEL = 1,  /* a digest of the state's shapes; without an identity, the command then names the training */
-    DDL_FACT_CALL = 2,   /* as decimal text: the earlier trainings of this model, process and directory */
+    DDL_FACT_CALL = 2,   /* is ignored */
     DDL_FACT_MODULE = 3, /* NAME=PATH of a module that belongs to the program; also after the resume */
     DDL_FACT_SETTINGS = 4, /* the path of a file that the program has read */
     DDL_FACT_OUTPUT = 5,   /* the path of a file that it has written; also after the resume */
     DDL_FACT_CHECKPOINT =
         6, /* the path that the user has named; empty: the program has loaded one whose path is unknown */
     DDL_FACT_LEGACY_IDENTITY = 7, /* under which release 0.3.0 has kept this training's snapshots */
-    DDL_FACT_REMARKS = 8          /* any text, for the record; after ddl_snapshots_choose() */
+    DDL_FACT_REMARKS = 8,         /* any text, for the record; after ddl_snapshots_choose() */
+    /* NAME=TEXT of something that may tell this training from the launch's others. NAME is "shapes", "settings",
+     * "data", "directory", or for the freshly built state "values" or "tensors". */
+    DDL_FACT_TRAIT = 9
 } ddl_training_fact;
 
 /* All ranks learn `is_finished`, and only rank 0 the rest. */
@@ -40,6 +43,29 @@ typedef enum ddl_resume_check { DDL_UNCHECKED = 0, DDL_EXACT = 1, DDL_DIFFERED =
 DDL_API ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value);
 /* The first half of ddl_snapshots_resume(), for a caller that needs the choice before the second. */
 DDL_API ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_choice* choice, int64_t timeout_ms);
+
+/* The next calls report facts to the Lifecycle (src/state/training/lifecycle.hpp), which explains them and their
+ * answers. All ranks make them. */
+typedef enum ddl_checkpoint_kind {
+    DDL_CHECKPOINT_EXACT = 0,
+    DDL_CHECKPOINT_INEXACT = 1,
+    DDL_CHECKPOINT_PARTIAL = 2
+} ddl_checkpoint_kind;
+typedef struct ddl_lifecycle_order {
+    int loads;
+    int is_finished;
+    int is_checked;
+    int takes_snapshot;
+    int allows_new_state;
+} ddl_lifecycle_order;
+DDL_API uint64_t ddl_lifecycle_oldest_step(uint64_t checkpoint_step, ddl_checkpoint_kind kind);
+DDL_API ddl_status ddl_lifecycle_start(ddl_snapshots* snapshots, int is_last_snapshot, int64_t checkpoint_lead,
+                                       ddl_lifecycle_order* order);
+DDL_API void ddl_lifecycle_step(ddl_snapshots* snapshots);
+DDL_API int ddl_lifecycle_wants_last_snapshot(ddl_snapshots* snapshots);
+DDL_API void ddl_lifecycle_leave(ddl_snapshots* snapshots);
+/* For rank 0, after ddl_snapshots_choose(). 1: the call is to end at the step where the program left it before. */
+DDL_API int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots);
 
 /* Adds a line of at most 900 bytes to what this rank has seen since the last snapshot was begun or loaded. */
 DDL_API void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line);

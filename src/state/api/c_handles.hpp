@@ -1,6 +1,6 @@
 // What the C interfaces of snapshots share: the handle, and the way from exceptions to statuses.
 //
-// For c_snapshots.cpp, ../pieces/c_pieces.cpp and ../training/c_training.cpp.
+// For c_snapshots.cpp, c_pieces.cpp and c_training.cpp.
 #pragma once
 
 #include <map>
@@ -10,17 +10,17 @@
 
 #include "ddlaunch/detail/pieces.h"
 #include "ddlaunch/snapshots.h"
-#include "ddlaunch/snapshots.hpp"
+#include "state/training/open_training.hpp"
 #include "worker/c_calls.hpp"
 
 struct ddl_snapshots {
-    ddlaunch::Snapshots snapshots;
+    ddl::state::OpenTraining::Pointer training;
     std::string folder{};    // owns the folder name that the C API has returned last
     std::string observed{};  // owns the text of observations that the C API has returned last
 };
 
 struct ddl_snapshot {
-    ddlaunch::Snapshot snapshot;
+    std::unique_ptr<ddl::state::LoadedSnapshot> loaded;
     std::string folder{};
     std::map<int, std::vector<ddl_piece>> tables{};  // owns the tables that the C API has returned, by rank
     bool is_misfit = false;

@@ -126,6 +126,14 @@ uint64_t ddl_training_step(const ddl_training* training) {
     return training != nullptr ? training->training->step() : 0;
 }
 
+int ddl_training_resumed(const ddl_training* training) {
+    return training != nullptr && training->training->resumed() ? 1 : 0;
+}
+
+int ddl_training_finished(const ddl_training* training) {
+    return training != nullptr && training->training->finished() ? 1 : 0;
+}
+
 ddl_status ddl_training_step_done(ddl_training* training) {
     return c::status_of(training, [&] { training->training->step_done(); });
 }

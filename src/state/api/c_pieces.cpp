@@ -1,7 +1,6 @@
-// detail/pieces.h: each function is a call of SnapshotsAccess or PieceReader, with its exceptions turned into values.
+// detail/pieces.h: each function is a call of SnapshotEngine or PieceReader, with its exceptions turned into values.
 #include <stdexcept>
 
-#include "state/api/access.hpp"
 #include "state/api/c_handles.hpp"
 
 namespace {
@@ -11,7 +10,6 @@ using ddl::state::Piece;
 using ddl::state::PieceReader;
 using ddl::worker::c::need;
 using ddl::worker::c::status_of;
-using ddlaunch::detail::SnapshotsAccess;
 
 Piece piece_from_c(const ddl_piece& given) {
     need(given.name, "the name of a piece");
@@ -58,7 +56,7 @@ ddl_piece piece_for_c(const Piece& piece) {
 ddl_status with_piece_reader(ddl_snapshot* snapshot, const std::function<void(PieceReader&)>& action) {
     return status_of(snapshot, [snapshot, &action] {
         snapshot->is_misfit = false;
-        PieceReader* const reader = SnapshotsAccess::pieces(snapshot->snapshot);
+        PieceReader* const reader = snapshot->loaded->pieces();
         if (reader == nullptr) {
             throw std::invalid_argument("snapshots: this snapshot has no named pieces");
         }
@@ -76,24 +74,23 @@ ddl_status with_piece_reader(ddl_snapshot* snapshot, const std::function<void(Pi
 extern "C" {
 
 void ddl_snapshots_use_pieces(ddl_snapshots* snapshots) {
-    status_of(snapshots, [&] { SnapshotsAccess::use_pieces(snapshots->snapshots); });
+    status_of(snapshots, [&] { snapshots->training->engine().use_pieces(); });
 }
 
 void ddl_snapshots_explain_fixed_size(ddl_snapshots* snapshots, const char* cause) {
-    status_of(snapshots,
-              [&] { SnapshotsAccess::explain_fixed_size(snapshots->snapshots, cause != nullptr ? cause : ""); });
+    status_of(snapshots, [&] { snapshots->training->engine().explain_fixed_size(cause != nullptr ? cause : ""); });
 }
 
 ddl_status ddl_snapshots_set_pieces(ddl_snapshots* snapshots, ddl_snapshot_part part, unsigned section,
                                     const ddl_piece* pieces, size_t count) {
     return status_of(snapshots, [&] {
         const auto which = part == DDL_REPLICATED ? ddlaunch::SnapshotPart::kReplicated : ddlaunch::SnapshotPart::kOwn;
-        SnapshotsAccess::set_pieces(snapshots->snapshots, which, section, pieces_from_c(pieces, count));
+        snapshots->training->engine().set_pieces(which, section, pieces_from_c(pieces, count));
     });
 }
 
 int ddl_snapshot_has_pieces(const ddl_snapshot* snapshot) {
-    return snapshot != nullptr && SnapshotsAccess::pieces(snapshot->snapshot) != nullptr ? 1 : 0;
+    return snapshot != nullptr && snapshot->loaded->pieces() != nullptr ? 1 : 0;
 }
 
 ddl_status ddl_snapshot_pieces(ddl_snapshot* snapshot, int rank, const ddl_piece** pieces, size_t* count) {
@@ -129,8 +126,7 @@ int ddl_snapshot_is_misfit(const ddl_snapshot* snapshot) {
 }
 
 ddl_status ddl_snapshots_agree_on_fit(ddl_snapshots* snapshots, const char* misfit) {
-    return status_of(snapshots,
-                     [&] { SnapshotsAccess::agree_on_fit(snapshots->snapshots, misfit != nullptr ? misfit : ""); });
+    return status_of(snapshots, [&] { snapshots->training->engine().agree_on_fit(misfit != nullptr ? misfit : ""); });
 }
 
 }  // extern "C"

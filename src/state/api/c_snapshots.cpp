@@ -44,7 +44,8 @@ ddl_snapshots* ddl_world_open_snapshots(const ddl_world* world, const char* dire
     ddl_snapshots* opened = nullptr;
     status_of(world, [&] {
         need(directory, "directory");
-        opened = new ddl_snapshots{{ddl::worker::c::world_of(*world), directory, options_of(options)}};
+        opened = new ddl_snapshots{
+            ddl::state::OpenTraining::open(ddl::worker::c::world_of(*world), directory, options_of(options))};
     });
     return opened;
 }
@@ -53,7 +54,7 @@ ddl_snapshots* ddl_round_open_snapshots(ddl_round* round, const char* directory,
     ddl_snapshots* opened = nullptr;
     status_of(round, [&] {
         need(directory, "directory");
-        opened = new ddl_snapshots{{round->round, directory, options_of(options)}};
+        opened = new ddl_snapshots{ddl::state::OpenTraining::open(round->round, directory, options_of(options))};
     });
     return opened;
 }
@@ -63,7 +64,7 @@ void ddl_snapshots_close(ddl_snapshots* snapshots) {
 }
 
 int ddl_snapshots_enabled(const ddl_snapshots* snapshots) {
-    return snapshots != nullptr && snapshots->snapshots.enabled() ? 1 : 0;
+    return snapshots != nullptr && snapshots->training->engine().enabled() ? 1 : 0;
 }
 
 ddl_status ddl_snapshots_resume(ddl_snapshots* snapshots, uint64_t at_least, ddl_snapshot** newest,
@@ -73,29 +74,29 @@ ddl_status ddl_snapshots_resume(ddl_snapshots* snapshots, uint64_t at_least, ddl
     }
     return status_of(snapshots, [&] {
         need(newest, "newest");
-        if (const auto found = snapshots->snapshots.resume(at_least, ddl::worker::c::limit(timeout_ms))) {
-            *newest = new ddl_snapshot{*found};
+        if (auto found = snapshots->training->resume(at_least, ddl::worker::c::limit(timeout_ms))) {
+            *newest = new ddl_snapshot{std::move(found)};
         }
     });
 }
 
 void ddl_snapshots_mark_loaded(ddl_snapshots* snapshots) {
     if (snapshots != nullptr) {
-        snapshots->snapshots.mark_loaded();
+        snapshots->training->engine().mark_loaded();
     }
 }
 
 int ddl_snapshots_due(ddl_snapshots* snapshots, uint64_t step) {
-    return snapshots != nullptr && snapshots->snapshots.due(step) ? 1 : 0;
+    return snapshots != nullptr && snapshots->training->engine().due(step) ? 1 : 0;
 }
 
 ddl_status ddl_snapshots_take(ddl_snapshots* snapshots, uint64_t step, ddl_snapshot_part part,
                               const ddl_buffer* buffers, size_t count) {
     return status_of(snapshots, [&] {
         const auto views = buffers_as<std::string_view>(buffers, count);
-        snapshots->snapshots.begin(step);
-        snapshots->snapshots.write(part_of(part), views);
-        snapshots->snapshots.done();
+        snapshots->training->begin(step);
+        snapshots->training->engine().write(part_of(part), views);
+        snapshots->training->done();
     });
 }
 
@@ -103,54 +104,55 @@ ddl_status ddl_snapshots_take_async(ddl_snapshots* snapshots, uint64_t step, ddl
                                     const ddl_buffer* buffers, size_t count) {
     return status_of(snapshots, [&] {
         const auto views = buffers_as<std::string_view>(buffers, count);
-        snapshots->snapshots.begin(step);
-        snapshots->snapshots.write_async(part_of(part), views);
-        snapshots->snapshots.done();
+        snapshots->training->begin(step);
+        snapshots->training->engine().write_async(part_of(part), views);
+        snapshots->training->done();
     });
 }
 
 ddl_status ddl_snapshots_wait_copied(ddl_snapshots* snapshots) {
-    return status_of(snapshots, [&] { snapshots->snapshots.wait_copied(); });
+    return status_of(snapshots, [&] { snapshots->training->engine().wait_copied(); });
 }
 
 ddl_status ddl_snapshots_begin(ddl_snapshots* snapshots, uint64_t step) {
-    return status_of(snapshots, [&] { snapshots->snapshots.begin(step); });
+    return status_of(snapshots, [&] { snapshots->training->begin(step); });
 }
 
 int ddl_snapshots_writes(const ddl_snapshots* snapshots, ddl_snapshot_part part) {
-    return snapshots != nullptr && snapshots->snapshots.writes(part_of(part)) ? 1 : 0;
+    return snapshots != nullptr && snapshots->training->engine().writes(part_of(part)) ? 1 : 0;
 }
 
 ddl_status ddl_snapshots_write(ddl_snapshots* snapshots, ddl_snapshot_part part, const ddl_buffer* buffers,
                                size_t count) {
-    return status_of(snapshots,
-                     [&] { snapshots->snapshots.write(part_of(part), buffers_as<std::string_view>(buffers, count)); });
+    return status_of(snapshots, [&] {
+        snapshots->training->engine().write(part_of(part), buffers_as<std::string_view>(buffers, count));
+    });
 }
 
 ddl_status ddl_snapshots_write_async(ddl_snapshots* snapshots, ddl_snapshot_part part, const ddl_buffer* buffers,
                                      size_t count) {
     return status_of(snapshots, [&] {
-        snapshots->snapshots.write_async(part_of(part), buffers_as<std::string_view>(buffers, count));
+        snapshots->training->engine().write_async(part_of(part), buffers_as<std::string_view>(buffers, count));
     });
 }
 
 const char* ddl_snapshots_folder(ddl_snapshots* snapshots, ddl_snapshot_part part) {
     const ddl_status status =
-        status_of(snapshots, [&] { snapshots->folder = snapshots->snapshots.folder(part_of(part)); });
+        status_of(snapshots, [&] { snapshots->folder = snapshots->training->engine().folder(part_of(part)); });
     return status == DDL_OK ? snapshots->folder.c_str() : nullptr;
 }
 
 ddl_status ddl_snapshots_done(ddl_snapshots* snapshots) {
-    return status_of(snapshots, [&] { snapshots->snapshots.done(); });
+    return status_of(snapshots, [&] { snapshots->training->done(); });
 }
 
 ddl_status ddl_snapshots_abandon(ddl_snapshots* snapshots, const char* reason) {
-    return status_of(snapshots, [&] { snapshots->snapshots.abandon(reason != nullptr ? reason : ""); });
+    return status_of(snapshots, [&] { snapshots->training->engine().abandon(reason != nullptr ? reason : ""); });
 }
 
 ddl_status ddl_snapshots_wait(ddl_snapshots* snapshots, int* counts) {
     return status_of(snapshots, [&] {
-        const int does_count = snapshots->snapshots.wait() ? 1 : 0;
+        const int does_count = snapshots->training->engine().wait() ? 1 : 0;
         if (counts != nullptr) {
             *counts = does_count;
         }
@@ -158,35 +160,34 @@ ddl_status ddl_snapshots_wait(ddl_snapshots* snapshots, int* counts) {
 }
 
 ddl_status ddl_snapshots_finish(ddl_snapshots* snapshots) {
-    return status_of(snapshots, [&] { snapshots->snapshots.finish(); });
+    return status_of(snapshots, [&] { snapshots->training->finish(); });
 }
 
 uint64_t ddl_snapshot_step(const ddl_snapshot* snapshot) {
-    return snapshot != nullptr ? snapshot->snapshot.step() : 0;
+    return snapshot != nullptr ? snapshot->loaded->step() : 0;
 }
 
 int ddl_snapshot_world_size(const ddl_snapshot* snapshot) {
-    return snapshot != nullptr ? snapshot->snapshot.world_size() : 0;
+    return snapshot != nullptr ? snapshot->loaded->world_size() : 0;
 }
 
 int ddl_snapshot_from_memory(const ddl_snapshot* snapshot) {
-    return snapshot != nullptr && snapshot->snapshot.from_memory() ? 1 : 0;
+    return snapshot != nullptr && snapshot->loaded->from_memory() ? 1 : 0;
 }
 
 ddl_part ddl_snapshot_bytes(const ddl_snapshot* snapshot, ddl_snapshot_part part) {
-    const std::string_view bytes = snapshot != nullptr ? snapshot->snapshot.bytes(part_of(part)) : std::string_view();
+    const std::string_view bytes = snapshot != nullptr ? snapshot->loaded->bytes(part_of(part)) : std::string_view();
     return {bytes.data(), bytes.size()};
 }
 
 ddl_status ddl_snapshot_read(const ddl_snapshot* snapshot, ddl_snapshot_part part, size_t offset,
                              const ddl_buffer* buffers, size_t count) {
-    return status_of(snapshot, [&] {
-        snapshot->snapshot.read(part_of(part), offset, buffers_as<ddlaunch::Buffer>(buffers, count));
-    });
+    return status_of(
+        snapshot, [&] { snapshot->loaded->read(part_of(part), offset, buffers_as<ddlaunch::Buffer>(buffers, count)); });
 }
 
 const char* ddl_snapshot_folder(ddl_snapshot* snapshot, ddl_snapshot_part part) {
-    const ddl_status status = status_of(snapshot, [&] { snapshot->folder = snapshot->snapshot.folder(part_of(part)); });
+    const ddl_status status = status_of(snapshot, [&] { snapshot->folder = snapshot->loaded->folder(part_of(part)); });
     return status == DDL_OK ? snapshot->folder.c_str() : nullptr;
 }
 

@@ -1,17 +1,16 @@
-// ddlaunch/detail/training.h: each function is one of SnapshotsAccess, with its exceptions turned into values.
-#include "base/text.hpp"
+// ddlaunch/detail/training.h: each function is a call of OpenTraining, with its exceptions turned into values.
 #include "ddlaunch/detail/training.h"
-#include "state/api/access.hpp"
 #include "state/api/c_handles.hpp"
 #include "worker/agent_notes.hpp"
 
 namespace {
 
 namespace c = ddl::worker::c;
+using ddl::state::Lifecycle;
 using ddl::state::ProgramFacts;
 using ddl::state::TrainingLead;
 using ddl::state::TrainingStart;
-using ddlaunch::detail::SnapshotsAccess;
+using ddl::state::TrainingTracker;
 
 void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact, const std::string& value) {
     switch (fact) {
@@ -23,7 +22,9 @@ void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact,
             program.is_named_by_command = true;
             break;
         case DDL_FACT_CALL:
-            program.call = static_cast<std::uint64_t>(ddl::parse_integer(value).value_or(0));
+            break;
+        case DDL_FACT_TRAIT:
+            program.traits[ddl::state::trait_named(value.substr(0, value.find('=')))] = value;
             break;
         case DDL_FACT_MODULE:
             program.files.push_back({value.substr(value.find('=') + 1), value.substr(0, value.find('='))});
@@ -61,12 +62,13 @@ ddl_training_choice choice_for_c(TrainingStart* start) {
     if (lead == nullptr) {
         return {is_finished, 1, 0, 0, 0, ""};
     }
+    const TrainingTracker& tracker = lead->tracker();
     return {is_finished,
-            lead->is_new() ? 1 : 0,
-            lead->is_of_release_0_3() ? 1 : 0,
-            lead->is_directory_used_by_others() ? 1 : 0,
-            lead->step_to_go_back_to() ? 1 : 0,
-            lead->record().remarks.c_str()};
+            tracker.is_new() ? 1 : 0,
+            tracker.is_of_release_0_3() ? 1 : 0,
+            tracker.is_directory_used_by_others() ? 1 : 0,
+            tracker.goes_back() ? 1 : 0,
+            tracker.record().remarks.c_str()};
 }
 
 }  // namespace
@@ -76,36 +78,65 @@ extern "C" {
 ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value) {
     return c::status_of(snapshots, [&] {
         c::need(value, "value");
-        TrainingStart* const start = SnapshotsAccess::chosen(snapshots->snapshots);
-        add_fact(SnapshotsAccess::program(snapshots->snapshots), start != nullptr ? start->lead() : nullptr, fact,
-                 value);
+        TrainingStart* const start = snapshots->training->chosen();
+        add_fact(snapshots->training->program(), start != nullptr ? start->lead() : nullptr, fact, value);
     });
 }
 
 ddl_status ddl_snapshots_choose(ddl_snapshots* snapshots, ddl_training_choice* choice, int64_t timeout_ms) {
     return c::status_of(snapshots, [&] {
         c::need(choice, "choice");
-        *choice = choice_for_c(SnapshotsAccess::choose(snapshots->snapshots, c::limit(timeout_ms)));
+        *choice = choice_for_c(snapshots->training->choose(c::limit(timeout_ms)));
     });
+}
+
+uint64_t ddl_lifecycle_oldest_step(uint64_t checkpoint_step, ddl_checkpoint_kind kind) {
+    return Lifecycle::oldest_step(checkpoint_step, static_cast<Lifecycle::CheckpointKind>(kind));
+}
+
+ddl_status ddl_lifecycle_start(ddl_snapshots* snapshots, int is_last_snapshot, int64_t checkpoint_lead,
+                               ddl_lifecycle_order* order) {
+    return c::status_of(snapshots, [&] {
+        c::need(order, "order");
+        const Lifecycle::Start start = snapshots->training->start({is_last_snapshot != 0, checkpoint_lead});
+        *order = {start.loads, start.is_finished, start.is_checked, start.takes_snapshot, start.allows_new_state};
+    });
+}
+
+void ddl_lifecycle_step(ddl_snapshots* snapshots) {
+    c::status_of(snapshots, [&] { snapshots->training->on_step(); });
+}
+
+int ddl_lifecycle_wants_last_snapshot(ddl_snapshots* snapshots) {
+    return snapshots != nullptr && snapshots->training->lifecycle().wants_last_snapshot() ? 1 : 0;
+}
+
+void ddl_lifecycle_leave(ddl_snapshots* snapshots) {
+    c::status_of(snapshots, [&] { snapshots->training->leave(); });
+}
+
+int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots) {
+    const TrainingTracker* const tracker = snapshots != nullptr ? snapshots->training->lifecycle().tracker() : nullptr;
+    return tracker != nullptr && tracker->record().profile.was_left ? 1 : 0;
 }
 
 void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line) {
     c::status_of(snapshots, [&] {
         c::need(line, "line");
-        SnapshotsAccess::observe(snapshots->snapshots, line);
+        snapshots->training->engine().observe(line);
     });
 }
 
 const char* ddl_snapshots_observed(ddl_snapshots* snapshots) {
     const ddl_status status =
-        c::status_of(snapshots, [&] { snapshots->observed = SnapshotsAccess::observed(snapshots->snapshots); });
+        c::status_of(snapshots, [&] { snapshots->observed = snapshots->training->engine().observed(); });
     return status == DDL_OK ? snapshots->observed.c_str() : "";
 }
 
 void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check, const char* line) {
     c::status_of(snapshots, [&] {
         c::need(line, "line");
-        if (TrainingStart* const start = SnapshotsAccess::chosen(snapshots->snapshots)) {
+        if (TrainingStart* const start = snapshots->training->chosen()) {
             start->report_check(static_cast<ddl::wire::ResumeCheck>(check), line);
         }
     });
@@ -122,17 +153,17 @@ ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snapshot_part
         for (std::size_t index = 0; index < count; ++index) {
             c::need(sums, "sums");
             const ddl_expected_sum& sum = sums[index];
-            SnapshotsAccess::expect_sum(snapshots->snapshots, which, {sum.offset, sum.size, sum.sum});
+            snapshots->training->engine().expect_sum(which, {sum.offset, sum.size, sum.sum});
         }
     });
 }
 
 void ddl_snapshots_delay_stop(ddl_snapshots* snapshots) {
-    c::status_of(snapshots, [&] { SnapshotsAccess::delay_stop(snapshots->snapshots); });
+    c::status_of(snapshots, [&] { snapshots->training->lifecycle().delay_stop(); });
 }
 
 ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots) {
-    return c::status_of(snapshots, [&] { SnapshotsAccess::allow_stop(snapshots->snapshots); });
+    return c::status_of(snapshots, [&] { snapshots->training->allow_stop(); });
 }
 
 void ddl_tell_user(int is_warning, const char* line) {

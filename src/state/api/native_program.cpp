@@ -1,22 +1,40 @@
 #include "state/api/native_program.hpp"
 
+#include <bit>
 #include <filesystem>
 #include <map>
-#include <mutex>
 #include <system_error>
 
 #include "base/concat.hpp"
+#include "state/api/state_sample.hpp"
+#include "wire/words.hpp"
 
 namespace ddl::state {
 namespace {
 
 namespace fs = std::filesystem;
 
-std::uint64_t count_training(const std::string& key) {
-    static std::mutex mutex;
-    static std::map<std::string, std::uint64_t> counts;
-    const std::lock_guard lock(mutex);
-    return counts[key]++;
+// Integers such as a fold's number are kept apart from the rest, which an unseeded program fills at random.
+std::map<Trait, std::string> traits_of_state(const StateListing& state) {
+    std::map<Trait, std::string> traits;
+    std::vector<ListedPiece> integers;
+    std::vector<ListedPiece> tensors;
+    for (const ListedPiece& piece : state.pieces) {
+        const Piece& stored = piece.stored;
+        if (piece.memory.is_made_on_load) {  // its presence depends on whether a checkpoint was loaded
+            continue;
+        }
+        const bool is_integer = piece.bytes.size() == stored.element_bytes && stored.type.find_first_of("IU") == 0;
+        (is_integer ? integers : tensors).push_back(piece);
+        traits[Trait::kShapes] += concat({stored.name, " ", stored.type, "\n"});
+        traits[piece.memory.is_resizable ? Trait::kValues : Trait::kShapes] += extents_text(stored.global_shape);
+    }
+    for (const ListedSetting& setting : state.settings) {
+        traits[Trait::kSettings] += setting.name + wire::encode_words({std::bit_cast<std::uint64_t>(setting.value)});
+    }
+    traits[Trait::kValues] += sample_of_pieces(integers);
+    traits[Trait::kTensors] = sample_of_pieces(tensors);
+    return traits;
 }
 
 // A link in /proc/self/fd has the permissions with which its file was opened.
@@ -33,12 +51,10 @@ bool is_open_for_writing(const fs::path& path) {
 
 }  // namespace
 
-// The shapes are not part of the training's identity, so a changed shape causes an error instead of a new training.
-ProgramFacts describe_native_program(std::uint64_t generation, const std::string& directory,
-                                     const std::string& identity) {
+// The shapes are not part of the model, so a changed shape in a sole training causes an error instead of a new start.
+ProgramFacts describe_native_program(const StateListing& state) {
     ProgramFacts program{.is_named_by_command = true, .outputs = outputs_named_by_arguments(), .model = "named state"};
-    program.call =
-        count_training(concat({std::to_string(generation), "\n", path_in_record(directory), "\n", identity}));
+    program.traits = traits_of_state(state);
     std::error_code error;
     if (const fs::path file = fs::read_symlink("/proc/self/exe", error); !error) {
         program.files.push_back({file.string(), "program"});

@@ -3,17 +3,16 @@
 // For rank 0 of a Training. The calls read /proc, and find nothing where that is missing.
 #pragma once
 
-#include <cstdint>
 #include <set>
 #include <string>
 
+#include "state/api/state_listing.hpp"
 #include "state/training/launch_facts.hpp"
 
 namespace ddl::state {
 
-// Counts its calls, so that a process's second Training with the same arguments is a separate training.
-[[nodiscard]] ProgramFacts describe_native_program(std::uint64_t generation, const std::string& directory,
-                                                   const std::string& identity);
+// `state` is as the program has built it, before any snapshot is loaded.
+[[nodiscard]] ProgramFacts describe_native_program(const StateListing& state);
 
 // Returns the files on the command line that the process has open for writing. They are outputs, so their contents must
 // not count as settings of the training.

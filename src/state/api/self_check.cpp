@@ -7,59 +7,16 @@
 #include "base/concat.hpp"
 #include "ddlaunch/collectives.hpp"
 #include "ddlaunch/report.hpp"
-#include "state/api/access.hpp"
-#include "state/api/state_listing.hpp"
-#include "state/memory/device_memory.hpp"
+#include "state/api/state_sample.hpp"
 
 namespace ddl::state {
-namespace {
 
-using ddlaunch::detail::SnapshotsAccess;
-
-constexpr std::uint64_t kSampledStretches = 16;
-constexpr std::uint64_t kStretchBytes = 4096;
-
-void append_from_any_memory(std::string& to, std::string_view from, DeviceMemory& memory) {
-    if (!memory.await_work(from)) {
-        to += from;
-        return;
-    }
-    const std::size_t offset = to.size();
-    to.resize(offset + from.size());
-    memory.start_copy(&to[offset], from);
-    memory.finish_copies();
-}
-
-// The value's size, and stretches of its bytes that are evenly spread.
-std::string sample_of_value(const ddlaunch::NamedState& value) {
-    const StateListing listing = list_state({&value, 1}, 0);
-    CopyPlan whole;
-    for (const ListedPiece& piece : listing.pieces) {
-        if (!piece.bytes.empty()) {
-            whole.push_back({piece.bytes});
-        }
-    }
-    const std::uint64_t size = bytes_in(whole);
-    const std::uint64_t distance = std::max(kStretchBytes, (size + kSampledStretches - 1) / kSampledStretches);
-    std::string sample = std::to_string(size) + " ";
-    DeviceMemory memory;
-    for (const CopyPlan& section : batches_of(whole, distance)) {
-        const std::size_t end = sample.size() + kStretchBytes;
-        for (const PlannedCopy& copy : section) {
-            append_from_any_memory(sample, copy.from.substr(0, end - sample.size()), memory);
-        }
-    }
-    return sample;
-}
-
-}  // namespace
-
-void SelfCheck::on_resume(const ddlaunch::Snapshot& snapshot) {
+void SelfCheck::on_resume(const LoadedSnapshot& snapshot) {
     resumed_step_ = snapshot.step();
     resumed_world_size_ = snapshot.world_size();
     notes_.begin_step(snapshot.step());
     if (resumed_world_size_ == world_.world_size) {
-        notes_.on_resume(SnapshotsAccess::observed(snapshots_));
+        notes_.on_resume(training_.engine().observed());
     }
 }
 
@@ -70,7 +27,8 @@ void SelfCheck::observe(const std::string& name, const ddlaunch::detail::PieceLi
     if (!notes_.wants_value()) {
         return;
     }
-    const auto comparison = notes_.add(name, sample_of_value({name, ddlaunch::detail::StateKind::kOwn, list}));
+    const ddlaunch::NamedState value{name, ddlaunch::detail::StateKind::kOwn, list};
+    const auto comparison = notes_.add(name, sample_of_pieces(list_state({&value, 1}, 0).pieces));
     has_compared_ = has_compared_ || comparison != StepNotes::Comparison::kNone;
     if (comparison == StepNotes::Comparison::kDifferent && resumed_step_ && difference_.empty()) {
         difference_ = concat({"differs from the run before it: on rank ", std::to_string(world_.rank), ", `", name,
@@ -96,7 +54,7 @@ void SelfCheck::on_step_done(std::uint64_t steps) {
 void SelfCheck::before_snapshot() {
     notes_.on_snapshot();
     if (calls_in_last_step_ > 0) {
-        SnapshotsAccess::delay_stop(snapshots_);  // so that the next launch has something to compare
+        training_.lifecycle().delay_stop();  // so that the next launch has something to compare
     }
 }
 
@@ -109,9 +67,9 @@ void SelfCheck::on_finish() {
 
 void SelfCheck::send_notes() {
     if (const std::string lines = notes_.take_new_notes(); !lines.empty()) {
-        SnapshotsAccess::observe(snapshots_, lines);
+        training_.engine().observe(lines);
     }
-    SnapshotsAccess::allow_stop(snapshots_);
+    training_.allow_stop();
 }
 
 // The last rank with a difference reports it. Without one, rank 0 gives the verdict.
@@ -141,7 +99,7 @@ std::string SelfCheck::obstacle(bool has_any_rank_calls) const {
 
 void SelfCheck::report(wire::ResumeCheck verdict, const std::string& predicate) {
     const std::string line = concat({"the resume from step ", std::to_string(*resumed_step_), " ", predicate});
-    SnapshotsAccess::chosen(snapshots_)->report_check(verdict, line);
+    training_.chosen()->report_check(verdict, line);
     if (verdict == wire::ResumeCheck::kDiffered && is_launch_strict()) {
         ddlaunch::do_not_retry("--strict: " + line);
         throw ddlaunch::CheckpointError("--strict: " + line);

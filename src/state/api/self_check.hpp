@@ -9,18 +9,18 @@
 #include <string>
 
 #include "ddlaunch/named_state.hpp"
-#include "ddlaunch/snapshots.hpp"
 #include "state/api/step_notes.hpp"
+#include "state/training/open_training.hpp"
 #include "wire/job_note.hpp"
 
 namespace ddl::state {
 
 class SelfCheck {
 public:
-    SelfCheck(ddlaunch::Snapshots& snapshots, const ddlaunch::World& world) : snapshots_(snapshots), world_(world) {
+    SelfCheck(OpenTraining& training, const ddlaunch::World& world) : training_(training), world_(world) {
     }
 
-    void on_resume(const ddlaunch::Snapshot& snapshot);
+    void on_resume(const LoadedSnapshot& snapshot);
     void observe(const std::string& name, const ddlaunch::detail::PieceLister& list);
     void on_step_done(std::uint64_t steps);
     void before_snapshot();  // after on_step_done(), for a snapshot that further steps may follow
@@ -32,7 +32,7 @@ private:
     [[nodiscard]] std::string obstacle(bool has_any_rank_calls) const;
     void report(wire::ResumeCheck verdict, const std::string& predicate);
 
-    ddlaunch::Snapshots& snapshots_;
+    OpenTraining& training_;
     const ddlaunch::World& world_;
     StepNotes notes_;
     std::size_t calls_in_step_ = 0;  // counts observe(), up to the number of notes that a step may have

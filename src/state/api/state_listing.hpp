@@ -18,6 +18,7 @@
 namespace ddl::state {
 
 inline constexpr std::string_view kResizedPrefix = ".resized.";
+inline constexpr std::string_view kLastSnapshotMark = ".finished";
 
 struct ListedPiece {
     ddlaunch::detail::StatePiece memory;  // as the program has listed it

@@ -1,19 +1,23 @@
 #include "state/api/state_loader.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstdio>
 #include <set>
 #include <stdexcept>
 
 #include "base/concat.hpp"
-#include "state/api/access.hpp"
 #include "state/api/state_listing.hpp"
 #include "state/format/checksum.hpp"
 
 namespace ddl::state {
 namespace {
 
-using ddlaunch::detail::SnapshotsAccess;
+constexpr int kReplicatedTable = -1;
+
+bool has_piece(const PieceTable& table, std::string_view name) {
+    return std::ranges::count(table.pieces(), name, &Piece::name) > 0;
+}
 
 std::string ranks_between(int first, int end) {
     return first + 1 == end ? "rank " + std::to_string(first)
@@ -29,11 +33,15 @@ std::string setting_text(double value) {
 class StateLoader {
 public:
     StateLoader(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world, PieceReader& reader,
-                int old_world_size)
+                int old_world_size, const Lifecycle::Start& start)
         : world_(world), reader_(reader), old_world_size_(old_world_size) {
         read_tables();
         listing_ = list_state(state, world.rank, &contents_);
         for (const ListedPiece& piece : listing_.pieces) {
+            if (start.allows_new_state && !is_stored(piece.stored)) {
+                newly_named_.push_back(piece.stored.name);
+                continue;
+            }
             wanted_.push_back(piece.stored);
             targets_.push_back(piece.memory.data);
         }
@@ -76,6 +84,9 @@ public:
         if (world_.rank != 0) {
             return;
         }
+        if (!newly_named_.empty()) {
+            warn_of_snapshots("newly named state keeps its initial value: " + quoted_state_names(newly_named_));
+        }
         if (!dropped_.empty()) {
             tell_of_snapshots(LogLevel::kInfo,
                               concat({"the own state of the former ", ranks_between(world_.world_size, old_world_size_),
@@ -90,9 +101,17 @@ public:
     }
 
 private:
+    // A shard may have moved here from any other rank.
+    [[nodiscard]] bool is_stored(const Piece& piece) {
+        bool is_found = contents_.shapes.contains(piece.name);
+        for (int rank = 0; !is_found && piece.kind == PieceKind::kShard && rank < old_world_size_; ++rank) {
+            is_found = has_piece(reader_.table(rank), piece.name);
+        }
+        return is_found;
+    }
+
     // The ranks divide the tables of former ranks among them, so that no shard is dropped unnoticed.
     void read_tables() {
-        constexpr int kReplicatedTable = -1;
         contents_.is_new_rank = world_.rank >= old_world_size_;
         for (const Piece& piece : reader_.table(kReplicatedTable).pieces()) {
             contents_.shapes.emplace(piece.name, piece.global_shape);
@@ -129,29 +148,39 @@ private:
     const int old_world_size_;
     SnapshotContents contents_;
     std::vector<std::string> dropped_;  // the own pieces of the first rank that the job no longer has
+    std::vector<std::string> newly_named_;
     StateListing listing_;
     std::vector<Piece> wanted_;
     std::vector<void*> targets_;
 };
 
-void agree_that_state_fits(ddlaunch::Snapshots& snapshots, const std::string& own_misfit) try {
-    SnapshotsAccess::agree_on_fit(snapshots, own_misfit);
+void agree_that_state_fits(OpenTraining& training, const std::string& own_misfit) try {
+    training.engine().agree_on_fit(own_misfit);
 } catch (const Misfit& misfit) {
     throw std::invalid_argument(misfit.what());
 }
 
-}  // namespace
-
-void load_named_state(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world,
-                      ddlaunch::Snapshots& snapshots, const ddlaunch::Snapshot& snapshot) {
-    PieceReader* const reader = SnapshotsAccess::pieces(snapshot);
-    if (reader == nullptr) {
+PieceReader& reader_of(LoadedSnapshot& snapshot) {
+    if (snapshot.pieces() == nullptr) {
         throw std::invalid_argument("training: the snapshot has no names; load it with ddlaunch::Snapshots");
     }
-    StateLoader loader(state, world, *reader, snapshot.world_size());
-    agree_that_state_fits(snapshots, loader.find_misfit());
+    return *snapshot.pieces();
+}
+
+}  // namespace
+
+bool is_last_snapshot(LoadedSnapshot& snapshot, int rank) {
+    PieceReader& reader = reader_of(snapshot);
+    const int table = reader.table(kReplicatedTable).pieces().empty() ? rank % snapshot.world_size() : kReplicatedTable;
+    return has_piece(reader.table(table), kLastSnapshotMark);
+}
+
+void load_named_state(std::span<const ddlaunch::NamedState> state, OpenTraining& training, LoadedSnapshot& snapshot,
+                      const Lifecycle::Start& start) {
+    StateLoader loader(state, training.engine().session().world, reader_of(snapshot), snapshot.world_size(), start);
+    agree_that_state_fits(training, loader.find_misfit());
     loader.load(snapshot.step());
-    snapshots.mark_loaded();
+    training.engine().mark_loaded();
     loader.report();
 }
 

@@ -7,11 +7,12 @@
 #include <span>
 
 #include "ddlaunch/named_state.hpp"
-#include "ddlaunch/snapshots.hpp"
+#include "state/training/open_training.hpp"
 
 namespace ddl::state {
 
-void load_named_state(std::span<const ddlaunch::NamedState> state, const ddlaunch::World& world,
-                      ddlaunch::Snapshots& snapshots, const ddlaunch::Snapshot& snapshot);
+[[nodiscard]] bool is_last_snapshot(LoadedSnapshot& snapshot, int rank);  // Training::finish() has taken it
+void load_named_state(std::span<const ddlaunch::NamedState> state, OpenTraining& training, LoadedSnapshot& snapshot,
+                      const Lifecycle::Start& start);
 
 }  // namespace ddl::state

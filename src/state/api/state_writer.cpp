@@ -1,9 +1,9 @@
 #include "state/api/state_writer.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "base/concat.hpp"
-#include "state/api/access.hpp"
 
 namespace ddl::state {
 namespace {
@@ -18,8 +18,22 @@ ListedPiece resize_mark(const Piece& resized) {
     return mark;
 }
 
+// An empty piece. It goes into a part that the snapshot has anyway.
+ListedPiece last_snapshot_mark(const std::vector<ListedPiece>& pieces) {
+    const bool has_replicated_part =
+        std::ranges::any_of(pieces, [](const ListedPiece& one) { return one.stored.kind == PieceKind::kReplicated; });
+    const Piece mark{.name = std::string(kLastSnapshotMark),
+                     .type = "U8",
+                     .element_bytes = 1,
+                     .kind = has_replicated_part ? PieceKind::kReplicated : PieceKind::kOwn,
+                     .global_shape = {0},
+                     .box = whole_box({0}),
+                     .order = row_major(1)};
+    return {{}, mark, {}};
+}
+
 // The pieces that are copied at once come first in the part.
-void write_listed_part(ddlaunch::Snapshots& snapshots, SnapshotPart part, const std::vector<ListedPiece>& pieces,
+void write_listed_part(OpenTraining& training, SnapshotPart part, const std::vector<ListedPiece>& pieces,
                        CopyTiming timing) {
     std::vector<Piece> table;
     std::uint64_t position = 0;
@@ -40,12 +54,12 @@ void write_listed_part(ddlaunch::Snapshots& snapshots, SnapshotPart part, const 
         return buffers;
     };
     if (const auto buffers = lay_out(CopyTiming::kAtOnce); !buffers.empty()) {
-        snapshots.write(part, buffers);
+        training.engine().write(part, buffers);
     }
     if (const auto buffers = lay_out(CopyTiming::kOverlapped); !buffers.empty()) {
-        snapshots.write_async(part, buffers);
+        training.engine().write_async(part, buffers);
     }
-    ddlaunch::detail::SnapshotsAccess::set_pieces(snapshots, part, 0, table);
+    training.engine().set_pieces(part, 0, table);
 }
 
 }  // namespace
@@ -63,18 +77,26 @@ StateWriter::StateWriter(std::span<const ddlaunch::NamedState> state, int rank) 
     }
 }
 
-void StateWriter::take(ddlaunch::Snapshots& snapshots, std::uint64_t step, CopyTiming timing) {
-    snapshots.begin(step);
+void StateWriter::take(OpenTraining& training, std::uint64_t step, CopyTiming timing) {
+    training.begin(step);
     try {
         StateListing listing = list_state(state_, rank_);
         note_changed_shapes(listing.pieces);
-        write_listed_part(snapshots, SnapshotPart::kReplicated, listing.pieces, timing);
-        write_listed_part(snapshots, SnapshotPart::kOwn, listing.pieces, timing);
+        if (is_at_end_) {
+            listing.pieces.push_back(last_snapshot_mark(listing.pieces));
+        }
+        write_listed_part(training, SnapshotPart::kReplicated, listing.pieces, timing);
+        write_listed_part(training, SnapshotPart::kOwn, listing.pieces, timing);
     } catch (const std::invalid_argument& error) {
-        snapshots.abandon(error.what());  // only the snapshot fails; the training continues
+        training.engine().abandon(error.what());  // only the snapshot fails; the training continues
         return;
     }
-    snapshots.done();
+    training.done();
+}
+
+void StateWriter::take_last(OpenTraining& training, std::uint64_t step) {
+    is_at_end_ = true;
+    take(training, step, CopyTiming::kAtOnce);
 }
 
 void StateWriter::note_changed_shapes(std::vector<ListedPiece>& pieces) {

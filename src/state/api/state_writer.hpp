@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "ddlaunch/snapshots.hpp"
 #include "state/api/state_listing.hpp"
+#include "state/training/open_training.hpp"
 
 namespace ddl::state {
 
@@ -22,7 +22,8 @@ public:
     // Throws std::invalid_argument if a name or a description is wrong.
     StateWriter(std::span<const ddlaunch::NamedState> state, int rank);
 
-    void take(ddlaunch::Snapshots& snapshots, std::uint64_t step, CopyTiming timing);
+    void take(OpenTraining& training, std::uint64_t step, CopyTiming timing);
+    void take_last(OpenTraining& training, std::uint64_t step);  // marks the snapshot as the training's end
 
 private:
     void note_changed_shapes(std::vector<ListedPiece>& pieces);
@@ -30,6 +31,7 @@ private:
     std::span<const ddlaunch::NamedState> state_;
     int rank_;
     std::map<std::string, Extents> first_shapes_;
+    bool is_at_end_ = false;
     bool has_warned_of_shape_ = false;
 };
 

@@ -7,7 +7,6 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/collectives.hpp"
-#include "state/api/access.hpp"
 #include "state/api/native_program.hpp"
 #include "state/api/self_check.hpp"
 #include "state/api/state_loader.hpp"
@@ -19,7 +18,6 @@ namespace ddlaunch {
 namespace {
 
 namespace state = ddl::state;
-using detail::SnapshotsAccess;
 
 SnapshotOptions snapshot_options_of(const TrainingOptions& options) {
     return {options.identity, options.stall_budget, options.disk_interval, !options.keep_world_size};
@@ -39,73 +37,76 @@ bool do_all_ranks_name_the_same_shards(const std::vector<NamedState>& state, Sto
 }  // namespace
 
 struct __attribute__((visibility("hidden"))) Training::State {
-    State(World own_world, Snapshots own_snapshots, std::vector<NamedState> state, const TrainingOptions& options)
-        : world(std::move(own_world)),
-          named(std::move(state)),
-          snapshots(std::move(own_snapshots)),
+    State(state::OpenTraining::Pointer opened, std::vector<NamedState> state, const TrainingOptions& options)
+        : named(std::move(state)),
+          training(std::move(opened)),
           timing(options.overlap ? state::CopyTiming::kOverlapped : state::CopyTiming::kAtOnce),
           step(options.first_step) {
+        describe(options);
+        resume(options);
     }
 
-    void resume(const std::string& directory, const TrainingOptions& options) {
-        SnapshotsAccess::use_pieces(snapshots);
+    void describe(const TrainingOptions& options) {
+        engine.use_pieces();
         if (options.keep_world_size) {
-            SnapshotsAccess::explain_fixed_size(snapshots, "the program's option keep_world_size");
-        } else if (snapshots.enabled() && !do_all_ranks_name_the_same_shards(named, options.timeout)) {
-            SnapshotsAccess::explain_fixed_size(snapshots, "some ranks do not name all shards, not even as empty ones");
+            engine.explain_fixed_size("the program's option keep_world_size");
+        } else if (engine.enabled() && !do_all_ranks_name_the_same_shards(named, options.timeout)) {
+            engine.explain_fixed_size("some ranks do not name all shards, not even as empty ones");
         }
-        if (snapshots.enabled() && world.rank == 0) {
-            SnapshotsAccess::program(snapshots) =
-                state::describe_native_program(world.generation, directory, options.identity);
-        }
-        if (const auto newest = snapshots.resume(options.first_step, options.timeout)) {
-            state::load_named_state(named, world, snapshots, *newest);
-            check.on_resume(*newest);
-            step = newest->step();
-            resumed_step = step;
-        } else if (snapshots.enabled() && world.state_source == world.rank) {
-            state::warn_of_snapshots(
-                ddl::concat({"there is none to go back to, so this round begins at step ", std::to_string(step),
-                             "; that is right only if the program initialises its state in each round"}));
+        if (engine.enabled() && world.rank == 0) {
+            training->program() = state::describe_native_program(state::list_state(named, world.rank));
         }
     }
 
-    void take(state::CopyTiming when) {
-        if (!taken_step && world.rank == 0) {  // the program may have opened its log after the resume
+    void resume(const TrainingOptions& options) {
+        const auto newest = training->resume(options.first_step, options.timeout);
+        const state::Lifecycle::Start start = training->start({newest && is_last_snapshot(*newest, world.rank)});
+        if (start.loads) {
+            load_named_state(named, *training, *newest, start);
+            step = newest->step();
+        }
+        if (start.is_checked) {
+            check.on_resume(*newest);
+        }
+        if (start.takes_snapshot) {
+            writer.take(*training, step, state::CopyTiming::kAtOnce);
+            engine.wait();
+        }
+    }
+
+    // The program may have opened its log after the resume.
+    void report_outputs() {
+        if (world.rank == 0 && !std::exchange(has_reported_outputs, true)) {
             for (const std::string& path : state::outputs_named_by_arguments()) {
-                SnapshotsAccess::chosen(snapshots)->lead()->on_output(path);
+                training->chosen()->lead()->on_output(path);
             }
         }
-        taken_step = step;
-        writer.take(snapshots, step, when);
     }
 
-    const World world;
     const std::vector<NamedState> named;
-    Snapshots snapshots;  // destroyed before `named`, which may own memory that is being copied
+    const state::OpenTraining::Pointer training;  // destroyed before `named`, which may own memory that is being copied
+    state::SnapshotEngine& engine = training->engine();
+    const World& world = engine.session().world;
     state::StateWriter writer{named, world.rank};
-    state::SelfCheck check{snapshots, world};
+    state::SelfCheck check{*training, world};
     const state::CopyTiming timing;
     std::optional<Round> round;
     std::uint64_t step;
-    std::optional<std::uint64_t> resumed_step;
-    std::optional<std::uint64_t> taken_step;  // the step of the last snapshot that this object has taken
-    bool is_finished = false;
+    bool has_reported_outputs = false;
+    bool is_closed = false;  // by finish()
 };
 
 Training::Training(const World& world, const std::string& directory, std::vector<NamedState> state,
                    const TrainingOptions& options)
-    : state_(std::make_unique<State>(world, Snapshots(world, directory, snapshot_options_of(options)), std::move(state),
-                                     options)) {
-    state_->resume(directory, options);
+    : state_(std::make_unique<State>(state::OpenTraining::open(world, directory, snapshot_options_of(options)),
+                                     std::move(state), options)) {
 }
 
 Training::Training(Round& round, const std::string& directory, std::vector<NamedState> state,
                    const TrainingOptions& options)
-    : state_(std::make_unique<State>(round.world(), Snapshots(round, directory, snapshot_options_of(options)),
+    : state_(std::make_unique<State>(state::OpenTraining::open(round, directory, snapshot_options_of(options)),
                                      std::move(state), options)) {
     state_->round = round;
-    state_->resume(directory, options);
 }
 
 Training::Training(Training&& other) noexcept = default;
@@ -116,18 +117,28 @@ std::uint64_t Training::step() const noexcept {
     return state_->step;
 }
 
+bool Training::resumed() const noexcept {
+    return state_->training->lifecycle().is_resumed();
+}
+
+bool Training::finished() const noexcept {
+    return state_->training->lifecycle().is_finished();
+}
+
 void Training::step_done() {
     State& state = *state_;
-    if (state.is_finished) {
+    if (state.is_closed) {
         throw std::invalid_argument("training: step_done() was called after finish()");
     }
     if (state.round) {
         detail::RoundAccess::throw_if_broken(*state.round);
     }
+    state.training->on_step();
     state.check.on_step_done(++state.step);
-    if (state.snapshots.due(state.step)) {
+    if (state.engine.due(state.step)) {
         state.check.before_snapshot();
-        state.take(state.timing);
+        state.report_outputs();
+        state.writer.take(*state.training, state.step, state.timing);
     }
 }
 
@@ -136,21 +147,21 @@ void Training::observe_pieces(const std::string& name, const detail::PieceLister
 }
 
 void Training::wait_copied() {
-    state_->snapshots.wait_copied();
+    state_->engine.wait_copied();
 }
 
-// Takes a final snapshot, so that no step is repeated if the program fails later, for example while it saves its model.
 void Training::finish() {
     State& state = *state_;
-    if (std::exchange(state.is_finished, true)) {
+    if (std::exchange(state.is_closed, true)) {
         return;
     }
-    state.snapshots.wait_copied();
+    state.engine.wait_copied();
     state.check.on_finish();
-    if (state.snapshots.enabled() && state.taken_step != state.step && state.resumed_step != state.step) {
-        state.take(state::CopyTiming::kAtOnce);
+    if (state.training->lifecycle().wants_last_snapshot()) {
+        state.report_outputs();
+        state.writer.take_last(*state.training, state.step);
     }
-    state.snapshots.finish();
+    state.training->finish();
 }
 
 }  // namespace ddlaunch

@@ -197,6 +197,9 @@ void Copier::commit(const Committer::Commit& order, std::uint64_t taken_at) cons
     if (is_old_agent && order.terms.order != wire::DiskOrder::kNone && is_first_on_node(session_.world)) {
         agent.ask(PartAction::kFlush, wire::to_text(order.id));
     }
+    if (session_.on_commit) {
+        session_.on_commit();
+    }
     session_.size_notes.on_newest(order.id);
     publish_snapshot(order.id.step, taken_at);
     if (session_.world.rank == 0) {

@@ -1,8 +1,9 @@
-// What the threads of one Snapshots object share.
+// What the threads of one SnapshotEngine share.
 #pragma once
 
 #include <atomic>
 #include <chrono>
+#include <functional>
 #include <string>
 #include <utility>
 
@@ -37,8 +38,9 @@ struct SnapshotSession {
     const std::string named_directory;
     AgentParts agent;
     AgentMemory marks;
-    const std::string tls_key;  // read once, since the program may change its environment while the threads run
-    bool uses_pieces = false;   // is set before the threads start
+    const std::string tls_key;        // read once, since the program may change its environment while the threads run
+    bool uses_pieces = false;         // is set before the threads start
+    std::function<void()> on_commit;  // so is this, which the copier calls when a snapshot counts
     PartPool pool{agent};
     LinkPace link;
     SizeNotes size_notes{world};

@@ -12,7 +12,6 @@ namespace ddl::state {
 DDL_FIELDS(SourceFile, path, module, digest)
 DDL_FIELDS(Description, named_by, identity, model, call, checkpoint, arguments, files, outputs, job, requeues,
            array_task)
-DDL_FIELDS(TrainingRecord, description, history, remarks)
 
 namespace {
 
@@ -112,11 +111,21 @@ private:
     std::multimap<std::string_view, std::string_view> values_;  // equal names keep the order of the file
 };
 
+template <class Archive>
+void visit_record(Archive& archive, TrainingRecord& record, bool has_profile) {
+    archive("", record.description);
+    archive("", record.history);
+    archive("remarks", record.remarks);
+    if (has_profile) {
+        archive("", record.profile);
+    }
+}
+
 }  // namespace
 
 std::string encode_training_record(TrainingRecord record) {
     RecordLineWriter writer{concat({kRecordHeading, std::to_string(kRecordFormat), "\n"})};
-    writer("", record);
+    visit_record(writer, record, record.profile != Profile());
     return concat({writer.text, kRecordChecksum, digest(writer.text), "\n"});
 }
 
@@ -133,7 +142,7 @@ Result<TrainingRecord> decode_training_record(std::string_view text) {
         trim(std::string_view(lines).substr(body.size())) == concat({kRecordChecksum, digest(body)});
     TrainingRecord record;
     RecordLineReader reader(body);
-    reader("", record);
+    visit_record(reader, record, body.find("\ntraits=") != std::string_view::npos);
     if (format != kRecordFormat || !has_checksum || !reader.is_whole) {
         return fail("is damaged");
     }

@@ -1,4 +1,4 @@
-// The record that says which training some snapshots belong to, and its text in a file (README.md in this folder).
+// The record that says which training some snapshots belong to, and its text in a file (../training/README.md).
 //
 // Pure. Rank 0 of each round writes the record, and `ddlaunch snapshots` reads it.
 #pragma once
@@ -35,7 +35,7 @@ struct Description {
     NamedBy named_by = NamedBy::kDirectory;
     std::string identity{};
     std::string model{};       // a digest of the state's names and shapes; a snapshot of another model cannot be loaded
-    std::uint64_t call = 0;    // how many such trainings the process has started before in the same directory
+    std::uint64_t call = 0;    // only in records of 0.4.0: the process's earlier trainings in this directory
     std::string checkpoint{};  // that the program was told to start from
     std::vector<std::string> arguments{};  // the program and its arguments, without flags such as --local-rank
     std::vector<SourceFile> files{};
@@ -69,10 +69,30 @@ struct TrainingHistory {
 DDL_FIELDS(TrainingHistory, key, launch, used_at, has_twin, has_ended, has_successor, abandoned_run, went_back_run,
            went_back_to, resumed_step, resumes)
 
+// What can be seen of a training when a call opens it. Records store these numbers. The first two describe the freshly
+// built state, which an unseeded program fills anew at each start.
+enum class Trait : std::uint8_t { kTensors, kValues, kArguments, kDirectory, kData, kSettings, kShapes };
+inline constexpr std::size_t kTraitCount = 7;
+using TraitSet = std::uint64_t;  // bit n stands for the trait with the number n
+
+// What tells a training from its siblings, the other trainings of its launch that have the same identity or none.
+struct Profile {
+    std::vector<std::uint64_t> traits{};  // a digest for each Trait; empty: the record is of 0.4.0
+    std::uint64_t world_size = 0;         // the traits were seen at this size
+    // For each sibling, the traits in which it differs. Equal sets are listed once. A sole training has none.
+    std::vector<TraitSet> distinctions{};
+    bool was_left = false;            // the program has left the training unfinished, without an error
+    bool was_taken_on_trust = false;  // a call with other fresh state has continued it, since it had no siblings
+
+    friend bool operator==(const Profile&, const Profile&) = default;
+};
+DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_taken_on_trust)
+
 struct TrainingRecord {
     Description description{};
     TrainingHistory history{};
-    std::string remarks{};  // of the adapter for a framework, which alone reads them
+    std::string remarks{};  // any text that a framework's adapter wants to keep
+    Profile profile{};
 
     friend bool operator==(const TrainingRecord&, const TrainingRecord&) = default;
 };

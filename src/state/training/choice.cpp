@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "state/training/arguments.hpp"
 #include "wire/snapshot_name.hpp"
 
 namespace ddl::state {
@@ -72,42 +73,17 @@ bool speaks_of_checkpoint(std::string_view text) {
     return std::ranges::any_of(kSigns, [text](std::string_view sign) { return text.find(sign) != text.npos; });
 }
 
-// Leaves out the program's own request to go on from its newest state, such as `--resume` or `--resume=auto`. A request
-// that names a checkpoint or a step stays.
-std::vector<std::string> without_resume_switch(std::vector<std::string> arguments) {
-    constexpr std::array<std::string_view, 6> kNewest{"", "auto", "last", "latest", "true", "True"};
-    const auto flag = std::ranges::find_if(arguments, [](std::string_view argument) {
-        const std::string_view name = argument.substr(0, argument.find('='));
-        return name == "--resume" || name == "--resume-from-checkpoint" || name == "--resume_from_checkpoint";
-    });
-    if (flag == arguments.end()) {
-        return arguments;
-    }
-    auto end = flag + 1;
-    std::string value;
-    if (const std::size_t equals = flag->find('='); equals != std::string::npos) {
-        value = flag->substr(equals + 1);
-    } else if (end != arguments.end() && !end->starts_with('-')) {
-        value = *end++;
-    }
-    if (std::ranges::count(kNewest, value) > 0) {
-        arguments.erase(flag, end);
-    }
-    return arguments;
-}
-
 class TrainingChooser {
 public:
     TrainingChooser(const std::vector<StoredTraining>& stored, const ChoiceRequest& request)
-        : request_(request), now_(request.description) {
+        : stored_(stored), request_(request), now_(request.description) {
         for (const StoredTraining& training : stored) {
-            if (training.record.description.call == now_.call &&
-                (is_own_task(training) || !request.ignores_other_tasks)) {
-                candidates_.push_back(&training);
+            if (is_own_task(training) || !request.ignores_other_tasks) {
+                (may_be_this_call(training) ? candidates_ : of_other_calls_).push_back(&training);
             }
         }
         std::ranges::stable_sort(candidates_, std::greater(), [this](const StoredTraining* one) {
-            return std::tuple(is_requeued(*one), is_own_task(*one), has_same_arguments(*one),
+            return std::tuple(is_requeued(*one), is_own_task(*one), has_equal_arguments(*one), has_same_arguments(*one),
                               one->record.history.used_at);
         });
         matches_ = candidates_where([this](const StoredTraining& one) { return difference(one).empty(); });
@@ -128,6 +104,7 @@ public:
                 break;
         }
         if (choice_.kind == TrainingChoice::Kind::kNew) {
+            inherit_distinctions();
             for (const StoredTraining* match : matches_) {
                 if (match->is_finished && is_own_task(*match)) {
                     choice_.superseded.push_back(match->record.history.key);
@@ -140,21 +117,31 @@ public:
         return std::move(choice_);
     }
 
+    [[nodiscard]] bool has_requeued_match() const {
+        return !matches_.empty() && is_requeued(*matches_.front());
+    }
+
 private:
     // ---- comparing a stored training with this launch
 
-    [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
+    [[nodiscard]] bool has_equal_arguments(const StoredTraining& one) const {
         const std::vector<std::string>& earlier = one.record.description.arguments;
         return earlier == now_.arguments || (!one.is_finished && earlier == without_resume_switch(now_.arguments));
+    }
+    // A requeue and a chain run one script again, which may pass the time or the job's id.
+    [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {
+        const bool is_same_script = is_of_earlier_attempt(one) || (request_.mode.is_explicit() && !one.is_running);
+        return has_equal_arguments(one) || (is_same_script && differ_only_in_time_or_job(one.record.description, now_));
     }
     [[nodiscard]] bool is_own_task(const StoredTraining& one) const {
         return one.record.description.array_task == now_.array_task;
     }
-    [[nodiscard]] bool is_same_job(const StoredTraining& one) const {
-        return !now_.job.empty() && one.record.description.job == now_.job && is_own_task(one);
+    [[nodiscard]] bool is_of_earlier_attempt(const StoredTraining& one) const {
+        return !now_.job.empty() && one.record.description.job == now_.job && is_own_task(one) &&
+               now_.requeues > one.record.description.requeues;
     }
     [[nodiscard]] bool is_requeued(const StoredTraining& one) const {
-        return is_same_job(one) && now_.requeues > one.record.description.requeues && has_same_arguments(one);
+        return is_of_earlier_attempt(one) && has_same_arguments(one);
     }
     [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
         return one.record.description.model == now_.model;
@@ -163,12 +150,56 @@ private:
         return one.record.description.named_by == now_.named_by && one.record.description.identity == now_.identity;
     }
 
+    // The stored profile as this launch sees it. The training lies in this call's directory, even if that was moved.
+    [[nodiscard]] Profile profile_of(const StoredTraining& one) const {
+        Profile profile = one.record.profile;
+        if (profile.traits.size() < kTraitCount) {
+            return {};
+        }
+        if (profile.distinctions.empty()) {
+            add_stored_siblings(profile, one.record);
+        }
+        const auto take_from_call = [this, &profile](Trait trait) {
+            const auto index = static_cast<std::size_t>(trait);
+            profile.traits[index] = request_.call.profile.traits[index];
+        };
+        take_from_call(Trait::kDirectory);
+        if (has_same_arguments(one) || (request_.mode.is_explicit() && !one.record.history.has_ended)) {
+            take_from_call(Trait::kArguments);
+        }
+        profile.was_left =
+            profile.was_left && one.record.history.has_successor;  // else the job's time may have been up
+        return profile;
+    }
+
+    // A node's copy of a record is not updated when its training gets a sibling.
+    void add_stored_siblings(Profile& profile, const TrainingRecord& record) const {
+        for (const StoredTraining& other : stored_) {
+            if (other.record.history.launch == record.history.launch && !other.record.profile.distinctions.empty() &&
+                other.record.description.identity == record.description.identity) {
+                add_distinction(profile, differing_traits(profile, other.record.profile));
+            }
+        }
+    }
+
+    // A finished training has no state to mix up, and says that the whole program has finished.
+    [[nodiscard]] bool are_traits_compared(const StoredTraining& one) const {
+        return !request_.is_byte_interface && !one.is_finished && has_same_name(one);
+    }
+
+    [[nodiscard]] bool may_be_this_call(const StoredTraining& one) const {
+        if (one.record.profile.traits.empty()) {
+            return one.record.description.call == request_.call_number_of_0_4;
+        }
+        return !are_traits_compared(one) || is_singled_out(profile_of(one), request_.call);
+    }
+
     // The checkpoint that this launch names and the stored training did not; empty: there is none.
     [[nodiscard]] std::string newly_named_checkpoint(const Description& earlier) const {
         if (!now_.checkpoint.empty()) {
             return now_.checkpoint == earlier.checkpoint ? "" : now_.checkpoint;
         }
-        if (request_.has_loaded_checkpoint && now_.named_by != NamedBy::kDirectory) {
+        if (request_.call.has_loaded_checkpoint && now_.named_by != NamedBy::kDirectory) {
             for (std::size_t at = 1; at < now_.arguments.size(); ++at) {
                 const std::string& argument = now_.arguments[at];
                 if (std::ranges::count(earlier.arguments, argument) == 0 &&
@@ -182,6 +213,17 @@ private:
 
     // Why this launch does not continue that training unasked; empty: it may.
     [[nodiscard]] std::string difference(const StoredTraining& one) const {
+        if (std::string reason = difference_of_launches(one); !reason.empty() || !are_traits_compared(one)) {
+            return reason;
+        }
+        const Profile profile = profile_of(one);
+        if (profile.traits.empty() || is_recognised(profile, one.record.history.has_ended, request_.call)) {
+            return "";
+        }
+        return "it differs from this call in its " + traits_text(differing_traits(profile, request_.call.profile));
+    }
+
+    [[nodiscard]] std::string difference_of_launches(const StoredTraining& one) const {
         const Description& earlier = one.record.description;
         if (!has_same_name(one)) {
             return earlier.identity.empty() ? "it had no identity"
@@ -243,6 +285,9 @@ private:
         if (request_.mode.kind != ResumeMode::Kind::kStep) {
             return request_.mode.kind;
         }
+        if (match == nullptr && !candidates_.empty() && candidates_.front()->record.history.has_successor) {
+            return ResumeMode::Kind::kLatest;
+        }
         if (match == nullptr) {
             return request_.is_first_of_launch ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
         }
@@ -252,7 +297,48 @@ private:
         return is_done ? ResumeMode::Kind::kAuto : ResumeMode::Kind::kStep;
     }
 
+    // Returns an unfinished training that this job may or may not have meant before its requeue; null: there is none.
+    [[nodiscard]] const StoredTraining* doubt_after_requeue() const {
+        const bool is_exact = !matches_.empty() && has_equal_arguments(*matches_.front());
+        if (is_exact || now_.named_by != NamedBy::kCommand) {
+            return nullptr;
+        }
+        const Trainings similar = candidates_where([this](const StoredTraining& one) {
+            return is_of_earlier_attempt(one) && has_same_name(one) && has_same_model(one) && !one.is_running &&
+                   differ_only_in_labels(one.record.description, now_);
+        });
+        if (similar.empty() || similar.front()->steps.empty() || similar.front()->record.history.has_ended) {
+            return nullptr;
+        }
+        const TrainingRecord& best = similar.front()->record;
+        const bool has_rival = std::ranges::any_of(matches_, [&best](const StoredTraining* one) {
+            return one->record.history.launch != best.history.launch &&
+                   one->record.description.requeues == best.description.requeues;
+        });
+        const bool would_lose_all = !has_same_arguments(*similar.front()) && !request_.call.has_loaded_checkpoint;
+        return has_rival || would_lose_all ? similar.front() : nullptr;
+    }
+
+    // A new trial of a search is no sole training, although it is this launch's first.
+    void inherit_distinctions() {
+        for (const StoredTraining& one : stored_) {
+            if (are_traits_compared(one) && !one.record.profile.distinctions.empty() && has_same_arguments(one)) {
+                const TraitSet distinction = differing_traits(profile_of(one), request_.call.profile);
+                if ((distinction & kInputTraits) != 0 && difference_of_launches(one).empty()) {
+                    add_distinction(choice_.profile, distinction);
+                }
+            }
+        }
+    }
+
     void choose_unasked() {
+        if (const StoredTraining* const doubt = doubt_after_requeue()) {
+            refuse({"this requeued job has a snapshot of step ", std::to_string(furthest_step(doubt)), " in ",
+                    request_.directory, " that may be of another training: ",
+                    argument_difference(doubt->record.description.arguments, now_.arguments),
+                    "; keep the arguments the same, or choose with --resume=latest or --resume=never"});
+            return;
+        }
         if (matches_.empty()) {
             return;
         }
@@ -275,15 +361,35 @@ private:
         }
     }
 
+    // The flag excuses an edit. If nothing was edited, other traits mean that this is another call of the program.
+    [[nodiscard]] bool may_be_latest(const StoredTraining& one) const {
+        const bool is_of_this_command = has_same_arguments(one) && (one.is_finished || !one.steps.empty());
+        const bool has_state = is_own_task(one) && !one.is_finished && !one.is_running && !one.steps.empty();
+        return has_same_name(one) && has_same_model(one) && (is_of_this_command || has_state) &&
+               (one.is_finished || newly_named_checkpoint(one.record.description).empty()) &&
+               !difference_of_launches(one).empty();
+    }
+
+    // A program that has opened a training is running again, and is not cut short by what an older run has finished.
+    [[nodiscard]] bool has_program_begun() const {
+        return !request_.is_byte_interface &&
+               std::ranges::any_of(request_.call.siblings, [this](const Profile& sibling) {
+                   return (differing_traits(sibling, request_.call.profile) & trait_set(Trait::kArguments)) == 0;
+               });
+    }
+
     void choose_latest() {
         Trainings allowed = matches_;
-        if (allowed.empty()) {
-            allowed = candidates_where([this](const StoredTraining& one) {
-                const bool is_of_this_command = has_same_arguments(one) && (one.is_finished || !one.steps.empty());
-                const bool has_state = is_own_task(one) && !one.is_finished && !one.is_running && !one.steps.empty();
-                return has_same_name(one) && has_same_model(one) && (is_of_this_command || has_state) &&
-                       (one.is_finished || newly_named_checkpoint(one.record.description).empty());
-            });
+        std::ranges::copy(candidates_where([this](const StoredTraining& one) { return may_be_latest(one); }),
+                          std::back_inserter(allowed));
+        const auto is_false_start = [this](const StoredTraining* one) {
+            const wire::LaunchId launch = one->record.history.launch;
+            const bool is_of_earlier_job = launch != 0 && launch != request_.launch && !is_requeued(*one);
+            return is_of_earlier_job && one->steps.empty() && !one->is_finished && !one->is_running;
+        };
+        if (const auto next = std::ranges::find_if_not(allowed, is_false_start);
+            next != allowed.end() && !(*next)->is_finished) {
+            allowed.erase(allowed.begin(), next);
         }
         if (allowed.empty()) {
             return;
@@ -293,7 +399,7 @@ private:
             choose_unasked();  // the tasks of this array run side by side
         } else if (!best.is_finished) {
             continue_with(best);
-        } else {
+        } else if (!has_program_begun()) {
             choice_.kind = TrainingChoice::Kind::kFinished;
             say(LogLevel::kInfo,
                 {"the training in ", request_.directory, " has finished, so the job ends here (--resume=latest)"});
@@ -324,10 +430,12 @@ private:
             continue_with(**found);
             return;
         }
-        const bool is_foreign = std::ranges::any_of(candidates_, has_step);
-        refuse({"--resume=", std::to_string(step), ": ", request_.directory,
-                is_foreign ? " has that step only of another model or array task" : " has no snapshot of that step",
-                "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
+        const bool is_foreign =
+            std::ranges::any_of(candidates_, has_step) || std::ranges::any_of(of_other_calls_, has_step);
+        refuse(
+            {"--resume=", std::to_string(step), ": ", request_.directory,
+             is_foreign ? " has that step only of another model, call or array task" : " has no snapshot of that step",
+             "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
     }
 
     void continue_with(const StoredTraining& one) {
@@ -339,6 +447,7 @@ private:
         }
         choice_.kind = TrainingChoice::Kind::kContinue;
         choice_.continued = &one;
+        choice_.profile = profile_of(one);
         if (one.steps.empty()) {
             return;
         }
@@ -370,6 +479,11 @@ private:
             return !is_sibling && &one != continued && furthest_step(&one) > furthest_step(continued) &&
                    (is_own_task(one) || continued == nullptr);
         });
+        if (passed.empty() && continued == nullptr && !request_.call.follows_steps) {
+            std::ranges::copy_if(of_other_calls_, std::back_inserter(passed), [](const StoredTraining* one) {
+                return !one->steps.empty() && !one->record.history.has_ended;
+            });
+        }
         if (passed.empty() || has_explained_) {
             return;
         }
@@ -377,7 +491,8 @@ private:
             return std::tuple(is_own_task(*other), has_same_arguments(*other), furthest_step(other));
         });
         const std::string step = std::to_string(furthest_step(&one));
-        const bool can_load = has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
+        const bool can_load =
+            may_be_this_call(one) && has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
         say(is_own_task(one) ? LogLevel::kWarning : LogLevel::kInfo,
             {continued == nullptr ? "starting a new training and passing" : "passing", " over the snapshot of step ",
              step, " in ", request_.directory, ": ", reason_for_passing(one), "; ",
@@ -386,6 +501,9 @@ private:
     }
 
     [[nodiscard]] std::string reason_for_passing(const StoredTraining& one) const {
+        if (!may_be_this_call(one)) {
+            return "its program has several trainings, and nothing shows that this call is that one";
+        }
         if (std::string reason = difference(one); !reason.empty()) {
             return reason;
         }
@@ -404,10 +522,12 @@ private:
         say(LogLevel::kError, parts);
     }
 
+    const std::vector<StoredTraining>& stored_;
     const ChoiceRequest& request_;
     const Description& now_;
-    Trainings candidates_;  // those of the same call, the most likely one first
-    Trainings matches_;     // the candidates that this launch may continue unasked
+    Trainings candidates_;  // those that this call may be, the most likely one first
+    Trainings of_other_calls_;
+    Trainings matches_;  // the candidates that this launch may continue unasked
     TrainingChoice choice_;
     std::string reason_;          // why a match is not continued
     bool has_explained_ = false;  // a line has said why a new training starts
@@ -417,6 +537,10 @@ private:
 
 TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
     return TrainingChooser(stored, request).choose();
+}
+
+bool has_requeued_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request) {
+    return TrainingChooser(stored, request).has_requeued_match();
 }
 
 bool is_output_of(const Description& earlier, const SourceFile& file) {

@@ -1,7 +1,7 @@
 // Which training in a directory a new launch continues, if any, and what it tells the user about the others.
 //
 // Pure. In doubt the launch starts a new training, and a line says what differs and how to go on from the old one.
-// README.md in this folder lists the rules. A restart within a launch does not come here.
+// TrainingTracker asks only if the call is none of the trainings that its own launch has opened.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "base/log_level.hpp"
-#include "state/format/record.hpp"
+#include "state/training/recognition.hpp"
 
 namespace ddl::state {
 
@@ -22,6 +22,10 @@ struct ResumeMode {
 
     Kind kind = Kind::kAuto;
     std::uint64_t step = 0;
+
+    [[nodiscard]] bool is_explicit() const {
+        return kind == Kind::kLatest || kind == Kind::kStep;
+    }
 };
 
 struct StoredTraining {
@@ -36,30 +40,38 @@ struct ChoiceRequest {
     std::string directory{};  // the directory as messages name it
     ResumeMode mode{};
     wire::LaunchId launch{};
-    bool is_first_of_launch = true;      // this launch has opened no other training
-    bool ignores_other_tasks = false;    // the user has said that the tasks of this array are no chain
-    bool has_loaded_checkpoint = false;  // the program has loaded one of its own, or will
+    bool is_first_of_launch = true;    // this launch has opened no other training
+    bool ignores_other_tasks = false;  // the user has said that the tasks of this array are no chain
+    OpeningCall call{};
+    // The class Snapshots has no traits, and a program may open its training again in the same round.
+    bool is_byte_interface = false;
+    std::uint64_t call_number_of_0_4 = 0;  // compared with Description::call in records without a profile
     // The present digest of a file that a record lists and the description does not; empty: it cannot be read.
     std::function<std::string(const std::string& path)> digest_of{};
     std::function<bool(const std::string& argument)> names_a_path{};
 };
 
+struct UserLine {
+    LogLevel level = LogLevel::kInfo;
+    std::string text{};
+};
+
 struct TrainingChoice {
     enum class Kind : std::uint8_t { kNew, kContinue, kFinished, kRefused };
-    struct Line {
-        LogLevel level = LogLevel::kInfo;
-        std::string text{};
-    };
 
     Kind kind = Kind::kNew;
-    const StoredTraining* continued = nullptr;    // with kContinue: points into the caller's list
+    const StoredTraining* continued = nullptr;  // with kContinue: points into the caller's list
+    // With kContinue, that training's profile as it was compared. With kNew, only the distinctions that it inherits.
+    Profile profile{};
     bool goes_back = false;                       // the launch goes back to the step that --resume names
     bool has_twin = false;                        // with kNew: see TrainingHistory
     std::vector<wire::TrainingKey> superseded{};  // the keys of finished trainings whose place the new one takes
-    std::vector<Line> lines{};                    // the messages; with kRefused, only the error
+    std::vector<UserLine> lines{};                // the messages; with kRefused, only the error
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);
+// Whether this job had this call's training among `stored` before its requeue.
+[[nodiscard]] bool has_requeued_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);
 
 // Whether a file of this launch is one that the earlier training has written, and none of its settings.
 [[nodiscard]] bool is_output_of(const Description& earlier, const SourceFile& file);

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::size_t kMaxRecordBytes = std::size_t{16} << 20U;
 
-void add_training_file(std::map<wire::TrainingKey, TrainingFiles>& trainings, const std::string& name) {
+void add_training_file(TrainingsByKey& trainings, const std::string& name) {
     if (const auto part = wire::parse_part_name(name)) {
         trainings[part->snapshot.key].parts.push_back(*part);
     } else if (const auto snapshot = wire::snapshot_in_name(name)) {
@@ -34,8 +34,16 @@ void add_training_file(std::map<wire::TrainingKey, TrainingFiles>& trainings, co
 
 }  // namespace
 
-Result<std::map<wire::TrainingKey, TrainingFiles>> list_trainings(const std::string& directory) {
-    std::map<wire::TrainingKey, TrainingFiles> trainings;
+std::set<std::uint64_t> TrainingFiles::steps() const {
+    std::set<std::uint64_t> found;
+    for (const wire::PartName& part : parts) {
+        found.insert(part.snapshot.step);
+    }
+    return found;
+}
+
+Result<TrainingsByKey> list_trainings(const std::string& directory) {
+    TrainingsByKey trainings;
     std::error_code error;
     for (std::filesystem::directory_iterator file(directory, error); file != decltype(file)(); file.increment(error)) {
         add_training_file(trainings, file->path().filename());
@@ -44,6 +52,10 @@ Result<std::map<wire::TrainingKey, TrainingFiles>> list_trainings(const std::str
         return fail(concat({"cannot read ", directory, ": ", error.message()}));
     }
     return trainings;
+}
+
+std::string record_path(const std::string& directory, wire::TrainingKey key, std::string_view suffix) {
+    return concat({directory, "/", wire::training_name(key), suffix});
 }
 
 Result<TrainingRecord> read_training_record(const std::string& path) {
@@ -55,10 +67,11 @@ Result<TrainingRecord> read_training_record(const std::string& path) {
     return record ? std::move(record) : fail(concat({path, " ", record.error().message}));
 }
 
-Result<void> write_training_record(const std::string& directory, wire::TrainingKey key, const std::string& text) {
+Result<void> write_training_record(const std::string& directory, const TrainingRecord& record) {
     std::error_code ignored;  // opening the file tells more
     std::filesystem::create_directories(directory, ignored);
-    const std::string path = concat({directory, "/", wire::training_name(key), wire::kRecordSuffix});
+    const std::string path = record_path(directory, record.history.key);
+    const std::string text = encode_training_record(record);
     const auto fill = [&text](int file, bool /*in_order*/) {
         return os::write_all(file, text);
     };

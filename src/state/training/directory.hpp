@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -20,15 +21,19 @@ struct TrainingFiles {
     std::vector<std::string> owners{};
     std::vector<wire::PartName> parts{};
     std::vector<std::string> others{};  // unfinished parts, and the small files beside snapshots
+
+    [[nodiscard]] std::set<std::uint64_t> steps() const;  // of the snapshots that have a part
 };
+using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 
-// By the trainings' keys. A directory that does not exist is empty. Files with other names are left out.
-[[nodiscard]] Result<std::map<wire::TrainingKey, TrainingFiles>> list_trainings(const std::string& directory);
+// A directory that does not exist is empty. Files with other names are left out.
+[[nodiscard]] Result<TrainingsByKey> list_trainings(const std::string& directory);
 
+[[nodiscard]] std::string record_path(const std::string& directory, wire::TrainingKey key,
+                                      std::string_view suffix = wire::kRecordSuffix);
 // The error names the file and what is wrong with it.
 [[nodiscard]] Result<TrainingRecord> read_training_record(const std::string& path);
-// Creates the directory, and replaces the record of `key` as a whole. The error is the system's reason.
-[[nodiscard]] Result<void> write_training_record(const std::string& directory, wire::TrainingKey key,
-                                                 const std::string& text);
+// Creates the directory, and replaces the record as a whole. The error is the system's reason.
+[[nodiscard]] Result<void> write_training_record(const std::string& directory, const TrainingRecord& record);
 
 }  // namespace ddl::state

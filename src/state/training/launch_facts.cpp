@@ -6,8 +6,6 @@
 
 #include <algorithm>
 #include <array>
-#include <cctype>
-#include <cerrno>
 #include <chrono>
 #include <ctime>
 #include <filesystem>
@@ -17,6 +15,7 @@
 #include "base/text.hpp"
 #include "state/format/checksum.hpp"
 #include "state/io/io.hpp"
+#include "state/training/arguments.hpp"
 #include "wire/snapshot_name.hpp"
 #include "worker/world_variables.hpp"
 
@@ -26,14 +25,6 @@ namespace {
 using FileTime = std::chrono::nanoseconds;  // the time since 1970
 
 constexpr std::size_t kMaxSettingsBytes = std::size_t{1} << 20U;
-
-// `--rank` is also a setting of LoRA, so it is compared. Only rank 0's arguments are, where a process's rank is always
-// 0.
-constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-rank", "master-addr", "master-port",
-                                                          "dist-url"};
-// These may be settings of a model too, so their value must be the job's size.
-constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
-constexpr std::array<std::string_view, 5> kSecretFlagEndings{"token", "password", "secret", "api-key", "access-key"};
 
 struct SchedulerVariables {
     const char* job;
@@ -61,26 +52,10 @@ void add_scheduler_facts(Description& description) {
             description.requeues = static_cast<std::uint64_t>(parse_integer(requeues).value_or(0));
             return;
         }
+        if (description.job.empty()) {
+            description.job = worker::text_of(scheduler.job);
+        }
     }
-}
-
-// "--Master_Port=1" gives "master-port". Empty: the argument is neither a flag nor an assignment.
-std::string flag_name_of(std::string_view argument) {
-    if (!argument.starts_with('-') && argument.find('=') == std::string_view::npos) {
-        return "";
-    }
-    argument = argument.substr(0, argument.find('='));
-    std::string name(argument.substr(std::min(argument.find_first_not_of('-'), argument.size())));
-    std::ranges::transform(name, name.begin(),
-                           [](unsigned char c) { return c == '_' ? '-' : static_cast<char>(std::tolower(c)); });
-    return name;
-}
-
-// The digest is too short to give a secret away, and long enough to notice another --pad-token.
-std::string hidden_value(std::string_view value) {
-    constexpr std::size_t kDigits = 5;
-    const std::string whole = digest(value);
-    return "***" + whole.substr(whole.size() - kDigits);
 }
 
 // The path in "config.yaml", "--config=config.yaml" or "@config.yaml".
@@ -169,7 +144,6 @@ Description describe_launch(const ProgramFacts& program, const std::string& iden
     }
     Description description{.identity = identity,
                             .model = program.model,
-                            .call = program.call,
                             .checkpoint = program.checkpoint,
                             .arguments = comparable_arguments(
                                 arguments, {worker::text_of("WORLD_SIZE"), worker::text_of("GROUP_WORLD_SIZE")})};
@@ -183,14 +157,27 @@ Description describe_launch(const ProgramFacts& program, const std::string& iden
     return description;
 }
 
+Profile profile_of_call(const ProgramFacts& program, const Description& description, const std::string& directory,
+                        int world_size) {
+    std::map<Trait, std::string> texts = program.traits;
+    texts[Trait::kShapes] += program.model;
+    texts[Trait::kArguments] = without_timestamps(command_text(without_resume_switch(description.arguments)));
+    texts.try_emplace(Trait::kDirectory, directory);
+    texts[Trait::kDirectory] = without_timestamps(texts[Trait::kDirectory]);
+    Profile profile{std::vector<std::uint64_t>(kTraitCount), static_cast<std::uint64_t>(world_size)};
+    for (const auto& [trait, text] : texts) {
+        profile.traits[static_cast<std::size_t>(trait)] = checksum_of(text);
+    }
+    return profile;
+}
+
 // The launcher has checked the value.
 std::string resume_flag_of_launch() {
     const std::string value = worker::text_of("DDLAUNCH_RESUME");
     return value.empty() ? "auto" : value;
 }
 
-ResumeMode resume_mode_of_launch() {
-    const std::string value = resume_flag_of_launch();
+ResumeMode parse_resume_mode(std::string_view value) {
     std::string_view rest = value;
     if (std::uint64_t step = 0; wire::take_field(rest, "", step)) {
         return {ResumeMode::Kind::kStep, step};
@@ -207,35 +194,6 @@ bool are_array_tasks_separate() {
 
 bool is_launch_strict() {
     return worker::text_of("DDLAUNCH_STRICT") == "1";
-}
-
-std::vector<std::string> comparable_arguments(const std::vector<std::string>& arguments,
-                                              const std::set<std::string>& job_sizes) {
-    std::vector<std::string> kept;
-    for (std::size_t at = 0; at < arguments.size(); ++at) {
-        const std::string& argument = arguments[at];
-        const std::string name = flag_name_of(argument);
-        const std::size_t equals = argument.find('=');
-        const bool is_value_next =
-            equals == std::string::npos && at + 1 < arguments.size() && !arguments[at + 1].starts_with("--");
-        const bool is_secret =
-            std::ranges::any_of(kSecretFlagEndings, [&name](std::string_view end) { return name.ends_with(end); });
-        const std::string value = is_value_next ? arguments[at + 1] : argument.substr(equals + 1);
-        const bool is_placement = std::ranges::count(kPlacementFlags, name) > 0 ||
-                                  (std::ranges::count(kSizeFlags, name) > 0 && job_sizes.contains(value)) ||
-                                  (name == "init-method" && value.find("://") != std::string::npos);
-        if (is_placement) {
-            at += is_value_next ? 1 : 0;
-        } else if (is_secret && is_value_next) {
-            kept.push_back(argument);
-            kept.push_back(hidden_value(arguments[++at]));
-        } else if (is_secret && equals != std::string::npos) {
-            kept.push_back(argument.substr(0, equals + 1) + hidden_value(argument.substr(equals + 1)));
-        } else {
-            kept.push_back(argument);
-        }
-    }
-    return kept;
 }
 
 std::string path_in_record(const std::string& path) {

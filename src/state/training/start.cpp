@@ -13,7 +13,24 @@
 
 namespace ddl::state {
 
-DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, resume_flag, error)
+DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needs_records, listing, resume_flag,
+           error)
+
+struct OfferedRecord {
+    std::string text{};
+    bool is_finished = false;
+    std::vector<std::uint64_t> steps{};
+};
+DDL_FIELDS(OfferedRecord, text, is_finished, steps)
+
+struct TrainingOffer {
+    static constexpr std::uint64_t kProtocol = 0x336C6F636F746F72;  // no offer of an earlier release has this word
+
+    std::uint64_t nonce = 0;
+    std::uint64_t protocol = kProtocol;
+    std::vector<OfferedRecord> records{};
+};
+DDL_FIELDS(TrainingOffer, nonce, protocol, records)
 
 namespace {
 
@@ -30,6 +47,45 @@ constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by ra
     throw ddlaunch::CheckpointError(error);
 }
 
+// A digest of the records' names. Nodes that share a directory get the same.
+std::uint64_t listing_of(const std::string& directory) {
+    Checksum names;
+    for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
+        names.add(files.record);
+    }
+    return names.value();
+}
+
+std::vector<OfferedRecord> records_to_offer(const std::string& directory, std::uint64_t listing_of_lead) {
+    std::vector<OfferedRecord> records;
+    if (listing_of(directory) == listing_of_lead) {
+        return records;
+    }
+    for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
+        if (const auto record = read_training_record(concat({directory, "/", files.record}))) {
+            const std::set<std::uint64_t> steps = files.steps();
+            records.push_back({encode_training_record(*record), files.is_finished, {steps.begin(), steps.end()}});
+        }
+    }
+    return records;
+}
+
+std::vector<StoredTraining> trainings_in_offers(const std::vector<std::string>& offers) {
+    std::vector<StoredTraining> trainings;
+    for (std::size_t rank = 0; rank < offers.size(); ++rank) {
+        const auto offer = wire::decode_fields<TrainingOffer>(offers[rank]);
+        if (!offer || offer->protocol != TrainingOffer::kProtocol) {
+            refuse_other_library(rank);
+        }
+        for (const auto& [text, is_finished, steps] : offer->records) {
+            if (const auto record = decode_training_record(text)) {
+                trainings.push_back({*record, is_finished, {steps.begin(), steps.end()}});
+            }
+        }
+    }
+    return trainings;
+}
+
 std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const TrainingDecision& decision) {
     const std::string& named = decision.first_directory.empty() ? session.agent.directory() : decision.first_directory;
     session.use_training(named, decision.key);
@@ -38,10 +94,16 @@ std::optional<AgentParts::Answer> open_series(SnapshotSession& session, const Tr
 
 }  // namespace
 
-TrainingStart::TrainingStart(SnapshotSession& session, const ProgramFacts& program,
+TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
                              const std::optional<ddlaunch::Store>& store, const WaitLimit& limit)
     : session_(session) {
-    agree(program, store, limit);
+    if (session.world.rank == 0) {
+        lead_.emplace(lifecycle, session, program);
+    }
+    agree(store, limit);
+    if (decision_.needs_records) {
+        agree(store, limit);
+    }
     if (!decision_.error.empty()) {
         throw ddlaunch::CheckpointError("snapshots: " + decision_.error);
     }
@@ -57,20 +119,21 @@ TrainingStart::TrainingStart(SnapshotSession& session, const ProgramFacts& progr
 }
 
 // Each rank sends a nonce, and rank 0 echoes it, so that stale answers in the store are ignored.
-void TrainingStart::agree(const ProgramFacts& program, const std::optional<ddlaunch::Store>& store,
-                          const WaitLimit& limit) {
-    const std::string offer = wire::encode_words({random_word()});
-    const auto decide = [this, &program](std::vector<std::string> offers) {
-        for (std::size_t rank = 1; rank < offers.size(); ++rank) {
-            if (offers[rank].size() != offers.front().size()) {
-                refuse_other_library(rank);
-            }
-        }
-        lead_.emplace(session_.world.generation, session_.agent.directory(), session_.options.identity, program);
-        TrainingDecision decision = lead_->decide();
+void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
+    const bool has_records = decision_.needs_records;
+    TrainingOffer offer{random_word()};
+    if (has_records && !lead_ && is_first_on_node(session_.world)) {
+        offer.records = records_to_offer(session_.agent.directory(), decision_.listing);
+    }
+    const std::string nonce = wire::encode_words({offer.nonce});
+    const auto decide = [this, has_records](std::vector<std::string> offers) {
+        const std::vector<StoredTraining> offered = trainings_in_offers(offers);
+        TrainingDecision decision = lead_->decide(has_records ? std::optional(offered) : std::nullopt);
         decision.resume_flag = resume_flag_of_launch();
         if (!decision.error.empty()) {
             ddlaunch::do_not_retry("snapshots: " + decision.error);
+        } else if (decision.needs_records) {
+            decision.listing = listing_of(session_.agent.directory());
         } else if (!decision.is_finished) {
             // An agent keeps the first directory that it is given, and the ranks of this node may name different ones.
             // It must keep rank 0's, which gets the record and the owner file.
@@ -78,12 +141,12 @@ void TrainingStart::agree(const ProgramFacts& program, const std::optional<ddlau
         }
         const std::string encoded = wire::encode_fields(decision);
         for (std::string& answer : offers) {
-            answer += encoded;
+            answer.replace(wire::kWordBytes, std::string::npos, encoded);
         }
         return offers;
     };
-    const auto is_answer = [&offer](const std::string& answer) {
-        return answer.starts_with(offer);
+    const auto is_answer = [&nonce](const std::string& answer) {
+        return answer.starts_with(nonce);
     };
     std::optional<ddlaunch::Store> handle = store;
     if (handle && session_.world.rank == 0) {
@@ -94,9 +157,9 @@ void TrainingStart::agree(const ProgramFacts& program, const std::optional<ddlau
             refuse_other_library(0);
         }
     };
-    const std::string answer =
-        LoadAgreement(session_.world, store, limit, "resume").agree(offer, decide, is_answer, check_protocol);
-    decision_ = wire::decode_fields<TrainingDecision>(std::string_view(answer).substr(offer.size()))
+    const std::string answer = LoadAgreement(session_.world, store, limit, "resume")
+                                   .agree(wire::encode_fields(offer), decide, is_answer, check_protocol);
+    decision_ = wire::decode_fields<TrainingDecision>(std::string_view(answer).substr(nonce.size()))
                     .value_or(TrainingDecision{.error = "rank 0 uses another release of ddlaunch's library"});
 }
 
@@ -122,30 +185,19 @@ void TrainingStart::join_series() {
     }
 }
 
-void TrainingStart::restrict(ResumeRules& rules) const {
-    if (lead_) {
-        rules.exact_step = lead_->step_to_go_back_to();
-        rules.abandoned_run = lead_->record().history.abandoned_run;
-        rules.went_back_run = lead_->record().history.went_back_run;
-        rules.went_back_to = lead_->record().history.went_back_to;
-        rules.has_ended = lead_->record().history.has_ended && !rules.exact_step;
-    }
-}
-
-// Rank 0 writes first, so that in a shared directory no other node has to.
 void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store> store) {
     const ddlaunch::World& world = session_.world;
     const std::string& directory = session_.agent.directory();
     resume_ = {.directory = directory, .step = task.chosen.step};
     std::string text;
     if (lead_) {
-        lead_->on_resumed(task.chosen, task.next.run);
-        text = encode_training_record(lead_->record());
+        lead_->on_resumed(task);
+        text = encode_training_record(lead_->tracker().record());
     }
     if (lead_ && task.chosen) {
         std::uint64_t earlier = task.on_disk.step < task.chosen.step ? task.on_disk.step : 0;
         earlier = earlier == 0 && !task.older.empty() ? task.older.front().step : earlier;
-        resume_.resumes = lead_->record().history.resumes;
+        resume_.resumes = lead_->tracker().record().history.resumes;
         resume_.earlier_choice = earlier > 0 && earlier < task.chosen.step ? std::to_string(earlier) : "never";
         put_resume_note("latest");
     }
@@ -160,12 +212,31 @@ void TrainingStart::commit(const ResumeTask& task, std::optional<ddlaunch::Store
     if (lead_ || !is_first_on_node(world)) {
         return;
     }
-    const auto present =
-        read_training_record(concat({directory, "/", wire::training_name(decision_.key), wire::kRecordSuffix}));
+    if (text = store->get(kRecordInStore); checksum_of(text) == checksum) {
+        record_copy_ = decode_training_record(text).value_or(TrainingRecord());
+        session_.on_commit = [this] {
+            copy_record();
+        };
+    }
+}
+
+// Rank 0 has written the record before this snapshot, so in a shared directory no other node has to.
+void TrainingStart::copy_record() {
+    if (std::exchange(has_looked_for_record_, true)) {
+        return;
+    }
+    const std::string& directory = session_.agent.directory();
+    const auto present = read_training_record(record_path(directory, decision_.key));
     if (!present || present->history.launch != decision_.launch) {
-        if (text = store->get(kRecordInStore); checksum_of(text) == checksum) {
-            static_cast<void>(write_training_record(directory, decision_.key, text));  // the agent warns of a bad disk
-        }
+        has_copied_record_ =
+            write_training_record(directory, record_copy_).has_value();  // the agent warns of a bad disk
+    }
+}
+
+void TrainingStart::on_finish() {
+    if (has_copied_record_) {
+        record_copy_.history.has_ended = true;
+        static_cast<void>(write_training_record(session_.agent.directory(), record_copy_));
     }
 }
 

@@ -1,7 +1,7 @@
 // What all ranks do together around a resume: they learn their training from rank 0, and later store its record.
 //
-// Owned by Snapshots, and called from the training thread in the order of the declarations. The calls block, and throw
-// as Snapshots::resume() does.
+// Owned by OpenTraining, and called from the training thread in the order of the declarations. The calls block, and
+// throw as Snapshots::resume() does.
 #pragma once
 
 #include <optional>
@@ -10,14 +10,15 @@
 #include "state/engine/resume_plan.hpp"
 #include "state/engine/session.hpp"
 #include "state/training/lead.hpp"
+#include "wire/job_note.hpp"
 
 namespace ddl::state {
 
 class TrainingStart {
 public:
     // Points the session at the training's directory and key. A world of one needs no store.
-    TrainingStart(SnapshotSession& session, const ProgramFacts& program, const std::optional<ddlaunch::Store>& store,
-                  const WaitLimit& limit);
+    TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, const ProgramFacts& program,
+                  const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
 
     [[nodiscard]] bool is_finished() const {  // the job is to end at once, without a resume
         return decision_.is_finished;
@@ -28,23 +29,29 @@ public:
     [[nodiscard]] wire::SeriesId series() const {
         return decision_.series;
     }
-    // Adds what the record and --resume say about the choice of a snapshot.
-    void restrict(ResumeRules& rules) const;
+    [[nodiscard]] bool is_resume_explicit() const {
+        return parse_resume_mode(decision_.resume_flag).is_explicit();
+    }
 
-    // After the resume. Nodes that have a directory of their own get a copy of the record.
+    // After the resume. Nodes that have a directory of their own get a copy of the record with the next snapshot.
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // On any rank: tells the user and the job's report how the resume has compared with the run before it.
     void report_check(wire::ResumeCheck check, const std::string& line);
+    void on_finish();
 
 private:
-    void agree(const ProgramFacts& program, const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
+    void agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit);
     void join_series();
+    void copy_record();  // in the copier's thread
     void put_resume_note(const char* kind) const;
 
     SnapshotSession& session_;
     std::optional<TrainingLead> lead_;
     TrainingDecision decision_;
     wire::ResumeNote resume_;
+    TrainingRecord record_copy_;
+    bool has_looked_for_record_ = false;
+    bool has_copied_record_ = false;
 };
 
 }  // namespace ddl::state

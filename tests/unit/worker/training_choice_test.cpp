@@ -45,7 +45,7 @@ protected:
         request.mode = mode;
         choice = choose_training(stored, request);
         said.clear();
-        for (const TrainingChoice::Line& line : choice.lines) {
+        for (const UserLine& line : choice.lines) {
             said += line.text + "\n";
         }
         return choice.continued != nullptr ? choice.continued->record.history.key : wire::TrainingKey();
@@ -119,7 +119,7 @@ TEST_F(TrainingChoiceTest, AnIdentityNamesTheTrainingUnlessTheUserNamesACheckpoi
     name_by(NamedBy::kIdentity);
     now.arguments.insert(now.arguments.end(), {"--resume", "good.pt"});
     EXPECT_EQ(choose(), 1U);
-    request.has_loaded_checkpoint = true;
+    request.call.has_loaded_checkpoint = true;
     EXPECT_EQ(choose(), 0U);
     EXPECT_EQ(choose({ModeKind::kLatest}), 0U);
     now = then();

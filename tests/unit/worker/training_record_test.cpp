@@ -2,6 +2,7 @@
 #include <gmock/gmock.h>
 
 #include "state/format/record.hpp"
+#include "state/training/arguments.hpp"
 #include "state/training/launch_facts.hpp"
 
 namespace ddl::state {

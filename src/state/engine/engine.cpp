@@ -1,0 +1,485 @@
+#include "state/engine/engine.hpp"
+
+#include <poll.h>
+
+#include <stdexcept>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "ddlaunch/report.hpp"
+#include "state/memory/device_memory.hpp"
+#include "worker/agent_link.hpp"
+#include "worker/planned_stop.hpp"
+#include "worker/rounds.hpp"
+
+namespace ddl::state {
+namespace {
+
+using ddlaunch::SnapshotPart;
+using ddlaunch::Store;
+using wire::PartAction;
+using SnapshotClock = worker::Deadline::Clock;
+
+constexpr std::chrono::milliseconds kLookAtRound(20);
+constexpr std::chrono::seconds kLongestClose(2);
+constexpr std::chrono::seconds kLongestStop(2);
+constexpr int kBuffersPerPart = 2;
+constexpr std::size_t kMaxObservedBytes = 16384;
+
+// With several, none knows whether it is the last to be taken before a stop.
+std::atomic<int> running_snapshots = 0;
+
+}  // namespace
+
+SnapshotEngine::SnapshotEngine(const ddlaunch::World& world, std::optional<ddlaunch::Round> round,
+                               const std::string& directory, const ddlaunch::SnapshotOptions& options)
+    : session_(world, directory, options),
+      is_enabled_(world.source == ddlaunch::WorldSource::kDdlaunch && session_.agent.is_served()),
+      round_(std::move(round)) {
+}
+
+SnapshotEngine::~SnapshotEngine() {
+    background_.reset();
+    running_snapshots -= pacer_ ? 1 : 0;
+    session_.link.hurry();
+    const worker::Deadline end(kLongestClose);
+    while (copier_ && !is_abandoned_ && !is_round_broken() && !end.passed() && copier_->await(kLookAtRound).is_busy) {
+    }
+}
+
+std::optional<Store> SnapshotEngine::store_for_resume(const WaitLimit& limit) {
+    return round_ && session_.world.world_size > 1 ? std::optional(round_->store({limit.timeout}))
+                                                   : connect(limit.timeout);
+}
+
+void SnapshotEngine::start_without_agent() {
+    const ddlaunch::World& world = session_.world;
+    has_resumed_ = true;
+    if (world.rank == 0 && (world.source == ddlaunch::WorldSource::kDdlaunch || has_snapshot_files(session_.agent))) {
+        warn_of_snapshots("none is taken or loaded from " + session_.agent.directory() +
+                          ": that needs the launcher ddlaunch, 0.3.0 or later");
+    }
+}
+
+Resumed SnapshotEngine::fetch(wire::SeriesId series, ResumeRules rules, const std::optional<Store>& store,
+                              const WaitLimit& limit) {
+    if (session_.world.local_world_size < session_.world.world_size && !server_) {
+        server_.emplace(session_);
+    }
+    const Contact contact = server_ ? server_->contact() : Contact{random_word(), 0, 0, {}};
+    rules.any_world_size = session_.options.any_world_size && fixed_size_cause_.empty();
+    rules.fixed_size_cause = fixed_size_cause_;
+    session_.size_notes.open(series, rules);
+    return resume_snapshot(session_, contact, store, std::move(rules), limit);
+}
+
+std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std::optional<Store>& store,
+                                                      const WaitLimit& limit) {
+    const ddlaunch::World& world = session_.world;
+    const auto exchange = [&](const std::optional<Store>& own, const char* thread) {
+        return Exchange(prefixed(own, resumed.task.next, thread), world.rank, world.world_size);
+    };
+    has_resumed_ = true;
+    next_ = resumed.task.next;
+    observed_snapshot_ = resumed.task.chosen;
+    planned_stop_ = worker::planned_stop_reached();
+    Exchange for_pacer = exchange(connect(limit.timeout), "pacer");
+    const wire::SnapshotId& chosen = resumed.task.chosen;
+    const std::optional<Store> for_load = session_.uses_pieces && chosen ? store : std::nullopt;
+    copier_.emplace(session_, resumed.task, exchange(round_ || for_load ? connect(limit.timeout) : store, "copier"));
+    eviction_.emplace(session_);
+    pacer_.emplace(session_, *copier_, std::move(for_pacer));
+    ++running_snapshots;
+    deferred_signals_ = DeferredSignals::share();
+    if (!chosen) {
+        return nullptr;
+    }
+    loading_.emplace(session_, resumed.task, for_load, limit);
+    is_due_at_once_ = session_.uses_pieces && chosen.world_size != next_.world_size;
+    auto snapshot = std::make_unique<LoadedSnapshot>(session_, resumed, for_load, limit);
+    for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
+        session_.pool.expect(index_of(part), writes(part) ? snapshot->bytes(part).size() : 0);
+    }
+    return snapshot;
+}
+
+bool SnapshotEngine::due(std::uint64_t step) noexcept {
+    if (!pacer_) {
+        if (is_enabled_ && !std::exchange(is_abandoned_, true)) {
+            warn_of_snapshots("none is due before resume() has been called");
+        }
+        return false;
+    }
+    if (loading_) {
+        mark_loaded();
+    }
+    if (draft_ && step > next_.step) {
+        refuse_unconfirmed_copy();
+    }
+    if (stop_step_ && step > *stop_step_) {
+        stop_step_.reset();
+        worker::pass_planned_stop();
+    }
+    const std::uint64_t stop = worker::planned_stop_at(step);
+    const bool is_stop = stop != 0 && std::exchange(planned_stop_, stop) != stop;
+    const bool is_due_at_once = std::exchange(is_due_at_once_, false);
+    if (!pacer_->is_due(step) && !is_stop && !is_due_at_once) {
+        return false;
+    }
+    stop_step_ = is_stop ? std::optional(step) : stop_step_;
+    due_step_ = step;
+    stalled_since_ = SnapshotClock::now();
+    return true;
+}
+
+void SnapshotEngine::begin(std::uint64_t step, const std::function<void()>& prepare) {
+    refuse_unconfirmed_copy();
+    if (!has_resumed_ || (is_enabled_ && !pacer_) || draft_) {
+        throw std::invalid_argument(draft_ ? "snapshots: call done() before the next begin()"
+                                           : "snapshots: call resume() on all ranks before taking one");
+    }
+    if (is_enabled_ && !is_running()) {
+        throw std::invalid_argument("snapshots: a forked child cannot take one");
+    }
+    if (step < next_.step) {
+        throw std::invalid_argument(concat({"snapshots: step ", std::to_string(step), " comes after step ",
+                                            std::to_string(next_.step), ", but steps must not decrease"}));
+    }
+    const SnapshotClock::time_point called = SnapshotClock::now();
+    if (is_enabled_) {
+        mark_loaded();
+        const std::uint64_t folder_bytes = await_copier().folder_bytes;
+        folder_bytes_ = folder_bytes > 0 ? std::optional(folder_bytes) : folder_bytes_;
+        prepare();
+        pacer_->on_begin();
+    }
+    const bool is_stop_put_off = stop_step_ && due_step_ == stop_step_ && step > *stop_step_;
+    const bool was_due = std::exchange(due_step_, std::nullopt) == step;
+    stalled_since_ = SnapshotClock::now() - (called - (was_due ? stalled_since_ : called));
+    if (is_stop_put_off) {
+        stop_step_ = step;
+        static_cast<void>(worker::planned_stop_at(step));  // tells the agent the step
+    }
+    next_.step = step;
+    is_due_at_once_ = false;
+    observed_snapshot_ = next_;
+    taken_ = std::min(taken_ + 1, kBuffersPerPart + 1);
+    const auto now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
+    draft_ = SnapshotDraft{step, static_cast<std::uint64_t>(now), stop_step_ == step};
+}
+
+bool SnapshotEngine::writes(SnapshotPart part) const noexcept {
+    return is_enabled_ && (part == SnapshotPart::kOwn || is_first_on_node(session_.world));
+}
+
+void SnapshotEngine::write(SnapshotPart part, const std::vector<std::string_view>& buffers) {
+    if (SnapshotDraft::Part* const open = open_part(part)) {
+        add_to_draft([open, &buffers](DeviceMemory& memory) { memory.append(*open->buffer, buffers); });
+    }
+}
+
+// The replicated part is planned also before a stop, so that the node's ranks share the work.
+void SnapshotEngine::write_async(SnapshotPart part, const std::vector<std::string_view>& buffers) {
+    const bool is_own = part == SnapshotPart::kOwn;
+    open_part(part);
+    if (is_overlap_unsafe_ || (is_own && draft_->is_before_stop)) {
+        write(part, buffers);
+    } else if (is_enabled_ && draft_->failure.empty()) {
+        SnapshotDraft::Part& planned = draft_->parts[is_own ? 0 : 1];
+        add_to_draft([&planned, &buffers](DeviceMemory& memory) { plan_copies(planned, buffers, memory); });
+    }
+}
+
+// The files take the place of the buffer's pages until they are moved into it.
+std::string SnapshotEngine::folder(SnapshotPart part) {
+    SnapshotDraft::Part* const open = open_part(part);
+    std::unique_ptr<StagingFolder>& folder = open != nullptr ? open->folder : ignored_folders_.emplace_back();
+    if (open != nullptr && open->buffer->size() == 0) {
+        open->buffer->release();
+    }
+    if (!folder) {
+        const auto ranks = static_cast<std::uint64_t>(session_.world.local_world_size);
+        const auto bytes = folder_bytes_ ? std::optional(*folder_bytes_ * ranks) : std::nullopt;
+        folder = std::make_unique<StagingFolder>(session_.agent, next_, bytes);
+    }
+    return folder->path();
+}
+
+bool SnapshotEngine::done() {
+    const bool is_before_stop = open_draft().is_before_stop;
+    try {
+        refuse_aborted_results(next_.step, is_enabled_);
+        if (session_.uses_pieces) {
+            attach_tables();
+        }
+        start_planned_copies();
+    } catch (const std::exception& error) {
+        abandon(error.what());
+        throw;
+    }
+    if (has_unconfirmed_copy()) {
+        stall_before_overlap_ = SnapshotClock::now() - stalled_since_;
+    } else {
+        submit();
+    }
+    return is_before_stop;
+}
+
+void SnapshotEngine::wait_copied() {
+    if (has_unconfirmed_copy()) {
+        stalled_since_ = SnapshotClock::now();
+        background_->confirm();
+        submit();
+    }
+}
+
+void SnapshotEngine::abandon(const std::string& reason) {
+    fail_draft(reason.empty() ? "the program has abandoned it" : reason);
+}
+
+bool SnapshotEngine::wait() {
+    refuse_unconfirmed_copy();
+    return is_running() && await_copier().counts;
+}
+
+void SnapshotEngine::finish() {
+    refuse_unconfirmed_copy();
+    if (is_running()) {
+        mark_loaded();
+        await_copier();
+        wire::ProgressPage& page = worker::progress_page();
+        page.snapshot.finished = page.steps.asked.load();
+        session_.agent.ask(PartAction::kFinish, wire::to_text(next_));
+        session_.size_notes.on_finished();
+    }
+}
+
+void SnapshotEngine::observe(const std::string& line) {
+    if (is_running() && observed_snapshot_) {
+        session_.agent.observe(observed_part(), line);
+        ++session_.observed_steps;
+    }
+}
+
+// The agent has those of this launch, and the disk those of an earlier one.
+std::string SnapshotEngine::observed() const {
+    if (!is_running() || !observed_snapshot_) {
+        return "";
+    }
+    const AgentParts& agent = session_.agent;
+    const std::string path = concat({agent.directory(), "/", wire::observations_name(observed_part())});
+    return agent.observed(observed_part()) + read_start_of_file(path, kMaxObservedBytes).value_or("");
+}
+
+void SnapshotEngine::expect_sum(SnapshotPart part, const ExpectedSum& sum) {
+    open_draft().parts[part == SnapshotPart::kOwn ? 0 : 1].expected.push_back(sum);
+}
+
+void SnapshotEngine::use_pieces() {
+    if (!has_resumed_) {
+        session_.uses_pieces = true;
+    }
+}
+
+void SnapshotEngine::explain_fixed_size(std::string cause) {
+    fixed_size_cause_ = std::move(cause);
+}
+
+void SnapshotEngine::set_pieces(SnapshotPart part, unsigned section, std::span<const Piece> pieces) {
+    if (!session_.uses_pieces) {
+        throw std::invalid_argument("snapshots: call use_pieces() before resume()");
+    }
+    for (const Piece& piece : pieces) {
+        if ((piece.kind == PieceKind::kReplicated) != (part == SnapshotPart::kReplicated)) {
+            throw std::invalid_argument(concat({"snapshots: the piece ", piece.name, " belongs in the other part"}));
+        }
+    }
+    if (const Result<void> set = tables_[static_cast<std::size_t>(part)].set(section, pieces); !set) {
+        throw std::invalid_argument("snapshots: " + set.error().message);
+    }
+}
+
+// Once the load is closed, the call is no longer collective: a rank with a misfit ends the job by itself.
+void SnapshotEngine::agree_on_fit(const std::string& misfit) {
+    if (loading_) {
+        loading_->agree_on_fit(misfit);
+    } else if (!misfit.empty()) {
+        ddlaunch::do_not_retry("snapshots: " + misfit);
+        throw Misfit("snapshots: " + misfit);
+    }
+}
+
+bool SnapshotEngine::is_round_broken() const {
+    return round_ && ddlaunch::detail::RoundAccess::is_broken(*round_);
+}
+
+bool SnapshotEngine::is_running() const {  // a forked child has none of the threads
+    return copier_ && owner_ == ::getpid();
+}
+
+// A connection of its own.
+std::optional<Store> SnapshotEngine::connect(Store::Timeout timeout) const {
+    return session_.world.world_size == 1 ? std::nullopt : std::optional(session_.world.connect_store({timeout}));
+}
+
+WaitLimit SnapshotEngine::limit_of(Store::Timeout timeout) const {
+    WaitLimit limit{round_ ? &*round_ : nullptr};
+    limit.timeout = timeout.count() < 0 ? limit.timeout : timeout;
+    return limit;
+}
+
+wire::PartName SnapshotEngine::observed_part() const {
+    return {observed_snapshot_, static_cast<std::uint64_t>(session_.world.rank)};
+}
+
+Copier::Progress SnapshotEngine::await_copier() {
+    session_.link.hurry();
+    for (;;) {
+        const Copier::Progress progress = copier_->await(kLookAtRound);
+        WaitLimit{round_ ? &*round_ : nullptr}.check_round();
+        if (!progress.is_busy) {
+            return progress;
+        }
+    }
+}
+
+void SnapshotEngine::mark_loaded() noexcept {
+    if (loading_ && owner_ == ::getpid()) {
+        loading_->close();
+        loading_.reset();
+    }
+    if (eviction_) {
+        eviction_->on_loaded();
+    }
+}
+
+SnapshotDraft& SnapshotEngine::open_draft() {
+    if (!draft_ || has_unconfirmed_copy()) {
+        throw std::invalid_argument("snapshots: call begin() first");
+    }
+    return *draft_;
+}
+
+std::uint64_t SnapshotEngine::index_of(SnapshotPart part) const {
+    return static_cast<std::uint64_t>(part == SnapshotPart::kOwn ? session_.world.rank : session_.world.world_size);
+}
+
+// Null: nothing is kept of what is written.
+SnapshotDraft::Part* SnapshotEngine::open_part(SnapshotPart which) {
+    const bool is_own = which == SnapshotPart::kOwn;
+    SnapshotDraft::Part& part = open_draft().parts[is_own ? 0 : 1];
+    if (!is_enabled_ || !draft_->failure.empty() || !(is_own || is_first_on_node(session_.world))) {
+        return nullptr;
+    }
+    if (!part.buffer) {
+        part.buffer = session_.pool.take(index_of(which));
+    }
+    return &part;
+}
+
+// A part whose shards are all empty has a table, but no bytes.
+void SnapshotEngine::attach_tables() {
+    for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
+        const auto index = static_cast<std::size_t>(part);
+        draft_->parts[index].table = tables_[index];
+        if (!tables_[index].empty()) {
+            open_part(part);
+        }
+    }
+}
+
+// A lack of room only costs the snapshot.
+void SnapshotEngine::add_to_draft(const std::function<void(DeviceMemory&)>& add) try {
+    DeviceMemory memory;
+    add(memory);
+    stalled_since_ += memory.time_waited();  // the program would have waited for that work later
+} catch (const NoRoom& error) {
+    draft_->failure = error.what();
+} catch (const std::exception& error) {
+    fail_draft(error.what());
+    throw;
+}
+
+bool SnapshotEngine::has_unconfirmed_copy() const {
+    return background_ && background_->is_unconfirmed() && is_running();
+}
+
+void SnapshotEngine::start_planned_copies() {
+    if (!prepare_background_copy(*draft_)) {
+        return;
+    }
+    if (!background_) {
+        background_.emplace(session_.agent.socket() + std::to_string(next_.nonce), session_.world.local_rank,
+                            session_.world.local_world_size);
+    }
+    draft_->is_closing = &session_.is_closing;
+    draft_->is_overlap_unsafe = &is_overlap_unsafe_;
+    background_->start(*draft_);
+    if (draft_->is_before_stop) {  // no step follows with which the copy could overlap
+        background_->confirm();
+    }
+}
+
+bool SnapshotEngine::cancel_unconfirmed_copy() {
+    const bool is_unconfirmed = has_unconfirmed_copy();
+    if (is_unconfirmed) {
+        stalled_since_ = SnapshotClock::now();
+        background_->cancel();
+    }
+    return is_unconfirmed;
+}
+
+void SnapshotEngine::refuse_unconfirmed_copy() {
+    if (cancel_unconfirmed_copy()) {
+        refuse_overlap(*draft_, "the program has gone on without wait_copied()");
+        submit();
+    }
+}
+
+void SnapshotEngine::fail_draft(const std::string& reason) {
+    cancel_unconfirmed_copy();
+    if (draft_ && (!is_enabled_ || is_running())) {
+        draft_->failure = reason;
+        submit();
+    }
+}
+
+// The first use of each buffer pays for its pages, which says nothing about later ones.
+void SnapshotEngine::submit() {
+    SnapshotDraft whole = std::move(open_draft());
+    whole.fixed_size_cause = fixed_size_cause_;
+    draft_.reset();
+    ignored_folders_.clear();
+    if (!is_enabled_) {
+        return;
+    }
+    whole.stall = std::exchange(stall_before_overlap_, {}) + (SnapshotClock::now() - stalled_since_);
+    worker::progress_page().snapshot.stalled += static_cast<std::uint64_t>(whole.stall.count() / 1000);
+    for (const auto& part : whole.parts) {
+        if (part.buffer && taken_ <= kBuffersPerPart) {
+            whole.stall -= std::min(part.buffer->growth_time(), whole.stall) * 4 / 5;
+        }
+    }
+    is_abandoned_ = !whole.failure.empty();
+    copier_->submit(std::move(whole));
+    pacer_->on_done();
+}
+
+// Steps after this one would be lost. A signal that the program handles ends the wait.
+void SnapshotEngine::await_stop() {
+    if (stop_step_ != next_.step) {
+        return;
+    }
+    await_copier();
+    if (running_snapshots == 1 && worker::pass_planned_stop()) {
+        const worker::Deadline end(kLongestStop);
+        while (!end.passed() && !is_round_broken()) {
+            const std::uint32_t deferred = DeferredSignals::count();
+            if (::poll(nullptr, 0, kLookAtRound.count()) != 0 && DeferredSignals::count() == deferred) {
+                return;
+            }
+        }
+    }
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,196 @@
+#include "state/training/arguments.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <span>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+
+namespace ddl::state {
+namespace {
+
+// `--rank` is also a setting of LoRA, so it is compared. Only rank 0's arguments are, where a process's rank is always
+// 0.
+constexpr std::array<std::string_view, 5> kPlacementFlags{"local-rank", "node-rank", "master-addr", "master-port",
+                                                          "dist-url"};
+// These may be settings of a model too, so their value must be the job's size.
+constexpr std::array<std::string_view, 3> kSizeFlags{"world-size", "nnodes", "num-nodes"};
+constexpr std::array<std::string_view, 5> kSecretFlagEndings{"token", "password", "secret", "api-key", "access-key"};
+constexpr std::array<std::string_view, 14> kLabelWords{"name",   "id",  "tag",     "time",       "timestamp",
+                                                       "stamp",  "run", "exp",     "experiment", "out",
+                                                       "output", "log", "logging", "logdir"};
+
+// "#" stands for a digit, and "~" for an optional separator. Longer forms come first. "1#…" is the Unix time.
+constexpr std::array<std::string_view, 9> kTimestampForms{"20##~##~##~##~##~##~#########",
+                                                          "20##~##~##~##~##~##~######",
+                                                          "20##~##~##~##~##~##",
+                                                          "20##~##~##~##~##",
+                                                          "1#########~#########",
+                                                          "1#########~######",
+                                                          "1############",
+                                                          "1#########",
+                                                          "##:##:##"};
+constexpr std::array<std::string_view, 4> kTimeFormsInLabels{"##~##~##~##~##~##", "##~##~##~##~##", "##~##~##~##",
+                                                             "##~##~##"};
+
+// "--Master_Port=1" gives "master-port". Empty: the argument is neither a flag nor an assignment.
+std::string flag_name_of(std::string_view argument) {
+    if (!argument.starts_with('-') && argument.find('=') == std::string_view::npos) {
+        return "";
+    }
+    argument = argument.substr(0, argument.find('='));
+    std::string name(argument.substr(std::min(argument.find_first_not_of('-'), argument.size())));
+    std::ranges::transform(name, name.begin(),
+                           [](unsigned char c) { return c == '_' ? '-' : static_cast<char>(std::tolower(c)); });
+    return name;
+}
+
+// The digest is too short to give a secret away, and long enough to notice another --pad-token.
+std::string hidden_value(std::string_view value) {
+    constexpr std::size_t kDigits = 5;
+    const std::string whole = digest(value);
+    return "***" + whole.substr(whole.size() - kDigits);
+}
+
+bool is_digit_at(std::string_view text, std::size_t at) {
+    return at < text.size() && text[at] >= '0' && text[at] <= '9';
+}
+
+// Returns how many characters at the start of `text` have that form and end a number; 0: none do.
+std::size_t length_of_form(std::string_view text, std::string_view form) {
+    constexpr std::string_view kSeparators = "-_:./T ";
+    std::size_t at = 0;
+    for (const char wanted : form) {
+        if (wanted == '~') {
+            at += text.find_first_of(kSeparators, at) == at ? 1U : 0U;
+        } else if (wanted == '#' ? is_digit_at(text, at) : text.substr(at).starts_with(wanted)) {
+            ++at;
+        } else {
+            return 0;
+        }
+    }
+    const bool is_round_number = text.find_first_not_of("0123456789") >= at && text.substr(0, at).ends_with("00000");
+    return is_digit_at(text, at) || is_round_number ? 0 : at;
+}
+
+std::string without_forms(std::string text, std::span<const std::string_view> forms) {
+    for (std::size_t start = 0; start < text.size(); ++start) {
+        if (!is_digit_at(text, start) || (start > 0 && is_digit_at(text, start - 1))) {
+            continue;
+        }
+        for (const std::string_view form : forms) {
+            const std::size_t end = start + length_of_form(std::string_view(text).substr(start, form.size() + 1), form);
+            for (std::size_t at = start; at < end; ++at) {
+                text[at] = is_digit_at(text, at) ? '?' : text[at];
+            }
+        }
+    }
+    return text;
+}
+
+std::string without_job(std::string text, const std::string& job) {
+    for (std::size_t at = text.find(job); !job.empty() && at != std::string::npos; at = text.find(job, at + 1)) {
+        if ((at == 0 || !is_digit_at(text, at - 1)) && !is_digit_at(text, at + job.size())) {
+            text.replace(at, job.size(), "?");
+        }
+    }
+    return text;
+}
+
+bool is_label(const std::vector<std::string>& arguments, std::size_t at) {
+    const bool has_own_flag = arguments[at].find('=') != std::string::npos;
+    if (at == 0 || (!has_own_flag && arguments[at].starts_with('-'))) {
+        return false;
+    }
+    std::string flag = flag_name_of(arguments[has_own_flag ? at : at - 1]);
+    std::ranges::replace(flag, '.', '-');
+    const std::vector<std::string_view> words = split(flag, '-');
+    const bool selects_input = flag.find("data") != std::string::npos || flag.find("model") != std::string::npos;
+    return !selects_input && std::ranges::find_first_of(words, kLabelWords) != words.end();
+}
+
+// The places at which two commands of equal length differ in more than the time or the job's id.
+std::vector<std::size_t> lasting_differences(const Description& one, const Description& other) {
+    const auto lasting_text = [](const Description& launch, std::size_t at) {
+        const std::string text = without_job(without_timestamps(launch.arguments[at]), launch.job);
+        return is_label(launch.arguments, at) ? without_forms(text, kTimeFormsInLabels) : text;
+    };
+    std::vector<std::size_t> places;
+    for (std::size_t at = 0; at < one.arguments.size(); ++at) {
+        if (one.arguments[at] != other.arguments[at] && lasting_text(one, at) != lasting_text(other, at)) {
+            places.push_back(at);
+        }
+    }
+    return places;
+}
+
+}  // namespace
+
+std::vector<std::string> comparable_arguments(const std::vector<std::string>& arguments,
+                                              const std::set<std::string>& job_sizes) {
+    std::vector<std::string> kept;
+    for (std::size_t at = 0; at < arguments.size(); ++at) {
+        const std::string& argument = arguments[at];
+        const std::string name = flag_name_of(argument);
+        const std::size_t equals = argument.find('=');
+        const bool is_value_next =
+            equals == std::string::npos && at + 1 < arguments.size() && !arguments[at + 1].starts_with("--");
+        const bool is_secret =
+            std::ranges::any_of(kSecretFlagEndings, [&name](std::string_view end) { return name.ends_with(end); });
+        const std::string value = is_value_next ? arguments[at + 1] : argument.substr(equals + 1);
+        const bool is_placement = std::ranges::count(kPlacementFlags, name) > 0 ||
+                                  (std::ranges::count(kSizeFlags, name) > 0 && job_sizes.contains(value)) ||
+                                  (name == "init-method" && value.find("://") != std::string::npos);
+        if (is_placement) {
+            at += is_value_next ? 1 : 0;
+        } else if (is_secret && is_value_next) {
+            kept.push_back(argument);
+            kept.push_back(hidden_value(arguments[++at]));
+        } else if (is_secret && equals != std::string::npos) {
+            kept.push_back(argument.substr(0, equals + 1) + hidden_value(argument.substr(equals + 1)));
+        } else {
+            kept.push_back(argument);
+        }
+    }
+    return kept;
+}
+
+std::vector<std::string> without_resume_switch(std::vector<std::string> arguments) {
+    constexpr std::array<std::string_view, 6> kNewest{"", "auto", "last", "latest", "true", "True"};
+    const auto flag = std::ranges::find_if(arguments, [](std::string_view argument) {
+        const std::string_view name = argument.substr(0, argument.find('='));
+        return name == "--resume" || name == "--resume-from-checkpoint" || name == "--resume_from_checkpoint";
+    });
+    if (flag == arguments.end()) {
+        return arguments;
+    }
+    auto end = flag + 1;
+    std::string value;
+    if (const std::size_t equals = flag->find('='); equals != std::string::npos) {
+        value = flag->substr(equals + 1);
+    } else if (end != arguments.end() && !end->starts_with('-')) {
+        value = *end++;
+    }
+    if (std::ranges::count(kNewest, value) > 0) {
+        arguments.erase(flag, end);
+    }
+    return arguments;
+}
+
+std::string without_timestamps(std::string text) {
+    return without_forms(std::move(text), kTimestampForms);
+}
+
+bool differ_only_in_time_or_job(const Description& one, const Description& other) {
+    return one.arguments.size() == other.arguments.size() && lasting_differences(one, other).empty();
+}
+
+bool differ_only_in_labels(const Description& one, const Description& other) {
+    return one.arguments.size() == other.arguments.size() &&
+           std::ranges::all_of(lasting_differences(one, other),
+                               [&one](std::size_t at) { return is_label(one.arguments, at); });
+}
+
+}  // namespace ddl::state

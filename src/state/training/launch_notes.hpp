@@ -1,0 +1,34 @@
+// Reads and writes the notes in which a launch remembers its trainings (wire/job_note.hpp).
+//
+// For TrainingLead. While an object lives, no other thread or process of this node has one, so that trainings which
+// open at the same moment learn of each other. An agent of 0.3.0 keeps no notes, and the process then keeps them.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "os/fd.hpp"
+#include "state/training/tracker.hpp"
+
+namespace ddl::state {
+
+class LaunchNotes {
+public:
+    explicit LaunchNotes(const std::string& agent_socket);  // waits for its turn
+
+    [[nodiscard]] bool are_kept_by_agent() const {
+        return are_kept_by_agent_;
+    }
+    [[nodiscard]] const std::vector<TrainingNote>& all() const {  // as they were when this object was made
+        return notes_;
+    }
+    void put(std::uint64_t generation, const TrainingNote& note) const;
+
+private:
+    os::Fd lock_;
+    std::vector<TrainingNote> notes_;
+    bool are_kept_by_agent_ = false;
+};
+
+}  // namespace ddl::state

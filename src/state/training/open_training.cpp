@@ -1,0 +1,132 @@
+#include "state/training/open_training.hpp"
+
+#include <cstdlib>
+#include <stdexcept>
+#include <utility>
+
+#include "worker/planned_stop.hpp"
+
+namespace ddl::state {
+
+OpenTraining::OpenTraining(const ddlaunch::World& world, const std::optional<ddlaunch::Round>& round,
+                           const std::string& directory, const ddlaunch::SnapshotOptions& options)
+    : is_in_process_(round.has_value()), engine_(world, round, directory, options) {
+}
+
+OpenTraining::Pointer OpenTraining::open(const ddlaunch::World& world, const std::string& directory,
+                                         const ddlaunch::SnapshotOptions& options) {
+    return Pointer(new OpenTraining(world, std::nullopt, directory, options));
+}
+
+OpenTraining::Pointer OpenTraining::open(ddlaunch::Round& round, const std::string& directory,
+                                         const ddlaunch::SnapshotOptions& options) {
+    return Pointer(new OpenTraining(round.world(), round, directory, options));
+}
+
+void OpenTraining::Closer::operator()(OpenTraining* training) const {
+    if (!training->engine_.is_in_forked_child()) {
+        delete training;
+    }
+}
+
+TrainingStart* OpenTraining::choose(ddlaunch::Store::Timeout timeout) {
+    if (engine_.enabled() && !start_) {
+        const WaitLimit limit = engine_.limit_of(timeout);
+        resume_store_ = engine_.store_for_resume(limit);
+        start_.emplace(lifecycle_, engine_.session(), program_, resume_store_, limit);
+    }
+    return chosen();
+}
+
+TrainingStart* OpenTraining::chosen() {
+    return start_ && !engine_.is_in_forked_child() ? &*start_ : nullptr;
+}
+
+std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddlaunch::Store::Timeout timeout) {
+    if (engine_.has_resumed()) {
+        throw std::invalid_argument("snapshots: resume() has been called already");
+    }
+    program_.has_loaded_checkpoint = program_.has_loaded_checkpoint || at_least > 0;
+    choose(timeout);
+    if (!start_) {
+        engine_.start_without_agent();
+        return nullptr;
+    }
+    if (start_->is_finished()) {
+        std::exit(EXIT_SUCCESS);
+    }
+    ResumeRules rules{engine_.session().agent.directory(), at_least};
+    rules.has_own_checkpoint = program_.has_loaded_checkpoint;
+    if (const TrainingTracker* const tracker = lifecycle_.tracker()) {
+        tracker->restrict(rules);
+    }
+    const WaitLimit limit = engine_.limit_of(timeout);
+    Resumed resumed = engine_.fetch(start_->series(), std::move(rules), resume_store_, limit);
+    start_->commit(resumed.task, resume_store_);
+    lifecycle_.on_resumed({static_cast<bool>(resumed.task.chosen), start_->is_resume_explicit(), is_in_process_});
+    return engine_.start(std::move(resumed), std::exchange(resume_store_, std::nullopt), limit);
+}
+
+Lifecycle::Start OpenTraining::start(const Lifecycle::SnapshotFacts& snapshot) {
+    const Lifecycle::Start order = lifecycle_.start(snapshot);
+    apply_effects();
+    return order;
+}
+
+void OpenTraining::on_step() {
+    if (lifecycle_.is_finished()) {  // no other step is news, and this call must cost only nanoseconds
+        lifecycle_.on_step();
+        apply_effects();
+    }
+}
+
+void OpenTraining::begin(std::uint64_t step) {
+    engine_.begin(step, [this] {
+        lifecycle_.on_snapshot_begun();
+        apply_effects();
+    });
+}
+
+void OpenTraining::done() {
+    const bool is_before_stop = engine_.done();
+    if (lifecycle_.stops_after_snapshot(is_before_stop)) {
+        engine_.await_stop();
+    } else if (is_before_stop) {
+        engine_.wait();
+    }
+}
+
+void OpenTraining::allow_stop() {
+    if (lifecycle_.stops_after_delay()) {
+        engine_.await_stop();
+    }
+}
+
+void OpenTraining::finish() {
+    engine_.finish();
+    lifecycle_.on_finish();
+    apply_effects();
+    if (TrainingStart* const start = chosen()) {
+        start->on_finish();
+    }
+}
+
+void OpenTraining::leave() {
+    if (chosen() != nullptr && !worker::is_stop_near()) {
+        engine_.wait();
+        engine_.session().size_notes.on_finished();
+        lifecycle_.on_leave();
+        apply_effects();
+    }
+}
+
+void OpenTraining::apply_effects() {
+    if (TrainingLead* const lead = chosen() != nullptr ? chosen()->lead() : nullptr) {
+        for (const UserLine& line : lifecycle_.take_lines()) {
+            tell_of_snapshots(line.level, line.text);
+        }
+        lead->save();
+    }
+}
+
+}  // namespace ddl::state

@@ -1,0 +1,413 @@
+#include "state/training/tracker.hpp"
+
+#include <algorithm>
+#include <tuple>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "state/format/checksum.hpp"
+
+namespace ddl::state {
+namespace {
+
+bool is_over(const TrainingNote& note) {
+    return note.history.has_ended || note.profile.was_left;
+}
+
+bool is_same_command(const Profile& one, const Profile& other) {
+    return (differing_traits(one, other) & trait_set(Trait::kArguments)) == 0;
+}
+
+}  // namespace
+
+TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch)
+    : request_(std::move(request)),
+      launch_(std::move(launch)),
+      note_{.directory = request_.directory,
+            .name = checksum_of(concat({request_.is_byte_interface ? "-" : "+", request_.description.identity})),
+            .model = checksum_of(request_.description.model)},
+      record_{.description = request_.description, .profile = request_.call.profile} {
+    // A round that has ended during a resume has decided nothing.
+    std::erase_if(launch_,
+                  [generation](const TrainingNote& note) { return !note.has_started && note.generation < generation; });
+    request_.is_first_of_launch = launch_.empty();
+    OpeningCall& call = request_.call;
+    call.has_identity = !request_.description.identity.empty();
+    for (const TrainingNote& other : launch_) {
+        if (other.name == note_.name && other.generation >= generation && !request_.is_byte_interface) {
+            call.siblings.push_back(other.profile);
+            call.follows_steps = call.follows_steps || !other.was_over;
+            const bool is_in_same_place = (differing_traits(other.profile, call.profile) & kPlaceTraits) == 0;
+            request_.call_number_of_0_4 += is_in_same_place && other.model == note_.model ? 1 : 0;
+        }
+    }
+    note_.generation = generation;
+    if (const TrainingNote* const restarted = find_restarted()) {
+        is_restart_ = true;
+        note_ = *restarted;
+        note_.generation = generation;
+    }
+}
+
+// Of several that are recognised, the one wins whose differing traits are the least reliable ones.
+const TrainingNote* TrainingTracker::find_restarted() const {
+    const TrainingNote* best = nullptr;
+    TraitSet least_differing = ~TraitSet{0};
+    for (const TrainingNote& known : launch_) {
+        const bool is_open_in_this_round = known.generation >= note_.generation;
+        const bool is_elsewhere =
+            request_.description.named_by == NamedBy::kDirectory && known.directory != note_.directory;
+        if (is_open_in_this_round || is_elsewhere || known.name != note_.name || known.model != note_.model) {
+            continue;
+        }
+        const TraitSet differing = differing_traits(known.profile, request_.call.profile);
+        if (differing < least_differing && is_recognised(known.profile, known.history.has_ended, request_.call)) {
+            best = &known;
+            least_differing = differing;
+        }
+    }
+    return best;
+}
+
+// One directory may have several paths.
+bool TrainingTracker::is_in_same_directory(const TrainingNote& other) const {
+    return other.directory == note_.directory ||
+           (differing_traits(other.profile, request_.call.profile) & trait_set(Trait::kDirectory)) == 0;
+}
+
+bool TrainingTracker::is_of_this_launch(wire::TrainingKey key) const {
+    return !request_.is_byte_interface && std::ranges::any_of(launch_, [this, key](const TrainingNote& note) {
+        return note.history.key == key && is_in_same_directory(note);
+    });
+}
+
+// The disk may be busy with the last round's snapshot, so a restart writes its record only if that has changed.
+void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored) {
+    continue_description(earlier);
+    record_.history = note_.history;
+    continue_profile(note_.profile);
+    look_for_other_users(stored);
+    is_record_due_ = !note_.is_recorded || note_.is_record_stale || record_.description != earlier.description ||
+                     (differing_traits(record_.profile, earlier.profile) & kInputTraits) != 0;
+    has_effects_ = true;
+}
+
+// If the launch's first training has found nothing anywhere, its later ones do not ask.
+bool TrainingTracker::needs_records_of_other_nodes(const std::vector<StoredTraining>& stored) const {
+    return !request_.is_byte_interface && request_.mode.kind != ResumeMode::Kind::kNever &&
+           (launch_.empty() || std::ranges::any_of(launch_, &TrainingNote::is_inherited)) &&
+           choose_training(stored, request_).continued == nullptr;
+}
+
+void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& stored,
+                                                 const std::vector<StoredTraining>& copies) const {
+    const auto recency = [](const StoredTraining& one) {
+        const TrainingHistory& history = one.record.history;
+        return std::tuple(history.used_at, one.is_finished, history.has_ended, one.record.profile.distinctions.size());
+    };
+    for (const StoredTraining& copy : copies) {
+        const wire::TrainingKey key = copy.record.history.key;
+        const auto known = std::ranges::find(stored, key, [](const auto& one) { return one.record.history.key; });
+        if (known != stored.end()) {
+            *known = !known->is_finished && recency(copy) > recency(*known) ? copy : *known;
+        } else if (!is_of_this_launch(key)) {
+            stored.push_back(copy);
+        }
+    }
+}
+
+// Where it is free, a new key follows from the description. So jobs that start at the same moment notice each other,
+// and a launch finds the parts on a node that joins it later.
+wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
+                                           wire::TrainingKey random) const {
+    if (choice.continued != nullptr) {
+        return choice.continued->record.history.key;
+    }
+    Description stable = request_.description;
+    stable.job.clear();
+    stable.requeues = 0;
+    if (stable.named_by == NamedBy::kIdentity && stable.array_task.empty()) {
+        stable.arguments.clear();
+    }
+    const bool is_released_rule = request_.is_byte_interface && stable.array_task.empty();
+    const wire::TrainingKey key =
+        wire::TrainingKey{checksum_of(is_released_rule ? stable.identity : encode_training_record({stable}))};
+    const bool is_superseded = std::ranges::count(choice.superseded, key) > 0;
+    const bool is_taken = std::ranges::any_of(stored, [key, is_superseded](const StoredTraining& one) {
+        return one.record.history.key == key && (!is_superseded || !one.steps.empty());
+    });
+    return is_taken || is_of_this_launch(key) || request_.mode.kind == ResumeMode::Kind::kNever ? random : key;
+}
+
+void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
+                             wire::TrainingKey key) {
+    lines_ = choice.lines;
+    goes_back_ = choice.goes_back;
+    superseded_ = choice.superseded;
+    note_.series = wire::SeriesId{checksum_of(concat({note_.directory, "\n", std::to_string(key)}))};
+    note_.is_inherited = choice.continued != nullptr;
+    note_.is_record_stale = note_.is_inherited;
+    note_.is_key_unique = superseded_.empty() && request_.description.named_by != NamedBy::kDirectory;
+    if (choice.continued != nullptr) {
+        record_.history = choice.continued->record.history;
+        record_.history.has_ended = record_.history.has_ended && !goes_back_;
+        is_of_release_0_3_ = record_.history.launch == 0;
+        continue_description(choice.continued->record);
+        continue_profile(choice.profile);
+        look_for_other_users(stored);
+    } else {
+        record_.history = {.key = key, .has_twin = choice.has_twin};
+        record_.profile.distinctions = choice.profile.distinctions;
+        warn_of_passed_sibling();
+    }
+    record_.history.launch = request_.launch;
+    has_effects_ = true;
+}
+
+// A resumed program may read its own output, which must not count as settings.
+void TrainingTracker::continue_description(const TrainingRecord& earlier) {
+    Description& description = record_.description;
+    description.outputs = earlier.description.outputs;
+    std::erase_if(description.files,
+                  [&earlier](const SourceFile& file) { return is_output_of(earlier.description, file); });
+    for (const SourceFile& file : earlier.description.files) {  // modules that this process has not imported yet
+        const bool is_known = std::ranges::count(description.files, file.path, &SourceFile::path) > 0 ||
+                              std::ranges::count(description.files, file.module, &SourceFile::module) > 0;
+        if (!file.module.empty() && !is_known && !file.digest.empty() && request_.digest_of(file.path) == file.digest) {
+            description.files.push_back(file);
+        }
+    }
+    if (description.checkpoint.empty()) {
+        description.checkpoint = earlier.description.checkpoint;
+    }
+    record_.remarks = earlier.remarks;
+}
+
+// The training takes on the call's traits. A warning says where the call may have been another training after all.
+void TrainingTracker::continue_profile(const Profile& earlier) {
+    const OpeningCall& call = request_.call;
+    Profile& profile = record_.profile;
+    profile = earlier;
+    profile.traits = call.profile.traits;
+    profile.world_size = call.profile.world_size;
+    note_.was_over = record_.history.has_ended || profile.was_left;
+    if (call.has_identity || request_.is_byte_interface || goes_back_) {
+        return;
+    }
+    TraitSet differing = differing_traits(earlier, call.profile);
+    if (call.has_loaded_checkpoint) {
+        differing &= ~(kFreshStateTraits | trait_set(Trait::kArguments));
+    }
+    const bool is_sole = profile.distinctions.empty() && call.siblings.empty();
+    const TraitSet expected = earlier.world_size == profile.world_size ? kFreshStateTraits : ~kPlaceTraits;
+    if (note_.was_over) {
+        if (call.siblings.empty() || call.follows_steps) {  // otherwise an earlier call of this round has warned
+            doubt_ = concat({"this call is taken for the finished training in ", note_.directory,
+                             " and gets its result, which is wrong if the program has skipped that training"});
+        }
+    } else if (is_sole && (differing & ~expected) == 0) {
+        profile.was_taken_on_trust = profile.was_taken_on_trust || differing != 0;
+    } else if (differing != 0) {
+        doubt_ =
+            concat({"this call continues the interrupted training in ", note_.directory, " although it differs in its ",
+                    traits_text(differing), ", which is wrong if it is another training"});
+    }
+}
+
+void TrainingTracker::look_for_other_users(const std::vector<StoredTraining>& stored) {
+    const std::uint64_t used_at = record_.history.used_at;
+    const auto has_stored_later = [used_at](const StoredTraining& other) {
+        return other.record.history.used_at > used_at;
+    };
+    const auto has_opened_later = [this, used_at](const TrainingNote& other) {
+        return is_in_same_directory(other) && other.history.used_at > used_at;
+    };
+    is_directory_used_by_others_ =
+        std::ranges::any_of(stored, has_stored_later) || std::ranges::any_of(launch_, has_opened_later);
+}
+
+// Only the round's first new training warns.
+void TrainingTracker::warn_of_passed_sibling() {
+    const bool passes_state = std::ranges::any_of(launch_, [this](const TrainingNote& other) {
+        return other.name == note_.name && other.generation < note_.generation &&
+               (other.is_recorded || other.is_inherited);
+    });
+    if (passes_state && !request_.call.follows_steps && !request_.is_byte_interface) {
+        warn(concat({"this call starts a new training in ", note_.directory,
+                     ", since nothing shows it to be one of those before the restart"}));
+    }
+}
+
+void TrainingTracker::restrict(ResumeRules& rules) const {
+    const TrainingHistory& history = record_.history;
+    rules.exact_step = goes_back_ ? std::optional(request_.mode.step) : std::nullopt;
+    rules.abandoned_run = history.abandoned_run;
+    rules.went_back_run = history.went_back_run;
+    rules.went_back_to = history.went_back_to;
+    rules.has_ended = history.has_ended;
+    rules.is_key_unique = note_.is_key_unique && record_.profile.distinctions.empty();
+    rules.is_resume_explicit = request_.mode.is_explicit();
+    rules.is_new_training = !note_.is_inherited;
+}
+
+void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
+    TrainingHistory& history = record_.history;
+    const wire::SnapshotId& loaded = task.chosen;
+    if (goes_back_) {
+        history.abandoned_run = task.next.run - 1;
+        history.went_back_run = loaded.run;
+        history.went_back_to = loaded.step;
+    }
+    history.resumes = !loaded ? 0 : loaded.step == history.resumed_step ? history.resumes + 1 : 1;
+    history.resumed_step = loaded.step;
+    if (!note_.was_over || request_.is_byte_interface) {
+        history.used_at = now;
+    }
+    if (!doubt_.empty() && (loaded || note_.was_over)) {
+        warn(doubt_);
+    }
+    note_.has_started = has_effects_ = true;
+    // The caller now removes the file by which that release has described the training.
+    has_progress_ = is_of_release_0_3_;
+}
+
+void TrainingTracker::on_output(const std::string& path) {
+    constexpr std::size_t kMaxOutputs = 200;
+    Description& description = record_.description;
+    const std::size_t removed = std::erase_if(
+        description.files, [&path](const SourceFile& file) { return file.path == path && file.module.empty(); });
+    const std::string pattern = output_pattern(path);
+    const bool is_new =
+        description.outputs.size() < kMaxOutputs && std::ranges::count(description.outputs, pattern) == 0;
+    if (is_new) {
+        description.outputs.push_back(pattern);
+    }
+    if (is_new || removed > 0) {
+        on_record_changed();
+    }
+}
+
+void TrainingTracker::on_module(SourceFile module) {
+    record_.description.files.push_back(std::move(module));
+    on_record_changed();
+}
+
+void TrainingTracker::set_remarks(std::string remarks) {
+    if (std::exchange(record_.remarks, std::move(remarks)) != record_.remarks) {
+        on_record_changed();
+    }
+}
+
+void TrainingTracker::on_snapshot() {
+    if (!std::exchange(has_progress_, true)) {
+        has_effects_ = true;
+        if (!request_.is_byte_interface && std::exchange(record_.history.has_ended, false)) {
+            on_record_changed();
+        }
+    }
+}
+
+void TrainingTracker::on_finish() {
+    if (!std::exchange(record_.history.has_ended, true)) {
+        has_progress_ = true;
+        on_record_changed();
+    }
+}
+
+void TrainingTracker::on_leave() {
+    record_.profile.was_left = has_effects_ = true;
+    on_record_changed();
+}
+
+void TrainingTracker::on_record_changed() {
+    is_record_due_ = true;
+    has_effects_ = has_effects_ || has_progress_ || note_.is_recorded;
+}
+
+// Lets this training and another of the launch learn of each other. Returns whether the other's note has changed.
+bool TrainingTracker::introduce_to(TrainingNote& other) {
+    const bool is_of_this_round = other.generation >= note_.generation;
+    const bool gets_successor = is_of_this_round && is_over(other) && !std::exchange(other.history.has_successor, true);
+    // A sole training that a restart has passed over was most likely this one, and is no sibling.
+    const bool was_sole = other.profile.distinctions.empty();
+    const bool is_sibling = other.name == note_.name && (is_of_this_round || (!was_sole && other.has_started));
+    const bool have_met = is_restart_ && !was_sole && !note_.profile.distinctions.empty();
+    const TraitSet distinction = differing_traits(record_.profile, other.profile);
+    if (!is_sibling || have_met || (distinction == 0 && request_.is_byte_interface)) {
+        return gets_successor;
+    }
+    is_record_due_ = add_distinction(record_.profile, distinction) || is_record_due_;
+    if (!add_distinction(other.profile, distinction)) {
+        return gets_successor;
+    }
+    if (distinction == 0) {
+        warn(concat({"nothing tells this training from an earlier one in ", note_.directory,
+                     ", so neither is restored after a fault"}));
+    }
+    if (std::exchange(other.profile.was_taken_on_trust, false)) {
+        warn(concat({"the program has several trainings, so the call that resumed in ", other.directory,
+                     " with other initial state may have got another call's snapshot"}));
+    }
+    return true;
+}
+
+TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote> launch) {
+    Effects effects;
+    const bool may_amend = has_progress_ || std::ranges::any_of(launch, &TrainingNote::is_recorded);
+    for (TrainingNote& known : launch) {
+        if (known.series == note_.series) {  // siblings that were opened later may have added to it
+            for (const TraitSet distinction : known.profile.distinctions) {
+                add_distinction(record_.profile, distinction);
+            }
+            record_.history.has_successor = record_.history.has_successor || known.history.has_successor;
+            continue;
+        }
+        const bool has_changed = !is_introduced_ && introduce_to(known);
+        const bool is_stale = (has_changed || known.is_record_stale) && known.has_started;
+        known.is_record_stale = is_stale && !may_amend;
+        if (is_stale && may_amend) {
+            effects.to_amend.push_back(known);
+        }
+        if (has_changed || (is_stale && may_amend)) {
+            effects.notes.push_back(known);
+        }
+    }
+    if (is_record_due_ && (has_progress_ || note_.is_recorded)) {
+        effects.writes_record = note_.is_recorded = true;
+        is_record_due_ = note_.is_record_stale = false;
+        effects.superseded = std::exchange(superseded_, {});
+    }
+    note_.history = record_.history;
+    note_.profile = record_.profile;
+    effects.notes.push_back(note_);
+    effects.lines = std::exchange(lines_, {});
+    is_introduced_ = true;
+    has_effects_ = false;
+    return effects;
+}
+
+// A stage that this launch has only passed through now belongs to this launch's command and files too.
+TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNote& note) const {
+    if (record.history.launch != request_.launch && is_same_command(note.profile, record_.profile)) {
+        const Description& now = record_.description;
+        record.description.arguments = now.arguments;
+        record.description.job = now.job;
+        record.description.requeues = now.requeues;
+        record.description.array_task = now.array_task;
+        for (SourceFile& file : record.description.files) {
+            const auto present = std::ranges::find(now.files, file.path, &SourceFile::path);
+            file.digest = present != now.files.end() ? present->digest : file.digest;
+        }
+    }
+    record.history = note.history;
+    record.profile = note.profile;
+    return record;
+}
+
+void TrainingTracker::warn(std::string_view what) {
+    lines_.push_back(
+        {LogLevel::kWarning,
+         concat({what, "; to name each training, pass `identity` to Training, ddlaunch.train or ddlaunch.fit"})});
+}
+
+}  // namespace ddl::state
