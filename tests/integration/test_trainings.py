@@ -18,7 +18,7 @@ pytestmark = pytest.mark.release_only  # the shared library is built without san
 TRAIN = """
 import os, sys, time
 import ddlaunch, net
-from ddlaunch._identity import open_training
+from ddlaunch._lifecycle import open_training
 open("settings.yaml").close()
 directory = "snapshots" + os.environ["TORCHELASTIC_RESTART_COUNT"] * ("NEW_FOLDERS" in os.environ)
 snapshots = open_training(directory, None, "the model")

@@ -106,6 +106,15 @@ def test_trainings_in_a_row_survive_a_fault_in_one_and_a_fault_behind_the_last(l
     assert [path.suffix for path in tmp_path.glob("snapshots/*")] == [".finished"] * 3
 
 
+@pytest.mark.parametrize(("method", "ranks", "more"),
+                         [("fork", 2, {}), in_release("fork", 1, {"RESUMABLE": "1"}), in_release("spawn", 1, {})])
+def test_each_child_process_gets_its_own_fold(launch, run, env, method, ranks, more):
+    job = launch("children", restarts=1, ranks=ranks, START_METHOD=method, **more)
+    assert told(job, "fold").count(1) in (6, 7), job.err
+    plain = run([env["PYTHON_EXEC"], SCRIPTS / "training_faults.py", "children"], env={**env, "START_METHOD": "fork"})
+    assert told(job, "result") == told(plain, "result")
+
+
 @pytest.mark.parametrize("named", [{}, in_release({"IDENTITY": "one"})], ids=["by_command", "by_identity"])
 def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named):
     def parts():

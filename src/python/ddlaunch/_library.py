@@ -54,6 +54,10 @@ class RawTrainingChoice(ctypes.Structure):
                                              "is_directory_used_by_others", "goes_back")), ("remarks", c_char_p)]
 
 
+class RawLifecycleOrder(ctypes.Structure):
+    _fields_ = [(name, c_int) for name in ("loads", "is_finished", "is_checked", "takes_snapshot", "allows_new_state")]
+
+
 Train = ctypes.CFUNCTYPE(c_int, c_void_p, c_void_p)
 Abort = ctypes.CFUNCTYPE(None, c_void_p)
 
@@ -121,6 +125,12 @@ _SIGNATURES = {
     "ddl_snapshots_finish": (c_int, [c_void_p]),
     "ddl_snapshots_describe": (c_int, [c_void_p, c_int, c_char_p]),
     "ddl_snapshots_choose": (c_int, [c_void_p, POINTER(RawTrainingChoice), c_int64]),
+    "ddl_lifecycle_oldest_step": (c_uint64, [c_uint64, c_int]),
+    "ddl_lifecycle_start": (c_int, [c_void_p, c_int, c_int64, POINTER(RawLifecycleOrder)]),
+    "ddl_lifecycle_step": (None, [c_void_p]),
+    "ddl_lifecycle_wants_last_snapshot": (c_int, [c_void_p]),
+    "ddl_lifecycle_repeats_stop": (c_int, [c_void_p]),
+    "ddl_lifecycle_leave": (None, [c_void_p]),
     "ddl_snapshots_observe": (None, [c_void_p, c_char_p]),
     "ddl_snapshots_observed": (c_char_p, [c_void_p]),
     "ddl_snapshots_report_check": (None, [c_void_p, c_int, c_char_p]),

@@ -33,12 +33,13 @@ from ._world import World
 
 OWN, REPLICATED = 0, 1
 _INTERPRETER_SWITCH = re.compile(r"-[bBEIOPqsSuv]+")
+_CHILD_COMMAND = re.compile(r"(-[WX] ?\S+ )*(-c (import sys; )?from multiprocessing\.|-m \S*popen_loky_posix )")
 
 
 class Fact(enum.IntEnum):
     """As ddl_training_fact in <ddlaunch/detail/training.h>."""
 
-    ARGUMENT, MODEL, CALL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS = range(9)
+    ARGUMENT, MODEL, CALL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS, TRAIT = range(10)
 
 
 def identity_text(identity: str) -> str:
@@ -291,6 +292,8 @@ def _arguments() -> list[str]:
     or have put others in."""
     present = [str(argument) for argument in sys.argv]
     typed = list(itertools.dropwhile(_INTERPRETER_SWITCH.fullmatch, getattr(sys, "orig_argv", [])[1:])) or present
+    if _CHILD_COMMAND.match(" ".join(typed)):  # it has the numbers of pipes, while sys.argv is the parent's
+        return present
     return typed + [argument for argument in present[1:] if argument not in typed]
 
 

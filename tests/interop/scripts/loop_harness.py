@@ -15,6 +15,7 @@ import ddlaunch
 import torch
 from ddlaunch import _lines, _pieces
 from ddlaunch._buffers import Sink
+from ddlaunch._library import RawLifecycleOrder
 from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch.compat.resumable.progress import Progress
 from ddlaunch.pytorch.training import loaders, session, timing
@@ -48,7 +49,8 @@ class Snapshots:
     enabled, newest, _handle = True, None, None
     _describe = _delay_stop = _allow_stop = close = lambda *_: None
 
-    def __init__(self, *_, **__):
+    def __init__(self, _directory, _identity, _model, traits, **_):
+        Snapshots.traits = traits()
         Library.tables.clear()
 
     def mark_loaded(self):
@@ -69,6 +71,28 @@ class Snapshots:
 
     def finish(self):
         finished[:] = [True]
+
+
+class Lifecycle:
+    """Orders a load of any snapshot that the program's checkpoint is not ahead of."""
+
+    allows_new_state = False
+
+    def __init__(self, _snapshots):
+        self.is_finished = False
+
+    def start(self, is_last_snapshot, checkpoint_lead):
+        loads = checkpoint_lead <= 0
+        self.is_finished = loads and is_last_snapshot
+        return RawLifecycleOrder(loads, self.is_finished, loads and not self.is_finished, False, self.allows_new_state)
+
+    def on_step(self):
+        if self.is_finished:
+            lines.append("a step after the end")
+        self.is_finished = False
+
+    def wants_last_snapshot(self):
+        return not self.is_finished
 
 
 class Library:
@@ -149,7 +173,7 @@ def case(function):
     return function
 
 
-def exact(snapshots, finishes=True, checks_the_end=True):
+def exact(snapshots, finishes=True):
     def decorate(loop):
         def check():
             expected, _, _ = run(loop, launched=False)
@@ -160,8 +184,8 @@ def exact(snapshots, finishes=True, checks_the_end=True):
                 assert (logged, said) == (expected[point.logged:], ""), (point.step, said)
                 has_inputs = any(json.loads(line)["inputs"] for line in point.observed)
                 wanted = _check.Verdict.EXACT if has_inputs else _check.Verdict.UNCHECKED
-                is_checked = finishes and (checks_the_end or point is not points[-1])
-                assert [verdict for verdict, _ in given] in ([wanted], [wanted] * is_checked), (point.step, given)
+                allowed = [[wanted] * (point is not points[-1])] if finishes else [[wanted], []]
+                assert [verdict for verdict, _ in given] in allowed, (point.step, given)
 
         check.__name__ = loop.__name__
         case(check)
@@ -204,7 +228,7 @@ def outcome(function):
 
 
 def main():
-    session.open_training = Snapshots
+    session.open_training, session.Lifecycle = Snapshots, Lifecycle
     for module in (_check, loaders, named_loop, timing):
         module.all_reduce = lambda values, _reduction: values
     _check.library = _lines.library = _pieces.library = Library

@@ -16,11 +16,10 @@ from ddlaunch import Batches, Fields, Training
 from ddlaunch.pytorch.check import Verdict
 from ddlaunch.pytorch.state import NamedState
 from ddlaunch.pytorch.training import gradients, optimizer_watch, step_watch
-from loop_harness import Noisy, case, main, note, refused, run, train, verdicts
+from loop_harness import Noisy, case, exact, main, note, refused, run, train, verdicts
 from torch.utils.data import DataLoader
 
 ROWS = torch.arange(16.0).reshape(8, 2)
-exact = functools.partial(loop_harness.exact, checks_the_end=False)
 
 
 @exact(5)
@@ -314,7 +313,73 @@ def steps_after_a_resume_from_the_end_are_reported():
         training.step_done()
         training.finish()
 
-    assert "training.finished" in run(loop, run(loop)[1][-1])[2]
+    assert "after the end" in run(loop, run(loop)[1][-1])[2]
+
+
+@case
+def a_finished_training_leaves_the_random_state_that_it_left_before():
+    def loop(model, optimizer):
+        six_steps(between=lambda: torch.rand(1))(model, optimizer)
+        note(model, torch.rand(1).item())
+
+    expected, points, _ = run(loop)
+    assert run(loop, points[-1])[0][-2:] == expected[-2:]
+
+
+@case
+def named_values_and_loaders_are_traits():
+    def differing(**changes):
+        seen = []
+        for more in ({}, changes):
+            run(six_steps(**{"run": 0, "name": "a", "data": Batches(DataLoader(ROWS)), **more}))
+            seen.append(loop_harness.Snapshots.traits)
+        return [name for name in seen[0] if seen[0][name] != seen[1][name]]
+
+    assert differing() == []
+    assert differing(run=1) == differing(name="b") == differing(data=Batches(DataLoader(ROWS, 2))) == ["values"]
+    assert differing(data=Batches(DataLoader(ROWS + 1))) == ["data"]
+
+
+def misfit_of(loop, snapshot):
+    try:
+        run(loop, snapshot)
+    except AssertionError as error:
+        return str(error)
+    return ""
+
+
+@case
+def new_state_keeps_its_initial_value_if_that_is_allowed():
+    def loop(model, _optimizer, is_edited=True):
+        more = {}
+        if is_edited:
+            model[0].extra = torch.nn.Linear(1, 1)
+            model.register_buffer("count", torch.ones(1))
+            more = {"best": 7, "average": copy.deepcopy(model)}
+        optimizer = torch.optim.Adagrad(model.named_parameters() if torch.__version__ >= "2.6" else model.parameters())
+        training = Training("", model=model, optimizer=optimizer, **more)
+        if not training.resumed:
+            model[1].eval()
+            model[2].weight.requires_grad = False
+        for _ in range(training.step, 4):
+            train(model, optimizer, ROWS)
+            training.step_done()
+        note(model[2], model[0].weight.tolist())
+        if is_edited:
+            assert (training.best, model.count) == (7, 1) and model[0].extra.weight == more["average"][0].extra.weight
+            assert model[0].extra.training and model[0].extra.weight.requires_grad
+            train(model[0].extra, optimizer, torch.ones(1))
+
+    def renamed(model, _optimizer):
+        Training("", network=model)
+
+    expected, points, _ = run(functools.partial(loop, is_edited=False))
+    assert "model.count" in misfit_of(loop, points[1])
+    with mock.patch.object(loop_harness.Lifecycle, "allows_new_state", True):
+        logged, _, said = run(loop, points[1])
+        assert "`network`" in misfit_of(renamed, points[1])
+    assert logged[2] == expected[4] and said.count("\n") == 1, said
+    assert all(f"`{name}`" in said for name in ("best", "average", "model.count", "model.0.extra.bias")), said
 
 
 @case

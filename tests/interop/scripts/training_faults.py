@@ -1,5 +1,6 @@
 """Trainings that kill their own rank. The argument names one. Rank 0 prints where each started, and its result."""
 import json
+import multiprocessing
 import os
 import signal
 import sys
@@ -51,6 +52,46 @@ def folds():
     tell(result=results)
 
 
+def fold_in_a_child(fold):
+    model, optimizer = make_state(0)
+    batches = ddlaunch.Batches(torch.utils.data.DataLoader(torch.arange(12.0).reshape(6, 2) + fold))
+
+    def step(number, batch):
+        if (fold, number) == (1, 4) and step_log.RANK == 0:
+            die_once("in a child")
+        model(batch).square().sum().backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        tell(fold=fold)
+
+    if "RESUMABLE" in os.environ:
+        for _, loader in ddlaunch.resumable(range(1), model, optimizer, loader=batches.loader):
+            for batch in loader:
+                step(int(batch[0, 0] - fold) // 2, batch)
+    else:
+        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, data=batches)
+        for _ in range(batches.epoch, 1):
+            for batch in batches:
+                step(training.step, batch)
+                training.step_done()
+        training.finish()
+    tell(result=step_log.digest(model.parameters()))
+
+
+def children():
+    """The folds differ only in their data, and a restart skips those that are done."""
+    context, ended = multiprocessing.get_context(os.environ["START_METHOD"]), []
+    for fold in range(2):
+        done = Path(f"done {fold} {os.environ.get('RANK')}")
+        if not done.exists():
+            child = context.Process(target=fold_in_a_child, args=(fold,))
+            child.start()
+            child.join()
+            assert child.exitcode == 0
+            ended.append(child)  # its pipes stay open, so the next child gets other descriptors
+            done.touch()
+
+
 def elastic():
     """The state outlives the rounds, and rank 1 dies while rank 0 holds gradients."""
     network, optimizer = make_state(0)
@@ -96,4 +137,5 @@ def gpu():
         tell(result=step_log.digest([*model.parameters(), training.total]))
 
 
-globals()[sys.argv[1]]()
+if __name__ == "__main__":
+    globals()[sys.argv[1]]()

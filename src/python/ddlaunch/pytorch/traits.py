@@ -53,7 +53,13 @@ def of_settings(*objects: Any) -> str:
     """Takes optimizers, schedulers, models, plain values, and mappings, namespaces and dataclasses of those.
 
     Of a loader it takes the batch size, which a script may adapt to the world size."""
-    return ascii([one if isinstance(one, str) else _settings(one, _MAX_DEPTH) for one in objects])
+    seen = [one if isinstance(one, str) else _settings(one, _MAX_DEPTH) for one in objects]
+    return ascii([one for one in seen if one is not None])
+
+
+def of_values(*containers: Any) -> str:
+    """As of_settings(), but the values directly in a dict count whatever their names, since the program chose them."""
+    return of_settings(*(member for one in containers for member in _direct_members(one)))
 
 
 def of_data(*sources: Any) -> str | None:
@@ -65,6 +71,12 @@ def of_data(*sources: Any) -> str | None:
 def of_tensors(tensors: Iterable[Any]) -> str:
     """Takes tensors and arrays. Of a distributed tensor it reads this rank's shard."""
     return ascii([_elements(one, _MAX_READS) for one in _sample(list(tensors), _MAX_MEMBERS)])
+
+
+def _direct_members(container: Any) -> list[Any]:
+    if not isinstance(container, dict):
+        return [container]
+    return [container[key] for key in sorted(itertools.islice(container, _MAX_SETTINGS), key=str)]
 
 
 def _none_on_error(function: Callable[..., Any]) -> Callable[..., Any]:

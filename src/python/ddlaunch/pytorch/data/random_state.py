@@ -95,7 +95,7 @@ def get_state(generator: Any) -> Any:
 
 
 def set_state(generator: Any, state: Any) -> None:
-    """Also takes the generator's own form of its state, which release 0.3.0 has stored."""
+    """Also takes the generator's own form of its state, which old snapshots have."""
     if isinstance(generator, torch.Generator):
         generator.set_state(state)
     elif hasattr(generator, "setstate"):

@@ -105,7 +105,7 @@ class Container(Holder):
     def __init__(self, name: str, value: Any, skipped: dict[Any, Any]) -> None:
         super().__init__(name, value)
         self._skipped = skipped
-        self._first_ids = {path: id(one) for path, one in nested_in(self._plain_members())}
+        self._first_ids = {path: id(one) for path, one in nested_in(self.plain_members())}
 
     def follow_replacements(self, holders: list[Holder]) -> None:
         """Points a member's holder to the object that has taken the member's place, or warns if that cannot be done."""
@@ -121,20 +121,20 @@ class Container(Holder):
                 warn_once(f"`{name}` was replaced, but snapshots still hold the earlier object; change it in place")
 
     def capture(self) -> dict[str, Any]:
-        members = self._plain_members()
+        members = self.plain_members()
         nested = nested_in(members) if self._first_ids else ()
         replaced = [path for path, one in nested if self._first_ids.get(path, id(one)) != id(one)]
         return {**self._entries_of(members), LAYOUT: replaced}
 
     def load(self, entries: dict[str, Any]) -> None:
         members = entries.get("", {key: one for key, one in entries.items() if key != LAYOUT})
-        refill_nested(self._plain_members(), members, set(entries.get(LAYOUT, ())))
+        refill_nested(self.plain_members(), members, set(entries.get(LAYOUT, ())))
         self._assign(members)
 
     def _members(self) -> Any:
         return self.value
 
-    def _plain_members(self) -> Any:
+    def plain_members(self) -> Any:
         return {key: one for key, one in self._members().items() if key not in self._skipped}
 
     def _entries_of(self, members: Any) -> dict[str, Any]:
@@ -147,7 +147,7 @@ class Container(Holder):
 class NamedList(Container):
     kind = "a list"
 
-    def _plain_members(self) -> Any:
+    def plain_members(self) -> Any:
         return [None if number in self._skipped else one for number, one in enumerate(self.value)]
 
     def _assign(self, members: Any) -> None:

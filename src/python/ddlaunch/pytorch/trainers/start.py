@@ -10,7 +10,7 @@ from typing import Any
 import torch
 
 from ..._collectives import broadcast
-from ..._identity import open_training
+from ..._lifecycle import open_training
 from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot

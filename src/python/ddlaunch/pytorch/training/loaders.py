@@ -5,6 +5,8 @@ import functools
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
+from torch.utils.data import DataLoader
+
 from ..._collectives import all_reduce
 from ..._lines import say
 from ..check import ResumeCheck
@@ -76,6 +78,11 @@ class Loaders:
             state = random_state.get_state(generator)
             self._restorers.append(functools.partial(random_state.set_state, generator, state))
 
+    def restore_random_state(self) -> None:
+        """Undoes all draws since the load, unless a step has been made."""
+        for restore in self._restorers:
+            restore()
+
     def are_in_lockstep(self) -> bool:
         """Whether all ranks are reading each loader, and will reach its end together. All call it after a step."""
         numbers = [number for one in self._batches for number in (length_of(one) or 0, one.index)]
@@ -95,16 +102,19 @@ class Loaders:
     def _on_continue(self, batches: Batches | _BareLoader) -> None:
         if self._first is None or self._first is batches:
             self._first = batches
-            for restore in self._restorers:
-                restore()
+            self.restore_random_state()
         if batches.mismatch:
             self._check.on_replay_mismatch(batches.mismatch, is_lasting=True)
+
+
+def loaders_in(objects: dict[str, Any]) -> list[Any]:
+    return [one for one in _flattened(objects) if isinstance(one, (Batches, DataLoader))]
 
 
 def _mention_unnamed_workers(named: Iterable[Any]) -> None:
     """The check of a resume would miss their effect, which begins only with their next pass."""
     loaders = [one.loader for one in named if isinstance(one, (Batches, PersistentWorkers))]
-    loaders += [one for one in named if is_a(one, "torch.utils.data", "DataLoader")]
+    loaders += [one for one in named if isinstance(one, DataLoader)]
     for kind in sorted({type(one.dataset).__name__ for one in find_unnamed(loaders)}):
         say(f"a loader of {kind} has persistent workers and is not named, so its first pass after a resume can shift "
             "the training's random numbers; if it only evaluates, give Training ddlaunch.PersistentWorkers(loader)")

@@ -1,4 +1,4 @@
-"""What a Training does under ddlaunch: which state it starts from, and after which steps it may take a snapshot."""
+"""What a Training does under ddlaunch: it reports to the lifecycle, loads, and takes snapshots between steps."""
 from __future__ import annotations
 
 import atexit
@@ -9,12 +9,12 @@ from typing import Any
 from ..._collectives import all_reduce
 from ..._elastic import Round
 from ..._library import Error
-from ..._lines import say, warn, warn_once
+from ..._lines import warn, warn_once
 from ..._snapshots import Fact
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
 from .gradients import PendingGradients
-from .loaders import Loaders
+from .loaders import Loaders, loaders_in
 from .session import MAX_ITERATIONS_WITHOUT_STEP, Options, Resume, Session, say_that_snapshots_stay
 from .timing import Timing
 
@@ -34,7 +34,7 @@ class NamedLoop:
         except Unsupported as error:
             refuse("Training", str(error))
         # Shapes do not name the training: one that differs is an error of the load, which names the tensor.
-        self._session = Session(state, options, "named state", checks_random_state=True)
+        self._session = Session(state, options, "named state", loaders_in(objects), checks_random_state=True)
         self._loaders = Loaders(objects, state, self._session.check)
         gradients = PendingGradients(self._session.optimizer_watch.optimizers)
         self._timing = Timing(self._session.snapshots, self._loaders, gradients)
@@ -45,19 +45,29 @@ class NamedLoop:
         self._is_finished = self._is_closed = False
 
     def start(self, own_step: int | None) -> Position | None:
-        """Loads the newest snapshot, unless the program's own checkpoint is newer."""
-        session = self._session
-        start = self._choose(own_step)
+        """Returns None unless it has loaded a snapshot.
+
+        Without `own_step`, the optimizer's step count shows an own checkpoint. Under run_elastic it does not, since a
+        surviving process has made steps without loading one."""
+        session, is_elastic = self._session, isinstance(self._options.place, Round)
+        counts_steps = own_step is None and not is_elastic
+        made = session.optimizer_watch.steps_made() if counts_steps else 0
+        if made:
+            session.snapshots._describe(Fact.CHECKPOINT, "")
+        found = session.find(own_step or 0)
+        lead = all_reduce(made - found.values["optimizer_steps"], "min") if found and counts_steps else 0
+        order = session.start(found, lead)
+        start, self._is_finished = found if order.loads else None, bool(order.is_finished)
         if start:
-            self._loaded_step, self._is_finished = start.snapshot.step, start.values["is_finished"]
-            if not self._is_finished:  # otherwise no step follows that could be checked
-                session.accept(start)
-            session.load(start)
-            self._loaders.on_loaded()
+            self._load(start, is_elastic)
+        elif made:
+            warn(f"the optimiser has made {made} steps, but training.step begins at 0; give Training the step of the "
+                 "program's checkpoint as step=N, or step=0")
         session.snapshots.mark_loaded()
         session.end_step()
-        if isinstance(self._options.place, Round):
-            self._prepare_for_survivors(start, own_step or 0)
+        if order.takes_snapshot:
+            self._take(own_step or 0, own_step or 0, expects_step=False)
+            session.snapshots.wait()
         session.optimizer_watch.poll()
         session.begin_step()
         return Position(start.values["step"], self._is_finished) if start else None
@@ -81,8 +91,10 @@ class NamedLoop:
     def finish(self, step: int) -> None:
         self._check_that_it_is_open()
         self._session.check.conclude()
-        if self._session.snapshots.enabled and not self._is_finished:
-            self._is_finished = True
+        if self._is_finished:  # the code before the loop has run again, and may have drawn random numbers
+            self._loaders.restore_random_state()
+        self._is_finished = True
+        if self._session.lifecycle.wants_last_snapshot():
             self._take(max(step, self._last_taken + 1, self._loaded_step), step, expects_step=False)
         self._session.snapshots.finish()
         self.close()
@@ -99,36 +111,13 @@ class NamedLoop:
         if self._is_finished or isinstance(self._options.place, Round):
             atexit.unregister(self._say_that_snapshots_stay)
 
-    def _choose(self, own_step: int | None) -> Resume | None:
-        """Returns the snapshot to load, or None if there is none or the program's own checkpoint is newer.
-
-        Without `own_step`, the optimizer's step count stands for the checkpoint's step. Under run_elastic that count is
-        ignored, since a surviving process has made steps without loading a checkpoint."""
-        session = self._session
-        if own_step is not None or isinstance(self._options.place, Round):
-            return session.find(own_step or 0)
-        made = session.optimizer_watch.steps_made()
-        if made:
-            session.snapshots._describe(Fact.CHECKPOINT, "")
-        start = session.find(0)
-        if start and all_reduce(made - start.values["optimizer_steps"], "min") > 0:
-            say("the program's own checkpoint is newer than the snapshot, and stands")
-            start = None
-        if made and not start:
-            warn(f"the optimiser has made {made} steps, but training.step begins at 0; give Training the step of the "
-                 "program's checkpoint as step=N, or step=0")
-        return start
-
-    def _prepare_for_survivors(self, start: Resume | None, step: int) -> None:
-        """Clears an interrupted step's gradients after a load, or else takes an initial snapshot.
-
-        Under run_elastic, objects may outlive a round, so the next round needs a snapshot to reset them from."""
-        if start:
+    def _load(self, start: Resume, is_elastic: bool) -> None:
+        self._loaded_step = start.snapshot.step
+        self._session.load(start)
+        self._loaders.on_loaded()
+        if is_elastic:  # a surviving process still has the gradients of the interrupted step
             for model in self._session.state.models:
                 model.zero_grad()
-        elif self._session.snapshots.enabled:
-            self._take(step, step, expects_step=False)
-            self._session.snapshots.wait()
 
     def _check_that_it_is_open(self) -> None:
         if self._is_closed:
@@ -139,8 +128,7 @@ class NamedLoop:
         self._session.refuse_uneven_steps("Training")
         if self._is_finished:
             self._is_finished = False
-            warn("the training had finished before this resume, but its loop makes further steps; skip a loop that "
-                 "ends by `break` if `training.finished` is true")
+            self._session.lifecycle.on_step()
 
     def _take(self, label: int, step: int, expects_step: bool) -> None:
         """`label` is the step in the snapshot's name, which must differ from that of the one before it."""

@@ -2,9 +2,9 @@
 
 Its callers decide where a step ends and where their loop goes on. All ranks make the same calls:
 
-    session = Session(state, options, model)
-    if start := session.find(at_least):
-        session.accept(start)
+    session = Session(state, options, model, loaders)
+    start = session.find(checkpoint_step)
+    if session.start(start, checkpoint_lead).loads:
         session.load(start)
         session.snapshots.mark_loaded()
     for step in ...:
@@ -22,7 +22,8 @@ import sys
 from typing import Any
 
 from ..._elastic import Round
-from ..._identity import open_training
+from ..._library import RawLifecycleOrder
+from ..._lifecycle import CheckpointKind, Lifecycle, oldest_step, open_training
 from ..._lines import say
 from ..._pieces import Misfit, agree_on_fit
 from ..._snapshots import Snapshot
@@ -32,6 +33,7 @@ from ..data import random_state
 from ..refusal import refuse
 from ..state import NamedState
 from ..state.model import wrappers_of
+from .description import traits_of
 from .optimizer_watch import OptimizerWatch
 from .step_watch import StepWatch
 
@@ -70,21 +72,24 @@ class Session:
 
     `model` is the text by which a launch tells this training's model from others."""
 
-    def __init__(self, state: NamedState, options: Options, model: str, checks_random_state: bool = False) -> None:
+    def __init__(self, state: NamedState, options: Options, model: str, loaders: list[Any],
+                 checks_random_state: bool = False) -> None:
         self.state = state
         self.rank, self.world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
-        self.snapshots = open_training(options.directory, options.identity, model, place=options.place,
-                                       stall_budget=options.stall_budget, disk_interval=options.disk_interval,
+        self.snapshots = open_training(options.directory, options.identity, model, lambda: traits_of(state, loaders),
+                                       place=options.place, stall_budget=options.stall_budget,
+                                       disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)
+        self.lifecycle = Lifecycle(self.snapshots)
         state.attach(self.snapshots)
         self.check = ResumeCheck(self.snapshots, self.rank, self.world_size)
         self._step_watch = StepWatch(self.check, self.snapshots, state, checks_random_state)
         self.optimizer_watch = OptimizerWatch(state.optimizers, state.engines, self._step_watch.on_optimizer_step)
         self._joinable = [one for model in state.models for one in wrappers_of(model) if "_join_config" in vars(one)]
 
-    def find(self, at_least: int) -> Resume | None:
-        """The newest snapshot, unless it is older than `at_least`."""
-        snapshot = self.snapshots.resume(at_least)
+    def find(self, checkpoint_step: int) -> Resume | None:
+        """The newest snapshot, unless the program's own checkpoint is preferred. 0: it has loaded none."""
+        snapshot = self.snapshots.resume(oldest_step(checkpoint_step, CheckpointKind.EXACT))
         if not snapshot:
             return None
         try:
@@ -96,14 +101,17 @@ class Session:
     def read_values(self, snapshot: Snapshot) -> Any:
         return self.state.own_values(snapshot, self.rank if self.rank < snapshot.world_size else 0)
 
-    def accept(self, start: Resume) -> None:
-        """Starts the check of a resume from `start`, and warns if the snapshot overrides a new learning rate."""
-        self.check.on_resume(start.snapshot, start.values.get("lost", ()))
-        if start.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
-            warn_of_overruled_rates(start.values.get("rates"), configured_rates(self.state.optimizers))
+    def start(self, found: Resume | None, checkpoint_lead: int) -> RawLifecycleOrder:
+        """Asks the lifecycle what to do with the result of find(), and starts the check if it says so."""
+        self._order = self.lifecycle.start(bool(found and found.values.get("is_finished")), checkpoint_lead)
+        if found and self._order.is_checked:
+            self.check.on_resume(found.snapshot, found.values.get("lost", ()))
+            if found.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
+                warn_of_overruled_rates(found.values.get("rates"), configured_rates(self.state.optimizers))
+        return self._order
 
     def load(self, start: Resume) -> None:
-        self.state.load(start.snapshot)
+        self.state.load(start.snapshot, allows_new=bool(self._order.allows_new_state))
         self.load_random_state(start)
 
     def load_random_state(self, start: Resume) -> None:

@@ -19,7 +19,7 @@ from typing import Any
 
 import torch
 
-from ...._identity import digest
+from ...._lifecycle import digest
 from ...._lines import warn
 
 _PLACEMENT_FLAG = re.compile(r"--?((local|node)?.?rank|world.?size|master.?(addr|port)|dist.?url|resume[\w-]*)(=|$)")

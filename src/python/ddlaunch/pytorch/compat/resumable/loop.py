@@ -11,7 +11,7 @@ from typing import Any, NoReturn
 
 import torch
 
-from ...._lines import say, warn_once
+from ...._lines import warn_once
 from ...._snapshots import Fact, identity_text
 from ...data.skipping import StandIn, serve_accelerate
 from ...refusal import refuse
@@ -104,13 +104,15 @@ class Loop:
         if not self._is_numbered and self._statements[0].is_in_a_loop():
             _refuse("it is called inside another loop; wrap that one, and give the batches as loader=")
         self._open(options)
+        has_finished = False
         try:
             yield from self._numbers() if self._is_numbered else self._items()
             self._passes, self._number = 0, self._number + 1
             self._check.conclude()
-            if self._snapshots.enabled and self._step >= 0:
+            if self._step >= 0 and self._session.lifecycle.wants_last_snapshot():
                 self._take(max(self._step + 1, self._step_now()), None, is_last=True)
             self._snapshots.finish()
+            has_finished = True
         except GeneratorExit:
             if self._taken:
                 atexit.register(say_that_snapshots_stay, options.directory)
@@ -118,6 +120,8 @@ class Loop:
         finally:
             self._session.detach()
             self._counter.close()
+            if has_finished:  # a forked child runs no exit handlers
+                self._snapshots.close()
             self._statements, Progress.may_skip = [], False
             del self._state, self._session, self._counter, self._lost  # the program may want to free its model
 
@@ -126,7 +130,7 @@ class Loop:
         data = self._loader if self._is_numbered else self._steps
         if data is not None:
             state.fixed_size_cause = state.fixed_size_cause or fixed_size_cause(data)
-        self._session = Session(state, options, f"{state.describe()} {self._names} {form}")
+        self._session = Session(state, options, f"{state.describe()} {self._names} {form}", [data])
         self._snapshots, self._check = self._session.snapshots, self._session.check
         atexit.register(self._snapshots.close)  # keeps it alive, so that the last snapshot is completed
         self._counter = StepCounter(self._session)
@@ -206,21 +210,19 @@ class Loop:
             self._offer(functools.partial(position.capture, item))
             yield item
 
-    def _resume(self, at_least: int, first: int) -> None:
+    def _resume(self, checkpoint_step: int, first: int) -> None:
         if first > 1:  # a loop may count its epochs from 1
             self._snapshots._describe(Fact.CHECKPOINT, "")
-        start = self._session.find(at_least)
+        start = self._session.find(checkpoint_step)
         if self._legacy and self._snapshots._choose().is_of_release_0_3:
             self._legacy.remove()
-        if not start:
-            return
-        self._counter.on_loaded(start.snapshot.step)
-        if start.values["position"]["number"] >= first:
-            self._pending, self._saved = start, start.values["position"]
-            self._session.accept(start)
-        else:
-            self._snapshots.mark_loaded()
-            say(f"the program's own checkpoint of epoch {first} is newer than the snapshot, and stands")
+        order = self._session.start(start, first - start.values["position"]["number"] if start else 0)
+        if start:
+            self._counter.on_loaded(start.snapshot.step)
+            if order.loads:
+                self._pending, self._saved = start, start.values["position"]
+            else:
+                self._snapshots.mark_loaded()
 
     def _restore(self, for_good: bool = True) -> None:
         if start := self._pending:
@@ -258,6 +260,7 @@ class Loop:
         self._session.refuse_uneven_steps("resumable()")
         if (self._counter.has_ended_a_step() or self._step < 0) and self._step_now() > self._step:
             self._step, self._items_without_step = self._step_now(), 0
+            self._session.lifecycle.on_step()
             self._session.end_step()
             if self._snapshots.due(self._step):
                 self._take(self._step, data_position())
@@ -275,7 +278,7 @@ class Loop:
         self._taken += 1
         values = {"variables": [statement.variables(is_last) for statement in self._statements],
                   "position": {"number": self._number, "passes": self._passes, "data": data_position},
-                  "lost": self._lost.names}
+                  "lost": self._lost.names, "is_finished": is_last}
         self._session.take(step, values, expects_step=bool(self._state.optimizers) and not is_last)
 
     def _looks_for_lost_variables(self) -> bool:

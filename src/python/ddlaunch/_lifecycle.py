@@ -1,0 +1,96 @@
+"""Reports the facts about a training to the library, and passes on its orders.
+
+The library decides, by the same rules for all languages (docs/reference/trainings.md).
+"""
+from __future__ import annotations
+
+import enum
+import hashlib
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from . import _program_files
+from ._library import RawLifecycleOrder, library, unsigned
+from ._snapshots import Fact, Snapshots, _check
+
+
+class CheckpointKind(enum.IntEnum):
+    """As ddl_checkpoint_kind."""
+
+    EXACT, INEXACT, PARTIAL = range(3)
+
+
+class Lifecycle:
+    """How a training starts and ends. <ddlaunch/detail/training.h> has the contracts."""
+
+    def __init__(self, snapshots: Snapshots) -> None:
+        self._snapshots = snapshots
+
+    def start(self, is_last_snapshot: bool = False, checkpoint_lead: int = 0) -> RawLifecycleOrder:
+        """All ranks call it after Snapshots.resume(), also if there is no snapshot."""
+        order = RawLifecycleOrder()
+        _check(library.ddl_lifecycle_start(self._snapshots._handle, bool(is_last_snapshot), checkpoint_lead, order))
+        return order
+
+    def on_step(self) -> None:
+        library.ddl_lifecycle_step(self._snapshots._handle)
+
+    def wants_last_snapshot(self) -> bool:
+        return bool(library.ddl_lifecycle_wants_last_snapshot(self._snapshots._handle))
+
+    def repeats_stop(self) -> bool:
+        return bool(library.ddl_lifecycle_repeats_stop(self._snapshots._handle))
+
+    def leave(self) -> None:
+        library.ddl_lifecycle_leave(self._snapshots._handle)
+
+
+def oldest_step(step: int, kind: CheckpointKind) -> int:
+    """The oldest snapshot that is preferred to the program's own checkpoint of `step`."""
+    return int(library.ddl_lifecycle_oldest_step(unsigned("the step", step), kind))
+
+
+def digest(*values: Any) -> str:
+    return hashlib.sha256(ascii(values).encode()).hexdigest()[:16]
+
+
+def open_training(directory: str | os.PathLike, identity: str | None, model: str,
+                  traits: Callable[[], Mapping[str, str | None]] = dict, **options: Any) -> Snapshots:
+    """`model` describes the names and shapes of the state. Without an `identity`, the command names the training.
+
+    Only rank 0 calls `traits`. A trait that is None could not be seen."""
+    snapshots = Snapshots(directory, identity=identity or "", **options)
+    snapshots._describe(Fact.MODEL, digest(model))
+    if os.environ.get("RANK", "0") == "0":
+        if not identity:
+            _describe_files(snapshots)
+        for name, text in traits().items():
+            if text is not None:
+                snapshots._describe(Fact.TRAIT, f"{name}={text}")
+    return snapshots
+
+
+def _describe_files(snapshots: Snapshots) -> None:
+    modules = _program_files.own_modules()
+    for name, path in modules.items():
+        snapshots._describe(Fact.MODULE, f"{name}={path}")
+    for path in _program_files.settings_files():
+        snapshots._describe(Fact.SETTINGS, path)
+    for path in _program_files.written_files():
+        snapshots._describe(Fact.OUTPUT, path)
+
+    reference, thread = weakref.ref(snapshots), (os.getpid(), threading.get_ident())
+
+    def describe_later(fact: Fact, value: str) -> None:
+        still_open = reference()
+        if still_open and still_open._handle and (os.getpid(), threading.get_ident()) == thread:
+            still_open._describe(fact, value)  # the library serves one thread
+
+    named = [argument.rpartition("=")[2] for argument in sys.argv[1:]]
+    _program_files.when_written(named, lambda path: describe_later(Fact.OUTPUT, path))
+    _program_files.when_run(set(map(os.path.dirname, modules.values())),
+                            lambda path: describe_later(Fact.MODULE, f"{_program_files.name_of_code(path)}={path}"))
