@@ -8,6 +8,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "wire/word_codec.hpp"
@@ -24,6 +25,9 @@ struct JobNote {
     std::uint64_t generation = 0;
     std::uint64_t sequence = 0;  // set by the agent that gets the note from its worker
 
+    [[nodiscard]] std::pair<std::uint64_t, std::uint64_t> time() const {
+        return {generation, sequence};
+    }
     friend bool operator==(const JobNote&, const JobNote&) = default;
 };
 DDL_FIELDS(JobNote, key, text, generation, sequence)

@@ -2,7 +2,6 @@
 
 #include <poll.h>
 
-#include <array>
 #include <cerrno>
 #include <cstdio>
 #include <cstdlib>
@@ -31,7 +30,7 @@ std::optional<wire::NoteAnswer> send_note_request(wire::NoteRequest request) {
         return std::nullopt;
     }
     std::string answer;
-    std::array<char, 4096> piece{};
+    std::vector<char> piece(std::size_t{64} << 10U);
     while (!deadline.passed()) {
         pollfd readable{agent.get(), POLLIN, 0};
         ::poll(&readable, 1, static_cast<int>(deadline.left().count()));

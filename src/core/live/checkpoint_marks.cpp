@@ -1,6 +1,8 @@
 #include "core/live/checkpoint_marks.hpp"
 
 #include <algorithm>
+#include <tuple>
+#include <utility>
 
 namespace ddl::core {
 
@@ -9,9 +11,10 @@ bool CheckpointMarks::merge(const wire::CheckpointMark& mark) {
         return false;
     }
     marks_[mark.name] = mark;
+    changed_.insert(mark.name);
     if (marks_.size() > kMaxMarks) {
-        marks_.erase(std::min_element(marks_.begin(), marks_.end(), [](const auto& one, const auto& other) {
-            return other.second.is_later_than(one.second);
+        marks_.erase(std::ranges::min_element(marks_, {}, [](const auto& entry) {
+            return std::tuple(entry.second.run == 0, entry.second.generation, entry.second.sequence);
         }));
     }
     return marks_.contains(mark.name);
@@ -35,6 +38,14 @@ std::string CheckpointMarks::encode() const {
     std::string encoded;
     for (const auto& [name, mark] : marks_) {
         encoded += wire::encode_mark(mark);
+    }
+    return encoded;
+}
+
+std::string CheckpointMarks::take_news() {
+    std::string encoded;
+    for (const std::uint64_t name : std::exchange(changed_, {})) {
+        encoded += wire::encode_mark(find(name));
     }
     return encoded;
 }

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -15,7 +16,8 @@ namespace ddl::core {
 
 class CheckpointMarks {
 public:
-    static constexpr std::size_t kMaxMarks = 64;  // beyond it the oldest is forgotten
+    // Each training has one. Beyond this number the oldest is forgotten, but not the launch's id, which has no run.
+    static constexpr std::size_t kMaxMarks = 32768;
 
     // Both return whether there was news. `encoded`: from another agent's encode().
     bool merge(const wire::CheckpointMark& mark);
@@ -23,9 +25,11 @@ public:
 
     [[nodiscard]] wire::CheckpointMark find(std::uint64_t name) const;
     [[nodiscard]] std::string encode() const;  // empty if there is no mark
+    [[nodiscard]] std::string take_news();     // the same for the marks that have changed since the last call
 
 private:
     std::map<std::uint64_t, wire::CheckpointMark> marks_;
+    std::set<std::uint64_t> changed_;
 };
 
 }  // namespace ddl::core

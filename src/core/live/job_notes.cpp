@@ -9,10 +9,6 @@
 namespace ddl::core {
 namespace {
 
-std::pair<std::uint64_t, std::uint64_t> time_of_note(const wire::JobNote& note) {
-    return {note.generation, note.sequence};
-}
-
 std::size_t encoded_size(const wire::JobNote& note) {
     return note.key.size() + note.text.size() + 4 * wire::kWordBytes;
 }
@@ -20,30 +16,41 @@ std::size_t encoded_size(const wire::JobNote& note) {
 }  // namespace
 
 wire::JobNote JobNotes::put(wire::JobNote note) {
-    note.sequence = 1;
-    for (const auto& [key, known] : notes_) {
-        note.sequence = std::max(note.sequence, known.sequence + 1);
-    }
+    note.sequence = last_sequence_ + 1;
     merge(note);
     return note;
 }
 
 bool JobNotes::merge(const wire::JobNote& note) {
     const auto known = notes_.find(note.key);
-    if (known != notes_.end() && time_of_note(note) <= time_of_note(known->second)) {
+    if (known != notes_.end() && note.time() <= known->second.time()) {
         return false;
     }
+    const bool is_new = known == notes_.end();
+    if (note.key.starts_with(wire::kSizeNotePrefix) && (is_new || is_passed_over(known->second))) {
+        last_start_ = std::max(last_start_, note.generation);
+        if (!is_new) {
+            returned_.insert(note.key);
+        }
+    }
+    if (!is_new) {
+        forget(known->second);
+    }
     notes_[note.key] = note;
-    forget_oldest();
+    keys_by_time_.emplace(note.generation, note.sequence, note.key);
+    bytes_ += encoded_size(note);
+    last_sequence_ = std::max(last_sequence_, note.sequence);
+    while (bytes_ > kMaxBytes) {
+        forget(notes_.at(std::get<std::string>(*keys_by_time_.begin())));
+        has_forgotten_ = true;
+    }
     return notes_.contains(note.key);
 }
 
 std::vector<wire::JobNote> JobNotes::with_prefix(std::string_view prefix) const {
     std::vector<wire::JobNote> found;
-    for (const auto& [key, note] : notes_) {
-        if (key.starts_with(prefix)) {
-            found.push_back(note);
-        }
+    for (auto entry = notes_.lower_bound(prefix); entry != notes_.end() && entry->first.starts_with(prefix); ++entry) {
+        found.push_back(entry->second);
     }
     return found;
 }
@@ -51,7 +58,8 @@ std::vector<wire::JobNote> JobNotes::with_prefix(std::string_view prefix) const 
 // If trainings need different sizes, the latest note decides.
 SnapshotNeeds JobNotes::snapshot_needs() const {
     std::vector<wire::JobNote> notes = with_prefix(wire::kSizeNotePrefix);
-    std::ranges::sort(notes, {}, time_of_note);
+    std::erase_if(notes, [this](const wire::JobNote& note) { return is_passed_over(note); });
+    std::ranges::sort(notes, {}, &wire::JobNote::time);
     SnapshotNeeds needs;
     for (const wire::JobNote& note : notes) {
         const auto size = wire::decode_size_note(note.text);
@@ -64,17 +72,16 @@ SnapshotNeeds JobNotes::snapshot_needs() const {
     return needs;
 }
 
-void JobNotes::forget_oldest() {
-    std::size_t bytes = 0;
-    for (const auto& [key, note] : notes_) {
-        bytes += encoded_size(note);
-    }
-    while (bytes > kMaxBytes) {
-        const auto oldest =
-            std::ranges::min_element(notes_, {}, [](const auto& entry) { return time_of_note(entry.second); });
-        bytes -= encoded_size(oldest->second);
-        notes_.erase(oldest);
-    }
+// A later round has started another training without opening this one. If it returns, it asks for its size again. It is
+// not passed over a second time, because the job could then grow and shrink for ever.
+bool JobNotes::is_passed_over(const wire::JobNote& size_note) const {
+    return size_note.generation < last_start_ && !returned_.contains(size_note.key);
+}
+
+void JobNotes::forget(const wire::JobNote& note) {
+    bytes_ -= encoded_size(note);
+    keys_by_time_.erase({note.generation, note.sequence, note.key});
+    notes_.erase(notes_.find(note.key));
 }
 
 }  // namespace ddl::core

@@ -4,9 +4,12 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "core/rounds/job_sizes.hpp"
@@ -16,8 +19,9 @@ namespace ddl::core {
 
 class JobNotes {
 public:
-    // Beyond this size the oldest notes are forgotten. All notes must fit into a socket's buffer at once.
-    static constexpr std::size_t kMaxBytes = std::size_t{96} << 10U;
+    // Beyond this size the oldest notes are forgotten. A training takes less than 1.6 KB, so 10,000 of them fit.
+    // A connection between agents must be able to queue three times as much.
+    static constexpr std::size_t kMaxBytes = std::size_t{16} << 20U;
 
     // Takes a note from a worker of this node, and returns it with its sequence number.
     wire::JobNote put(wire::JobNote note);
@@ -26,11 +30,21 @@ public:
 
     [[nodiscard]] std::vector<wire::JobNote> with_prefix(std::string_view prefix) const;
     [[nodiscard]] SnapshotNeeds snapshot_needs() const;
+    [[nodiscard]] bool has_forgotten() const {
+        return has_forgotten_;
+    }
 
 private:
-    void forget_oldest();
+    [[nodiscard]] bool is_passed_over(const wire::JobNote& size_note) const;
+    void forget(const wire::JobNote& note);
 
-    std::map<std::string, wire::JobNote> notes_;
+    std::map<std::string, wire::JobNote, std::less<>> notes_;
+    std::set<std::tuple<std::uint64_t, std::uint64_t, std::string>> keys_by_time_;
+    std::size_t bytes_ = 0;
+    std::uint64_t last_sequence_ = 0;
+    bool has_forgotten_ = false;
+    std::uint64_t last_start_ = 0;    // the latest generation in which a training has started, or has returned
+    std::set<std::string> returned_;  // the size notes of trainings that were opened after they had been passed over
 };
 
 }  // namespace ddl::core

@@ -41,6 +41,7 @@ struct DiskJob {
     // The step that the ranks know to be complete on disk. Earlier runs may have completed later steps, so those files
     // stay until a lack of room has emptied `older`. Only kFlush needs it.
     std::uint64_t complete_step = UINT64_MAX;
+    std::vector<DiskJob> further_removals{};  // for kRemove: those of other trainings, which share its process
 };
 
 // Returns whether `job` removes the files of this snapshot. If the training went back to an earlier step because it

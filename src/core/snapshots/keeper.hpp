@@ -85,6 +85,9 @@ public:
     [[nodiscard]] const DiskJob* running_job() const {
         return running_ ? &running_->job : nullptr;
     }
+    [[nodiscard]] bool has_retired() const {
+        return is_retiring_ && held_.empty();
+    }
     [[nodiscard]] bool is_write_due(Duration interval, Instant now) const;
     [[nodiscard]] wire::StopOutlook outlook(Instant now) const;
     // The newest snapshot of which this node has written all that it held.

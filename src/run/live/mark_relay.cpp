@@ -40,16 +40,18 @@ std::string MarkRelay::on_request(std::string_view request) {
 void MarkRelay::on_marks(core::Party from, std::string_view encoded) {
     if (marks_.merge(encoded) && from != core::kRemoteCoordinator) {
         spread();
+    } else if (from == core::kRemoteCoordinator) {
+        static_cast<void>(marks_.take_news());  // they need not go back
     }
 }
 
 void MarkRelay::on_welcome() {
-    tell(core::kRemoteCoordinator);
+    tell(core::kRemoteCoordinator, marks_.encode());
 }
 
 void MarkRelay::on_node_ready(PeerId node) {
     nodes_.insert(node);
-    tell({core::Party::Way::kPort, node});
+    tell({core::Party::Way::kPort, node}, marks_.encode());
 }
 
 void MarkRelay::on_node_gone(PeerId node) {
@@ -58,15 +60,16 @@ void MarkRelay::on_node_gone(PeerId node) {
 
 void MarkRelay::spread() {
     if (follows_()) {
-        tell(core::kRemoteCoordinator);
+        tell(core::kRemoteCoordinator, marks_.take_news());
         return;
     }
     has_unsent_news_ = is_pausing_;
     if (std::exchange(is_pausing_, true)) {
         return;
     }
+    const std::string news = marks_.take_news();
     for (const PeerId node : nodes_) {
-        tell({core::Party::Way::kPort, node});
+        tell({core::Party::Way::kPort, node}, news);
     }
     pause_.start(kPausePerNode * std::ssize(nodes_), [this] {
         is_pausing_ = false;
@@ -76,8 +79,8 @@ void MarkRelay::spread() {
     });
 }
 
-void MarkRelay::tell(core::Party to) {
-    if (std::string encoded = marks_.encode(); !encoded.empty()) {
+void MarkRelay::tell(core::Party to, std::string encoded) {
+    if (!encoded.empty()) {
         send_(to, {control::Marks{std::move(encoded)}});
     }
 }

@@ -33,7 +33,7 @@ public:
 
 private:
     void spread();
-    void tell(core::Party to);
+    void tell(core::Party to, std::string encoded);
 
     Send send_;
     std::function<bool()> follows_;

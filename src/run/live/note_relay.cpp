@@ -1,8 +1,10 @@
 #include "run/live/note_relay.hpp"
 
+#include <algorithm>
 #include <utility>
 
 #include "wire/fault_history.hpp"
+#include "wire/size_note.hpp"
 
 namespace ddl::run {
 
@@ -25,8 +27,7 @@ std::string NoteRelay::on_request(std::string_view request) {
             say_(decoded->action == Action::kWarn ? LogLevel::kWarning : LogLevel::kInfo, decoded->note.text);
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kPut:
-            spread({notes_.put(decoded->note)});
-            update_needs();
+            put(decoded->note);
             return wire::encode_fields(wire::NoteAnswer{});
         case Action::kList:
             if (decoded->note.key == wire::kFaultHistoryKey) {
@@ -35,6 +36,17 @@ std::string NoteRelay::on_request(std::string_view request) {
             return wire::encode_fields(wire::NoteAnswer{notes_.with_prefix(decoded->note.key)});
     }
     return "";
+}
+
+void NoteRelay::put(const wire::JobNote& note) {
+    const std::vector news{notes_.put(note)};
+    spread(news);
+    update_needs(news);
+    if (notes_.has_forgotten() && !std::exchange(has_warned_, true)) {
+        say_(LogLevel::kWarning,
+             "snapshots: this job has more trainings than it can remember, so a restart may repeat the earliest ones; "
+             "divide them among several launches");
+    }
 }
 
 void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
@@ -48,7 +60,7 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     if (from != core::kRemoteCoordinator) {
         spread(news);
     }
-    update_needs();
+    update_needs(news);
 }
 
 void NoteRelay::on_round(const wire::JobAccount& account) {
@@ -62,8 +74,9 @@ void NoteRelay::on_welcome() {
 }
 
 void NoteRelay::on_node_ready(PeerId node) {
-    nodes_.insert(node);
-    tell({core::Party::Way::kPort, node}, notes_.with_prefix(""));
+    if (nodes_.insert(node).second) {
+        tell({core::Party::Way::kPort, node}, notes_.with_prefix(""));
+    }
 }
 
 void NoteRelay::on_node_gone(PeerId node) {
@@ -73,7 +86,9 @@ void NoteRelay::on_node_gone(PeerId node) {
 std::vector<wire::ResumeNote> NoteRelay::resumes() const {
     std::vector<wire::ResumeNote> resumes;
     std::set<std::pair<std::uint64_t, std::string>> seen;  // the latest resume may also be the latest that differed
-    for (const wire::JobNote& note : notes_.with_prefix(wire::kResumeNotePrefix)) {
+    std::vector<wire::JobNote> notes = notes_.with_prefix(wire::kResumeNotePrefix);
+    std::ranges::sort(notes, {}, &wire::JobNote::time);
+    for (const wire::JobNote& note : notes) {
         const auto resume = wire::decode_fields<wire::ResumeNote>(note.text);
         if (resume && seen.emplace(note.generation, note.text).second) {
             resumes.push_back(*resume);
@@ -82,7 +97,10 @@ std::vector<wire::ResumeNote> NoteRelay::resumes() const {
     return resumes;
 }
 
-void NoteRelay::update_needs() {
+void NoteRelay::update_needs(const std::vector<wire::JobNote>& news) {
+    if (std::ranges::none_of(news, [](const auto& note) { return note.key.starts_with(wire::kSizeNotePrefix); })) {
+        return;
+    }
     if (core::SnapshotNeeds needs = notes_.snapshot_needs(); needs != needs_) {
         needs_ = std::move(needs);
         needs_changed_(needs_);
@@ -100,8 +118,10 @@ void NoteRelay::spread(const std::vector<wire::JobNote>& news) {
 }
 
 void NoteRelay::tell(core::Party to, const std::vector<wire::JobNote>& notes) {
-    if (!notes.empty()) {
-        send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{notes})}});
+    constexpr std::ptrdiff_t kNotesPerMessage = 256;  // at most 1 MiB
+    for (auto next = notes.begin(); next != notes.end();) {
+        const auto first = std::exchange(next, std::ranges::next(next, kNotesPerMessage, notes.end()));
+        send_(to, {control::Notes{wire::encode_fields(wire::NoteAnswer{{first, next}})}});
     }
 }
 

@@ -1,7 +1,7 @@
 // Answers the workers' requests of wire/job_note.hpp, and spreads their notes to all agents, spares included.
 //
 // Owned by LiveJob. A new note goes to the coordinator, and from there to every node. A node and its coordinator
-// exchange all their notes when they meet. Notes change a few times in a round, so nothing is batched.
+// exchange all their notes when they meet. Notes change a few times in a training, so nothing is batched.
 #pragma once
 
 #include <functional>
@@ -35,13 +35,14 @@ public:
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
 
-    [[nodiscard]] std::vector<wire::ResumeNote> resumes() const;
+    [[nodiscard]] std::vector<wire::ResumeNote> resumes() const;  // the earliest first
     [[nodiscard]] bool has_note(std::string_view prefix) const {
         return !notes_.with_prefix(prefix).empty();
     }
 
 private:
-    void update_needs();
+    void put(const wire::JobNote& note);
+    void update_needs(const std::vector<wire::JobNote>& news);
     void spread(const std::vector<wire::JobNote>& news);
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
@@ -51,6 +52,7 @@ private:
     NeedsChanged needs_changed_;
     core::SnapshotNeeds needs_;
     core::JobNotes notes_;
+    bool has_warned_ = false;
     wire::JobNote fault_history_;
     std::set<PeerId> nodes_;  // the nodes that this node coordinates
 };

@@ -9,6 +9,7 @@
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
+#include <map>
 #include <system_error>
 #include <utility>
 
@@ -41,7 +42,25 @@ bool is_listed_by_another(const DiskJob& job) {
            ::access((job.directory + "/" + wire::to_text(wire::PartName{job.keep, lowest - 1})).c_str(), F_OK) == 0;
 }
 
-void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, bool must_list = false) {
+// The names of the snapshots' files, by directory and training. A process lists each directory only once.
+using Listings = std::map<std::string, std::map<wire::TrainingKey, std::vector<std::string>>>;
+
+const std::vector<std::string>& files_of_training(const DiskJob& job, Listings& listings) {
+    if (!listings.contains(job.directory)) {
+        std::error_code ignored;  // what stays is tried again with the next snapshot
+        for (std::filesystem::directory_iterator file(job.directory, ignored); file != decltype(file)();
+             file.increment(ignored)) {
+            const std::string name = file->path().filename();
+            if (const auto id = wire::snapshot_in_name(name)) {
+                listings[job.directory][id->key].push_back(name);
+            }
+        }
+    }
+    return listings[job.directory][job.subject.key];
+}
+
+void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, Listings& listings,
+                     bool must_list = false) {
     const bool has_old_files = job.keep || job.kind == DiskJob::Kind::kRemove;
     const bool lists = must_list || job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
     for (const wire::PartName& name : job.earlier) {
@@ -52,18 +71,14 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
     if (!lists) {
         return;
     }
-    std::vector<std::filesystem::path> files;
-    std::error_code ignored;  // what stays is tried again with the next snapshot
-    for (std::filesystem::directory_iterator file(job.directory, ignored); file != decltype(file)();
-         file.increment(ignored)) {
-        files.push_back(file->path());
-    }
     bool has_unmoved_files = false;
-    for (const std::filesystem::path& file : files) {
-        const auto id = wire::snapshot_in_name(file.filename().string());
+    std::error_code ignored;
+    for (const std::string& name : files_of_training(job, listings)) {
+        const std::string file = concat({job.directory, "/", name});
+        const auto id = wire::snapshot_in_name(name);
         const bool is_rejected = job.kind == DiskJob::Kind::kReject && id == job.subject;
-        if (is_rejected && wire::failed_loads_in_name(file.filename().string()) == 0) {  // a user may move it back
-            const bool stays = ::rename(file.c_str(), (rejected / file.filename()).c_str()) != 0 && errno != ENOENT;
+        if (is_rejected && wire::failed_loads_in_name(name) == 0) {  // a user may move it back
+            const bool stays = ::rename(file.c_str(), (rejected / name).c_str()) != 0 && errno != ENOENT;
             has_unmoved_files = has_unmoved_files || stays;
         } else if (is_rejected || (id && is_obsolete(job, *id))) {
             std::filesystem::remove_all(file, ignored);
@@ -88,10 +103,11 @@ bool is_room_short(const DiskJob& job) {
 // A quota, and what other nodes write at the same time, show only when a write fails.
 Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& target,
                                  const std::function<void(std::uint64_t)>& on_progress) {
-    clear_directory(job, target);
+    Listings listings;
+    clear_directory(job, target, listings);
     while (!job.older.empty() && is_room_short(job)) {
         job.older.pop_back();
-        clear_directory(job, target, true);
+        clear_directory(job, target, listings, true);
     }
     std::uint64_t reported = 0;
     const auto report_change = [&reported, &on_progress](std::uint64_t bytes) {
@@ -102,7 +118,7 @@ Result<void> make_room_and_write(DiskJob& job, const std::filesystem::path& targ
     int error = write_parts(target, job.parts, report_change);
     if ((error == ENOSPC || error == EDQUOT) && !job.older.empty()) {
         job.older.clear();
-        clear_directory(job, target, true);
+        clear_directory(job, target, listings, true);
         error = write_parts(target, job.parts, report_change);
     }
     if (error == 0) {
@@ -138,11 +154,18 @@ void move_record(const std::string& from, const std::string& to) {
 }
 
 // The record comes first: after a kill in between, the next launch must not take the training for one without state.
-void finish_training(const DiskJob& job) {
-    const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
-    move_record(concat({stem, wire::kRecordSuffix}), concat({stem, wire::kFinishedSuffix}));
-    clear_directory(job, job.directory);
-    ::rmdir(job.directory.c_str());  // a library of 0.3.0 keeps no record there
+void finish_trainings(const std::vector<DiskJob>& jobs, const std::function<void(std::uint64_t)>& on_progress) {
+    for (const DiskJob& job : jobs) {
+        const std::string stem = concat({job.directory, "/", wire::training_name(job.subject.key)});
+        move_record(concat({stem, wire::kRecordSuffix}), concat({stem, wire::kFinishedSuffix}));
+        on_progress(0);
+    }
+    Listings listings;
+    for (const DiskJob& job : jobs) {
+        clear_directory(job, job.directory, listings);
+        ::rmdir(job.directory.c_str());  // a library of 0.3.0 keeps no record there
+        on_progress(0);
+    }
 }
 
 }  // namespace
@@ -154,7 +177,9 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         return {};
     }
     if (job.kind == DiskJob::Kind::kRemove) {
-        finish_training(job);
+        std::vector<DiskJob> jobs = std::exchange(job.further_removals, {});
+        jobs.push_back(job);
+        finish_trainings(jobs, on_progress);
         return {};
     }
     if (job.kind == DiskJob::Kind::kReject) {

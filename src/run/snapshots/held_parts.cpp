@@ -23,6 +23,9 @@ using PartCode = wire::PartAnswer::Code;
 
 constexpr auto kDiskTimeout = std::chrono::seconds(120);  // without progress
 constexpr auto kSlowFlush = std::chrono::seconds(2);
+// A series is written and freed when only others have polled for so many times wire::kLongestMemoryPoll.
+constexpr int kPollsUntilLeft = 4;
+constexpr int kPollsUntilPassedOver = 30;  // if this round has not opened it
 
 std::vector<wire::SnapshotId> snapshots_after_first_line(std::string_view text) {
     std::vector<wire::SnapshotId> snapshots;
@@ -68,6 +71,8 @@ void HeldParts::begin_round(core::SnapshotKeeper::Round round) {
     was_round_cut_short_ = false;
     for (auto& [key, series] : series_) {
         ++series.unused_rounds;
+        series.has_resumed = false;
+        series.missed_polls = 0;
         series.keeper.begin_round(round);
     }
     watch_memory();
@@ -150,16 +155,46 @@ void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd 
     wire::PartAnswer answer;
     if (request.action == PartAction::kRoom) {
         answer = memory_.answer();
+        on_poll(request);
     } else if (request.action == PartAction::kOpen) {
         answer = open_series(request);
     } else {
         Series& series = series_.try_emplace({request.directory, request.key}, *this, request.directory).first->second;
-        series.unused_rounds = 0;
+        if (std::exchange(series.unused_rounds, 0) > 0 || request.action == PartAction::kOwn ||
+            request.action == PartAction::kList) {
+            series.has_resumed = false;
+            series.missed_polls.reset();
+        } else if (series.missed_polls) {
+            series.missed_polls = 0;
+        }
         series.keeper.set_retiring(false);
         answer = act(series, request, passed);
         advance(series);  // a cancelled write ends before the worker hears that it may reuse a part's memory
     }
     static_cast<void>(os::send_whole(connection, wire::encode_part_answer(answer), passed.get()));
+}
+
+// An open training keeps asking for memory advice, so one that falls silent while others ask has been left. A library
+// of 0.3.0, which sends no kOpen, does not poll.
+void HeldParts::on_poll(const wire::PartRequest& request) {
+    if (const auto own = series_.find({request.directory, request.key});
+        own != series_.end() && own->second.has_resumed) {
+        own->second.missed_polls = 0;
+        if (!own->second.finished) {
+            own->second.keeper.set_retiring(false);
+        }
+    }
+    if (first_directories_.empty() || has_announced_end_ || os::now() < next_poll_count_) {
+        return;
+    }
+    next_poll_count_ = os::now() + wire::kLongestMemoryPoll;
+    for (auto& [key, series] : series_) {
+        const int limit = series.unused_rounds == 0 ? kPollsUntilLeft : kPollsUntilPassedOver;
+        if (series.missed_polls && ++*series.missed_polls == limit) {
+            series.keeper.set_retiring(true);
+            advance(series);
+        }
+    }
 }
 
 // `passed` becomes what goes with the answer.
@@ -176,6 +211,7 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             request.number == wire::kFetchFailed ? keeper.loads().on_fetch_failed(id) : keeper.loads().on_loaded(id);
             return {};
         case PartAction::kDisk: {
+            series.has_resumed = true;
             keeper.keep_on_disk(id, snapshots_after_first_line(request.name));
             keeper.check_for_hang(os::now());
             const Duration interval = std::chrono::seconds(std::min<std::uint64_t>(request.number, INT32_MAX));
@@ -280,7 +316,7 @@ std::string HeldParts::resume(Series& series) {
     last_resumed_ = &series;
     // A script may train one model after the other, and each round may name another directory.
     for (auto& [key, other] : series_) {
-        if (other.is_over()) {
+        if ((other.owner || !other.parts.empty()) && (other.finished || other.unused_rounds > 1)) {
             other.keeper.set_retiring(true);
             advance(other);
         }
@@ -301,35 +337,36 @@ void HeldParts::advance(Series& series) {
         series.process.kill();
     }
     while (std::optional<DiskJob> job = series.keeper.start_job(os::now())) {
-        if (const Result<void> started = start_job(series, std::move(*job)); !started) {
-            series.keeper.on_job_ended(started.error().message, os::now());
-        }
+        start_job(series, std::move(*job));
+    }
+    const bool may_be_reopened = !series.finished && series.unused_rounds == 1;
+    if (series.keeper.has_retired() && !may_be_reopened && !series.is_taken_over) {
+        series.owner.reset();
     }
     for (const core::SnapshotKeeper::Warning& warning : series.keeper.take_warnings()) {
         warn_(warning);
     }
 }
 
-Result<void> HeldParts::start_job(Series& series, DiskJob job) {
+void HeldParts::start_job(Series& series, DiskJob job) {
     for (DiskJob::Part& part : job.parts) {
         part.fd = series.parts.at(part.name).get();
     }
     for (auto& [rank, text] : series.observations.of_all_ranks(job.subject)) {
         job.small_files.push_back({wire::observations_name({job.subject, rank}), std::move(text)});
     }
-    if (job.kind != DiskJob::Kind::kFree) {
-        return series.process.start(job);
+    if (job.kind == DiskJob::Kind::kFree) {
+        for (const auto& [name, fd] : series.parts) {
+            job.parts.push_back({name, fd.get()});
+        }
     }
-    for (const auto& [name, fd] : series.parts) {
-        job.parts.push_back({name, fd.get()});
+    if (const Result<void> started = series.process.start(job); !started) {
+        series.keeper.on_job_ended(started.error().message, os::now());
     }
-    Result<void> started = series.process.start(job);
-    if (series.is_over()) {
-        series.owner.reset();
+    if (job.kind == DiskJob::Kind::kFree) {
+        series.parts.clear();
+        series.process.tell_parts_are_closed();
     }
-    series.parts.clear();
-    series.process.tell_parts_are_closed();
-    return started;
 }
 
 // Returns when all is written, or when the disk is not waited for any longer.
@@ -339,7 +376,9 @@ void HeldParts::await_disk(int signals, const std::function<bool()>& hurry) {
     for (Instant heard = began; os::now() < heard + kDiskTimeout;) {
         std::vector<pollfd> any{{signals, POLLIN, 0}};
         for (auto& [key, series] : series_) {
-            series.process.read();
+            if (series.process.fd() >= 0) {
+                series.process.read();
+            }
             const DiskJob* const job = series.keeper.running_job();
             if (job == nullptr) {
                 continue;
@@ -367,15 +406,27 @@ std::string HeldParts::finish(bool has_job_succeeded, const std::string& tempora
                               const std::function<bool()>& hurry) {
     announce_end();
     const bool has_program_finished = has_job_succeeded && (last_resumed_ == nullptr || last_resumed_->finished);
+    Series* remover = nullptr;  // its process removes the files of all trainings that have no job running
+    DiskJob removal;
     for (auto& [key, series] : series_) {
         if (has_program_finished && series.finished) {
             series.keeper.remove_all_and_end(series.finished);
+            if (std::optional<DiskJob> job = series.keeper.start_job(os::now()); job && remover == nullptr) {
+                remover = &series;
+                removal = std::move(*job);
+            } else if (job) {
+                removal.further_removals.push_back(std::move(*job));
+                series.keeper.on_job_ended("", os::now());
+            }
         } else if (has_job_succeeded && was_round_cut_short_) {
             series.keeper.stop_writing();
         } else {
             series.keeper.write_all_and_end();
         }
         advance(series);
+    }
+    if (remover != nullptr) {
+        start_job(*remover, std::move(removal));
     }
     await_disk(signals, hurry);
     std::string written;
@@ -390,7 +441,7 @@ std::string HeldParts::finish(bool has_job_succeeded, const std::string& tempora
     }
     last_resumed_ = nullptr;
     series_.clear();
-    return written;
+    return has_program_finished ? "" : written;
 }
 
 }  // namespace ddl::run

@@ -60,12 +60,10 @@ private:
         wire::SnapshotId finished;
         Observations observations;
         std::optional<OwnerFile> owner;
-        bool is_taken_over = false;  // another job owns the training
-        int unused_rounds = 0;       // counts the present round too, until a worker asks for this series
-
-        [[nodiscard]] bool is_over() const {
-            return finished || unused_rounds > 1;
-        }
+        bool is_taken_over = false;       // another job owns the training
+        int unused_rounds = 0;            // counts the present round too, until a worker asks for this series
+        bool has_resumed = false;         // in this round
+        std::optional<int> missed_polls;  // none are counted from an opening until the first poll after its resume
     };
 
     [[nodiscard]] wire::PartAnswer act(Series& series, const wire::PartRequest& request, os::Fd& passed);
@@ -75,7 +73,8 @@ private:
     void own(Series& series, const wire::PartRequest& request, const os::Fd& lock);
     static void observe(Series& series, const wire::PartRequest& request);
     void advance(Series& series);
-    [[nodiscard]] static Result<void> start_job(Series& series, DiskJob job);
+    static void start_job(Series& series, DiskJob job);
+    void on_poll(const wire::PartRequest& request);
     void watch_memory();
     void announce_end();
     void await_disk(int signals, const std::function<bool()>& hurry);
@@ -85,6 +84,7 @@ private:
     Warn warn_;
     MemoryAdvisor memory_;
     net::Timer memory_timer_;
+    Instant next_poll_count_;
     core::SnapshotKeeper::Round round_;
     std::map<std::pair<std::string, wire::TrainingKey>, Series> series_;
     std::map<wire::SeriesId, std::string> first_directories_;

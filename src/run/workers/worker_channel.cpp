@@ -32,6 +32,7 @@ struct WorkerChannel::Worker {
     wire::WorkerMessageReader reader;
     std::unique_ptr<net::Watch> watch;
     std::optional<os::SharedMemory> memory;
+    std::string answer;   // to a request about notes
     int local_rank = -1;  // until its hello
     bool stays = false;
     bool has_run_elastic = false;
@@ -159,22 +160,27 @@ void WorkerChannel::readable(int fd) {
         }
         return;
     }
+    const std::string_view received(bytes.data(), static_cast<std::size_t>(count));
     const auto& magic = wire::kSessionMagic;
     if (asked_ && workers_.at(fd)->local_rank < 0 && std::memcmp(bytes.data(), magic.data(), magic.size()) == 0) {
         os::Fd caller = std::move(workers_.at(fd)->fd);
         drop(fd);
-        asked_(std::move(caller), std::string_view(bytes.data(), static_cast<std::size_t>(count)).substr(magic.size()));
+        asked_(std::move(caller), received.substr(magic.size()));
         return;
     }
-    if (workers_.at(fd)->local_rank < 0 &&
-        answer_single_request(fd, {bytes.data(), static_cast<std::size_t>(count)}, passed)) {
+    if (Worker& worker = *workers_.at(fd); noted_ && worker.local_rank < 0 && received.starts_with(wire::kNoteMagic)) {
+        worker.answer = noted_(received.substr(wire::kNoteMagic.size()));
+        send_answer(fd, worker.answer);
+        return;
+    }
+    if (workers_.at(fd)->local_rank < 0 && answer_single_request(fd, received, passed)) {
         drop(fd);
         return;
     }
     if (passed) {
         take_memory(*workers_.at(fd), std::move(passed));
     }
-    workers_.at(fd)->reader.feed({bytes.data(), static_cast<std::size_t>(count)});
+    workers_.at(fd)->reader.feed(received);
     for (;;) {
         const auto found = workers_.find(fd);
         if (found == workers_.end()) {
@@ -192,14 +198,21 @@ void WorkerChannel::readable(int fd) {
     }
 }
 
+// A list of notes may be longer than the socket's buffer. The connection is closed after it.
+void WorkerChannel::send_answer(int fd, std::string_view rest) {
+    const ssize_t count = ::send(fd, rest.data(), rest.size(), MSG_NOSIGNAL);
+    if (count == std::ssize(rest) || (count < 0 && errno != EAGAIN)) {
+        drop(fd);
+        return;
+    }
+    rest.remove_prefix(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
+    workers_.at(fd)->watch = loop_.watch_writable(fd, [this, fd, rest] { send_answer(fd, rest); });
+}
+
 // False: the bytes are no request that has a connection to itself.
 bool WorkerChannel::answer_single_request(int fd, std::string_view bytes, os::Fd& passed) {
     if (marked_ && bytes.starts_with(wire::kMarkMagic)) {
         static_cast<void>(os::send_whole(fd, marked_(bytes.substr(wire::kMarkMagic.size()))));
-        return true;
-    }
-    if (noted_ && bytes.starts_with(wire::kNoteMagic)) {
-        static_cast<void>(os::send_whole(fd, noted_(bytes.substr(wire::kNoteMagic.size()))));
         return true;
     }
     if (const auto request = asked_for_parts_ ? wire::decode_part_request(bytes) : std::nullopt) {

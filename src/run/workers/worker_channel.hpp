@@ -112,6 +112,7 @@ private:
     [[nodiscard]] Result<void> listen(const std::string& name, std::optional<Listener>& listener);
     void arrived(int listener);
     void readable(int fd);
+    void send_answer(int fd, std::string_view rest);
     [[nodiscard]] bool answer_single_request(int fd, std::string_view bytes, os::Fd& passed);
     static void take_memory(Worker& worker, os::Fd descriptor);
     void heard(Worker& worker, const wire::WorkerMessage& message);

@@ -3,6 +3,8 @@
 
 #include <gmock/gmock.h>
 
+#include "wire/size_note.hpp"
+
 namespace ddl::core {
 namespace {
 
@@ -21,11 +23,30 @@ TEST(JobNotes, TheLatestNoteOfAKeyWinsInAnyOrder) {
 
 TEST(JobNotes, ForgetsTheOldestBeyondItsLimit) {
     JobNotes notes;
-    for (std::uint64_t round = 1; round <= 100; ++round) {
-        notes.put({std::to_string(round), std::string(wire::kMaxNoteTextBytes, 'x'), round});
+    for (int training = 0; training < 11'000; ++training) {
+        ASSERT_FALSE(training <= 10'000 && notes.has_forgotten());
+        notes.put({"of/" + std::to_string(training), "replaced"});
+        notes.put({"of/" + std::to_string(training), std::string(1600, 'x')});
     }
+    EXPECT_TRUE(notes.has_forgotten());
     EXPECT_LE(wire::encode_fields(wire::NoteAnswer{notes.with_prefix("")}).size(), JobNotes::kMaxBytes + 8);
-    EXPECT_EQ(notes.with_prefix("1").size(), 1U) << "only 100 is left of 1, 10 to 19 and 100";
+    EXPECT_EQ(notes.with_prefix("of/0").size(), 0U);
+    EXPECT_EQ(notes.with_prefix("of/10999").size(), 1U);
+}
+
+TEST(JobNotes, ATrainingThatIsPassedOverAsksForNothingUntilItReturns) {
+    const std::string bound = wire::encode_fields(wire::SizeNote{false, 2, 2});
+    const std::string finished = wire::encode_fields(wire::SizeNote{true});
+    JobNotes notes;
+    notes.put({"size/first", finished, 1});
+    notes.put({"size/second", bound, 1});
+    notes.put({"size/first", finished, 2});
+    EXPECT_EQ(notes.snapshot_needs().nodes, 2) << "the restart is on its way to the second";
+    notes.put({"size/third", finished, 2});
+    EXPECT_EQ(notes.snapshot_needs(), SnapshotNeeds());
+    notes.put({"size/second", bound, 3});
+    notes.put({"size/fourth", finished, 4});
+    EXPECT_EQ(notes.snapshot_needs().nodes, 2);
 }
 
 }  // namespace

@@ -80,11 +80,16 @@ TEST(CheckpointMarks, TheLatestStaysInWhateverOrderTheyCome) {
     EXPECT_FALSE(second.merge(first.encode()) || first.merge(CheckpointMark()));
     EXPECT_TRUE(first.merge(second.encode()));
     EXPECT_EQ(first.find(0), later);
+    EXPECT_EQ(first.take_news(), wire::encode_mark(later));
+    const CheckpointMark launch{.name = UINT64_MAX, .training = 1};
+    first.merge(launch);
+    EXPECT_EQ(first.take_news(), wire::encode_mark(launch));
     for (later.name = 1; later.name <= core::CheckpointMarks::kMaxMarks; ++later.name) {
         later.sequence = later.name;
         EXPECT_TRUE(first.merge(later));
     }
     EXPECT_EQ(first.find(0), CheckpointMark());
+    EXPECT_EQ(first.find(launch.name), launch);
 }
 
 // Jobs come and go on a few nodes. A file's data is the number of the training that really made it.
