@@ -85,9 +85,9 @@ def test_fsdp_goes_from_three_nodes_to_two_to_four(cluster, ddlaunch, env, tmp_p
 
 @pytest.fixture
 def launch(run, ddlaunch, env):
-    def start(case, restarts=0, ranks=1, **variables):
+    def start(case, *flags, restarts=0, ranks=1, **variables):
         command = agent(ddlaunch, [SCRIPTS / "training_faults.py", case], f"--max-restarts={restarts}",
-                        "--restart-backoff=0", "--crash-loop-window=0", workers_here=ranks)
+                        "--restart-backoff=0", "--crash-loop-window=0", *flags, workers_here=ranks)
         return run(command, env={**env, "GLOO_SOCKET_IFNAME": "lo", "DDL_PRELOAD": "torch._dynamo", **variables})
 
     return start
@@ -120,10 +120,17 @@ def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named
     def parts():
         return {path: path.read_bytes() for path in tmp_path.glob("snapshots/run*")}
 
-    launch("folds", **named).wait(120)
+    launch("sole", **named).wait(120)
     before = parts()
-    assert "model.weight" in launch("folds", restarts=2, WIDTH="4", **named).expect(67, 120).err
+    assert "model.weight" in launch("sole", restarts=2, WIDTH="4", **named).expect(67, 120).err
     assert before and parts() == before
+
+
+def test_new_state_needs_an_explicit_resume(launch):
+    launch("sole").wait(120)
+    assert "model.count" in launch("sole", NEW_STATE="1").expect(67, 120).err
+    job = launch("sole", "--resume=latest", restarts=1, NEW_STATE="1")
+    assert told(job, "start") in ([3, 3], [4, 4]) and "`best`, `model.count`" in job.err, job.err
 
 
 @on_nccl("installed")

@@ -35,7 +35,7 @@ def folds():
     results = []
     for fold in range(3):
         model, optimizer = make_state(fold)
-        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, identity=os.environ.get("IDENTITY"))
+        training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer)
         tell(start=training.step)
         while not training.finished:
             model(torch.rand(2)).square().sum().backward()
@@ -50,6 +50,27 @@ def folds():
         results.append(step_log.digest(model.parameters()))
     die_once("after the end")
     tell(result=results)
+
+
+def sole():
+    model, optimizer = make_state(0)
+    more = {}
+    if "NEW_STATE" in os.environ:
+        model.register_buffer("count", torch.ones(1))
+        more = {"best": 7}
+    training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, identity=os.environ.get("IDENTITY"),
+                                 **more)
+    tell(start=training.step)
+    if training.resumed:
+        die_once("before the next snapshot")
+    for step in range(training.step, 6):
+        model(torch.rand(2)).sum().backward()
+        optimizer.step()
+        optimizer.zero_grad()
+        if step == 4:
+            die_once("in the loop")
+        training.step_done()
+    training.finish()
 
 
 def fold_in_a_child(fold):
