@@ -1,8 +1,0 @@
-from ddlaunch import resumable
-
-
-def count(model, optimizer, train):
-    done = 0
-    for _ in resumable(range(4), model, optimizer):
-        pass
-        train(model, optimizer, done)
