@@ -15,11 +15,11 @@ from pathlib import Path
 
 import cpu_sharding
 import ddlaunch
+import next_launch
 import step_log
 import torch
 import trainer_cases
 import transformers
-from ddlaunch import _identity
 from transformers import Trainer
 
 TOP = Path.cwd()
@@ -87,7 +87,7 @@ class Job:
         """Returns the first step that was made."""
         os.chdir(self.path)
         trainer_cases.choose([f"snapshots={snapshots}", f"fail={fail}"])
-        _identity._calls.clear()
+        next_launch.begin()
         trainer, steps = self.make(), []
 
         def note(step):

@@ -6,12 +6,13 @@ import sys
 import cpu_sharding
 import datasets
 import ddlaunch
+import next_launch
 import peft
 import tokenizers
 import torch
 import transformers
 import trl
-from ddlaunch import _identity, _lines
+from ddlaunch import _lines
 from ddlaunch.pytorch.state.checksums import memory_checksum
 from ddlaunch.pytorch.state.tensors import local_of
 from ddlaunch.pytorch.trainers import pretrained
@@ -67,7 +68,7 @@ def trainer_for(sharding, kind, average):
 
 
 def result(train, sharding, kind, failing_step=None):
-    _identity._calls.clear()  # as in a new process
+    next_launch.begin()
     steps.clear()
     average = Average(failing_step)
     try:

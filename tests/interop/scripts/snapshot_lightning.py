@@ -196,6 +196,7 @@ def main():
         accumulate_grad_batches=int(CASE.get("accumulation", 1 if "manual" in CASE else 2)),
         enable_progress_bar="bar" in CASE, limit_train_batches=9 if "limited" in CASE else None,
         reload_dataloaders_every_n_epochs=int("growing" in CASE),
+        logger=lightning.loggers.CSVLogger(".", "logs", 0) if "csv" in CASE else None,
         callbacks=[Watch(), saver, *lightning_callbacks.chosen()])
     model = Model(float(CASE.get("lr", 0.01)))
     if "trials" in CASE:

@@ -15,9 +15,10 @@ import traceback
 from pathlib import Path
 
 import ddlaunch
+import next_launch
 import step_log
 import trainer_cases
-from ddlaunch import _identity
+from ddlaunch import _lines
 from ddlaunch.pytorch.data import replay as _replay
 from ddlaunch.pytorch.trainers.training import replaced
 
@@ -45,7 +46,7 @@ class Folder:
         log.write_text("")
         os.environ["TRAINING_LOG"] = str(log)
         trainer_cases.choose(f"snapshots=all {self.words} {words}".split())
-        _identity._calls.clear()
+        next_launch.begin()
         sys.argv[1:] = [word for word in words.split() if word.startswith(("lr=", "accumulation="))]
         with contextlib.suppress(trainer_cases.Failure, SystemExit):
             script.main()
@@ -131,6 +132,26 @@ def another_stop_is_continued():
     expect([job.train("stop=7"), job.train()], [1, 7])
 
 
+def a_stop_at_a_checkpoint_is_not_continued_from_the_best_model():
+    job = Folder()
+    expect([job.train("stop=8"), job.train("fail=step9"), job.train()], [1, 9, 9])
+
+
+def another_trainings_best_model_is_not_loaded():
+    job, lines = Folder(), []
+    job.train("fail=step11")
+    job.train("lr=0.02 fail=step11")
+    with replaced(_lines, "_tell", lambda line, is_warning: lines.append(line)):
+        expect(job.train("stop=11"), 11)
+    assert any("best checkpoint" in line for line in lines), lines
+
+
+def a_resume_from_a_checkpoint_keeps_the_csv_rows():
+    job = Folder("csv snapshots=none epochs")
+    expect([job.train("fail=step8"), job.train()], [1, 6])
+    expect(len((job.path / "logs/version_0/metrics.csv").read_text().splitlines()), 1 + 3)
+
+
 def another_training_starts_anew():
     job = Folder()
     expect([job.train("fail=step7"), job.train("fail=step3 lr=0.02"), job.train("accumulation=3")], [1, 1, 1])
@@ -181,7 +202,10 @@ def main():
         the_newest_checkpoint_stands_for_the_newest_state, a_later_checkpoint_wins_over_snapshots)})
     if IS_TRAINER:
         scenarios["second fault"] = a_second_fault_keeps_a_checkpoints_random_state
+        scenarios["stop at a checkpoint"] = a_stop_at_a_checkpoint_is_not_continued_from_the_best_model
+        scenarios["replaced best model"] = another_trainings_best_model_is_not_loaded
     else:
+        scenarios["csv"] = a_resume_from_a_checkpoint_keeps_the_csv_rows
         scenarios["sigterm"] = no_step_follows_the_snapshot_of_a_stop
         scenarios.update({words: lambda words=words: resumes_in_each_epoch(words) for words in LIGHTNING_HOOKS})
         for name in set(WANTED) - scenarios.keys():  # any words of the script

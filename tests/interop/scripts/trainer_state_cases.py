@@ -10,12 +10,13 @@ import time
 import types
 import weakref
 
+import next_launch
 import torch
 import transformers
-from ddlaunch import _identity, _lines
+from ddlaunch import _lines
 from ddlaunch.pytorch.trainers import entry
 from ddlaunch.pytorch.trainers.start import Call
-from ddlaunch.pytorch.trainers.training import Training
+from ddlaunch.pytorch.trainers.training import TrainerSession
 
 RANK = int(os.environ["RANK"])
 lines = []
@@ -31,10 +32,10 @@ class Callback:
 
 
 def opened(folder, model):
-    _identity._calls.clear()  # as in a new process
+    next_launch.begin()
     lines.clear()
-    call = Call(folder, model, None, False, lambda _: {}, None, None, torch.device("cpu"), None)
-    return contextlib.closing(Training(call, None))
+    call = Call(folder, model, None, False, lambda _: {}, None, (), torch.device("cpu"), None)
+    return contextlib.closing(TrainerSession(call, None))
 
 
 def train(folder, callback, steps, model=None, has_ended=False):
@@ -129,7 +130,7 @@ def test_what_the_end_has_closed_is_no_loss():
     train("ended", Logger(), 1, has_ended=True)
     logger = train("ended", Logger(), 1)
     assert logger.dropped and logger.total == 1
-    assert len(lines) == 1 and "taken for the finished training" in lines[0], lines
+    assert not lines, lines
     train("not ended", Logger(), 1)
     assert not train("not ended", Logger(), 1).dropped and is_named("Logger.pool")
 

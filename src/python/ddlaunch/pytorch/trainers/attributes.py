@@ -1,7 +1,8 @@
 """Keeps what a training changes in the attributes of its trainer and callbacks, and names what it cannot keep.
 
 Models, objects with state_dict() and tensors come back, and with them the changed plain data of the object that has
-them. Any other change is only named, since it may belong to the process, as a timer does.
+them. Any other change is only named, since it may belong to the process, as a timer does. A call that had ended
+gets back all its plain data, since the program may read its results there.
 """
 from __future__ import annotations
 
@@ -13,7 +14,7 @@ from typing import Any
 import torch
 
 from ..._collectives import all_gather
-from ..._lines import quoted_names, warn
+from ..._lines import quoted_names
 from ..state.changes import has_changed, outline
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
@@ -74,6 +75,13 @@ class Attributes(Holder):
         self.closable: list[str] = []  # the attributes that began as a file, a thread pool or the like
         self._changed: set[Place] = set()
         self._loaded: dict[Place, _Saved] | None = None
+        self._before_start = {place: id(value) for place, value in owners.walk()}
+
+    def keep_what_the_start_has_set(self) -> None:
+        """Call it before the last snapshot, if a finished call will not run the hooks of the start."""
+        for place, first in self._first.items():
+            if first.arrays is not None and first.identity != self._before_start.get(place):
+                self._changed.add(place)
 
     def follows_rank_0(self, _key: str) -> bool:
         return True
@@ -81,7 +89,7 @@ class Attributes(Holder):
     def load(self, entries: dict[str, Any]) -> None:
         self._loaded = {Place(parent, key): _Saved(Form(form), data) for parent, key, form, data in entries.values()}
 
-    def begin(self, is_resized: bool, closed: Collection[str]) -> list[str]:
+    def begin(self, is_resized: bool, had_ended: bool, closed: Collection[str]) -> list[str]:
         """Notes the first values, and sets the loaded ones. Returns the names of what has not come back.
 
         All ranks call it. `closed` names what the end of the saved training may have closed or set to None. That is no
@@ -99,7 +107,7 @@ class Attributes(Holder):
         for place, saved in list(loaded.items()):
             if str(place) in closed and saved.data is None:
                 del loaded[place]
-        return self._restore(loaded, live, is_resized)
+        return self._restore(loaded, live, is_resized, had_ended)
 
     def capture(self) -> dict[str, Any]:
         found = {place: _Saved(Form.LOST) for place, members, first in self._watched
@@ -166,8 +174,9 @@ class Attributes(Holder):
             return _Saved(Form.LOST)
         return _Saved(Form.STATE, (state, value if is_replaced and self._inspector.can_pickle(value) else None))
 
-    def _restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], is_resized: bool) -> list[str]:
-        lost, parents = [], self._parents_to_restore(loaded, live)
+    def _restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], is_resized: bool,
+                 had_ended: bool) -> list[str]:
+        lost, parents = [], self._parents_to_restore(loaded, live, had_ended)
         if is_resized:  # a trainer may hold batches that were cut for the old ranks
             parents.discard(self._owners.trainer_name)
         for place, saved in loaded.items():
@@ -176,15 +185,14 @@ class Attributes(Holder):
                 is_back = False
             elif saved.form is Form.CONSTANT:
                 is_back = self._restore_constant(place, saved, present, is_resized)
+                is_back |= had_ended and type(present) is float  # no result, but a value such as the start's time
             elif place.parent in parents:
                 is_back = self._put_back(place, saved, present)
             else:  # the framework may have restored it
                 is_back = self._first_of(saved.data).summary == self._first_of(present).summary
             if not is_back:
                 lost.append(str(place))
-        if lost := _on_any_rank(lost[:4 * MAX_NAMES]):
-            warn(f"the resume does not bring back {some_names(lost)}")
-        return lost
+        return _on_any_rank(lost[:4 * MAX_NAMES])
 
     def _restore_constant(self, place: Place, saved: _Saved, present: Any, is_resized: bool) -> bool:
         """Returns whether it has its saved value now. At another world size it is not set, since it may be a shard."""
@@ -197,7 +205,7 @@ class Attributes(Holder):
         self._changed.discard(place)
         return True
 
-    def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any]) -> set[str]:
+    def _parents_to_restore(self, loaded: dict[Place, _Saved], live: dict[Place, Any], had_ended: bool) -> set[str]:
         """Returns the paths of the objects that hold tensors or state on any rank. All ranks restore the same ones.
 
         An object is left out if the training gave it something that cannot be restored, such as a file. With its
@@ -211,7 +219,7 @@ class Attributes(Holder):
             parts = self._inspector.parts_of(saved.data) if saved.form < Form.STATE else None
             if cannot_be_made and is_empty and str(place) not in existing:
                 lacking.append(place.parent)
-            elif saved.form is Form.STATE or any(map(values.is_array, parts or ())):
+            elif had_ended or saved.form is Form.STATE or any(map(values.is_array, parts or ())):
                 with_state.append(place.parent)
         inner = _on_any_rank(with_state)
         outer = {path for path in self._opened if any(f"{one}.".startswith(f"{path}.") for one in inner)}

@@ -15,7 +15,7 @@ from ..._collectives import barrier
 from ..._library import Error
 from ..state.holder import Unsupported, is_a
 from .start import Call, job_size
-from .training import Training, agreed, decline
+from .training import TrainerSession, agreed, decline
 
 _FRAMEWORKS = {"train": ("transformers",), "fit": ("lightning.pytorch", "pytorch_lightning")}
 _SECONDS_IN_A_GROUP = 9 * 60  # PyTorch's default limit is 10 minutes for a collective of NCCL
@@ -51,7 +51,7 @@ def run(framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any
             decline(str(reason), is_required=options is not None)
         if call is None:
             return plain(trainer, *args, **kwargs)
-        with contextlib.closing(Training(call, options)) as training:
+        with contextlib.closing(TrainerSession(call, options)) as training:
             return call.run(training)
     finally:
         _running.release()

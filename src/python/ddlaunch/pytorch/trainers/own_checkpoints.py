@@ -10,16 +10,13 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
+from ..._lifecycle import CheckpointKind, oldest_step
 from ..._lines import warn
-
-# A snapshot wins over a checkpoint that is up to this many steps newer, because only the snapshot has each rank's
-# buffers and the loader's random state.
-_STEPS_WORTH_REPEATING = 2
 
 
 class OwnCheckpoint(NamedTuple):
     step: int
-    is_whole: bool  # False: it loads, but lacks state, so any snapshot is better
+    is_whole: bool  # False: it loads, but lacks state
 
 
 @dataclass
@@ -35,7 +32,7 @@ class Remarks:
 
 
 @dataclass
-class Start:
+class Fallback:
     checkpoint: str | None  # the checkpoint to load if there is no snapshot
     at_least: int = 0  # the step that a snapshot must have to win over it
 
@@ -49,8 +46,25 @@ def is_newest(path: str | None, present: dict[str, int]) -> bool:
     return path is not None and os.path.realpath(path) in map(os.path.realpath, list(present)[:1])
 
 
+def sort_out(remarks: Remarks, present: dict[str, int], is_used_by_others: bool, goes_back: bool,
+             repeats_stop: bool) -> None:
+    """Updates the remarks for a new round. The note "ended_at" stays only if the call is to end as it did before."""
+    notes = remarks.notes
+    if goes_back:
+        remarks.abandoned = present
+        notes.pop("stop_snapshot", None)
+    if goes_back or (notes.get("stop") and not repeats_stop):
+        notes.pop("ended_at", None)
+    later = {path: time for path, time in present.items() if time > notes.get("ended_at", time)}
+    remarks.foreign.update(later)
+    if later or is_used_by_others:
+        notes["is_folder_shared"] = True
+    if notes.get("is_unsupported") or (is_used_by_others and "ended_at" not in notes):
+        remarks.foreign = present
+
+
 def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_newest: bool,
-           inspect: Callable[[str, Remarks], OwnCheckpoint | None]) -> Start:
+           inspect: Callable[[str, Remarks], OwnCheckpoint | None]) -> Fallback:
     """`present` has the newest checkpoint first. `inspect` gives None for one that looks half written.
 
     So does one in an unknown format, or with shards on other nodes' disks. If the script asks for a checkpoint and all
@@ -64,13 +78,16 @@ def choose(remarks: Remarks, present: dict[str, int], named: str | None, wants_n
             continue
         if found := inspect(path, remarks):
             _pass_over(unreadable)
-            return Start(path, max(0, found.step - _STEPS_WORTH_REPEATING) if found.is_whole else 0)
+            # No checkpoint has what a call leaves at its end.
+            is_partial = not found.is_whole or "ended_at" in remarks.notes
+            kind = CheckpointKind.PARTIAL if is_partial else CheckpointKind.INEXACT
+            return Fallback(path, oldest_step(found.step, kind))
         unreadable.append(path)
     if wants_newest and (len(unreadable) > 1 or any(foreign.get(path) == present[path] for path in unreadable)):
         remarks.foreign = foreign  # so that a restart decides in the same way
-        return Start(unreadable[0])
+        return Fallback(unreadable[0])
     _pass_over(unreadable)
-    return Start(None if wants_newest else named)
+    return Fallback(None if wants_newest else named)
 
 
 def _pass_over(paths: list[str]) -> None:

@@ -1,6 +1,7 @@
 """Opens the snapshots of a trainer's call, and chooses its start: a snapshot, a checkpoint of its own, or nothing."""
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import json
 import os
@@ -10,15 +11,16 @@ from typing import Any
 import torch
 
 from ..._collectives import broadcast
-from ..._lifecycle import open_training
+from ..._lifecycle import Lifecycle, open_training
 from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
 from ..compat import release_0_3
 from ..state.tensors import shape_of
+from ..traits import of_tensors
 from . import own_checkpoints
 from .folder import INSIDE, Folder
-from .own_checkpoints import OwnCheckpoint, Remarks, Start
+from .own_checkpoints import Fallback, OwnCheckpoint, Remarks
 
 ARRIVAL_SECONDS = 24 * 3600  # one rank may prepare the data for long
 
@@ -36,7 +38,8 @@ class Call:
     inspect: Callable[[str, Remarks], OwnCheckpoint | None]
     subjects: tuple[Any, ...]  # the trainer, and for Lightning also its model and its data
     device: torch.device  # this rank's device
-    run: Callable[[Any], Any]  # takes the Training, and calls the framework with the adapter's hooks
+    run: Callable[[Any], Any]  # takes the TrainerSession, and calls the framework with the adapter's hooks
+    traits: Callable[[], dict[str, str | None]] = dict  # those that only the adapter can see
 
 
 def own_rank() -> int:
@@ -47,7 +50,7 @@ def job_size() -> int:
     return int(os.environ.get("WORLD_SIZE", "1"))
 
 
-class Record:
+class Opening:
     """A training's snapshots, and what its record remembers between rounds. All ranks create it together."""
 
     def __init__(self, call: Call, options: dict[str, Any]) -> None:
@@ -58,11 +61,12 @@ class Record:
         parameters = () if call.model is None else call.model.named_parameters()
         # Whether the state fits other world sizes shows once the model is wrapped. Each snapshot records that.
         self.snapshots = open_training(**options, model=repr([(name, shape_of(one)) for name, one in parameters]),
-                                       any_world_size=True)
+                                       traits=lambda: self._traits(call), any_world_size=True)
+        self.lifecycle = Lifecycle(self.snapshots)
         use_pieces(self.snapshots)
         self._remarks: Remarks | None = None  # only rank 0 has the remarks
         self._legacy: release_0_3.OldRecord | None = None  # only rank 0 has the old record
-        choice = None
+        self._list_checkpoints, choice = call.list_checkpoints, None
         if own_rank() == 0:
             start = self._choose_start(call, named)
             choice = self._remarks and self._remarks.notes, start.checkpoint, start.at_least
@@ -76,6 +80,9 @@ class Record:
         snapshot = self.snapshots.resume(self._at_least)
         if not snapshot and self.checkpoint and self.is_continued:
             say(f"resuming from {self.checkpoint}; a resume from a checkpoint cannot be checked")
+        self.stop = self.notes.get("stop") if "ended_at" in self.notes else None
+        if not snapshot and self.notes.pop("ended_at", None) is not None:  # the call will write checkpoints again
+            self.note()
         if self._legacy:
             self._legacy.remove()
         return snapshot
@@ -92,7 +99,20 @@ class Record:
             self._remarks.foreign.update(foreign or {})
             self._save_remarks(self._remarks)
 
-    def _choose_start(self, call: Call, named: str | None) -> Start:
+    def note_end(self, stop: dict[str, Any] | None) -> None:
+        """The call is over, so any later checkpoint in its folder is another training's."""
+        if self._remarks and "ended_at" not in self.notes:
+            self.note(stop=stop, ended_at=max(self._list_checkpoints(self.notes).values(), default=0))
+
+    def _traits(self, call: Call) -> dict[str, str | None]:
+        """The model's shapes are no trait, since they always have to be equal."""
+        parameters = () if call.model is None else call.model.parameters()
+        traits: dict[str, str | None] = {"directory": self.folder.name, "tensors": of_tensors(parameters)}
+        with contextlib.suppress(Exception):  # a subclass may lack anything
+            traits.update(call.traits())
+        return traits
+
+    def _choose_start(self, call: Call, named: str | None) -> Fallback:
         snapshots = self.snapshots
         chosen_by_user = None if own_checkpoints.is_newest(named, call.list_checkpoints({})) else named
         if named:
@@ -110,12 +130,12 @@ class Record:
         else:
             remarks = Remarks(foreign=call.list_checkpoints({}))
         present = call.list_checkpoints(remarks.notes)
-        if choice.is_directory_used_by_others or remarks.notes.get("is_unsupported"):
-            remarks.foreign = present
-        if choice.goes_back:
-            remarks.abandoned = present
+        repeats_stop = self.lifecycle.repeats_stop()
+        own_checkpoints.sort_out(remarks, present, choice.is_directory_used_by_others, choice.goes_back, repeats_stop)
         wants_newest = call.wants_newest or own_checkpoints.is_newest(named, present)
         start = own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
+        if "ended_at" not in remarks.notes:  # no training can go on from the last snapshot of a stopped call
+            start.at_least = max(start.at_least, remarks.notes.get("stop_snapshot", -1) + 1)
         remarks.world_size, self._remarks = job_size(), remarks
         self._save_remarks(remarks)
         return start

@@ -5,8 +5,11 @@
     training.load()
     training.mark_loaded()
     training.complete_resume()                after the hooks of the training's and the epoch's start
-    training.offer(step, inputs, collect)     before each step, and at the end
+    training.offer(step, inputs, collect)     before each step
+    training.end(step, collect, loaders)      after the hooks of the training's end
     training.finish()
+
+If the program's own callback has stopped the training, leave() replaces the last two.
 """
 from __future__ import annotations
 
@@ -19,10 +22,12 @@ import torch
 
 from ..._collectives import all_reduce, broadcast
 from ..._library import Error
-from ..._lines import say, warn, warn_once
+from ..._lines import warn, warn_once
 from ..._report import do_not_retry
 from ..._snapshots import Snapshot
 from .. import check
+from ..data import random_state
+from ..data.loader import Generators, Loader
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Unsupported
@@ -30,7 +35,7 @@ from ..state.tensors import get_modes, set_modes
 from . import pretrained
 from .attributes import MAX_NAMES, Attributes, some_names
 from .owners import Owners
-from .start import ARRIVAL_SECONDS, Call, Record, job_size, own_rank
+from .start import ARRIVAL_SECONDS, Call, Opening, job_size, own_rank
 
 
 @contextlib.contextmanager
@@ -43,6 +48,11 @@ def replaced(owner: Any, name: str, value: Any) -> Iterator[None]:
     finally:
         del vars(owner)[name]
         vars(owner).update(before)
+
+
+def wrapped(owner: Any, name: str, wrapper: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
+    """The wrapper's first argument is the plain method."""
+    return replaced(owner, name, functools.partial(wrapper, getattr(owner, name)))
 
 
 def agreed(reason: str | None) -> str | None:
@@ -60,13 +70,13 @@ def decline(what: str, is_required: bool) -> None:
     warn_once(f"this training runs without snapshots, which do not support {what}")
 
 
-class Training:
+class TrainerSession:
     """A training starts from a snapshot, whose small state is in `values`, or else from `checkpoint`, if any.
 
     `options` are those of train() and fit(), which require snapshots. They are None under --snapshots."""
 
     def __init__(self, call: Call, options: dict[str, Any] | None) -> None:
-        record = Record(call, options or {})
+        record = Opening(call, options or {})
         self.directory, self.checkpoint, self.is_continued = record.directory, record.checkpoint, record.is_continued
         self.notes, self.note, self._folder = record.notes, record.note, record.folder
         self._snapshots, self.is_required = record.snapshots, options is not None
@@ -78,15 +88,16 @@ class Training:
         self._reader.device = call.device
         self.values = self._read_values(snapshot) if snapshot else {}
         self._saved = self.values.pop("(training)", {})  # what _collect() has added to the adapter's values
-        self._closed = self._saved.get("closable", ()) if self.values.get("has_ended") else ()
+        self._lifecycle = record.lifecycle
+        self._order = self._lifecycle.start(is_last_snapshot=bool(self.values.get("has_ended")))
+        self.is_finished = bool(self._order.is_finished)  # the call only restores what it left the first time
+        self.stop = record.stop or {}  # what leave() was given, if this call is to stop there again
+        self._device, self._note_end = call.device, record.note_end
         self._modes: list[Any] = []  # each model with its modes, as they were loaded
         self._differing: list[str] = []  # the frozen weights that the snapshot lacks, and that have other values now
         self._offered = -1
         self._is_loaded = self._has_begun = False
         self.is_active = True
-        if self.values.get("has_ended"):
-            say(f"this call is taken for the finished training in {self.directory}, so it loads the last state and "
-                "does not train; if a restart skips calls, give each call an output folder of its own")
 
     def _read_values(self, snapshot: Snapshot) -> Any:
         if self._converted:
@@ -151,7 +162,7 @@ class Training:
             self._converted.load(self._state)
         else:
             self._differing += self._state.accept_other_frozen_weights(self._snapshot)
-            self._state.load(self._snapshot)
+            self._state.load(self._snapshot, allows_new=bool(self._order.allows_new_state))
         self._modes = [(model, get_modes(model)) for model in self._state.models]
 
     def mark_loaded(self) -> None:
@@ -160,7 +171,7 @@ class Training:
         It loads the models in attributes once more, since a hook of the start may have reset an average."""
         side_model_count = len(self._saved.get("models", ()))
         if self._snapshot and not self._is_loaded and all_reduce(side_model_count, "max", ARRIVAL_SECONDS):
-            self._state.load(self._snapshot, only=self._side_models)
+            self._state.load(self._snapshot, only=self._side_models, allows_new=bool(self._order.allows_new_state))
         self._is_loaded = True
         self._snapshots.mark_loaded()
 
@@ -169,17 +180,26 @@ class Training:
         if self._has_begun or not self.is_active:
             return
         self.mark_loaded()
-        for model, modes in self._modes:
-            set_modes(model, *modes)
-        lost = self._attributes.begin(is_resized=self.old_world_size != job_size(), closed=self._closed)
+        if lost := self._set_attributes():
+            warn(f"the resume does not bring back {some_names(lost)}")
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
             warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
         if self._differing:
             warn(f"frozen weights have other values than before the resume: {some_names(self._differing)}; the "
                  "training goes on with the new ones, and keeps them from now on")
-        if self._snapshot:
+        self._has_begun = True
+        if self._snapshot and self._order.is_checked:
             self._check.on_resume(self._snapshot, (self._differing[:1] + lost)[:MAX_NAMES])
-        self._has_begun, self._snapshot, self._converted, self._modes = True, None, None, []
+        if not self.is_finished:  # end() loads it again
+            self._snapshot, self._converted, self._modes = None, None, []
+
+    def _set_attributes(self) -> list[str]:
+        """Returns the names of those that have not come back."""
+        for model, modes in self._modes:
+            set_modes(model, *modes)
+        is_resized = self.old_world_size != job_size()
+        closed = self._saved.get("closable", ()) if self.is_finished else ()
+        return self._attributes.begin(is_resized, self.is_finished or bool(self.stop), closed)
 
     def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False) -> bool:
         """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.
@@ -220,10 +240,39 @@ class Training:
             self._state.settle()
             self._snapshots.wait()
 
+    def end(self, step: int, collect: Callable[[], dict[str, Any]], loaders: list[Any],
+            repeats_hooks: bool = True) -> None:
+        """Takes the last snapshot. A finished call gets back what that has, with the random state.
+
+        `repeats_hooks`: the framework runs the hooks of the training's start and end in a finished call too."""
+        if not self.is_active:
+            return
+        generators = Generators({f"{number}.{path}": part for number, one in enumerate(loaders)
+                                 for path, part in Loader(one).parts.items()})
+        if self.is_finished and repeats_hooks:
+            self.load()
+            self._set_attributes()
+        if self.is_finished and "random" in self.values:
+            random_state.restore(self.values["random"], self._device)
+            generators.restore(self.values["generators"])
+        if self._lifecycle.wants_last_snapshot():
+            if not repeats_hooks:
+                self._attributes.keep_what_the_start_has_set()
+            last = {"has_ended": True, "random": random_state.capture(self._device), "generators": generators.capture()}
+            self.offer(step, None, lambda: {**collect(), **last}, force=True)
+
+    def leave(self, stop: dict[str, Any]) -> None:
+        """The program's callback has stopped the training. `stop` says where, and must fit into JSON."""
+        if self.is_active:
+            self._state.settle()
+            self._note_end(stop)
+            self._lifecycle.leave()
+
     def finish(self) -> None:
         if self.is_active:
             self._state.settle()
             self._check.conclude()
+            self._note_end(None)
             self._snapshots.finish()
 
     def close(self) -> None:

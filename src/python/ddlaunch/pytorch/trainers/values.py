@@ -48,11 +48,14 @@ def inherited_names(kind: Any) -> set[str]:
     names = {*vars(torch.nn.Module()), *_ASSIGNED_FROM_OUTSIDE} if issubclass(kind, torch.nn.Module) else set()
     for base in kind.__mro__:
         for member in vars(base).values() if package_of(base) in _FRAMEWORKS else ():
-            function = member.fset if isinstance(member, property) else member
-            if inspect.isfunction(function):
-                instructions = dis.get_instructions(inspect.unwrap(function))
-                names.update(one.argval for one in instructions if one.opname == "STORE_ATTR")
+            names |= assigned_names(member.fset if isinstance(member, property) else member)
     return names
+
+
+def assigned_names(function: Any) -> set[str]:
+    """The attributes that a function assigns. Empty for any other value."""
+    instructions = dis.get_instructions(inspect.unwrap(function)) if inspect.isfunction(function) else ()
+    return {one.argval for one in instructions if one.opname == "STORE_ATTR"}
 
 
 def is_array(value: Any) -> bool:

@@ -11,6 +11,7 @@ from ...state.holder import Unsupported
 from ..start import Call
 from .checkpoints import inspect_checkpoint, list_checkpoints
 from .run import Run
+from .traits import traits_of
 
 
 def describe(_framework: str, plain: Callable[..., Any], trainer: Any, args: tuple[Any, ...],
@@ -28,7 +29,7 @@ def describe(_framework: str, plain: Callable[..., Any], trainer: Any, args: tup
                 checkpoint=None if asked is True else asked, wants_newest=asked is True,
                 list_checkpoints=lambda _: list_checkpoints(output),
                 inspect=functools.partial(inspect_checkpoint, trainer),
-                subjects=(trainer,),
+                subjects=(trainer,), traits=lambda: traits_of(trainer),
                 run=lambda training: Run(trainer, training).train(train_from))
 
 

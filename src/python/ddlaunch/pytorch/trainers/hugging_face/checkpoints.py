@@ -23,7 +23,12 @@ torch.serialization.register_package(987, lambda _: None, lambda storage, to: st
 def list_checkpoints(output: str) -> dict[str, int]:
     folders = [str(path) for path in Path(output).glob("checkpoint-*") if re.fullmatch(r"checkpoint-\d+", path.name)]
     folders.sort(key=lambda path: int(path.rpartition("-")[2]), reverse=True)
-    return {os.path.abspath(path): max(modified([f"{path}/{STATE_FILE}"]).values(), default=0) for path in folders}
+    return {os.path.abspath(path): time_of(path) for path in folders}
+
+
+def time_of(folder: str | None) -> int:
+    """Returns 0 for a checkpoint that is missing or incomplete."""
+    return max(modified([f"{folder}/{STATE_FILE}"]).values(), default=0) if folder else 0
 
 
 def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckpoint | None:
@@ -32,8 +37,8 @@ def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckp
     Rank 0 writes the state file last. That proves too little, since other ranks write their own files, and a folder may
     be written twice. So each file is opened."""
     try:
-        step = json.loads(Path(folder, STATE_FILE).read_bytes())["global_step"]
-        paths = list(Path(folder).rglob("*"))
+        state = json.loads(Path(folder, STATE_FILE).read_bytes())
+        step, paths = state["global_step"], list(Path(folder).rglob("*"))
         for path in paths:
             _check_complete(path)
     except Exception:  # each format has its own errors for a file that is cut short
@@ -46,6 +51,10 @@ def inspect_checkpoint(trainer: Any, folder: str, remarks: Remarks) -> OwnCheckp
         has_optimizer = not {"latest", "latest_universal"}.isdisjoint(names) and not 0 < shards < ranks
     if not has_optimizer and (trainer.is_deepspeed_enabled or trainer.is_fsdp_enabled):
         return None  # DeepSpeed and FSDP load the weights from files that are saved along with the optimizer
+    control = (state.get("stateful_callbacks") or {}).get("TrainerControl", {})
+    if control.get("args", {}).get("should_training_stop") and not remarks.notes.get("stop"):
+        # No step follows the last checkpoint, so Trainer would restore neither random state nor losses from it.
+        step = max(0, step - int(state["save_steps"]))
     return OwnCheckpoint(step, has_optimizer and ranks >= remarks.world_size)
 
 

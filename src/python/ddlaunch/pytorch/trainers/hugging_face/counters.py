@@ -2,17 +2,15 @@
 from __future__ import annotations
 
 import copy
-import io
 import os
-import pickle
 from typing import Any
 
-import torch
 import transformers
 from transformers.trainer_callback import ExportableState
 
 from ...data import random_state
 from ...data.persistent import PersistentWorkers
+from ..history import History
 from .checkpoints import STATE_FILE
 
 _SUMS = ("current_flos", "_total_loss_scalar", "_globalstep_last_logged", "_initial_global_step")
@@ -20,33 +18,6 @@ _SUMS = ("current_flos", "_total_loss_scalar", "_globalstep_last_logged", "_init
 _IN_FILE = ("logging_steps", "eval_steps", "save_steps", "best_model_checkpoint")
 # It skips these too, which Trainer computes at each start.
 _RECOMPUTED = ("max_steps", "num_train_epochs", "train_batch_size", "is_local_process_zero", "is_world_process_zero")
-_LOGS_PER_BLOCK = 100
-
-
-class History:
-    """Pickles the older entries of log_history only once, so that they cost a snapshot one copy of their bytes."""
-
-    def __init__(self) -> None:
-        self._blocks, self._count, self._last = bytearray(), 0, None
-
-    def capture(self, entries: list[Any]) -> dict[str, Any]:
-        if self._count and (len(entries) < self._count or entries[self._count - 1] is not self._last):
-            self._blocks, self._count = bytearray(), 0  # the program has removed entries
-        if len(entries) - self._count > 2 * _LOGS_PER_BLOCK:
-            # The newest entries stay out, since a callback may still edit them.
-            block = entries[self._count:-_LOGS_PER_BLOCK]
-            self._blocks = self._blocks + pickle.dumps(block)  # a new buffer, since a snapshot may read the old one
-            self._count, self._last = self._count + len(block), block[-1]
-        older = torch.frombuffer(self._blocks, dtype=torch.uint8) if self._blocks else None
-        return {"older": older, "newest": pickle.dumps(entries[self._count:])}
-
-    @staticmethod
-    def entries_of(kept: dict[str, Any]) -> list[Any]:
-        data = (b"" if kept["older"] is None else kept["older"].cpu().numpy().tobytes()) + kept["newest"]
-        file, entries = io.BytesIO(data), []
-        while file.tell() < len(data):
-            entries += pickle.load(file)
-        return entries
 
 
 def capture(trainer: Any, history: History) -> dict[str, Any]:
@@ -57,11 +28,14 @@ def capture(trainer: Any, history: History) -> dict[str, Any]:
             "sums": {name: getattr(trainer, name) for name in _SUMS if hasattr(trainer, name)},
             "scheduler": trainer.lr_scheduler.state_dict(), "scaler": scaler and scaler.state_dict(),
             "callbacks": {name: [one.state() for one in same] for name, same in _stateful_callbacks(trainer).items()},
+            "config": {name: one for name, one in _config_of(trainer).items() if isinstance(one, str)},
             "validation": {key: PersistentWorkers(loader).state_dict() for key, loader in loaders.items()}}
 
 
 def write_state_file(trainer: Any, kept: dict[str, Any], folder: str, step: int) -> None:
     fields = {name: getattr(kept["trainer"], name) for name in _IN_FILE}
+    if kept.get("has_ended"):  # the best weights are in the snapshot, and the folder may be another training's by now
+        fields["best_model_checkpoint"] = None
     state = transformers.TrainerState(global_step=step, train_batch_size=trainer.args.train_batch_size, **fields)
     state.save_to_json(os.path.join(folder, STATE_FILE))
 
@@ -73,6 +47,8 @@ def restore(trainer: Any, kept: dict[str, Any]) -> None:
     if "history" in kept:  # a converted snapshot has it inside the TrainerState
         trainer.state.log_history = History.entries_of(kept["history"])
     vars(trainer).update(kept["sums"])
+    config = _config_of(trainer)  # a model fills in some values, such as problem_type, in its first pass
+    config.update({name: one for name, one in kept.get("config", {}).items() if config.get(name) is None})
 
 
 def restore_schedules(trainer: Any, kept: dict[str, Any]) -> None:
@@ -97,6 +73,11 @@ def start_validation_workers(trainer: Any, kept: dict[str, Any]) -> None:
             name = key if isinstance(trainer.eval_dataset, dict) and key in trainer.eval_dataset else None
             with random_state.preserved():
                 PersistentWorkers(trainer.get_eval_dataloader(name)).load_state_dict(state)
+
+
+def _config_of(trainer: Any) -> dict[str, Any]:
+    config = getattr(trainer.model, "config", None)
+    return vars(config) if isinstance(config, transformers.PretrainedConfig) else {}
 
 
 def _stateful_callbacks(trainer: Any) -> dict[str, list[Any]]:

@@ -6,7 +6,6 @@ by then. To resume, Trainer is given a checkpoint without tensors. These are loa
 from __future__ import annotations
 
 import contextlib
-import functools
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -16,10 +15,12 @@ import transformers
 from ...._collectives import all_reduce
 from ...._progress import heartbeat
 from ...check import learning_rates
+from ..history import History
 from ..start import ARRIVAL_SECONDS
-from ..training import Training, replaced
+from ..training import TrainerSession, replaced, wrapped
 from . import counters, overrides
 from .epochs import Epochs
+from .outcome import Outcome
 
 Method = Callable[..., Any]
 
@@ -27,9 +28,9 @@ Method = Callable[..., Any]
 class Run:
     """Wraps methods of the trainer and of its callback handler. Each wrapper is first given the plain method."""
 
-    def __init__(self, trainer: Any, training: Training) -> None:
+    def __init__(self, trainer: Any, training: TrainerSession) -> None:
         self._trainer, self._training, self._kept = trainer, training, training.values
-        self._epochs, self._history = Epochs(trainer.args, self._kept), counters.History()
+        self._epochs, self._history = Epochs(trainer.args, self._kept), History()
         self._has_files = overrides.reads_own_files(trainer, is_train_called=training.is_required)
         self._has_own_fetch = len(overrides.owners_of(trainer, "get_batch_samples")) > 1
         self._until_begun, self._until_first_step = contextlib.ExitStack(), contextlib.ExitStack()
@@ -53,7 +54,7 @@ class Run:
 
     def _wrap(self, owner: Any, **wrappers: Method) -> None:
         for name, wrapper in wrappers.items():
-            self._until_end.enter_context(replaced(owner, name, functools.partial(wrapper, getattr(owner, name))))
+            self._until_end.enter_context(wrapped(owner, name, wrapper))
 
     def _make_checkpoint(self) -> str:
         trainer, step, files = self._trainer, self._training.step, {}
@@ -92,18 +93,29 @@ class Run:
         handler = trainer.callback_handler
         self._wrap(handler, on_epoch_begin=self._on_epoch_begin, on_epoch_end=self._on_epoch_end,
                    call_event=self._on_event, on_train_end=self._on_train_end)
+        self._follow_outcome()
         self._wrap(trainer, get_batch_samples=self._fetch, training_step=self._training_step,
                    _maybe_log_save_evaluate=self._after_step)
         self._epochs.open(handler.train_dataloader)
         if training.has_snapshot or training.checkpoint:
             self._restore_callbacks()
-            self._has_ended = self._kept.get("has_ended") or self._has_reached_its_end()
+            self._has_ended = training.is_finished or self._has_reached_its_end() or self._has_reached_its_stop()
+            counters.start_validation_workers(trainer, self._kept)
             if self._has_ended:
                 training.complete_resume()
             else:
-                counters.start_validation_workers(trainer, self._kept)
                 self._epochs.resume(state.global_step, told_step)
         return control
+
+    def _follow_outcome(self) -> None:
+        trainer, training = self._trainer, self._training
+        repeats_steps = training.stop and training.has_snapshot and not training.is_finished
+        self._outcome = Outcome(trainer, training.stop if repeats_steps else self._kept.get("outcome", {}))
+        self._wrap(trainer, log=self._outcome.log)
+        if training.notes.get("is_folder_shared"):
+            self._wrap(trainer, _load_best_model=self._outcome.load_best_model)
+        if repeats_steps:
+            self._wrap(trainer, _save_checkpoint=self._skip_checkpoint)
 
     def _attach(self) -> bool:
         trainer, model = self._trainer, self._trainer.model_wrapped
@@ -161,6 +173,8 @@ class Run:
             return plain(epoch_iterator, *more, **named)
         if self._has_ended:
             self._trainer.control.should_training_stop = True
+            # Trainer would warn of an epoch without samples.
+            self._until_first_step.enter_context(replaced(transformers.trainer.logger, "disabled", True))
             return [], None
         # When Trainer resumes from its own checkpoint, it loads the random state only after the first fetch.
         has_random_state = self._has_fetched or self._training.has_snapshot or not self._training.checkpoint
@@ -204,7 +218,8 @@ class Run:
             self._has_saved, self._offered_step = False, step
 
     def _collect(self) -> dict[str, Any]:
-        values = {**counters.capture(self._trainer, self._history), "has_other_optimizer": self._has_other_optimizer}
+        values = {**counters.capture(self._trainer, self._history), "has_other_optimizer": self._has_other_optimizer,
+                  "outcome": self._outcome.capture()}
         if self._has_files:
             values["files"] = overrides.save_files(self._trainer)
         return values
@@ -220,20 +235,45 @@ class Run:
     def _after_step(self, plain: Method, tr_loss: Any, *more: Any, **named: Any) -> Any:
         self._loss = tr_loss  # Trainer clears this tensor when it logs
         result = plain(tr_loss, *more, **named)
+        if self._training.stop and not self._has_ended:  # the callback may now decide sooner or later, as a timer does
+            self._trainer.control.should_training_stop = self._has_reached_its_stop() or self._has_reached_its_end()
         is_stopping = self._trainer.control.should_epoch_stop or self._trainer.control.should_training_stop
         if self._epochs.has_leftover_batches() and not is_stopping:
             self._offer(self._epochs.waiting[0], self._epochs.capture_with_waiting)
         return result
 
     def _on_train_end(self, plain: Method, args: Any, state: Any, control: Any, **named: Any) -> Any:
+        trainer, training = self._trainer, self._training
         self._until_first_step.close()
-        if self._kept.get("has_ended"):
-            counters.restore(self._trainer, self._kept)  # Trainer has logged its summary for a second time
+        self._restore_last_counters()
         control = plain(args, state, control, **named)
-        if self._has_ended or self._has_reached_its_end() or not control.should_training_stop:
-            self._training.offer(state.global_step, None, lambda: {**self._collect(), "has_ended": True}, force=True)
-            self._training.finish()
+        self._restore_last_counters()  # the callbacks have seen the training end twice
+        loaders = [trainer.callback_handler.train_dataloader, trainer.eval_dataset]
+        if not training.stop and (self._has_ended or self._has_reached_its_end() or not control.should_training_stop):
+            training.end(state.global_step, self._collect, loaders)
+            training.finish()
+            return control
+        # Repeating the last steps would need the best checkpoint, which the next training may replace. A last snapshot
+        # avoids that, but cannot be continued. So it needs a whole checkpoint of the same step for the next launch.
+        if training.is_finished or (args.load_best_model_at_end and self._has_saved and not args.save_only_model):
+            training.note(stop_snapshot=state.global_step)
+            training.end(state.global_step, self._collect, loaders)
+        training.leave(training.stop or {"step": state.global_step, **self._outcome.capture()})
         return control
+
+    def _restore_last_counters(self) -> None:
+        if self._training.is_finished:
+            counters.restore(self._trainer, self._kept)
+            self._trainer.state.best_model_checkpoint = self._kept["trainer"].best_model_checkpoint
+            self._restore_callbacks()
+
+    def _skip_checkpoint(self, *_: Any, **__: Any) -> None:
+        """The stopped call has written this checkpoint. Saving it again could remove those of a later training."""
+        self._trainer.store_flos()
+        self._trainer.state.best_model_checkpoint = self._training.stop["best"]
+
+    def _has_reached_its_stop(self) -> bool:
+        return bool(self._training.stop) and self._trainer.state.global_step >= self._training.stop["step"]
 
     def _has_reached_its_end(self) -> bool:
         """The last step and early stopping finish a training. Other stops may answer a signal or a time limit."""

@@ -13,10 +13,11 @@ from torch.torch_version import TorchVersion
 from ...._lines import warn_once
 from ...state.holder import Unsupported
 from ..start import Call
-from ..training import Training
+from ..training import TrainerSession
 from .checkpoint import SHARDED_STRATEGIES
 from .files import checkpoint_folders, inspect_checkpoint, list_checkpoints, remember_callbacks_without_folder
 from .loop import Hooks
+from .traits import traits_of
 
 _STRATEGIES = ("SingleDeviceStrategy", "DDPStrategy", *SHARDED_STRATEGIES)
 
@@ -39,7 +40,7 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
     def listed(notes: dict[str, Any]) -> dict[str, int]:
         return list_checkpoints([*checkpoint_folders(trainer).values(), *notes.get("folders", {}).values()])
 
-    def run(training: Training) -> Any:
+    def run(training: TrainerSession) -> Any:
         # "last" is left to Lightning if the checkpoints' folders are remote, or not known from an earlier start.
         folders = training.notes.get("folders", {}).values()
         is_last_resolved = asked == "last" and folders and not any("://" in one for one in folders)
@@ -55,7 +56,7 @@ def describe(framework: str, plain: Callable[..., Any], trainer: Any, args: tupl
                 model=given["model"], device=trainer.strategy.root_device,
                 checkpoint=None if asked == "last" else asked, wants_newest=asked == "last", list_checkpoints=listed,
                 inspect=functools.partial(inspect_checkpoint, bool(given.get("weights_only"))),
-                subjects=(trainer, given["model"], data), run=run)
+                subjects=(trainer, given["model"], data), traits=lambda: traits_of(lightning, trainer, given), run=run)
 
 
 def _is_tuning(lightning: Any, trainer: Any) -> bool:

@@ -13,15 +13,15 @@ from typing import Any
 import torch
 
 from ...state.tensors import PLAIN_TYPES, is_dtensor, is_strided
-from ..training import Training, replaced
+from ..training import TrainerSession, replaced
 
 SHARDED_STRATEGIES = ("FSDPStrategy", "ModelParallelStrategy", "DeepSpeedStrategy")
 
 
-class Checkpoints:
+class InnerCheckpoints:
     """Makes and reads the checkpoints inside one training's snapshots."""
 
-    def __init__(self, lightning: Any, trainer: Any, training: Training, own_callback: Any) -> None:
+    def __init__(self, lightning: Any, trainer: Any, training: TrainerSession, own_callback: Any) -> None:
         self._lightning, self._trainer, self._training, self._own_callback = lightning, trainer, training, own_callback
         self.is_sharded = any(one.__name__ in SHARDED_STRATEGIES for one in type(trainer.strategy).__mro__)
         self.shards: list[Any] = []  # the checkpoint's DTensors; as named state they load at any world size

@@ -7,13 +7,13 @@ from typing import Any
 from ...data.loader import length_of
 from ...data.persistent import PersistentWorkers
 from ...data.trainer_epoch import Epoch, moved
-from ..training import Training, replaced
+from ..training import TrainerSession, replaced
 
 
 class Data:
     """Follows the epochs through a stand-in for the loader, which only Lightning's fetcher sees."""
 
-    def __init__(self, trainer: Any, training: Training) -> None:
+    def __init__(self, trainer: Any, training: TrainerSession) -> None:
         self._trainer, self._training, self._kept = trainer, training, training.values
         self._epoch: Any = None
         self.batches: int | None = None  # the length of the loader
@@ -29,10 +29,13 @@ class Data:
                 "validation": [one.state_dict() for one in _validation_workers(validation)],
                 "reloads": (loop._last_train_dl_reload_epoch, validation._last_val_dl_reload_epoch)}
 
+    def loaders(self) -> list[Any]:
+        return list(map(_unwrapped, getattr(self._trainer.fit_loop._combined_loader, "flattened", ())))
+
     def close(self) -> None:
         self._epoch = None  # the epoch's iterator would keep the loader's workers alive
         if (combined := self._trainer.fit_loop._combined_loader) is not None:
-            combined.flattened = list(map(_unwrapped, combined.flattened))
+            combined.flattened = self.loaders()
 
     def resume_validation(self) -> None:
         """Starts the persistent workers that ran at the snapshot, and restores when the loaders were last reloaded."""
@@ -42,6 +45,7 @@ class Data:
             loop.setup_data()
             trainer.training = True
             for workers, state in zip(_validation_workers(loop), states):  # noqa: B905
+                state["are_running"] &= not self._training.is_finished  # no validation would end them
                 is_resized = self._training.old_world_size != trainer.world_size
                 (workers.load_resized if is_resized else workers.load_state_dict)(state)
         if reloads := self._kept.get("reloads"):
@@ -52,9 +56,9 @@ class Data:
         strategy = self._trainer.strategy
         process = strategy.process_dataloader
 
-        def make_stand_in(loader: Any) -> _Loader:
+        def make_stand_in(loader: Any) -> _LoaderStandIn:
             loader = _unwrapped(loader)  # the program's own CombinedLoader keeps an earlier stand-in
-            return _Loader(process(loader), self._iterate)
+            return _LoaderStandIn(process(loader), self._iterate)
 
         with replaced(strategy, "process_dataloader", make_stand_in):
             plain()
@@ -91,7 +95,7 @@ class Data:
         yield from self._epoch
 
 
-class _Loader:
+class _LoaderStandIn:
     """Stands for the training's loader in every way but iteration."""
 
     def __init__(self, loader: Any, iterate: Callable[[Any], Iterator[Any]]) -> None:
@@ -113,7 +117,7 @@ class _Loader:
 
 
 def _unwrapped(loader: Any) -> Any:
-    return loader._loader if type(loader) is _Loader else loader
+    return loader._loader if type(loader) is _LoaderStandIn else loader
 
 
 def _validation_workers(loop: Any) -> list[PersistentWorkers]:

@@ -1,19 +1,66 @@
-"""Finds the checkpoints that Lightning itself has written: files, and the folders of sharded strategies."""
+"""Finds and follows the checkpoints that Lightning itself writes: files, and the folders of sharded strategies."""
 from __future__ import annotations
 
+import contextlib
 import glob
 import os
 import weakref
 import zipfile
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import torch
 
 from ..own_checkpoints import OwnCheckpoint, Remarks, modified
+from ..training import TrainerSession, wrapped
 
 # The callbacks that had no folder before a trial run, by id. Lightning gives them one during that run.
 _without_folder: weakref.WeakValueDictionary[int, Any] = weakref.WeakValueDictionary()
+
+
+class Saves:
+    """Notes the checkpoints that are newer than the last snapshot, since a resume writes them again."""
+
+    def __init__(self, trainer: Any, training: TrainerSession) -> None:
+        self._trainer, self._training = trainer, training
+        self._repeated = set(training.notes.get("saved", ()) if training.has_snapshot else ())
+        self.needs_snapshot = False
+
+    @contextlib.contextmanager
+    def followed(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(wrapped(self._trainer, "save_checkpoint", self._save))
+            for callback in self._trainer.checkpoint_callbacks:
+                if self._repeated and hasattr(callback, "file_exists"):
+                    stack.enter_context(wrapped(callback, "file_exists", self._exists))
+            if self._training.stop and self._repeated:  # a later training may have taken a removed file's name
+                stack.enter_context(wrapped(self._trainer.strategy, "remove_checkpoint", lambda *_: None))
+            yield
+
+    def on_snapshot(self) -> None:
+        if self.needs_snapshot:
+            self._training.wait()
+            self._training.note(saving=None, saved=sorted(self._repeated))
+            self.needs_snapshot = False
+
+    def _save(self, plain: Callable[..., None], filepath: Any, *args: Any, **named: Any) -> None:
+        training, is_written = self._training, bool(self._training.stop) and self._is_repeated(filepath)
+        self._repeated.discard(str(filepath))
+        if training.is_active:
+            self.needs_snapshot = True
+            saved = {*training.notes.get("saved", ()), str(filepath)}
+            training.note(saving=self._trainer.global_step, saved=sorted(saved))
+        if not is_written:
+            plain(filepath, *args, **named)
+
+    def _exists(self, plain: Callable[..., bool], filepath: Any, *args: Any, **named: Any) -> bool:
+        """Keeps ModelCheckpoint from adding "-v1" to the name of a file that it writes again."""
+        return plain(filepath, *args, **named) and not self._is_repeated(filepath)
+
+    def _is_repeated(self, path: Any) -> bool:
+        """Rank 0 decides, since a name may hold a metric that differs between the ranks."""
+        return bool(self._trainer.strategy.broadcast(str(path) in self._repeated))
 
 
 def remember_callbacks_without_folder(trainer: Any) -> None:

@@ -2,30 +2,34 @@
 from __future__ import annotations
 
 import contextlib
-import functools
 from collections.abc import Callable, Iterator
 from typing import Any
 
 from ...._collectives import all_reduce
 from ...._progress import heartbeat
-from ..start import ARRIVAL_SECONDS
-from ..training import Training, replaced
-from .checkpoint import Checkpoints
+from ..start import ARRIVAL_SECONDS, own_rank
+from ..training import TrainerSession, replaced, wrapped
+from .checkpoint import InnerCheckpoints
+from .csv_logs import CsvLog
 from .data import Data
-from .files import callbacks_without_folder, checkpoint_folders, list_checkpoints
+from .files import Saves, callbacks_without_folder, checkpoint_folders, list_checkpoints
 from .state import State
 
 
 class Hooks:
     """A Lightning callback, and the first one. Its base class depends on the package that the script uses."""
 
-    def __init__(self, lightning: Any, trainer: Any, training: Training) -> None:
+    def __init__(self, lightning: Any, trainer: Any, training: TrainerSession) -> None:
         self._lightning, self._trainer, self._training = lightning, trainer, training
-        self._state = State(trainer, training, Checkpoints(lightning, trainer, training, self))
-        self._data = Data(trainer, training)
+        self._state = State(trainer, training, InnerCheckpoints(lightning, trainer, training, self))
+        self._data, self._saves = Data(trainer, training), Saves(trainer, training)
         self._kept = training.values  # the snapshot's small state; it is emptied once the resume is complete
         self._until_loaded = contextlib.ExitStack()
-        self._has_saved = self._has_ended = False
+        loggers = [one for one in trainer.loggers if isinstance(one, lightning.loggers.CSVLogger)]
+        self._is_continued = training.has_snapshot or bool(training.checkpoint and training.is_continued)
+        self._logs = [CsvLog(one, self._kept.get("logs", {}).get(number), self._is_continued)
+                      for number, one in enumerate(loggers) if own_rank() == 0]
+        self._has_ended = self._stops_within_epoch = False
         self._step = -1
 
     @contextlib.contextmanager
@@ -37,9 +41,9 @@ class Hooks:
                 self._until_loaded.enter_context(replaced(strategy, name, lambda *_, **__: None))
         trainer.callbacks.insert(0, self)
         try:
-            with self._until_loaded, _wrapped(trainer.fit_loop, "setup_data", self._data.setup_data), \
-                    _wrapped(trainer, "_run_stage", self._run_stage), \
-                    _wrapped(trainer.fit_loop.epoch_loop, "on_run_start", self._begin_batches):
+            with self._until_loaded, wrapped(trainer.fit_loop, "setup_data", self._data.setup_data), \
+                    wrapped(trainer, "_run_stage", self._run_stage), \
+                    wrapped(trainer.fit_loop.epoch_loop, "on_run_start", self._begin_batches):
                 yield
             if self._has_ended:
                 self._training.finish()
@@ -65,17 +69,36 @@ class Hooks:
         self._state.attach_and_load()
         if "folders" not in training.notes:
             folders = checkpoint_folders(trainer)
-            foreign = None if self._data.is_resuming else list_checkpoints(list(folders.values()))
+            foreign = None if self._is_continued else list_checkpoints(list(folders.values()))
             training.note(foreign, folders=folders)
-        trainer.callback_metrics.update(self._kept.get("metrics", {}))
-        if had_ended := self._kept.get("has_ended"):
-            trainer.should_stop = True
-            training.complete_resume()
-        result = plain()
-        if training.is_active and (had_ended or self._is_finished()):
-            self._offer(None, None, force=True)
-            self._has_ended = True
+        self._state.restore_results()
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(self._saves.followed())
+            for log in self._logs:
+                stack.enter_context(log.recording(trainer.fit_loop.epoch_loop._batches_that_stepped))
+            if training.stop:  # the callback may now decide sooner or later, as a timer does
+                stack.enter_context(replaced(trainer.fit_loop, "min_steps", training.stop["step"]))
+                trainer.should_stop = self._has_reached_its_stop()
+            result = (self._pass_through if training.is_finished else plain)()
+            if training.is_active:
+                self._end()
         return result
+
+    def _pass_through(self) -> None:
+        """A finished call runs no sanity check and no loop, but has its loaders."""
+        self._training.complete_resume()
+        self._trainer.fit_loop.setup_data()
+        self._data.resume_validation()
+        self._state.restore_end()
+
+    def _end(self) -> None:
+        trainer, training = self._trainer, self._training
+        self._has_ended = training.is_finished or self._is_finished()
+        if self._has_ended:
+            training.end(trainer.global_step, self._collect, self._data.loaders(), repeats_hooks=False)
+        else:
+            training.leave({"step": trainer.global_step, "batch": trainer.fit_loop.total_batch_idx,
+                            "is_within_epoch": self._stops_within_epoch})
 
     def _is_finished(self) -> bool:
         """The last step and early stopping finish a training. Other stops may answer a signal or a time limit.
@@ -109,17 +132,17 @@ class Hooks:
         self._state.attach()
         self._state.end_resume(module)
         self._data.is_resuming = False
+        for log in self._logs:
+            log.is_muted = False
         if not self._training.is_active or self._is_accumulating():
             return
         self._step = trainer.global_step
         if position := self._data.position():
-            is_taken = self._offer({"batch": batch}, position, force=self._has_saved)
+            is_taken = self._training.offer(self._step, {"batch": batch}, lambda: self._collect(position),
+                                            force=self._saves.needs_snapshot)
             if is_taken and trainer.received_sigterm:  # Lightning would first train this batch, which would be lost
                 raise self._lightning.utilities.exceptions.SIGTERMException
-            if self._has_saved:
-                self._training.wait()
-                self._training.note(saving=None)
-                self._has_saved = False
+            self._saves.on_snapshot()
 
     def _is_accumulating(self) -> bool:
         """DeepSpeed accumulates across the end of an epoch, so its steps need not be where Lightning counts them."""
@@ -130,16 +153,18 @@ class Hooks:
     def on_validation_batch_end(self, *_: Any, **__: Any) -> None:
         heartbeat()
 
-    def on_save_checkpoint(self, trainer: Any, module: Any, checkpoint: dict[str, Any]) -> None:
-        self._has_saved = True
-        self._training.note(saving=trainer.global_step)
+    def on_train_batch_end(self, trainer: Any, *_: Any, **__: Any) -> None:
+        if self._has_reached_its_stop() and self._training.stop["is_within_epoch"]:
+            trainer.should_stop = True
 
-    def _offer(self, inputs: Any, position: dict[str, Any] | None, force: bool) -> bool:
-        def collect() -> dict[str, Any]:
-            return {**self._state.collect(), **self._data.collect(), "position": position, "has_ended": not position}
+    def on_train_epoch_end(self, trainer: Any, module: Any) -> None:
+        self._stops_within_epoch = bool(trainer.should_stop)  # such a stop brings on a validation
+        if self._has_reached_its_stop():
+            trainer.should_stop = True
 
-        return self._training.offer(self._trainer.global_step, inputs, collect, force)
+    def _has_reached_its_stop(self) -> bool:
+        return bool(self._training.stop) and self._trainer.fit_loop.total_batch_idx >= self._training.stop["batch"]
 
-
-def _wrapped(owner: Any, name: str, wrapper: Callable[..., Any]) -> contextlib.AbstractContextManager[None]:
-    return replaced(owner, name, functools.partial(wrapper, getattr(owner, name)))
+    def _collect(self, position: dict[str, Any] | None = None) -> dict[str, Any]:
+        return {**self._state.collect(), **self._data.collect(), "position": position, "has_ended": False,
+                "logs": {number: log.capture() for number, log in enumerate(self._logs)}}

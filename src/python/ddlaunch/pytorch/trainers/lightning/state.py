@@ -13,14 +13,18 @@ from torch.nn.utils import prune
 
 from ...data import random_state
 from ...state.holder import is_a
-from ..training import Training
-from .checkpoint import Checkpoints
+from ..training import TrainerSession
+from .checkpoint import InnerCheckpoints
+
+_METRICS = ("_logged_metrics", "_progress_bar_metrics")
+# ModelCheckpoint does not restore these itself.
+_OF_SAVERS = ("current_score", "_last_global_step_saved", "_last_checkpoint_saved")
 
 
 class State:
     """A resume calls load_checkpoint(), attach_and_load(), resume_loop(), load_again() and end_resume()."""
 
-    def __init__(self, trainer: Any, training: Training, checkpoints: Checkpoints) -> None:
+    def __init__(self, trainer: Any, training: TrainerSession, checkpoints: InnerCheckpoints) -> None:
         self._trainer, self._training, self._checkpoints, self._kept = trainer, training, checkpoints, training.values
         self._optimizers: list[Any] | None = None  # the optimizers that snapshots hold
 
@@ -34,6 +38,9 @@ class State:
         state["logged"] = {key: one for key, one in loop.epoch_loop._results.items() if _is_sum_of_epoch(one)}
         state["torchmetrics"] = {name: {key: getattr(metric, key, 0) for key in (*metric._defaults, "_update_count")}
                                  for name, metric in _torchmetrics(module).items()}
+        state["shown"] = {name: dict(getattr(trainer._logger_connector, name)) for name in _METRICS}
+        state["savers"] = {one.state_key: {name: getattr(one, name) for name in _OF_SAVERS if hasattr(one, name)}
+                           for one in trainer.checkpoint_callbacks}
         return {"packed": self._checkpoints.pack(state), "should_stop": trainer.should_stop, "masks": _masks(module)}
 
     def attach(self) -> None:
@@ -70,8 +77,21 @@ class State:
         self.attach()
         self._training.load()
 
+    def restore_results(self) -> None:
+        trainer, kept = self._trainer, self._kept
+        trainer.callback_metrics.update(kept.get("metrics", {}))
+        vars(trainer._logger_connector).update(kept.get("shown", {}))
+        for callback in trainer.checkpoint_callbacks:
+            vars(callback).update(kept.get("savers", {}).get(callback.state_key, {}))
+
+    def restore_end(self) -> None:
+        """Replaces the last three calls if the training had finished. A further fit() must not look like a resume."""
+        self._restore_torchmetrics()
+        self._clear_restarting()
+        self._trainer.should_stop = self._kept.get("should_stop", False)
+
     def resume_loop(self, begin: Callable[[], None], batches: Any) -> None:
-        """Sets the loop's counters. Clears its `restarting` flags, whose effects differ between versions."""
+        """Sets the loop's counters."""
         loop = self._trainer.fit_loop
         loop.load_state_dict(self._kept.pop("loops")["fit_loop"])
         if self._kept.get("batches") not in (None, batches):
@@ -83,6 +103,11 @@ class State:
         loop.epoch_progress.increment_started()
         if loop.epoch_loop.batch_progress.current.ready:  # an epoch's first batch would reset the sums of log()
             self._trainer._logger_connector._first_loop_iter = False
+        self._clear_restarting()
+
+    def _clear_restarting(self) -> None:
+        """The effects of these flags differ between versions."""
+        loop = self._trainer.fit_loop
         for one in (loop, loop.epoch_loop, loop.epoch_loop.val_loop):
             one._restarting = False
             if hasattr(one, "on_iteration_done"):  # Lightning has this method from version 2.5
@@ -100,11 +125,14 @@ class State:
             config.scheduler.load_state_dict(state)
         for parameter, gradient in zip(module.parameters(), kept.get("gradients", ())):  # noqa: B905
             parameter.grad = gradient
-        for name, metric in _torchmetrics(module).items():
-            vars(metric).update(kept.get("torchmetrics", {}).get(name, {}))
+        self._restore_torchmetrics()
         if self._training.old_world_size == trainer.world_size:  # logged values are set up for the old world size
             trainer._results.update(kept.get("logged", {}))
         trainer.should_stop |= kept.get("should_stop", False)
+
+    def _restore_torchmetrics(self) -> None:
+        for name, metric in _torchmetrics(self._trainer.lightning_module).items():
+            vars(metric).update(self._kept.get("torchmetrics", {}).get(name, {}))
 
     def end_resume(self, module: Any) -> None:
         for name, buffer in self._kept.get("buffers", {}).items():  # the hooks of the batch's transfer have run twice

@@ -1,0 +1,36 @@
+"""Keeps a growing list of log entries in snapshots."""
+from __future__ import annotations
+
+import io
+import pickle
+from typing import Any
+
+import torch
+
+_LOGS_PER_BLOCK = 100
+
+
+class History:
+    """Pickles the older entries only once, so that they cost a snapshot one copy of their bytes."""
+
+    def __init__(self) -> None:
+        self._blocks, self._count, self._last = bytearray(), 0, None
+
+    def capture(self, entries: list[Any]) -> dict[str, Any]:
+        if self._count and (len(entries) < self._count or entries[self._count - 1] is not self._last):
+            self._blocks, self._count = bytearray(), 0  # the program has removed entries
+        if len(entries) - self._count > 2 * _LOGS_PER_BLOCK:
+            # The newest entries stay out, since a callback may still edit them.
+            block = entries[self._count:-_LOGS_PER_BLOCK]
+            self._blocks = self._blocks + pickle.dumps(block)  # a new buffer, since a snapshot may read the old one
+            self._count, self._last = self._count + len(block), block[-1]
+        older = torch.frombuffer(self._blocks, dtype=torch.uint8) if self._blocks else None
+        return {"older": older, "newest": pickle.dumps(entries[self._count:])}
+
+    @staticmethod
+    def entries_of(kept: dict[str, Any]) -> list[Any]:
+        data = (b"" if kept["older"] is None else kept["older"].cpu().numpy().tobytes()) + kept["newest"]
+        file, entries = io.BytesIO(data), []
+        while file.tell() < len(data):
+            entries += pickle.load(file)
+        return entries

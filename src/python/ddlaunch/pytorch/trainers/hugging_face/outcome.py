@@ -1,0 +1,54 @@
+"""What a call of train() leaves beside its state: the summary with its speed figures, and the best checkpoint."""
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Any
+
+from ...._collectives import broadcast
+from ...._lines import warn
+from ..start import ARRIVAL_SECONDS
+from .checkpoints import time_of
+
+
+class Outcome:
+    """Make it when the training begins. `earlier` is a result of capture() from before the resume, or empty."""
+
+    def __init__(self, trainer: Any, earlier: dict[str, Any]) -> None:
+        self._trainer, self._earlier, self._began = trainer, earlier, time.monotonic()
+        self._summary: dict[str, Any] = {}
+
+    def capture(self) -> dict[str, Any]:
+        """The result can be stored as JSON."""
+        best = self._trainer.state.best_model_checkpoint
+        return {"seconds": self._earlier.get("seconds", 0) + time.monotonic() - self._began,
+                "summary": {name: one for name, one in self._summary.items() if isinstance(one, (int, float, str))},
+                "best": best and str(best), "best_time": self._earlier_time(best) or time_of(best)}
+
+    def log(self, plain: Callable[..., Any], logs: dict[str, Any], *more: Any, **named: Any) -> Any:
+        """Wraps Trainer.log(). The summary is edited in place, since train() returns the same object."""
+        if not {"train_runtime", "train_loss", "total_flos"} <= logs.keys():
+            return plain(logs, *more, **named)
+        self._summary = logs
+        if summary := self._earlier.get("summary"):  # the loggers have it already
+            summary = {**summary, "train_loss": logs["train_loss"]}  # it differs by rank, and notes are rank 0's
+            self._trainer.state.log_history.append({**logs, **summary, "step": self._trainer.state.global_step})
+            logs.clear()  # a callback may have removed an entry the first time
+            return logs.update(summary)
+        if seconds := self._earlier.get("seconds"):  # Trainer has divided all steps by the time since the resume
+            share = logs["train_runtime"] / (logs["train_runtime"] + seconds)
+            logs.update({name: round(one * share, 3) for name, one in logs.items() if name.endswith("_per_second")})
+            logs["train_runtime"] = round(logs["train_runtime"] + seconds, 4)
+        return plain(logs, *more, **named)
+
+    def load_best_model(self, plain: Callable[[], None]) -> None:
+        """Wraps Trainer's method in a folder that other trainings have used. All ranks call it."""
+        best = self._trainer.state.best_model_checkpoint
+        if broadcast(self._earlier_time(best) in (None, time_of(best)), 0, ARRIVAL_SECONDS):
+            plain()
+        else:
+            warn(f"another training has replaced or removed the best checkpoint, {best}, so this one ends with its "
+                 "last weights; give each training an output_dir of its own")
+
+    def _earlier_time(self, folder: str | None) -> int | None:
+        return self._earlier.get("best_time") if folder == self._earlier.get("best") else None

@@ -1,0 +1,55 @@
+"""Keeps the rows that a training gives to its CSVLoggers, and logs them again after a resume.
+
+The files cannot serve for that. A restarted logger deletes its file or begins another one, and a file may have rows
+from after the snapshot.
+"""
+from __future__ import annotations
+
+import contextlib
+import csv
+import os
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from ..history import History
+from ..training import wrapped
+
+
+class CsvLog:
+    """One logger, on rank 0. Make it before Lightning opens the file."""
+
+    def __init__(self, logger: Any, saved: dict[str, Any] | None, is_continued: bool) -> None:
+        self._logger, self._history = logger, History()
+        self._rows = History.entries_of(saved) if saved else []
+        self._rows_of_file = self._read_file() if is_continued and not saved else []
+        self.is_muted = saved is not None  # until the first batch, hooks only repeat what the snapshot has
+
+    @contextlib.contextmanager
+    def recording(self, step: int) -> Iterator[None]:
+        """Writes the earlier rows first. `step` is the logger's next one."""
+        writer = self._logger.experiment
+        self._rows += [row for row in self._rows_of_file if float(row["step"]) < step]
+        if self._rows:
+            if not writer.metrics_keys and os.path.isfile(writer.metrics_file_path):
+                os.remove(writer.metrics_file_path)  # Lightning 2.1 would append to it
+            writer.metrics += self._rows
+            writer.save()
+        with wrapped(writer, "log_metrics", self._log):
+            yield
+
+    def capture(self) -> dict[str, Any]:
+        return self._history.capture(self._rows)
+
+    def _log(self, plain: Callable[..., None], *args: Any, **named: Any) -> None:
+        if not self.is_muted:
+            plain(*args, **named)
+            self._rows += self._logger.experiment.metrics[-1:]
+
+    def _read_file(self) -> list[dict[str, str]]:
+        """Serves a resume from a checkpoint. A fault may have cut the last line short."""
+        path = os.path.join(self._logger.log_dir, "metrics.csv")
+        if self._logger._experiment is not None or not os.path.isfile(path):
+            return []
+        with open(path, newline="") as file:
+            rows = csv.DictReader(line for line in file if line.endswith("\n"))
+            return [row for row in rows if row.get("step") and None not in row]
