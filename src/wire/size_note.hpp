@@ -21,14 +21,17 @@ struct SizeNote {
     std::string cause{};  // what ties the snapshot to that size
     // The program has loaded a checkpoint of its own, so it can go on at another size without the snapshot.
     bool has_own_checkpoint = false;
+    // If not 0, absent nodes may have parts of the snapshot, and any round with at least so many nodes is worth a try.
+    // An agent of 0.4.0 does not read this, and waits for `nodes`.
+    int least_nodes = 0;
 
     friend bool operator==(const SizeNote&, const SizeNote&) = default;
 };
-DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint)
+DDL_FIELDS(SizeNote, is_finished, world_size, nodes, cause, has_own_checkpoint, least_nodes)
 
-// A note of 0.4.0 ends before has_own_checkpoint, so a zero is added in its place. nullopt: the note is damaged.
+// A note of 0.4.0 ends before has_own_checkpoint, so zeros are added for the rest. nullopt: the note is damaged.
 [[nodiscard]] inline std::optional<SizeNote> decode_size_note(const std::string& text) {
-    return decode_fields<SizeNote>(text + encode_words({0}));
+    return decode_fields<SizeNote>(text + encode_words({0, 0}));
 }
 
 }  // namespace ddl::wire

@@ -190,6 +190,35 @@ def test_a_new_launch_resumes_with_other_ranks_on_each_node(probes, cluster, dis
     assert "garbage" not in probes.log.path.read_text()
 
 
+def test_a_new_launch_refuses_or_waits_until_its_nodes_have_all_parts(probes, cluster):
+    hosts, script = probes.with_own_disks(cluster(3)), holding("any_world_size=True")
+    probes.launch_on(hosts, script, "--shutdown-timeout=1", workers=[1, 1, 1])
+    probes.next_round(3)
+    probes.stop()
+    probes.launch_on(hosts, script, workers=[1])
+    probes.agents[0].expect(67, 60)
+    assert probes.lines_with("step 2", "--resume=never")
+    probes.launch_on(hosts, script, nodes="1:3", workers=[1])
+    probes.agents[0].wait_for_text("needs more nodes", 60)
+    probes.agents.append(probes.job.start(1))
+    assert found(probes.next_round(2)) == found(probes.log.lines("resumed")) == {("disk", 2)}
+
+
+def test_a_new_start_leaves_a_further_snapshot_alone_and_gives_way_to_it(probes):
+    probes.save(steps="50")
+    (part,) = probes.directory.glob("*.rank1")
+    away = part.rename(probes.folder / part.name)
+    for step in "12":
+        probes.save(steps=step)
+    probes.launch(holding(), "--max-restarts=1", "--shutdown-timeout=1")
+    notes = probes.next_round(2)
+    away.rename(part)
+    notes = probes.kill_worker(notes)
+    assert found(notes) == {("disk", 50)} and probes.lines_with("step 50", "step 2")
+    probes.stop()
+    assert probes.load() == {("disk", 50)}
+
+
 @pytest.mark.parametrize("disks", [in_release("shared"), "own"])
 def test_killed_agents_leave_a_periodic_flush_and_nothing_else(probes, cluster, mark, disks):
     hosts = cluster(2) if disks == "shared" else probes.with_own_disks(cluster(2))

@@ -64,7 +64,9 @@ SnapshotNeeds JobNotes::snapshot_needs() const {
     for (const wire::JobNote& note : notes) {
         const auto size = wire::decode_size_note(note.text);
         needs.takes_snapshots = needs.takes_snapshots || (size && !size->is_finished);
-        if (size && size->world_size > 0) {
+        if (size && size->least_nodes > 0) {
+            needs = {needs.takes_snapshots, 0, size->least_nodes, printable(size->cause)};
+        } else if (size && size->world_size > 0) {
             needs = {needs.takes_snapshots, size->world_size, size->nodes, printable(size->cause),
                      size->has_own_checkpoint};
         }

@@ -162,7 +162,8 @@ bool Coordinator::is_round_of_wrong_size() const {
 // Postpones the verdict and returns true if the remaining nodes satisfy the flags, and only the snapshot needs more.
 bool Coordinator::try_waive_size(const wire::JobOver& verdict, int nodes_left) {
     const JobSizes allowed = job_.sizes_by_flags();
-    if (job_.size_waiver || !allowed.contains(job_.snapshot_needs.nodes) || nodes_left < allowed.min) {
+    const SnapshotNeeds& needs = job_.snapshot_needs;
+    if (job_.size_waiver || needs.lacks_parts() || !allowed.contains(needs.nodes) || nodes_left < allowed.min) {
         return false;
     }
     job_.size_waiver = SizeWaiver{verdict};
@@ -767,7 +768,12 @@ void Coordinator::advance() {
     if (auto* gathering = in<Gathering>()) {
         mandate_->on_turnout(job_);
         const bool allowed = !proposal_ && !retiring_ && mandate_->is_backed(job_);
-        if (gathering->is_complete(mandate_->turnout(job_, history_), allowed, job_.now) && has_enough_ready()) {
+        Turnout turnout = mandate_->turnout(job_, history_);
+        if (job_.snapshot_needs.lacks_parts() && !turnout.last_call) {  // late nodes tend to come together
+            turnout.more_expected = true;
+            turnout.last_call = job_.settings.terms.last_call_timeout;
+        }
+        if (gathering->is_complete(turnout, allowed, job_.now) && has_enough_ready()) {
             propose_round();
         }
     }
@@ -807,7 +813,8 @@ bool Coordinator::has_enough_ready() const {
     if (job_.roster.counts().ready < sizes.min) {
         return false;
     }
-    return !sizes.is_kept() || world_size_of(draft({})) == job_.snapshot_needs.world_size;
+    const SnapshotNeeds& needs = job_.snapshot_needs;
+    return !sizes.is_kept() || needs.lacks_parts() || world_size_of(draft({})) == needs.world_size;
 }
 
 void Coordinator::propose_round() {
@@ -999,7 +1006,11 @@ void Coordinator::give_up_gathering() {
         advance();
         return;
     }
-    if (job_.sizes().is_kept() && settings.terms.min_nodes < settings.terms.max_nodes) {
+    if (job_.snapshot_needs.lacks_parts()) {
+        verdict.why = "no further node came within " + limit + where +
+                      "; launch again with the nodes that have them, go back with --resume=STEP, or start anew with "
+                      "--resume=never";
+    } else if (job_.sizes().is_kept() && settings.terms.min_nodes < settings.terms.max_nodes) {
         verdict.why += "; launch again at that size, or start anew with --resume=never";
     }
     verdict.without_quorum = !backed;

@@ -18,7 +18,10 @@ int JobSizes::largest_with(int nodes) const {
 JobSizes job_sizes(int min_nodes, int max_nodes, int multiple, const SnapshotNeeds& needs) {
     multiple = std::max(multiple, 1);  // it may come from a message
     JobSizes sizes{(min_nodes + multiple - 1) / multiple * multiple, max_nodes - max_nodes % multiple, multiple};
-    if (sizes.contains(needs.nodes)) {
+    if (needs.lacks_parts() && needs.nodes <= sizes.max) {
+        sizes.min = std::max(sizes.min, (needs.nodes + multiple - 1) / multiple * multiple);
+        sizes.why_kept = "the job needs more nodes, because " + needs.cause;
+    } else if (sizes.contains(needs.nodes)) {
         sizes.min = sizes.max = needs.nodes;
         sizes.why_kept = concat({"the job keeps its size of ", counted_text(needs.nodes, "node"),
                                  ", because its snapshot loads only at world size ", std::to_string(needs.world_size),

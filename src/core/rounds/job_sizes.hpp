@@ -15,10 +15,13 @@ namespace ddl::core {
 struct SnapshotNeeds {
     bool takes_snapshots = false;     // so a planned change of size waits for one
     int world_size = 0;               // the only one at which they load; 0: any
-    int nodes = 0;                    // that have so many ranks
+    int nodes = 0;                    // that have so many ranks; at any world size, the fewest that may have all parts
     std::string cause{};              // what ties them to that size
     bool has_own_checkpoint = false;  // the program has loaded one
 
+    [[nodiscard]] bool lacks_parts() const {
+        return world_size == 0 && nodes > 0;
+    }
     friend bool operator==(const SnapshotNeeds&, const SnapshotNeeds&) = default;
 };
 
@@ -35,7 +38,7 @@ struct JobSizes {
     int min = 1;  // both are multiples of `multiple`
     int max = 1;
     int multiple = 1;
-    std::string why_kept{};  // a sentence for messages; empty: no snapshot makes the job keep its size
+    std::string why_kept{};  // a sentence for messages; empty: no snapshot limits the sizes
 
     [[nodiscard]] bool is_kept() const {
         return !why_kept.empty();

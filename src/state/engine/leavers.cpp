@@ -26,8 +26,8 @@ UnfinishedFiles list_unfinished(const AgentParts& agent) {
     for (std::filesystem::directory_iterator entry(agent.directory(), ignored); entry != decltype(entry)();
          entry.increment(ignored)) {
         const std::string name = entry->path().filename();
-        const std::optional<wire::SnapshotId> id = wire::snapshot_in_name(name);
-        if (!id || id->key != agent.key() || name.find(".partial") == std::string::npos) {
+        const std::optional<wire::SnapshotId> id = snapshot_of_unfinished_file(name);
+        if (!id || id->key != agent.key()) {
             continue;
         }
         const os::Fd file(::open(entry->path().c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
@@ -39,6 +39,10 @@ UnfinishedFiles list_unfinished(const AgentParts& agent) {
 }
 
 }  // namespace
+
+std::optional<wire::SnapshotId> snapshot_of_unfinished_file(std::string_view name) {
+    return name.find(".partial") == std::string_view::npos ? std::nullopt : wire::snapshot_in_name(name);
+}
 
 void await_writes_of_leavers(const SnapshotSession& session, const WaitLimit& limit) {
     const worker::Deadline deadline(limit.timeout);

@@ -7,6 +7,8 @@
 
 namespace ddl::state {
 
+[[nodiscard]] std::optional<wire::SnapshotId> snapshot_of_unfinished_file(std::string_view name);
+
 // Returns when no unfinished file of this training has changed for some seconds, or at the limit's timeout.
 void await_writes_of_leavers(const SnapshotSession& session, const WaitLimit& limit);
 

@@ -27,11 +27,12 @@ using wire::PartAction;
 using FailedLoads = std::map<wire::SnapshotId, std::uint64_t>;
 
 // A directory that is there and cannot be read is not taken for an empty one.
-std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
+void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed) {
     std::set<wire::PartName> parts;
-    std::set<std::string> in_place_marks;
+    std::set<std::string> unfinished_files;
     std::set<wire::TrainingKey> other_keys;
     std::set<wire::TrainingKey> recorded_keys;  // keys that have a record, which choose_training() has judged
+    std::set<wire::SnapshotId> unfinished;
     std::error_code error;
     for (std::filesystem::directory_iterator file(agent.directory(), error); file != decltype(file)();
          file.increment(error)) {
@@ -40,8 +41,9 @@ std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoa
         if (const std::uint64_t count = part ? 0 : wire::failed_loads_in_name(name)) {
             std::uint64_t& most = failed[wire::snapshot_in_name(name).value_or(wire::SnapshotId())];
             most = std::max(most, count);
-        } else if (name.ends_with(os::kInPlaceMark)) {
-            in_place_marks.insert(name);
+        } else if (const auto id = snapshot_of_unfinished_file(name)) {
+            unfinished.insert(*id);
+            unfinished_files.insert(name);
         } else if (part && part->snapshot.key == agent.key()) {
             parts.insert(*part);
         } else if (part) {
@@ -51,12 +53,15 @@ std::error_code list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoa
         }
     }
     // Where there is no rename, an unfinished part has its final name already.
-    std::erase_if(parts, [&in_place_marks](const wire::PartName& part) {
-        return in_place_marks.contains(concat({wire::to_text(part), os::kInPlaceMark}));
+    std::erase_if(parts, [&unfinished_files](const wire::PartName& part) {
+        return unfinished_files.contains(concat({wire::to_text(part), os::kInPlaceMark}));
     });
     offer.sees_other_key = !std::ranges::includes(recorded_keys, other_keys);
     offer.on_disk = ranges_of(parts);
-    return error == std::errc::no_such_file_or_directory ? std::error_code() : error;
+    offer.unfinished.assign(unfinished.begin(), unfinished.end());
+    if (error && error != std::errc::no_such_file_or_directory) {
+        offer.disk_error = concat({"cannot read ", agent.directory(), ": ", error.message()});
+    }
 }
 
 FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
@@ -75,8 +80,9 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
     }
     offer.in_memory = ranges_of(parts);
     FailedLoads failed;
-    if (const std::error_code error = list_disk(session.agent, offer, failed)) {
-        warn_of_snapshots(concat({"cannot read ", session.agent.directory(), ": ", error.message()}));
+    list_disk(session.agent, offer, failed);
+    if (!offer.disk_error.empty()) {
+        warn_of_snapshots(offer.disk_error);
     }
     for (const auto& [snapshot, count] : failed) {
         if (count >= wire::kMaxFailedLoads) {
@@ -176,14 +182,14 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     bool has_waited_for_leavers = false;
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         rules.next = {.generation = world.generation,
-                      .nonce = random_word() >> 16U,
+                      .nonce = random_word(),
                       .world_size = static_cast<std::uint64_t>(world.world_size),
                       .key = session.agent.key(),
                       .lineage = wire::LineageId{(random_word() >> 16U) | 1U}};
         Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan_resume, rules)};
         const ResumeTask& task = resumed.task;
         if (!task.error.empty()) {
-            if (task.needed.nodes > 0) {
+            if (task.needed.nodes > 0 || task.needed.least_nodes > 0) {
                 ask_for_needed_size(session, task, limit);
             } else if (rules.exact_step || task.needed.world_size > 0) {
                 ddlaunch::do_not_retry("snapshots: " + task.error);
@@ -200,7 +206,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             }
             static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
             if (is_first_on_node(world)) {
-                static_cast<void>(list_disk(session.agent, offer, failed));  // list_node() has reported any error
+                list_disk(session.agent, offer, failed);
             }
             continue;
         }
@@ -229,7 +235,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
 bool has_snapshot_files(const AgentParts& agent) {
     ResumeOffer offer;
     FailedLoads failed;
-    static_cast<void>(list_disk(agent, offer, failed));
+    list_disk(agent, offer, failed);
     return !offer.on_disk.empty();
 }
 

@@ -15,14 +15,15 @@ namespace ddl::state {
 DDL_FIELDS(PartRange, snapshot, first, end)
 DDL_FIELDS(Contact, secret, socket_name, port, address, named_address)
 DDL_FIELDS(Location, host, rack)
-DDL_FIELDS(NeededSize, world_size, nodes)
+DDL_FIELDS(NeededSize, world_size, nodes, least_nodes)
 DDL_FIELDS(Peer, rank, contact, uses_disk)
 DDL_FIELDS(HolderMap::Range, first, end, is_on_disk, nodes)
 DDL_FIELDS(HolderMap::Node, rank, contact)
 DDL_FIELDS(HolderMap, ranges, nodes)
 DDL_FIELDS(PartSource, part, rank, is_on_disk)
 DDL_FIELDS(ResumeTask::Fetch, source, contact)
-DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_key, mark, location)
+DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_key, mark, location,
+           unfinished, disk_error)
 DDL_FIELDS(ResumeTask, secret, chosen, next, on_disk, older, rejected, incomplete, misses_parts, fetches, stays, holder,
            heirs, checks, error, needed, warnings, outcome, holders)
 

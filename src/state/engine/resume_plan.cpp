@@ -9,7 +9,6 @@
 #include "base/concat.hpp"
 #include "state/engine/retention.hpp"
 #include "state/format/chooser.hpp"
-#include "state/format/part_format.hpp"
 #include "state/peers/holder_choice.hpp"
 #include "state/pieces/piece_finder.hpp"
 
@@ -21,6 +20,30 @@ using wire::SnapshotId;
 
 // A file that two nodes could not read is taken to be shared by all.
 constexpr std::size_t kDamagedCopiesOfSharedFile = 2;
+// Going back abandons all earlier runs. It skips so many numbers, which runs on the disks of absent nodes may have.
+constexpr std::uint64_t kUnseenRuns = 1000;
+
+// A round's horizon is the furthest step that it could have loaded. The upper half of its nonces holds the horizon
+// plus kHorizonBase. Releases up to 0.4.0 have a smaller number there.
+constexpr std::uint64_t kHorizonBase = 1U << 20U;
+constexpr std::uint64_t kMaxHorizon = UINT32_MAX - kHorizonBase;
+
+std::uint64_t nonce_with_horizon(std::uint64_t nonce, std::uint64_t horizon) {
+    return ((kHorizonBase + std::min(horizon, kMaxHorizon)) << 32U) + (nonce % (1U << 31U));
+}
+
+// A new lineage is random, so it can serve as the nonce. A name then shows whether it is of the very first snapshot.
+std::uint64_t first_nonce_of(wire::LineageId lineage) {
+    return nonce_with_horizon(lineage >> 1U, 0);
+}
+
+// True if `newer` was taken at a lower step although its round could have loaded `older`.
+bool has_gone_back(const SnapshotId& newer, const SnapshotId& older) {
+    const std::uint64_t field = newer.nonce >> 32U;
+    const bool was_in_reach = field < kHorizonBase ? newer.lineage == older.lineage
+                                                   : std::min(older.step, kMaxHorizon) <= field - kHorizonBase;
+    return newer > older && newer.step < older.step && was_in_reach;
+}
 
 // Who has which parts of one snapshot, in memory or on disk. Nodes with the same range share an entry.
 class Holders {
@@ -109,6 +132,12 @@ std::string snapshot_text(const SnapshotId& id) {
     return "the snapshot of step " + std::to_string(id.step);
 }
 
+std::string incomplete_text(const SnapshotId& id, std::uint64_t missing) {
+    return concat(
+        {snapshot_text(id), " is incomplete: no node has a usable copy of ",
+         missing == id.replicated_index() ? "the replicated part" : "the part of rank " + std::to_string(missing)});
+}
+
 class ResumePlanner {
 public:
     ResumePlanner(const std::vector<ResumeOffer>& offers, const ResumeRules& rules)
@@ -128,6 +157,8 @@ public:
         note_damage();
         choose_lineage();
         choose_snapshot();
+        choose_kept_on_disk();
+        judge_choice();
         name_further_snapshot();
         std::vector<ResumeTask> tasks(offers_.size(), common_);
         assign_fetches(tasks);
@@ -156,6 +187,8 @@ private:
         wire::LineageId& lineage = common_.next.lineage;
         if (job_.training != 0) {
             lineage = wire::LineageId{job_.training};
+        } else if (!catalogue_.empty() && rules_.is_key_unique) {
+            lineage = catalogue_.begin()->first.lineage;
         } else if (!catalogue_.empty()) {
             std::vector<FoundState> complete;
             for (const auto& [id, copies] : catalogue_) {
@@ -172,11 +205,14 @@ private:
         const auto is_foreign = [lineage](const auto& entry) {
             return entry.first.lineage != lineage;
         };
-        const bool has_foreign = std::erase_if(catalogue_, is_foreign) > 0;
+        const bool may_change_lineage = rules_.is_key_unique && (job_.training == 0 || !rules_.has_ended);
+        const bool has_foreign = !may_change_lineage && std::erase_if(catalogue_, is_foreign) > 0;
         if (has_foreign || (job_.training == 0 && std::ranges::any_of(offers_, &ResumeOffer::sees_other_key))) {
             say({"snapshots of another training in ", rules_.directory, " are left alone"});
         }
-        common_.next.run = std::max(job_.run, catalogue_.empty() ? 0 : catalogue_.begin()->first.run) + 1;
+        const std::uint64_t newest_run = catalogue_.empty() ? 0 : catalogue_.begin()->first.run;
+        common_.next.run =
+            std::max({job_.run, newest_run, rules_.abandoned_run}) + (rules_.exact_step ? kUnseenRuns : 1);
     }
 
     [[nodiscard]] bool is_wanted(const SnapshotId& id) const {
@@ -206,9 +242,7 @@ private:
         if (const auto missing = missing_part(id, copies.in_memory, copies.on_disk)) {
             common_.incomplete.push_back(id);
             if (may_be_committed(id)) {
-                say({snapshot_text(id), " is incomplete: no node has a usable copy of ",
-                     *missing == id.replicated_index() ? "the replicated part"
-                                                       : "the part of rank " + std::to_string(*missing)});
+                say({incomplete_text(id, *missing)});
             }
         } else if (rejected_.contains(id)) {
             common_.rejected.push_back(id);
@@ -227,28 +261,89 @@ private:
         return id.run <= rules_.abandoned_run && (id.step > rules_.went_back_to || id.run > rules_.went_back_run);
     }
 
+    // `ids` has the newest first. A training that has ended keeps its last snapshot.
+    [[nodiscard]] SnapshotId furthest_of(const std::vector<SnapshotId>& ids) const {
+        SnapshotId best;
+        for (const SnapshotId& id : ids) {
+            const bool is_left =
+                std::ranges::any_of(ids, [&id](const auto& other) { return has_gone_back(other, id); });
+            if (!best || (id.step > best.step && !is_left && !rules_.has_ended)) {
+                best = id;
+            }
+        }
+        return best;
+    }
+
     void choose_snapshot() {
-        std::vector<Stamp> candidates;
+        std::vector<SnapshotId> candidates;
+        std::uint64_t horizon = 0;
         for (const auto& [id, copies] : catalogue_) {
-            candidates.push_back(is_wanted(id) && can_load(id, copies) ? stamp_of(id) : Stamp());
+            if (can_load(id, copies) && (rules_.exact_step || is_wanted(id))) {
+                horizon = std::max(horizon, id.step);
+                if (is_wanted(id)) {
+                    candidates.push_back(id);
+                }
+            }
         }
-        if (const std::optional<std::size_t> index = choose_newest(candidates)) {
-            common_.chosen = std::next(catalogue_.begin(), static_cast<std::ptrdiff_t>(*index))->first;
-        }
+        const SnapshotId& chosen = common_.chosen = furthest_of(candidates);
+        const bool begins_lineage = job_.training == 0 && catalogue_.empty();
+        common_.next.nonce =
+            begins_lineage ? first_nonce_of(rules_.next.lineage) : nonce_with_horizon(rules_.next.nonce, horizon);
+        common_.next.lineage = chosen ? chosen.lineage : common_.next.lineage;
         for (const auto& [id, copies] : catalogue_) {
-            if (is_abandoned(id)) {
-                continue;
-            }
-            if (!rejected_.contains(id) && !missing_part(id, copies.on_disk)) {
-                keep_on_disk(id);
-            }
-            if (id > common_.chosen && is_wanted(id)) {
+            const bool is_further = id.step > chosen.step && !has_gone_back(chosen, id);
+            if ((id > chosen || is_further) && is_wanted(id) && !can_load(id, copies)) {
                 pass_over(id, copies);
             }
         }
+        if (const auto step = step_of_other_start(candidates); step && *step < chosen.step) {
+            say({"taking up ", snapshot_text(chosen), ", which is further than step ", std::to_string(*step),
+                 " of another start of this training; one was out of reach when the other began"});
+        }
+    }
+
+    // How far this job, or else an earlier launch, has trained without the chosen snapshot.
+    [[nodiscard]] std::optional<std::uint64_t> step_of_other_start(const std::vector<SnapshotId>& candidates) const {
+        const SnapshotId& chosen = common_.chosen;
+        if (job_.training != 0) {
+            return chosen.run != job_.run || chosen.lineage != job_.training ? std::optional(job_.step) : std::nullopt;
+        }
+        const auto other = std::ranges::find_if(
+            candidates, [&chosen](const auto& id) { return id > chosen || id.lineage != chosen.lineage; });
+        return other != candidates.end() ? std::optional(other->step) : std::nullopt;
+    }
+
+    void choose_kept_on_disk() {
+        std::vector<SnapshotId> whole;
+        for (const auto& [id, copies] : catalogue_) {
+            if (id.lineage == common_.next.lineage && !is_abandoned(id) && !rejected_.contains(id) &&
+                !missing_part(id, copies.on_disk)) {
+                whole.push_back(id);
+            }
+        }
+        common_.on_disk = furthest_of(whole);
+        for (const SnapshotId& id : whole) {
+            const SnapshotId last = common_.older.empty() ? common_.on_disk : common_.older.back();
+            if (id < last && id.step < last.step) {
+                common_.older.push_back(id);
+            }
+        }
         common_.older = thin_out(common_.on_disk, std::move(common_.older));
-        if (const SnapshotId misfit = snapshot_of_another_size(); misfit && common_.error.empty()) {
+    }
+
+    // Refuses or warns if the round would lose steps.
+    void judge_choice() {
+        if (!common_.error.empty()) {
+            return;
+        }
+        const auto unread = std::ranges::find_if(offers_, [](const auto& offer) { return !offer.disk_error.empty(); });
+        if (const SnapshotId misfit = snapshot_of_another_size()) {
             refuse_size(misfit);
+        } else if (unread != offers_.end() && is_start_anew_unwanted()) {
+            common_.needed.world_size = static_cast<int>(offers_.size());
+            common_.error = unread->disk_error + "; make it readable, or start anew with --resume=never";
+        } else if (const SnapshotId absent = snapshot_out_of_reach()) {
+            refuse_missing_parts(absent);
         } else if (rules_.exact_step && !common_.chosen) {
             refuse_exact_step();
         } else if (std::max(common_.chosen.step, rules_.at_least) < job_.step) {
@@ -261,26 +356,80 @@ private:
         }
     }
 
-    // Called for each snapshot that is complete on disk, the newest first.
-    void keep_on_disk(const SnapshotId& id) {
-        if (!common_.on_disk) {
-            common_.on_disk = id;
-        } else if (id.step < (common_.older.empty() ? common_.on_disk : common_.older.back()).step) {
-            common_.older.push_back(id);
-        }
+    // A program with a checkpoint of its own goes on from that, as it would without snapshots.
+    [[nodiscard]] bool can_do_without_snapshot() const {
+        return !rules_.exact_step && (rules_.at_least > 0 || rules_.has_own_checkpoint);
     }
 
-    // The newest snapshot whose steps would be lost only because of this round's size. A program with a checkpoint of
-    // its own goes on from that, as it would without snapshots.
-    [[nodiscard]] SnapshotId snapshot_of_another_size() const {
-        if (!rules_.exact_step && (rules_.at_least > 0 || rules_.has_own_checkpoint)) {
+    [[nodiscard]] bool is_start_anew_unwanted() const {
+        return rules_.is_resume_explicit && job_.training == 0 && !common_.chosen && !can_do_without_snapshot();
+    }
+
+    [[nodiscard]] bool do_all_nodes_list_the_same() const {
+        return std::ranges::all_of(nodes_, [this](const NodeRanks& node) {
+            return offers_[node.ranks.front()].on_disk == offers_.front().on_disk;
+        });
+    }
+
+    // A larger world has written it, and nothing suggests that this round sees all of that world's disks.
+    [[nodiscard]] bool may_be_on_absent_nodes(const SnapshotId& id) const {
+        const bool is_disk_shared = nodes_.size() > 1 && do_all_nodes_list_the_same();
+        return id.world_size > offers_.size() && id.world_size > common_.chosen.world_size && !is_disk_shared;
+    }
+
+    // A part is damaged, or the only known directory has probably never had all parts.
+    [[nodiscard]] bool is_lost_for_good(const SnapshotId& id) const {
+        const auto has_found_damage = [&id](const ResumeOffer& offer) {
+            return std::ranges::any_of(offer.unusable, [&id](const auto& copy) { return copy.part.snapshot == id; });
+        };
+        const bool may_be_cut_short =
+            std::ranges::count(offers_.front().unfinished, id) > 0 || id.nonce == first_nonce_of(id.lineage) + 1;
+        return rejected_.contains(id) || std::ranges::any_of(offers_, has_found_damage) ||
+               (may_be_cut_short && do_all_nodes_list_the_same());
+    }
+
+    // The newest snapshot whose missing parts a new launch insists on. A job that has lost nodes goes on without them.
+    [[nodiscard]] SnapshotId snapshot_out_of_reach() const {
+        if (job_.training != 0 || rules_.is_new_training || can_do_without_snapshot()) {
             return {};
         }
         for (const auto& [id, copies] : catalogue_) {
-            const bool is_further = id > common_.chosen && id.step > common_.chosen.step;
+            if (is_after_chosen(id) && fits(id) && missing_part(id, copies.in_memory, copies.on_disk) &&
+                !is_lost_for_good(id) &&
+                (may_be_on_absent_nodes(id) || (is_start_anew_unwanted() && !rules_.exact_step))) {
+                return id;
+            }
+        }
+        return {};
+    }
+
+    void refuse_missing_parts(const SnapshotId& id) {
+        common_.needed.world_size = static_cast<int>(id.world_size);
+        if (may_be_on_absent_nodes(id)) {
+            common_.needed.nodes = static_cast<int>(nodes_for(id.world_size));
+            common_.needed.least_nodes = static_cast<int>(nodes_.size() + 1);
+        }
+        const Copies& copies = catalogue_.at(id);
+        common_.error = concat({incomplete_text(id, missing_part(id, copies.in_memory, copies.on_disk).value_or(0)),
+                                ". Launch on the nodes that wrote it, copy its files to ", rules_.directory,
+                                common_.chosen ? ", or go back with --resume=" + std::to_string(common_.chosen.step)
+                                               : ", or start anew with --resume=never"});
+    }
+
+    [[nodiscard]] bool is_after_chosen(const SnapshotId& id) const {
+        return id.lineage == common_.next.lineage && id > common_.chosen && id.step > common_.chosen.step &&
+               is_wanted(id);
+    }
+
+    // The newest snapshot whose steps would be lost only because of this round's size.
+    [[nodiscard]] SnapshotId snapshot_of_another_size() const {
+        if (can_do_without_snapshot()) {
+            return {};
+        }
+        for (const auto& [id, copies] : catalogue_) {
             // A smaller round may lack the nodes whose disks have the other parts.
             const bool may_be_whole = may_be_committed(id) && !common_.chosen && id.world_size > offers_.size();
-            if (is_further && is_wanted(id) && !fits(id) && !rejected_.contains(id) &&
+            if (is_after_chosen(id) && !fits(id) && !rejected_.contains(id) &&
                 (may_be_whole || !missing_part(id, copies.in_memory, copies.on_disk))) {
                 return id;
             }
@@ -315,12 +464,12 @@ private:
         common_.error = concat({"--resume=", std::to_string(*rules_.exact_step), ": ", reason});
     }
 
-    // An earlier launch could not use that snapshot, and has started from an older state.
+    // The user or the program has gone back from that snapshot.
     void name_further_snapshot() {
         const std::uint64_t start = std::max(common_.chosen.step, rules_.at_least);
         std::uint64_t furthest = start;
         for (const auto& [id, copies] : catalogue_) {
-            if (id < common_.chosen || is_abandoned(id)) {
+            if (has_gone_back(common_.chosen, id) || is_abandoned(id) || can_load(id, copies)) {
                 const bool is_whole = !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk);
                 furthest = is_whole ? std::max(furthest, id.step) : furthest;
             }

@@ -1,7 +1,7 @@
 // Which snapshot a round goes on from, who gets each part from whom, and who copies to whom from now on.
 //
-// Pure. Each rank makes a ResumeOffer, and rank 0 turns them into a ResumeTask for each. The newest complete snapshot
-// of the job's own training wins, and nothing newer is passed over without a line.
+// Pure. Each rank makes a ResumeOffer, and rank 0 turns them into a ResumeTask for each. The furthest complete snapshot
+// of the job's own training wins, unless the training has gone back from it. Nothing is passed over without a line.
 #pragma once
 
 #include <cstdint>
@@ -32,6 +32,8 @@ struct PartRange {
     wire::SnapshotId snapshot;
     std::uint64_t first = 0;
     std::uint64_t end = 0;
+
+    friend bool operator==(const PartRange&, const PartRange&) = default;
 };
 
 [[nodiscard]] std::vector<PartRange> ranges_of(const std::set<wire::PartName>& parts);
@@ -48,13 +50,15 @@ struct ResumeOffer {
     bool sees_other_key = false;               // parts of another key, which has no record
     wire::CheckpointMark mark{};
     Location location{};
+    std::vector<wire::SnapshotId> unfinished{};  // the directory has a file of theirs whose write has not ended
+    std::string disk_error{};                    // a line on why the directory cannot be read
 };
 
 struct ResumeRules {
     std::string directory;
     std::uint64_t at_least = 0;
     bool any_world_size = false;
-    wire::SnapshotId next{};  // of the snapshots to come; the plan chooses the run, and keeps a known training
+    wire::SnapshotId next{};  // of the snapshots to come; the plan sets the run, the horizon and a known lineage
     std::optional<std::uint64_t> exact_step{};  // the step that the user asks for with --resume
     std::uint64_t abandoned_run = 0;            // these three as in TrainingHistory
     std::uint64_t went_back_run = 0;
@@ -75,7 +79,8 @@ struct ResumeRules {
 // The size of a round that could load the newest snapshot.
 struct NeededSize {
     int world_size = 0;
-    int nodes = 0;  // 0: no number of nodes like this round's has so many ranks
+    int nodes = 0;        // 0: no number of nodes like this round's has so many ranks
+    int least_nodes = 0;  // if not 0, the snapshot loads at any size, but further nodes must bring its missing parts
 };
 
 // A rank that takes copies of parts.
@@ -107,7 +112,7 @@ struct ResumeTask {
     std::vector<Peer> heirs{};
     std::vector<PartSource> checks{};  // copies on this node that the rank verifies, because no rank fetches them whole
     std::string error{};               // if not empty, nothing else counts
-    NeededSize needed{};               // with an error that is due to the size of this round
+    NeededSize needed{};               // with an error that is due to the nodes or disks of this round
     // Only for rank 0.
     std::vector<std::string> warnings{};
     std::string outcome{};  // a line on where the round starts; empty: at the start of a new training

@@ -225,6 +225,39 @@ TEST(KeptSize, OneThatTheFlagsRuleOutEndsTheJob) {
     EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitDontRetry);
 }
 
+SnapshotNeeds parts_beyond(int nodes) {
+    JobNotes notes;
+    notes.put({"size/1", wire::encode_fields(wire::SizeNote{false, 8, 8, "absent parts", false, nodes + 1})});
+    return notes.snapshot_needs();
+}
+
+TEST(MissingParts, EachLargerRoundIsTriedUntilNoNodeComes) {
+    CoordinatorHarness job = running(2);
+    EXPECT_EQ(job.text(parts_beyond(2)), kBothStop);
+    EXPECT_EQ(job.say(0, refusal_of_round(1)), "-");
+    end_workers(job, 2);
+    EXPECT_EQ(opened_size(job), 0);
+    job.join(2);
+    EXPECT_EQ(opened_size(job), 0);
+    job.advance(coordinator_settings().terms.last_call_timeout);
+    job.time();
+    ASSERT_EQ(opened_size(job), 3);
+    EXPECT_EQ(job.sent<wire::Assignment>(0).restart_count, 0);
+    job.step(parts_beyond(3));
+    end_workers(job, 3, 2);
+    after(job, 60);
+    EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitTooFewNodes);
+    EXPECT_THAT(job.sent<wire::JobOver>(0).why, AllOf(HasSubstr("absent parts"), HasSubstr("--resume=never")));
+}
+
+TEST(MissingParts, AJobThatCannotGrowEndsAtOnce) {
+    EXPECT_EQ(job_sizes(1, 5, 2, parts_beyond(2)).min, 4);
+    CoordinatorHarness job = running(4, 2);
+    EXPECT_EQ(job.text(parts_beyond(4)), "-");
+    job.say(0, refusal_of_round(1));
+    EXPECT_EQ(job.sent<wire::JobOver>(0).exit_code, kExitDontRetry);
+}
+
 // A job whose snapshot needs two nodes has waited in vain for the second, and runs round 2 without it.
 class WaivedSize : public ::testing::Test {
 protected:

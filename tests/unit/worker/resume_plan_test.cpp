@@ -128,7 +128,7 @@ TEST(ResumePlan, SaysNothingAtTheStartOfATraining) {
     const ResumeTask task = first_task(nodes_of(2));
     EXPECT_FALSE(task.chosen);
     EXPECT_EQ(lines_of(task), "");
-    EXPECT_EQ(task.next, (SnapshotId{.run = 1, .lineage = wire::LineageId{5}}));
+    EXPECT_EQ(task.next, (SnapshotId{.run = 1, .nonce = task.next.nonce, .lineage = wire::LineageId{5}}));
 }
 
 TEST(ResumePlan, PassesOverASnapshotThatAFaultHasCutShortInSilence) {
@@ -257,6 +257,155 @@ TEST(ResumePlan, NeverLoadsAnotherTraining) {
     EXPECT_EQ(first_task(offers).next.lineage, 78U) << "a launch takes up the training that it finds";
     put_on_shared_disk(offers, snapshot_of(4, 1));
     EXPECT_THAT(first_task(offers).error, AllOf(HasSubstr("step500"), HasSubstr("step4")));
+}
+
+// Four nodes with a disk each have written shards of step 100. Two of them are in a new launch.
+class OutOfReach : public testing::Test {
+protected:
+    static constexpr std::uint64_t kShards = SnapshotId::kHasOwnParts | SnapshotId::kAnyWorldSize;
+
+    void SetUp() override {
+        offers_[0].on_disk = {{far_, 0, 1}};
+        offers_[1].on_disk = {{far_, 0, 2}};
+    }
+
+    [[nodiscard]] ResumeTask plan() const {
+        return decode_resume_task(encode_resume_task(plan_resume(offers_, rules_).front())).value_or(ResumeTask());
+    }
+
+    // Plays a round that writes a snapshot of this step.
+    SnapshotId train_to(std::uint64_t step) {
+        const ResumeTask task = plan();
+        EXPECT_EQ(task.error, "");
+        SnapshotId id = task.next;
+        id.step = step;
+        id.layout = kShards;
+        put_on_shared_disk(offers_, id);
+        offers_.back().mark = {.training = id.lineage, .run = id.run, .step = step};
+        return id;
+    }
+
+    void relaunch() {
+        offers_.back().mark = {};
+    }
+
+    SnapshotId far_ = snapshot_of(100, 4, kShards);
+    std::vector<ResumeOffer> offers_ = nodes_of(2);
+    ResumeRules rules_{.directory = "/dir",
+                       .any_world_size = true,
+                       .next = {.nonce = UINT64_MAX, .world_size = 2, .lineage = wire::LineageId{5}},
+                       .is_key_unique = true};
+};
+
+TEST_F(OutOfReach, ANewLaunchAsksForMoreNodes) {
+    EXPECT_THAT(plan().error, AllOf(HasSubstr("step 100"), HasSubstr("rank 2"), HasSubstr("--resume=never")));
+    EXPECT_EQ(plan().needed.least_nodes, 3);
+    EXPECT_EQ(plan().needed.nodes, 4);
+    rules_.exact_step = 100;
+    EXPECT_EQ(plan().needed.least_nodes, 3);
+}
+
+TEST_F(OutOfReach, AnOwnCheckpointANewTrainingAndDamageNeedNoWait) {
+    rules_.is_resume_explicit = true;
+    for (bool* const rule : {&rules_.has_own_checkpoint, &rules_.is_new_training}) {
+        *rule = true;
+        EXPECT_EQ(plan().error, "");
+        *rule = false;
+    }
+    offers_[1].unusable = {{{far_, 1}, 1, true}};
+    EXPECT_EQ(plan().error, "");
+}
+
+TEST_F(OutOfReach, AnOlderSnapshotServesIfAsLargeAWorldHasWrittenIt) {
+    put_on_shared_disk(offers_, snapshot_of(10, 2, kShards));
+    EXPECT_THAT(plan().error, HasSubstr("--resume=10"));
+    put_on_shared_disk(offers_, snapshot_of(90, 4, kShards));
+    train_to(95);
+    put_on_shared_disk(offers_, far_);
+    EXPECT_EQ(plan().chosen, far_);
+}
+
+TEST_F(OutOfReach, AHalfCopiedOrUnreadableDirectoryStopsOnlyAnExplicitResume) {
+    offers_[0].on_disk = offers_[1].on_disk;
+    EXPECT_EQ(plan().error, "");
+    rules_.is_resume_explicit = true;
+    EXPECT_NE(plan().error, "");
+    EXPECT_EQ(plan().needed.least_nodes + plan().needed.nodes, 0);
+    offers_[0].unfinished = {far_};
+    EXPECT_EQ(plan().error, "") << "it was never complete";
+    offers_[1].disk_error = "no access";
+    EXPECT_THAT(plan().error, HasSubstr("no access"));
+    rules_.is_resume_explicit = false;
+    EXPECT_EQ(plan().error, "");
+}
+
+TEST_F(OutOfReach, ATrainingsFirstSnapshotMayNeverHaveBeenComplete) {
+    rules_.is_resume_explicit = true;
+    for (const std::uint64_t count : {1U, 2U}) {
+        offers_ = nodes_of(2);
+        SnapshotId id = train_to(3);
+        id.nonce += count;
+        offers_[0].on_disk = offers_[1].on_disk = {{id, 0, 1}};
+        relaunch();
+        EXPECT_EQ(plan().error.empty(), count == 1);
+    }
+}
+
+TEST_F(OutOfReach, AJobThatLosesNodesGoesOnAndTakesTheSnapshotUpLater) {
+    rules_.is_resume_explicit = true;
+    offers_.back().mark = {.training = kTraining, .run = 1, .step = 100};
+    train_to(5);
+    relaunch();
+    EXPECT_THAT(plan().warnings, ElementsAre(HasSubstr("step 100")));
+    train_to(9);
+    put_on_shared_disk(offers_, far_);
+    for (int launch = 0; launch < 2; ++launch, relaunch()) {
+        EXPECT_EQ(plan().chosen, far_);
+        EXPECT_EQ(plan().on_disk, far_);
+        EXPECT_THAT(plan().warnings, ElementsAre(AllOf(HasSubstr("taking up"), HasSubstr("step 9"))));
+    }
+    train_to(101);
+    EXPECT_THAT(plan().warnings, ElementsAre());
+}
+
+TEST_F(OutOfReach, AfterAStartOnFreshNodesTheFurtherLineageWins) {
+    for (const std::uint64_t step : {5U, 200U}) {
+        offers_ = nodes_of(2);
+        const SnapshotId fresh = train_to(step);
+        put_on_shared_disk(offers_, far_);
+        rules_.is_key_unique = false;
+        EXPECT_EQ(plan().chosen, fresh);
+        rules_.is_key_unique = rules_.has_ended = true;
+        EXPECT_EQ(plan().chosen, fresh);
+        rules_.has_ended = false;
+        for (int launch = 0; launch < 2; ++launch, relaunch()) {
+            EXPECT_EQ(plan().chosen, step < far_.step ? far_ : fresh);
+            EXPECT_EQ(plan().next.lineage, plan().chosen.lineage);
+        }
+    }
+}
+
+TEST_F(OutOfReach, AProgramThatHasGoneBackStaysThere) {
+    put_on_shared_disk(offers_, far_);
+    train_to(7);
+    train_to(8);
+    relaunch();
+    EXPECT_EQ(plan().chosen.step, 8U);
+    EXPECT_THAT(plan().warnings, ElementsAre(HasSubstr("--resume=100")));
+    SnapshotId without_horizon = snapshot_of(3, 2);
+    without_horizon.run = 9;
+    put_on_shared_disk(offers_, without_horizon);
+    EXPECT_EQ(plan().chosen, without_horizon);
+}
+
+TEST_F(OutOfReach, AUserWhoGoesBackAlsoAbandonsRunsOnAbsentDisks) {
+    put_on_shared_disk(offers_, snapshot_of(10, 2, kShards));
+    rules_.exact_step = 10;
+    rules_.abandoned_run = train_to(12).run - 1;
+    rules_.exact_step.reset();
+    far_.run = 7;
+    put_on_shared_disk(offers_, far_);
+    EXPECT_EQ(plan().chosen.step, 12U);
 }
 
 std::vector<ResumeOffer> random_layout(std::mt19937& random, std::uint64_t ranks) {
