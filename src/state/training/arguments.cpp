@@ -22,16 +22,18 @@ constexpr std::array<std::string_view, 14> kLabelWords{"name",   "id",  "tag",  
                                                        "stamp",  "run", "exp",     "experiment", "out",
                                                        "output", "log", "logging", "logdir"};
 
-// "#" stands for a digit, and "~" for an optional separator. Longer forms come first. "1#…" is the Unix time.
+// "#" stands for a digit, and "~" for an optional separator. Longer forms come first. "1%…" is the Unix time
+// from 2023 to 2033: "%" is 7, 8 or 9, which spares sizes and seeds such as 1073741824 and 1234567890.
 constexpr std::array<std::string_view, 9> kTimestampForms{"20##~##~##~##~##~##~#########",
                                                           "20##~##~##~##~##~##~######",
                                                           "20##~##~##~##~##~##",
                                                           "20##~##~##~##~##",
-                                                          "1#########~#########",
-                                                          "1#########~######",
-                                                          "1############",
-                                                          "1#########",
+                                                          "1%########~#########",
+                                                          "1%########~######",
+                                                          "1%###########",
+                                                          "1%########",
                                                           "##:##:##"};
+constexpr std::string_view kDateRangeForm = "20##-##-##~20##-##-##";
 constexpr std::array<std::string_view, 4> kTimeFormsInLabels{"##~##~##~##~##~##", "##~##~##~##~##", "##~##~##~##",
                                                              "##~##~##"};
 
@@ -58,6 +60,10 @@ bool is_digit_at(std::string_view text, std::size_t at) {
     return at < text.size() && text[at] >= '0' && text[at] <= '9';
 }
 
+bool fits_form(char found, char wanted) {
+    return wanted == '#' || wanted == '%' ? found >= (wanted == '#' ? '0' : '7') && found <= '9' : found == wanted;
+}
+
 // Returns how many characters at the start of `text` have that form and end a number; 0: none do.
 std::size_t length_of_form(std::string_view text, std::string_view form) {
     constexpr std::string_view kSeparators = "-_:./T ";
@@ -65,7 +71,7 @@ std::size_t length_of_form(std::string_view text, std::string_view form) {
     for (const char wanted : form) {
         if (wanted == '~') {
             at += text.find_first_of(kSeparators, at) == at ? 1U : 0U;
-        } else if (wanted == '#' ? is_digit_at(text, at) : text.substr(at).starts_with(wanted)) {
+        } else if (at < text.size() && fits_form(text[at], wanted)) {
             ++at;
         } else {
             return 0;
@@ -80,8 +86,13 @@ std::string without_forms(std::string text, std::span<const std::string_view> fo
         if (!is_digit_at(text, start) || (start > 0 && is_digit_at(text, start - 1))) {
             continue;
         }
+        const std::string_view rest = std::string_view(text).substr(start);
+        if (rest.starts_with("0.") || length_of_form(rest, kDateRangeForm) > 0) {  // a fraction is no time either
+            start += rest.starts_with("0.") ? 2 : kDateRangeForm.size() - 1;
+            continue;
+        }
         for (const std::string_view form : forms) {
-            const std::size_t end = start + length_of_form(std::string_view(text).substr(start, form.size() + 1), form);
+            const std::size_t end = start + length_of_form(rest.substr(0, form.size() + 1), form);
             for (std::size_t at = start; at < end; ++at) {
                 text[at] = is_digit_at(text, at) ? '?' : text[at];
             }

@@ -164,7 +164,7 @@ private:
             profile.traits[index] = request_.call.profile.traits[index];
         };
         take_from_call(Trait::kDirectory);
-        if (has_same_arguments(one) || (request_.mode.is_explicit() && !one.record.history.has_ended)) {
+        if (has_same_arguments(one)) {
             take_from_call(Trait::kArguments);
         }
         profile.was_left =
@@ -172,12 +172,19 @@ private:
         return profile;
     }
 
-    // A node's copy of a record is not updated when its training gets a sibling.
+    // A record may not know of its siblings: it is a node's copy, or only a later start of the program has shown them.
     void add_stored_siblings(Profile& profile, const TrainingRecord& record) const {
         for (const StoredTraining& other : stored_) {
-            if (other.record.history.launch == record.history.launch && !other.record.profile.distinctions.empty() &&
-                other.record.description.identity == record.description.identity) {
-                add_distinction(profile, differing_traits(profile, other.record.profile));
+            const Profile& sibling = other.record.profile;
+            if (sibling.distinctions.empty() || other.record.description.identity != record.description.identity) {
+                continue;
+            }
+            if (other.record.history.launch == record.history.launch) {
+                add_distinction(profile, differing_traits(profile, sibling));
+            } else if (other.record.history.used_at > record.history.used_at && difference_of_launches(other).empty()) {
+                for (const TraitSet distinction : sibling.distinctions) {
+                    add_distinction(profile, distinction);
+                }
             }
         }
     }
@@ -217,7 +224,9 @@ private:
             return reason;
         }
         const Profile profile = profile_of(one);
-        if (profile.traits.empty() || is_recognised(profile, one.record.history.has_ended, request_.call)) {
+        const bool is_edit_excused = is_requeued(one) && !file_difference(one.record.description, request_).empty();
+        if (profile.traits.empty() || is_edit_excused ||
+            is_recognised(profile, one.record.history.has_ended, request_.call)) {
             return "";
         }
         return "it differs from this call in its " + traits_text(differing_traits(profile, request_.call.profile));
@@ -322,7 +331,8 @@ private:
     // A new trial of a search is no sole training, although it is this launch's first.
     void inherit_distinctions() {
         for (const StoredTraining& one : stored_) {
-            if (are_traits_compared(one) && !one.record.profile.distinctions.empty() && has_same_arguments(one)) {
+            const bool may_be_sibling = !one.record.profile.distinctions.empty() || one.record.history.has_ended;
+            if (are_traits_compared(one) && may_be_sibling && has_same_arguments(one)) {
                 const TraitSet distinction = differing_traits(profile_of(one), request_.call.profile);
                 if ((distinction & kInputTraits) != 0 && difference_of_launches(one).empty()) {
                     add_distinction(choice_.profile, distinction);

@@ -24,9 +24,12 @@ std::vector<TraitSet> distinctions_for(Profile training, const OpeningCall& call
 }
 
 // A restarted program may skip a training that is over, so the call may well be the next one. Other fresh state shows
-// that if a sibling had the same, which proves that it is seeded, or if the round has already trained.
-TraitSet traits_required_when_over(const std::vector<TraitSet>& distinctions, const OpeningCall& call) {
-    TraitSet fresh_state = call.follows_steps ? kFreshStateTraits : 0;
+// that if a sibling had the same, which proves that it is seeded, or if the round has already trained. Other values,
+// such as a fold's number, also show it if a sole training had the same tensors.
+TraitSet traits_required_when_over(const std::vector<TraitSet>& distinctions, TraitSet differing,
+                                   const OpeningCall& call) {
+    const bool is_sole_and_seeded = distinctions.empty() && (differing & trait_set(Trait::kTensors)) == 0;
+    TraitSet fresh_state = call.follows_steps || is_sole_and_seeded ? kFreshStateTraits : 0;
     for (const TraitSet distinction : distinctions) {
         fresh_state |= kFreshStateTraits & ~distinction;
     }
@@ -43,7 +46,7 @@ TraitSet required_traits(const Profile& training, bool has_ended, const OpeningC
     }
     const std::vector<TraitSet> distinctions = distinctions_for(training, call);
     if (has_ended || training.was_left) {
-        return place | traits_required_when_over(distinctions, call);
+        return place | traits_required_when_over(distinctions, differing_traits(training, call.profile), call);
     }
     return distinctions.empty() ? 0 : trait_set(Trait::kSettings, Trait::kShapes);
 }
@@ -66,15 +69,17 @@ bool add_distinction(Profile& profile, TraitSet distinction) {
     return is_new;
 }
 
-bool has_equal_sibling(const Profile& profile) {
-    return std::ranges::count(profile.distinctions, 0) > 0;
+bool is_known_only_by_fresh_state(const Profile& profile) {
+    return std::ranges::any_of(profile.distinctions, [](TraitSet one) { return (one & ~kFreshStateTraits) == 0; });
 }
 
 // Fresh state counts only where the inputs are equal: in a program that seeds once, it depends on the order of calls.
+// Likewise, tensors count only where the values are equal.
 bool is_singled_out(const Profile& training, const OpeningCall& call) {
     const TraitSet equal = ~differing_traits(training, call.profile);
     return std::ranges::all_of(distinctions_for(training, call), [equal](TraitSet distinction) {
-        const TraitSet telling = (distinction & kInputTraits) != 0 ? distinction & ~kFreshStateTraits : distinction;
+        TraitSet telling = (distinction & kInputTraits) != 0 ? distinction & ~kFreshStateTraits : distinction;
+        telling &= ~((distinction & trait_set(Trait::kValues)) != 0 ? trait_set(Trait::kTensors) : 0);
         return (telling & equal) != 0;
     });
 }

@@ -30,8 +30,8 @@ struct OpeningCall {
 };
 
 [[nodiscard]] TraitSet differing_traits(const Profile& one, const Profile& other);
-bool add_distinction(Profile& profile, TraitSet distinction);  // false: it was known
-[[nodiscard]] bool has_equal_sibling(const Profile& profile);
+bool add_distinction(Profile& profile, TraitSet distinction);             // false: it was known
+[[nodiscard]] bool is_known_only_by_fresh_state(const Profile& profile);  // nothing else tells it from some sibling
 
 // Whether something shows that the call is that training and none of its siblings. That is enough if the user asks.
 [[nodiscard]] bool is_singled_out(const Profile& training, const OpeningCall& call);

@@ -92,11 +92,12 @@ void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const st
     has_effects_ = true;
 }
 
-// If the launch's first training has found nothing anywhere, its later ones do not ask.
+// This node may have missed a training's siblings. If the launch's first training has found nothing anywhere, its later
+// ones do not ask.
 bool TrainingTracker::needs_records_of_other_nodes(const std::vector<StoredTraining>& stored) const {
     return !request_.is_byte_interface && request_.mode.kind != ResumeMode::Kind::kNever &&
            (launch_.empty() || std::ranges::any_of(launch_, &TrainingNote::is_inherited)) &&
-           choose_training(stored, request_).continued == nullptr;
+           (!request_.call.has_identity || choose_training(stored, request_).continued == nullptr);
 }
 
 void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& stored,
@@ -117,7 +118,7 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
 }
 
 // Where it is free, a new key follows from the description. So jobs that start at the same moment notice each other,
-// and a launch finds the parts on a node that joins it later.
+// and a launch finds the parts on a node that joins it later. Siblings may have one description, so theirs are random.
 wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
                                            wire::TrainingKey random) const {
     if (choice.continued != nullptr) {
@@ -136,7 +137,9 @@ wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const s
     const bool is_taken = std::ranges::any_of(stored, [key, is_superseded](const StoredTraining& one) {
         return one.record.history.key == key && (!is_superseded || !one.steps.empty());
     });
-    return is_taken || is_of_this_launch(key) || request_.mode.kind == ResumeMode::Kind::kNever ? random : key;
+    const bool has_siblings = !request_.call.siblings.empty() || !choice.profile.distinctions.empty();
+    return is_taken || has_siblings || is_of_this_launch(key) || request_.mode.kind == ResumeMode::Kind::kNever ? random
+                                                                                                                : key;
 }
 
 void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<StoredTraining>& stored,
@@ -191,7 +194,8 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
     profile.traits = call.profile.traits;
     profile.world_size = call.profile.world_size;
     note_.was_over = record_.history.has_ended || profile.was_left;
-    if (call.has_identity || request_.is_byte_interface || goes_back_) {
+    const bool has_state = note_.is_recorded || note_.is_inherited || note_.was_over;
+    if (!has_state || call.has_identity || request_.is_byte_interface || goes_back_) {
         return;
     }
     TraitSet differing = differing_traits(earlier, call.profile);
@@ -199,18 +203,20 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
         differing &= ~(kFreshStateTraits | trait_set(Trait::kArguments));
     }
     const bool is_sole = profile.distinctions.empty() && call.siblings.empty();
-    const TraitSet expected = earlier.world_size == profile.world_size ? kFreshStateTraits : ~kPlaceTraits;
-    if (note_.was_over) {
-        if (call.siblings.empty() || call.follows_steps) {  // otherwise an earlier call of this round has warned
-            doubt_ = concat({"this call is taken for the finished training in ", note_.directory,
-                             " and gets its result, which is wrong if the program has skipped that training"});
-        }
-    } else if (is_sole && (differing & ~expected) == 0) {
+    if (!note_.was_over && is_sole && (differing & ~kFreshStateTraits) == 0) {
         profile.was_taken_on_trust = profile.was_taken_on_trust || differing != 0;
-    } else if (differing != 0) {
-        doubt_ =
+    } else if (!note_.was_over && differing != 0) {
+        warn(
             concat({"this call continues the interrupted training in ", note_.directory, " although it differs in its ",
-                    traits_text(differing), ", which is wrong if it is another training"});
+                    traits_text(differing), ", which is wrong if it is another training"}));
+    } else if (!call.siblings.empty() && !call.follows_steps) {
+        return;  // an earlier call of this round has warned
+    } else if (note_.was_over) {
+        warn(concat({"this call is taken for the finished training in ", note_.directory,
+                     " and gets its result, which is wrong if the program has skipped that training"}));
+    } else if (is_known_only_by_fresh_state(profile)) {
+        warn(concat({"this call is taken for the interrupted training in ", note_.directory,
+                     " by its initial state alone, which is wrong if the program has skipped that training"}));
     }
 }
 
@@ -263,10 +269,7 @@ void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
     if (!note_.was_over || request_.is_byte_interface) {
         history.used_at = now;
     }
-    if (!doubt_.empty() && (loaded || note_.was_over)) {
-        warn(doubt_);
-    }
-    note_.has_started = has_effects_ = true;
+    note_.has_started = has_resumed_ = has_effects_ = true;
     // The caller now removes the file by which that release has described the training.
     has_progress_ = is_of_release_0_3_;
 }
@@ -328,11 +331,12 @@ void TrainingTracker::on_record_changed() {
 bool TrainingTracker::introduce_to(TrainingNote& other) {
     const bool is_of_this_round = other.generation >= note_.generation;
     const bool gets_successor = is_of_this_round && is_over(other) && !std::exchange(other.history.has_successor, true);
-    // A sole training that a restart has passed over was most likely this one, and is no sibling.
-    const bool was_sole = other.profile.distinctions.empty();
-    const bool is_sibling = other.name == note_.name && (is_of_this_round || (!was_sole && other.has_started));
-    const bool have_met = is_restart_ && !was_sole && !note_.profile.distinctions.empty();
     const TraitSet distinction = differing_traits(record_.profile, other.profile);
+    // A sole training with equal inputs that a restart has passed over was most likely this one, and is no sibling.
+    const bool was_sole = other.profile.distinctions.empty();
+    const bool is_another = !was_sole || (distinction & kInputTraits) != 0;
+    const bool is_sibling = other.name == note_.name && (is_of_this_round || (is_another && other.has_started));
+    const bool have_met = is_restart_ && !was_sole && !note_.profile.distinctions.empty();
     if (!is_sibling || have_met || (distinction == 0 && request_.is_byte_interface)) {
         return gets_successor;
     }
@@ -372,7 +376,7 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
             effects.notes.push_back(known);
         }
     }
-    if (is_record_due_ && (has_progress_ || note_.is_recorded)) {
+    if (is_record_due_ && has_resumed_ && (has_progress_ || note_.is_recorded)) {
         effects.writes_record = note_.is_recorded = true;
         is_record_due_ = note_.is_record_stale = false;
         effects.superseded = std::exchange(superseded_, {});
@@ -388,12 +392,14 @@ TrainingTracker::Effects TrainingTracker::take_effects(std::vector<TrainingNote>
 
 // A stage that this launch has only passed through now belongs to this launch's command and files too.
 TrainingRecord TrainingTracker::amended(TrainingRecord record, const TrainingNote& note) const {
+    const Description& now = record_.description;
     if (record.history.launch != request_.launch && is_same_command(note.profile, record_.profile)) {
-        const Description& now = record_.description;
         record.description.arguments = now.arguments;
         record.description.job = now.job;
         record.description.requeues = now.requeues;
         record.description.array_task = now.array_task;
+    }
+    if (record.history.launch != request_.launch) {
         for (SourceFile& file : record.description.files) {
             const auto present = std::ranges::find(now.files, file.path, &SourceFile::path);
             file.digest = present != now.files.end() ? present->digest : file.digest;

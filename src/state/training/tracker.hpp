@@ -118,7 +118,6 @@ private:
     TrainingNote note_;                 // gets the history and the profile of `record_` when it is put
     TrainingRecord record_;
     std::vector<wire::TrainingKey> superseded_;
-    std::string doubt_;  // a warning for the case that a snapshot is loaded
     std::vector<UserLine> lines_;
     bool is_restart_ = false;
     bool goes_back_ = false;
@@ -126,6 +125,7 @@ private:
     bool is_directory_used_by_others_ = false;
     bool is_introduced_ = false;  // the notes of the launch's other trainings allow for this one
     bool has_progress_ = false;   // this call has taken a snapshot or finished its training
+    bool has_resumed_ = false;
     bool is_record_due_ = true;
     bool has_effects_ = false;
 };
