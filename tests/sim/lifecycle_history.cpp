@@ -1,0 +1,276 @@
+#include "sim/lifecycle_history.hpp"
+
+#include <array>
+#include <numeric>
+
+#include "base/concat.hpp"
+#include "state/training/launch_facts.hpp"
+
+namespace ddl::sim {
+namespace {
+
+using Mode = state::ResumeMode::Kind;
+using std::to_string;
+
+constexpr std::uint64_t kPointsOfCall = 16;  // about so many points at which a kill can come
+constexpr std::array kEditNames{"original", "edited comment", "edited settings", "newly named state"};
+constexpr std::array kModeNames{"auto", "never", "latest", "999"};
+
+std::string time_text(std::uint64_t clock) {
+    return concat({"20260314-09", to_string(10 + (clock / 50 % 50)), to_string(10 + (clock % 50))});
+}
+
+}  // namespace
+
+TrainingHistory::TrainingHistory(std::uint64_t seed, LifecycleCounts& counts)
+    : job_{Dice(seed)}, program_(Program::draw(dice_)), oracle_(program_, job_, counts) {
+    all_hosts_.resize(1 + dice_.below(3));
+    std::iota(all_hosts_.begin(), all_hosts_.end(), 0);
+    is_elastic_ = all_hosts_.size() > 1 && dice_.one_in(2);
+    job_.has_disk_per_node = dice_.one_in(2);
+    job_.is_sharded = dice_.one_in(2);
+    job_.print(concat({program_.text(), job_.has_disk_per_node ? "; a disk per node" : "; one disk",
+                       job_.is_sharded ? ", sharded" : ""}));
+}
+
+void TrainingHistory::play(bool has_faults) {
+    submit({dice_.one_in(3) ? Mode::kLatest : Mode::kAuto});
+    bool has_succeeded = run_launch(has_faults ? Faults::kRandom : Faults::kNone);
+    for (std::uint64_t left = dice_.below(5); left > 0 && !has_succeeded; --left) {
+        prepare_next_launch();
+        has_succeeded = run_launch(dice_.one_in(4) ? Faults::kFalseStart : Faults::kRandom);
+    }
+    if (!has_succeeded) {
+        prepare_next_launch();
+        has_succeeded = run_launch(Faults::kNone);
+    }
+    for (const Mode advice : {Mode::kLatest, Mode::kNever}) {  // after a refusal
+        if (!has_succeeded) {
+            submit({advice});
+            has_succeeded = run_launch(Faults::kNone);
+        }
+    }
+    oracle_.on_program_end(has_succeeded && results_.size() == program_.calls.size());
+    if (oracle_.must_chain_end()) {
+        all_hosts_ = job_.hosts;
+        submit({Mode::kLatest});
+        run_launch(Faults::kNone);
+    }
+}
+
+void TrainingHistory::submit(state::ResumeMode mode) {
+    job_.launch.mode = mode;
+    job_.launch.job = 4700 + job_.launch.id;
+    job_.launch.requeues = 0;
+}
+
+void TrainingHistory::prepare_next_launch() {
+    Launch& launch = job_.launch;
+    if (launch.edit != Edit::kNone && dice_.one_in(2)) {
+        launch.edit = Edit::kNone;
+    } else if (dice_.one_in(5)) {
+        launch.edit = dice_.one_of({Edit::kComment, Edit::kSettings, Edit::kNewState});
+    }
+    if (dice_.one_in(3)) {
+        ++launch.requeues;
+    } else if (dice_.one_in(8)) {
+        submit({dice_.one_of({Mode::kNever, Mode::kStep}), 999});
+    } else {
+        submit({dice_.one_of({Mode::kAuto, Mode::kLatest})});
+    }
+}
+
+void TrainingHistory::begin_launch() {
+    Launch& launch = job_.launch;
+    launch.id = wire::LaunchId{launch.id + 1};
+    launch.time = time_text(++job_.clock);
+    const std::array<std::string, 4> run_names{"base", launch.time, "job" + to_string(launch.job),
+                                               "brave-otter-" + to_string(launch.id)};
+    launch.arguments = {"train.py", "--run_name", run_names.at(static_cast<std::size_t>(program_.run_name))};
+    if (program_.folder == Program::Folder::kTimeOfLaunch) {
+        launch.arguments.push_back("--output_dir=out/" + launch.time);
+    }
+    job_.agents = {};
+    job_.warnings.clear();
+    job_.generation = 0;
+    job_.print(concat({"job ", to_string(launch.job), launch.requeues > 0 ? ", requeued" : "",
+                       ", --resume=", kModeNames.at(static_cast<std::size_t>(launch.mode.kind)), ", ",
+                       kEditNames.at(static_cast<std::size_t>(launch.edit))}));
+    oracle_.on_launch();
+}
+
+bool TrainingHistory::run_launch(Faults faults) {
+    begin_launch();
+    bool has_succeeded = false;
+    bool waits_for_nodes = false;
+    for (bool goes_on = true; std::exchange(goes_on, false);) {
+        job_.hosts = all_hosts_;
+        if (is_elastic_ && faults != Faults::kNone && !waits_for_nodes && dice_.one_in(2)) {
+            job_.hosts.erase(job_.hosts.begin() + static_cast<std::ptrdiff_t>(dice_.below(all_hosts_.size())));
+        }
+        begin_round(faults);
+        try {
+            run_program();
+            has_succeeded = true;
+        } catch (const Killed&) {
+            goes_on = faults == Faults::kRandom && !dice_.one_in(3);
+        } catch (const Stopped&) {
+            job_.print("    stopped");
+        } catch (const Refused& refusal) {
+            job_.print("    refused: " + refusal.error);
+            oracle_.on_refusal(refusal, job_.hosts != all_hosts_);
+            goes_on = waits_for_nodes = refusal.waits_for_nodes && job_.hosts != all_hosts_;
+        }
+    }
+    oracle_.on_launch_end();
+    if (has_succeeded) {
+        job_.on_success();
+    }
+    return has_succeeded;
+}
+
+void TrainingHistory::begin_round(Faults faults) {
+    ++job_.generation;
+    time_of_round_ = time_text(++job_.clock);
+    job_.points_until_kill = steps_until_stop_ = std::nullopt;
+    const std::size_t calls = 1 + dice_.below(program_.calls.size());
+    if (faults == Faults::kFalseStart) {
+        job_.points_until_kill = dice_.below(4);
+    } else if (faults == Faults::kRandom && dice_.one_in(4)) {
+        steps_until_stop_ = dice_.below(calls * kStepsOfTraining);
+    } else if (faults == Faults::kRandom) {
+        job_.points_until_kill = dice_.below(calls * kPointsOfCall);
+    }
+    std::string line = "  round on hosts";
+    for (const std::size_t host : job_.hosts) {
+        line += ' ' + to_string(host);
+    }
+    job_.print(line);
+    oracle_.on_round();
+}
+
+void TrainingHistory::run_program() {
+    std::size_t earlier_calls = 0;
+    for (std::size_t index = 0; index < program_.calls.size(); ++index) {
+        if (program_.skips_finished_calls && results_.contains(index)) {
+            continue;
+        }
+        const Task task{index, program_.shape == Program::Shape::kSearch ? dice_.word() : 0};
+        const bool has_own_process = program_.processes != Program::Processes::kOne;
+        if (!run_call(task, fresh_weights(index, has_own_process ? 0 : earlier_calls++)) && !has_own_process) {
+            return;
+        }
+        job_.pass("between calls");
+    }
+}
+
+Weights TrainingHistory::fresh_weights(std::size_t index, std::size_t earlier_calls) {
+    if (program_.shape == Program::Shape::kStages && results_.contains(index - 1)) {
+        return {results_[index - 1].seed, results_[index - 1].digest};
+    }
+    const std::array<std::uint64_t, 4> seeds{0, index, earlier_calls, dice_.word()};
+    return {seeds.at(static_cast<std::size_t>(program_.seeding))};
+}
+
+state::ChoiceRequest TrainingHistory::request_for(const Task& task, const Weights& weights) const {
+    const Launch& launch = job_.launch;
+    const std::string part = to_string(task.index);
+    state::Description description{
+        .arguments = launch.arguments, .job = to_string(launch.job), .requeues = launch.requeues};
+    if (program_.is_named) {
+        description.named_by = state::NamedBy::kIdentity;
+        description.identity = concat({part, "-", to_string(task.draw)});
+    } else {
+        description.named_by = state::NamedBy::kCommand;
+        description.files = {{.path = "train.py", .digest = kEditNames.at(static_cast<std::size_t>(launch.edit))}};
+    }
+    if (program_.processes == Program::Processes::kCommands) {
+        description.arguments.push_back("--part=" + part);
+    }
+    const std::array<std::string, 4> folders{"all", "part" + part, launch.time, time_of_round_};
+    const std::string directory = "/out/" + folders.at(static_cast<std::size_t>(program_.folder));
+    state::ProgramFacts facts;
+    facts.traits = program_.traits(task, weights, launch.edit, job_.hosts.size());
+    const auto world_size = static_cast<int>(job_.hosts.size());
+    return {.description = description,
+            .directory = directory,
+            .mode = launch.mode,
+            .launch = launch.id,
+            .call = {.profile = state::profile_of_call(facts, description, directory, world_size),
+                     .has_loaded_checkpoint = weights.step > 0},
+            .digest_of = [](const std::string&) { return std::string(); },
+            .names_a_path =
+                [](const std::string&) {
+                    return false;
+                }};
+}
+
+bool TrainingHistory::run_call(const Task& task, const Weights& fresh) {
+    Weights weights = checkpoints_.contains(task) ? checkpoints_[task] : fresh;
+    const Weights without_snapshots = weights;
+    job_.print(concat({"    call ", to_string(task.index), weights.step > 0 ? " with its checkpoint" : ""}));
+    const state::ChoiceRequest request = request_for(task, weights);
+    OpenCall call(job_, request);
+    if (!call.choose()) {
+        return false;
+    }
+    oracle_.on_choice({task, request, call.place(), nullptr, 0});
+    const wire::SnapshotId chosen = call.resume(weights.step);
+    const SnapshotContent snapshot = chosen ? job_.contents.at(chosen) : SnapshotContent();
+    const state::Lifecycle::Start start = call.lifecycle().start({.is_last = snapshot.is_last});
+    if (start.loads) {
+        if (job_.launch.edit == Edit::kNewState && snapshot.edit != Edit::kNewState && !start.allows_new_state) {
+            throw Refused{"the snapshot lacks named state"};
+        }
+        weights = snapshot.weights;
+    }
+    job_.print(concat({"      starts ", wire::training_name(call.place().second), " at step ", to_string(weights.step),
+                       start.loads ? " of call " + to_string(snapshot.task.index) : ""}));
+    oracle_.on_start({task, request, call.place(), start.loads ? &snapshot : nullptr, weights.step});
+    job_.pass("after the resume");
+    train(call, task, weights);
+    job_.pass("before the result is saved");
+    oracle_.on_result(task, weights, without_snapshots);
+    results_[task.index] = weights;
+    return true;
+}
+
+void TrainingHistory::train(OpenCall& call, const Task& task, Weights& weights) {
+    const Program::Call& plan = program_.calls[task.index];
+    state::Lifecycle& lifecycle = call.lifecycle();
+    while (!lifecycle.is_finished() && weights.step < plan.steps()) {
+        weights.train(task);
+        oracle_.on_step();
+        if (program_.has_own_checkpoints && weights.step % 2 == 0) {
+            checkpoints_[task] = weights;
+        }
+        job_.pass("after a step");
+        const bool is_before_stop = steps_until_stop_ && (*steps_until_stop_)-- == 0;
+        if (is_before_stop || dice_.one_in(2)) {
+            take_snapshot(call, {task, weights, job_.launch.edit});
+            if (lifecycle.stops_after_snapshot(is_before_stop)) {
+                throw Stopped();
+            }
+        }
+    }
+    if (plan.finishes()) {
+        if (lifecycle.wants_last_snapshot()) {
+            take_snapshot(call, {task, weights, job_.launch.edit, true});
+            job_.pass("after the last snapshot");
+        }
+        oracle_.on_finish_begun(call.place());
+        call.finish();
+        oracle_.on_finish(call.place());
+    } else if (plan.ending == Program::Ending::kCallback) {
+        call.leave();
+    }
+}
+
+void TrainingHistory::take_snapshot(OpenCall& call, const SnapshotContent& content) {
+    oracle_.on_snapshot_begun();
+    call.begin_snapshot();
+    call.commit_snapshot(content);
+    job_.print("      snapshot " + to_string(content.weights.step));
+}
+
+}  // namespace ddl::sim

@@ -1,0 +1,119 @@
+"""Shows that lifecycle_test fails when any one rule is taken out of the product.
+
+  lifecycle_mutations.py COMPILER OBJECTS_AND_LIBRARIES_OF_THE_TEST...
+
+Each mutation replaces one text in a copy of one source file. DDLAUNCH_MUTATIONS, a regular expression, selects rules.
+"""
+import os
+import re
+import subprocess
+import sys
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+TRACKER = ROOT / "src/state/training/tracker.cpp"
+RECOGNITION = ROOT / "src/state/training/recognition.cpp"
+CHOICE = ROOT / "src/state/training/choice.cpp"
+ARGUMENTS = ROOT / "src/state/training/arguments.cpp"
+LIFECYCLE = ROOT / "src/state/training/lifecycle.cpp"
+PLAN = ROOT / "src/state/engine/resume_plan.cpp"
+
+
+@dataclass
+class Mutation:
+    rule: str
+    source: Path
+    old: str
+    new: str
+
+
+def without_trait(name: str) -> Mutation:
+    return Mutation(f"a training is known by its {name.lower()}", RECOGNITION, "return differing;",
+                    f"return differing & ~trait_set(Trait::k{name});")
+
+
+MUTATIONS = [
+    Mutation("a training is known by its identity", TRACKER, ", request_.description.identity})", "})"),
+    *map(without_trait, ["Directory", "Arguments", "Settings", "Shapes", "Data", "Values", "Tensors"]),
+    Mutation("a call must be told from each sibling", RECOGNITION, "(telling & equal) != 0", "true"),
+    Mutation("equal trainings are not restored", RECOGNITION, "(telling & equal) != 0",
+             "(telling & equal) != 0 || telling == 0"),
+    Mutation("equal trainings get a warning", TRACKER, "if (distinction == 0) {", "if (false) {"),
+    Mutation("a round continues no training that it has opened", TRACKER, "known.generation >= note_.generation",
+             "false"),
+    Mutation("a sole training always continues", RECOGNITION, "distinctions.empty() ? 0 :",
+             "distinctions.empty() ? kFreshStateTraits :"),
+    Mutation("a sibling needs equal settings", RECOGNITION, "trait_set(Trait::kSettings, Trait::kShapes)", "0"),
+    Mutation("a finished training needs equal inputs", RECOGNITION, "return kInputTraits |", "return"),
+    Mutation("a doubtful resume gets a warning", TRACKER, "if (!has_state ||", "if (true ||"),
+    Mutation("a launch waits for late nodes", PLAN, "= snapshot_out_of_reach()", "= {}"),
+    Mutation("a late snapshot is taken up", TRACKER, "rules.is_key_unique =", "rules.is_key_unique = false &&"),
+    Mutation("a launch finds records on other nodes", TRACKER, "stored.push_back(copy);", ""),
+    Mutation("a job that has lost its state says so", PLAN, "tasks.front().warnings = warnings_;", ""),
+    Mutation("no record is written before a snapshot", TRACKER, "&& (has_progress_ || note_.is_recorded)", ""),
+    Mutation("no other record changes before a snapshot", TRACKER, "may_amend = has_progress_", "may_amend = true"),
+    Mutation("a requeue may change its arguments", CHOICE, "is_same_script = is_of_earlier_attempt(one) ||",
+             "is_same_script ="),
+    Mutation("a chain may change its arguments", CHOICE, "(request_.mode.is_explicit() && !one.is_running)", "false"),
+    Mutation("an argument may hold the time", ARGUMENTS, "is_digit_at(text, at) ? '?' : text[at]", "text[at]"),
+    Mutation("an argument may hold the job's id", ARGUMENTS, 'text.replace(at, job.size(), "?");', ""),
+    Mutation("a finished chain ends", CHOICE, "if (!has_program_begun())", "if (false)"),
+    Mutation("--resume allows newly named state", LIFECYCLE, "resume_->is_explicit", "false"),
+]
+
+
+class Builder:
+    """Links its objects before the library, whose definitions then lose.
+
+    The library's files may have inlined each other, so all that any mutation changes are compiled once on their own.
+    """
+
+    def __init__(self, folder: Path, compiler: str, inputs: list[str]) -> None:
+        self.folder = folder
+        self.compiler = compiler
+        self.inputs = inputs
+        sources = sorted({mutation.source for mutation in MUTATIONS})
+        self.objects = {source: self.compile(source, "-O1") for source in sources}
+
+    def compile(self, source: Path, level: str) -> Path:
+        output = self.folder / f"{source.stem}.o"
+        subprocess.run([self.compiler, "-std=c++20", "-w", level, f"-I{ROOT}/src", f"-I{ROOT}/include", "-c", source,
+                        "-o", output], check=True)
+        return output
+
+    def objects_with(self, mutation: Mutation) -> dict[Path, Path]:
+        copy = self.folder / "mutated.cpp"
+        copy.write_text(mutation.source.read_text().replace(mutation.old, mutation.new))
+        return {**self.objects, mutation.source: self.compile(copy, "-O0")}
+
+    def run(self, objects: dict[Path, Path]) -> subprocess.CompletedProcess:
+        program = self.folder / "test"
+        subprocess.run([self.compiler, "-Wl,-z,muldefs", *objects.values(), *self.inputs, "-pthread", "-ldl", "-o",
+                        program], check=True)
+        return subprocess.run([program, "--gtest_filter=*RandomFaults*"], capture_output=True, text=True, check=False,
+                              env={"DDLAUNCH_SIM_SEEDS": "10000"})
+
+
+def main() -> int:
+    chosen = [one for one in MUTATIONS if re.search(os.environ.get("DDLAUNCH_MUTATIONS", ""), one.rule)]
+    for mutation in chosen:
+        if mutation.source.read_text().count(mutation.old) != 1:
+            sys.exit(f"{mutation.source} must contain this text once: {mutation.old}")
+    status = 0
+    with tempfile.TemporaryDirectory() as folder:
+        builder = Builder(Path(folder), sys.argv[1], sys.argv[2:])
+        unchanged = builder.run(builder.objects)
+        if unchanged.returncode != 0:
+            sys.exit(f"the test fails without any mutation:\n{unchanged.stdout}")
+        for mutation in chosen:
+            output = builder.run(builder.objects_with(mutation)).stdout
+            failure = re.search("DDLAUNCH_SIM_SEED=.*|over the ceiling.*", output)
+            print(f"{mutation.rule:50} {failure[0] if failure else 'NOT NOTICED'}", flush=True)
+            status |= failure is None
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main())

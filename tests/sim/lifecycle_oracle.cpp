@@ -1,0 +1,320 @@
+#include "sim/lifecycle_oracle.hpp"
+
+#include <algorithm>
+
+namespace ddl::sim {
+namespace {
+
+using Mode = state::ResumeMode::Kind;
+
+void require(bool is_kept, const char* otherwise) {
+    if (!is_kept) {
+        throw BrokenPromise(otherwise);
+    }
+}
+
+}  // namespace
+
+bool LifecycleOracle::has_warned(std::string_view words) const {
+    return std::ranges::any_of(job_.warnings, [words](const auto& line) { return line.find(words) != line.npos; });
+}
+
+std::string LifecycleOracle::all_records() const {
+    std::string text;
+    for (const auto& [host, disk] : job_.disks) {
+        for (const auto& [place, files] : disk) {
+            text += files.record;
+        }
+    }
+    return text;
+}
+
+void LifecycleOracle::on_launch() {
+    ++counts_.launches;
+    std::erase_if(trainings_, [this](const auto& training) {
+        return std::ranges::all_of(job_.disks,
+                                   [&training](auto& disk) { return disk.second[training.first].record.empty(); });
+    });
+    trainings_before_ = trainings_;
+    records_before_ = all_records();
+    has_progress_ = false;
+    was_edited_ |= job_.launch.edit != Edit::kNone;
+    has_launch_changed_ |= was_edited_ || job_.launch.mode.kind == Mode::kNever ||
+                           program_.run_name != Program::RunName::kNone || program_.has_time_in_folder();
+}
+
+void LifecycleOracle::on_round() {
+    ++counts_.rounds;
+    opened_.clear();
+    follows_steps_ = false;
+    has_lead_moved_ |= job_.has_disk_per_node && job_.hosts.front() != 0;
+}
+
+void LifecycleOracle::on_launch_end() {
+    const bool has_changed_records = all_records() != records_before_;
+    require(has_progress_ || !has_changed_records, "a launch without a snapshot has changed a record");
+    if (!has_changed_records) {
+        trainings_ = trainings_before_;
+    }
+}
+
+void LifecycleOracle::on_refusal(const Refused& refusal, bool are_nodes_missing) {
+    ++counts_.refusals;
+    const Launch& launch = job_.launch;
+    const bool needs_flag =
+        launch.edit == Edit::kNewState || (launch.requeues > 0 && program_.run_name == Program::RunName::kRandom);
+    // Two launches on separate disks have each given the key to their first training.
+    const bool has_two_starts =
+        has_lead_moved_ && program_.calls.size() > 1 && refusal.error.find("move one away") != std::string::npos;
+    require(has_two_starts || (are_nodes_missing && job_.has_disk_per_node) || launch.mode.kind == Mode::kStep ||
+                (needs_flag && launch.mode.kind != Mode::kLatest),
+            "a launch is refused without need");
+}
+
+void LifecycleOracle::on_choice(const Start& start) {
+    const auto known = trainings_.find(start.place);
+    if (known != trainings_.end() && known->second.task != start.task && has_warned("which is wrong if")) {
+        if (const auto doubt = doubt_about(start, known->second.task)) {
+            earlier_doubts_[{start.place, start.task.index}] = *doubt;
+        }
+    }
+}
+
+void LifecycleOracle::on_start(const Start& start) {
+    require(!opened_.contains(start.place), "two calls of one round share a training");
+    check_equal_calls(start);
+    if (start.loaded != nullptr && !doubt_) {
+        check_loaded(start);
+    }
+    if (!doubt_) {
+        check_nothing_is_passed_over(start);
+    }
+    for (auto& [place, other] : trainings_) {
+        other.is_given_up |= job_.launch.mode.kind == Mode::kNever && other.launch.job != job_.launch.job;
+    }
+    Training& training = trainings_[start.place];
+    training.task = start.task;
+    training.launch = job_.launch;
+    training.arguments = start.request.description.arguments;
+    training.profile = start.request.call.profile;
+    training.hosts = job_.hosts;
+    for (const Place& place : opened_) {
+        training.siblings.insert(trainings_[place].task);
+        trainings_[place].siblings.insert(start.task);
+    }
+    opened_.insert(start.place);
+    earlier_doubts_.erase({start.place, start.task.index});
+    follows_steps_ |= start.loaded == nullptr || !start.loaded->is_last || !training.has_finished;
+}
+
+void LifecycleOracle::check_equal_calls(const Start& start) {
+    const bool has_equal = !program_.is_named && std::ranges::any_of(opened_, [this, &start](const Place& place) {
+        return trainings_.at(place).profile.traits == start.request.call.profile.traits;
+    });
+    has_equal_calls_ |= has_equal;
+    require(!has_equal || has_warned("nothing tells"), "equal trainings get no warning");
+    if (job_.launch.id == 1 && job_.generation == 1) {
+        require(start.loaded == nullptr, "a snapshot is loaded before any fault");
+        require(job_.warnings.empty() || has_equal_calls_, "a warning comes before any fault");
+    }
+}
+
+// ---- a call gets only its own state
+
+void LifecycleOracle::check_loaded(const Start& start) {
+    const Training& training = trainings_.at(start.place);
+    const bool may_be_edited = program_.is_named || job_.launch.mode.is_explicit() || is_requeue_of(training);
+    require(may_be_edited || training.launch.edit == job_.launch.edit || start.loaded->edit == job_.launch.edit,
+            "an edited program continues unasked");
+    if (start.loaded->task == start.task) {
+        return;
+    }
+    require(!program_.is_named, "a named training gets another's state");
+    if (const auto earlier = earlier_doubts_.find({start.place, start.task.index}); earlier != earlier_doubts_.end()) {
+        doubt_ = earlier->second;
+        return;
+    }
+    doubt_ = doubt_about(start, start.loaded->task);
+    const bool is_warned = has_warned("which is wrong if") || has_warned("asks, although");
+    if (has_lead_moved_ && job_.launch.id > 1 && (!doubt_ || !is_warned)) {
+        doubt_ = Doubt::kAbsentRecord;
+    }
+    require(doubt_.has_value(), "a call gets the state of a training that it can be told from");
+    require(is_warned || doubt_ >= Doubt::kPlainRestart, "a call gets another training's state without a warning");
+}
+
+std::optional<Doubt> LifecycleOracle::doubt_about(const Start& start, const Task& owner) const {
+    using state::Trait;
+    const Training& training = trainings_.at(start.place);
+    const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
+    const bool look_alike = !program_.differ_steadily(owner, start.task);
+    if (training.siblings.contains(start.task)) {
+        const bool has_shifted_seeds = program_.seeding == Program::Seeding::kOnce && program_.skips_finished_calls &&
+                                       program_.processes == Program::Processes::kOne;
+        const bool has_its_seed = has_shifted_seeds && (differing & state::kFreshStateTraits) == 0;
+        return look_alike && has_its_seed ? std::optional(Doubt::kSeededOnce) : std::nullopt;
+    }
+    const bool do_values_tell = training.has_finished && differing == state::trait_set(Trait::kValues) &&
+                                !start.request.call.has_loaded_checkpoint;
+    if (look_alike && !do_values_tell) {
+        return training.has_finished ? Doubt::kLookalike : Doubt::kPlainRestart;
+    }
+    if (!training.has_finished && training.siblings.empty()) {
+        return Doubt::kSoleSoFar;
+    }
+    if (!training.has_finished && (differing & state::trait_set(Trait::kSettings, Trait::kShapes)) == 0) {
+        return Doubt::kUnsteady;
+    }
+    const bool is_asked = job_.launch.mode.is_explicit() && training.arguments != start.request.description.arguments;
+    const bool has_changed = training.launch.edit != job_.launch.edit || training.hosts.size() != job_.hosts.size();
+    return is_asked || has_changed ? std::optional(Doubt::kChanged) : std::nullopt;
+}
+
+// Whatever follows from an excused state, such as later stages, is excused too.
+void LifecycleOracle::on_result(const Task& task, const Weights& result, Weights without_snapshots) {
+    ++counts_.results;
+    while (without_snapshots.step < program_.calls[task.index].steps()) {
+        without_snapshots.train(task);
+    }
+    if (result.digest != without_snapshots.digest && !std::exchange(is_counted_, true)) {
+        require(doubt_.has_value(), "a result is wrong");
+        ++counts_.excused.at(static_cast<std::size_t>(*doubt_));
+    }
+}
+
+// ---- good state is not passed over
+
+LifecycleOracle::Reach LifecycleOracle::reach_of(const Place& place) const {
+    std::map<wire::SnapshotId, std::set<std::uint64_t>> parts;
+    for (const std::size_t host : job_.hosts) {
+        for (const wire::PartName& part : job_.disk_of(host)[place].parts) {
+            parts[part.snapshot].insert(part.index);
+        }
+    }
+    Reach reach;
+    std::set<wire::LineageId> lineages;
+    for (const auto& [id, indexes] : parts) {
+        const bool is_first = lineages.insert(id.lineage).second;  // a first snapshot may never have been whole
+        if (id.world_size > job_.hosts.size() && !is_first) {
+            reach.partial = std::max(reach.partial, id.step);
+        }
+        if (!job_.is_sharded || indexes.size() == id.world_size) {
+            reach.whole = std::max(reach.whole, id.step);
+        }
+    }
+    return reach;
+}
+
+bool LifecycleOracle::is_requeue_of(const Training& training) const {
+    return training.launch.job == job_.launch.job;
+}
+
+bool LifecycleOracle::is_told_apart(const Task& task) const {
+    if (program_.shape == Program::Shape::kFolds && !program_.has_own_checkpoints &&
+        (program_.has_index_in_state || program_.seeding == Program::Seeding::kByCall)) {
+        return true;
+    }
+    for (std::size_t index = 0; index < program_.calls.size(); ++index) {
+        if (index != task.index && !program_.differ_steadily(task, {index})) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// A stage must be repeated if the one before it has had another result.
+bool LifecycleOracle::may_have_other_input(const Start& start, const Training& training) const {
+    const state::TraitSet differing = state::differing_traits(training.profile, start.request.call.profile);
+    const bool may_be_later_stage =
+        follows_steps_ || (program_.shape == Program::Shape::kStages && start.task.index > 0);
+    return may_be_later_stage && (differing & state::kFreshStateTraits) != 0 &&
+           !start.request.call.has_loaded_checkpoint;
+}
+
+// A requeue looks for the folder of an earlier time only while the job has used no second one.
+bool LifecycleOracle::is_folder_ambiguous(const Place& place) const {
+    return program_.has_time_in_folder() && std::ranges::any_of(trainings_, [this, &place](const auto& other) {
+               return is_requeue_of(other.second) && other.first.first != place.first;
+           });
+}
+
+// Whether the manual promises that the call continues this training.
+bool LifecycleOracle::is_owed(const Start& start, const Place& place, const Training& training) const {
+    const Launch& launch = job_.launch;
+    const bool is_sole_or_named = program_.calls.size() == 1 || program_.is_named;
+    if (training.task != start.task || training.is_given_up || !is_told_apart(start.task)) {
+        return false;
+    }
+    const bool is_rescaled = program_.scales_settings && training.hosts.size() != job_.hosts.size();
+    if (!is_sole_or_named && (is_rescaled || training.launch.edit != launch.edit)) {
+        return false;
+    }
+    if (!is_sole_or_named && (may_have_other_input(start, training) || has_warned("left alone"))) {
+        return false;
+    }
+    if (training.launch.id == launch.id) {
+        return true;
+    }
+    if (!is_sole_or_named && program_.run_name == Program::RunName::kRandom) {
+        return false;
+    }
+    if (has_lead_moved_ && has_launch_changed_) {
+        return false;  // another command gives another key, and rank 0's disk may lack the record that links them
+    }
+    if (is_requeue_of(training) && program_.run_name != Program::RunName::kRandom) {
+        return !is_folder_ambiguous(place);
+    }
+    if (place.first != start.request.directory || launch.mode.kind == Mode::kNever) {
+        return false;
+    }
+    const bool is_unchanged = training.launch.edit == launch.edit && training.launch.arguments == launch.arguments;
+    return program_.is_named || launch.mode.kind == Mode::kLatest || is_unchanged;
+}
+
+void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
+    const bool is_own_start = trainings_.contains(start.place) && is_requeue_of(trainings_[start.place]);
+    for (const auto& [place, training] : trainings_) {
+        if (!is_owed(start, place, training)) {
+            continue;
+        }
+        const Reach reach = reach_of(place);
+        const bool continues_another_start = place != start.place && (start.step > 0 || is_own_start) &&
+                                             (has_launch_changed_ || program_.calls.size() > 1);
+        // A finished training that had to be repeated without a node's parts goes on from its newest snapshot.
+        const bool is_repeated = training.has_finished && job_.has_disk_per_node && start.step > 0;
+        require(start.step >= reach.whole || is_repeated || continues_another_start,
+                "a reachable snapshot is passed over");
+        require(start.step > 0 || reach.partial == 0 || job_.generation > 1,
+                "a launch starts anew although late nodes have its snapshot");
+        require(start.step > 0 || reach.partial == 0 || !job_.warnings.empty(), "state is lost without a warning");
+        counts_.owed_resumes += place == start.place && start.loaded != nullptr ? 1 : 0;
+    }
+}
+
+void LifecycleOracle::on_finish_begun(const Place& place) {
+    has_progress_ |= !trainings_[place].has_finished || job_.has_disk_per_node;  // a node may have missed the end
+}
+
+void LifecycleOracle::on_snapshot_begun() {
+    has_progress_ = true;
+}
+
+void LifecycleOracle::on_finish(const Place& place) {
+    trainings_[place].has_finished = true;
+}
+
+void LifecycleOracle::on_program_end(bool has_all_results) {
+    require(has_all_results, "the program does not get all its results");
+    must_chain_end_ = std::ranges::all_of(program_.calls, &Program::Call::finishes) && !program_.has_time_in_folder() &&
+                      program_.run_name != Program::RunName::kRandom &&
+                      !(program_.is_named && program_.shape == Program::Shape::kSearch);
+    // No record knows the version of a last launch without snapshots, so an earlier start may fit it better.
+    must_chain_end_ &= all_records() != records_before_ || !was_edited_;
+    counts_.ended_chains += must_chain_end_ ? 1 : 0;
+}
+
+void LifecycleOracle::on_step() const {
+    require(!must_chain_end_, "a finished chain trains again");
+}
+
+}  // namespace ddl::sim

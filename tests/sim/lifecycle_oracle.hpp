@@ -1,0 +1,122 @@
+// Judges a history by what really happened in it. It knows which training each call is, and reads no record.
+//
+// Each training must have the result that it has without snapshots. A call may get another training's state only where
+// a right call of some other program would look the same (Doubt), and the job must then warn.
+#pragma once
+
+#include <array>
+#include <stdexcept>
+
+#include "sim/lifecycle_job.hpp"
+
+namespace ddl::sim {
+
+struct BrokenPromise : std::runtime_error {
+    using std::runtime_error::runtime_error;
+};
+
+// Why nothing visible shows that a call is not the training whose state it gets.
+enum class Doubt : std::uint8_t {
+    kSoleSoFar,   // the training is unfinished and has had no sibling, and such a one always continues
+    kLookalike,   // the two differ at most in their fresh state, and the program has never shown both
+    kSeededOnce,  // only fresh state tells them apart, and a skipped call has left its random numbers to this one
+    kUnsteady,    // the training is unfinished, and differs only in data or place, which may change with each start
+    kChanged,     // an edit, another world size, or a new command under --resume may explain the difference
+    // These two may come without a warning.
+    kPlainRestart,  // as kLookalike, but the training is unfinished, so every right restart looks the same
+    kAbsentRecord,  // the record that would tell was written to the disk of another node
+};
+inline constexpr std::size_t kDoubts = 7;
+
+struct LifecycleCounts {
+    std::uint64_t launches = 0;
+    std::uint64_t rounds = 0;
+    std::uint64_t refusals = 0;
+    std::uint64_t results = 0;
+    std::uint64_t owed_resumes = 0;
+    std::uint64_t ended_chains = 0;
+    std::array<std::uint64_t, kDoubts> excused{};  // histories with a wrong result, by Doubt
+};
+
+class LifecycleOracle {
+public:
+    struct Start {
+        const Task& task;
+        const state::ChoiceRequest& request;
+        const Place& place;
+        const SnapshotContent* loaded;  // null: none
+        std::uint64_t step;
+    };
+
+    LifecycleOracle(const Program& program, TrainingJob& job, LifecycleCounts& counts)
+        : program_(program), job_(job), counts_(counts) {
+    }
+
+    void on_launch();
+    void on_round();
+    void on_refusal(const Refused& refusal, bool are_nodes_missing);
+    void on_choice(const Start& start);
+    void on_start(const Start& start);
+    void on_step() const;
+    void on_snapshot_begun();
+    void on_finish_begun(const Place& place);
+    void on_finish(const Place& place);
+    void on_result(const Task& task, const Weights& result, Weights without_snapshots);
+    void on_launch_end();
+    void on_program_end(bool has_all_results);
+    [[nodiscard]] bool must_chain_end() const {
+        return must_chain_end_;
+    }
+
+private:
+    struct Training {
+        Task task{};
+        Launch launch{};  // the last one that has opened it
+        std::vector<std::string> arguments{};
+        state::Profile profile{};
+        Hosts hosts{};
+        std::set<Task> siblings{};
+        bool has_finished = false;
+        bool is_given_up = false;  // by --resume=never
+    };
+    struct Reach {
+        std::uint64_t whole = 0;    // the furthest step of which this round's nodes have all parts
+        std::uint64_t partial = 0;  // the furthest step of a larger world of which they have any
+    };
+
+    [[nodiscard]] bool has_warned(std::string_view words) const;
+    [[nodiscard]] std::string all_records() const;
+    [[nodiscard]] Reach reach_of(const Place& place) const;
+    [[nodiscard]] bool is_requeue_of(const Training& training) const;
+    [[nodiscard]] bool is_told_apart(const Task& task) const;
+    [[nodiscard]] bool may_have_other_input(const Start& start, const Training& training) const;
+    [[nodiscard]] bool is_folder_ambiguous(const Place& place) const;
+    [[nodiscard]] bool is_owed(const Start& start, const Place& place, const Training& training) const;
+    [[nodiscard]] std::optional<Doubt> doubt_about(const Start& start, const Task& owner) const;
+    void check_loaded(const Start& start);
+    void check_nothing_is_passed_over(const Start& start);
+    void check_equal_calls(const Start& start);
+
+    const Program& program_;
+    TrainingJob& job_;
+    LifecycleCounts& counts_;
+    std::map<Place, Training> trainings_;
+    std::optional<Doubt> doubt_;  // about the first call that got another training's state
+    // A call was warned that it may be another training, which then took on its traits before a kill.
+    std::map<std::pair<Place, std::size_t>, Doubt> earlier_doubts_;  // by Task::index
+    bool is_counted_ = false;
+    bool has_launch_changed_ = false;  // so the program may have several starts, each with a key of its own
+    bool has_lead_moved_ = false;      // rank 0 has been on a node with another disk
+    bool has_equal_calls_ = false;
+    bool was_edited_ = false;
+    bool must_chain_end_ = false;
+    // Of this launch.
+    std::map<Place, Training> trainings_before_;
+    std::string records_before_;
+    bool has_progress_ = false;
+    // Of this round.
+    std::set<Place> opened_;
+    bool follows_steps_ = false;
+};
+
+}  // namespace ddl::sim

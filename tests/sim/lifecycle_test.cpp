@@ -1,0 +1,75 @@
+// Seeded histories of programs with trainings. seeds.hpp says how to replay one.
+#include <gtest/gtest.h>
+
+#include <cmath>
+#include <iostream>
+
+#include "sim/lifecycle_history.hpp"
+#include "sim/seeds.hpp"
+
+namespace ddl::sim {
+namespace {
+
+struct Excuse {
+    const char* name;
+    double usual_share;  // of all histories
+};
+
+// In the order of Doubt.
+constexpr std::array<Excuse, kDoubts> kExcuses{{{"sole so far", 0.073},
+                                                {"lookalike", 0.003},
+                                                {"seeded once", 0.0025},
+                                                {"unsteady", 0.0006},
+                                                {"changed", 0.018},
+                                                {"plain restart", 0.0012},
+                                                {"absent record", 0.0003}}};
+
+// Ends at the first history that fails.
+void play_histories(const Seeds& seeds, bool has_faults, LifecycleCounts& counts) {
+    for (std::uint64_t seed = seeds.first; seed < seeds.first + seeds.count; ++seed) {
+        TrainingHistory history(seed, counts);
+        try {
+            history.play(has_faults);
+        } catch (const BrokenPromise& broken) {
+            FAIL() << history.transcript() << "DDLAUNCH_SIM_SEED=" << seed << ": " << broken.what();
+        }
+        if (seeds.count == 1) {
+            std::cout << history.transcript();
+        }
+    }
+}
+
+// A ceiling lies four standard deviations above the usual count.
+void expect_few_wrong_results(const LifecycleCounts& counts, std::uint64_t histories) {
+    for (std::size_t doubt = 0; doubt < kDoubts; ++doubt) {
+        const auto& [name, usual_share] = kExcuses.at(doubt);
+        const double usual = usual_share * static_cast<double>(histories);
+        const auto ceiling = static_cast<std::uint64_t>(usual + (4 * std::sqrt(usual)) + 2);
+        std::cout << "excused as " << name << ": " << counts.excused.at(doubt) << ", at most " << ceiling << '\n';
+        EXPECT_LE(counts.excused.at(doubt), ceiling) << "over the ceiling: " << name;
+    }
+}
+
+TEST(LifecycleSimulation, RandomFaultsBreakNoInvariant) {
+    const Seeds seeds = chosen_seeds({.count = 3000});
+    LifecycleCounts counts;
+    ASSERT_NO_FATAL_FAILURE(play_histories(seeds, true, counts));
+    std::cout << counts.launches << " launches, " << counts.rounds << " rounds, " << counts.refusals << " refusals, "
+              << counts.results << " results, " << counts.owed_resumes << " promised resumes, " << counts.ended_chains
+              << " ended chains\n";
+    expect_few_wrong_results(counts, seeds.count);
+    if (seeds.count >= 200) {
+        EXPECT_GT(counts.owed_resumes, seeds.count / 2);
+        EXPECT_GT(counts.ended_chains, seeds.count / 4);
+    }
+}
+
+TEST(LifecycleSimulation, WithoutFaultsNothingIsExcused) {
+    LifecycleCounts counts;
+    play_histories(chosen_seeds({.count = 1000}), false, counts);
+    EXPECT_EQ(counts.excused, LifecycleCounts().excused);
+    EXPECT_EQ(counts.refusals, 0U);
+}
+
+}  // namespace
+}  // namespace ddl::sim
