@@ -331,7 +331,9 @@ private:
     // A new trial of a search is no sole training, although it is this launch's first.
     void inherit_distinctions() {
         for (const StoredTraining& one : stored_) {
-            const bool may_be_sibling = !one.record.profile.distinctions.empty() || one.record.history.has_ended;
+            const bool may_be_sibling =
+                !one.record.profile.distinctions.empty() ||
+                (one.record.history.has_ended && request_.mode.kind != ResumeMode::Kind::kNever);
             if (are_traits_compared(one) && may_be_sibling && has_same_arguments(one)) {
                 const TraitSet distinction = differing_traits(profile_of(one), request_.call.profile);
                 if ((distinction & kInputTraits) != 0 && difference_of_launches(one).empty()) {

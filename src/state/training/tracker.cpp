@@ -88,6 +88,7 @@ void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const st
     continue_profile(note_.profile);
     look_for_other_users(stored);
     is_record_due_ = !note_.is_recorded || note_.is_record_stale || record_.description != earlier.description ||
+                     record_.history.has_ended != earlier.history.has_ended ||
                      (differing_traits(record_.profile, earlier.profile) & kInputTraits) != 0;
     has_effects_ = true;
 }
