@@ -93,6 +93,7 @@ void LifecycleOracle::on_start(const Start& start) {
         other.is_given_up |= job_.launch.mode.kind == Mode::kNever && other.launch.job != job_.launch.job;
     }
     Training& training = trainings_[start.place];
+    training.is_given_up |= training.launch.id != 0 && training.task != start.task;
     training.task = start.task;
     training.launch = job_.launch;
     training.arguments = start.request.description.arguments;
@@ -281,7 +282,7 @@ void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
         const bool continues_another_start = place != start.place && (start.step > 0 || is_own_start) &&
                                              (has_launch_changed_ || program_.calls.size() > 1);
         // A finished training that had to be repeated without a node's parts goes on from its newest snapshot.
-        const bool is_repeated = training.has_finished && job_.has_disk_per_node && start.step > 0;
+        const bool is_repeated = training.has_begun_to_finish && job_.has_disk_per_node && start.step > 0;
         require(start.step >= reach.whole || is_repeated || continues_another_start,
                 "a reachable snapshot is passed over");
         require(start.step > 0 || reach.partial == 0 || job_.generation > 1,
@@ -293,6 +294,7 @@ void LifecycleOracle::check_nothing_is_passed_over(const Start& start) {
 
 void LifecycleOracle::on_finish_begun(const Place& place) {
     has_progress_ |= !trainings_[place].has_finished || job_.has_disk_per_node;  // a node may have missed the end
+    trainings_[place].has_begun_to_finish = true;
 }
 
 void LifecycleOracle::on_snapshot_begun() {
@@ -305,8 +307,8 @@ void LifecycleOracle::on_finish(const Place& place) {
 
 void LifecycleOracle::on_program_end(bool has_all_results) {
     require(has_all_results, "the program does not get all its results");
-    must_chain_end_ = std::ranges::all_of(program_.calls, &Program::Call::finishes) && !program_.has_time_in_folder() &&
-                      program_.run_name != Program::RunName::kRandom &&
+    must_chain_end_ = !doubt_ && std::ranges::all_of(program_.calls, &Program::Call::finishes) &&
+                      !program_.has_time_in_folder() && program_.run_name != Program::RunName::kRandom &&
                       !(program_.is_named && program_.shape == Program::Shape::kSearch);
     // No record knows the version of a last launch without snapshots, so an earlier start may fit it better.
     must_chain_end_ &= all_records() != records_before_ || !was_edited_;

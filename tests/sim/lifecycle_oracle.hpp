@@ -76,8 +76,9 @@ private:
         state::Profile profile{};
         Hosts hosts{};
         std::set<Task> siblings{};
+        bool has_begun_to_finish = false;
         bool has_finished = false;
-        bool is_given_up = false;  // by --resume=never
+        bool is_given_up = false;  // by --resume=never, or another call was taken for it
     };
     struct Reach {
         std::uint64_t whole = 0;    // the furthest step of which this round's nodes have all parts
