@@ -82,6 +82,7 @@ def test_only_a_removal_starts_anew(launch, top, first, change, line):
 def test_a_finished_training_is_found(launch, top, then):
     assert launch(THEN=f"snapshots.finish(); {then}") + launch("--resume=latest") == ["0"]
     assert [path.suffix for path in top.glob("out/_snapshots/*" if then else ".out.snapshots/*")] == [".finished"]
+    assert not then or os.listdir(top) == ["out"]
 
 
 def test_the_commands_take_either_name(launch, top, run, ddlaunch):

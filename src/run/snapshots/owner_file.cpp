@@ -7,6 +7,7 @@
 
 #include <cerrno>
 #include <chrono>
+#include <filesystem>
 #include <utility>
 
 #include "os/unix_socket.hpp"
@@ -15,6 +16,29 @@
 
 namespace ddl::run {
 namespace {
+
+// A trainer leaves the link .out.snapshots when its snapshots move to out/_snapshots. Nodes may write through that link
+// until all trainings there have finished and their owners have gone.
+void remove_unused_link(const std::filesystem::path& directory) {
+    std::error_code error;
+    const std::filesystem::path target = std::filesystem::read_symlink(directory, error);
+    if (target.filename() != "_snapshots" ||
+        directory.filename() != "." + target.parent_path().native() + ".snapshots") {
+        return;
+    }
+    std::filesystem::directory_iterator file(directory, error);
+    while (file != decltype(file)() && file->path().extension() == wire::kFinishedSuffix) {
+        file.increment(error);
+    }
+    if (file == decltype(file)() && !error) {
+        ::unlink(directory.c_str());
+    }
+}
+
+// False: the file is gone.
+bool touch_owner_file(const std::string& path) {
+    return ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) == 0 || errno != ENOENT;
+}
 
 // A message from the agent announces the job's end. The agent closes the socket when it has ended.
 void keep_touching(const std::string& path, const std::string& record, const os::Fd& socket) {
@@ -27,9 +51,15 @@ void keep_touching(const std::string& path, const std::string& record, const os:
             static_cast<void>(os::write_all(Children::kFirstKept, wire::kOwnerIsEnding));
             ::fdatasync(Children::kFirstKept);
         }
-        const bool is_gone = ::utimensat(AT_FDCWD, path.c_str(), nullptr, 0) != 0 && errno == ENOENT;
-        if (is_gone) {
-            if (::access(record.c_str(), F_OK) == 0) {
+        if (touch_owner_file(path)) {
+            continue;
+        }
+        const bool has_record = ::access(record.c_str(), F_OK) == 0;
+        if (!has_record) {  // a trainer may just be moving the directory
+            ::poll(&agent, 1, wire::kOwnerHeartbeat.count());
+        }
+        if (!touch_owner_file(path)) {
+            if (has_record) {
                 static_cast<void>(os::send_whole(socket.get(), "!"));
             }
             return;
@@ -37,6 +67,7 @@ void keep_touching(const std::string& path, const std::string& record, const os:
     }
     ::close(Children::kFirstKept);  // NFS would otherwise keep the open file under another name
     ::unlink(path.c_str());
+    remove_unused_link(std::filesystem::path(path).parent_path());
 }
 
 }  // namespace
