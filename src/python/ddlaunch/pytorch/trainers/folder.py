@@ -16,6 +16,7 @@ import stat
 from pathlib import Path
 
 from ..._collectives import barrier, broadcast
+from ..._lines import warn
 
 INSIDE = "_snapshots"  # Trainer uploads no name that begins with an underscore
 _PUBLIC = stat.S_ISVTX | stat.S_IWOTH  # such a folder needs its sticky bit, as /tmp does
@@ -90,7 +91,7 @@ class _Places:
             self._output.mkdir(parents=True, exist_ok=True)
             is_empty = self._is_empty()
             if self.has_path_beside() and self._was_output_removed():
-                self._remove_beside()
+                self._set_aside()
                 needs_link = True  # the script itself may have removed it, while the agents still write there
             if os.path.lexists(self._beside):
                 self.move_in()
@@ -130,9 +131,16 @@ class _Places:
         is_untouched = self._is_empty() and output.st_mtime_ns < self._beside.stat().st_mtime_ns
         return not (output.st_mode & stat.S_ISVTX or is_untouched)
 
-    def _remove_beside(self) -> None:
+    def _set_aside(self) -> None:
+        """A copy of the project may also lose an empty folder or its mode, so the last snapshots are not removed."""
         if self._beside.is_symlink():
             self._beside.unlink()
+        elif any(self._beside.glob("run*")):
+            old = self._beside.with_name(self._beside.name + ".old")
+            shutil.rmtree(old, ignore_errors=True)
+            self._beside.rename(old)
+            warn(f"{self._output} seems to have been removed, so the training starts anew; its snapshots are now in "
+                 f"{old}, and --resume=STEP goes on from them if you move that folder to {self._inside}")
         else:
             shutil.rmtree(self._beside)
 
