@@ -109,11 +109,13 @@ public:
     }
 
     [[nodiscard]] std::optional<std::uint64_t> resized_length(const std::string& name) const override {
-        if (state_.kind == StateKind::kShard || !is_in_snapshot(name) ||
-            !is_in_snapshot(concat({kResizedPrefix, name}))) {
+        if (state_.kind == StateKind::kShard || !is_in_snapshot(name) || loading_->shapes.at(name).empty()) {
             return std::nullopt;
         }
-        return loading_->shapes.at(name).at(0);
+        if (!loading_->resized_since.contains(name) && !is_in_snapshot(concat({kResizedPrefix, name}))) {
+            return std::nullopt;
+        }
+        return loading_->shapes.at(name).front();
     }
 
     void after_load(std::function<void()> action) override {

@@ -7,6 +7,7 @@
 #include <cstdint>
 #include <functional>
 #include <map>
+#include <set>
 #include <span>
 #include <string>
 #include <string_view>
@@ -42,6 +43,7 @@ struct ListedGenerator {
 struct SnapshotContents {
     std::map<std::string, Extents> shapes{};
     bool is_new_rank = false;
+    std::set<std::string> resized_since{};  // vectors that take its length although it has no mark for them
 };
 
 struct StateListing {

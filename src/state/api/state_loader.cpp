@@ -36,6 +36,9 @@ public:
                 int old_world_size, const Lifecycle::Start& start)
         : world_(world), reader_(reader), old_world_size_(old_world_size) {
         read_tables();
+        if (world.state_source >= 0) {
+            find_resized_vectors(state);
+        }
         listing_ = list_state(state, world.rank, &contents_);
         for (const ListedPiece& piece : listing_.pieces) {
             if (start.allows_new_state && !is_stored(piece.stored)) {
@@ -101,6 +104,19 @@ public:
     }
 
 private:
+    // Under run_elastic, a vector may have outlived a round in which it grew. Own state is left out at another world
+    // size, from which its length may follow.
+    void find_resized_vectors(std::span<const ddlaunch::NamedState> state) {
+        for (const auto& [memory, stored, bytes] : list_state(state, world_.rank).pieces) {
+            const auto shape = contents_.shapes.find(stored.name);
+            const bool may_resize =
+                memory.is_resizable && (stored.kind != PieceKind::kOwn || old_world_size_ == world_.world_size);
+            if (may_resize && shape != contents_.shapes.end() && shape->second != stored.global_shape) {
+                contents_.resized_since.insert(stored.name);
+            }
+        }
+    }
+
     // A shard may have moved here from any other rank.
     [[nodiscard]] bool is_stored(const Piece& piece) {
         bool is_found = contents_.shapes.contains(piece.name);
