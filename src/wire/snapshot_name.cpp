@@ -1,5 +1,6 @@
 #include "wire/snapshot_name.hpp"
 
+#include <algorithm>
 #include <array>
 #include <charconv>
 
@@ -17,6 +18,29 @@ void visit_name_fields(Id& id, const Visit& visit) {
     visit("-", id.key, 16);
     visit("-", id.lineage, 16);
     visit("-", id.nonce, 16);
+}
+
+// A number has one spelling: without leading zeros and capital letters.
+bool take_exact_field(std::string_view& text, std::string_view label, std::uint64_t& number, int base) {
+    const std::string_view before = text;
+    if (!take_field(text, label, number, base)) {
+        return false;
+    }
+    const std::string_view digits = before.substr(label.size(), before.size() - label.size() - text.size());
+    return (digits.size() == 1 || digits.front() != '0') &&
+           std::ranges::none_of(digits, [](char c) { return c >= 'A' && c <= 'F'; });
+}
+
+std::optional<SnapshotId> take_snapshot_id(std::string_view& name) {
+    SnapshotId id;
+    bool is_whole = true;
+    visit_name_fields(id, [&name, &is_whole]<class Field>(std::string_view label, Field& field, int base) {
+        std::uint64_t number = 0;
+        is_whole = is_whole && take_exact_field(name, label, number, base);
+        field = Field{number};
+    });
+    const bool is_possible = id && id.run < UINT64_MAX && id.world_size > 0 && id.world_size <= kMaxSnapshotRanks;
+    return is_whole && is_possible ? std::optional(id) : std::nullopt;
 }
 
 }  // namespace
@@ -46,27 +70,18 @@ std::string to_text(const PartName& part) {
 }
 
 std::optional<SnapshotId> snapshot_in_name(std::string_view name) {
-    SnapshotId id;
-    std::string_view rest = name;
-    bool is_whole = true;
-    visit_name_fields(id, [&rest, &is_whole]<class Field>(std::string_view label, Field& field, int base) {
-        std::uint64_t number = 0;
-        is_whole = is_whole && take_field(rest, label, number, base);
-        field = Field{number};
-    });
-    const bool is_possible = id && id.run < UINT64_MAX && id.world_size > 0 && id.world_size <= kMaxSnapshotRanks;
-    return is_whole && is_possible && name.starts_with(to_text(id)) ? std::optional(id) : std::nullopt;
+    return take_snapshot_id(name);
 }
 
 std::optional<PartName> parse_part_name(std::string_view name) {
-    const std::optional<SnapshotId> id = snapshot_in_name(name);
+    const std::optional<SnapshotId> id = take_snapshot_id(name);
     if (!id) {
         return std::nullopt;
     }
     PartName part{*id, id->replicated_index()};
-    std::string_view rest = name.substr(to_text(*id).size());
-    static_cast<void>(take_field(rest, ".rank", part.index));
-    return part.index <= id->replicated_index() && to_text(part) == name ? std::optional(part) : std::nullopt;
+    const bool is_part = name == ".replicated" || (take_exact_field(name, ".rank", part.index, 10) && name.empty() &&
+                                                   part.index < id->world_size);
+    return is_part ? std::optional(part) : std::nullopt;
 }
 
 std::string failed_loads_name(const SnapshotId& id, std::uint64_t count) {

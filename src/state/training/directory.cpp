@@ -1,6 +1,10 @@
 #include "state/training/directory.hpp"
 
+#include <dirent.h>
+
+#include <cerrno>
 #include <filesystem>
+#include <memory>
 #include <system_error>
 
 #include "base/concat.hpp"
@@ -42,14 +46,22 @@ std::set<std::uint64_t> TrainingFiles::steps() const {
     return found;
 }
 
-Result<TrainingsByKey> list_trainings(const std::string& directory) {
+Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_view prefix) {
     TrainingsByKey trainings;
-    std::error_code error;
-    for (std::filesystem::directory_iterator file(directory, error); file != decltype(file)(); file.increment(error)) {
-        add_training_file(trainings, file->path().filename());
+    // A program with many trainings lists thousands of names for each, so this avoids std::filesystem's paths.
+    const std::unique_ptr<DIR, int (*)(DIR*)> listing(::opendir(directory.c_str()), ::closedir);
+    while (listing) {
+        errno = 0;
+        const dirent* const entry = ::readdir(listing.get());
+        if (entry == nullptr) {
+            break;
+        }
+        if (std::string_view(entry->d_name).starts_with(prefix)) {
+            add_training_file(trainings, entry->d_name);
+        }
     }
-    if (error && error != std::errc::no_such_file_or_directory) {
-        return fail(concat({"cannot read ", directory, ": ", error.message()}));
+    if (errno != 0 && errno != ENOENT) {
+        return fail(concat({"cannot read ", directory, ": ", std::generic_category().message(errno)}));
     }
     return trainings;
 }

@@ -26,8 +26,8 @@ struct TrainingFiles {
 };
 using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 
-// A directory that does not exist is empty. Files with other names are left out.
-[[nodiscard]] Result<TrainingsByKey> list_trainings(const std::string& directory);
+// A directory that does not exist is empty. Files that are no training's, or lack the prefix, are left out.
+[[nodiscard]] Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_view prefix = {});
 
 [[nodiscard]] std::string record_path(const std::string& directory, wire::TrainingKey key,
                                       std::string_view suffix = wire::kRecordSuffix);

@@ -38,7 +38,7 @@ std::string owner_prefix(wire::TrainingKey key, wire::LaunchId launch) {
 }
 
 std::vector<std::string> foreign_owners(const std::string& directory, wire::TrainingKey key, wire::LaunchId launch) {
-    auto trainings = list_trainings(directory);
+    auto trainings = list_trainings(directory, wire::training_name(key));
     std::vector<std::string> owners = trainings ? (*trainings)[key].owners : std::vector<std::string>();
     std::erase_if(owners, [own = owner_prefix(key, launch)](const std::string& name) { return name.starts_with(own); });
     return owners;
