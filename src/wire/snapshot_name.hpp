@@ -24,7 +24,9 @@ struct SnapshotId {
     std::uint64_t run = 0;  // above that of every snapshot that its writers saw when they resumed; 0: no snapshot
     std::uint64_t generation = 0;
     std::uint64_t step = 0;
-    std::uint64_t nonce = 0;  // random for each resume, and one more for each snapshot after it
+    // Its lower half is random for each resume, and one more for each snapshot after it. Since 0.5.0, its upper half
+    // has the furthest step that the resume could have loaded.
+    std::uint64_t nonce = 0;
     std::uint64_t world_size = 0;
     std::uint64_t layout = 0;
     TrainingKey key{};

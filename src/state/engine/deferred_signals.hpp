@@ -20,7 +20,7 @@ namespace ddl::state {
 
 class DeferredSignals {
 public:
-    // All Snapshots objects of a process share one. The signals get their default action back with its last owner.
+    // All engines of a process share one. The signals get their default action back with its last owner.
     [[nodiscard]] static std::shared_ptr<DeferredSignals> share();
 
     // How many signals the library has caught. A change explains why a system call was interrupted.

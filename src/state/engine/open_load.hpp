@@ -1,6 +1,6 @@
 // Tracks a load from the return of resume() until the program confirms that it has loaded the snapshot.
 //
-// If a worker fails in that time, the agent counts a failed load; after two, the snapshot is rejected. Snapshots owns
+// If a worker fails in that time, the agent counts a failed load; after two, the snapshot is rejected. The engine owns
 // the object, and calls it from the training thread.
 #pragma once
 

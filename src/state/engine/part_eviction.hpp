@@ -1,7 +1,7 @@
 // Gives the memory of a rank's snapshots back when the program needs it.
 //
 // Free buffers go first. Then held parts move to the disk, one at a time, in a second thread, since a disk may hang.
-// Parts are given up only if the program is about to be killed. Owned by Snapshots, from the end of resume().
+// Parts are given up only if the program is about to be killed. Owned by the engine, from the end of resume().
 #pragma once
 
 #include <atomic>

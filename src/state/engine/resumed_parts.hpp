@@ -1,7 +1,7 @@
 // The parts of the snapshot that a round resumes from, as a PieceReader sees them.
 //
 // A part that this rank has fetched whole is read in place. Others are read by ranges, from this node's agent, another
-// node's PartServer or a disk. A Snapshot owns the object, so it refers to nothing of the Snapshots that made it.
+// node's PartServer or a disk. A LoadedSnapshot owns the object, which may therefore outlive the engine.
 #pragma once
 
 #include <map>

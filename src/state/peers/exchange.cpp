@@ -138,7 +138,8 @@ std::vector<std::string> Exchange::value_keys(std::uint64_t call) const {
 
 std::optional<ddlaunch::Store> prefixed(const std::optional<ddlaunch::Store>& store, const wire::SnapshotId& next,
                                         const char* thread) {
-    const std::string prefix = concat({"ddlaunch/snapshots2/", std::to_string(next.nonce), "/", thread});
+    const std::string prefix =
+        concat({"ddlaunch/snapshots2/", std::to_string(next.key), "-", std::to_string(next.nonce), "/", thread});
     return store ? std::optional(store->prefixed(prefix)) : std::nullopt;
 }
 

@@ -22,7 +22,7 @@ struct TrainingDecision {
     wire::SeriesId series{};
     std::string first_directory{};  // as an absolute path; empty unless the program has named another one since
     bool is_finished = false;       // under --resume=latest: the job ends at once
-    bool needs_records = false;     // rank 0 has found none to continue, and asks the other nodes
+    bool needs_records = false;     // rank 0 decides only when it has the other nodes' records
     std::uint64_t listing = 0;      // with that: a node whose records have this digest has nothing to add
     std::string resume_flag{};      // the value of --resume on rank 0's node
     std::string error{};            // if not empty, nothing else counts

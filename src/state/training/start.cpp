@@ -1,5 +1,7 @@
 #include "state/training/start.hpp"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <utility>
 
@@ -34,7 +36,8 @@ DDL_FIELDS(TrainingOffer, nonce, protocol, records)
 
 namespace {
 
-constexpr int kOwnerNodes = 2;  // so that the training still has an owner while one node is being replaced
+constexpr int kOwnerNodes = 2;      // so that the training still has an owner while one node is being replaced
+constexpr int kOfferingNodes = 32;  // in a large job, further copies of the records would only cost time
 constexpr char kRecordInStore[] = "ddlaunch/training-record";
 constexpr std::size_t kMaxCheckLineBytes = 800;
 constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by rank 0, unless it has release 0.3.0
@@ -47,11 +50,15 @@ constexpr char kProtocolInStore[] = "ddlaunch/snapshot-protocol2";  // set by ra
     throw ddlaunch::CheckpointError(error);
 }
 
-// A digest of the records' names. Nodes that share a directory get the same.
+// A digest of the records' names and times. Nodes that share a directory get the same.
 std::uint64_t listing_of(const std::string& directory) {
     Checksum names;
     for (const auto& [key, files] : list_trainings(directory).value_or(TrainingsByKey())) {
-        names.add(files.record);
+        struct stat facts {};
+        if (!files.record.empty() && ::stat(concat({directory, "/", files.record}).c_str(), &facts) == 0) {
+            names.add(
+                concat({files.record, std::to_string(facts.st_mtim.tv_sec), std::to_string(facts.st_mtim.tv_nsec)}));
+        }
     }
     return names.value();
 }
@@ -122,7 +129,7 @@ TrainingStart::TrainingStart(Lifecycle& lifecycle, SnapshotSession& session, con
 void TrainingStart::agree(const std::optional<ddlaunch::Store>& store, const WaitLimit& limit) {
     const bool has_records = decision_.needs_records;
     TrainingOffer offer{random_word()};
-    if (has_records && !lead_ && is_first_on_node(session_.world)) {
+    if (has_records && !lead_ && is_first_on_node(session_.world) && session_.world.node < kOfferingNodes) {
         offer.records = records_to_offer(session_.agent.directory(), decision_.listing);
     }
     const std::string nonce = wire::encode_words({offer.nonce});
