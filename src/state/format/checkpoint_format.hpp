@@ -1,4 +1,4 @@
-// A checkpoint's header, its file's name and its directory's label (README.md in this folder). Pure.
+// A checkpoint's header, its file's name and its directory's label (../compat/README.md). Pure.
 //
 // The bytes are the same on disk, in memory and on the network: the header, then the user's data. Every later format
 // keeps the places of the magic, the format's number and the header's checksum, so that it is not taken for damage.

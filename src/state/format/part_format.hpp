@@ -1,4 +1,4 @@
-// The data of a snapshot's part: the program's bytes, then its files, then a trailer (README.md in this folder).
+// The data of a snapshot's part: the program's bytes, then its files, then a trailer (../engine/README.md).
 //
 // Pure. A part whose name has the flag kHasPieces is of format 2. It has a table of pieces and a checksum for each
 // block of the program's bytes before its trailer, so that any range of them can be read and verified alone.
