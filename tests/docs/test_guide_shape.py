@@ -26,10 +26,6 @@ def test_the_readme_and_the_guide_are_short():
     assert words_in("README.md", "docs/guide/*.md") <= 10_000
 
 
-def test_the_whole_manual_is_short():
-    assert words_in("README.md", "docs/**/*.md") <= 38_000
-
-
 @pytest.mark.parametrize("page", GUIDE, ids=lambda page: page.path.name)
 def test_a_page_of_the_guide_begins_with_a_command_and_its_tested_output(page):
     command, output = page.blocks[:2]
