@@ -190,6 +190,15 @@ std::vector<std::string> without_resume_switch(std::vector<std::string> argument
     return arguments;
 }
 
+bool is_child_command_of(const std::vector<std::string>& recorded, const std::vector<std::string>& now) {
+    if (now.empty() || recorded.size() < 2 || recorded[0] != "-c" ||
+        recorded[1].find("from multiprocessing.") == std::string::npos) {
+        return false;
+    }
+    const int skipped = recorded.size() > 2 && recorded[2] == "--multiprocessing-fork" ? 3 : 2;
+    return std::equal(recorded.begin() + skipped, recorded.end(), now.begin() + 1, now.end());
+}
+
 std::string without_timestamps(std::string text) {
     return without_forms(std::move(text), kTimestampForms);
 }

@@ -20,6 +20,9 @@ namespace ddl::state {
 // that names a checkpoint or a step stays.
 [[nodiscard]] std::vector<std::string> without_resume_switch(std::vector<std::string> arguments);
 
+// For a child of Python's multiprocessing, release 0.4.0 recorded the child's own command in place of the script.
+[[nodiscard]] bool is_child_command_of(const std::vector<std::string>& recorded, const std::vector<std::string>& now);
+
 // Replaces each digit of a timestamp by "?". A date without a time of day stays, since it may select the data.
 [[nodiscard]] std::string without_timestamps(std::string text);
 // In a label, any six or more digits in pairs count as a time too.

@@ -126,7 +126,8 @@ private:
 
     [[nodiscard]] bool has_equal_arguments(const StoredTraining& one) const {
         const std::vector<std::string>& earlier = one.record.description.arguments;
-        return earlier == now_.arguments || (!one.is_finished && earlier == without_resume_switch(now_.arguments));
+        return earlier == now_.arguments || is_child_command_of(earlier, now_.arguments) ||
+               (!one.is_finished && earlier == without_resume_switch(now_.arguments));
     }
     // A requeue and a chain run one script again, which may pass the time or the job's id.
     [[nodiscard]] bool has_same_arguments(const StoredTraining& one) const {

@@ -47,6 +47,11 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
         note_ = *restarted;
         note_.generation = generation;
     }
+    for (const TrainingNote& other : launch_) {
+        if (is_in_same_directory(other)) {
+            keys_in_directory_.insert(other.history.key);
+        }
+    }
 }
 
 // Of several that are recognised, the one wins whose differing traits are the least reliable ones.
@@ -76,9 +81,7 @@ bool TrainingTracker::is_in_same_directory(const TrainingNote& other) const {
 }
 
 bool TrainingTracker::is_of_this_launch(wire::TrainingKey key) const {
-    return !request_.is_byte_interface && std::ranges::any_of(launch_, [this, key](const TrainingNote& note) {
-        return note.history.key == key && is_in_same_directory(note);
-    });
+    return !request_.is_byte_interface && keys_in_directory_.contains(key);
 }
 
 // The disk may be busy with the last round's snapshot, so a restart writes its record only if that has changed.

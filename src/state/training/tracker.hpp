@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -117,6 +118,7 @@ private:
     std::vector<TrainingNote> launch_;  // as it was at the opening
     TrainingNote note_;                 // gets the history and the profile of `record_` when it is put
     TrainingRecord record_;
+    std::set<wire::TrainingKey> keys_in_directory_;  // of this launch's trainings
     std::vector<wire::TrainingKey> superseded_;
     std::vector<UserLine> lines_;
     bool is_restart_ = false;

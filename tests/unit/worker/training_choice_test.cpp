@@ -93,6 +93,15 @@ TEST_F(TrainingChoiceTest, TheProgramMayBeToldToResumeFromItsNewestState) {
     EXPECT_EQ(choose(), 0U) << "a launch that drops the flag starts anew";
 }
 
+TEST_F(TrainingChoiceTest, AnOldRecordOfAChildProcessHasNoScript) {
+    then().arguments = {"-c", "from multiprocessing.spawn import spawn_main", "--multiprocessing-fork", "--seed", "1"};
+    EXPECT_EQ(choose(), 1U);
+    then().arguments = {"-c", "from multiprocessing.forkserver import main", "--seed", "1"};
+    EXPECT_EQ(choose(), 1U);
+    now.arguments.back() = "2";
+    EXPECT_EQ(choose(), 0U);
+}
+
 TEST_F(TrainingChoiceTest, AFileOfUnknownContentEqualsNothing) {
     then().files.front().digest = now.files.front().digest = "";
     EXPECT_EQ(choose(), 0U);
