@@ -77,17 +77,6 @@ std::vector<StoredTraining> OpenCall::stored_on(std::size_t host, const std::str
     return stored;
 }
 
-std::string OpenCall::listing_on(std::size_t host) const {
-    std::string names;
-    for (const auto& [place, files] : job_.disk_of(host)) {
-        if (place.first == request_.directory && !files.record.empty()) {
-            names += wire::training_name(place.second);
-            names += files.is_finished ? wire::kFinishedSuffix : wire::kRecordSuffix;
-        }
-    }
-    return names;
-}
-
 std::string OpenCall::directory_before_requeue() {
     std::set<std::string> found;
     for (const auto& [place, files] : job_.disk_of(job_.hosts.front())) {
@@ -111,9 +100,7 @@ bool OpenCall::choose_among_records() {
     std::vector<StoredTraining> stored = stored_on(job_.hosts.front(), request_.directory);
     if (job_.has_disk_per_node && tracker().needs_records_of_other_nodes(stored)) {
         for (std::size_t rank = 1; rank < job_.hosts.size(); ++rank) {
-            if (listing_on(job_.hosts[rank]) != listing_on(job_.hosts.front())) {
-                tracker().add_records_of_other_nodes(stored, stored_on(job_.hosts[rank], request_.directory));
-            }
+            tracker().add_records_of_other_nodes(stored, stored_on(job_.hosts[rank], request_.directory));
         }
     }
     const state::TrainingChoice choice = state::choose_training(stored, tracker().request());

@@ -108,7 +108,6 @@ private:
     [[nodiscard]] std::vector<state::TrainingNote> notes() const;
     [[nodiscard]] std::optional<state::TrainingRecord> record_on(std::size_t host, const Place& place) const;
     [[nodiscard]] std::vector<state::StoredTraining> stored_on(std::size_t host, const std::string& directory);
-    [[nodiscard]] std::string listing_on(std::size_t host) const;
     [[nodiscard]] std::string directory_before_requeue();
     [[nodiscard]] bool choose_among_records();
     void write(std::size_t host, const Place& place, const state::TrainingRecord& record);
