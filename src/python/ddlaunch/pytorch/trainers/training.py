@@ -181,7 +181,8 @@ class TrainerSession:
             return
         self.mark_loaded()
         if lost := self._set_attributes():
-            warn(f"the resume does not bring back {some_names(lost)}")
+            report = warn_once if self.is_finished else warn  # a search passes through many such calls
+            report(f"the resume does not bring back {some_names(lost)}")
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
             warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
         if self._differing:
