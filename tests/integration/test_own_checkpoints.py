@@ -8,7 +8,7 @@ pytestmark = pytest.mark.release_only  # the shared library is built without san
 
 # A checkpoint's path is its step. Steps from 30 on look half written.
 PRELUDE = """
-from ddlaunch.pytorch.trainers.own_checkpoints import OwnCheckpoint, Remarks, Fallback, choose, is_newest, sort_out
+from ddlaunch.pytorch.trainers.own_checkpoints import OwnCheckpoint, Remarks, Fallback, choose, is_newest, update
 def start(remarks, present, named=None, wants_newest=False):
     return choose(remarks, present, named, wants_newest,
                   lambda path, _: int(path) < 30 and OwnCheckpoint(int(path), True))
@@ -36,7 +36,7 @@ assert start(Remarks(foreign), foreign, "10") == Fallback("10", 0)
 assert start(Remarks(foreign), {"20": 3, "10": 1}, "10") == Fallback("20", 18)""",
     "those from after the call's end are another training's": """
 remarks, present = Remarks(notes={"ended_at": 1}), {"20": 2, "10": 1}
-sort_out(remarks, present, is_used_by_others=False, goes_back=False, repeats_stop=False)
+update(remarks, present, is_used_by_others=False, goes_back=False, repeats_stop=False)
 assert start(remarks, present) == Fallback("10", 0)""",
     "abandoned ones never come back": """
 present = {"20": 2}

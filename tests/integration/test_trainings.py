@@ -225,6 +225,32 @@ def test_a_chain_gets_past_a_finished_stage_to_the_unfinished_one(project):
     assert project.launch("--resume=latest") == []
 
 
+def test_what_an_older_run_has_finished_does_not_cut_a_program_short(project):
+    stages = "snapshots.finish(); second = open_training('second', 'b', ''); second.resume(); second.finish(); print(1)"
+    assert project.launch(THEN=stages) + project.launch() == [0, 1, 0]
+    assert project.launch("--resume=latest", THEN=stages) == [10, 1]
+
+
+LEAVING = """
+import os, sys
+from ddlaunch._lifecycle import Lifecycle, open_training
+from ddlaunch._snapshots import Fact
+snapshots = open_training("snapshots", None, "")
+print(len(snapshots._choose().remarks), Lifecycle(snapshots).repeats_stop(), flush=True)
+snapshots._describe(Fact.REMARKS, "x" * 7000)
+snapshots.resume()
+Lifecycle(snapshots).leave()
+if os.environ["TORCHELASTIC_RESTART_COUNT"] == "0":
+    exec(os.environ["THEN"])
+"""
+
+
+@pytest.mark.parametrize("end, repeats", [("os.kill(os.getpid(), 9)", True), ("sys.exit(1)", False)])
+def test_a_restart_has_the_remarks_and_repeats_a_stop_unless_the_program_has_exited(project, end, repeats):
+    (project.folder / "train.py").write_text(LEAVING)
+    assert project.start("--max-restarts=1", THEN=end).expect(0, 60).out == f"0 False\n7000 {repeats}\n"
+
+
 def test_jobs_that_start_at_once_never_share_a_training(project):
     project.launch()
     wait = "while not os.path.exists('go'): time.sleep(0.01)"

@@ -59,7 +59,7 @@ MUTATIONS = [
     Mutation("a chain may change its arguments", CHOICE, "(request_.mode.is_explicit() && !one.is_running)", "false"),
     Mutation("an argument may hold the time", ARGUMENTS, "is_digit_at(text, at) ? '?' : text[at]", "text[at]"),
     Mutation("an argument may hold the job's id", ARGUMENTS, 'text.replace(at, job.size(), "?");', ""),
-    Mutation("a finished chain ends", CHOICE, "if (!has_program_begun())", "if (false)"),
+    Mutation("a finished chain ends", CHOICE, "if (!request_.has_program_begun)", "if (false)"),
     Mutation("--resume allows newly named state", LIFECYCLE, "resume_->is_explicit", "false"),
 ]
 

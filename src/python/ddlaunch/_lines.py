@@ -7,6 +7,8 @@ from collections.abc import Iterable
 
 from ._library import library
 
+MAX_NAMES = 8  # a line lists at most this many
+
 
 def say(line: str) -> None:
     """Only rank 0's lines are printed, here and below."""
@@ -22,6 +24,11 @@ warn_once = functools.lru_cache(maxsize=None)(warn)
 
 def quoted_names(names: Iterable[str]) -> str:
     return ", ".join(f"`{name}`" for name in names)
+
+
+def some_names(names: list[str]) -> str:
+    more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
+    return quoted_names(names[:MAX_NAMES]) + more
 
 
 def _tell(line: str, is_warning: bool) -> None:

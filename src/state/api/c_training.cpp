@@ -21,7 +21,7 @@ void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact,
             program.model = value;
             program.is_named_by_command = true;
             break;
-        case DDL_FACT_CALL:
+        case DDL_FACT_CALL:  // only the Python package of 0.4.0 sends it
             break;
         case DDL_FACT_TRAIT:
             program.traits[ddl::state::trait_named(value.substr(0, value.find('=')))] = value;

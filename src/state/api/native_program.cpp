@@ -14,7 +14,17 @@ namespace {
 
 namespace fs = std::filesystem;
 
-// Integers such as a fold's number are kept apart from the rest, which an unseeded program fills at random.
+// A larger number may be a time, an id or a random seed.
+bool is_small_integer(const ListedPiece& piece) {
+    constexpr std::size_t kSmallBytes = 2;
+    if (piece.bytes.size() != piece.stored.element_bytes || piece.stored.type.find_first_of("IU") != 0) {
+        return false;
+    }
+    const std::string sample = sample_of_pieces({&piece, 1});  // it ends with the number, its lowest byte first
+    return sample.find_first_not_of('\0', sample.size() - piece.bytes.size() + kSmallBytes) == std::string::npos;
+}
+
+// Small integers such as a fold's number are kept apart from the rest, which an unseeded program fills at random.
 std::map<Trait, std::string> traits_of_state(const StateListing& state) {
     std::map<Trait, std::string> traits;
     std::vector<ListedPiece> integers;
@@ -24,8 +34,7 @@ std::map<Trait, std::string> traits_of_state(const StateListing& state) {
         if (piece.memory.is_made_on_load) {  // its presence depends on whether a checkpoint was loaded
             continue;
         }
-        const bool is_integer = piece.bytes.size() == stored.element_bytes && stored.type.find_first_of("IU") == 0;
-        (is_integer ? integers : tensors).push_back(piece);
+        (is_small_integer(piece) ? integers : tensors).push_back(piece);
         traits[Trait::kShapes] += concat({stored.name, " ", stored.type, "\n"});
         traits[piece.memory.is_resizable ? Trait::kValues : Trait::kShapes] += extents_text(stored.global_shape);
     }

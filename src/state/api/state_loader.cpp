@@ -7,6 +7,7 @@
 #include <stdexcept>
 
 #include "base/concat.hpp"
+#include "ddlaunch/collectives.hpp"
 #include "state/api/state_listing.hpp"
 #include "state/format/checksum.hpp"
 
@@ -87,9 +88,6 @@ public:
         if (world_.rank != 0) {
             return;
         }
-        if (!newly_named_.empty()) {
-            warn_of_snapshots("newly named state keeps its initial value: " + quoted_state_names(newly_named_));
-        }
         if (!dropped_.empty()) {
             tell_of_snapshots(LogLevel::kInfo,
                               concat({"the own state of the former ", ranks_between(world_.world_size, old_world_size_),
@@ -100,6 +98,14 @@ public:
                 warn_of_snapshots(concat({"`", setting.name, "` was ", setting_text(*setting.loaded), " and is ",
                                           setting_text(setting.value), ", ", setting.consequence}));
             }
+        }
+    }
+
+    // All ranks call it, since pipeline stages name different state. The last rank that has any prints the line.
+    void report_newly_named() const {
+        const std::array<int, 1> own{newly_named_.empty() ? -1 : world_.rank};
+        if (ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax).front() == world_.rank) {
+            warn_of_snapshots("newly named state keeps its initial value: " + quoted_state_names(newly_named_));
         }
     }
 
@@ -198,6 +204,9 @@ void load_named_state(std::span<const ddlaunch::NamedState> state, OpenTraining&
     loader.load(snapshot.step());
     training.engine().mark_loaded();
     loader.report();
+    if (start.allows_new_state) {
+        loader.report_newly_named();
+    }
 }
 
 }  // namespace ddl::state

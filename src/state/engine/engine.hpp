@@ -1,7 +1,7 @@
 // Takes and loads one rank's snapshots in one round, and owns the threads that do so (README.md in this folder).
 //
 // Owned by OpenTraining, and called from the training thread. It is told which training it serves, and never decides
-// that. The calls that ddlaunch/snapshots.hpp, detail/pieces.h and detail/training.h have too are described there.
+// that. Public calls are documented in ddlaunch/snapshots.hpp, detail/pieces.h and detail/training.h.
 #pragma once
 
 #include <unistd.h>
@@ -47,7 +47,7 @@ public:
     // The resume, in the order of the calls.
     void use_pieces();
     void explain_fixed_size(std::string cause);
-    void start_without_agent();  // replaces the next four
+    void start_without_agent();  // without an agent, this replaces fetch() and start()
     [[nodiscard]] WaitLimit limit_of(ddlaunch::Store::Timeout timeout) const;
     [[nodiscard]] std::optional<ddlaunch::Store> store_for_resume(const WaitLimit& limit);
     [[nodiscard]] Resumed fetch(wire::SeriesId series, ResumeRules rules, const std::optional<ddlaunch::Store>& store,

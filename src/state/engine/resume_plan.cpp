@@ -20,7 +20,7 @@ using wire::SnapshotId;
 
 // A file that two nodes could not read is taken to be shared by all.
 constexpr std::size_t kDamagedCopiesOfSharedFile = 2;
-// Going back abandons all earlier runs. It skips so many numbers, which runs on the disks of absent nodes may have.
+// --resume=STEP raises the run's number by this much, so that it also abandons the runs on absent nodes' disks.
 constexpr std::uint64_t kUnseenRuns = 1000;
 
 // A round's horizon is the furthest step that it could have loaded. The upper half of its nonces holds the horizon
@@ -265,9 +265,9 @@ private:
     [[nodiscard]] SnapshotId furthest_of(const std::vector<SnapshotId>& ids) const {
         SnapshotId best;
         for (const SnapshotId& id : ids) {
-            const bool is_left =
+            const bool was_rolled_back =
                 std::ranges::any_of(ids, [&id](const auto& other) { return has_gone_back(other, id); });
-            if (!best || (id.step > best.step && !is_left && !rules_.has_ended)) {
+            if (!best || (id.step > best.step && !was_rolled_back && !rules_.has_ended)) {
                 best = id;
             }
         }
@@ -340,7 +340,7 @@ private:
         if (const SnapshotId misfit = snapshot_of_another_size()) {
             refuse_size(misfit);
         } else if (unread != offers_.end() && is_start_anew_unwanted()) {
-            common_.needed.world_size = static_cast<int>(offers_.size());
+            common_.needed.world_size = static_cast<int>(offers_.size());  // so that the job is not restarted
             common_.error = unread->disk_error + "; make it readable, or start anew with --resume=never";
         } else if (const SnapshotId absent = snapshot_out_of_reach()) {
             refuse_missing_parts(absent);

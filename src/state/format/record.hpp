@@ -1,6 +1,6 @@
 // The record that says which training some snapshots belong to, and its text in a file (../training/README.md).
 //
-// Pure. Rank 0 of each round writes the record, and `ddlaunch snapshots` reads it.
+// Pure. Rank 0 writes the record at a launch's first snapshot and when it changes, and `ddlaunch snapshots` reads it.
 #pragma once
 
 #include <cstdint>

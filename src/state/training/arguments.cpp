@@ -21,6 +21,9 @@ constexpr std::array<std::string_view, 5> kSecretFlagEndings{"token", "password"
 constexpr std::array<std::string_view, 14> kLabelWords{"name",   "id",  "tag",     "time",       "timestamp",
                                                        "stamp",  "run", "exp",     "experiment", "out",
                                                        "output", "log", "logging", "logdir"};
+// Any other word makes the flag a setting, as in --subject_id and --out_dim.
+constexpr std::array<std::string_view, 9> kWordsBesideLabels{"dir",   "path",  "folder",  "file",  "job",
+                                                             "wandb", "hydra", "trainer", "logger"};
 
 // "#" stands for a digit, and "~" for an optional separator. Longer forms come first. "1%…" is the Unix time
 // from 2023 to 2033: "%" is 7, 8 or 9, which spares sizes and seeds such as 1073741824 and 1234567890.
@@ -118,8 +121,10 @@ bool is_label(const std::vector<std::string>& arguments, std::size_t at) {
     std::string flag = flag_name_of(arguments[has_own_flag ? at : at - 1]);
     std::ranges::replace(flag, '.', '-');
     const std::vector<std::string_view> words = split(flag, '-');
-    const bool selects_input = flag.find("data") != std::string::npos || flag.find("model") != std::string::npos;
-    return !selects_input && std::ranges::find_first_of(words, kLabelWords) != words.end();
+    const auto is_known = [](std::string_view word) {
+        return std::ranges::count(kLabelWords, word) > 0 || std::ranges::count(kWordsBesideLabels, word) > 0;
+    };
+    return std::ranges::find_first_of(words, kLabelWords) != words.end() && std::ranges::all_of(words, is_known);
 }
 
 // The places at which two commands of equal length differ in more than the time or the job's id.

@@ -147,6 +147,9 @@ private:
     [[nodiscard]] bool has_same_model(const StoredTraining& one) const {
         return one.record.description.model == now_.model;
     }
+    [[nodiscard]] bool fits_this_job(const StoredTraining& one) const {
+        return has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
+    }
     [[nodiscard]] bool has_same_name(const StoredTraining& one) const {
         return one.record.description.named_by == now_.named_by && one.record.description.identity == now_.identity;
     }
@@ -168,8 +171,8 @@ private:
         if (has_same_arguments(one)) {
             take_from_call(Trait::kArguments);
         }
-        profile.was_left =
-            profile.was_left && one.record.history.has_successor;  // else the job's time may have been up
+        // A stop is final only if another training has followed. Otherwise it may have been due to a time limit.
+        profile.was_left = profile.was_left && one.record.history.has_successor;
         return profile;
     }
 
@@ -383,14 +386,6 @@ private:
                !difference_of_launches(one).empty();
     }
 
-    // A program that has opened a training is running again, and is not cut short by what an older run has finished.
-    [[nodiscard]] bool has_program_begun() const {
-        return !request_.is_byte_interface &&
-               std::ranges::any_of(request_.call.siblings, [this](const Profile& sibling) {
-                   return (differing_traits(sibling, request_.call.profile) & trait_set(Trait::kArguments)) == 0;
-               });
-    }
-
     void choose_latest() {
         Trainings allowed = matches_;
         std::ranges::copy(candidates_where([this](const StoredTraining& one) { return may_be_latest(one); }),
@@ -412,7 +407,7 @@ private:
             choose_unasked();  // the tasks of this array run side by side
         } else if (!best.is_finished) {
             continue_with(best);
-        } else if (!has_program_begun()) {
+        } else if (!request_.has_program_begun) {
             choice_.kind = TrainingChoice::Kind::kFinished;
             say(LogLevel::kInfo,
                 {"the training in ", request_.directory, " has finished, so the job ends here (--resume=latest)"});
@@ -425,9 +420,7 @@ private:
             return one->steps.contains(step);
         };
         Trainings allowed = matches_;  // the matches are tried first
-        std::ranges::copy(candidates_where([this](const StoredTraining& one) {
-                              return has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
-                          }),
+        std::ranges::copy(candidates_where([this](const StoredTraining& one) { return fits_this_job(one); }),
                           std::back_inserter(allowed));
         if (const auto found = std::ranges::find_if(allowed, has_step); found != allowed.end()) {
             choice_.goes_back = true;
@@ -504,8 +497,7 @@ private:
             return std::tuple(is_own_task(*other), has_same_arguments(*other), furthest_step(other));
         });
         const std::string step = std::to_string(furthest_step(&one));
-        const bool can_load =
-            may_be_this_call(one) && has_same_model(one) && (is_own_task(one) || now_.array_task.empty());
+        const bool can_load = may_be_this_call(one) && fits_this_job(one);
         say(is_own_task(one) ? LogLevel::kWarning : LogLevel::kInfo,
             {continued == nullptr ? "starting a new training and passing" : "passing", " over the snapshot of step ",
              step, " in ", request_.directory, ": ", reason_for_passing(one), "; ",

@@ -42,6 +42,8 @@ struct ChoiceRequest {
     wire::LaunchId launch{};
     bool is_first_of_launch = true;    // this launch has opened no other training
     bool ignores_other_tasks = false;  // the user has said that the tasks of this array are no chain
+    // This round has opened another training of the same command, so what an older run has finished ends nothing.
+    bool has_program_begun = false;
     OpeningCall call{};
     // The class Snapshots has no traits, and a program may open its training again in the same round.
     bool is_byte_interface = false;

@@ -1,5 +1,7 @@
 #include "state/training/launch_notes.hpp"
 
+#include <unistd.h>
+
 #include <cerrno>
 #include <map>
 #include <mutex>
@@ -15,6 +17,7 @@ namespace ddl::state {
 namespace {
 
 constexpr std::string_view kOpenedNotePrefix = "opened/";
+constexpr std::size_t kRemarkBytesInNote = 3500;
 
 std::mutex notes_of_process_mutex;
 std::map<wire::SeriesId, TrainingNote> notes_of_process;
@@ -34,6 +37,26 @@ os::Fd lock_launch(const std::string& agent_socket) {
     }
     return {};
 }
+
+std::string key_of_note(std::string_view kind, wire::SeriesId series) {
+    return concat({kind, "/", std::to_string(series), "/"});
+}
+
+std::vector<wire::JobNote> notes_of_series(std::string_view kind, wire::SeriesId series) {
+    return worker::notes_with_prefix(key_of_note(kind, series)).value_or(std::vector<wire::JobNote>());
+}
+
+struct ExitNote {
+    ~ExitNote() {
+        if (process == ::getpid() && !has_noted_exit(series)) {
+            worker::put_note(generation, key_of_note("exited", series), "");
+        }
+    }
+
+    pid_t process = 0;
+    std::uint64_t generation = 0;
+    wire::SeriesId series{};
+};
 
 }  // namespace
 
@@ -62,6 +85,40 @@ void LaunchNotes::put(std::uint64_t generation, const TrainingNote& note) const 
         const std::lock_guard guard(notes_of_process_mutex);
         notes_of_process[note.series] = note;
     }
+}
+
+// The text is split over notes whose keys sort in their order.
+void note_remarks(std::uint64_t generation, wire::SeriesId series, const std::string& remarks) {
+    constexpr std::size_t kFirstNumber = 100000;
+    for (std::size_t index = 0; index * kRemarkBytesInNote <= remarks.size(); ++index) {
+        worker::put_note(generation, key_of_note("remarks", series) + std::to_string(kFirstNumber + index),
+                         digest(remarks) + remarks.substr(index * kRemarkBytesInNote, kRemarkBytesInNote));
+    }
+}
+
+// Each note begins with the digest of the whole text, since a fault may have come between two notes.
+std::optional<std::string> noted_remarks(wire::SeriesId series) {
+    const std::size_t digest_size = digest("").size();
+    std::string remarks;
+    for (const wire::JobNote& note : notes_of_series("remarks", series)) {
+        remarks += note.text.substr(std::min(digest_size, note.text.size()));
+        if (note.text.starts_with(digest(remarks))) {
+            return remarks;
+        }
+    }
+    return std::nullopt;
+}
+
+void note_exit_later(std::uint64_t generation, wire::SeriesId series) {
+    static ExitNote note;
+    const std::lock_guard guard(notes_of_process_mutex);
+    note.process = ::getpid();
+    note.generation = generation;
+    note.series = series;
+}
+
+bool has_noted_exit(wire::SeriesId series) {
+    return !notes_of_series("exited", series).empty();
 }
 
 }  // namespace ddl::state

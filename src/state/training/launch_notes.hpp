@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -30,5 +31,13 @@ private:
     std::vector<TrainingNote> notes_;
     bool are_kept_by_agent_ = false;
 };
+
+// A record's remarks, for a restart that comes before the record is written.
+void note_remarks(std::uint64_t generation, wire::SeriesId series, const std::string& remarks);
+[[nodiscard]] std::optional<std::string> noted_remarks(wire::SeriesId series);
+
+// Any rank calls it when the program leaves a training. The note is put if the process then exits, and is not killed.
+void note_exit_later(std::uint64_t generation, wire::SeriesId series);
+[[nodiscard]] bool has_noted_exit(wire::SeriesId series);
 
 }  // namespace ddl::state

@@ -12,7 +12,6 @@
 #include "state/format/checksum.hpp"
 #include "state/training/arguments.hpp"
 #include "state/training/directory.hpp"
-#include "worker/agent_notes.hpp"
 
 namespace ddl::state {
 namespace {
@@ -56,7 +55,8 @@ TrainingLead::TrainingLead(Lifecycle& lifecycle, const SnapshotSession& session,
                .directory = session.agent.directory(),
                .mode = parse_resume_mode(resume_flag_of_launch()),
                .ignores_other_tasks = are_array_tasks_separate(),
-               .call = {.has_loaded_checkpoint = program.has_loaded_checkpoint},
+               .call = {.has_loaded_checkpoint = program.has_loaded_checkpoint,
+                        .has_outlived_round = session.world.state_source == 0},
                .is_byte_interface = !program.is_named_by_command,
                .digest_of = digest_of_file,
                .names_a_path = names_a_path} {
@@ -103,10 +103,10 @@ void TrainingLead::restart() {
     TrainingRecord earlier =
         read_training_record(record_path(note.directory, note.history.key)).value_or(TrainingRecord());
     if (earlier.history.launch != request_.launch) {
-        for (const wire::JobNote& remarks :
-             worker::notes_with_prefix(remarks_key()).value_or(std::vector<wire::JobNote>())) {
-            earlier.remarks = remarks.text;
-        }
+        earlier.remarks = noted_remarks(note.series).value_or(earlier.remarks);
+    }
+    if (note.profile.was_left && has_noted_exit(note.series)) {
+        tracker().on_exit_after_leave();
     }
     tracker().continue_restarted(earlier, read_stored(note.directory).value_or(std::vector<StoredTraining>()));
 }
@@ -227,13 +227,9 @@ void TrainingLead::on_module(SourceFile module) {
 }
 
 void TrainingLead::set_remarks(std::string remarks) {
-    worker::put_note(session_.world.generation, remarks_key(), remarks);
+    note_remarks(session_.world.generation, tracker().note().series, remarks);
     tracker().set_remarks(std::move(remarks));
     save();
-}
-
-std::string TrainingLead::remarks_key() const {
-    return concat({"remarks/", std::to_string(tracker().note().series), "/"});
 }
 
 void TrainingLead::save() {

@@ -52,7 +52,6 @@ public:
 private:
     [[nodiscard]] Result<std::vector<StoredTraining>> read_stored(const std::string& directory) const;
     [[nodiscard]] std::string directory_before_requeue() const;
-    [[nodiscard]] std::string remarks_key() const;
     void restart();
     [[nodiscard]] TrainingDecision choose_and_claim(std::vector<StoredTraining> stored, bool has_owners);
     void apply_effects(const LaunchNotes& notes);

@@ -115,6 +115,7 @@ void OpenTraining::leave() {
     if (chosen() != nullptr && !worker::is_stop_near()) {
         engine_.wait();
         engine_.session().size_notes.on_finished();
+        note_exit_later(engine_.session().world.generation, start_->series());
         lifecycle_.on_leave();
         apply_effects();
     }

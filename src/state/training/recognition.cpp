@@ -23,9 +23,9 @@ std::vector<TraitSet> distinctions_for(Profile training, const OpeningCall& call
     return training.distinctions;
 }
 
-// A restarted program may skip a training that is over, so the call may well be the next one. Other fresh state shows
-// that if a sibling had the same, which proves that it is seeded, or if the round has already trained. Other values,
-// such as a fold's number, also show it if a sole training had the same tensors.
+// The program may have skipped this training, so the inputs must be equal. Fresh state must be equal too if a sibling
+// had the same, which shows that it is seeded, if this round has already trained, or if a sole training has equal
+// tensors.
 TraitSet traits_required_when_over(const std::vector<TraitSet>& distinctions, TraitSet differing,
                                    const OpeningCall& call) {
     const bool is_sole_and_seeded = distinctions.empty() && (differing & trait_set(Trait::kTensors)) == 0;
@@ -33,7 +33,7 @@ TraitSet traits_required_when_over(const std::vector<TraitSet>& distinctions, Tr
     for (const TraitSet distinction : distinctions) {
         fresh_state |= kFreshStateTraits & ~distinction;
     }
-    return kInputTraits | (call.has_loaded_checkpoint ? 0 : fresh_state);
+    return kInputTraits | (call.has_loaded_checkpoint || call.has_outlived_round ? 0 : fresh_state);
 }
 
 TraitSet required_traits(const Profile& training, bool has_ended, const OpeningCall& call) {

@@ -25,6 +25,7 @@ struct OpeningCall {
     Profile profile{};  // it has no distinctions yet
     bool has_identity = false;
     bool has_loaded_checkpoint = false;  // the program has loaded one of its own, or will, so its state is not fresh
+    bool has_outlived_round = false;     // under run_elastic; its state may not be fresh either
     std::vector<Profile> siblings{};     // those that this round has opened
     bool follows_steps = false;          // one of them had steps left to make
 };

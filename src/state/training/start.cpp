@@ -242,6 +242,9 @@ void TrainingStart::copy_record() {
 
 void TrainingStart::on_finish() {
     if (has_copied_record_) {
+        // NFS may have hidden rank 0's record at first, whose later changes must stay.
+        record_copy_ =
+            read_training_record(record_path(session_.agent.directory(), decision_.key)).value_or(record_copy_);
         record_copy_.history.has_ended = true;
         static_cast<void>(write_training_record(session_.agent.directory(), record_copy_));
     }

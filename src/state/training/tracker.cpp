@@ -34,7 +34,11 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
     OpeningCall& call = request_.call;
     call.has_identity = !request_.description.identity.empty();
     for (const TrainingNote& other : launch_) {
-        if (other.name == note_.name && other.generation >= generation && !request_.is_byte_interface) {
+        if (other.generation < generation || request_.is_byte_interface) {
+            continue;
+        }
+        request_.has_program_begun = request_.has_program_begun || is_same_command(other.profile, call.profile);
+        if (other.name == note_.name) {
             call.siblings.push_back(other.profile);
             call.follows_steps = call.follows_steps || !other.was_over;
             const bool is_in_same_place = (differing_traits(other.profile, call.profile) & kPlaceTraits) == 0;
@@ -54,7 +58,7 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
     }
 }
 
-// Of several that are recognised, the one wins whose differing traits are the least reliable ones.
+// Trait is ordered from the least to the most reliable, so the numerically smallest set of differences wins.
 const TrainingNote* TrainingTracker::find_restarted() const {
     const TrainingNote* best = nullptr;
     TraitSet least_differing = ~TraitSet{0};
@@ -196,6 +200,11 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
     Profile& profile = record_.profile;
     profile = earlier;
     profile.traits = call.profile.traits;
+    if (call.has_outlived_round && earlier.traits.size() == kTraitCount) {  // a new process will build that state again
+        for (const Trait trait : {Trait::kTensors, Trait::kValues}) {
+            profile.traits[static_cast<std::size_t>(trait)] = earlier.traits[static_cast<std::size_t>(trait)];
+        }
+    }
     profile.world_size = call.profile.world_size;
     note_.was_over = record_.history.has_ended || profile.was_left;
     const bool has_state = note_.is_recorded || note_.is_inherited || note_.was_over;
@@ -203,11 +212,13 @@ void TrainingTracker::continue_profile(const Profile& earlier) {
         return;
     }
     TraitSet differing = differing_traits(earlier, call.profile);
-    if (call.has_loaded_checkpoint) {
+    if (call.has_loaded_checkpoint || call.has_outlived_round) {
         differing &= ~(kFreshStateTraits | trait_set(Trait::kArguments));
     }
     const bool is_sole = profile.distinctions.empty() && call.siblings.empty();
-    if (!note_.was_over && is_sole && (differing & ~kFreshStateTraits) == 0) {
+    const bool has_only_other_values =
+        differing == trait_set(Trait::kValues) && earlier.world_size == profile.world_size;
+    if (!note_.was_over && is_sole && (differing & ~kFreshStateTraits) == 0 && !has_only_other_values) {
         profile.was_taken_on_trust = profile.was_taken_on_trust || differing != 0;
     } else if (!note_.was_over && differing != 0) {
         warn(
@@ -274,7 +285,7 @@ void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
         history.used_at = now;
     }
     note_.has_started = has_resumed_ = has_effects_ = true;
-    // The caller now removes the file by which that release has described the training.
+    // Write the record now, because the caller is about to remove the description file of 0.3.0.
     has_progress_ = is_of_release_0_3_;
 }
 
@@ -324,6 +335,11 @@ void TrainingTracker::on_finish() {
 void TrainingTracker::on_leave() {
     record_.profile.was_left = has_effects_ = true;
     on_record_changed();
+}
+
+// A program may stop by itself at a limit of time or memory, and exit in order to be restarted.
+void TrainingTracker::on_exit_after_leave() {
+    note_.profile.was_left = note_.profile.was_left && note_.history.has_successor;
 }
 
 void TrainingTracker::on_record_changed() {

@@ -2,7 +2,8 @@
 //
 // Pure. TrainingLead reports each fact, and then carries out take_effects(). A restart finds its training in the notes
 // that its launch has left with the agents. Any other call chooses among the records in its directory (choice.hpp).
-// No record changes before the launch has taken a snapshot or finished a training.
+// No record changes before the launch has taken a snapshot or finished a training, except that one of 0.3.0 gets its
+// record at the resume.
 #pragma once
 
 #include <cstdint>
@@ -53,6 +54,7 @@ public:
     [[nodiscard]] bool is_restart() const {
         return is_restart_;
     }
+    void on_exit_after_leave();  // before the next call: the last round's workers were not killed, but have exited
     // For a restart. `earlier` is the training's record, or has only its remarks if this node has none.
     void continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored);
     // Otherwise, records may be on other nodes' own disks. Several nodes may have a copy of one record.

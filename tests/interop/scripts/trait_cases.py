@@ -9,6 +9,8 @@ import pandas as pd
 import torch
 from accelerate.data_loader import prepare_data_loader
 from ddlaunch import Batches
+from ddlaunch.pytorch.state import NamedState
+from ddlaunch.pytorch.training.description import traits_of
 from ddlaunch.pytorch.traits import of_data, of_settings, of_tensors
 from loop_harness import case, main
 from torch import nn
@@ -100,6 +102,14 @@ def trials_differ_and_stay_the_same():
     assert of_settings(*used) == of_settings(*trial())
     for name, value in changes.items():
         assert of_settings(*trial(**{name: value})) != of_settings(*used), name
+
+
+@case
+def a_folds_number_is_a_value_but_a_time_or_an_id_is_not():
+    def values(**named):
+        return traits_of(NamedState({"named": named}), [])["values"]
+
+    assert values(fold=0, began=1773479730, run="abc") == values(fold=0, began=1773479999, run="xyz") != values(fold=1)
 
 
 if __name__ == "__main__":

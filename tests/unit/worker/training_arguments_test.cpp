@@ -34,7 +34,8 @@ TEST(TrainingArguments, AShortTimeCountsOnlyInALabel) {
         EXPECT_FALSE(differ_only_in_time_or_job(job_with(flag, "fold1"), job_with(flag, "fold2"))) << flag;
         EXPECT_TRUE(differ_only_in_labels(job_with(flag, "fold1"), job_with(flag, "fold2"))) << flag;
     }
-    for (const char* flag : {"--seed", "--dataset_name", "--model_name_or_path"}) {
+    for (const char* flag :
+         {"--seed", "--subject_id", "--task_name", "--out_dim", "--dataset_name", "--model_name_or_path"}) {
         EXPECT_FALSE(differ_only_in_labels(job_with(flag, "091530"), job_with(flag, "104501"))) << flag;
     }
 }

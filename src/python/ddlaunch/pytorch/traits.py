@@ -57,9 +57,9 @@ def of_settings(*objects: Any) -> str:
     return ascii([one for one in seen if one is not None])
 
 
-def of_values(*containers: Any) -> str:
-    """As of_settings(), but the values directly in a dict count whatever their names, since the program chose them."""
-    return of_settings(*(member for one in containers for member in _direct_members(one)))
+def members_of(*containers: Any) -> list[Any]:
+    """The values directly in these dicts. of_settings() would leave some out by their names."""
+    return [member for one in containers for member in _direct_members(one)]
 
 
 def of_data(*sources: Any) -> str | None:
@@ -145,7 +145,7 @@ def _data(value: Any, budget: int, depth: int) -> Any:
         return _plain(value)
     if not depth or not budget:
         return None
-    if _is_array(value):
+    if is_array(value):
         return _elements(value, budget)
     if is_a(value, "pandas", "DataFrame") or is_a(value, "pandas", "Series"):
         rows = value.iloc[_sample(range(len(value)), _MAX_MEMBERS)].to_numpy().tolist()
@@ -185,7 +185,7 @@ def _of_loader(loader: Loader, budget: int, depth: int) -> Any:
     for path, part in loader.parts.items():
         if path.endswith("sampler"):
             indices = getattr(part, "__dict__", {}).get("indices", part)
-            if _is_array(indices) or isinstance(indices, (list, tuple, range)):
+            if is_array(indices) or isinstance(indices, (list, tuple, range)):
                 given[id(indices)] = indices
     return list(filter(None, (_data(one, budget, depth) for one in (loader.dataset, *given.values()))))
 
@@ -227,7 +227,7 @@ def _is_indexed(value: Any) -> bool:
     return hasattr(type(value), "__getitem__") and not isinstance(value, IterableDataset)
 
 
-def _is_array(value: Any) -> bool:
+def is_array(value: Any) -> bool:
     return isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray")
 
 

@@ -11,7 +11,8 @@ from typing import Any
 
 import torch
 
-from ..._lines import quoted_names, say, warn_once
+from ..._collectives import all_reduce, broadcast
+from ..._lines import quoted_names, some_names, warn, warn_once
 from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, load_pieces, use_pieces
 from ..._snapshots import Snapshot, Snapshots
 from .deepspeed_engine import Engine
@@ -32,7 +33,6 @@ from .tensors import shape_of
 from .unpickling import Permits
 from .writer import Rules, StateWriter
 
-_MAX_NAMES = 8  # a line lists at most this many
 _world_sizes: set[int] = set()  # the world sizes at which this process has trained
 
 
@@ -184,7 +184,8 @@ class NamedState:
             misfit = str(error)
         try:
             agree_on_fit(self._snapshots, misfit)
-            self._mention_new_state(new)
+            if allows_new and not self._has_mentioned_new_state:
+                self._mention_new_state(new)
             _prepare(loads)
             while loads:  # each is dropped after its turn, with the tensors that its object has replaced
                 self._carry_out(loads.pop(0), snapshot)
@@ -240,10 +241,10 @@ class NamedState:
     def _mention_new_state(self, new: list[Holder]) -> None:
         names = [holder.name for holder in new]
         names += [holder.name_of(key) for holder in self.holders for key in sorted(holder.new)]
-        if names and not self._has_mentioned_new_state:
-            self._has_mentioned_new_state = True
-            more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
-            say(f"state that the snapshot lacks keeps its initial value: {quoted_names(names[:_MAX_NAMES])}{more}")
+        self._has_mentioned_new_state = True
+        rank = all_reduce(int(os.environ.get("RANK", "0")) if names else -1, "max")  # pipeline stages differ
+        if rank >= 0:
+            warn(f"newly named state keeps its initial value: {broadcast(some_names(names), rank)}")
 
     def _plan(self, snapshot: Snapshot, new: list[Holder], allows_new: bool) -> list[RecordLoad]:
         states, is_new = self._inspect(), self._rank >= snapshot.world_size

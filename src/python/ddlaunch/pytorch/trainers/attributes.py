@@ -14,7 +14,7 @@ from typing import Any
 import torch
 
 from ..._collectives import all_gather
-from ..._lines import quoted_names
+from ..._lines import MAX_NAMES
 from ..state.changes import has_changed, outline
 from ..state.holder import Holder, Section
 from ..state.model import has_flat_parameters
@@ -25,12 +25,6 @@ from .start import ARRIVAL_SECONDS
 
 _MAX_CONSTANT_BYTES = 16 << 20  # tensors up to this size are kept even if unchanged, since a start may draw them anew
 _MAX_ARRAYS = 10_000  # each array becomes a piece of the snapshot, which costs time
-MAX_NAMES = 8
-
-
-def some_names(names: list[str]) -> str:
-    more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
-    return quoted_names(names[:MAX_NAMES]) + more
 
 
 class Form(enum.IntEnum):

@@ -19,7 +19,6 @@ from ..._collectives import barrier, broadcast
 from ..._lines import warn
 
 INSIDE = "_snapshots"  # Trainer uploads no name that begins with an underscore
-_PUBLIC = stat.S_ISVTX | stat.S_IWOTH  # such a folder needs its sticky bit, as /tmp does
 
 
 class Folder:
@@ -53,7 +52,7 @@ class Folder:
             self.path = os.fspath(beside)
 
     def on_step(self, has_saved: bool) -> None:
-        """Looks after a checkpoint, and otherwise ever more rarely, since the disk may be slow."""
+        """Tries the move after each checkpoint and at steps 1, 2, 4, 8 and so on, since the disk may be slow."""
         self._steps += 1
         if has_saved or self._steps & (self._steps - 1) == 0:
             self.settle()
@@ -139,7 +138,7 @@ class _Places:
             old = self._beside.with_name(self._beside.name + ".old")
             shutil.rmtree(old, ignore_errors=True)
             self._beside.rename(old)
-            warn(f"{self._output} seems to have been removed, so the training starts anew; its snapshots are now in "
+            warn(f"{self._output} seems to have been removed, so a new launch starts anew; its snapshots are now in "
                  f"{old}, and --resume=STEP goes on from them if you move that folder to {self._inside}")
         else:
             shutil.rmtree(self._beside)
@@ -147,7 +146,7 @@ class _Places:
     def _create_beside(self) -> None:
         """The folder is made inside and moved out. That fails wherever it could not move back, as at a mount point."""
         mode = self._output.stat().st_mode
-        if mode & _PUBLIC == _PUBLIC:
+        if mode & stat.S_ISVTX and mode & (stat.S_IWGRP | stat.S_IWOTH):  # a shared folder needs its sticky bit
             return
         self._output.chmod(mode | stat.S_ISVTX)
         try:

@@ -46,7 +46,7 @@ def is_newest(path: str | None, present: dict[str, int]) -> bool:
     return path is not None and os.path.realpath(path) in map(os.path.realpath, list(present)[:1])
 
 
-def sort_out(remarks: Remarks, present: dict[str, int], is_used_by_others: bool, goes_back: bool,
+def update(remarks: Remarks, present: dict[str, int], is_used_by_others: bool, goes_back: bool,
              repeats_stop: bool) -> None:
     """Updates the remarks for a new round. The note "ended_at" stays only if the call is to end as it did before."""
     notes = remarks.notes

@@ -131,7 +131,7 @@ class Opening:
             remarks = Remarks(foreign=call.list_checkpoints({}))
         present = call.list_checkpoints(remarks.notes)
         repeats_stop = self.lifecycle.repeats_stop()
-        own_checkpoints.sort_out(remarks, present, choice.is_directory_used_by_others, choice.goes_back, repeats_stop)
+        own_checkpoints.update(remarks, present, choice.is_directory_used_by_others, choice.goes_back, repeats_stop)
         wants_newest = call.wants_newest or own_checkpoints.is_newest(named, present)
         start = own_checkpoints.choose(remarks, present, named, wants_newest, call.inspect)
         if "ended_at" not in remarks.notes:  # no training can go on from the last snapshot of a stopped call

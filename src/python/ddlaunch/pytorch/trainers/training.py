@@ -22,7 +22,7 @@ import torch
 
 from ..._collectives import all_reduce, broadcast
 from ..._library import Error
-from ..._lines import warn, warn_once
+from ..._lines import MAX_NAMES, some_names, warn, warn_once
 from ..._report import do_not_retry
 from ..._snapshots import Snapshot
 from .. import check
@@ -33,7 +33,7 @@ from ..state.flattening import FlatState
 from ..state.holder import Unsupported
 from ..state.tensors import get_modes, set_modes
 from . import pretrained
-from .attributes import MAX_NAMES, Attributes, some_names
+from .attributes import Attributes
 from .owners import Owners
 from .start import ARRIVAL_SECONDS, Call, Opening, job_size, own_rank
 
@@ -76,23 +76,23 @@ class TrainerSession:
     `options` are those of train() and fit(), which require snapshots. They are None under --snapshots."""
 
     def __init__(self, call: Call, options: dict[str, Any] | None) -> None:
-        record = Opening(call, options or {})
-        self.directory, self.checkpoint, self.is_continued = record.directory, record.checkpoint, record.is_continued
-        self.notes, self.note, self._folder = record.notes, record.note, record.folder
-        self._snapshots, self.is_required = record.snapshots, options is not None
+        opening = Opening(call, options or {})
+        self.directory, self.checkpoint, self.is_continued = opening.directory, opening.checkpoint, opening.is_continued
+        self.notes, self.note, self._folder = opening.notes, opening.note, opening.folder
+        self._snapshots, self.is_required = opening.snapshots, options is not None
         self._check = check.ResumeCheck(self._snapshots, own_rank(), job_size())
-        self._snapshot = snapshot = record.resume()  # complete_resume() drops the snapshot
-        self.has_snapshot, self._converted = bool(snapshot), record.converted(snapshot, call.device)
+        self._snapshot = snapshot = opening.resume()  # complete_resume() drops the snapshot
+        self.has_snapshot, self._converted = bool(snapshot), opening.converted(snapshot, call.device)
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
         self._reader = NamedState({}, unpickles_anything=True)  # reads small values before the state has been named
         self._reader.device = call.device
         self.values = self._read_values(snapshot) if snapshot else {}
         self._saved = self.values.pop("(training)", {})  # what _collect() has added to the adapter's values
-        self._lifecycle = record.lifecycle
+        self._lifecycle = opening.lifecycle
         self._order = self._lifecycle.start(is_last_snapshot=bool(self.values.get("has_ended")))
         self.is_finished = bool(self._order.is_finished)  # the call only restores what it left the first time
-        self.stop = record.stop or {}  # what leave() was given, if this call is to stop there again
-        self._device, self._note_end = call.device, record.note_end
+        self.stop = opening.stop or {}  # what leave() was given, if this call is to stop there again
+        self._device, self._note_end = call.device, opening.note_end
         self._modes: list[Any] = []  # each model with its modes, as they were loaded
         self._differing: list[str] = []  # the frozen weights that the snapshot lacks, and that have other values now
         self._offered = -1

@@ -20,6 +20,7 @@ import torch
 from ..state.checksums import digest_of, memory_checksum
 from ..state.holder import is_a
 from ..state.tensors import has_own_memory, local_of
+from ..traits import is_array
 
 _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning", "lightning_fabric",
                "pytorch_lightning", "ddlaunch"}
@@ -56,10 +57,6 @@ def assigned_names(function: Any) -> set[str]:
     """The attributes that a function assigns. Empty for any other value."""
     instructions = dis.get_instructions(inspect.unwrap(function)) if inspect.isfunction(function) else ()
     return {one.argval for one in instructions if one.opname == "STORE_ATTR"}
-
-
-def is_array(value: Any) -> bool:
-    return isinstance(value, torch.Tensor) or is_a(value, "numpy", "ndarray")
 
 
 def fingerprint(parts: list[Any]) -> int:

@@ -1,6 +1,7 @@
 """The traits of a training with named state."""
 from __future__ import annotations
 
+import numbers
 from typing import Any
 
 from .. import traits
@@ -8,10 +9,17 @@ from ..state import NamedState
 from ..state.objects import BareTensor, Container, Stateful
 
 
+def _is_small_integer(value: Any) -> bool:
+    """Such as a fold's number. Any other named value may be a time or a random id, and counts like unseeded weights."""
+    return isinstance(value, numbers.Integral) and abs(int(value)) < 1 << 16
+
+
 def traits_of(state: NamedState, loaders: list[Any]) -> dict[str, str | None]:
     """What a checkpoint or an earlier stage may have changed is among the values, which count only where needed."""
     objects = [one.value for one in state.holders if isinstance(one, Stateful) and one.is_inspected]
-    values = [one.plain_members() for one in state.holders if isinstance(one, Container)]
+    named = traits.members_of(*(one.plain_members() for one in state.holders if isinstance(one, Container)))
+    values = [one for one in named if _is_small_integer(one)]
+    other_named = [one for one in named if not _is_small_integer(one)]
     values += [getattr(one, "param_groups", None) for one in state.optimizers]
     values += [vars(one) for one in objects if type(one).__module__ == "torch.optim.lr_scheduler"]
     tensors = [one for model in state.models for one in model.parameters()]
@@ -20,5 +28,5 @@ def traits_of(state: NamedState, loaders: list[Any]) -> dict[str, str | None]:
     return {"shapes": state.describe(),
             "settings": traits.of_settings(*state.models, *state.optimizers, *objects),
             "data": traits.of_data(*loaders),
-            "values": traits.of_values(*values) + traits.of_settings(*loaders),
-            "tensors": "".join(map(traits.of_tensors, (tensors, trained, bare)))}
+            "values": traits.of_settings(*traits.members_of(*values), *loaders),
+            "tensors": "".join(map(traits.of_tensors, (tensors, trained, bare))) + traits.of_settings(*other_named)}
