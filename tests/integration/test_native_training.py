@@ -8,6 +8,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import ANY
 
 import pytest
 from harness.fixtures import ROOT, need
@@ -18,11 +19,17 @@ sys.path.append(str(ROOT / "tests/docs"))
 from pages import named_block
 
 FAILED, NOT_RETRIED = 3, 67
+TRAINS_ON = "makes further steps"
 
 
 def states(process, when):
     """In the order of the ranks."""
     return [json.loads(state) for _, state in sorted(re.findall(rf"{when} (\d+): (.*)", process.out))]
+
+
+def course(process):
+    """What resumed() and finished() say before the loop, after it, and after finish(). All ranks must agree."""
+    return [text for when in ("opened", "trained", "closed") for text in set(re.findall(f"{when}: (.*)", process.out))]
 
 
 def has_line(process, *words):
@@ -52,6 +59,7 @@ def stopped(process):
 def test_a_resumed_training_ends_like_one_without_a_launcher(launch, tmp_path):
     alone = launch(7, ranks=0, code=0).expect(0, 60)
     assert not alone.err and not (tmp_path / "snapshots").exists()
+    assert course(alone) == ["new", "new", "new finished"]
     first = launch(3, ranks=1).expect(FAILED, 60)
     second = launch(7, ranks=1, code=0).expect(0, 60)
     assert states(second, "begin") == states(first, "end")
@@ -75,6 +83,39 @@ def test_each_kind_of_state_at_other_world_sizes(launch):
     assert has_line(two, "rank 2", "dropped", "`history`"), two.err
     assert has_line(four, "ranks 2 to 3", "stays", "`history`") and has_line(four, "streams", "`random`"), four.err
     assert has_line(four, "`sampler.batch_size` was 10 and is 20"), four.err
+
+
+@pytest.mark.parametrize("variant", ["", "only-own", "only-replicated"])
+def test_a_finished_training_says_so_at_any_world_size_and_warns_if_it_trains_on(launch, variant):
+    assert course(launch(3, variant=variant).expect(FAILED, 60)) == ["new", "new", "new finished"]
+    for ranks in (2, 3, 1):
+        process = launch(3, ranks=ranks, variant=variant).expect(FAILED, 60)
+        assert course(process) == ["resumed finished"] * 3 and TRAINS_ON not in process.err, process.describe()
+    process = launch(6, variant=variant).expect(FAILED, 60)
+    assert course(process) == ["resumed finished", "resumed", "resumed finished"]
+    assert process.err.count(TRAINS_ON) == 1, process.err
+
+
+@pytest.mark.parametrize("ranks", [2])
+def test_newly_named_state_keeps_its_initial_value_only_under_an_explicit_resume(launch, ranks):
+    steps = stopped(launch(10**6, variant="only-sampler"))
+    refused = launch(steps, ranks=ranks, variant="outlasts").expect(NOT_RETRIED, 60)
+    assert len(re.findall("refused: .*weights", refused.out)) == ranks, refused.describe()
+    process = launch(steps + 2, "--resume=latest", ranks=ranks).expect(FAILED, 60)
+    expected = [{**initial, "step": steps, "position": 10 * steps} for initial in states(refused, "refused")]
+    for of_new_rank in expected[2:]:
+        of_new_rank["random"] = ANY  # it begins a stream of its own
+    assert states(process, "begin") == expected
+    assert has_line(process, "newly named", "`weights`", "`history`", "`random`", "`rows`"), process.err
+    later = launch(steps + 2, ranks=ranks, code=0).expect(0, 60)
+    assert states(later, "begin") == states(process, "end") and "newly named" not in later.err
+
+
+def test_a_fault_in_the_first_step_resets_state_that_outlives_the_round(launch):
+    disturbed = launch(3, "--max-restarts=1", variant="elastic").expect(0, 60)
+    undisturbed = launch(3, "--resume=never", code=0).expect(0, 60)
+    assert states(disturbed, "survivor") == states(undisturbed, "begin")[:1]
+    assert states(disturbed, "end") == states(undisturbed, "end")
 
 
 def test_a_misfit_on_one_rank_names_the_tensor_and_changes_nothing(launch):
@@ -106,6 +147,7 @@ def test_a_stop_loses_no_step_and_the_resume_checks_itself(launch):
     steps = stopped(launch(10**6, variant="overlap"))
     process = launch(steps + 3, "--strict", code=0).expect(0, 60)
     assert has_line(process, f"step {steps} was exact"), process.describe()
+    assert course(process) == ["resumed", "resumed", "resumed finished"] and TRAINS_ON not in process.err
 
 
 def test_the_check_finds_state_that_is_not_named(launch):
@@ -135,6 +177,7 @@ def test_c_goes_on_with_other_columns(run, ddlaunch):
     run(agent(ddlaunch, ["--no-python", program, 3], workers_here=2)).expect(FAILED, 60)
     process = run(agent(ddlaunch, ["--no-python", program, 6], workers_here=3)).expect(FAILED, 60)
     assert sorted(process.out.splitlines()) == [f"{rank} begins at 3 after {own}" for rank, own in enumerate([3, 3, 0])]
+    assert process.err.count(TRAINS_ON) == 1, process.err
 
 
 C_MAIN = """

@@ -11,7 +11,9 @@ import functools
 import json
 import os
 import re
+import shutil
 import signal
+from pathlib import Path
 
 import pytest
 from harness.builds import built, ccache_basedir, checked, compiled, configured_release, current_sources  # noqa: F401
@@ -39,6 +41,15 @@ def probe_of(tmp_path_factory):
         return tree / "probe"
 
     return linked
+
+
+@pytest.fixture(scope="module")
+def relinked_probe(probe_of, ddlaunch):
+    """The object code of 0.4.0's probe, with this version's library."""
+    tree, library = probe_of(RELEASE_0_4).parent, Path(ddlaunch).absolute().parent / "src/worker"
+    checked("c++", "released_probe.o", f"-L{library}", f"-Wl,-rpath,{library}", "-lddlaunch_worker", "-pthread",
+            "-o", "relinked", cwd=tree)
+    return tree / "relinked"
 
 
 def starts(node):
@@ -118,3 +129,37 @@ def test_the_agent_remembers_the_step_of_a_lost_checkpoint(release, probe_of, ru
     program = ["--no-python", probe_of(release), "lost-checkpoint"]
     job = run(agent(ddlaunch, program, "--max-restarts=1", workers_here=1)).expect(0)
     assert "reached step 17" in job.out, job.describe()
+
+
+@pytest.mark.parametrize("old_rank", [0, 1])
+def test_ranks_with_the_library_of_0_4_and_with_this_one_refuse_each_other(old_rank, probe_of, relinked_probe, run,
+                                                                           ddlaunch):
+    line = f"""[ $RANK = {old_rank} ] && probe={probe_of(RELEASE_0_4)} || probe={relinked_probe}
+echo launched
+exec $probe training"""
+    job = run(agent(ddlaunch, ["--no-python", "sh", "-c", line], "--max-restarts=3")).expect(67, 60)
+    assert job.err.count("has another release") == 1 and job.out == "launched\n" * 2, job.describe()
+
+
+def test_stages_that_0_4_has_written_resume_in_the_second(probe_of, relinked_probe, run, ddlaunch, tmp_path):
+    def launch(*flags, **options):
+        return run(agent(ddlaunch, ["--no-python", tmp_path / "train", "stages"], *flags, workers_here=1), **options)
+
+    def stop_in_second_stage(job):
+        wait_until(lambda: len(starts(job)) == 2, job.describe, 30)
+        wait_for_more_steps(job)
+        job.signal(signal.SIGTERM)
+        return last_step(job.expect(66))
+
+    shutil.copy2(probe_of(RELEASE_0_4), tmp_path / "train")
+    step = stop_in_second_stage(launch())
+    shutil.copy2(relinked_probe, tmp_path / "train")
+    upgraded = launch("--resume=latest")  # the flag excuses the new program file
+    later_step = stop_in_second_stage(upgraded)
+    assert [start for start, _ in starts(upgraded)] == [3, step], upgraded.describe()
+
+    end = {"LAST_STEP": str(later_step + 5)}
+    last = launch(env=end).expect(0, 60)
+    assert [start for start, _ in starts(last)] == [3, later_step], last.describe()
+    (tmp_path / "undisturbed").mkdir()
+    assert results([last]) == results([launch(env=end, cwd=tmp_path / "undisturbed")]) != []

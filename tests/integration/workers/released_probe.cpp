@@ -1,6 +1,6 @@
 // A training in integers, which test_released_binaries.py links with the library of each release since 0.3.0.
 //
-//   released_probe snapshots|training|checkpoints|lost-checkpoint
+//   released_probe snapshots|training|stages|checkpoints|lost-checkpoint
 //
 // It prints "start STEP SOURCE", then "step STEP" after each step, and at last "result REPLICATED OWN".
 // Without the variable LAST_STEP, it trains slowly until it is stopped.
@@ -78,6 +78,19 @@ void with_training(const ddlaunch::World& world, Model& model) {
     }
     training.finish();
 }
+
+// Both stages have one directory. The first has three steps.
+void with_stages(const ddlaunch::World& world, Model& model) {
+    const std::vector state{ddlaunch::replicated("replicated", model.replicated), ddlaunch::own("own", model.own)};
+    for (const bool is_first : {true, false}) {
+        ddlaunch::Training training(world, "state0", state);
+        std::printf("start %lu unknown\n", training.step());
+        for (; is_first ? training.step() < 3 : !is_over(training.step()); training.step_done()) {
+            train(world, model, training.step());
+        }
+        training.finish();
+    }
+}
 #endif
 
 void with_checkpoints(const ddlaunch::World& world, Model& model) {
@@ -121,6 +134,8 @@ int main(int argc, char** argv) {
 #ifdef PROBE_HAS_TRAINING
     } else if (way == "training") {
         with_training(world, model);
+    } else if (way == "stages") {
+        with_stages(world, model);
 #endif
     } else {
         return 2;

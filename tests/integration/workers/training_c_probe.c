@@ -27,6 +27,7 @@ static void check_refusals(const ddl_world* world) {
     }
     CHECK(ddl_world_open_training(world, "snapshots", NULL, 1, NULL, &training) == DDL_INVALID);
     CHECK(ddl_training_step_done(training) == DDL_INVALID && ddl_training_step(training) == 0);
+    CHECK(!ddl_training_resumed(training) && !ddl_training_finished(training));
     ddl_training_close(training);
 }
 
@@ -45,6 +46,8 @@ static int train(ddl_round* round, void* steps) {
     CHECK(ddl_round_open_training(round, "snapshots", state, 2, &options, &training) == DDL_OK);
     printf("%d begins at %d after %d\n", world->rank, (int)ddl_training_step(training), (int)own_steps);
     fflush(stdout);
+    const int follows_a_launch = ddl_training_step(training) > 0;
+    CHECK(ddl_training_resumed(training) == follows_a_launch && ddl_training_finished(training) == follows_a_launch);
     while (ddl_training_step(training) < *(uint64_t*)steps) {
         uint64_t* next = buffers[matrix == buffers[0]];
         CHECK(ddl_training_observe(training, "matrix", matrix, sizeof buffers[0]) == DDL_OK);
@@ -58,9 +61,10 @@ static int train(ddl_round* round, void* steps) {
         ++own_steps;
         CHECK(ddl_training_set_data(training, "matrix", matrix) == DDL_OK);
         CHECK(ddl_training_step_done(training) == DDL_OK);
+        CHECK(ddl_training_resumed(training) == follows_a_launch && !ddl_training_finished(training));
     }
     CHECK(ddl_training_set_data(training, "unknown", matrix) == DDL_INVALID);
-    CHECK(ddl_training_finish(training) == DDL_OK);
+    CHECK(ddl_training_finish(training) == DDL_OK && ddl_training_finished(training));
     CHECK(ddl_training_step_done(training) == DDL_INVALID);
     ddl_training_close(training);
     return ddl_barrier(DDL_DEFAULT) != DDL_OK;

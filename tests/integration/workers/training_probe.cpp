@@ -6,6 +6,7 @@
 #include <cstdio>
 #include <cstdlib>
 #include <ddlaunch/collectives.hpp>
+#include <ddlaunch/elastic.hpp>
 #include <ddlaunch/training.hpp>
 #include <fstream>
 #include <sstream>
@@ -54,6 +55,10 @@ struct Program {
             named.pop_back();
         } else if (is_variant("only-replicated")) {
             named = {ddlaunch::replicated("weights", weights)};
+        } else if (is_variant("only-own")) {
+            named = {ddlaunch::own("history", history)};
+        } else if (is_variant("only-sampler")) {
+            named = {ddlaunch::replicated("sampler", sampler)};
         } else if (rows.empty()) {  // chunks of a fixed size put an empty shard behind the tensor's end
             named.back() = ddlaunch::shard("rows", rows, {kRows, kColumns}, {kRows + 1, 0});
         }
@@ -89,6 +94,10 @@ struct Program {
     }
 };
 
+void print_course(const char* when, const ddlaunch::Training& training) {
+    std::printf("%s:%s%s\n", when, training.resumed() ? " resumed" : " new", training.finished() ? " finished" : "");
+}
+
 void train(Program& program, const char* log_path) {
     ddlaunch::TrainingOptions options;
     options.overlap = is_variant("overlap");
@@ -97,6 +106,7 @@ void train(Program& program, const char* log_path) {
     ddlaunch::Training training(program.world, "snapshots", program.state(), options);
     std::ofstream log(log_path);
     program.print("begin", training.step());
+    print_course("opened", training);
     int unnamed = 0;
     for (; training.step() < std::stoull(variable("STEPS")); training.step_done()) {
         training.observe("noise", program.engine());
@@ -108,6 +118,27 @@ void train(Program& program, const char* log_path) {
         training.wait_copied();
         program.update();
     }
+    print_course("trained", training);
+    training.finish();
+    print_course("closed", training);
+    program.print("end", training.step());
+}
+
+// The last rank dies in the first step, when all have changed their state.
+void train_in_round(Program& program, ddlaunch::Round& round) {
+    ddlaunch::Training training(round, "snapshots", program.state());
+    const bool is_first_round = round.world().restart_count == 0;
+    const bool has_survived = !is_first_round && program.world.restart_count == 0;
+    program.print(has_survived ? "survivor" : "begin", training.step());
+    for (; training.step() < std::stoull(variable("STEPS")); training.step_done()) {
+        program.engine();
+        program.update();
+        ddlaunch::barrier();
+        if (is_first_round && program.is_last_rank) {
+            std::raise(SIGKILL);
+        }
+        ddlaunch::barrier();
+    }
     training.finish();
     program.print("end", training.step());
 }
@@ -118,6 +149,10 @@ int main(int argc, char** argv) {
     std::setvbuf(stdout, nullptr, _IOLBF, 0);
     std::signal(SIGTERM, is_variant("outlasts") ? SIG_IGN : SIG_DFL);
     Program program;
+    if (is_variant("elastic")) {
+        ddlaunch::run_elastic([&program](ddlaunch::Round& round) { train_in_round(program, round); });
+        return 0;
+    }
     try {
         train(program, argc > 1 ? argv[1] : "/dev/null");
     } catch (const std::invalid_argument& error) {
