@@ -1,0 +1,28 @@
+"""The histories of harness/history_table.py with ddlaunch.Training, and with both trainers under --snapshots."""
+from pathlib import Path
+
+import pytest
+from harness.fixtures import python_package
+from harness.histories import Program, play  # noqa: F401  (a fixture)
+from harness.history_table import HISTORIES
+from harness.repeats import mostly_in_release
+
+SCRIPTS = Path(__file__).resolve().parent / "scripts"
+PRELOADED = {
+    "loop": "torch._dynamo",
+    "trainer": "transformers.trainer",
+    # Lightning reads the rank while it is imported, so forks can share only the slow modules that it needs.
+    "lightning": "torch._dynamo,scipy.signal,transformers.models.auto.modeling_auto",
+}
+
+
+@pytest.fixture(scope="module", params=PRELOADED)
+def program(request, trainer_python):
+    env = {"PYTHON_EXEC": trainer_python, "PYTHONPATH": python_package(), "DDL_PRELOAD": PRELOADED[request.param],
+           "OMP_NUM_THREADS": "1", "HF_HUB_OFFLINE": "1"}
+    return Program([SCRIPTS / f"history_{request.param}.py"], env, is_trainer=request.param != "loop")
+
+
+@pytest.mark.parametrize("history", mostly_in_release(HISTORIES, in_full=["stages", "folds-skipped"]))
+def test_each_training_has_its_own_result(play, program, history):  # noqa: F811
+    play(program, history)
