@@ -101,10 +101,10 @@ public:
         }
     }
 
-    // All ranks call it, since pipeline stages name different state. The last rank that has any prints the line.
+    // All ranks call it, since pipeline stages name different state. The first rank that has any prints the line.
     void report_newly_named() const {
-        const std::array<int, 1> own{newly_named_.empty() ? -1 : world_.rank};
-        if (ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax).front() == world_.rank) {
+        const std::array<int, 1> own{newly_named_.empty() ? world_.world_size : world_.rank};
+        if (ddlaunch::all_reduce(own, ddlaunch::Reduction::kMin).front() == world_.rank) {
             warn_of_snapshots("newly named state keeps its initial value: " + quoted_state_names(newly_named_));
         }
     }
