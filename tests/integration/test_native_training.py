@@ -96,7 +96,7 @@ def test_a_finished_training_says_so_at_any_world_size_and_warns_if_it_trains_on
     assert process.err.count(TRAINS_ON) == 1, process.err
 
 
-@pytest.mark.parametrize("ranks", [2])
+@pytest.mark.parametrize("ranks", [2, 3])
 def test_newly_named_state_keeps_its_initial_value_only_under_an_explicit_resume(launch, ranks):
     steps = stopped(launch(10**6, variant="only-sampler"))
     refused = launch(steps, ranks=ranks, variant="outlasts").expect(NOT_RETRIED, 60)
