@@ -47,7 +47,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        stage: [launcher, upgrades, torchrun, pytorch, faults, resumable, trainers, finetuning, unchanged,
+        stage: [launcher, upgrades, torchrun, pytorch, faults, resumable, trainers, finetuning, unchanged, histories,
                 platforms, searches, asan-units, asan-jobs, tsan, fuzz, oldest, packages]
     uses: ./.github/workflows/tier.yml
     with:
