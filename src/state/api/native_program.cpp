@@ -36,13 +36,13 @@ std::map<Trait, std::string> traits_of_state(const StateListing& state) {
         }
         (is_small_integer(piece) ? integers : tensors).push_back(piece);
         traits[Trait::kShapes] += concat({stored.name, " ", stored.type, "\n"});
-        traits[piece.memory.is_resizable ? Trait::kValues : Trait::kShapes] += extents_text(stored.global_shape);
+        traits[piece.memory.is_resizable ? Trait::kTensors : Trait::kShapes] += extents_text(stored.global_shape);
     }
     for (const ListedSetting& setting : state.settings) {
         traits[Trait::kSettings] += setting.name + wire::encode_words({std::bit_cast<std::uint64_t>(setting.value)});
     }
-    traits[Trait::kValues] += sample_of_pieces(integers);
-    traits[Trait::kTensors] = sample_of_pieces(tensors);
+    traits[Trait::kValues] = sample_of_pieces(integers);
+    traits[Trait::kTensors] += sample_of_pieces(tensors);
     return traits;
 }
 

@@ -27,9 +27,10 @@ void OpenLoad::agree_on_fit(const std::string& misfit) try {
     if (store_ && vote == greatest) {
         store_->set("misfit", misfit);
     }
-    const std::string error = concat({"snapshots: the snapshot of step ", std::to_string(id_.step),
-                                      " does not fit: ", store_ ? store_->get("misfit") : misfit,
-                                      "; undo the change, or start anew with --resume=never"});
+    const std::string error = concat(
+        {"snapshots: the snapshot of step ", std::to_string(id_.step),
+         " does not fit: ", store_ ? store_->get("misfit") : misfit,
+         "; undo the change, or start anew with --resume=never (if you have only added state, pass --resume=latest)"});
     session_.agent.ask(wire::PartAction::kLoaded, wire::to_text(std::exchange(id_, {})), -1, wire::kFetchFailed);
     static_cast<void>(exchange_.greatest({0}));  // no rank may fail while another one's load is open
     ddlaunch::do_not_retry(error);

@@ -199,6 +199,9 @@ private:
     }
 
     [[nodiscard]] bool may_be_this_call(const StoredTraining& one) const {
+        if (!has_same_name(one) && one.record.history.has_successor) {  // an earlier fold, which a program may skip
+            return false;
+        }
         if (one.record.profile.traits.empty()) {
             return one.record.description.call == request_.call_number_of_0_4;
         }
@@ -298,16 +301,26 @@ private:
         if (request_.mode.kind != ResumeMode::Kind::kStep) {
             return request_.mode.kind;
         }
-        if (match == nullptr && !candidates_.empty() && candidates_.front()->record.history.has_successor) {
-            return ResumeMode::Kind::kLatest;
-        }
         if (match == nullptr) {
-            return request_.is_first_of_launch ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
+            return step_mode_after_edit();
         }
         const TrainingHistory& history = match->record.history;
         const bool has_gone_back = history.abandoned_run > 0 && history.went_back_to == request_.mode.step;
         const bool is_done = (has_gone_back && is_requeued(*match)) || history.has_successor;
         return is_done ? ResumeMode::Kind::kAuto : ResumeMode::Kind::kStep;
+    }
+
+    [[nodiscard]] ResumeMode::Kind step_mode_after_edit() const {
+        const Trainings own =
+            candidates_where([this](const StoredTraining& one) { return may_be_latest(one) && !one.is_finished; });
+        if (own.empty()) {
+            return request_.is_first_of_launch ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
+        }
+        if (own.front()->record.history.has_successor) {
+            return ResumeMode::Kind::kLatest;
+        }
+        const bool is_meant = request_.is_first_of_launch || own.front()->steps.contains(request_.mode.step);
+        return is_meant ? ResumeMode::Kind::kStep : ResumeMode::Kind::kAuto;
     }
 
     // Returns an unfinished training that this job may or may not have meant before its requeue; null: there is none.
@@ -441,6 +454,7 @@ private:
         refuse(
             {"--resume=", std::to_string(step), ": ", request_.directory,
              is_foreign ? " has that step only of another model, call or array task" : " has no snapshot of that step",
+             request_.is_first_of_launch ? "" : " (the step must be one of the interrupted training)",
              "; `ddlaunch snapshots list ", command_text({request_.directory}), "` shows the choices"});
     }
 

@@ -213,6 +213,26 @@ TEST_F(TrainingChoiceTest, AStepIsNotForAProgramsEarlierTraining) {
     EXPECT_FALSE(choice.goes_back);
 }
 
+TEST_F(TrainingChoiceTest, AfterAnEditAStepIsStillForTheInterruptedStage) {
+    now.files.front().digest = "edited";
+    request.is_first_of_launch = false;
+    EXPECT_EQ(choose({ModeKind::kStep, 100}), 1U);
+    EXPECT_TRUE(choice.goes_back);
+    stored.front().record.history.has_successor = true;
+    EXPECT_EQ(choose({ModeKind::kStep, 100}), 1U);
+    EXPECT_FALSE(choice.goes_back);
+}
+
+TEST_F(TrainingChoiceTest, ASkippedFoldIsNeitherOfferedNorGivenToAnotherIdentity) {
+    name_by(NamedBy::kIdentity);
+    now.identity = "the next fold";
+    stored.front().record.history.has_ended = stored.front().record.history.has_successor = true;
+    EXPECT_EQ(choose(), 0U);
+    EXPECT_EQ(said, "");
+    choose({ModeKind::kStep, 500});
+    EXPECT_EQ(choice.kind, ChoiceKind::kRefused);
+}
+
 TEST_F(TrainingChoiceTest, ANewSettingsFileIsADifferenceUnlessTheTrainingHasWrittenIt) {
     now.files.push_back({"checkpoint-20/state.json", "", "c"});
     EXPECT_EQ(choose(), 0U);
