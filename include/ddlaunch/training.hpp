@@ -52,7 +52,7 @@ public:
     // Under --resume=latest or a step, state that the snapshot lacks keeps its initial value.
     DDLAUNCH_VECTORS Training(const World& world, const std::string& directory, std::vector<NamedState> state,
                               const TrainingOptions& options = {});
-    // If there is no snapshot yet, this takes one, so that the next round can reset state that has outlived this one.
+    // Initialise the state in each round: before the first snapshot, a new round begins at the first step again.
     DDLAUNCH_VECTORS Training(Round& round, const std::string& directory, std::vector<NamedState> state,
                               const TrainingOptions& options = {});
     Training(Training&& other) noexcept;

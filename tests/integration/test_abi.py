@@ -39,10 +39,11 @@ ABIDIFF_ABI_CHANGE = 4
 
 
 def sources(tree):
-    """Those that define something public; the rest of the library may stay undefined."""
+    """Those that define or throw something public; the rest of the library may stay undefined."""
     sources = [*(tree / "src/worker").rglob("*.cpp"), *(tree / "src/state").rglob("*.cpp")]
     return [path.relative_to(tree) for path in sorted(sources)
-            if re.search(r'^(namespace ddlaunch|extern "C")', path.read_text(), re.MULTILINE)]
+            if re.search(r'^(namespace ddlaunch|extern "C"|.*void throw_checkpoint_error)',
+                         path.read_text(), re.MULTILINE)]
 
 
 def build(tree, files):

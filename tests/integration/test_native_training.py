@@ -112,6 +112,7 @@ def test_newly_named_state_keeps_its_initial_value_only_under_an_explicit_resume
 
 
 def test_a_fault_in_the_first_step_resets_state_that_outlives_the_round(launch):
+    launch(0).expect(FAILED, 60)  # leaves a snapshot in which no vector has grown
     disturbed = launch(3, "--max-restarts=1", variant="elastic").expect(0, 60)
     undisturbed = launch(3, "--resume=never", code=0).expect(0, 60)
     assert states(disturbed, "survivor") == states(undisturbed, "begin")[:1]

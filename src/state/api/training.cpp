@@ -64,13 +64,13 @@ struct __attribute__((visibility("hidden"))) Training::State {
         if (start.loads) {
             load_named_state(named, *training, *newest, start);
             step = newest->step();
+            check.on_resume(*newest);  // also if it had finished, since the loop may now have more steps
         }
-        if (start.is_checked) {
-            check.on_resume(*newest);
-        }
-        if (start.takes_snapshot) {
-            writer.take(*training, step, state::CopyTiming::kAtOnce);
-            engine.wait();
+        // These programs initialise their state in each round, as training.hpp demands, so a warning is enough.
+        if (start.takes_snapshot && world.state_source == world.rank) {
+            state::warn_of_snapshots(
+                ddl::concat({"there is none to go back to, so this round begins at step ", std::to_string(step),
+                             "; that is right only if the program initialises its state in each round"}));
         }
     }
 
@@ -156,7 +156,9 @@ void Training::finish() {
         return;
     }
     state.engine.wait_copied();
-    state.check.on_finish();
+    if (!finished()) {
+        state.check.on_finish();
+    }
     if (state.training->lifecycle().wants_last_snapshot()) {
         state.report_outputs();
         state.writer.take_last(*state.training, state.step);

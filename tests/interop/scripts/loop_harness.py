@@ -18,6 +18,7 @@ from ddlaunch._buffers import Sink
 from ddlaunch._library import RawLifecycleOrder
 from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch.compat.resumable.progress import Progress
+from ddlaunch.pytorch.state import named
 from ddlaunch.pytorch.training import loaders, session, timing
 from ddlaunch.pytorch.training import loop as named_loop
 from torch import nn
@@ -231,5 +232,6 @@ def main():
     session.open_training, session.Lifecycle = Snapshots, Lifecycle
     for module in (_check, loaders, named_loop, timing):
         module.all_reduce = lambda values, _reduction: values
+    named.all_reduce = named.broadcast = lambda value, _how: value
     _check.library = _lines.library = _pieces.library = Library
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -336,7 +336,8 @@ def named_values_and_loaders_are_traits():
         return [name for name in seen[0] if seen[0][name] != seen[1][name]]
 
     assert differing() == []
-    assert differing(run=1) == differing(name="b") == differing(data=Batches(DataLoader(ROWS, 2))) == ["values"]
+    assert differing(run=1) == differing(data=Batches(DataLoader(ROWS, 2))) == ["values"]
+    assert differing(name="b") == ["tensors"]
     assert differing(data=Batches(DataLoader(ROWS + 1))) == ["data"]
 
 
