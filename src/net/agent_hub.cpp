@@ -19,7 +19,7 @@
 namespace ddl::net {
 namespace {
 
-constexpr std::size_t kMaxUnsentBytes = 64U << 20U;  // per session; all notes of a job must fit
+constexpr std::size_t kMaxUnsentBytes = 16U << 20U;  // per session
 constexpr int kRanksPerAddress = 64;                 // scales the limit of silent connections
 constexpr int kMaxAgentsWithSentinels = 256;         // each takes a second descriptor and a second handshake
 

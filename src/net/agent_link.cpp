@@ -20,7 +20,7 @@ constexpr auto kLongestHurriedPause = std::chrono::milliseconds(250);
 constexpr auto kHurriedSilenceLimit = std::chrono::seconds(3);
 constexpr auto kConnectLimit = std::chrono::seconds(2);  // a host that drops packets must not hold up the next try
 constexpr auto kProofLimit = std::chrono::seconds(10);
-constexpr std::size_t kMaxUnsentLinkBytes = 64U << 20U;  // all notes of a job must fit
+constexpr std::size_t kMaxUnsentLinkBytes = 16U << 20U;
 constexpr std::size_t kStrangersWords = 64;
 
 std::string magic() {

@@ -335,7 +335,7 @@ TEST_F(Hub, APeerThatTakesNothingIsGivenUp) {
     PeerId id{};
     const auto client = agent(id);
     const auto message = notice(std::string(2000, 'x'));
-    for (int i = 0; i < 64'000 && peers.at(id).gone.empty(); ++i) {
+    for (int i = 0; i < 16'000 && peers.at(id).gone.empty(); ++i) {
         hub->send(id, message);
     }
     EXPECT_TRUE(run_until(loop, [&] { return !peers.at(id).gone.empty(); }));
