@@ -388,7 +388,7 @@ private:
                (may_be_cut_short && do_all_nodes_list_the_same());
     }
 
-    // The newest snapshot whose missing parts a new launch insists on. A job that has lost nodes goes on without them.
+    // Returns the newest incomplete snapshot for which a new launch must wait or refuse. A restart never waits.
     [[nodiscard]] SnapshotId snapshot_out_of_reach() const {
         if (job_.training != 0 || rules_.is_new_training || can_do_without_snapshot()) {
             return {};

@@ -33,7 +33,7 @@ public:
         return parse_resume_mode(decision_.resume_flag).is_explicit();
     }
 
-    // After the resume. Nodes that have a directory of their own get a copy of the record with the next snapshot.
+    // Call it after the resume. A node with a directory of its own then copies the record at the next snapshot.
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // On any rank: tells the user and the job's report how the resume has compared with the run before it.
     void report_check(wire::ResumeCheck check, const std::string& line);

@@ -95,13 +95,13 @@ public:
     [[nodiscard]] bool is_new() const {
         return !is_restart_ && !note_.is_inherited;
     }
-    [[nodiscard]] bool is_of_release_0_3() const {  // it had no record until now
+    [[nodiscard]] bool is_of_release_0_3() const {  // release 0.3.0 started the training, and wrote no record
         return is_of_release_0_3_;
     }
-    [[nodiscard]] bool goes_back() const {  // to the step that --resume names
+    [[nodiscard]] bool goes_back() const {  // the launch returns to the step that --resume names
         return goes_back_;
     }
-    [[nodiscard]] bool is_directory_used_by_others() const {  // since this training's last steps
+    [[nodiscard]] bool is_directory_used_by_others() const {  // another training has run there since this one
         return is_directory_used_by_others_;
     }
 
@@ -117,7 +117,7 @@ private:
     void warn(std::string_view what);
 
     ChoiceRequest request_;
-    std::vector<TrainingNote> launch_;  // as it was at the opening
+    std::vector<TrainingNote> launch_;  // the launch's notes when this call opened
     TrainingNote note_;                 // gets the history and the profile of `record_` when it is put
     TrainingRecord record_;
     std::set<wire::TrainingKey> keys_in_directory_;  // of this launch's trainings
@@ -127,7 +127,7 @@ private:
     bool goes_back_ = false;
     bool is_of_release_0_3_ = false;
     bool is_directory_used_by_others_ = false;
-    bool is_introduced_ = false;  // the notes of the launch's other trainings allow for this one
+    bool is_introduced_ = false;  // the other trainings have been compared with this one
     bool has_progress_ = false;   // this call has taken a snapshot or finished its training
     bool has_resumed_ = false;
     bool is_record_due_ = true;
