@@ -20,7 +20,7 @@ namespace ddl::core {
 class JobNotes {
 public:
     // Beyond this size the oldest notes are forgotten. A training takes less than 1.6 KB, so 10,000 of them fit.
-    // A connection between agents must be able to queue three times as much.
+    // A node that joins gets all notes at once, and its connection can queue only about a third of this size.
     static constexpr std::size_t kMaxBytes = std::size_t{16} << 20U;
 
     // Takes a note from a worker of this node, and returns it with its sequence number.
