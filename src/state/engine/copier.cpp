@@ -38,6 +38,7 @@ bool has_data(const SnapshotDraft::Part& part) {
 Copier::Copier(SnapshotSession& session, const ResumeTask& task, Exchange exchange)
     : session_(session),
       exchange_(std::move(exchange)),
+      resumed_(task.chosen),
       committer_(place_of(session), task),
       thread_(worker::start_quiet_thread([this] { run(); })) {
 }
@@ -78,7 +79,7 @@ Copier::Progress Copier::await(std::chrono::milliseconds limit) {
 void Copier::run() try {
     carry_out(committer_.adopt_resumed());
     for (Progress progress{.is_busy = false};;) {
-        progress.is_pinned = !session_.pool.drop([this](const auto& name) { return committer_.is_unwanted(name); });
+        progress.is_pinned = !session_.pool.drop([this](const auto& name) { return is_unwanted(name); });
         if (worker::is_node_leaving()) {
             committer_.on_leaving();
             carry_out(committer_.hand_over(session_.pool.held()));
@@ -106,6 +107,11 @@ void Copier::run() try {
     if (!changed_.wait_for(lock, kRoundEndsWithin, [this] { return session_.is_closing.load(); })) {
         warn_of_snapshots(concat({"no more are taken in this round: ", error.what()}));
     }
+}
+
+bool Copier::is_unwanted(const wire::PartName& name) const {
+    const bool is_protected = protects_resumed_ && name.snapshot == resumed_ && committer_.drafts() > 0;
+    return !is_protected && committer_.is_unwanted(name);
 }
 
 void Copier::process(SnapshotDraft& draft, Progress& progress) {

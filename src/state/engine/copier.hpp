@@ -5,6 +5,7 @@
 // and a warning.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <mutex>
@@ -42,9 +43,16 @@ public:
     void give_up(const std::string& reason);  // for the pacer, whose store is lost
     // After it has ceased to be busy, or after `limit`.
     Progress await(std::chrono::milliseconds limit = {});
+    void protect_resumed(bool is_on) {  // while it is on, later snapshots do not displace the resumed one
+        protects_resumed_ = is_on;
+    }
+    [[nodiscard]] bool protects_resumed() const {
+        return protects_resumed_;
+    }
 
 private:
     void run();
+    [[nodiscard]] bool is_unwanted(const wire::PartName& name) const;
     void process(SnapshotDraft& draft, Progress& progress);
     void carry_out(Committer::Action action, SnapshotDraft* draft = nullptr);
     [[nodiscard]] std::string seal(const Committer::Seal& order, SnapshotDraft& draft);
@@ -54,6 +62,8 @@ private:
 
     SnapshotSession& session_;
     Exchange exchange_;
+    const wire::SnapshotId resumed_;
+    std::atomic<bool> protects_resumed_ = false;
     // Only the thread uses these.
     Committer committer_;
     StallAccount stall_;

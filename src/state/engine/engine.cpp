@@ -95,12 +95,19 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
         return nullptr;
     }
     loading_.emplace(session_, resumed.task, for_load, limit);
+    // The parts of another world size get no new second holders.
     is_due_at_once_ = session_.uses_pieces && chosen.world_size != next_.world_size;
     auto snapshot = std::make_unique<LoadedSnapshot>(session_, resumed, for_load, limit);
     for (const SnapshotPart part : {SnapshotPart::kOwn, SnapshotPart::kReplicated}) {
         session_.pool.expect(index_of(part), writes(part) ? snapshot->bytes(part).size() : 0);
     }
     return snapshot;
+}
+
+void SnapshotEngine::protect_loaded(bool is_on) noexcept {
+    if (copier_) {
+        copier_->protect_resumed(is_on);
+    }
 }
 
 bool SnapshotEngine::due(std::uint64_t step) noexcept {
@@ -122,10 +129,11 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
     }
     const std::uint64_t stop = worker::planned_stop_at(step);
     const bool is_stop = stop != 0 && std::exchange(planned_stop_, stop) != stop;
-    const bool is_due_at_once = std::exchange(is_due_at_once_, false);
-    if (!pacer_->is_due(step) && !is_stop && !is_due_at_once) {
+    is_due_at_once_ = pacer_->is_due(step) || is_due_at_once_;
+    if (!is_stop && (!is_due_at_once_ || copier_->protects_resumed())) {
         return false;
     }
+    is_due_at_once_ = false;
     stop_step_ = is_stop ? std::optional(step) : stop_step_;
     due_step_ = step;
     stalled_since_ = SnapshotClock::now();

@@ -57,6 +57,9 @@ public:
                                                         const WaitLimit& limit);
     void agree_on_fit(const std::string& misfit);  // empty: this rank's state fits
     void mark_loaded() noexcept;
+    // While this is on, only a planned stop makes a snapshot due, and none displaces the loaded one from memory. All
+    // ranks switch it at the same step.
+    void protect_loaded(bool is_on) noexcept;
 
     // One snapshot.
     [[nodiscard]] bool due(std::uint64_t step) noexcept;
@@ -112,7 +115,7 @@ private:
     std::string fixed_size_cause_;
 
     bool has_resumed_ = false;
-    bool is_due_at_once_ = false;         // the loaded parts are of another world size, and get no new second holders
+    bool is_due_at_once_ = false;         // a snapshot is due as soon as the loaded one is not protected
     wire::SnapshotId next_;               // with the last step
     std::optional<OpenLoad> loading_;     // until the program has gone on from it
     wire::SnapshotId observed_snapshot_;  // the last snapshot that was loaded or begun
