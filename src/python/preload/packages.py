@@ -1,7 +1,7 @@
 """What is known of particular modules, from their source: why forks may share them although they do something that
 hazards.py reports, and what each worker then has to draw for itself.
 
-src/run/preload/README.md names what stays visible."""
+docs/reference/preloading.md names what stays visible."""
 from __future__ import annotations
 
 import os

@@ -1,4 +1,4 @@
-"""The variables that each platform of src/plan/schedulers/README.md gives to the host h0."""
+"""The variables that each platform of docs/reference/platforms.md gives to the host h0."""
 import json
 from typing import NamedTuple
 
