@@ -146,10 +146,12 @@ public:
                 rows.push_back({"-", age_of(files.record), "-", "-", "finished", name, command});
             }
             for (const auto& [id, parts] : snapshots_of(files)) {
+                const bool is_preserved = std::ranges::count(files.others, wire::preserved_mark_name(id)) > 0;
+                const std::string state =
+                    concat({completeness(id, parts.size()), is_abandoned(id, record) ? ", abandoned" : "",
+                            is_preserved ? ", preserved" : ""});
                 rows.push_back({std::to_string(id.step), age_of(wire::to_text(parts.front())), size_of(parts),
-                                std::to_string(id.world_size),
-                                completeness(id, parts.size()) + (is_abandoned(id, record) ? ", abandoned" : ""), name,
-                                command});
+                                std::to_string(id.world_size), state, name, command});
             }
         }
         return finish(rows.size() > 1 ? table_text(rows) : nothing_found());

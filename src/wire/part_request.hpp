@@ -43,6 +43,8 @@ enum class PartAction : std::uint8_t {
     kObserved,  // text: the observations of that rank
     kOutlook,   // text: this node's StopOutlook (disk_order.hpp)
     kCommit,    // this snapshot counts, and `number` has its CommitTerms; it replaces kFlush
+    // Since 0.5.0.
+    kPreserve,  // write this snapshot, if one is named, and never remove it. text: the one that this node preserves
 };
 
 inline constexpr std::uint64_t kFetchFailed = 1;  // as the number of kLoaded: the program never got the snapshot
@@ -77,7 +79,7 @@ struct PartAnswer {
 [[nodiscard]] inline std::optional<PartRequest> decode_part_request(std::string_view bytes) {
     constexpr std::size_t kFixedBytes = 5 * kWordBytes;
     if (bytes.size() < kFixedBytes || !bytes.starts_with(kPartMagic) ||
-        word_at(bytes, 1) > static_cast<std::uint64_t>(PartAction::kCommit)) {
+        word_at(bytes, 1) > static_cast<std::uint64_t>(PartAction::kPreserve)) {
         return std::nullopt;
     }
     const std::vector<std::string_view> texts = split(bytes.substr(kFixedBytes), '\0');

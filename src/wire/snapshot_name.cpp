@@ -102,6 +102,10 @@ std::string observations_name(const PartName& part) {
     return to_text(part.snapshot) + ".check" + std::to_string(part.index);
 }
 
+std::string preserved_mark_name(const SnapshotId& id) {
+    return to_text(id) + ".preserved";
+}
+
 std::string training_name(TrainingKey key) {
     std::string name = "training-";
     for (int shift = 60; shift >= 0; shift -= 4) {

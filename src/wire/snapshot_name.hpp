@@ -66,6 +66,9 @@ inline constexpr std::uint64_t kMaxFailedLoads = 2;
 // The file with what a rank has seen in the steps after a snapshot, against which a resume checks itself.
 [[nodiscard]] std::string observations_name(const PartName& part);
 
+// The empty file that marks a snapshot whose resume has differed. No job removes such a snapshot.
+[[nodiscard]] std::string preserved_mark_name(const SnapshotId& id);
+
 // The names of a training's own files are "training-KEY" and one of these suffixes.
 [[nodiscard]] std::string training_name(TrainingKey key);
 [[nodiscard]] std::optional<TrainingKey> training_in_name(std::string_view name);

@@ -19,6 +19,7 @@ struct DiskJob {
         kReject,  // moves `subject` into wire::kRejectedFolder
         kRemove,  // all snapshots of the training of `subject`, whose record then says that it has finished
         kNote,    // only writes `small_files`
+        kMark,    // the same, and marks `subject` as the one preserved snapshot of its training
         kFree,    // nothing on disk: the process is the last to close the parts, which takes long
     };
     struct Part {
@@ -44,8 +45,8 @@ struct DiskJob {
     std::vector<DiskJob> further_removals{};  // for kRemove: those of other trainings, which share its process
 };
 
-// Returns whether `job` removes the files of this snapshot. If the training went back to an earlier step because it
-// could not use a snapshot, that snapshot stays until the training has reached its step again.
+// Returns whether `job` removes the files of this snapshot, unless it is marked as preserved. If the training went back
+// because it could not use a snapshot, that snapshot stays until the training has reached its step again.
 [[nodiscard]] inline bool is_obsolete(const DiskJob& job, const wire::SnapshotId& file) {
     const wire::SnapshotId& own = job.kind == DiskJob::Kind::kLast ? job.keep : job.subject;
     if (job.kind == DiskJob::Kind::kReject || file.key != own.key || file.lineage != own.lineage) {

@@ -62,6 +62,9 @@ bool SnapshotKeeper::drop(const wire::PartName& name, bool is_forced, Instant no
         return false;
     }
     check_for_hang(now);
+    if (name.snapshot == preserved_ && found->second.queued) {
+        on_failed({.subject = preserved_}, "its memory is needed first");
+    }
     unqueue(name.snapshot);
     found->second.parts.erase(name.index);
     if (found->second.parts.empty()) {
@@ -135,6 +138,15 @@ void SnapshotKeeper::reject(const SnapshotId& id) {
     chores_.push_back({DiskJob::Kind::kReject, directory_, id});
 }
 
+// The mark precedes the parts, so that a node which shares the directory does not remove them meanwhile.
+void SnapshotKeeper::preserve(const SnapshotId& id) {
+    if (id && !std::exchange(has_preserved_in_round_, true)) {
+        preserved_ = id;
+        chores_.push_back({DiskJob::Kind::kMark, directory_, id});
+        queue(id, Reason::kRescue);
+    }
+}
+
 void SnapshotKeeper::keep_on_disk(const SnapshotId& newest, std::vector<SnapshotId> older) {
     keep_ = newest;
     older_ = std::move(older);
@@ -153,6 +165,7 @@ void SnapshotKeeper::on_observed(const SnapshotId& id) {
 
 void SnapshotKeeper::begin_round(Round round) {
     round_ = round;
+    has_preserved_in_round_ = false;
     loads_.begin_round();
     notice_.reset();
 }
@@ -203,7 +216,9 @@ void SnapshotKeeper::remove_all_and_end(const SnapshotId& finished) {
     is_ending_ = true;
     is_retiring_ = false;
     for (const auto& [id, held] : held_) {
-        unqueue(id);
+        if (id != preserved_) {
+            unqueue(id);
+        }
     }
     note_due_ = share_written_ = {};
     chores_.push_back({DiskJob::Kind::kRemove, directory_, finished, keep_});
@@ -490,6 +505,9 @@ void SnapshotKeeper::on_failed(const DiskJob& job, const std::string& error) {
     std::string_view consequence = was_rescue ? "newer snapshots take its place in memory" : "it stays in memory";
     if (is_ending_ || is_leaving_) {
         consequence = "the next launch may go back to an older state";
+    }
+    if (job.subject == preserved_) {
+        consequence = "it may not be preserved after all";
     }
     warnings_.push_back({concat({"cannot write ", snapshot_of_step(job.subject), " to ", printable(directory_), ": ",
                                  error, "; ", consequence})});

@@ -11,8 +11,9 @@
 //   a write has failed         removes that snapshot, with a warning
 //   drop while the disk hangs  removes that snapshot, and cancels its write
 //   reject                     removes that snapshot; a job moves it out of the way
+//   preserve                   adds that snapshot; a job marks it first
 //   retire, end                adds all that is held; after retire the memory is then freed
-//   end of a finished training empties the queue; a job removes the files
+//   end of a finished training removes all but the preserved snapshot; a job removes the files
 //   stop writing               empties the queue for good
 #pragma once
 
@@ -54,6 +55,7 @@ public:
     void commit(const wire::SnapshotId& id, const wire::CommitTerms& terms);
     void flush(const wire::SnapshotId& id, Instant now);  // a library of 0.3.0 sends this, and no commit
     void reject(const wire::SnapshotId& id);
+    void preserve(const wire::SnapshotId& id);  // its resume has differed; each round tries the write once
     // Records that `newest` is complete on disk. The next write removes all earlier snapshots except those in `older`.
     void keep_on_disk(const wire::SnapshotId& newest, std::vector<wire::SnapshotId> older);
     void on_observed(const wire::SnapshotId& id);  // a rank has noted a step after the snapshot of this run and step
@@ -94,6 +96,9 @@ public:
     [[nodiscard]] const wire::SnapshotId& written() const {
         return written_;
     }
+    [[nodiscard]] const wire::SnapshotId& preserved() const {
+        return preserved_;
+    }
     // The newest snapshot that the ranks know to be complete on disk.
     [[nodiscard]] const wire::SnapshotId& on_disk() const {
         return keep_;
@@ -113,7 +118,7 @@ private:
         kRetry,     // the periodic write before this one has not become complete on all nodes
         kNotice,    // this node has queued it by itself, when it got a notice
         kStop,      // all nodes have queued it before a stop
-        kRescue,    // the snapshot after it does not replace it
+        kRescue,    // the snapshot after it does not replace it, or it is preserved
         kLeftover,  // it is not known to count, so it comes last
     };
     struct Part {
@@ -181,10 +186,12 @@ private:
     wire::SnapshotId periodic_before_last_;
     wire::SnapshotId share_before_periodic_;  // share_written_ when the last periodic write was ordered
     std::set<wire::SnapshotId> rescued_;      // the newest few that were queued with kRescue
+    wire::SnapshotId preserved_;
+    bool has_preserved_in_round_ = false;
     wire::SnapshotId share_written_;
     wire::SnapshotId written_;
     wire::SnapshotId note_due_;   // this snapshot has observations that are not on disk yet
-    std::deque<DiskJob> chores_;  // rejections and the final removal, which go before any write
+    std::deque<DiskJob> chores_;  // marks, rejections and the final removal, which go before any write
     std::optional<Running> running_;
     Instant idle_since_;
     Duration busy_time_{};  // spent on writes since the last periodic one was ordered

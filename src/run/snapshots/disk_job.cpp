@@ -59,12 +59,37 @@ const std::vector<std::string>& files_of_training(const DiskJob& job, Listings& 
     return listings[job.directory][job.subject.key];
 }
 
+std::string preserved_mark_path(const DiskJob& job, const wire::SnapshotId& id) {
+    return concat({job.directory, "/", wire::preserved_mark_name(id)});
+}
+
+bool is_removable(const DiskJob& job, const wire::SnapshotId& id) {
+    return is_obsolete(job, id) && ::access(preserved_mark_path(job, id).c_str(), F_OK) != 0;
+}
+
+// The ranks choose a second snapshot only if the first is incomplete, so that one loses its mark.
+Result<void> mark_as_preserved(const DiskJob& job) {
+    const os::Fd mark(
+        ::open(preserved_mark_path(job, job.subject).c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666));
+    if (!mark) {
+        return errno == EEXIST ? Result<void>() : fail(std::strerror(errno));
+    }
+    Listings listings;
+    for (const std::string& name : files_of_training(job, listings)) {
+        if (const auto id = wire::snapshot_in_name(name);
+            id && id != job.subject && name == wire::preserved_mark_name(*id)) {
+            ::unlink(preserved_mark_path(job, *id).c_str());
+        }
+    }
+    return {};
+}
+
 void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, Listings& listings,
                      bool must_list = false) {
     const bool has_old_files = job.keep || job.kind == DiskJob::Kind::kRemove;
     const bool lists = must_list || job.kind == DiskJob::Kind::kReject || (has_old_files && !is_listed_by_another(job));
     for (const wire::PartName& name : job.earlier) {
-        if (is_obsolete(job, name.snapshot)) {
+        if (is_removable(job, name.snapshot)) {
             ::unlink((job.directory + "/" + wire::to_text(name)).c_str());
         }
     }
@@ -80,7 +105,7 @@ void clear_directory(const DiskJob& job, const std::filesystem::path& rejected, 
         if (is_rejected && wire::failed_loads_in_name(name) == 0) {  // a user may move it back
             const bool stays = ::rename(file.c_str(), (rejected / name).c_str()) != 0 && errno != ENOENT;
             has_unmoved_files = has_unmoved_files || stays;
-        } else if (is_rejected || (id && is_obsolete(job, *id))) {
+        } else if (is_rejected || (id && is_removable(job, *id))) {
             std::filesystem::remove_all(file, ignored);
         }
     }
@@ -190,7 +215,9 @@ Result<void> run_disk_job(DiskJob job, const std::function<void(std::uint64_t)>&
         return fail(error.message());
     }
     if (job.kind != DiskJob::Kind::kNote) {
-        if (Result<void> written = make_room_and_write(job, target, on_progress); !written) {
+        Result<void> written =
+            job.kind == DiskJob::Kind::kMark ? mark_as_preserved(job) : make_room_and_write(job, target, on_progress);
+        if (!written) {
             return written;
         }
     }

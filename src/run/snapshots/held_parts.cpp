@@ -229,6 +229,9 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
         case PartAction::kReject:
             keeper.reject(id);
             return {};
+        case PartAction::kPreserve:
+            keeper.preserve(id);
+            return {.text = wire::to_text(keeper.preserved())};
         case PartAction::kFinish:
             series.finished = id;
             return {};

@@ -94,6 +94,9 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
     if (!chosen) {
         return nullptr;
     }
+    if (resumed.task.can_preserve) {
+        to_preserve_ = resumed.task.preserved ? resumed.task.preserved : chosen;
+    }
     loading_.emplace(session_, resumed.task, for_load, limit);
     // The parts of another world size get no new second holders.
     is_due_at_once_ = session_.uses_pieces && chosen.world_size != next_.world_size;
@@ -108,6 +111,14 @@ void SnapshotEngine::protect_loaded(bool is_on) noexcept {
     if (copier_) {
         copier_->protect_resumed(is_on);
     }
+}
+
+std::string SnapshotEngine::preserve_loaded() {
+    if (!to_preserve_ || session_.agent.preserve(to_preserve_) != to_preserve_) {
+        return "";
+    }
+    const std::string step = std::to_string(to_preserve_.step);
+    return concat({"; the snapshot of step ", step, " is preserved for --resume=", step});
 }
 
 bool SnapshotEngine::due(std::uint64_t step) noexcept {

@@ -60,6 +60,9 @@ public:
     // While this is on, only a planned stop makes a snapshot due, and none displaces the loaded one from memory. All
     // ranks switch it at the same step.
     void protect_loaded(bool is_on) noexcept;
+    // All ranks call it if the resume differs. The loaded snapshot then stays on disk until the user discards it,
+    // unless the training has such a snapshot already. Returns a clause for the verdict, which is empty if none stays.
+    [[nodiscard]] std::string preserve_loaded();
 
     // One snapshot.
     [[nodiscard]] bool due(std::uint64_t step) noexcept;
@@ -119,6 +122,7 @@ private:
     wire::SnapshotId next_;               // with the last step
     std::optional<OpenLoad> loading_;     // until the program has gone on from it
     wire::SnapshotId observed_snapshot_;  // the last snapshot that was loaded or begun
+    wire::SnapshotId to_preserve_;        // if the resume differs
     std::uint64_t planned_stop_ = 0;      // the last that was due
     std::optional<std::uint64_t> stop_step_;
     std::optional<std::uint64_t> due_step_;

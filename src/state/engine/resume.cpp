@@ -1,8 +1,10 @@
 #include "state/engine/resume.hpp"
 
 #include <poll.h>
+#include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <filesystem>
 #include <map>
 #include <system_error>
@@ -48,6 +50,9 @@ void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed)
             parts.insert(*part);
         } else if (part) {
             other_keys.insert(part->snapshot.key);
+        } else if (const auto marked = wire::snapshot_in_name(name);
+                   marked && name == wire::preserved_mark_name(*marked)) {
+            offer.preserved.push_back(*marked);
         } else if (const auto key = wire::training_in_name(name); key && !name.ends_with(".json")) {
             recorded_keys.insert(*key);
         }
@@ -62,6 +67,12 @@ void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed)
     if (error && error != std::errc::no_such_file_or_directory) {
         offer.disk_error = concat({"cannot read ", agent.directory(), ": ", error.message()});
     }
+}
+
+// The agent removes the folder of its socket when it ends.
+bool is_lasting_and_writable(const AgentParts& agent) {
+    const bool is_temporary = agent.directory().starts_with(agent.socket().substr(0, agent.socket().rfind('/') + 1));
+    return !is_temporary && (::access(agent.directory().c_str(), W_OK) == 0 || errno == ENOENT);
 }
 
 FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
@@ -79,6 +90,9 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
         }
     }
     offer.in_memory = ranges_of(parts);
+    const std::optional<wire::SnapshotId> preserved = session.agent.preserve({});
+    offer.preserved = {preserved.value_or(wire::SnapshotId())};
+    offer.can_preserve = preserved && is_lasting_and_writable(session.agent);
     FailedLoads failed;
     list_disk(session.agent, offer, failed);
     if (!offer.disk_error.empty()) {
@@ -165,6 +179,9 @@ void conclude(SnapshotSession& session, Resumed& resumed) {
     }
     if (task.chosen) {
         session.agent.commit(task.chosen, {});
+    }
+    if (task.preserved) {  // this node may be new, or its ranks may have been stopped before they heard the verdict
+        session.agent.preserve(task.preserved);
     }
 }
 

@@ -23,9 +23,9 @@ DDL_FIELDS(HolderMap, ranges, nodes)
 DDL_FIELDS(PartSource, part, rank, is_on_disk)
 DDL_FIELDS(ResumeTask::Fetch, source, contact)
 DDL_FIELDS(ResumeOffer, node, contact, unusable, damage, in_memory, on_disk, rejected, sees_other_key, mark, location,
-           unfinished, disk_error)
-DDL_FIELDS(ResumeTask, secret, chosen, next, on_disk, older, rejected, incomplete, misses_parts, fetches, stays, holder,
-           heirs, checks, error, needed, warnings, outcome, holders)
+           unfinished, disk_error, preserved, can_preserve)
+DDL_FIELDS(ResumeTask, secret, chosen, next, on_disk, older, preserved, can_preserve, rejected, incomplete,
+           misses_parts, fetches, stays, holder, heirs, checks, error, needed, warnings, outcome, holders)
 
 std::string encode_resume_offer(const ResumeOffer& offer) {
     return wire::encode_fields(offer);

@@ -158,6 +158,7 @@ public:
         choose_lineage();
         choose_snapshot();
         choose_kept_on_disk();
+        choose_preserved();
         judge_choice();
         name_further_snapshot();
         std::vector<ResumeTask> tasks(offers_.size(), common_);
@@ -329,6 +330,19 @@ private:
             }
         }
         common_.older = thin_out(common_.on_disk, std::move(common_.older));
+    }
+
+    void choose_preserved() {
+        std::set<SnapshotId> marked;
+        for (const ResumeOffer& offer : offers_) {
+            marked.insert(offer.preserved.begin(), offer.preserved.end());
+        }
+        for (const auto& [id, copies] : catalogue_) {  // the oldest comes last, and wins
+            if (marked.contains(id) && !rejected_.contains(id) && !missing_part(id, copies.in_memory, copies.on_disk)) {
+                common_.preserved = id;
+            }
+        }
+        common_.can_preserve = std::ranges::all_of(offers_, &ResumeOffer::can_preserve);
     }
 
     // Refuses or warns if the round would lose steps.

@@ -52,6 +52,8 @@ struct ResumeOffer {
     Location location{};
     std::vector<wire::SnapshotId> unfinished{};  // the directory has a file of theirs whose write has not ended
     std::string disk_error{};                    // a line on why the directory cannot be read
+    std::vector<wire::SnapshotId> preserved{};   // as the directory's marks and the agent say
+    bool can_preserve = true;
 };
 
 struct ResumeRules {
@@ -101,6 +103,8 @@ struct ResumeTask {
     wire::SnapshotId next{};
     wire::SnapshotId on_disk{};             // the newest snapshot that is complete on disk
     std::vector<wire::SnapshotId> older{};  // older snapshots that stay on disk (retention.hpp)
+    wire::SnapshotId preserved{};           // a complete snapshot that stays because its resume has differed
+    bool can_preserve = true;               // on all nodes
     std::vector<wire::SnapshotId> rejected{};
     std::vector<wire::SnapshotId> incomplete{};  // and newer than the chosen one
     bool misses_parts = false;                   // of the step that the job has reached, so it would go back

@@ -77,6 +77,11 @@ bool AgentParts::commit(const wire::SnapshotId& id, const wire::CommitTerms& ter
     return exchange(request_for(wire::PartAction::kCommit, wire::to_text(id), wire::to_number(terms)), -1).has_value();
 }
 
+std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id) const {
+    const auto answer = exchange(request_for(wire::PartAction::kPreserve, wire::to_text(id), 0), -1);
+    return answer ? std::optional(wire::snapshot_in_name(answer->text).value_or(wire::SnapshotId())) : std::nullopt;
+}
+
 // An agent of 0.3.0 finishes each write that it has begun, so the other nodes must not give theirs up.
 wire::StopOutlook AgentParts::outlook() const {
     const std::optional<Answer> answer = exchange(request_for(wire::PartAction::kOutlook, {}, 0), -1);

@@ -49,6 +49,9 @@ public:
         return socket_;
     }
 
+    // Returns the snapshot that the agent preserves, or nullopt if it is older than 0.5.0. An empty `id` only asks.
+    std::optional<wire::SnapshotId> preserve(const wire::SnapshotId& id) const;
+
 private:
     [[nodiscard]] wire::PartRequest request_for(wire::PartAction action, std::string name, std::uint64_t number) const;
     [[nodiscard]] std::optional<Answer> exchange(const wire::PartRequest& request, int passed) const;

@@ -106,7 +106,8 @@ public:
         if (choice_.kind == TrainingChoice::Kind::kNew) {
             inherit_distinctions();
             for (const StoredTraining* match : matches_) {
-                if (match->is_finished && is_own_task(*match)) {
+                // A preserved snapshot needs its training's record.
+                if (match->is_finished && is_own_task(*match) && match->steps.empty()) {
                     choice_.superseded.push_back(match->record.history.key);
                 }
             }
@@ -193,9 +194,12 @@ private:
         }
     }
 
-    // A finished training has no state to mix up, and says that the whole program has finished.
+    // A finished training says that the whole program has finished. It has no state to mix up, unless the user asks for
+    // its preserved snapshot.
     [[nodiscard]] bool are_traits_compared(const StoredTraining& one) const {
-        return !request_.is_byte_interface && !one.is_finished && has_same_name(one);
+        const bool is_asked_for =
+            request_.mode.kind == ResumeMode::Kind::kStep && one.steps.contains(request_.mode.step);
+        return !request_.is_byte_interface && (!one.is_finished || is_asked_for) && has_same_name(one);
     }
 
     [[nodiscard]] bool may_be_this_call(const StoredTraining& one) const {
@@ -468,6 +472,9 @@ private:
         choice_.kind = TrainingChoice::Kind::kContinue;
         choice_.continued = &one;
         choice_.profile = profile_of(one);
+        if (one.is_finished) {
+            choice_.superseded.push_back(one.record.history.key);
+        }
         if (one.steps.empty()) {
             return;
         }
@@ -496,8 +503,8 @@ private:
             const bool is_sibling =
                 launch == request_.launch ||
                 (continued != nullptr && launch == continued->record.history.launch && !has_same_name(one));
-            return !is_sibling && &one != continued && furthest_step(&one) > furthest_step(continued) &&
-                   (is_own_task(one) || continued == nullptr);
+            return !is_sibling && &one != continued && !one.is_finished &&
+                   furthest_step(&one) > furthest_step(continued) && (is_own_task(one) || continued == nullptr);
         });
         if (passed.empty() && continued == nullptr && !request_.call.follows_steps) {
             std::ranges::copy_if(of_other_calls_, std::back_inserter(passed), [](const StoredTraining* one) {

@@ -119,6 +119,9 @@ void TrainingTracker::add_records_of_other_nodes(std::vector<StoredTraining>& st
         const auto known = std::ranges::find(stored, key, [](const auto& one) { return one.record.history.key; });
         if (known != stored.end()) {
             *known = !known->is_finished && recency(copy) > recency(*known) ? copy : *known;
+            if (known->is_finished && copy.is_finished) {  // only other nodes may have a preserved snapshot
+                known->steps.insert(copy.steps.begin(), copy.steps.end());
+            }
         } else if (!is_of_this_launch(key)) {
             stored.push_back(copy);
         }
@@ -143,7 +146,7 @@ wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const s
         wire::TrainingKey{checksum_of(is_released_rule ? stable.identity : encode_training_record({stable}))};
     const bool is_superseded = std::ranges::count(choice.superseded, key) > 0;
     const bool is_taken = std::ranges::any_of(stored, [key, is_superseded](const StoredTraining& one) {
-        return one.record.history.key == key && (!is_superseded || !one.steps.empty());
+        return one.record.history.key == key && !is_superseded;
     });
     const bool has_siblings = !request_.call.siblings.empty() || !choice.profile.distinctions.empty();
     return is_taken || has_siblings || is_of_this_launch(key) || request_.mode.kind == ResumeMode::Kind::kNever ? random
