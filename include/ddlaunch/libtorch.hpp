@@ -5,7 +5,7 @@
 //
 // Header only, for libtorch 2.16. Tensors are loaded into place, so move a module to its device first. What cannot be
 // saved, such as a sparse tensor or LBFGS, makes the Training's constructor throw std::invalid_argument. Each device
-// has a default generator of its own.
+// has a default generator of its own. For a data loader, see LoaderSampler in sampler.hpp.
 #pragma once
 
 #include <torch/nn/module.h>

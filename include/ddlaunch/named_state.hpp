@@ -6,7 +6,12 @@
 //
 // A variable is held by reference, and must outlive the Training. Its memory is looked up for each snapshot, so a
 // vector may be reallocated or swapped. If the program resizes a vector of plain data that is no shard, a resume does
-// so too. A View, Buffer or span is copied, so its memory must stay where it is.
+// so too. A View, Buffer or span is copied, so its memory must stay where it is. For other memory, name a function
+// that returns the current View, a Resizable or a SaveAndLoad.
+//
+// The Training calls such functions in its constructor, and in step_done() and finish() around a snapshot. They must
+// not use the Training or wait for other ranks. A resume first loads the plain state. It then calls the functions
+// `load` and `resize` in the order of the list, and last fills the Views that functions return.
 //
 // A pointer means nothing after a restart, so a type that holds one does not compile. Name its members instead. C++
 // cannot look into a union, a class with constructors or private members, or a struct with over 64 members and array
@@ -18,14 +23,18 @@
 // Snapshots and Checkpoints refuse the pointers that they can see, and accept types that they cannot look into.
 #pragma once
 
+#include <functional>
+#include <iosfwd>
 #include <string>
 #include <utility>
 
 #include <ddlaunch/detail/state_adapters.hpp>
+#include <ddlaunch/export.hpp>
 
 namespace ddlaunch {
 
-// A dense tensor in the memory of the host or of a CUDA device, with its last axis innermost.
+// A dense tensor in the memory of the host or of a CUDA device, with its last axis innermost. CUDA's __half,
+// __nv_bfloat16, __nv_fp8_e4m3 and __nv_fp8_e5m2 count as numbers.
 class View {
 public:
     template <class Element>
@@ -51,6 +60,54 @@ struct detail::StateAdapter<View> {
         pieces.add(std::move(piece));
     }
 };
+
+// A buffer whose length, which is its first axis, changes. It may be empty. If the snapshot has another length, a
+// resume calls `resize` with it, after which `view` must return that much memory. A shard is never resized.
+struct Resizable {
+    std::function<View()> view;
+    std::function<void(std::uint64_t)> resize;
+};
+
+// State in the program's own format, such as a data loader's. `save` must not change the state, and must write the same
+// bytes for the same state, so no addresses or times. If it throws or its stream fails, that snapshot fails. If `load`
+// throws or its stream fails before the end, the Training's constructor throws. It cannot be a shard.
+struct SaveAndLoad {
+    std::function<void(std::ostream&)> save;
+    std::function<void(std::istream&)> load;
+};
+
+template <>
+struct detail::StateAdapter<Resizable> {
+    static constexpr Holding kHolding = Holding::kCopy;
+
+    DDLAUNCH_API DDLAUNCH_VECTORS static void list(const std::string& name, const Resizable& buffer, PieceList& pieces);
+};
+
+template <>
+struct detail::StateAdapter<SaveAndLoad> {
+    static constexpr Holding kHolding = Holding::kCopy;
+
+    DDLAUNCH_API DDLAUNCH_VECTORS static void list(const std::string& name, const SaveAndLoad& functions,
+                                                   PieceList& pieces);
+};
+
+namespace detail {
+
+// A variadic call operator, such as that of libtorch's modules, is not tried, because its body may not compile.
+template <class Function>
+using IfReturnsView =
+    std::enable_if_t<std::is_same_v<decltype(std::function(std::declval<Function&>())), std::function<View()>>>;
+
+template <class Function>
+struct StateAdapter<Function, IfReturnsView<Function>> {
+    static constexpr Holding kHolding = Holding::kCopy;
+
+    static void list(const std::string& name, Function& view, PieceList& pieces) {
+        StateAdapter<Resizable>::list(name, {[&view] { return view(); }, nullptr}, pieces);
+    }
+};
+
+}  // namespace detail
 
 // What the three functions below return. A name is unique in its Training, and does not begin with a dot.
 struct NamedState {

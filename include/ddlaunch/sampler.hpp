@@ -12,6 +12,8 @@
 #include <ddlaunch/state.h>
 
 #include <cstdint>
+#include <memory>
+#include <optional>
 #include <stdexcept>
 #include <vector>
 
@@ -71,6 +73,76 @@ public:
 private:
     friend struct detail::StateAdapter<Sampler, void>;
     ddl_sampler state_;
+};
+
+// Gives a Sampler's batches to libtorch's data loader. Name it as replicated state. Its copies share their position,
+// which only advance() moves, so the loader's workers may read ahead.
+//
+//   ddlaunch::LoaderSampler sampler({samples, 256}, world);
+//   auto loader = torch::data::make_data_loader(dataset, sampler, torch::data::DataLoaderOptions().workers(2));
+//
+// Leave the loader's options batch_size, drop_last and enforce_ordering as they are. libtorch takes no empty batch, so
+// if a batch has fewer samples than there are ranks, the further ranks repeat some of them.
+class LoaderSampler {
+public:
+    using BatchRequestType = std::vector<std::size_t>;
+
+    LoaderSampler(const Sampler& sampler, const World& world)
+        : progress_(std::make_shared<Progress>(Progress{sampler})), rank_(world.rank), world_size_(world.world_size) {
+    }
+
+    [[nodiscard]] std::uint64_t epoch() const noexcept {  // from 0
+        return progress_->sampler.epoch();
+    }
+    // Call it after each batch, before Training::step_done().
+    void advance() noexcept {
+        progress_->advance();
+    }
+    // Call it after all of an epoch's work. A resume from the epoch's last step gets an empty pass of the loader, and
+    // so repeats what follows that pass, such as a scheduler's step.
+    void next_epoch() noexcept {
+        while (!progress_->sampler.advance()) {
+        }
+        progress_->is_epoch_done = false;
+    }
+
+    // The loader calls these two.
+    void reset() {
+        if (ahead_ && ahead_->sampler.epoch() == epoch() && progress_->is_epoch_done) {
+            throw std::invalid_argument("sampler: call next_epoch() before the loader's next pass");
+        }
+        ahead_ = *progress_;
+    }
+    [[nodiscard]] std::optional<BatchRequestType> next(std::size_t batch_size_of_loader) {
+        if (batch_size_of_loader != 1) {
+            throw std::invalid_argument("sampler: give the batch size only to the LoaderSampler, not to the loader");
+        }
+        if (!ahead_ || ahead_->is_epoch_done) {
+            return std::nullopt;
+        }
+        const auto rank = static_cast<int>(static_cast<std::uint64_t>(rank_) % ahead_->sampler.batch_size());
+        const std::vector<std::uint64_t> share = ahead_->sampler.indices(rank, world_size_);
+        ahead_->advance();
+        return BatchRequestType(share.begin(), share.end());
+    }
+
+private:
+    struct Progress {
+        Sampler sampler;  // stays at an epoch's last batch until next_epoch()
+        bool is_epoch_done = false;
+
+        void advance() noexcept {
+            Sampler moved = sampler;
+            is_epoch_done = moved.advance();
+            sampler = is_epoch_done ? sampler : moved;
+        }
+    };
+
+    friend struct detail::StateAdapter<LoaderSampler, void>;
+    std::shared_ptr<Progress> progress_;  // what the program has trained on
+    std::optional<Progress> ahead_;       // what the loader has asked for
+    int rank_;
+    int world_size_;
 };
 
 }  // namespace ddlaunch

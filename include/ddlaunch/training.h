@@ -6,6 +6,7 @@
 #define DDLAUNCH_TRAINING_H
 
 #include <ddlaunch/state.h>
+#include <stdio.h>
 
 #define DDL_MAX_DIMENSIONS 8
 
@@ -36,6 +37,17 @@ DDL_API ddl_named_state ddl_shard(const char* name, void* data, const char* type
                                   uint64_t offset);
 DDL_API ddl_named_state ddl_own(const char* name, void* data, const char* type, uint64_t count);
 
+/* An array from malloc() that the program allocates late or anew. `pointer` is the address of its pointer, which may be
+ * NULL, and `*count` is its allocated length. A resume reallocates the array if necessary, and sets both. */
+DDL_API ddl_named_state ddl_allocated(ddl_state_kind kind, const char* name, void* pointer, const char* type,
+                                      size_t* count);
+
+/* State in the program's own format, as with SaveAndLoad. The functions return 0 on success, and leave the file open.
+ * Neither this call nor the one above describes a shard. Do not change the members of their results. */
+typedef int (*ddl_state_function)(void* object, FILE* file);
+DDL_API ddl_named_state ddl_save_and_load(ddl_state_kind kind, const char* name, void* object, ddl_state_function save,
+                                          ddl_state_function load);
+
 /* Zeros stand for the defaults, and so does NULL for the whole. */
 typedef struct ddl_training_options {
     const char* identity;
@@ -48,7 +60,9 @@ typedef struct ddl_training_options {
 } ddl_training_options;
 
 /* Loads the newest snapshot into the state. The array and its texts are copied. `*training` is the caller's to close,
- * before it frees the state; it is NULL after a failure. */
+ * before it frees the state; it is NULL after a failure. The first form takes the world from the environment. */
+DDL_API ddl_status ddl_open_training(const char* directory, const ddl_named_state* state, size_t count,
+                                     const ddl_training_options* options, ddl_training** training);
 DDL_API ddl_status ddl_world_open_training(const ddl_world* world, const char* directory, const ddl_named_state* state,
                                            size_t count, const ddl_training_options* options, ddl_training** training);
 DDL_API ddl_status ddl_round_open_training(ddl_round* round, const char* directory, const ddl_named_state* state,

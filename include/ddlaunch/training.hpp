@@ -8,7 +8,7 @@
 //   training.finish();
 //
 // named_state.hpp says what can be named. snapshots.hpp describes the threads and signals that keep the
-// state. Without an agent of ddlaunch, a Training only counts the steps.
+// state. Without an agent of ddlaunch, a Training only counts the steps, unless DDLAUNCH_DEBUG_SNAPSHOT is set.
 //
 // All ranks make the same calls for the same steps. An object serves one round and one thread at a time. Calls throw
 // CheckpointError, StoreError or RoundBroken, and std::invalid_argument when they are misused.

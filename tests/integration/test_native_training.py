@@ -40,10 +40,10 @@ def has_line(process, *words):
 def launch(run, ddlaunch, tmp_path):
     program = shutil.copy2(Path(ddlaunch).parent / "tests/integration/training_probe", tmp_path)
 
-    def start(steps, *flags, ranks=2, variant="", code=FAILED, arguments=(), first_step=0):
+    def start(steps, *flags, ranks=2, variant="", code=FAILED, arguments=(), first_step=0, **variables):
         env = {"STEPS": str(steps), "EXIT": str(code), "VARIANT": variant, "FIRST_STEP": str(first_step)}
         command = agent(ddlaunch, ["--no-python", program, *arguments], *flags, workers_here=ranks)
-        return run(command if ranks else [program], env=env)
+        return run(command if ranks else [program], env={**env, **variables})
 
     return start
 
@@ -173,6 +173,40 @@ def test_arguments_settings_and_the_program_name_the_training_but_its_log_does_n
         assert first_step(flag) == step
 
 
+def test_state_behind_functions_moves_and_changes_its_length(launch):
+    first = launch(3, variant="functions overlap").expect(FAILED, 60)
+    second = launch(6, variant="functions", ranks=3, code=0).expect(0, 60)
+    *old, new = states(second, "begin")
+    assert old == [{**one, "rows": ANY} for one in states(first, "end")]
+    assert (new["weight"], new["history"]) == (3, []) and "Resizable" not in first.err
+
+
+def files_in(directory):
+    return {path: path.stat().st_ctime_ns for path in [directory, *directory.rglob("*")]}
+
+
+LAST_OF_TWO = {"RANK": "1", "WORLD_SIZE": "2", "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": "29500"}
+
+
+def test_a_debugged_program_starts_from_a_snapshot_and_writes_nothing(launch, tmp_path):
+    def debug(snapshot, ranks=0, **options):
+        return launch(7, ranks=ranks, code=0, DDLAUNCH_DEBUG_SNAPSHOT=str(snapshot), **options)
+
+    saved = states(launch(3).expect(FAILED, 60), "end")
+    files = files_in(tmp_path / "snapshots")
+    copy = next(shutil.copytree(tmp_path / "snapshots", tmp_path / "copy").glob("*-step3-*.rank1"))
+    assert "DDLAUNCH_DEBUG_SNAPSHOT=3" in debug("").expect(0, 60).err
+    assert states(debug(3).expect(0, 60), "begin") == [{**saved[0], "rows": saved[0]["rows"] + saved[1]["rows"]}]
+    assert states(debug(copy, variant="solitary", **LAST_OF_TWO).expect(0, 60), "begin") == saved[1:]
+    assert states(debug(3, ranks=2).expect(0, 60), "begin") == saved
+    assert "snapshots list" in debug(99).expect(1, 60).out
+    assert "WORLD_SIZE=2" in debug(3, variant="keep-size").expect(1, 60).out
+    assert "weights" in debug(3, variant="other-shape").expect(1, 60).out
+    copy.write_bytes(copy.read_bytes()[:-1])
+    assert copy.name in debug(copy, **LAST_OF_TWO).expect(1, 60).out
+    assert files_in(tmp_path / "snapshots") == files
+
+
 def test_c_goes_on_with_other_columns(run, ddlaunch):
     program = Path(ddlaunch).absolute().parent / "tests/integration/training_c_probe"
     run(agent(ddlaunch, ["--no-python", program, 3], workers_here=2)).expect(FAILED, 60)
@@ -212,9 +246,13 @@ template <int> struct Layer { int shape[2]; float* data; };
 struct Counts { long seen; double sums[2]; std::optional<int> best; };
 class Meter { public: Meter(); double sum; };
 template <> inline constexpr bool ddlaunch::kIsPlainData<Layer<0>> = true;
+struct __half { __half() = default; __half(float); private: short bits; };
+template <> inline constexpr bool ddlaunch::kIsPlainData<__half> = true;
+View current();
 template <class Type> extern Type some;
 """
 ACCEPTED = [
+    'own("x", current)', 'own("x", some<const std::function<View()>>)', 'own("x", View(some<__half*>, {2}))',
     'own("x", some<Counts>)', 'own("x", some<Layer<0>>)', 'own("x", some<std::vector<std::mt19937>>)',
     'own("x", some<const std::vector<Buffer>>)', "all_gather(some<Layer<1>>)",
     "some<Snapshots>.take(1, some<Meter>, some<Counts>, some<std::mt19937>, some<Sampler>, some<Layer<0>>)",
@@ -223,8 +261,8 @@ ACCEPTED = [
     "some<Checkpoint>.copy_to(some<std::vector<std::vector<float>>>)",
 ]
 REFUSED = {  # each with a word of its remedy
-    'own("x", some<Layer<1>>)': "View", 'own("x", some<float*>)': "View",
-    'own("x", some<std::vector<Layer<2>>>)': "View", 'own("x", some<Meter>)': "kIsPlainData<Type>",
+    'own("x", some<Layer<1>>)': "View(pointer, shape)", 'own("x", some<float*>)': "View(pointer, shape)",
+    'own("x", some<std::vector<Layer<2>>>)': "View(pointer, shape)", 'own("x", some<Meter>)': "kIsPlainData<Type>",
     'own("x", std::vector<int>())': "name a variable", 'own("x", some<const std::vector<int>>)': "cannot be const",
     "some<Snapshots>.take(1, some<float*>)": "plain value",
     "some<Checkpoints>.keep(1, some<std::vector<int*>>)": "plain value",

@@ -1,9 +1,11 @@
 // Trains small models with libtorch, and prints digests of their state as "WHEN RANK NAME DIGEST".
 //
 // "all" has one model for each optimiser, "cuda" has its state on a GPU, "manual" runs the manual's function, which the
-// test appends, and "lbfgs" names what cannot be saved. With "die", the first round makes only 5 of the 12 steps, and
-// its rank 0 is then killed.
+// test appends, "loader" reads ahead, and "lbfgs" names what cannot be saved. With "die", the first round makes only 5
+// of the 12 steps, and its rank 0 is then killed.
 #include <ATen/cuda/CUDAGeneratorImpl.h>
+#include <torch/data/dataloader.h>
+#include <torch/data/datasets.h>
 #include <torch/nn/modules/batchnorm.h>
 #include <torch/nn/modules/container/sequential.h>
 #include <torch/nn/modules/conv.h>
@@ -98,6 +100,30 @@ void train_all(std::uint64_t steps) {
     print_all("end");
 }
 
+// With 19 samples, step 5 is the last of an epoch. The digest depends on the order of all samples and ends of epochs.
+void train_with_loader(std::uint64_t steps, std::int64_t samples) {
+    ddlaunch::LoaderSampler sampler({static_cast<std::uint64_t>(samples), 4}, world);
+    const auto loader = torch::data::make_data_loader(torch::data::datasets::TensorDataset(torch::arange(samples)),
+                                                      sampler, torch::data::DataLoaderOptions().workers(2));
+    at::Tensor digest = torch::zeros({1}, at::kLong);
+    ddlaunch::Training training(world, "snapshots",
+                                {ddlaunch::replicated("sampler", sampler), ddlaunch::own("digest", digest)});
+    for (;; sampler.next_epoch()) {
+        for (const auto& batch : *loader) {
+            for (const auto& sample : batch) {
+                digest = digest * 3 + sample.data;
+            }
+            sampler.advance();
+            training.step_done();
+            if (training.step() == steps) {
+                training.finish();
+                return print("end", "digest", {digest});
+            }
+        }
+        digest = -digest;
+    }
+}
+
 // The simulated GPU runs no kernels, so the host computes each step. The momentum is made at the first, as by SGD.
 void train_on_gpu(std::uint64_t steps) {
     const at::Tensor weights = torch::zeros({200, 200}).cuda();
@@ -136,6 +162,8 @@ int main(int argc, char** argv) {
         train_all(steps);
     } else if (arguments[0] == "cuda") {
         train_on_gpu(steps);
+    } else if (arguments[0].starts_with("loader")) {
+        train_with_loader(steps, arguments[0] == "loader" ? 13 : 19);
     } else if (arguments[0] == "manual") {
         optim::AdamW optimizer(model->parameters());
         train(model, optimizer, steps);

@@ -16,6 +16,7 @@ pytestmark = [pytest.mark.release_only, pytest.mark.parametrize("torch_python", 
 def probe(ddlaunch, torch_python, tmp_path_factory):
     source = f'#include "{ROOT}/tests/interop/libtorch_training_probe.cpp"\n'
     source += named_block("docs/guide/cpp.md", "libtorch").text
+    source += named_block("docs/library/cpp.md", "loader").text
     folder = tmp_path_factory.mktemp("libtorch")
     return os.environ.get("LIBTORCH_TRAINING_BIN") or compile_with_libtorch(source, ddlaunch, torch_python, folder)
 
@@ -32,7 +33,7 @@ def expect_same_bits(run, ddlaunch, program, ranks, env=None):
     assert digests(killed, "end") == digests(undisturbed, "end") != {}
 
 
-@pytest.mark.parametrize("program, ranks", [("all", 2), ("manual", 1)])
+@pytest.mark.parametrize("program, ranks", [("all", 2), ("manual", 1), ("loader", 2), ("loader-at-end", 1)])
 def test_the_same_bits_after_a_kill(run, ddlaunch, probe, program, ranks):
     expect_same_bits(run, ddlaunch, [probe, program], ranks)
 

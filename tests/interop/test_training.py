@@ -47,6 +47,29 @@ def test_loops_of_many_shapes_resume_from_each_of_their_snapshots(request, run, 
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
 
 
+DEBUGGED = """
+import ddlaunch, torch
+torch.manual_seed(0)
+model = torch.nn.Linear(1, 1)
+model.weight.requires_grad_(False)
+training = ddlaunch.Training("snapshots", model=model, frozen_weights="check")
+print("begin", training.step, model.bias.item())
+for _ in range(training.step, 3):
+    model.bias.data += 1
+    training.step_done()
+training.finish()
+print("end", training.step, model.bias.item())
+raise SystemExit(3)
+"""
+
+
+def test_a_debugged_script_starts_from_a_snapshot_without_a_launcher(run, ddlaunch, env, tmp_path):
+    (tmp_path / "train.py").write_text(DEBUGGED)
+    first = run(agent(ddlaunch, ["train.py"], workers_here=1), env=env).expect(3, 120)
+    debugged = run([env["PYTHON_EXEC"], "train.py"], env={**env, "DDLAUNCH_DEBUG_SNAPSHOT": "3"}).expect(3, 120)
+    assert debugged.out.splitlines()[0] == first.out.splitlines()[1].replace("end", "begin")
+
+
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "trait_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))

@@ -10,10 +10,19 @@
 #include <functional>
 #include <iterator>
 #include <optional>
+#include <string_view>
 #include <type_traits>
 #include <utility>
 
 #include <ddlaunch/detail/parts.hpp>
+
+// CUDA's narrow floating-point types. They are declared here, so that a program needs no header of CUDA.
+// NOLINTBEGIN(bugprone-reserved-identifier,readability-identifier-naming)
+struct __half;
+struct __nv_bfloat16;
+struct __nv_fp8_e4m3;
+struct __nv_fp8_e5m2;
+// NOLINTEND(bugprone-reserved-identifier,readability-identifier-naming)
 
 namespace ddlaunch {
 
@@ -25,6 +34,14 @@ template <class Type>
 inline constexpr bool kIsPlainData = false;
 
 namespace detail {
+
+// The name that safetensors has for one of CUDA's types. It is empty for all other types.
+template <class Type>
+inline constexpr std::string_view kCudaTypeName = std::is_same_v<Type, ::__half>          ? "F16"
+                                                  : std::is_same_v<Type, ::__nv_bfloat16> ? "BF16"
+                                                  : std::is_same_v<Type, ::__nv_fp8_e4m3> ? "F8_E4M3"
+                                                  : std::is_same_v<Type, ::__nv_fp8_e5m2> ? "F8_E5M2"
+                                                                                          : "";
 
 enum class Contents { kPlain, kUnknown, kPointers };  // from best to worst
 
@@ -125,7 +142,7 @@ constexpr Contents contents_of_members() {
 template <class Qualified>
 constexpr Contents contents_of() {
     using Type = std::remove_cv_t<Qualified>;
-    if constexpr (std::is_arithmetic_v<Type> || std::is_enum_v<Type> ||
+    if constexpr (std::is_arithmetic_v<Type> || std::is_enum_v<Type> || !kCudaTypeName<Type>.empty() ||
                   (kIsPlainData<Type> && std::is_trivially_copyable_v<Type>)) {
         return Contents::kPlain;
     } else if constexpr (!std::is_trivially_copyable_v<Type> || kIsLikePointer<Type>) {

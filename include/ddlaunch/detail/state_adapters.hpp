@@ -41,6 +41,8 @@ std::string type_name() {
         return "F" + std::to_string(8 * sizeof(Element));
     } else if constexpr (std::is_integral_v<Element>) {
         return (std::is_signed_v<Element> ? "I" : "U") + std::to_string(8 * sizeof(Element));
+    } else if constexpr (!kCudaTypeName<Element>.empty()) {
+        return std::string(kCudaTypeName<Element>);
     } else {
         return "BYTES" + std::to_string(sizeof(Element));
     }
@@ -60,7 +62,8 @@ StatePiece piece_of(const std::string& name, const void* data, Shape shape) {
                       "<ddlaunch/libtorch.hpp>");
         static_assert(contents_of<Element>() != Contents::kUnknown || kIsKnownAsPlain<Element>,
                       "ddlaunch cannot see whether this type holds pointers: name its members one by one, or if it "
-                      "has none, write `template <> inline constexpr bool ddlaunch::kIsPlainData<Type> = true;`");
+                      "has none, write `template <> inline constexpr bool ddlaunch::kIsPlainData<Type> = true;`; "
+                      "for a type of number, name ddlaunch::View(pointer, shape, \"BF16\") or the like");
         return {name, const_cast<void*>(data), type_name<Element>(), sizeof(Element), std::move(shape)};
     }
 }
@@ -147,6 +150,16 @@ struct StateAdapter<Sampler> {
     }
 };
 
+template <>
+struct StateAdapter<LoaderSampler> {
+    static constexpr Holding kHolding = Holding::kCopy;
+
+    static void list(const std::string& name, LoaderSampler& sampler, PieceList& pieces) {
+        list_pieces(name, sampler.progress_->sampler, pieces);
+        list_pieces(name + ".is_epoch_done", sampler.progress_->is_epoch_done, pieces);
+    }
+};
+
 template <class Value>
 constexpr bool can_be_loaded() {
     if constexpr (kIsSequence<Value>) {
@@ -165,7 +178,8 @@ PieceLister lister_by_reference(const Value& value) {
 
 template <class Argument>
 PieceLister lister_of(Argument&& value) {
-    using Value = std::remove_cv_t<std::remove_reference_t<Argument>>;
+    using Given = std::remove_cv_t<std::remove_reference_t<Argument>>;
+    using Value = std::conditional_t<std::is_function_v<Given>, Given*, Given>;
     constexpr Holding kHolding = StateAdapter<Value>::kHolding;
     static_assert(can_be_loaded<std::remove_reference_t<Argument>>(), "a resume writes to state: it cannot be const");
     if constexpr (std::is_lvalue_reference_v<Argument> && kHolding != Holding::kCopy) {

@@ -51,6 +51,11 @@ def _reason() -> str:
     return str(library.ddl_last_error(), errors="replace")
 
 
+def is_debugging() -> bool:
+    """Whether the user has named a snapshot to start from. The training's files must then stay as they are."""
+    return bool(os.environ.get("DDLAUNCH_DEBUG_SNAPSHOT"))
+
+
 def _check(status: int) -> None:
     if status != OK:
         raise error_of(status, _reason())
@@ -168,7 +173,8 @@ class Snapshots:
         if isinstance(place, Round):
             self._handle = library.ddl_round_open_snapshots(place._live(), path, options)
         else:  # another launcher's variables may be incomplete, and do not matter
-            world = place or (World.from_environment() if "DDLAUNCH_GENERATION" in os.environ else None)
+            needs_world = "DDLAUNCH_GENERATION" in os.environ or is_debugging()
+            world = place or (World.from_environment() if needs_world else None)
             self._handle = library.ddl_world_open_snapshots(world._raw if world else _alone(), path, options)
         if not self._handle:
             raise Error(_reason())

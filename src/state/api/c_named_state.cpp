@@ -5,6 +5,7 @@
 
 #include "ddlaunch/training.h"
 #include "ddlaunch/training.hpp"
+#include "state/api/c_dynamic_state.hpp"
 #include "state/api/c_handles.hpp"
 #include "state/api/state_listing.hpp"
 
@@ -34,6 +35,9 @@ StateKind state_kind_of(const ddl_named_state& given) {
 ddlaunch::NamedState named_state_of(const ddl_named_state& given, ddl_training& training) {
     c::need(given.name, "the name of a tensor");
     c::need(given.type, "the type of a tensor");
+    if (const auto list = ddl::state::lister_of_dynamic_state(given)) {
+        return {given.name, state_kind_of(given), list};
+    }
     if (given.dimensions > DDL_MAX_DIMENSIONS) {
         refuse_named_state(given.name, "has more than DDL_MAX_DIMENSIONS dimensions");
     }
@@ -61,6 +65,12 @@ ddlaunch::TrainingOptions training_options_of(const ddl_training_options* given)
         options.timeout = given->timeout_ms != 0 ? c::limit(given->timeout_ms) : options.timeout;
     }
     return options;
+}
+
+struct EnvironmentsWorld {};
+
+ddlaunch::World place_of(EnvironmentsWorld /*tag*/) {
+    return ddlaunch::World::from_environment();
 }
 
 ddlaunch::World place_of(const ddl_world& world) {
@@ -106,6 +116,12 @@ ddl_named_state ddl_shard(const char* name, void* data, const char* type, uint64
 
 ddl_named_state ddl_own(const char* name, void* data, const char* type, uint64_t count) {
     return {name, data, type, DDL_STATE_OWN, 1, {count}, {}, {}};
+}
+
+ddl_status ddl_open_training(const char* directory, const ddl_named_state* state, size_t count,
+                             const ddl_training_options* options, ddl_training** training) {
+    const EnvironmentsWorld world;
+    return open_training(&world, directory, state, count, options, training);
 }
 
 ddl_status ddl_world_open_training(const ddl_world* world, const char* directory, const ddl_named_state* state,

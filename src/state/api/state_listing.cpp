@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <array>
+#include <limits>
 #include <memory>
 #include <numeric>
 #include <optional>
+#include <sstream>
 #include <stdexcept>
 #include <utility>
 
@@ -17,19 +19,6 @@ namespace {
 using ddlaunch::NamedState;
 using ddlaunch::detail::StateKind;
 using ddlaunch::detail::StatePiece;
-
-// Returns 0 for an unknown name.
-std::uint64_t bytes_of_type_name(std::string_view type) {
-    constexpr std::array<std::string_view, 4> kTypesBySize{"BOOL I8 U8 F8_E4M3 F8_E5M2", "I16 U16 F16 BF16",
-                                                           "I32 U32 F32", "I64 U64 F64"};
-    for (std::uint64_t bytes = 1; const std::string_view types : kTypesBySize) {
-        if (std::ranges::count(split(types, ' '), type) > 0) {
-            return bytes;
-        }
-        bytes *= 2;
-    }
-    return 0;
-}
 
 std::uint64_t element_bytes_of(const StatePiece& piece) {
     const std::uint64_t bytes = piece.element_bytes != 0 ? piece.element_bytes : bytes_of_type_name(piece.type);
@@ -86,7 +75,17 @@ Box box_of_shard(const NamedState& state, const StatePiece& piece) {
     return box;
 }
 
-// Collects what one named object lists.
+std::string saved_bytes(const std::string& name, const ddlaunch::SaveAndLoad& functions) try {
+    std::ostringstream stream;
+    stream.exceptions(std::ios::failbit | std::ios::badbit);
+    stream.precision(std::numeric_limits<long double>::max_digits10);  // the default would round each number
+    functions.save(stream);
+    return std::move(stream).str();
+} catch (const std::exception& error) {
+    refuse_named_state(name, concat({"could not be saved: ", error.what()}));
+}
+
+// Collects what one named object lists. No other class implements PieceList.
 class ObjectListing final : public ddlaunch::detail::PieceList {
 public:
     ObjectListing(const NamedState& state, int rank, const SnapshotContents* loading, StateListing& listing)
@@ -109,13 +108,9 @@ public:
     }
 
     [[nodiscard]] std::optional<std::uint64_t> resized_length(const std::string& name) const override {
-        if (state_.kind == StateKind::kShard || !is_in_snapshot(name) || loading_->shapes.at(name).empty()) {
-            return std::nullopt;
-        }
-        if (!loading_->resized_since.contains(name) && !is_in_snapshot(concat({kResizedPrefix, name}))) {
-            return std::nullopt;
-        }
-        return loading_->shapes.at(name).front();
+        const bool is_resized =
+            is_loading() && (loading_->resized_since.contains(name) || is_in_snapshot(concat({kResizedPrefix, name})));
+        return is_resized ? stored_length(name) : std::nullopt;
     }
 
     void after_load(std::function<void()> action) override {
@@ -134,7 +129,63 @@ public:
         listing_.settings.push_back({name, consequence, value, copy.get()});
     }
 
+    void add_current_view(const std::string& name, const ddlaunch::Resizable& buffer) {
+        ddlaunch::detail::list_pieces(name, buffer.view(), *this);
+        Piece& stored = listing_.pieces.back().stored;
+        if (buffer.resize && state_.kind != StateKind::kShard && !stored.global_shape.empty()) {
+            listing_.pieces.back().memory.is_made_on_load = true;
+            if (const auto length = stored_length(name); length && *length != stored.global_shape.front()) {
+                stored.global_shape.front() = *length;
+                stored.box = whole_box(stored.global_shape);
+                after_load(std::bind_front(buffer.resize, *length));
+            }
+        }
+        listing_.late_targets[name] = [&state = state_, rank = rank_, view = buffer.view, wanted = stored] {
+            StateListing now;
+            ObjectListing object(state, rank, nullptr, now);
+            ddlaunch::detail::list_pieces(wanted.name, view(), object);
+            const ListedPiece& piece = now.pieces.front();
+            if (piece.stored.type != wanted.type || piece.stored.box.shape != wanted.box.shape) {
+                refuse_named_state(wanted.name, concat({"must be ", type_and_shape_text(wanted),
+                                                        " for the load, but its function now returns ",
+                                                        type_and_shape_text(piece.stored)}));
+            }
+            return piece.memory.data;
+        };
+    }
+
+    void add_saved(const std::string& name, const ddlaunch::SaveAndLoad& functions) {
+        if (!functions.save || !functions.load || state_.kind == StateKind::kShard) {
+            refuse_named_state(name, "needs both a save and a load function, and cannot be a shard");
+        }
+        const auto length = stored_length(name);
+        const auto bytes =
+            std::make_shared<std::string>(length ? std::string(*length, '\0') : saved_bytes(name, functions));
+        add({.name = name,
+             .data = bytes->data(),
+             .type = "U8",
+             .shape = {bytes->size()},
+             .copy = bytes,
+             .is_made_on_load = true});
+        if (length) {
+            after_load([name, load = functions.load, bytes] {
+                std::istringstream stream(std::move(*bytes));
+                load(stream);
+                if (stream.fail() && !stream.eof()) {  // a loop that reads up to the end fails there
+                    refuse_named_state(name, "could not be read by its load function");
+                }
+            });
+        }
+    }
+
 private:
+    [[nodiscard]] std::optional<std::uint64_t> stored_length(const std::string& name) const {
+        if (state_.kind == StateKind::kShard || !is_in_snapshot(name) || loading_->shapes.at(name).empty()) {
+            return std::nullopt;
+        }
+        return loading_->shapes.at(name).front();
+    }
+
     [[nodiscard]] bool is_new_rank() const {
         return is_loading() && loading_->is_new_rank;
     }
@@ -193,6 +244,18 @@ StateListing list_state(std::span<const NamedState> state, int rank, const Snaps
     return listing;
 }
 
+std::uint64_t bytes_of_type_name(std::string_view type) {
+    constexpr std::array<std::string_view, 4> kTypesBySize{"BOOL I8 U8 F8_E4M3 F8_E5M2", "I16 U16 F16 BF16",
+                                                           "I32 U32 F32", "I64 U64 F64"};
+    for (std::uint64_t bytes = 1; const std::string_view types : kTypesBySize) {
+        if (std::ranges::count(split(types, ' '), type) > 0) {
+            return bytes;
+        }
+        bytes *= 2;
+    }
+    return 0;
+}
+
 void refuse_named_state(std::string_view name, std::string_view predicate) {
     throw std::invalid_argument(concat({"training: `", name, "` ", predicate}));
 }
@@ -206,3 +269,15 @@ std::string quoted_state_names(const std::vector<std::string>& names) {
 }
 
 }  // namespace ddl::state
+
+namespace ddlaunch::detail {
+
+void StateAdapter<Resizable>::list(const std::string& name, const Resizable& buffer, PieceList& pieces) {
+    static_cast<ddl::state::ObjectListing&>(pieces).add_current_view(name, buffer);
+}
+
+void StateAdapter<SaveAndLoad>::list(const std::string& name, const SaveAndLoad& functions, PieceList& pieces) {
+    static_cast<ddl::state::ObjectListing&>(pieces).add_saved(name, functions);
+}
+
+}  // namespace ddlaunch::detail

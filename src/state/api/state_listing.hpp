@@ -1,6 +1,6 @@
 // The pieces that a program's named state consists of at one moment, each with its memory.
 //
-// Made anew for each snapshot and for a load. Pure: it neither reads nor writes that memory. Throws
+// Made anew for each snapshot and for a load. It calls the program's functions, but never touches that memory. Throws
 // std::invalid_argument, with the name, for state that is described wrongly.
 #pragma once
 
@@ -50,6 +50,8 @@ struct StateListing {
     std::vector<ListedPiece> pieces;
     std::vector<ListedSetting> settings;
     std::vector<std::function<void()>> after_load;
+    // These pieces are loaded after those actions, which may move them. Each function returns its piece's memory.
+    std::map<std::string, std::function<void*()>> late_targets;
     // A new rank's own state is in these two, and in none of the above.
     std::vector<ListedGenerator> generators_to_seed;
     std::vector<std::string> kept_fresh;
@@ -59,6 +61,7 @@ struct StateListing {
 [[nodiscard]] StateListing list_state(std::span<const ddlaunch::NamedState> state, int rank,
                                       const SnapshotContents* loading = nullptr);
 
+[[nodiscard]] std::uint64_t bytes_of_type_name(std::string_view type);  // 0 for an unknown name
 [[noreturn]] void refuse_named_state(std::string_view name, std::string_view predicate);
 [[nodiscard]] std::string quoted_state_names(const std::vector<std::string>& names);  // only the first few
 

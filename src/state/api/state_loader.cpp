@@ -70,10 +70,11 @@ public:
     }
 
     void load(std::uint64_t step) {
-        reader_.load(world_.rank, wanted_, targets_);
+        load_pieces(Turn::kEarly);
         for (const auto& action : listing_.after_load) {
             action();
         }
+        load_pieces(Turn::kLate);
         for (std::size_t index = 0; const ListedGenerator& generator : listing_.generators_to_seed) {
             generator.seed(checksum_of(
                 concat({std::to_string(world_.rank), " ", std::to_string(step), " ", std::to_string(index++)})));
@@ -110,6 +111,22 @@ public:
     }
 
 private:
+    enum class Turn { kEarly, kLate };
+
+    void load_pieces(Turn turn) {
+        std::vector<Piece> pieces;
+        std::vector<void*> targets;
+        for (std::size_t index = 0; index < wanted_.size(); ++index) {
+            const auto late = listing_.late_targets.find(wanted_[index].name);
+            const bool is_late = late != listing_.late_targets.end();
+            if (is_late == (turn == Turn::kLate)) {
+                pieces.push_back(wanted_[index]);
+                targets.push_back(is_late ? late->second() : targets_[index]);
+            }
+        }
+        reader_.load(world_.rank, pieces, targets);
+    }
+
     // Under run_elastic, a vector may have outlived a round in which it grew. Own state is left out at another world
     // size, from which its length may follow.
     void find_resized_vectors(std::span<const ddlaunch::NamedState> state) {

@@ -112,7 +112,7 @@ void StateWriter::note_changed_shapes(std::vector<ListedPiece>& pieces) {
         } else if (!std::exchange(has_warned_of_shape_, true)) {
             warn_of_snapshots(concat({"`", memory.name, "` did not have the shape ", extents_text(memory.shape),
                                       " when it was named, so a resume will not fit it; allocate it before the "
-                                      "Training is made"}));
+                                      "Training is made, or name a ddlaunch::Resizable"}));
         }
     }
     pieces.insert(pieces.end(), marks.begin(), marks.end());

@@ -64,6 +64,8 @@ struct __attribute__((visibility("hidden"))) Training::State {
         if (start.loads) {
             load_named_state(named, *training, *newest, start);
             step = newest->step();
+        }
+        if (start.loads && engine.enabled()) {
             check.on_resume(*newest);  // also if it had finished, since the loop may now have more steps
         }
         // These programs initialise their state in each round, as training.hpp demands, so a warning is enough.

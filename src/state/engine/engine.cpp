@@ -34,7 +34,8 @@ std::atomic<int> running_snapshots = 0;
 SnapshotEngine::SnapshotEngine(const ddlaunch::World& world, std::optional<ddlaunch::Round> round,
                                const std::string& directory, const ddlaunch::SnapshotOptions& options)
     : session_(world, directory, options),
-      is_enabled_(world.source == ddlaunch::WorldSource::kDdlaunch && session_.agent.is_served()),
+      is_enabled_(world.source == ddlaunch::WorldSource::kDdlaunch && debug_snapshot().empty() &&
+                  session_.agent.is_served()),
       round_(std::move(round)) {
 }
 
@@ -53,12 +54,7 @@ std::optional<Store> SnapshotEngine::store_for_resume(const WaitLimit& limit) {
 }
 
 void SnapshotEngine::start_without_agent() {
-    const ddlaunch::World& world = session_.world;
     has_resumed_ = true;
-    if (world.rank == 0 && (world.source == ddlaunch::WorldSource::kDdlaunch || has_snapshot_files(session_.agent))) {
-        warn_of_snapshots("none is taken or loaded from " + session_.agent.directory() +
-                          ": that needs the launcher ddlaunch, 0.3.0 or later");
-    }
 }
 
 Resumed SnapshotEngine::fetch(wire::SeriesId series, ResumeRules rules, const std::optional<Store>& store,

@@ -249,11 +249,4 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     }
 }
 
-bool has_snapshot_files(const AgentParts& agent) {
-    ResumeOffer offer;
-    FailedLoads failed;
-    list_disk(agent, offer, failed);
-    return !offer.on_disk.empty();
-}
-
 }  // namespace ddl::state

@@ -24,6 +24,4 @@ struct Resumed {
                                       const std::optional<ddlaunch::Store>& store, ResumeRules rules,
                                       const WaitLimit& limit);
 
-[[nodiscard]] bool has_snapshot_files(const AgentParts& agent);
-
 }  // namespace ddl::state

@@ -8,6 +8,7 @@
 #include "worker/agent_link.hpp"
 #include "worker/agent_notes.hpp"
 #include "worker/tls_keys.hpp"
+#include "worker/world_variables.hpp"
 
 namespace ddl::state {
 namespace {
@@ -30,6 +31,10 @@ void tell_of_snapshots(LogLevel level, std::string_view what) {
 
 void warn_of_snapshots(std::string_view what) {
     tell_of_snapshots(LogLevel::kWarning, what);
+}
+
+std::string debug_snapshot() {
+    return worker::text_of("DDLAUNCH_DEBUG_SNAPSHOT");
 }
 
 SnapshotSession::SnapshotSession(ddlaunch::World own_world, const std::string& directory,

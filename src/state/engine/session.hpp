@@ -20,6 +20,9 @@ namespace ddl::state {
 void tell_of_snapshots(LogLevel level, std::string_view what);
 void warn_of_snapshots(std::string_view what);
 
+// Returns the value of DDLAUNCH_DEBUG_SNAPSHOT. Unless it is empty, nothing may be written to a training's directory.
+[[nodiscard]] std::string debug_snapshot();
+
 struct SnapshotSession {
     // `directory` as the program has named it.
     SnapshotSession(ddlaunch::World own_world, const std::string& directory, ddlaunch::SnapshotOptions own_options);

@@ -13,6 +13,7 @@
 
 #include "base/concat.hpp"
 #include "os/unix_socket.hpp"
+#include "state/engine/session.hpp"
 
 namespace ddl::state {
 namespace {
@@ -62,7 +63,8 @@ StagingFolder::StagingFolder(const AgentParts& agent, wire::SnapshotId snapshot,
     const std::string name = concat({wire::to_text(snapshot), ".files", std::to_string(random_word())});
     const bool fits = has_room_in_memory(agent, in_memory, bytes) && make_private_folder(in_memory);
     std::error_code error;
-    if (path_ = (fits ? in_memory : fs::path(agent.directory())) / name; !fs::create_directories(path_, error)) {
+    const fs::path on_disk = debug_snapshot().empty() ? fs::path(agent.directory()) : fs::temp_directory_path(error);
+    if (path_ = (fits ? in_memory : on_disk) / name; !fs::create_directories(path_, error)) {
         const std::string why = concat({"cannot create ", path_.native(), ": ", error.message()});
         // What may be too small is better than nothing.
         if (path_ = in_memory / name; !make_private_folder(in_memory) || !fs::create_directories(path_, error)) {

@@ -9,6 +9,13 @@ namespace {
 // The search for a name that no rank has reads all tables. Beyond this number, those without the name are not kept.
 constexpr std::size_t kMaxUnusedTables = 64;
 
+// Programs that were compiled with 0.4.0 store CUDA's narrow floating-point types as plain bytes.
+bool is_untyped_form_of(const Piece& stored, const Piece& wanted) {
+    const bool is_narrow = wanted.type == "F16" || wanted.type == "BF16" || wanted.type.starts_with("F8_");
+    return is_narrow && stored.type.starts_with("BYTES") && stored.element_bytes == wanted.element_bytes &&
+           stored.global_shape == wanted.global_shape;
+}
+
 }  // namespace
 
 // What has been found of one wanted piece.
@@ -30,7 +37,7 @@ struct PieceFinder::Assembly {
             return nullptr;
         }
         has_seen_name = true;
-        if (!have_same_type_and_shape(*stored, wanted)) {
+        if (!have_same_type_and_shape(*stored, wanted) && !is_untyped_form_of(*stored, wanted)) {
             misfit = concat({wanted.name, " is ", type_and_shape_text(*stored), " in the snapshot, but ",
                              type_and_shape_text(wanted), " in the program"});
             return nullptr;

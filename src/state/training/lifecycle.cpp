@@ -22,7 +22,8 @@ void Lifecycle::on_resumed(const Resume& resume) {
 
 Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
     if (!resume_) {
-        return {};
+        is_finished_ = is_resumed_ && snapshot.is_last;
+        return {.loads = is_resumed_, .is_finished = is_finished_};
     }
     is_resumed_ = resume_->has_snapshot && snapshot.checkpoint_lead <= 0;
     is_finished_ = is_resumed_ && snapshot.is_last;

@@ -50,6 +50,9 @@ public:
     // The step that a snapshot must have to win over the program's own checkpoint.
     [[nodiscard]] static std::uint64_t oldest_step(std::uint64_t checkpoint_step, CheckpointKind kind);
     void on_resumed(const Resume& resume);  // without an agent this is never called
+    void on_read_only_start(bool has_snapshot) {
+        is_resumed_ = has_snapshot;
+    }
     [[nodiscard]] Start start(const SnapshotFacts& snapshot);
     void on_step();
 

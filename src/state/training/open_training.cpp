@@ -4,6 +4,7 @@
 #include <stdexcept>
 #include <utility>
 
+#include "state/training/read_only_start.hpp"
 #include "worker/planned_stop.hpp"
 
 namespace ddl::state {
@@ -49,8 +50,9 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     program_.has_loaded_checkpoint = program_.has_loaded_checkpoint || at_least > 0;
     choose(timeout);
     if (!start_) {
-        engine_.start_without_agent();
-        return nullptr;
+        auto snapshot = start_read_only(engine_);
+        lifecycle_.on_read_only_start(snapshot != nullptr);
+        return snapshot;
     }
     if (start_->is_finished()) {
         std::exit(EXIT_SUCCESS);

@@ -26,6 +26,12 @@ bool is_variant(const char* word) {
     return variable("VARIANT").find(word) != std::string::npos;
 }
 
+void meet_other_ranks() {
+    if (!is_variant("solitary")) {
+        ddlaunch::barrier();
+    }
+}
+
 struct Program {
     const ddlaunch::World world = ddlaunch::World::from_environment();
     const bool is_last_rank = world.rank == world.world_size - 1;
@@ -59,10 +65,32 @@ struct Program {
             named = {ddlaunch::own("history", history)};
         } else if (is_variant("only-sampler")) {
             named = {ddlaunch::replicated("sampler", sampler)};
+        } else if (is_variant("functions")) {
+            name_by_functions(named);
         } else if (rows.empty()) {  // chunks of a fixed size put an empty shard behind the tensor's end
             named.back() = ddlaunch::shard("rows", rows, {kRows, kColumns}, {kRows + 1, 0});
         }
         return named;
+    }
+
+    // The load function moves the weights, so their View is valid only after it.
+    void name_by_functions(std::vector<ddlaunch::NamedState>& named) {
+        const auto save = [this](std::ostream& out) {
+            out << engine;
+        };
+        const auto load = [this](std::istream& in) {
+            in >> engine;
+            weights = std::vector<std::uint64_t>(weights.size());
+        };
+        const auto view = [this] {
+            return ddlaunch::View(history.data(), {history.size()});
+        };
+        const auto resize = [this](std::uint64_t length) {
+            history.resize(length);
+        };
+        named[0] = ddlaunch::replicated("weights", [this] { return ddlaunch::View(weights.data(), {weights.size()}); });
+        named[2] = ddlaunch::own("history", ddlaunch::Resizable{view, resize});
+        named[3] = ddlaunch::own("random", ddlaunch::SaveAndLoad{save, load});
     }
 
     void update() {
@@ -114,7 +142,7 @@ void train(Program& program, const char* log_path) {
         std::printf("step %d\n", static_cast<int>(training.step()));
         log << training.step() << std::endl;
         std::this_thread::sleep_for(std::chrono::milliseconds(10));
-        ddlaunch::barrier();
+        meet_other_ranks();
         training.wait_copied();
         program.update();
     }
@@ -160,6 +188,6 @@ int main(int argc, char** argv) {
         program.print("refused", 0);
         return 1;
     }
-    ddlaunch::barrier();
+    meet_other_ranks();
     return std::stoi(variable("EXIT"));
 }

@@ -8,6 +8,12 @@
 #include "state/api/state_writer.hpp"
 #include "state/api/step_notes.hpp"
 
+// As in CUDA, its members cannot be inspected.
+struct __nv_bfloat16 {  // NOLINT(bugprone-reserved-identifier,readability-identifier-naming)
+protected:
+    std::uint16_t bits_;
+};
+
 namespace named_state_test {
 
 class Opaque {
@@ -96,6 +102,25 @@ TEST(NamedState, ValuesGetTheirTypesAndShapes) {
                                             "layers.0 U16 [1] 2", "layers.1 U16 [0] 0", "plain BYTES16 [] 16",
                                             "half BF16 [4] 8",    "raw.0 U8 [5] 5"};
     EXPECT_EQ(described(list_state(state, 0)), expected);
+}
+
+TEST(NamedState, CudasHalfTypesAreNumbers) {
+    std::vector<__nv_bfloat16> values(4);
+    const std::vector state{ddlaunch::own("all", values), ddlaunch::own("some", ddlaunch::View(values.data(), {3}))};
+    EXPECT_EQ(described(list_state(state, 0)), (std::vector<std::string>{"all BF16 [4] 8", "some BF16 [3] 6"}));
+}
+
+TEST(NamedState, AViewThatWasNotResizedIsNotFilled) {
+    float values[2];
+    const auto view = [&values] {
+        return ddlaunch::View(values, {2});
+    };
+    const std::vector state{ddlaunch::own("values", ddlaunch::Resizable{view, [](std::uint64_t) {
+                                                                        }})};
+    const SnapshotContents contents{{{"values", {5}}}};
+    const StateListing listing = list_state(state, 0, &contents);
+    listing.after_load.at(0)();
+    EXPECT_THROW(listing.late_targets.at("values")(), std::invalid_argument);
 }
 
 TEST(NamedState, AVectorIsResizedOnlyIfTheProgramDidSoAndOnlyAfterTheLoad) {

@@ -42,6 +42,18 @@ struct CountingFinder {
     PieceFinder finder;
 };
 
+TEST(PieceFinder, AHalfTypeLoadsWhatAnOlderProgramStoredAsBytes) {
+    const auto fits = [](const char* stored, const char* wanted) {
+        Piece piece{"weights", stored, 2, PieceKind::kShard, {3}, whole_box({3}), row_major(1)};
+        CountingFinder counting(1, 0, [piece](std::uint64_t) { return std::vector{piece}; });
+        piece.type = wanted;
+        return counting.finder.find(piece, 0).has_value();
+    };
+    EXPECT_TRUE(fits("BYTES2", "BF16"));
+    EXPECT_FALSE(fits("F16", "BF16"));
+    EXPECT_FALSE(fits("BYTES2", "I16"));
+}
+
 // The dimensions of a mesh, the outermost first.
 struct Mesh {
     std::uint64_t stages = 1;

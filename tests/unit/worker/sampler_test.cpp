@@ -62,6 +62,40 @@ TEST(Sampler, AllOrdersAreEquallyLikely) {
     }
 }
 
+// Asks for all batches at once, as a loader with many workers does.
+std::vector<Indices> pass_of(ddlaunch::LoaderSampler& sampler) {
+    std::vector<Indices> batches;
+    for (sampler.reset(); const auto batch = sampler.next(1);) {
+        batches.push_back(*batch);
+    }
+    return batches;
+}
+
+TEST(LoaderSampler, APassHasWhatIsLeftOfTheEpoch) {
+    ddlaunch::World world;
+    world.rank = 1;
+    world.world_size = 2;
+    ddlaunch::LoaderSampler sampler({9, 4}, world);
+    ddlaunch::LoaderSampler of_loader = sampler;
+    const std::vector<Indices> all = pass_of(of_loader);
+    ASSERT_EQ(all.size(), 3U);
+    EXPECT_EQ(all.front(), Sampler(9, 4).indices(world));
+    EXPECT_EQ(all.back().size(), 1U);
+    for (int done = 1; done <= 3; ++done) {
+        sampler.advance();
+        of_loader = sampler;
+        EXPECT_EQ(pass_of(of_loader), std::vector(all.begin() + done, all.end()));
+        EXPECT_EQ(sampler.epoch(), 0U);
+    }
+    EXPECT_THROW(of_loader.reset(), std::invalid_argument);
+    sampler.next_epoch();
+    EXPECT_EQ(pass_of(of_loader).size(), 3U);
+    EXPECT_NE(pass_of(of_loader), all);
+    sampler.next_epoch();  // as after a `break`
+    EXPECT_EQ(sampler.epoch(), 2U);
+    EXPECT_THROW(static_cast<void>(of_loader.next(4)), std::invalid_argument);
+}
+
 TEST(Sampler, RefusesNonsense) {
     EXPECT_THROW(Sampler(0, 1), std::invalid_argument);
     EXPECT_THROW(Sampler(1, 0), std::invalid_argument);

@@ -14,7 +14,7 @@ import torch
 from ..._collectives import all_reduce, broadcast
 from ..._lines import quoted_names, some_names, warn, warn_once
 from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, load_pieces, use_pieces
-from ..._snapshots import Snapshot, Snapshots
+from ..._snapshots import Snapshot, Snapshots, is_debugging
 from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
@@ -113,10 +113,10 @@ class NamedState:
         self._snapshots, self._overlap = snapshots, Overlap(snapshots)
         self._writer = StateWriter(self._overlap)
         use_pieces(snapshots)
-        states, ranks = (self._inspect(), self._world_size) if snapshots.enabled else ([], 1)
+        states, ranks = (self._inspect(), self._world_size) if snapshots.enabled or is_debugging() else ([], 1)
         checked = self._choose_checked(states) if callable(self._choose_checked) else ()
         self._frozen = FrozenWeights(states, checked, ranks)
-        self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks)
+        self._size_check = SizeCheck(states, self.fixed_size_cause, self._rank, ranks if snapshots.enabled else 1)
         self._pass_on_cause()
         self._overlap.watch(self._steady_tensors, self.optimizers)
 

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from ..._collectives import barrier, broadcast
 from ..._lines import warn
+from ..._snapshots import is_debugging
 
 INSIDE = "_snapshots"  # Trainer uploads no name that begins with an underscore
 
@@ -39,10 +40,10 @@ class Folder:
         """Rank 0 goes first, so that the others find a shared disk ready. Nodes with a disk each follow its choice."""
         is_lead, beside = os.environ.get("RANK", "0") == "0", _path_beside(output)
         places = _Places(Path(os.path.realpath(output)))
-        if is_lead:
+        if is_lead and not is_debugging():
             places.prepare(needs_link=False)
         is_beside = broadcast(is_lead and places.has_path_beside(), 0, timeout)
-        if os.environ.get("LOCAL_RANK", "0") == "0":
+        if os.environ.get("LOCAL_RANK", "0") == "0" and not is_debugging():
             if not is_lead and (is_beside or places.has_path_beside()):
                 places.prepare(needs_link=is_beside)
             self._places = places

@@ -10,6 +10,7 @@ from typing import Any
 
 from ..._elastic import Round
 from ..._library import Error, unsigned
+from ..._snapshots import is_debugging
 from ..._world import World
 from ..fields import Fields
 from ..refusal import refuse
@@ -64,7 +65,7 @@ class Training:
         self._step = unsigned("step", step or 0)
         self._resumed = self._finished = self._is_closed = False
         self._loop = None
-        if "DDLAUNCH_GENERATION" not in os.environ:
+        if "DDLAUNCH_GENERATION" not in os.environ and not is_debugging():
             return
         if importlib.util.find_spec("torch") is None:
             refuse("Training", "it needs PyTorch; ddlaunch.Snapshots keeps arrays and bytes without it")
