@@ -58,16 +58,17 @@ for _ in range(training.step, 3):
     model.bias.data += 1
     training.step_done()
 training.finish()
-print("end", training.step, model.bias.item())
+print(f"end {training.step} {model.bias.item()}\\n", end="")
 raise SystemExit(3)
 """
 
 
-def test_a_debugged_script_starts_from_a_snapshot_without_a_launcher(run, ddlaunch, env, tmp_path):
+def test_a_debugged_rank_starts_from_a_snapshot_alone(run, ddlaunch, env, tmp_path):
     (tmp_path / "train.py").write_text(DEBUGGED)
-    first = run(agent(ddlaunch, ["train.py"], workers_here=1), env=env).expect(3, 120)
-    debugged = run([env["PYTHON_EXEC"], "train.py"], env={**env, "DDLAUNCH_DEBUG_SNAPSHOT": "3"}).expect(3, 120)
-    assert debugged.out.splitlines()[0] == first.out.splitlines()[1].replace("end", "begin")
+    first = run(agent(ddlaunch, ["train.py"], workers_here=2), env=env).expect(3, 120)
+    env.update(DDLAUNCH_DEBUG_SNAPSHOT="3", RANK="1", WORLD_SIZE="2", MASTER_ADDR="127.0.0.1", MASTER_PORT="29500")
+    debugged = run([env["PYTHON_EXEC"], "train.py"], env=env).expect(3, 120)
+    assert debugged.out.splitlines()[0].replace("begin", "end") in first.out
 
 
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):

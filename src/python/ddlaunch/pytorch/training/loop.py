@@ -10,7 +10,7 @@ from ..._collectives import all_reduce
 from ..._elastic import Round
 from ..._library import Error
 from ..._lines import warn, warn_once
-from ..._snapshots import Fact
+from ..._snapshots import Fact, is_debugging
 from ..refusal import refuse
 from ..state import NamedState, Unsupported
 from .gradients import PendingGradients
@@ -55,7 +55,9 @@ class NamedLoop:
         if made:
             session.snapshots._describe(Fact.CHECKPOINT, "")
         found = session.find(own_step or 0)
-        lead = all_reduce(made - found.values["optimizer_steps"], "min") if found and counts_steps else 0
+        lead = 0
+        if found and counts_steps and not is_debugging():  # a debugged rank may run alone
+            lead = all_reduce(made - found.values["optimizer_steps"], "min")
         order = session.start(found, lead)
         start, self._is_finished = found if order.loads else None, bool(order.is_finished)
         if start:
