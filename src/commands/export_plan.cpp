@@ -11,6 +11,7 @@ namespace ddl::commands {
 namespace {
 
 constexpr char kMetadataKey[] = "__metadata__";
+constexpr std::string_view kOmittedPrefix = ".omitted.";
 constexpr std::size_t kMaxSafetensorsHeaderBytes = 100'000'000;  // the library refuses a larger one
 
 bool has_safetensors_type(const state::Piece& piece) {
@@ -61,10 +62,16 @@ std::string ExportPlan::name_in_file(std::uint64_t part, const state::Piece& pie
 }
 
 Result<void> ExportPlan::add(std::uint64_t part, const state::Piece& piece) {
+    if (piece.name.starts_with(kOmittedPrefix)) {
+        summary_.omitted.insert(piece.name.substr(kOmittedPrefix.size()));
+    }
     if (piece.name.starts_with('.')) {
         return {};
     }
     const std::string name = name_in_file(part, piece);
+    if (name != piece.name && !std::exchange(tensors_.at(piece.name).is_unjoined, true)) {
+        summary_.unjoined.push_back(piece.name);
+    }
     const auto [entry, is_new] = tensors_.try_emplace(name);
     Tensor& tensor = entry->second;
     if (is_new) {
@@ -84,6 +91,12 @@ Result<void> ExportPlan::add(std::uint64_t part, const state::Piece& piece) {
 }
 
 Result<std::string> ExportPlan::finish(std::map<std::string, std::string> metadata) {
+    summary_.tensors = tensors_.size();
+    std::ranges::stable_sort(summary_.unjoined, std::greater<>(),
+                             [this](const std::string& name) { return tensors_.at(name).whole.bytes(); });
+    for (const std::string& name : summary_.omitted) {
+        metadata["omitted:" + name] = "frozen";
+    }
     std::vector<state::Piece*> in_file;
     for (auto& [name, tensor] : tensors_) {
         state::Piece& whole = tensor.whole;

@@ -6,10 +6,17 @@
 #pragma once
 
 #include <map>
+#include <set>
 
 #include "state/format/piece.hpp"
 
 namespace ddl::commands {
+
+struct ExportSummary {
+    std::size_t tensors = 0;
+    std::vector<std::string> unjoined;  // several ranks have their own tensor of each name; the largest comes first
+    std::set<std::string> omitted;      // the snapshot has only their checksums
+};
 
 class ExportPlan {
 public:
@@ -25,8 +32,8 @@ public:
     [[nodiscard]] Result<std::string> finish(std::map<std::string, std::string> metadata);
     [[nodiscard]] Claim claim(std::uint64_t part, const state::Piece& piece);
 
-    [[nodiscard]] std::size_t tensors() const {
-        return tensors_.size();
+    [[nodiscard]] const ExportSummary& summary() const {
+        return summary_;
     }
 
 private:
@@ -34,11 +41,13 @@ private:
         state::Piece whole;  // its position is that in the file
         std::uint64_t first_part = 0;
         std::vector<state::Box> missing{};
+        bool is_unjoined = false;
     };
 
     [[nodiscard]] std::string name_in_file(std::uint64_t part, const state::Piece& piece) const;
 
     std::map<std::string, Tensor> tensors_;
+    ExportSummary summary_;
 };
 
 }  // namespace ddl::commands

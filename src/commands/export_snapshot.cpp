@@ -52,7 +52,7 @@ public:
         : directory_(directory), id_(id), output_(output), file_(file) {
     }
 
-    [[nodiscard]] Result<std::size_t> run() {
+    [[nodiscard]] Result<ExportSummary> run() {
         if (const Result<void> planned = for_each_piece(&SafetensorsExport::plan_piece); !planned) {
             return unexpected(planned.error());
         }
@@ -67,7 +67,7 @@ public:
             return cannot_write_export(output_, error);
         }
         const Result<void> written = for_each_piece(&SafetensorsExport::write_piece);
-        return written ? Result<std::size_t>(plan_.tensors()) : unexpected(written.error());
+        return written ? Result<ExportSummary>(plan_.summary()) : unexpected(written.error());
     }
 
 private:
@@ -147,8 +147,8 @@ private:
 
 }  // namespace
 
-Result<std::size_t> export_snapshot(const std::string& directory, const wire::SnapshotId& id,
-                                    const std::string& output) {
+Result<ExportSummary> export_snapshot(const std::string& directory, const wire::SnapshotId& id,
+                                      const std::string& output) {
     if (!id.has(wire::SnapshotId::kHasPieces)) {
         return fail(
             "it has no named tensors; take the snapshots with Training or resumable, of ddlaunch 0.4.0 or later");
@@ -159,15 +159,15 @@ Result<std::size_t> export_snapshot(const std::string& directory, const wire::Sn
         return fail(output + " is not a regular file");
     }
     // The export seeks, so it fails on file systems that allow only sequential writes.
-    Result<std::size_t> tensors = std::size_t{0};
+    Result<ExportSummary> summary = ExportSummary{};
     const int error =
-        os::DurableWriter().write(output, [&tensors, &directory, &id, &output](int file, bool /*in_order*/) {
-            if (tensors) {  // the writer may try again, but the first error stands
-                tensors = SafetensorsExport(directory, id, output, file).run();
+        os::DurableWriter().write(output, [&summary, &directory, &id, &output](int file, bool /*in_order*/) {
+            if (summary) {  // the writer may try again, but the first error stands
+                summary = SafetensorsExport(directory, id, output, file).run();
             }
-            return tensors ? 0 : ECANCELED;
+            return summary ? 0 : ECANCELED;
         });
-    return tensors && error != 0 ? cannot_write_export(output, error) : tensors;
+    return summary && error != 0 ? cannot_write_export(output, error) : summary;
 }
 
 }  // namespace ddl::commands

@@ -7,12 +7,12 @@
 #include <string>
 
 #include "base/result.hpp"
+#include "commands/export_plan.hpp"
 #include "wire/snapshot_name.hpp"
 
 namespace ddl::commands {
 
-// Returns the number of tensors.
-[[nodiscard]] Result<std::size_t> export_snapshot(const std::string& directory, const wire::SnapshotId& id,
-                                                  const std::string& output);
+[[nodiscard]] Result<ExportSummary> export_snapshot(const std::string& directory, const wire::SnapshotId& id,
+                                                    const std::string& output);
 
 }  // namespace ddl::commands

@@ -84,15 +84,28 @@ bool is_abandoned(const wire::SnapshotId& id, const std::optional<state::Trainin
            (id.step > record->history.went_back_to || id.run > record->history.went_back_run);
 }
 
+std::string line_of_names(std::string_view heading, std::vector<std::string> names) {
+    constexpr std::size_t kMaxShown = 8;
+    if (const std::size_t count = names.size(); count > kMaxShown) {
+        names.resize(kMaxShown);
+        names.back() += concat({" and ", std::to_string(count - kMaxShown), " more"});
+    }
+    return names.empty() ? "" : concat({heading, printable(join(names, ", ")), "\n"});
+}
+
 int export_and_report(const std::string& directory, const wire::SnapshotId& id, const std::string& output) {
     const std::string step = std::to_string(id.step);
-    const Result<std::size_t> tensors = export_snapshot(directory, id, output);
-    if (!tensors) {
-        static_cast<void>(complain({concat({"snapshots: cannot export step ", step, ": ", tensors.error().message})}));
+    const Result<ExportSummary> summary = export_snapshot(directory, id, output);
+    if (!summary) {
+        static_cast<void>(complain({concat({"snapshots: cannot export step ", step, ": ", summary.error().message})}));
         return 1;
     }
     return print(
-        concat({"Wrote ", counted_text(*tensors, "tensor"), " of step ", step, " to ", printable(output), "\n"}));
+        concat({"Wrote ", counted_text(summary->tensors, "tensor"), " of step ", step, " to ", printable(output), "\n",
+                line_of_names("Not joined, since each rank has its own, which may be only a part (see rankN.NAME): ",
+                              summary->unjoined),
+                line_of_names("Left out, since only checksums of these frozen weights were kept: ",
+                              {summary->omitted.begin(), summary->omitted.end()})}));
 }
 
 std::string table_text(const std::vector<SnapshotRow>& rows) {

@@ -66,6 +66,13 @@ def test_pieces_become_whole_tensors(probes, export, output):
                                      ("rank1.model.mean", ("U8", [], b"\1"))]
 
 
+def test_tensors_that_are_not_whole_are_named(probes, export, output):
+    probes.launch(MIXED.replace(".hidden", ".omitted.model.base")).expect(0, 60)
+    _, unjoined, omitted = export().expect(0).out.splitlines()
+    assert unjoined.endswith(": model.mean") and omitted.endswith(": model.base")
+    assert "omitted:model.base" in read_file(output)[0]
+
+
 def test_shards_with_a_gap_are_refused(probes, export):
     probes.launch(MIXED, ranks=1).expect(0, 60)
     assert "model.w" in export().expect(1).err
