@@ -136,7 +136,7 @@ template <class Value>
 }
 
 // State that only this rank gets back. A rank that was added after the snapshot keeps its initial values, except that
-// its random engines are seeded anew.
+// its random engines are seeded anew; ranks that were seeded alike stay alike. Own weights are refused on more ranks.
 template <class Value>
 [[nodiscard]] NamedState own(std::string name, Value&& value) {
     return {std::move(name), detail::StateKind::kOwn, detail::lister_of(std::forward<Value>(value))};

@@ -79,10 +79,22 @@ def test_each_kind_of_state_at_other_world_sizes(launch):
             assert loaded[rank]["history"] == [rank] * step
             assert loaded[rank]["random"] == states(before, "end")[rank]["random"]
     assert [one["history"] for one in loaded[2:]] == [[], []]
-    assert len({one["random"] for one in [*loaded[1:], states(three, "begin")[0]]}) == 4
+    assert len({one["random"] for one in loaded}) == 1  # all ranks are seeded alike
     assert has_line(two, "rank 2", "dropped", "`history`"), two.err
     assert has_line(four, "ranks 2 to 3", "stays", "`history`") and has_line(four, "streams", "`random`"), four.err
     assert has_line(four, "`sampler.batch_size` was 10 and is 20"), four.err
+
+
+def test_new_ranks_that_were_seeded_alike_share_a_stream(launch):
+    launch(3, ranks=1, variant="pairs").expect(FAILED, 60)
+    numbers = [one["random"] for one in states(launch(4, ranks=5, variant="pairs").expect(FAILED, 60), "begin")]
+    assert list(map(numbers.index, numbers)) == [0, 0, 2, 2, 4]
+
+
+def test_own_weights_are_refused_on_more_ranks(launch):
+    launch(3, variant="own-weights").expect(FAILED, 60)
+    assert has_line(launch(4, ranks=3, variant="own-weights").expect(NOT_RETRIED, 60), "`weights`", "world size 2")
+    assert states(launch(4, ranks=1, variant="own-weights").expect(FAILED, 60), "begin")[0]["step"] == 3
 
 
 @pytest.mark.parametrize("variant", ["", "only-own", "only-replicated"])

@@ -45,7 +45,7 @@ public:
     [[nodiscard]] virtual std::optional<std::uint64_t> resized_length(const std::string& name) const = 0;
     // The action runs when all pieces have been loaded.
     virtual void after_load(std::function<void()> action) = 0;
-    // The action runs in place of a load if this is own state on a new rank. Its argument is unique to rank and step.
+    // The action runs in place of a load if this is own state on a new rank. Its argument names the new stream.
     virtual void seed_on_new_rank(std::function<void(std::uint64_t)> action) = 0;
     // Keeps a number that is not loaded, but compared. If it has changed, a warning names it and the consequence.
     virtual void add_setting(const std::string& name, double value, const std::string& consequence) = 0;

@@ -8,8 +8,8 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/collectives.hpp"
+#include "state/api/new_ranks.hpp"
 #include "state/api/state_listing.hpp"
-#include "state/format/checksum.hpp"
 
 namespace ddl::state {
 namespace {
@@ -40,6 +40,9 @@ public:
         if (world.state_source >= 0) {
             find_resized_vectors(state);
         }
+        if (contents_.is_new_rank) {
+            own_weights_ = find_own_weights(list_state(state, world.rank).pieces);
+        }
         listing_ = list_state(state, world.rank, &contents_);
         for (const ListedPiece& piece : listing_.pieces) {
             if (start.allows_new_state && !is_stored(piece.stored)) {
@@ -53,6 +56,11 @@ public:
 
     // Empty: the state fits.
     [[nodiscard]] std::string find_misfit() try {
+        if (!own_weights_.empty()) {
+            return concat({"`", own_weights_,
+                           "` is own state, so new ranks would begin untrained; launch at world size ",
+                           std::to_string(old_world_size_), ", or name weights with replicated() or shard()"});
+        }
         reader_.check(world_.rank, wanted_);
         std::set<std::string_view> named;
         for (const Piece& piece : wanted_) {
@@ -69,16 +77,12 @@ public:
         return misfit.what();
     }
 
-    void load(std::uint64_t step) {
+    void load() {
         load_pieces(Turn::kEarly);
         for (const auto& action : listing_.after_load) {
             action();
         }
         load_pieces(Turn::kLate);
-        for (std::size_t index = 0; const ListedGenerator& generator : listing_.generators_to_seed) {
-            generator.seed(checksum_of(
-                concat({std::to_string(world_.rank), " ", std::to_string(step), " ", std::to_string(index++)})));
-        }
     }
 
     // Each message is printed once, by rank 0 or by the first new rank.
@@ -177,8 +181,9 @@ private:
             seeded.insert(generator.name);
         }
         if (!seeded.empty()) {
-            tell_of_snapshots(LogLevel::kInfo, concat({place, ", new random streams begin for ",
-                                                       quoted_state_names({seeded.begin(), seeded.end()})}));
+            tell_of_snapshots(LogLevel::kInfo,
+                              concat({place, ", random streams are new, or those of ranks seeded alike: ",
+                                      quoted_state_names({seeded.begin(), seeded.end()})}));
         }
     }
 
@@ -188,6 +193,7 @@ private:
     SnapshotContents contents_;
     std::vector<std::string> dropped_;  // the own pieces of the first rank that the job no longer has
     std::vector<std::string> newly_named_;
+    std::string own_weights_;  // only on a new rank
     StateListing listing_;
     std::vector<Piece> wanted_;
     std::vector<void*> targets_;
@@ -218,7 +224,10 @@ void load_named_state(std::span<const ddlaunch::NamedState> state, OpenTraining&
                       const Lifecycle::Start& start) {
     StateLoader loader(state, training.engine().session().world, reader_of(snapshot), snapshot.world_size(), start);
     agree_that_state_fits(training, loader.find_misfit());
-    loader.load(snapshot.step());
+    if (const ddlaunch::World& world = training.engine().session().world; world.world_size > snapshot.world_size()) {
+        seed_new_ranks(state, world, reader_of(snapshot), snapshot.world_size(), snapshot.step());
+    }
+    loader.load();
     training.engine().mark_loaded();
     loader.report();
     if (start.allows_new_state) {

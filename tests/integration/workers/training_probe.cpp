@@ -38,8 +38,9 @@ struct Program {
     std::vector<std::uint64_t> weights = std::vector<std::uint64_t>(20'000);
     std::vector<std::uint64_t> rows =
         std::vector<std::uint64_t>((first_row(world.rank + 1) - first_row(world.rank)) * kColumns);
+    std::vector<float> floats = std::vector<float>(1000);
     std::vector<int> history;
-    std::mt19937 engine;
+    std::mt19937 engine{static_cast<unsigned>(is_variant("pairs") ? world.rank / 2 : 0)};
     ddlaunch::Sampler sampler{1000, is_variant("other-batch") ? 20U : 10U};
 
     [[nodiscard]] std::size_t first_row(int rank) const {
@@ -63,6 +64,8 @@ struct Program {
             named = {ddlaunch::replicated("weights", weights)};
         } else if (is_variant("only-own")) {
             named = {ddlaunch::own("history", history)};
+        } else if (is_variant("own-weights")) {
+            named.front() = ddlaunch::own("weights", floats);
         } else if (is_variant("only-sampler")) {
             named = {ddlaunch::replicated("sampler", sampler)};
         } else if (is_variant("functions")) {
