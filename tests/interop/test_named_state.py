@@ -31,7 +31,7 @@ def launch(run, ddlaunch, trainer_python):
 
 def test_kinds_of_state_on_one_rank(launch):
     cases = ["AddedGroup", "OddLayers", "Values", "Accelerated", "AllowedClass", "OtherShape", "FewerLayers",
-             "FrozenWithoutSeed", "CallInThePickle"]
+             "FrozenWithoutSeed", "CallInThePickle", "InsideAnObject", "ConvertedState"]
     saving = launch("save", 1, cases)
     assert saving.count("add_safe_globals") == 1 and "mkdir" in saving and "`model.average`" in saving
     launch("load", 1, cases)
@@ -48,7 +48,8 @@ def test_from_four_ranks_to_four_and_to_three(launch):
 
 
 def test_new_ranks_get_only_what_all_ranks_shared(launch):
-    cases = [*ELASTIC, *MESHES, "OwnAndShared"]
+    cases = [*ELASTIC, *MESHES, "OwnAndShared", "SeededAlike", "InsideAnObject", "UnseededWeights",
+             "ObjectThatDiffersLate"]
     launch("save", 2, cases)
     lines = launch("load", 4, cases)
     assert all(f"`{name}`" in lines for name in ("reader", "counts.seen", "began_differently", "own.0"))
@@ -57,7 +58,7 @@ def test_new_ranks_get_only_what_all_ranks_shared(launch):
 
 def test_state_that_turns_out_to_differ_fixes_the_size(launch):
     cases = ["OptimizerThatDiffers", "FrozenThatDiffers", "Zero", "FlatParameters", "EvaluatedFlatParameters",
-             "EvaluatedOriginalParameters", "EvaluatedFsdp"]
+             "EvaluatedOriginalParameters", "EvaluatedFsdp", "ObjectThatDiffers"]
     launch("save", 2, cases)
     refusal = launch("load", 1, cases[:1], status=67)
     assert "world size 2" in refusal and "`optimizer" not in refusal  # it comes before any load
@@ -80,6 +81,7 @@ def test_a_program_that_wraps_its_model_only_on_several_ranks(launch, before, af
 
 @on_nccl("installed")
 def test_a_load_needs_no_more_of_the_gpu_than_the_training(launch, gpus):
+    cases = ["Offloaded", "MostlyFrozen", "MostlyOptimizer", "Frozen", "OfRelease03", "LargeInsideAnObject",
+             "StateOnTheHost", "TwoGpus"]
     for action in ("save", "load"):
-        launch(action, 1, ["Offloaded", "MostlyFrozen", "MostlyOptimizer", "Frozen", "OfRelease03"], "cuda",
-               **gpus.environment())
+        launch(action, 1, cases, "cuda", **gpus.environment())

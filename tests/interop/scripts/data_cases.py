@@ -274,7 +274,7 @@ def resized_loop(make, old_size, fetches, size):
     rests = []
     for rank in range(size):
         new_process(rank, size)
-        random_state.branch(fetches, rank)
+        random_state.branch_generator(torch.default_generator, fetches, rank)
         batches = loop_pass.LoopPass(make(rank, size), None).resume(stored(saved), old_size, size)
         rests.append([int(batch) for batch in batches])
     return rests
@@ -391,6 +391,23 @@ def a_wrapper_keeps_its_iterator():
 
 
 @case
+def loaders_that_were_seeded_alike_stay_alike():
+    def make(rank, size):
+        new_process(rank, size)
+        sampler, generator = DistributedSampler(range(24), size, rank), torch.Generator().manual_seed(rank // 2)
+        return Batches(DataLoader(range(24), sampler=sampler, generator=generator))
+
+    old, seeds = make(0, 2), []
+    next(iter(old))
+    state = old.state_dict()
+    for rank in range(4):
+        data = make(rank, 4)
+        data.load_resized(stored(state))
+        seeds.append(data.loader.generator.initial_seed())
+    assert seeds[0] == seeds[1] != seeds[2] == seeds[3]
+
+
+@case
 def new_ranks_get_streams_of_their_own():
     named = [torch.Generator(), random.Random(0), np.random.default_rng(0), np.random.RandomState(0),
              np.random.Generator(np.random.Philox(0))]
@@ -399,8 +416,7 @@ def new_ranks_get_streams_of_their_own():
         new_process()
         first, *others = generators = copy.deepcopy(named)
         if place:
-            random_state.branch(*place)
-            for generator in generators:
+            for generator in (*generators, *random_state.global_generators().values()):
                 random_state.branch_generator(generator, *place)
         return [*draw(), torch.rand((), generator=first).item(), *[one.random() for one in others]]
 

@@ -23,6 +23,7 @@ from ddlaunch.pytorch.state import NamedState, get_state, has_state, unpickling
 from host_kernels import HostKernels
 from release_0_3_parts import write_state
 from torch import nn
+from torch.distributed.checkpoint.state_dict import get_state_dict, set_state_dict
 from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.fsdp import CPUOffloadPolicy, FullyShardedDataParallel, fully_shard
 from torch.distributed.tensor import DTensor, Partial
@@ -332,6 +333,135 @@ class OwnAndShared(Case):
         of_torch, of_python, of_numpy = copy.deepcopy(self.objects["own"])
         for number in (torch.rand(1, generator=of_torch).item(), of_python.random(), of_numpy.random()):
             assert len(set(ddlaunch.all_gather(number))) == WORLD
+
+
+class SeededAlike(Case):
+    """Each generator is named by its seeds on four ranks. The old ranks' last ones drift apart."""
+
+    def more(self):
+        return {"0011": torch.Generator().manual_seed(RANK // 2), "0101": random.Random(RANK % 2),
+                "0000": np.random.default_rng(0)}
+
+    def change(self, _step):
+        self.objects["0101"].random()
+        self.objects["0000"].random(1 + RANK)
+
+    def expected_on_new_rank(self, _of_rank_0, _fresh, loaded):
+        return loaded
+
+    def verify(self, _snapshot):
+        for name, first_equals in (("0011", [0, 0, 2, 2]), ("0101", [0, 1, 0, 1]), ("0000", [0, 1, 2, 2])):
+            states = ddlaunch.all_gather(repr(plain(self.objects[name])))
+            assert list(map(states.index, states)) == first_equals, name
+
+
+class InsideAnObject(Case):
+    """The case names itself, as for torch.distributed.checkpoint. Its second optimizer begins after the snapshots."""
+
+    def __init__(self):
+        super().__init__()
+        self.late, self.steps = torch.optim.NAdam(self.layers[2].parameters(), foreach=False), []
+        self.optimizer.register_step_post_hook(lambda *_: self.steps.append(None))
+        self.objects = {"whole": self}
+
+    def make_optimizer(self):
+        return torch.optim.AdamW(self.layers[:2].parameters(), foreach=False)
+
+    def state_dict(self):
+        return get_state_dict(self.model, [self.optimizer, self.late])
+
+    def load_state_dict(self, state):
+        set_state_dict(self.model, [self.optimizer, self.late], model_state_dict=state[0], optim_state_dict=state[1])
+
+    def change(self, step):
+        assert self.optimizer.state[self.layers[0].weight]["step"] == step + 1 and not self.late.state
+        assert len(self.steps) == (1 if IS_LOADING else step + 1)
+        if step == STEPS:
+            self.late.step()
+        self.late.zero_grad()
+
+    def observe(self):
+        return plain([self.model, self.optimizer, self.late])
+
+
+class LargeInsideAnObject(InsideAnObject):
+    def make_layers(self):
+        return nn.Sequential(nn.Linear(5, 256), nn.Sequential(*(nn.Linear(256, 256) for _ in range(8))),
+                             nn.Linear(256, 1))
+
+
+class ObjectThatDiffers(Case):
+    cause = "`box`"
+
+    def more(self):
+        return {"box": Box(weights=torch.zeros(2), count=RANK)}
+
+
+class ObjectThatDiffersLate(Case):
+    """No comparison comes before the third snapshot."""
+
+    misfit = "`box`"
+
+    def more(self):
+        return {"box": Box(weights=torch.zeros(2))}
+
+    def change(self, step):
+        self.objects["box"].weights += RANK * (step == STEPS - 1)
+
+
+class UnseededWeights(Case):
+    def more(self):
+        torch.manual_seed(RANK * IS_LOADING)
+        return {"teacher": nn.Linear(2, 2), "wrapped": Box(weights=torch.rand(2)),
+                "listed": [torch.rand(2, requires_grad=True)],
+                "best": Box(weights=torch.rand(2)) if RANK == 0 else None}
+
+    def expected_on_new_rank(self, of_rank_0, fresh, _loaded):
+        return {**of_rank_0, "best": fresh["best"]}
+
+
+class NarrowMomentum(Momentum):
+    """Its sums have 16 bits in memory and 32 in its state_dict()."""
+
+    def step(self):
+        super().step()
+        for state in self.state.values():
+            state["sum"] = state["sum"].bfloat16()
+
+    def state_dict(self):
+        whole = super().state_dict()
+        return {**whole, "state": {key: {**one, "sum": one["sum"].float()} for key, one in whole["state"].items()}}
+
+    def load_state_dict(self, state):
+        super().load_state_dict(state)
+        for one in self.state.values():
+            one["sum"] = one["sum"].bfloat16()
+
+
+class ConvertedState(Case):
+    def make_optimizer(self):
+        return NarrowMomentum(self.model.parameters())
+
+    def observe(self):
+        return plain([self.model, list(self.optimizer.state.values())])
+
+
+class StateOnTheHost(ForeignOptimizer):
+    def change(self, _step):
+        for state in self.optimizer.state.values():
+            state["noise"] = state["noise"].cpu()
+
+
+class TwoGpus(Case):
+    def more(self):
+        return {"values": {"moved": torch.zeros(2).to("cuda:0"), "replaced": torch.zeros(2).to("cuda:0")}}
+
+    def train(self, step):
+        for name, gpu in (("moved", "cuda:1"), ("replaced", "cuda:0"), ("new", "cuda:0")):
+            self.objects["values"][name] = torch.full((2,), float(step)).to(gpu)
+
+    def observe(self):
+        return {name: (plain(one), one.device) for name, one in self.objects["values"].items()}
 
 
 class AddedGroup(Case):
@@ -697,12 +827,13 @@ def main():
         torch.cuda.set_device(1)
     for name in sys.argv[3:]:
         try:
-            with HostKernels() if DEVICE == "cuda" and name != "Offloaded" else contextlib.nullcontext():
+            computes_on_gpu = DEVICE == "cuda" and name not in ("Offloaded", "TwoGpus")
+            with HostKernels() if computes_on_gpu else contextlib.nullcontext():
                 run(name)
             os.write(1, f"passed {name}\n".encode())
         except Exception:
             os.write(2, f"{name}: {traceback.format_exc()}".encode())
-    assert DEVICE != "cuda" or torch.cuda.max_memory_allocated(0) == 0
+        assert DEVICE != "cuda" or name == "TwoGpus" or torch.cuda.max_memory_allocated(0) == 0
     ddlaunch.barrier()
     torch.distributed.destroy_process_group()
 

@@ -6,5 +6,6 @@ resize                              turns a position into one for another number
 position                            Pass: one pass over a loader, which tells its position and continues from one
 start, replay, fingerprint          rewind a pass, read its batches again, and compare them
 own_state                           uses a loader's own state_dict() instead
+random_state, seeding               the generators' states, and the streams of new ranks
 loader, division, workers           what is known of the loaders of PyTorch and other libraries
 """

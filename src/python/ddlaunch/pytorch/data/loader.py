@@ -74,6 +74,14 @@ class Generators:
         for path in states.keys() & self.by_path.keys():
             random_state.set_state(self.by_path[path], states[path])
 
+    def branch(self, states: dict[str, Any], progress: int, common: Any = None) -> None:
+        """Begins new streams from `states`. Ranks get the same one if they have seeded it alike, or it is `common`."""
+        seeded = self.capture()
+        self.restore(states)
+        for path, generator in self.by_path.items():
+            stream = 0 if generator is common else random_state.digest(seeded[path])
+            random_state.branch_generator(generator, progress, stream)
+
 
 class Loader:
     """`outer` is what the program iterates over, and `base` is the innermost loader. Both can be any iterable."""

@@ -50,22 +50,21 @@ def preserved(device: torch.device | None = None) -> Iterator[None]:
         restore(state, device)
 
 
-def branch(step: int, rank: int, device: torch.device | None = None) -> None:
-    """Does what branch_generator() does, for all global generators."""
-    for generator in (random, torch.default_generator, sys.modules.get("numpy.random")):
-        if generator is not None:
-            branch_generator(generator, step, rank)
+def global_generators(device: torch.device | None = None) -> dict[str, Any]:
+    """The generators whose states capture() returns, under the same keys."""
+    generators = {"python": random, "torch": torch.default_generator, "numpy": sys.modules.get("numpy.random")}
     for kind in _accelerators_in_use():
-        module, place = getattr(torch, kind), _device_of(kind, device)
-        with module.device(place):
-            module.manual_seed(_seed(module.get_rng_state(place), step, rank))
+        module, index = getattr(torch, kind), _device_of(kind, device).index
+        generators[kind] = module.default_generators[module.current_device() if index is None else index]
+    return {name: one for name, one in generators.items() if one is not None}
 
 
-def branch_generator(generator: Any, step: int, rank: int) -> None:
-    """Moves a generator to a new stream, which depends on its state, the step and the rank.
+def branch_generator(generator: Any, step: int, stream: int) -> None:
+    """Moves a generator to a new stream, which depends on its state, the step and the number `stream`.
 
-    The step keeps a rank that joins for a second time from repeating its numbers."""
-    seed = _seed(get_state(generator), step, rank)
+    The step keeps a rank that joins for a second time from repeating its numbers. `stream` is added and not hashed:
+    PyTorch's CPU generator uses only 32 bits, in which hashes could collide."""
+    seed = digest(get_state(generator), step) + stream
     if isinstance(generator, torch.Generator):
         generator.manual_seed(seed)
     elif hasattr(generator, "getstate"):
@@ -73,6 +72,11 @@ def branch_generator(generator: Any, step: int, rank: int) -> None:
     else:
         kind = getattr(sys.modules["numpy.random"], get_state(generator)["bit_generator"])
         set_state(generator, kind(seed).state)
+
+
+def digest(state: Any, salt: int | str = 0) -> int:
+    text = repr((state.tolist() if isinstance(state, torch.Tensor) else state, salt))
+    return int.from_bytes(hashlib.sha256(text.encode()).digest()[:7], "little")
 
 
 def is_generator(value: Any) -> bool:
@@ -119,12 +123,6 @@ def _with_arrays(state: Any) -> Any:
     if isinstance(state, dict):
         return {key: _with_arrays(value) for key, value in state.items()}
     return sys.modules["numpy"].frombuffer(*state).copy() if isinstance(state, tuple) else state
-
-
-def _seed(state: Any, step: int, rank: int) -> int:
-    """The rank is added and not hashed: PyTorch's CPU generator uses only 32 bits, in which hashes could collide."""
-    text = repr((state.tolist() if isinstance(state, torch.Tensor) else state, step))
-    return int.from_bytes(hashlib.sha256(text.encode()).digest()[:7], "little") + rank
 
 
 def _accelerators_in_use() -> list[str]:

@@ -2,7 +2,7 @@
 from __future__ import annotations
 
 from ..._lines import say, warn_once
-from . import own_state, random_state
+from . import own_state
 from .division import Division
 from .loader import Loader
 from .position import Layout, Position, describe, index_of
@@ -52,11 +52,9 @@ def carried_over(loader: Loader, position: Position) -> Position | None:
     elif index_of(position) or "done" in old:
         return None
     # A sampler's generator must stay the same on all ranks. The others seed workers or augment samples.
-    loader.generators.restore(position.get("generators", position["start"].get("generators", {})))
-    for generator in loader.generators.by_path.values():
-        is_common = division and generator is getattr(division.sampler, "generator", None)
-        progress = hash((layout.get("done", 0), begin.get("sampler", 0), *begin["epochs"].values()))
-        random_state.branch_generator(generator, progress, 0 if is_common else layout["rank"])
+    common = division and getattr(division.sampler, "generator", None)
+    progress = hash((layout.get("done", 0), begin.get("sampler", 0), *begin["epochs"].values()))
+    loader.generators.branch(position.get("generators", position["start"].get("generators", {})), progress, common)
     begin["generators"] = loader.generators.capture()
     return Position(batch=0, start=begin, layout=layout)
 

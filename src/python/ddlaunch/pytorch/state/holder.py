@@ -9,6 +9,7 @@ from typing import Any
 import torch
 
 from ..data.loader import is_a
+from .dummy_steps import DummySteps
 from .unpickling import Permits
 
 __all__ = ["LAYOUT", "FirstTensor", "Holder", "InPlace", "Section", "Unsupported", "is_a"]
@@ -42,6 +43,7 @@ class FirstTensor:
     address: int
     shape: torch.Size
     dtype: torch.dtype
+    device: torch.device
 
 
 class Holder:
@@ -61,6 +63,7 @@ class Holder:
         self.replicated: Collection[str] = ()  # the last capture's entries whose tensors are equal on all ranks
         self.assumed: Collection[str] = ()  # those of them that nothing keeps equal, so that the ranks compare them
         self.permits = Permits()
+        self.dummy_steps = DummySteps()
         self.first_tensors: dict[str, FirstTensor] = {}
         self.new: Collection[str] = ()  # during a load that allows new state: what find_new() has returned
 
@@ -110,6 +113,12 @@ class Holder:
     def must_be_equal(self, _key: str) -> bool:
         """Whether the world size can change only if the entry is sharded, or equal on all ranks."""
         return self.is_trained
+
+    def may_be_weight(self, _dtype: str, _dimensions: int, _is_trainable: bool) -> bool:
+        """Whether new ranks need an entry with such a tensor, although it is not known to be trained.
+
+        A tensor is trainable if it collects gradients or is distributed."""
+        return False
 
     def stop_assuming(self) -> None:
         """The entries in `assumed` differ between ranks, and are own state from now on."""

@@ -15,6 +15,7 @@ from ..._collectives import all_reduce, broadcast
 from ..._lines import quoted_names, some_names, warn, warn_once
 from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, load_pieces, use_pieces
 from ..._snapshots import Snapshot, Snapshots, is_debugging
+from ..data.seeding import Seeding
 from .deepspeed_engine import Engine
 from .discovery import assign_loose_parameters, find_holders, mark_trained
 from .flattening import FlatState
@@ -30,9 +31,10 @@ from .resizing import Entry, Resizing
 from .size_check import SizeCheck, cause_in
 from .targets import Targets, empty_like
 from .tensors import shape_of
-from .unpickling import Permits
+from .unpickling import Permits, unpickle
 from .writer import Rules, StateWriter
 
+_IDLE = "idle"  # the entry beside the caller's values that has DummySteps.idle, by holder
 _world_sizes: set[int] = set()  # the world sizes at which this process has trained
 
 
@@ -93,7 +95,8 @@ class NamedState:
         self.models += [one.value for one in engines]
         self.optimizers = [one.outermost for one in self.holders if isinstance(one, Optimizer)]
         self.optimizers += [engine.optimizer for engine in self.engines]
-        self.generators = [one.value for one in self.holders if isinstance(one, Generator)]
+        self._seeding = Seeding({one.name: one.value for one in self.holders if isinstance(one, Generator)}, self._rank)
+        self.generators = list(self._seeding.generators.values())
         devices = (leaf.local.device for state in states for leaf in state.leaves.values())
         self.device = next((one for one in devices if one.type != "cpu"), None)
 
@@ -136,12 +139,14 @@ class NamedState:
             try:
                 values = own()  # `own` runs first, since it may change the named objects
             finally:  # these checks are collective, so a rank whose `own` has failed must join them too
-                states = [FlatState(holder, holder.capture()) for holder in self.holders]
+                states = [_flatten(holder, holder.capture) for holder in self.holders]
                 self._size_check.before_snapshot(states)
                 if self._size_check.cause != self.fixed_size_cause:
                     self._pass_on_cause()
-                rules = Rules(self._frozen.left_out(states), self._world_size if self.fixed_size_cause else 1)
-            states.append(FlatState(self._own, {"": values}))
+                smallest_mesh = self._world_size if self.fixed_size_cause else 1
+                rules = Rules(self._frozen.left_out(states), smallest_mesh, self.device)
+            idle = {one.name: one.dummy_steps.idle for one in self.holders if one.dummy_steps.idle}
+            states.append(FlatState(self._own, {"": values, _IDLE: idle}))
             self._writer.write(writer, states, rules)
             for state in states:
                 _warn_of_what_will_not_load(state)
@@ -191,12 +196,14 @@ class NamedState:
                 self._carry_out(loads.pop(0), snapshot)
         finally:
             self._set_new_models([])
+            for holder in self.holders:
+                holder.dummy_steps.made.clear()
 
     def close(self) -> None:
         self._overlap.close()
 
-    def _inspect(self) -> list[FlatState]:
-        return [FlatState(holder, holder.capture_before_training()) for holder in self.holders]
+    def _inspect(self, is_loading: bool = False) -> list[FlatState]:
+        return [_flatten(holder, holder.capture_before_training, is_loading) for holder in self.holders]
 
     def _steady_tensors(self) -> list[tuple[str, Any]]:
         return [named for holder in self.holders for named in holder.steady_tensors().items()]
@@ -247,7 +254,7 @@ class NamedState:
             warn(f"newly named state keeps its initial value: {broadcast(some_names(names), rank)}")
 
     def _plan(self, snapshot: Snapshot, new: list[Holder], allows_new: bool) -> list[RecordLoad]:
-        states, is_new = self._inspect(), self._rank >= snapshot.world_size
+        states, is_new = self._inspect(is_loading=True), self._rank >= snapshot.world_size
         is_resized = snapshot.world_size != self._world_size
         own_entries = self._find_own_entries(snapshot, states) if is_resized else set()
         records = self._records_to_load(snapshot)
@@ -273,6 +280,8 @@ class NamedState:
             records_of = functools.partial(self._records_of, snapshot)
             resizing = Resizing(snapshot, records_of, states, self._rank, self._world_size,
                                 is_survivor=len(_world_sizes) > 1)
+            if snapshot.world_size < self._world_size:
+                self._seeding.compare()
             if resizing.misfit:
                 raise Misfit(resizing.misfit)
             resizing.announce()
@@ -281,13 +290,25 @@ class NamedState:
 
     def _carry_out(self, load: RecordLoad, snapshot: Snapshot) -> None:
         holder, entries = load.holder, load.read()
-        if holder.resizes_itself and snapshot.world_size != self._world_size:
-            holder.load_resized(entries)
-        else:
-            holder.load(entries)
+        idle = self._records_to_load(snapshot)[self._own.name].pickles.get(_IDLE)
+        with holder.dummy_steps.loading(unpickle(idle, Permits()).get(holder.name, []) if idle else []):
+            if holder.resizes_itself and snapshot.world_size != self._world_size:
+                holder.load_resized(entries)
+            else:
+                holder.load(entries)
         is_new = self._rank >= snapshot.world_size
         if is_new and isinstance(holder, Generator) and Entry(holder.name, "") in self._own_entries[snapshot]:
-            holder.branch(snapshot.step, self._rank)
+            saved_by = functools.partial(self._read_generator, snapshot)
+            self._seeding.join(holder.name, snapshot.step, snapshot.world_size, saved_by)
+
+    def _read_generator(self, snapshot: Snapshot, owner: int, name: str) -> Any:
+        record, empty = self._records_of(snapshot, owner).get(name), FlatState(Generator(name, None), {})
+        return record and RecordLoad(snapshot, record, empty, Targets([], None, {})).read()[""]
+
+
+def _flatten(holder: Holder, capture: Callable[[], dict[str, Any]], is_loading: bool = False) -> FlatState:
+    with holder.dummy_steps.undone(keeps_state=is_loading):
+        return FlatState(holder, capture())
 
 
 def _prepare(loads: list[RecordLoad]) -> None:
@@ -301,8 +322,9 @@ def _note_first_state(state: FlatState, unpickles_anything: bool) -> None:
     A restarted program will have this state again, so its classes are those that a load can count on."""
     holder = state.holder
     holder.permits = Permits(unpickles_anything or holder.permits.allows_anything, state.named_globals())
-    holder.first_tensors = {name: FirstTensor(leaf.local.data_ptr(), torch.Size(leaf.value.shape), leaf.local.dtype)
-                            for name, leaf in state.leaves.items()}
+    for name, leaf in state.leaves.items():
+        local = leaf.local
+        holder.first_tensors[name] = FirstTensor(local.data_ptr(), leaf.value.shape, local.dtype, local.device)
 
 
 def _warn_of_what_will_not_load(state: FlatState) -> None:

@@ -7,6 +7,7 @@ import torch
 
 from ..._lines import warn_once
 from ..data import random_state
+from .dummy_steps import DummySteps
 from .holder import LAYOUT, Holder, InPlace, Section
 from .nesting import items_of, nested_in, refill_nested
 
@@ -21,7 +22,8 @@ def has_state(value: Any) -> bool:
 
 
 def get_state(value: Any) -> Any:
-    return random_state.get_state(value) if random_state.is_generator(value) else value.state_dict()
+    with DummySteps().undone():
+        return random_state.get_state(value) if random_state.is_generator(value) else value.state_dict()
 
 
 def set_state(value: Any, state: Any) -> None:
@@ -59,6 +61,10 @@ class Stateful(Holder):
 
     def load_resized(self, entries: dict[str, Any]) -> None:
         self.value.load_resized(entries[""])
+
+    def may_be_weight(self, dtype: str, dimensions: int, is_trainable: bool) -> bool:
+        """A state_dict() detaches the weights, so that they look like any other array of floats."""
+        return is_trainable or ("float" in dtype and dimensions > 0 and not self.resizes_itself)
 
 
 class Generator(Holder):
@@ -130,6 +136,9 @@ class Container(Holder):
         members = entries.get("", {key: one for key, one in entries.items() if key != LAYOUT})
         refill_nested(self.plain_members(), members, set(entries.get(LAYOUT, ())))
         self._assign(members)
+
+    def may_be_weight(self, _dtype: str, _dimensions: int, is_trainable: bool) -> bool:
+        return is_trainable
 
     def _members(self) -> Any:
         return self.value

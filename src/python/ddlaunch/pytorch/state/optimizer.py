@@ -11,6 +11,8 @@ from ..._pieces import Misfit
 from .holder import LAYOUT, Holder, InPlace, Section, is_a
 from .model import Model
 
+_ODD_KEYS = "(odd keys)"  # the key under which a saved state has the result of _odd_keys()
+
 
 def unwrapped(optimizer: Any, *attributes: str) -> Any:
     """The optimizer inside the wrappers of Accelerate and Fabric, which have no state of their own.
@@ -61,7 +63,8 @@ class Optimizer(Holder):
             return {"": state}
         by_name = {names[key]: one for key, one in state["state"].items()}
         settings = [{**group, "params": None} for group in state["param_groups"]]
-        return {**state, "state": by_name, "param_groups": settings, LAYOUT: self._groups}
+        odd = {} if self.is_of_pytorch else _odd_keys(self.value, self.parameters(), state)
+        return {**state, "state": by_name, "param_groups": settings, LAYOUT: self._groups, **odd}
 
     def find_new(self, _keys: Collection[str], _live: dict[str, Any], layout: Any) -> Collection[str]:
         """The parameters that have joined a group. Those without a name could be taken for each other."""
@@ -194,28 +197,51 @@ class _Disposable(dict):
         return dict(self)
 
 
-def load_without_copies(optimizer: Any, state: dict[str, Any]) -> None:
-    """Calls load_state_dict(), and prevents or undoes its copies and casts.
+def _odd_keys(optimizer: Any, parameters: list[Any], state: dict[str, Any]) -> dict[str, Any]:
+    """Returns an entry that names the tensors, such as "exp_avg", which a load must treat specially.
 
-    The optimizer keeps the given tensors, whose addresses a CUDA graph may know, with their types."""
-    with getattr(torch.optim, "preserve_state_dtype_on_load", contextlib.nullcontext)():
+    These are the ones whose type state_dict() has converted, and those that are not on their parameter's device."""
+    converted, apart = set(), set()
+    for number, saved in state["state"].items():
+        live = getattr(optimizer, "state", {}).get(parameters[number], {})
+        for key in _common_tensors(live, saved):
+            if live[key].dtype != saved[key].dtype:
+                converted.add(key)
+            elif live[key].device == saved[key].device != parameters[number].device:
+                apart.add(key)
+    return {_ODD_KEYS: (converted, apart)} if converted or apart else {}
+
+
+def load_without_copies(optimizer: Any, state: dict[str, Any]) -> None:
+    """Calls load_state_dict(), and prevents or undoes the copies, casts and moves of PyTorch's base class.
+
+    The optimizer keeps the given tensors, whose addresses a CUDA graph may know. What it converts itself stays so."""
+    converted, apart = state.pop(_ODD_KEYS, ((), ()))
+    without_casts = None if converted else getattr(torch.optim, "preserve_state_dtype_on_load", None)
+    with (without_casts or contextlib.nullcontext)():
         optimizer.load_state_dict(_Disposable(state))
     parameters = []
     for number, group in enumerate(optimizer.param_groups):
         parameters += group["params"]
-        _undo_copies(group, state["param_groups"][number], only_casts=False)
+        saved = state["param_groups"][number]
+        for key in _common_tensors(group, saved):
+            if group[key].dtype == saved[key].dtype and group[key].tolist() == saved[key].tolist():
+                group[key] = saved[key].to(group[key].device)
     for number, saved in state["state"].items():
-        _undo_copies(optimizer.state.get(parameters[number]), saved, only_casts=True)
+        loaded = optimizer.state.get(parameters[number])
+        for key in _common_tensors(loaded, saved):
+            is_cast = not without_casts and saved[key].dtype != loaded[key].dtype == parameters[number].dtype
+            if is_cast and key not in converted:
+                loaded[key] = saved[key].to(loaded[key].device)
+            if key in apart:
+                loaded[key] = loaded[key].to(saved[key].device)
 
 
-def _undo_copies(loaded: Any, saved: Any, only_casts: bool) -> None:
-    if not (isinstance(loaded, dict) and isinstance(saved, dict)):
-        return
-    for key, tensor in saved.items():
-        copy = loaded.get(key)
-        are_tensors = isinstance(tensor, torch.Tensor) and isinstance(copy, torch.Tensor)
-        if are_tensors and (not only_casts or loaded[key].dtype != tensor.dtype):
-            loaded[key] = tensor.to(loaded[key].device)
+def _common_tensors(one: Any, other: Any) -> list[Any]:
+    """The keys under which both dicts have a tensor."""
+    if not (isinstance(one, dict) and isinstance(other, dict)):
+        return []
+    return [key for key in one if isinstance(one[key], torch.Tensor) and isinstance(other.get(key), torch.Tensor)]
 
 
 def _ignore_repeated_group(optimizer: Any, parameters: list[Any]) -> None:

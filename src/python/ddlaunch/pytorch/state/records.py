@@ -39,7 +39,9 @@ class SavedTensor:
     dtype: str
     shape: list[int]  # the global shape of its piece
     order: list[int]
-    device: str  # without an index
+    # It has an index only for a GPU that a load would not choose. That counts from the training's GPU, since a rank
+    # may get other ones after a restart.
+    device: str
     form: str  # "tensor", "parameter" or "array"
     requires_grad: bool
     distribution: dict[str, Any] | None  # see shards.distribution_of()

@@ -43,6 +43,7 @@ class Resizing:
                  states: list[FlatState], rank: int, world_size: int, is_survivor: bool) -> None:
         self._snapshot, self._grows = snapshot, world_size > snapshot.world_size
         self._states = {state.holder.name: state for state in states}
+        self._is_new_rank = rank >= snapshot.world_size
         self.own: set[Entry] = set()
         self.misfit: str | None = None
         first = records_of(0)
@@ -56,13 +57,13 @@ class Resizing:
         differ_now = _differing(entries, [list(map(self._fresh_digest, entries))] if is_compared else [])
         for entry in entries:
             if entry.holder in self._states:
-                self._decide(entry, entry in differed, entry in differ_now)
+                self._decide(entry, entry in differed, entry in differ_now, first[entry.holder].tensors[entry.key])
 
     def announce(self) -> None:
         holders = {name: state.holder for name, state in self._states.items()}
         streams = sorted(entry.holder for entry in self.own if isinstance(holders[entry.holder], Generator))
         if streams and self._grows:
-            say(f"new ranks get random streams of their own for {quoted_names(streams)}")
+            say(f"new ranks get random streams of their own for {quoted_names(streams)}, unless seeded alike")
         for name in sorted({entry.holder for entry in self.own} - set(streams)):
             names = sorted(holders[name].name_of(entry.key) for entry in self.own if entry.holder == name)
             more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
@@ -79,19 +80,24 @@ class Resizing:
         is_one_shard = kinds == {Kind.SHARD} and not record.pickles[entry.key]
         return not is_one_shard and (Kind.OWN in kinds or entry.key not in holder.replicated)
 
-    def _decide(self, entry: Entry, has_differed: bool, differs_now: bool) -> None:
+    def _decide(self, entry: Entry, has_differed: bool, differs_now: bool, tensors: list[SavedTensor]) -> None:
         holder, was_alone = self._states[entry.holder].holder, self._snapshot.world_size == 1
+        has_weights = any(holder.may_be_weight(one.dtype, len(one.shape), one.requires_grad or bool(one.distribution))
+                          for one in tensors)
+        is_parameter = any(one.form == "parameter" for one in tensors)
         if isinstance(holder, Generator):
             is_own = has_differed or differs_now or was_alone
-        elif holder.must_be_equal(entry.key):  # a model need not be seeded, since it is about to be loaded
+        elif holder.must_be_equal(entry.key) or has_weights or is_parameter:  # a model need not be seeded
             is_own = has_differed or (differs_now and was_alone)
         else:
             is_own = has_differed or differs_now
         if is_own:
             self.own.add(entry)
-        if is_own and holder.must_be_equal(entry.key) and not self.misfit:
+        is_needed = holder.must_be_equal(entry.key) or (has_weights and self._is_new_rank)
+        if is_own and is_needed and not self.misfit:
+            advice = "; name the models and optimisers in it one by one" if has_weights else ""
             self.misfit = (f"`{holder.name_of(entry.key)}` differs between ranks, so it loads only at world size "
-                           f"{self._snapshot.world_size}")
+                           f"{self._snapshot.world_size}{advice}")
 
     def _fresh_digest(self, entry: Entry) -> int:
         state = self._states.get(entry.holder)

@@ -1,8 +1,9 @@
 """Finds out, while a program trains, whether its state could be loaded at another world size.
 
-Nothing says whether a model without DDP, a frozen weight under DDP, another package's optimizer or a tensor on some of
-the ranks is the same everywhere. So the ranks compare checksums of these before the first, second, fourth, eighth...
-snapshot. If they differ, the job keeps its size. A load at another size compares own state once more.
+Nothing says whether a model without DDP or inside another object, a frozen weight under DDP, another package's
+optimizer or a tensor on some of the ranks is the same everywhere. So the ranks compare checksums of these before the
+first, second, fourth, eighth... snapshot. If they differ, the job keeps its size. A load at another size compares own
+state once more.
 """
 from __future__ import annotations
 
@@ -12,7 +13,8 @@ from .flattening import FlatState, Leaf
 from .holder import Holder
 from .optimizer import Optimizer
 from .shards import box_of
-from .tensors import is_dtensor
+from .tensors import collects_gradients, dtype_name, is_dtensor
+from .unpickling import canonical_text
 
 _MODULUS = 2**31 - 1
 _SLOTS = 61  # the ranks may have named different objects, so a checksum's place depends only on the name
@@ -39,9 +41,12 @@ class SizeCheck:
         self._rank, self._world_size, self._snapshots = rank, world_size, 0
         self.cause, self._is_needed = cause, False
         if world_size > 1:
+            # A new rank is expected to name what the last one does, and not what only rank 0 has.
+            self._common = broadcast([state.holder.name for state in states], world_size - 1)
             holders = [state.holder for state in states]
             is_foreign = any(isinstance(one, Optimizer) and not one.is_of_pytorch for one in holders)
-            self._agree(cause, is_foreign or any(map(self._unproven, states)))
+            has_weights = any(map(self._entries_with_weights, states))
+            self._agree(cause, is_foreign or has_weights or any(map(self._unproven, states)))
 
     def before_snapshot(self, states: list[FlatState]) -> None:
         self._snapshots += 1
@@ -52,6 +57,10 @@ class SizeCheck:
             slot = digest_of(state.holder.name) % _SLOTS
             for leaf in self._unproven(state):
                 terms[slot] = (terms[slot] + self._term(leaf)) % _MODULUS
+                slots[state.holder] = slot
+            for key in self._entries_with_weights(state):
+                checksum = digest_of(state.pickles[key] and canonical_text(state.pickles[key]))
+                terms[slot] = (terms[slot] + checksum * self._factor([self._rank])) % _MODULUS
                 slots[state.holder] = slot
         sums = all_reduce(terms, "sum")
         cause = self.cause or cause_in(states)
@@ -66,16 +75,26 @@ class SizeCheck:
         self.cause = broadcast(cause, last) if last >= 0 else None
 
     def _unproven(self, state: FlatState) -> list[Leaf]:
-        return [leaf for leaf in state.leaves.values() if self._is_unproven(state.holder, leaf)]
+        with_weights = self._entries_with_weights(state)
+        return [leaf for leaf in state.leaves.values() if self._is_unproven(state.holder, leaf, with_weights)]
 
-    def _is_unproven(self, holder: Holder, leaf: Leaf) -> bool:
+    def _entries_with_weights(self, state: FlatState) -> set[str]:
+        """A new rank gets such an entry only if all of it is equal, also its other tensors and plain values."""
+        keys = set()
+        for leaf in state.leaves.values() if state.holder.name in self._common and not self.cause else ():
+            is_trainable = collects_gradients(leaf.value) or is_dtensor(leaf.value)
+            if state.holder.may_be_weight(dtype_name(leaf.local.dtype), leaf.local.dim(), is_trainable):
+                keys.add(leaf.entry)
+        return keys
+
+    def _is_unproven(self, holder: Holder, leaf: Leaf, with_weights: set[str]) -> bool:
         if leaf.entry in holder.assumed:
             return True
         if self.cause:
             return False
         if is_dtensor(leaf.value):
             return bool(leaf.value.device_mesh.size() < self._world_size)
-        return holder.must_be_equal(leaf.entry) and leaf.entry not in holder.replicated
+        return leaf.entry in with_weights or (holder.must_be_equal(leaf.entry) and leaf.entry not in holder.replicated)
 
     def _term(self, leaf: Leaf) -> int:
         """The terms of all ranks add up to zero if each copy of the tensor equals the one that rank 0 has a part in."""
@@ -83,5 +102,7 @@ class SizeCheck:
         if is_dtensor(leaf.value):
             mesh = leaf.value.device_mesh
             ranks, coordinate = mesh.mesh.flatten().tolist(), mesh.get_coordinate()
-        checksum = digest_of(leaf.name, coordinate, memory_checksum(leaf.local))
-        return checksum * (len(ranks) - self._world_size if 0 in ranks else len(ranks))
+        return digest_of(leaf.name, coordinate, memory_checksum(leaf.local)) * self._factor(ranks)
+
+    def _factor(self, ranks: list[int]) -> int:
+        return len(ranks) - self._world_size if 0 in ranks else len(ranks)

@@ -13,7 +13,7 @@ from .holder import Holder, InPlace
 from .rebuilding import torch_constant
 from .records import SavedTensor
 from .shards import Box, box_in, box_of, distribution_of, placements_in, wrap_shard
-from .tensors import device_type, dtype_name, is_dense, is_dtensor, local_of, strides_of
+from .tensors import device_type, dtype_name, gpu_index, is_dense, is_dtensor, local_of, strides_of
 
 
 @dataclasses.dataclass
@@ -30,6 +30,7 @@ class Targets:
         self._device, self._frozen = device, frozen
         self._chosen: dict[str, Target] = {}
         self._users: dict[int, str] = {}  # the name of the tensor that is loaded to each address
+        self._dummies = {one for state in states for one in state.holder.dummy_steps.tensor_ids()}
         values = [leaf.value for state in states for leaf in state.leaves.values()]
         values += [one for state in states for one in state.wrapping_dtensors.values()]
         self._meshes = {id(one.device_mesh): one.device_mesh for one in values if is_dtensor(one)}
@@ -81,7 +82,7 @@ class Targets:
         is_free = leaf.local.data_ptr() not in self._users and is_dense(leaf.local)
         is_alike = device_type(leaf.local.device) == saved.device
         is_wanted = holder.in_place(saved.entry) is InPlace.IF_IT_FITS or saved.form == "parameter"
-        return is_free and is_alike and is_wanted
+        return is_free and is_alike and (is_wanted or id(leaf.value) in self._dummies)
 
     def _reuse(self, saved: SavedTensor, leaf: Leaf, state: FlatState) -> Target:
         user = self._users.setdefault(leaf.local.data_ptr(), saved.name)
@@ -135,11 +136,16 @@ class Targets:
         return meshes.pop()
 
     def _device_for(self, saved: SavedTensor, like: Any) -> torch.device:
+        kind, _, offset = saved.device.partition(":")
+        if kind == "cuda" and not torch.cuda.is_available():
+            return torch.device("cpu")
+        if offset:
+            return torch.device(kind, (gpu_index(self._device) + int(offset)) % torch.cuda.device_count())
         beside = local_of(like).device if isinstance(like, torch.Tensor) else None
         for device in (beside, self._device):
             if device and device_type(device) == saved.device:
                 return device
-        return torch.device("cpu" if saved.device == "cuda" and not torch.cuda.is_available() else saved.device)
+        return torch.device(kind)
 
 
 def empty_like(saved: SavedTensor, shape: Sequence[int], device: torch.device | str) -> torch.Tensor:

@@ -58,6 +58,17 @@ def device_type(device: torch.device) -> str:
     return str(device.type)
 
 
+def collects_gradients(value: Any) -> bool:
+    """A computed tensor, such as a sum of losses, loads detached. As a leaf with gradients it would refuse `+=`."""
+    return bool(getattr(value, "requires_grad", False) and value.is_leaf)
+
+
+def gpu_index(*devices: Any) -> int:
+    """The index of the first CUDA device among these, or else that of the current one."""
+    index = next((one.index for one in devices if one and one.type == "cuda"), None)
+    return int(torch.cuda.current_device() if index is None else index)
+
+
 def span_of(tensor: torch.Tensor) -> int:
     """The elements from its first to its last, with any gaps."""
     if tensor.is_contiguous():

@@ -13,7 +13,7 @@ from .holder import Holder, Section
 from .overlap import Overlap
 from .records import SavedTensor, encode_record, encode_tensors
 from .shards import Box, box_of, distribution_of
-from .tensors import as_dense, device_type, dtype_name, is_dtensor, order_of
+from .tensors import as_dense, collects_gradients, device_type, dtype_name, gpu_index, is_dtensor, order_of
 
 
 @dataclasses.dataclass
@@ -22,6 +22,7 @@ class Rules:
 
     left_out: dict[str, int]  # the checksums of the frozen tensors that get no piece, by name
     smallest_mesh: int  # a shard on a mesh with fewer ranks is own state, since the other meshes hold other values
+    device: torch.device | None  # that of the training
 
 
 class _Tensors:
@@ -43,7 +44,7 @@ class _Tensors:
             self.memory.append(memory)
             self.twins.append(twin)
             self.signature.append((leaf.name, type(leaf.value), local.dtype, local.shape, local.stride(), local.device,
-                                   _collects_gradients(leaf.value), spec, twin, leaf.entry in holder.replicated,
+                                   collects_gradients(leaf.value), spec, twin, leaf.entry in holder.replicated,
                                    holder.has_first_memory(leaf.name, local)))
 
 
@@ -84,7 +85,7 @@ class _Layout:
         for number, (holder, leaf) in enumerate(tensors.leaves):
             is_shared = is_dtensor(leaf.value) and leaf.value.device_mesh.size() >= rules.smallest_mesh
             box = box_of(leaf.value) if is_shared else None
-            saved = _describe(holder, leaf, tensors.dense[number], box)
+            saved = _describe(holder, leaf, tensors.dense[number], box, rules.device)
             saved.checksum = rules.left_out.get(leaf.name)
             twin_holder, twin = tensors.leaves[tensors.twins[number]]
             if twin is not leaf and twin_holder is holder and _view_of(twin) == _view_of(leaf):
@@ -92,6 +93,8 @@ class _Layout:
             lists.setdefault(holder.name, []).append(saved)
             if saved.checksum is None:
                 pieces[number] = saved.piece(box, saved.order)
+            else:  # this mark tells an export what it lacks
+                self.own.add(bytes_piece(f".omitted.{saved.name}", 0), number, 0)
         self.lists = {name: encode_tensors(some) for name, some in lists.items()}
         # Sorting by size puts the large blocks, which may be copied later, next to each other.
         for number in sorted(pieces, key=lambda one: tensors.memory[one][1]):
@@ -103,16 +106,12 @@ def _view_of(leaf: Leaf) -> Any:
     return type(leaf.value), leaf.local.dtype, leaf.local.shape, leaf.local.stride()
 
 
-def _collects_gradients(value: Any) -> bool:
-    """A computed tensor, such as a sum of losses, loads detached. As a leaf with gradients it would refuse `+=`."""
-    return bool(getattr(value, "requires_grad", False) and value.is_leaf)
-
-
 def _placing_of(tensor: Any) -> Any:
     return (tensor.device_mesh, tensor.placements) if is_dtensor(tensor) else None
 
 
-def _describe(holder: Holder, leaf: Leaf, dense: torch.Tensor, box: Box | None) -> SavedTensor:
+def _describe(holder: Holder, leaf: Leaf, dense: torch.Tensor, box: Box | None,
+              main: torch.device | None) -> SavedTensor:
     value, local = leaf.value, leaf.local
     if is_dtensor(value):
         kind = Kind.SHARD if box else Kind.OWN
@@ -124,10 +123,15 @@ def _describe(holder: Holder, leaf: Leaf, dense: torch.Tensor, box: Box | None) 
         form = "tensor" if isinstance(value, torch.Tensor) else "array"
     shape, first = list(value.shape if box else local.shape), holder.first_tensors.get(leaf.name)
     parameter = holder.parameter_of(leaf.name)
+    device = device_type(local.device)
+    if local.is_cuda:
+        known = [first and first.device, None if parameter is None else parameter.device, main]
+        if local.device.index != gpu_index(*known):
+            device += f":{(local.device.index - gpu_index(main)) % torch.cuda.device_count()}"
     return SavedTensor(
         name=leaf.name, entry=leaf.entry, kind=kind, dtype=dtype_name(local.dtype), shape=shape,
-        order=order_of(dense) if dense.numel() else list(range(len(shape))), device=device_type(local.device),
-        form=form, requires_grad=_collects_gradients(value),
+        order=order_of(dense) if dense.numel() else list(range(len(shape))), device=device,
+        form=form, requires_grad=collects_gradients(value),
         distribution=distribution_of(value) if is_dtensor(value) else None,
         follows_its_parameter=parameter is None or _placing_of(parameter) == _placing_of(value), same_as=None,
         was_never_replaced=holder.has_first_memory(leaf.name, local),

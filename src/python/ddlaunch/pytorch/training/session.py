@@ -17,6 +17,7 @@ Its callers decide where a step ends and where their loop goes on. All ranks mak
 from __future__ import annotations
 
 import dataclasses
+import functools
 import os
 import sys
 from typing import Any
@@ -30,6 +31,7 @@ from ..._snapshots import Snapshot
 from ..._world import World
 from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
 from ..data import random_state
+from ..data.seeding import Seeding
 from ..refusal import refuse
 from ..state import NamedState
 from ..state.model import wrappers_of
@@ -80,6 +82,7 @@ class Session:
                                        place=options.place, stall_budget=options.stall_budget,
                                        disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)
+        self._seeding = Seeding(random_state.global_generators(state.device), self.rank)
         self.lifecycle = Lifecycle(self.snapshots)
         state.attach(self.snapshots)
         self.check = ResumeCheck(self.snapshots, self.rank, self.world_size)
@@ -108,6 +111,8 @@ class Session:
             self.check.on_resume(found.snapshot, found.values.get("lost", ()))
             if found.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
                 warn_of_overruled_rates(found.values.get("rates"), configured_rates(self.state.optimizers))
+        if found and self._order.loads and found.snapshot.world_size < self.world_size:
+            self._seeding.compare()
         return self._order
 
     def load(self, start: Resume) -> None:
@@ -116,8 +121,10 @@ class Session:
 
     def load_random_state(self, start: Resume) -> None:
         random_state.restore(start.values["random"], self.state.device)
-        if start.is_new_rank:
-            random_state.branch(start.snapshot.step, self.rank, self.state.device)
+        snapshot = start.snapshot
+        saved_by = functools.lru_cache(lambda rank: self.state.own_values(snapshot, rank)["random"])
+        for name in self._seeding.generators if start.is_new_rank else ():
+            self._seeding.join(name, snapshot.step, snapshot.world_size, lambda rank, key: saved_by(rank).get(key))
 
     def refuse_uneven_steps(self, caller: str) -> None:
         if any(one._join_config.enable for one in self._joinable):

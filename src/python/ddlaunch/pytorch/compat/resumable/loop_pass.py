@@ -9,7 +9,7 @@ import torch
 from torch.utils.data import RandomSampler, SubsetRandomSampler, WeightedRandomSampler
 
 from ...._lines import warn_once
-from ...data import random_state, resize
+from ...data import resize
 from ...data.loader import Loader
 from ...data.position import Pass, Position, describe, index_of, skipping
 from ...data.start import PassStart
@@ -85,7 +85,5 @@ class LoopPass:
             sampler = getattr(self._loader.batch_sampler, "sampler", None)
             if type(sampler) in (RandomSampler, SubsetRandomSampler, WeightedRandomSampler):
                 begin = PassStart(epochs=begin.get("epochs", {}))  # or this rank would draw an old rank's order
-                self._loader.generators.restore(position.get("generators", {}))
-                for generator in self._loader.generators.by_path.values():
-                    random_state.branch_generator(generator, batch, layout["rank"])
+                self._loader.generators.branch(position.get("generators", {}), batch)
         return Position(batch=batch, start=begin)
