@@ -25,7 +25,7 @@ inline constexpr std::string_view kShortHelp =
 Usage
   ddlaunch [flags] SCRIPT.py|PROGRAM|-m MODULE [its arguments]
   ddlaunch torchrun|deepspeed|accelerate launch|horovodrun [its arguments]
-  ddlaunch status|stop|drain|resize|test [arguments]
+  ddlaunch status|stop|restart|drain|resize|test [arguments]
 
 Examples
   ddlaunch --nproc-per-node 4 train.py

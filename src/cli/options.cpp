@@ -385,7 +385,7 @@ bool is_no_program(const std::string& word, const std::vector<std::string>& envi
 }
 
 bool asks_a_job(std::string_view word) {
-    return word == "status" || word == "stop" || word == "drain" || word == "resize";
+    return word == "status" || word == "stop" || word == "restart" || word == "drain" || word == "resize";
 }
 
 Result<Command> parse_help(const std::vector<std::string>& words) {

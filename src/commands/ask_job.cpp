@@ -1,4 +1,4 @@
-// `ddlaunch status`, `stop`, `drain` and `resize`.
+// `ddlaunch status`, `stop`, `restart`, `drain` and `resize`.
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -9,6 +9,7 @@
 #include "commands/job_client.hpp"
 #include "commands/slurm/relay_step.hpp"
 #include "commands/subcommands.hpp"
+#include "core/live/resume_wait.hpp"
 #include "os/clock.hpp"
 #include "plan/rendezvous/token.hpp"
 #include "run/views/status_table.hpp"
@@ -25,6 +26,8 @@ control::Request request_of(const plan::AskJob& wish, const plan::HostFacts& hos
     control::Command command = control::GetStatus{wish.sample.value_or(Duration::zero()), wish.stacks || wish.sample};
     if (wish.verb == "stop") {
         command = control::StopJob{};
+    } else if (wish.verb == "restart") {
+        command = control::RestartJob{};
     } else if (wish.verb == "drain") {
         command = control::DrainNode{wish.node};
     } else if (wish.verb == "resize") {
@@ -115,6 +118,48 @@ int watch_job(const JobAddress& job, const control::Request& request, const plan
     }
 }
 
+JobAnswer ask_for(const JobAddress& job, control::Request request, control::Command command) {
+    request.command = std::move(command);
+    return ask_job(job, request);
+}
+
+core::ResumeWait::Outcome await_resume(const JobAddress& job, const control::Request& request,
+                                       std::uint64_t old_generation) {
+    core::ResumeWait wait(old_generation, os::now());
+    for (;;) {
+        const JobAnswer resumes = ask_for(job, request, control::GetResumes{old_generation});
+        if (!resumes && !resumes.error().may_be_there) {
+            return {core::ResumeWait::ExitCode::kUnknown, {"the job has ended, or " + resumes.error().message}};
+        }
+        if (const auto outcome =
+                resumes ? wait.on_resumes(std::get<control::Resumes>(*resumes), os::now()) : wait.on_time(os::now())) {
+            ask_for(job, request, control::GetResumes{old_generation, true});
+            return *outcome;
+        }
+        std::this_thread::sleep_for(std::chrono::milliseconds(500));
+        if (const JobAnswer status = ask_for(job, request, control::GetStatus{})) {
+            wait.on_status(std::get<wire::JobStatus>(*status), os::now());
+        }
+    }
+}
+
+int restart_job(const JobAddress& job, const control::Request& request, const plan::AskJob& wish) {
+    // The first request keeps the agent from leaving, even if the new workers finish at once.
+    JobAnswer answer = ask_for(job, request, control::GetResumes{});
+    answer = answer ? ask_job(job, request) : answer;
+    if (!answer) {
+        return not_done(wish, answer.error().message);
+    }
+    const auto& done = std::get<control::Done>(*answer);
+    static_cast<void>(print(printable(done.summary) + "\n"));
+    const auto [code, lines] = await_resume(job, request, done.generation);
+    for (const std::string& line : lines) {
+        static_cast<void>(code == core::ResumeWait::ExitCode::kUnknown ? not_done(wish, line)
+                                                                       : print(printable(line) + "\n"));
+    }
+    return static_cast<int>(code);
+}
+
 }  // namespace
 
 int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
@@ -145,6 +190,9 @@ int perform(const plan::AskJob& wish, const plan::HostFacts& host) {
     }
     if (wish.watch) {
         return watch_job(jobs->front(), request, wish, host);
+    }
+    if (wish.verb == "restart") {
+        return restart_job(jobs->front(), request, wish);
     }
     int exit_code = 0;
     for (const JobAddress& job : *jobs) {

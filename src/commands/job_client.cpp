@@ -152,6 +152,14 @@ JobAnswer ask_at(const JobAddress& job, const plan::Endpoint& endpoint, control:
     return answer;
 }
 
+bool is_reply_to(const control::Request& request, const control::Body& reply) {
+    if (std::holds_alternative<control::GetResumes>(request.command)) {
+        return std::holds_alternative<control::Resumes>(reply);
+    }
+    return request.steers() ? std::holds_alternative<control::Done>(reply)
+                            : std::holds_alternative<wire::JobStatus>(reply);
+}
+
 std::set<std::string> agent_sockets() {
     const std::string folder = os::scratch_base();
     std::set<std::string> paths;
@@ -239,8 +247,7 @@ JobAnswer ask_job(const JobAddress& address, const control::Request& request) {
     if (const auto* refusal = answer ? std::get_if<control::Refusal>(&*answer) : nullptr) {
         return no_answer(refusal->reason, !address.socket.empty());  // at a port it may be another job by now
     }
-    if (answer && !(request.steers() ? std::holds_alternative<control::Done>(*answer)
-                                     : std::holds_alternative<wire::JobStatus>(*answer))) {
+    if (answer && !is_reply_to(request, *answer)) {
         return no_answer("the agent's reply does not fit the request", false);
     }
     return answer;

@@ -43,7 +43,7 @@ struct FoundAgent {
 // `wish.job` is an id, a Slurm job's id, an endpoint or empty. Jobs on this machine go first. Never an empty list.
 [[nodiscard]] Result<std::vector<JobAddress>> find_jobs(const plan::AskJob& wish, bool of_all_users);
 
-// Done if it steers, else a JobStatus. Over the network the request's token is proved, and not sent.
+// The reply is of the kind that fits. Over the network the request's token is proved, and not sent.
 [[nodiscard]] JobAnswer ask_job(const JobAddress& address, const control::Request& request);
 
 }  // namespace ddl::commands

@@ -94,10 +94,7 @@ void Node::route(const NodeEvent& event) {
             probe_ = {e.holder.incarnation, now_ + std::chrono::seconds(1)};
             emit(Call{e.holder});
         },
-        [this](const PortArrived& e) {
-            callers_[e.peer] = {e.address};
-            learn_address(e.own_address);
-        },
+        [this](const PortArrived& e) { on_port_arrived(e); },
         [this](const PortSaid& e) { on_port_said(e.peer, e.message); },
         [this](const PortGone& e) { on_port_gone(e); },
         [this](const LinkUp& e) {
@@ -121,6 +118,7 @@ void Node::route(const NodeEvent& event) {
         [this, is_probe](const CallDown& e) { is_probe(e) && probe_->answer_by ? give_up_port() : to_election(e); },
         [this](const MayLeadUntil& e) { to_coordinator(e); },
         [this](const StuckRanksFound& e) { to_coordinator(e); },
+        [this](const RestartRequested& e) { to_coordinator(e); },
         [this](const Resized& e) {
             resized_to_ = e.nodes;
             to_coordinator(e);
@@ -133,6 +131,11 @@ void Node::route(const NodeEvent& event) {
         [this](const auto& decision_of_a_service) { to_election(decision_of_a_service); },
     };
     std::visit(cases, event);
+}
+
+void Node::on_port_arrived(const PortArrived& event) {
+    callers_[event.peer] = {event.address};
+    learn_address(event.own_address);
 }
 
 void Node::on_agent_event(const AgentEvent& event) {

@@ -86,6 +86,7 @@ private:
     enum class KnownBy : std::uint8_t { kEndpoint, kNothingYet, kIpv6, kIpv4 };  // how others reach this host
 
     void on_agent_event(const AgentEvent& event);
+    void on_port_arrived(const PortArrived& event);
     void on_port_said(PeerId id, const wire::Message& message);
     void on_port_gone(const PortGone& gone);
     void on_coordinator_said(const wire::Message& message);

@@ -68,7 +68,7 @@ struct NodeTime {};
 struct NodeEvent
     : OneOf<AgentEvent, OwnsEndpoint, PortOpened, EndpointElsewhere, PortTaken, PortArrived, PortSaid, PortGone, LinkUp,
             LinkSaid, LinkDown, LinkInterrupted, CallUp, CallSaid, CallDown, WonElection, FollowLeader, MayLeadUntil,
-            LeadLost, RoundWritten, Resized, SnapshotNeeds, StuckRanksFound, NodeTime> {
+            LeadLost, RoundWritten, Resized, RestartRequested, SnapshotNeeds, StuckRanksFound, NodeTime> {
     using OneOf::OneOf;
     NodeEvent() = default;
     NodeEvent(const NodeEvent&);

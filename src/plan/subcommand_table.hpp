@@ -15,11 +15,15 @@ struct SubcommandInfo {
     bool takes_launch_flags = false;
 };
 
-inline constexpr std::array<SubcommandInfo, 14> kSubcommands = {{
+inline constexpr std::array<SubcommandInfo, 15> kSubcommands = {{
     {"status", "[ENDPOINT]", "Show the state of a running job", "Shows a running job's nodes, ranks and history.",
      "ddlaunch status\nddlaunch status h0:29400 --stacks"},
     {"stop", "[ENDPOINT]", "Stop a running job", "Stops a running job, as if each of its nodes had received SIGTERM.",
      "ddlaunch stop h0:29400"},
+    {"restart", "[ENDPOINT]", "Restart a job's workers, and check their resume",
+     "Restarts a job's workers without using up a restart, waits for their resume, and prints its verdict.\n"
+     "Exits with 3 if the resume differed, with 1 after a refusal or a failure, and otherwise with 0.",
+     "ddlaunch restart h0:29400"},
     {"drain", "NODE [ENDPOINT]", "Remove a node from a running job",
      "Removes a node from a running job. The job continues on the other nodes.", "ddlaunch drain h3 h0:29400"},
     {"resize", "N [ENDPOINT]", "Change how many nodes a running job uses",

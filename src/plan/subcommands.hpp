@@ -65,7 +65,7 @@ struct HandOn {
     std::vector<std::string> command;  // begins with that name
 };
 
-// `ddlaunch status`, `stop`, `drain` and `resize`.
+// `ddlaunch status`, `stop`, `restart`, `drain` and `resize`.
 struct AskJob {
     std::string verb;
     std::string node;  // to drain

@@ -516,7 +516,8 @@ void Driver::perform(const core::OrderSteps& effect) {
     if (effect.order.action == wire::StepAction::kAsk) {
         snapshots_.on_notice(effect.order.left);
     }
-    const wire::StepReport report = workers_.order_steps(effect.order);
+    wire::StepReport report = workers_.order_steps(effect.order);
+    report.longest_pause = progress_.longest_pause();
     if (effect.order.action == wire::StepAction::kAsk || effect.order.action == wire::StepAction::kPropose) {
         put(core::AgentEvent(core::StepsHeard{report}));
     }
@@ -608,6 +609,7 @@ void Driver::perform(const core::Report& effect) {
 void Driver::perform(const core::Finish& effect) {
     exit_code_ = reported_exit_code_.value_or(effect.exit_code);
     hardware_.stop();
+    live_.on_job_end(*exit_code_);
     live_.flush_events(true);
     parts_.events.divert(nullptr);
     rendezvous_.close_when_sent();
@@ -623,9 +625,10 @@ void Driver::perform(const core::MayLeave& /*effect*/) {
 
 // ---- leaving ----------------------------------------------------------------------------------------------------
 
-// The coordinator's process stays until the other agents have left; every process stays until its last words are sent.
+// The coordinator's process stays until the other agents have left; every process stays until its last words are sent,
+// and until a waiting `ddlaunch restart` has fetched its verdict.
 void Driver::leave_when_told() {
-    if (!exit_code_ || (node_.coordinates() && !may_leave_)) {
+    if (!exit_code_ || (node_.coordinates() && !may_leave_) || (!leave_by_ && live_.is_awaited())) {
         return;
     }
     if (!leave_by_) {

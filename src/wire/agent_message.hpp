@@ -92,8 +92,9 @@ struct NodeFacts {
     bool candidate = false;              // it owns one of several endpoints: it takes over before others
     ProgramFacts program;
     User user{};
-    Users allowed_users{};   // --allow-users
-    bool has_check = false;  // --node-check
+    Users allowed_users{};       // --allow-users
+    bool has_check = false;      // --node-check
+    bool knows_restart = false;  // releases up to 0.4.0 do not have `ddlaunch restart`
 
     [[nodiscard]] Users users() const {  // its own first
         Users all = allowed_users;
@@ -249,8 +250,9 @@ struct StepReport {
     std::uint32_t number = 0;  // of the order
     bool able = false;         // every worker of this node asks before its steps
     std::uint64_t last_step = 0;
-    bool accepted = false;  // none of them is at the proposed step yet
-    bool passed = false;    // all have stopped at the agreed step, and gone on
+    bool accepted = false;     // none of them is at the proposed step yet
+    bool passed = false;       // all have stopped at the agreed step, and gone on
+    Duration longest_pause{};  // between two of their steps so far
 
     friend bool operator==(const StepReport&, const StepReport&) = default;
 };
@@ -451,7 +453,8 @@ struct StepOrder {
     std::uint32_t number = 0;
     StepAction action = StepAction::kAsk;
     std::uint64_t step = 0;
-    Duration left{};  // until the round ends in any case
+    Duration left{};            // until the round ends in any case
+    bool is_rehearsal = false;  // see StepWords
 
     friend bool operator==(const StepOrder&, const StepOrder&) = default;
 };
@@ -477,9 +480,10 @@ struct Stop {
     Generation generation;
     StopReason reason = StopReason::kFailure;
     std::string why;
-    bool trace = false;  // the round hangs: first find out what the workers do
-    bool last = false;   // no other round follows
-    int signal = 0;      // that has stopped a node, if that is the reason
+    bool trace = false;           // the round hangs: first find out what the workers do
+    bool last = false;            // no other round follows
+    int signal = 0;               // that has stopped a node, if that is the reason
+    bool ends_processes = false;  // the workers of run_elastic end too
 
     friend bool operator==(const Stop&, const Stop&) = default;
 };

@@ -20,7 +20,6 @@ DDL_FIELDS(Finished, generation)
 DDL_FIELDS(Accepted, generation, agreed, promised)
 DDL_FIELDS(CheckpointDone, generation)
 DDL_FIELDS(HardwareFault, text, is_new, local_rank)
-DDL_FIELDS(StepReport, generation, number, able, last_step, accepted, passed)
 DDL_FIELDS(DoNotRetry, generation, rank, why)
 DDL_FIELDS(ControlChunk, piece, more)
 DDL_FIELDS(Resume, key, received, sentinel)
@@ -67,6 +66,7 @@ void fields(Archive& archive, NodeFacts& v) {
     archive.since("user", v.user);
     archive.since("allowed_users", v.allowed_users);
     archive.since("has_check", v.has_check);
+    archive.since("knows_restart", v.knows_restart);
 }
 
 template <class Archive>
@@ -238,6 +238,18 @@ void fields(Archive& archive, StepOrder& v) {
     archive("action", v.action);
     archive("step", v.step);
     archive("left_ns", v.left);
+    archive.since("is_rehearsal", v.is_rehearsal);
+}
+
+template <class Archive>
+void fields(Archive& archive, StepReport& v) {
+    archive("generation", v.generation);
+    archive("number", v.number);
+    archive("able", v.able);
+    archive("last_step", v.last_step);
+    archive("accepted", v.accepted);
+    archive("passed", v.passed);
+    archive.since("longest_pause_ns", v.longest_pause);
 }
 
 template <class Archive>
@@ -383,6 +395,7 @@ void fields(Archive& archive, Stop& v) {
     archive("trace", v.trace);
     archive.since("last", v.last);
     archive.since("signal", v.signal);
+    archive.since("ends_processes", v.ends_processes);
 }
 
 template <class Archive>

@@ -20,6 +20,9 @@ struct StepWords {
     std::atomic<std::uint64_t> stop_by;   // the agent's: until when the worker may take its time; set before the order
     std::atomic<std::uint32_t> answered;  // the worker's: a StepAnswer; the agent clears it with a new order
     std::atomic<std::uint64_t> first;     // as `asked`, for the job's account; the agent clears it with a new round
+    // The agent sets this before the order. If it is not 0, ranks make two more steps after their snapshot, so that the
+    // resume has steps to repeat and compare.
+    std::atomic<std::uint32_t> is_rehearsal;
 };
 
 enum class StepAnswer : std::uint32_t { kNone, kStopped, kWentOn };

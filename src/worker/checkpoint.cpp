@@ -19,6 +19,7 @@ using ddl::wire::StepWords;
 constexpr std::chrono::microseconds kLookAgain{100};
 
 std::atomic<bool> has_program_asked = false;
+std::atomic<int> stop_holds = 0;
 
 // As the agent writes it.
 std::chrono::milliseconds now() {
@@ -46,7 +47,8 @@ StepWord await_decision(const StepWords& words, std::uint64_t step) noexcept {
 CheckpointRequest answer(StepWords& words, std::uint64_t step) noexcept {
     const StepWord word = await_decision(words, step);
     const auto before = static_cast<StepAnswer>(words.answered.load());
-    if (word == StepWord::kGoOn || before == StepAnswer::kWentOn) {
+    if (word == StepWord::kGoOn || before == StepAnswer::kWentOn ||
+        (before == StepAnswer::kStopped && stop_holds > 0)) {
         return {};
     }
     if (before == StepAnswer::kStopped) {
@@ -96,13 +98,25 @@ bool is_stop_near() noexcept {
 
 bool pass_planned_stop() noexcept {
     constexpr auto kWentOn = static_cast<std::uint32_t>(wire::StepAnswer::kWentOn);
-    if (ddlaunch::has_program_asked) {
+    if (ddlaunch::has_program_asked || ddlaunch::stop_holds > 0) {
         return false;
     }
     if (planned_stop_reached() != 0 && progress_page().steps.answered.exchange(kWentOn) != kWentOn) {
         ddlaunch::tell_that_it_went_on();
     }
     return true;
+}
+
+bool is_stop_a_rehearsal() noexcept {
+    return progress_page().steps.is_rehearsal != 0;
+}
+
+StopHold::StopHold() noexcept {
+    ++ddlaunch::stop_holds;
+}
+
+StopHold::~StopHold() {
+    --ddlaunch::stop_holds;
 }
 
 }  // namespace ddl::worker

@@ -16,7 +16,19 @@ namespace ddl::worker {
 [[nodiscard]] bool is_node_leaving() noexcept;  // its agent has had a stop signal, and waits for the last snapshot
 [[nodiscard]] bool is_stop_near() noexcept;     // that, or the job has asked for a snapshot before another node's stop
 
-// Tells the agent that this rank's state is safe. False: the program asks for itself, and its next call does that.
+// Tells the agent that this rank's state is safe. False: the stop is held, or the program asks for itself, and its next
+// call does that.
 bool pass_planned_stop() noexcept;
+
+[[nodiscard]] bool is_stop_a_rehearsal() noexcept;  // the stop that is due comes from `ddlaunch restart`
+
+// While one of these exists, this process does not pass its planned stop.
+class StopHold {
+public:
+    StopHold() noexcept;
+    StopHold(const StopHold&) = delete;
+    StopHold& operator=(const StopHold&) = delete;
+    ~StopHold();
+};
 
 }  // namespace ddl::worker

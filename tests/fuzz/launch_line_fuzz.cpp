@@ -147,8 +147,8 @@ Result<std::string> dry_run(const Input& input) {
 
 // Those that open no file while their words are read.
 bool is_subcommand(const std::vector<std::string>& words) {
-    constexpr std::array<std::string_view, 9> kNames = {
-        "store", "status", "stop", "drain", "resize", "timeline", "env", "replace-torchrun", cli::kRayNode};
+    constexpr std::array<std::string_view, 10> kNames = {
+        "store", "status", "stop", "restart", "drain", "resize", "timeline", "env", "replace-torchrun", cli::kRayNode};
     return !words.empty() && std::find(kNames.begin(), kNames.end(), words.front()) != kNames.end();
 }
 

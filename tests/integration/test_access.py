@@ -92,6 +92,7 @@ def test_every_cell_of_the_table(site, who, user, indices, has_token):
             "Use the worker store": everywhere(lambda index: site.is_served(index, user, STORE_PORT)),
             "Use the store on the rendezvous port": everywhere(lambda index: site.is_served(index, user,
                                                                                             ENDPOINT_PORT)),
+            "Restart its workers": may("restart"),
             "Resize it": may("resize", "3"),
             "Join it": site.joins(indices[-1], user, known)}
     seen["Drain a node"] = site.ask(indices[-1], user, "drain", "2" if seen["Join it"] else "h1", "h0",

@@ -66,6 +66,8 @@ def test_commands_work_and_other_protocols_are_refused(cluster, ddlaunch, releas
     if release not in WITH_THIS_PROTOCOL:
         assert "protocol" in hosts[2].run([other, *LINE]).expect(2).err
     assert "h9" in ask("drain", "h9", code=1).err
+    if job_is_old:
+        assert len(ask("restart", code=1).err.splitlines()) == 1
     assert "2 nodes" in ask("resize", "2").out
     ask("stop")
     for one in agents:

@@ -205,6 +205,11 @@ void World::terminate(int slot) {
     deliver(slot, processes_[static_cast<std::size_t>(slot)].incarnation, core::AgentEvent(core::SignalCame{SIGTERM}));
 }
 
+void World::restart(int slot) {
+    say(slot, "is asked to restart the workers");
+    deliver(slot, processes_[static_cast<std::size_t>(slot)].incarnation, core::RestartRequested{"as requested"});
+}
+
 void World::leave_if_done(int slot) {
     Process& process = processes_[static_cast<std::size_t>(slot)];
     if (!process.finished || (process.node->coordinates() && !process.may_leave)) {

@@ -48,6 +48,7 @@ public:
     void pause(int slot);
     void resume(int slot);
     void terminate(int slot);      // SIGTERM
+    void restart(int slot);        // `ddlaunch restart`, if this node coordinates
     void block(int from, int to);  // this direction only
     void heal_all();
     void reset_connections(int a, int b);   // both ends notice, in their own time

@@ -66,7 +66,7 @@ private:
     void do_harm() {
         const int slot = world_.below(settings_.slots);
         const int other = world_.below(settings_.slots);
-        switch (world_.below(14)) {
+        switch (world_.below(15)) {
             case 0:
             case 1:
                 return world_.kill(slot);
@@ -90,6 +90,8 @@ private:
                 return world_.ignore_term(slot, world_.below(2) == 0);
             case 11:
                 return world_.below(3) == 0 ? world_.terminate(slot) : world_.start(slot);
+            case 12:
+                return world_.restart(world_.coordinator().value_or(slot));
             default:
                 return world_.start(slot);
         }

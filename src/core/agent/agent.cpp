@@ -557,12 +557,13 @@ void Agent::end_round(const wire::Stop& stop) {
     stopped_for_failure_ = stop.reason == wire::StopReason::kFailure;
     if (stop.last) {
         end_workers({Next::kVerdict, last_grace(context_.settings), last_flag(context_.settings)});
-    } else if (stop.reason == wire::StopReason::kFailure) {
-        end_workers(after_failure(Next::kReadyAgain, stop.why));
-    } else {
-        end_workers({Next::kReadyAgain, grace_after(stop.signal), GraceFlag::kShutdownTimeout, stop.why,
-                     signal_for_workers(context_.settings, stop.signal)});
+        return;
     }
+    const WorkerEnding::Order planned{Next::kReadyAgain, grace_after(stop.signal), GraceFlag::kShutdownTimeout,
+                                      stop.why, signal_for_workers(context_.settings, stop.signal)};
+    WorkerEnding::Order order = stopped_for_failure_ ? after_failure(Next::kReadyAgain, stop.why) : planned;
+    order.ends_processes = stop.ends_processes;
+    end_workers(order);
 }
 
 // ---- ending the workers ------------------------------------------------------------------------------------------

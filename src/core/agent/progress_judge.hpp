@@ -65,6 +65,9 @@ public:
     // Both are unset until the workers of this round are known to report steps.
     [[nodiscard]] std::optional<Duration> start_time() const;          // until the first step began
     [[nodiscard]] std::optional<Duration> overdue(Instant now) const;  // by which the next step is late
+    [[nodiscard]] Duration longest_pause() const {                     // between two steps, even if they have sections
+        return std::max(round_.steps.longest(), step_time());
+    }
 
 private:
     // The pauses between the signs of one kind. A pause is remembered for good only when a further one has ended,

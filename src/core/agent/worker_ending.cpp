@@ -61,7 +61,7 @@ const char* name_of(WorkerEnding::GraceFlag flag) {
 WorkerEnding::WorkerEnding(const View& view, const Order& order)
     : next_(order.next),
       flag_(order.flag),
-      may_stay_(!is_last(order.next) && !view.round.workers().staying().empty()),
+      may_stay_(!is_last(order.next) && !order.ends_processes && !view.round.workers().staying().empty()),
       force_(order.grace > Duration::zero() ? Force::kGrace : Force::kNoGrace),
       began_at_(view.context.now),
       deadline_(began_at_ + order.grace),

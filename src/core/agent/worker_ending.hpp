@@ -36,6 +36,7 @@ public:
         int signal = SIGTERM;
         bool announced = false;                      // a line has told the user of the grace already
         std::optional<Duration> grace_of_waiters{};  // unset: `grace` is never cut short
+        bool ends_processes = false;                 // no worker may stay
     };
     struct View {  // of the agent, for the time of one call
         AgentContext& context;

@@ -40,6 +40,20 @@ Result<Steering::Decision> decide_size(const control::Request& request, const Ov
     return order_for_all(control::SetSize{nodes, text}, text, view);
 }
 
+// The other nodes need no order, because the coordinator ends the round.
+Result<Steering::Decision> decide_restart(const control::Request& request, const Overview& view) {
+    if (view.status.state != wire::JobState::kRunning) {
+        return fail("the job is between two rounds" + as_hint(view.status.waiting));
+    }
+    if (std::ssize(view.peers) < view.sizes.min) {
+        return fail("nodes have finished and left, and too few remain for another round");
+    }
+    if (!view.older_node.empty()) {
+        return fail("node " + view.older_node + " runs an older ddlaunch, which does not know this command");
+    }
+    return Steering::Decision{{wire::EventKind::kSteered, "the workers restart" + asked_by(request)}, {}};
+}
+
 }  // namespace
 
 Result<Steering::Decision> Steering::decide(const control::Request& request, const Overview& view) {
@@ -51,6 +65,9 @@ Result<Steering::Decision> Steering::decide(const control::Request& request, con
         return order_for_all(control::Leave{stop_, true}, stop_, view);
     }
     bool ends = !stop_.empty() || view.status.state == wire::JobState::kOver;
+    if (!ends && std::holds_alternative<control::RestartJob>(request.command)) {
+        return decide_restart(request, view);  // some ranks may hang after others have finished
+    }
     for (const wire::NodeStatus& node : view.status.nodes) {
         ends = ends || node.state == wire::NodeState::kFinished;
     }

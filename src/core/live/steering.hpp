@@ -1,4 +1,4 @@
-// Decides on `ddlaunch stop`, `drain` and `resize` at the coordinator's node, and gives the nodes their orders.
+// Decides on `ddlaunch stop`, `restart`, `drain` and `resize` at the coordinator's node, and gives the nodes orders.
 //
 // A node that is ordered to leave acts as on a SIGTERM, so membership has no rules of its own for stop and drain.
 // Every node is told a new size, since any may coordinate next. Owned by run::LiveJob. Pure.

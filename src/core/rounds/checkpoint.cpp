@@ -26,6 +26,11 @@ void Checkpoint::request(Job& job, Instant until) {
     }
 }
 
+void Checkpoint::rehearse(Job& job, Instant until) {
+    rehearsal_until_ = until;
+    request(job, Instant::max());
+}
+
 Checkpoint::Outcome Checkpoint::on_report(Job& job, PeerId id, const wire::StepReport& report) {
     if (!steps_) {
         return Outcome::kNone;
@@ -51,7 +56,8 @@ Checkpoint::Outcome Checkpoint::on_time(Job& job) {
 
 Checkpoint::Outcome Checkpoint::proceed(Job& job) {
     if (std::optional<wire::StepOrder> order = steps_->take_order()) {
-        order->left = until_ - job.now;
+        order->left = std::min(until_, rehearsal_until_.value_or(until_)) - job.now;
+        order->is_rehearsal = rehearsal_until_.has_value();
         order_steps(job, *order);
     }
     const StepAgreement::Phase phase = steps_->phase();

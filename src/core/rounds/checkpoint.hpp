@@ -16,10 +16,14 @@ class Checkpoint {
 public:
     enum class Outcome : std::uint8_t { kNone, kWritten, kFailed };
 
-    void request(Job& job, Instant until);  // the round ends then in any case
+    void request(Job& job, Instant until);   // the round ends then in any case
+    void rehearse(Job& job, Instant until);  // the same for `ddlaunch restart`; a further call moves its limit
     [[nodiscard]] Outcome on_report(Job& job, PeerId id, const wire::StepReport& report);
     [[nodiscard]] Outcome on_written(Job& job);  // a worker says so, asked or not
     [[nodiscard]] Outcome on_time(Job& job);
+    [[nodiscard]] bool is_under_way() const {
+        return steps_.has_value();
+    }
     [[nodiscard]] std::optional<Instant> next_deadline() const {
         return steps_ ? steps_->next_deadline() : std::nullopt;
     }
@@ -29,6 +33,7 @@ private:
 
     std::optional<StepAgreement> steps_;
     Instant until_{};
+    std::optional<Instant> rehearsal_until_;
 };
 
 }  // namespace ddl::core

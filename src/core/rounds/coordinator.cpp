@@ -55,6 +55,11 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
         on_gone(gone->peer, gone->why);
     } else if (const auto* resized = std::get_if<Resized>(&event)) {
         on_resized(resized->nodes);
+    } else if (const auto* restart = std::get_if<RestartRequested>(&event)) {
+        if (auto* round = in<Running>()) {
+            round->restart.request(job_, round->checkpoint, restart->why, round->standstill.status(now));
+            advance();
+        }
     } else if (const auto* needs = std::get_if<SnapshotNeeds>(&event)) {
         on_snapshot_needs(*needs);
     } else if (const auto* stuck = std::get_if<StuckRanksFound>(&event)) {
@@ -75,7 +80,7 @@ std::optional<Instant> Coordinator::next_deadline() const {
     if (const auto* round = std::get_if<Running>(&phase_)) {
         return earliest({tick, settlement_.next_deadline(), round->growth.next_deadline(),
                          round->checkpoint.next_deadline(), round->stragglers.next_deadline(),
-                         round->standstill.next_deadline()});
+                         round->standstill.next_deadline(), round->restart.next_deadline()});
     }
     if (const auto* gathering = std::get_if<Gathering>(&phase_)) {
         return earliest({tick, notice_at_, gathering->next_deadline(), absences_.next_deadline()});
@@ -238,7 +243,9 @@ bool Coordinator::on_round_report(PeerId id, const wire::Message& message) {
     } else if (const auto* wish = std::get_if<wire::CheckpointWish>(&message); counts(wish)) {
         round->checkpoint.request(job_, job_.now + std::max(wish->left, Duration::zero()));
     } else if (const auto* steps = std::get_if<wire::StepReport>(&message); counts(steps)) {
+        round->restart.on_report(job_, round->checkpoint, *steps);
         round->growth.on_checkpoint(job_, round->checkpoint.on_report(job_, id, *steps));
+        advance();
     } else if (counts(std::get_if<wire::CheckpointDone>(&message))) {
         policy_.work().wrote_checkpoint = true;
         round->growth.on_checkpoint(job_, round->checkpoint.on_written(job_));
@@ -759,6 +766,11 @@ void Coordinator::advance() {
     if (is<Running>() && job_.roster.counts().working == 0) {
         end_job({0, wire::ExitOrigin::kSuccess, "all workers have finished", {}});
     }
+    if (const auto* round = in<Running>()) {
+        if (const std::optional<std::string> why = round->restart.due(job_.now, round->checkpoint)) {
+            stop_round(StopReason::kMembership, *why);
+        }
+    }
     if (is<Stopping>() && job_.roster.counts().ending_workers == 0) {
         settle();
     }
@@ -904,11 +916,12 @@ void Coordinator::tell_spare(PeerId id) {
 }
 
 void Coordinator::stop_round(StopReason reason, const std::string& why, bool trace, int signal) {
-    if (is<Running>()) {
+    if (const auto* round = in<Running>()) {
+        const bool ends_processes = round->restart.is_requested();
         phase_.emplace<Stopping>(Stopping{job_.now + job_.settings.farewell_timeout});
         notice_at_ = job_.now + kNoticeInterval;
         policy_.set_node_replaceable(can_do_without_a_node(job_, static_cast<int>(history_.places().size())));
-        settlement_.stop(job_, policy_, reason, why, trace, signal);
+        settlement_.stop(job_, policy_, reason, why, trace, signal, ends_processes);
         ledger_.stop_round(job_.now);
         if (!settlement_.ends_the_job()) {
             repeat_checks_of_spares(job_);

@@ -44,6 +44,7 @@
 #include "core/rounds/leases.hpp"
 #include "core/rounds/ledger.hpp"
 #include "core/rounds/overview.hpp"
+#include "core/rounds/planned_restart.hpp"
 #include "core/rounds/proposal.hpp"
 #include "core/rounds/round_history.hpp"
 #include "core/rounds/round_standstill.hpp"
@@ -74,6 +75,7 @@ private:
         RoundStandstill standstill;
         Checkpoint checkpoint{};
         Stragglers stragglers{};
+        PlannedRestart restart{};
     };
     struct Stopping {
         std::optional<Instant> limit;  // a node that has not ended its workers by then is lost

@@ -48,13 +48,16 @@ struct PeerGone {  // also of PeerId::kLocal, when the local agent finishes
 struct Resized {  // by `ddlaunch resize`: rounds have so many nodes at most, between MIN and MAX
     int nodes = 0;
 };
+struct RestartRequested {  // by `ddlaunch restart`
+    std::string why;
+};
 struct StuckRanksFound {  // answers FindStuckRanks
     std::vector<int> ranks;
     bool have_exited = false;
 };
 struct TimePassed {};
 struct CoordinatorEvent : OneOf<PeerArrived, PeerSaid, PeerGone, MayLeadUntil, RoundWritten, VoterEnded, Resized,
-                                SnapshotNeeds, StuckRanksFound, TimePassed> {
+                                RestartRequested, SnapshotNeeds, StuckRanksFound, TimePassed> {
     using OneOf::OneOf;
 };
 

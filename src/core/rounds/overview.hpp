@@ -19,7 +19,8 @@ struct Overview {
     wire::JobStatus status;
     std::vector<PeerId> peers;  // of the first of status.nodes; the rest are gone
     bool can_hand_over = false;
-    JobSizes sizes{};  // those that `resize` and `drain` may lead to
+    JobSizes sizes{};          // those that `resize` and `drain` may lead to
+    std::string older_node{};  // a member that does not know `ddlaunch restart`; empty: all do
 };
 
 // `places`: of the current or last round.

@@ -76,7 +76,7 @@ bool Settlement::awaits_cause(const wire::Death& death, const std::vector<Former
 }
 
 void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason reason, const std::string& why,
-                      bool trace, int signal) {
+                      bool trace, int signal, bool ends_processes) {
     constexpr auto kEarlierDeathsAreTold = std::chrono::milliseconds(200);
     // If a signal has stopped a node, the other ranks' connection errors are no failures.
     const bool has_lost_peers = std::exchange(cause_until_, std::nullopt).has_value();
@@ -90,7 +90,7 @@ void Settlement::stop(Job& job, const RestartPolicy& policy, wire::StopReason re
     if (may_be_last && !last_ && policy.cause_matters()) {
         first_cause_known_at_ = job.now + kEarlierDeathsAreTold;
     }
-    send_stop(job, {job.generation, reason_, why, trace || is_unexplained, last_, signal});
+    send_stop(job, {job.generation, reason_, why, trace || is_unexplained, last_, signal, ends_processes});
 }
 
 std::vector<wire::Death> Settlement::deaths(Instant now, const std::vector<NodeEvidence>& nodes) const {

@@ -113,6 +113,7 @@ wire::StepReport carry_out(const wire::StepOrder& order, const std::vector<wire:
         if (order.action == wire::StepAction::kPropose) {
             report.accepted = propose_step(*one, order.step) && report.accepted;
         } else if (order.action == wire::StepAction::kAgree) {
+            one->is_rehearsal = order.is_rehearsal ? 1 : 0;
             agree_on_step(*one, order.step, static_cast<std::uint64_t>(std::max(now + left, now).count()));
         } else if (order.action == wire::StepAction::kWithdraw) {
             withdraw_step(*one);

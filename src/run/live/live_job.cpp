@@ -35,7 +35,8 @@ LiveJob::LiveJob(LiveParts parts)
       slurm_(parts_.children, parts_.plan.supervision.ends_at),
       slurm_timer_(parts_.loop),
       timer_(parts_.loop),
-      sample_timer_(parts_.loop) {
+      sample_timer_(parts_.loop),
+      awaited_timer_(parts_.loop) {
     if (!slurm_.step().empty()) {  // the first status needs the limit too, but the workers' start goes first
         slurm_timer_.start(std::chrono::seconds(1), [this] { refresh_time_limit(); });
     }
@@ -201,6 +202,11 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
         refuse("the job there is " + view.status.job_id + ", not " + request.job_id);
     } else if (std::holds_alternative<control::Identify>(request.command)) {
         send(from, {std::move(view.status), id});
+    } else if (const auto* wanted = std::get_if<control::GetResumes>(&request.command)) {
+        const control::Resumes resumes{notes_.resumes(wanted->after + 1), view.status.generation,
+                                       notes_.takes_snapshots(), exit_code_};
+        send(from, {resumes, id});
+        stay_for(std::chrono::seconds(wanted->is_last ? 0 : 5));  // a status in between may take 3 s
     } else if (!request.steers() || follows()) {
         deliver(inquiries_.begin(from, id, request, std::move(view), follows(), os::now()));
     } else if (!parts_.node.coordinates() || !parts_.node.chronicle().has_coordinator()) {
@@ -208,9 +214,12 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
                " has no coordinator at the moment; try again, or signal its agent (pid " + std::to_string(::getpid()) +
                ")");
     } else if (auto decision = steering_.decide(request, view)) {
-        send(from, {control::Done{decision->what.text}, id});  // first: the orders may end its way
-        announce(std::move(decision->what));
+        send(from, {control::Done{decision->what.text, view.status.generation}, id});  // first: orders may end its way
+        announce(decision->what);
         deliver(std::move(decision->orders));
+        if (std::holds_alternative<control::RestartJob>(request.command)) {
+            parts_.happened(core::RestartRequested{decision->what.text});
+        }
     } else {
         refuse(decision.error().message);
     }
@@ -245,6 +254,14 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
             parts_.happened(core::Resized{size->nodes});
         }
     }
+}
+
+void LiveJob::stay_for(Duration time) {
+    is_awaited_ = true;
+    awaited_timer_.start(time, [this] {
+        is_awaited_ = false;
+        parts_.happened(core::NodeTime{});  // wakes the driver
+    });
 }
 
 // One agent of a job asks Slurm, since the others pass on the coordinator's status.

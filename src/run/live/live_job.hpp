@@ -80,6 +80,12 @@ public:
     [[nodiscard]] wire::JobStatus whole_history() const;
     // --gather-events: sends what was held back for want of a coordinator. `last`: what cannot be sent is written here.
     void flush_events(bool last = false);
+    void on_job_end(int exit_code) {
+        exit_code_ = exit_code;
+    }
+    [[nodiscard]] bool is_awaited() const {  // by a `ddlaunch restart`, which would miss its verdict if this agent left
+        return is_awaited_;
+    }
 
 private:
     void on_port_said(core::PortSaid said);
@@ -91,6 +97,7 @@ private:
     void on_request(core::Party from, std::uint64_t id, const control::Request& request);
     void on_event_line(core::Party from, const control::EventLine& event);
     void obey(core::Party from, const control::Message& order);
+    void stay_for(Duration time);
     void refresh_time_limit();
     void announce(wire::JobEvent what);
     void deliver(core::Envelopes letters);
@@ -110,6 +117,9 @@ private:
     net::Timer slurm_timer_;
     net::Timer timer_;
     net::Timer sample_timer_;
+    net::Timer awaited_timer_;
+    bool is_awaited_ = false;
+    std::optional<int> exit_code_;
     int refused_requests_ = 0;
     std::map<PeerId, core::PortArrived> strangers_;  // at the port; core hears of one when it speaks as an agent
     std::map<core::Party, control::Reader> readers_;

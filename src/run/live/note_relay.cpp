@@ -83,14 +83,14 @@ void NoteRelay::on_node_gone(PeerId node) {
     nodes_.erase(node);
 }
 
-std::vector<wire::ResumeNote> NoteRelay::resumes() const {
+std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation) const {
     std::vector<wire::ResumeNote> resumes;
     std::set<std::pair<std::uint64_t, std::string>> seen;  // the latest resume may also be the latest that differed
     std::vector<wire::JobNote> notes = notes_.with_prefix(wire::kResumeNotePrefix);
     std::ranges::sort(notes, {}, &wire::JobNote::time);
     for (const wire::JobNote& note : notes) {
         const auto resume = wire::decode_fields<wire::ResumeNote>(note.text);
-        if (resume && seen.emplace(note.generation, note.text).second) {
+        if (resume && note.generation >= first_generation && seen.emplace(note.generation, note.text).second) {
             resumes.push_back(*resume);
         }
     }

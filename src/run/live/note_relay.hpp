@@ -35,7 +35,10 @@ public:
     void on_node_ready(PeerId node);
     void on_node_gone(PeerId node);
 
-    [[nodiscard]] std::vector<wire::ResumeNote> resumes() const;  // the earliest first
+    [[nodiscard]] std::vector<wire::ResumeNote> resumes(std::uint64_t first_generation = 0) const;  // earliest first
+    [[nodiscard]] bool takes_snapshots() const {
+        return needs_.takes_snapshots;
+    }
     [[nodiscard]] bool has_note(std::string_view prefix) const {
         return !notes_.with_prefix(prefix).empty();
     }

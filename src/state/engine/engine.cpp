@@ -130,6 +130,10 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
     if (draft_ && step > next_.step) {
         refuse_unconfirmed_copy();
     }
+    if (rehearsed_steps_) {
+        rehearse(step);
+        return false;
+    }
     if (stop_step_ && step > *stop_step_) {
         stop_step_.reset();
         worker::pass_planned_stop();
@@ -142,9 +146,25 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
     }
     is_due_at_once_ = false;
     stop_step_ = is_stop ? std::optional(step) : stop_step_;
+    if (is_stop && worker::is_stop_a_rehearsal()) {
+        rehearsed_steps_ = 0;
+        stop_hold_.emplace();
+    }
     due_step_ = step;
     stalled_since_ = SnapshotClock::now();
     return true;
+}
+
+// No further snapshot is due in this round, because the resume must repeat these steps. Step numbers may have gaps.
+void SnapshotEngine::rehearse(std::uint64_t step) noexcept {
+    constexpr int kRehearsedSteps = 2;
+    static_cast<void>(worker::planned_stop_at(step));  // tells the agent the step
+    if (stop_hold_ && std::exchange(stop_step_, step) < step && ++*rehearsed_steps_ == kRehearsedSteps) {
+        stop_hold_.reset();
+        if (worker::pass_planned_stop()) {
+            await_end();
+        }
+    }
 }
 
 void SnapshotEngine::begin(std::uint64_t step, const std::function<void()>& prepare) {
@@ -480,19 +500,24 @@ void SnapshotEngine::submit() {
     pacer_->on_done();
 }
 
-// Steps after this one would be lost. A signal that the program handles ends the wait.
+// Steps after this one would be lost.
 void SnapshotEngine::await_stop() {
     if (stop_step_ != next_.step) {
         return;
     }
     await_copier();
     if (running_snapshots == 1 && worker::pass_planned_stop()) {
-        const worker::Deadline end(kLongestStop);
-        while (!end.passed() && !is_round_broken()) {
-            const std::uint32_t deferred = DeferredSignals::count();
-            if (::poll(nullptr, 0, kLookAtRound.count()) != 0 && DeferredSignals::count() == deferred) {
-                return;
-            }
+        await_end();
+    }
+}
+
+// A signal that the program handles ends the wait.
+void SnapshotEngine::await_end() const noexcept {
+    const worker::Deadline end(kLongestStop);
+    while (!end.passed() && !is_round_broken()) {
+        const std::uint32_t deferred = DeferredSignals::count();
+        if (::poll(nullptr, 0, kLookAtRound.count()) != 0 && DeferredSignals::count() == deferred) {
+            return;
         }
     }
 }

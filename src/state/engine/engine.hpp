@@ -19,6 +19,7 @@
 #include "state/engine/pacer.hpp"
 #include "state/engine/part_eviction.hpp"
 #include "state/engine/part_transfer.hpp"
+#include "worker/planned_stop.hpp"
 
 namespace ddl::state {
 
@@ -102,6 +103,8 @@ private:
     void refuse_unconfirmed_copy();
     void fail_draft(const std::string& reason);
     void submit();
+    void rehearse(std::uint64_t step) noexcept;
+    void await_end() const noexcept;
 
     std::shared_ptr<DeferredSignals> deferred_signals_;  // this is destroyed last, after the threads
     SnapshotSession session_;
@@ -126,6 +129,8 @@ private:
     std::uint64_t planned_stop_ = 0;      // the last that was due
     std::optional<std::uint64_t> stop_step_;
     std::optional<std::uint64_t> due_step_;
+    std::optional<int> rehearsed_steps_;  // since the snapshot for `ddlaunch restart`; unset: there was none
+    std::optional<worker::StopHold> stop_hold_;
     worker::Deadline::Clock::time_point stalled_since_;
     std::chrono::nanoseconds stall_before_overlap_{};
     std::optional<SnapshotDraft> draft_;

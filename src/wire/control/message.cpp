@@ -8,19 +8,22 @@ namespace ddl::wire::control {
 
 // These names, and those of the fields, never change.
 constexpr auto kind_names(const Command& /*tag*/) {
-    return std::to_array<std::string_view>({"", "identify", "get_status", "stop", "drain", "resize"});
+    return std::to_array<std::string_view>(
+        {"", "identify", "get_status", "stop", "drain", "resize", "restart", "get_resumes"});
 }
 constexpr auto kind_names(const Body& /*tag*/) {
     return std::to_array<std::string_view>({"", "request", "status", "done", "refusal", "report_ranks", "report",
                                             "leave", "set_size", "event", "marks", "check_client", "client_checked",
-                                            "import_record_wanted", "import_record", "notes"});
+                                            "import_record_wanted", "import_record", "notes", "resumes"});
 }
 
 DDL_FIELDS(GetStatus, window, stacks)
 DDL_FIELDS(DrainNode, node)
 DDL_FIELDS(ResizeJob, nodes)
+DDL_FIELDS(GetResumes, after, is_last)
 DDL_FIELDS(Request, command, by, user, job_id, token)
-DDL_FIELDS(Done, summary)
+DDL_FIELDS(Done, summary, generation)
+DDL_FIELDS(Resumes, notes, generation, takes_snapshots, exit_code)
 DDL_FIELDS(Refusal, reason)
 DDL_FIELDS(ReportRanks, window, stack_bytes)
 DDL_FIELDS(NodeReport, generation, store, pid, logs, ranks, snapshot, written_step)

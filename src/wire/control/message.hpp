@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "wire/agent_message.hpp"
+#include "wire/job_note.hpp"
 #include "wire/job_status.hpp"
 
 namespace ddl::wire::control {
@@ -30,7 +31,13 @@ struct DrainNode {
 struct ResizeJob {
     int nodes = 0;
 };
-using Command = std::variant<Unknown, Identify, GetStatus, StopJob, DrainNode, ResizeJob>;
+struct RestartJob {};
+// The agent answers this by itself, with Resumes. If the job ends, it stays a few seconds for the next such request.
+struct GetResumes {
+    std::uint64_t after = 0;  // only later generations count
+    bool is_last = false;     // no further request follows
+};
+using Command = std::variant<Unknown, Identify, GetStatus, StopJob, DrainNode, ResizeJob, RestartJob, GetResumes>;
 
 struct Request {
     Command command;
@@ -51,6 +58,13 @@ struct Request {
 
 struct Done {
     std::string summary;
+    std::uint64_t generation = 0;  // in which the request was accepted
+};
+struct Resumes {
+    std::vector<ResumeNote> notes{};
+    std::uint64_t generation = 0;    // the latest that this agent knows
+    bool takes_snapshots = false;    // an unfinished training does
+    std::optional<int> exit_code{};  // set once the job has ended for this agent
 };
 struct Refusal {
     std::string reason;
@@ -110,8 +124,9 @@ struct ClientChecked {
     std::string objection;  // empty: the client is admitted
 };
 
-using Body = std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize,
-                          EventLine, Marks, CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes>;
+using Body =
+    std::variant<Unknown, Request, JobStatus, Done, Refusal, ReportRanks, NodeReport, Leave, SetSize, EventLine, Marks,
+                 CheckClient, ClientChecked, ImportRecordWanted, ImportRecord, Notes, Resumes>;
 
 struct Message {
     Body body;

@@ -128,7 +128,7 @@ TEST(Tools, DeepspeedHelpIsItsOwn) {
 TEST(Tools, AnUnsetVariableNamesNoJobAndNoNode) {
     for (const Words& words :
          {Words{"stop", ""}, Words{"stop", "--rdzv-id", ""}, Words{"stop", "--rdzv-endpoint", ""}, Words{"status", ""},
-          Words{"drain", ""}, Words{"drain", "h1", ""}, Words{"resize", "2", ""}}) {
+          Words{"restart", ""}, Words{"drain", ""}, Words{"drain", "h1", ""}, Words{"resize", "2", ""}}) {
         EXPECT_THAT(error_of(words), HasSubstr("is empty")) << ::testing::PrintToString(words);
     }
     EXPECT_NE(error_of({"stop", "--rdzv-id="}), "no error");

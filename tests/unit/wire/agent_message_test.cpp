@@ -283,7 +283,9 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "tearing_down",    "others_save",
                                        "forked",          "fork_differs",
                                        "without_forks",   "wants_snapshots",
-                                       "stdout_unseen",   "may_be_old"};
+                                       "stdout_unseen",   "may_be_old",
+                                       "knows_restart",   "is_rehearsal",
+                                       "ends_processes"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
@@ -292,6 +294,7 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                std::any_of(kLater.begin(), kLater.end(),
                            [&text](const char* name) { return text.ends_with(std::string("\"") + name); }) ||
                (std::holds_alternative<Hello>(sample) && text.ends_with("\"accepted")) ||
+               (std::holds_alternative<StepReport>(sample) && text.ends_with("\"longest_pause_ns")) ||
                (std::holds_alternative<Welcome>(sample) && text.ends_with("\"opened")) ||
                (std::holds_alternative<Notice>(sample) && text.ends_with("},\"excluded")) ||
                (std::holds_alternative<JobOver>(sample) && text.ends_with("\"account")) ||
