@@ -57,4 +57,14 @@ SharedMemory::~SharedMemory() {
     }
 }
 
+bool is_memory_file(int fd) {
+    return ::fcntl(fd, F_GET_SEALS) >= 0;
+}
+
+std::string contents_of_memory_file(int fd, std::size_t max_bytes) {
+    const off_t size = is_memory_file(fd) ? ::lseek(fd, 0, SEEK_END) : 0;
+    std::string bytes(size > 0 && std::cmp_less_equal(size, max_bytes) ? static_cast<std::size_t>(size) : 0, '\0');
+    return !bytes.empty() && ::pread(fd, bytes.data(), bytes.size(), 0) == size ? bytes : "";
+}
+
 }  // namespace ddl::os

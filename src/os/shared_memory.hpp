@@ -5,6 +5,7 @@
 #pragma once
 
 #include <cstddef>
+#include <string>
 #include <utility>
 
 #include "base/result.hpp"
@@ -39,5 +40,10 @@ private:
     void* data_ = nullptr;
     std::size_t size_ = 0;
 };
+
+// Whether it lies in memory, as a memfd does, so that reading or writing it never waits.
+[[nodiscard]] bool is_memory_file(int fd);
+// Returns an empty text for any other file, and for a larger one.
+[[nodiscard]] std::string contents_of_memory_file(int fd, std::size_t max_bytes);
 
 }  // namespace ddl::os

@@ -55,7 +55,7 @@ DDL_FIELDS(NoteAnswer, notes)
 // Each training has one note on its latest resume, and one on its latest resume that differed.
 inline constexpr std::string_view kResumeNotePrefix = "resume/";
 
-enum class ResumeCheck : std::uint8_t { kUnchecked, kExact, kDiffered };
+enum class ResumeCheck : std::uint8_t { kUnchecked, kExact, kDiffered, kRounding };
 
 struct ResumeNote {
     std::string directory{};

@@ -19,7 +19,7 @@ namespace ddl::wire {
 
 inline constexpr std::string_view kPartMagic = "DDLPART1";   // as a length, more than any worker message has
 inline constexpr std::size_t kMaxPartDirectoryBytes = 3000;  // so that a request fits one read
-inline constexpr std::size_t kMaxObservationBytes = 900;     // the longest line that an observation may have
+inline constexpr std::size_t kMaxObservedBytes = std::size_t{4} << 20U;  // of one rank and snapshot
 inline constexpr std::size_t kMaxHeldParts = 4096;
 
 enum class PartAction : std::uint8_t {
@@ -39,8 +39,8 @@ enum class PartAction : std::uint8_t {
     kOpen,      // `number` is a SeriesId. text: the directory that it had first on this node; value: see below
     kOwn,       // the name is that of an owner file, whose locked descriptor comes along
     kObserve,   // `number` is a rank, and the name a snapshot's with a line behind it: add that to the rank's
-                // observations
-    kObserved,  // text: the observations of that rank
+                // observations. Since 0.5.0, a file in memory comes along instead of the line.
+    kObserved,  // text: the observations of that rank. If a file comes along, they are written to that instead.
     kOutlook,   // text: this node's StopOutlook (disk_order.hpp)
     kCommit,    // this snapshot counts, and `number` has its CommitTerms; it replaces kFlush
     // Since 0.5.0.

@@ -225,7 +225,7 @@ def test_a_stopped_job_goes_on_from_its_snapshot(run, ddlaunch, digits, tmp_path
         wait_until(lambda: training.epochs_done() > done, process.describe, 60)  # noqa: B023
         process.signal(signal.SIGTERM)
         process.expect(66, 30)
-    assert " was exact" in process.err, process.describe()
+    assert "the resume from step" in process.err, process.describe()
 
 
 @pytest.mark.parametrize("attempt", range(3))

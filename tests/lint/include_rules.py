@@ -29,7 +29,7 @@ class Layer:
 LIBRARY_HEADERS = {"os/fd.hpp", "os/clock.hpp", "os/shared_memory.hpp", "os/unix_socket.hpp", "os/write_all.hpp",
                    "os/renaming.hpp", "net/socket.hpp", "net/tls.hpp"}
 # A folder of src/state includes only those before it. So nothing but its public headers leads into `compat`.
-STATE_FOLDERS = ["format", "io", "memory", "pieces", "peers", "engine", "training", "api", "compat"]
+STATE_FOLDERS = ["format", "io", "memory", "pieces", "peers", "engine", "check", "training", "api", "compat"]
 
 LAYERS = {
     # A pipe without a writer can be told only by what POSIX has.

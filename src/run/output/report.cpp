@@ -369,6 +369,7 @@ nlohmann::ordered_json json_of(const Death& death, const Death& first, os::WallT
 nlohmann::ordered_json json_of(const wire::ResumeNote& resume) {
     const char* const check = resume.check == wire::ResumeCheck::kExact      ? "exact"
                               : resume.check == wire::ResumeCheck::kDiffered ? "differed"
+                              : resume.check == wire::ResumeCheck::kRounding ? "rounding"
                                                                              : "unchecked";
     return {{"directory", resume.directory}, {"step", resume.step}, {"check", check}, {"text", resume.detail}};
 }

@@ -12,7 +12,9 @@
 #include "core/agent/stop_signals.hpp"
 #include "core/rounds/failure_streak.hpp"
 #include "os/clock.hpp"
+#include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
+#include "os/write_all.hpp"
 #include "wire/word_codec.hpp"
 
 namespace ddl::run {
@@ -40,6 +42,12 @@ std::vector<wire::SnapshotId> snapshots_after_first_line(std::string_view text) 
 std::uint64_t size_of_part(const os::Fd& part) {
     struct stat facts {};
     return ::fstat(part.get(), &facts) == 0 ? static_cast<std::uint64_t>(facts.st_size) : 0;
+}
+
+// The socket cannot take a long text at once.
+wire::PartAnswer answer_through(os::Fd file, const std::string& text) {
+    const bool is_written = os::is_memory_file(file.get()) && os::write_all(file.get(), text) == 0;
+    return {.text = is_written ? "" : text};
 }
 
 }  // namespace
@@ -239,10 +247,10 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             own(series, request, std::exchange(passed, {}));
             return {};
         case PartAction::kObserve:
-            observe(series, request);
+            observe(series, request, std::move(passed));
             return {};
         case PartAction::kObserved:
-            return {.text = series.observations.of({id, request.number})};
+            return answer_through(std::move(passed), series.observations.of({id, request.number}));
         default:
             return act_on_part(series, request, passed);
     }
@@ -275,17 +283,20 @@ void HeldParts::own(Series& series, const wire::PartRequest& request, const os::
                          on_taken_over);
 }
 
-void HeldParts::observe(Series& series, const wire::PartRequest& request) {
+void HeldParts::observe(Series& series, const wire::PartRequest& request, os::Fd file) {
     const std::optional<wire::SnapshotId> id = wire::snapshot_in_name(request.name);
     const std::size_t line = request.name.find('\n');
-    if (!id || line == std::string::npos) {
+    const std::string note = line != std::string::npos
+                                 ? request.name.substr(line + 1)
+                                 : os::contents_of_memory_file(file.get(), wire::kMaxObservedBytes);
+    if (!id || note.empty()) {
         return;
     }
     std::set<wire::SnapshotId> wanted{series.keeper.written()};
     for (const auto& [name, fd] : series.parts) {
         wanted.insert(name.snapshot);
     }
-    series.observations.add({*id, request.number}, std::string_view(request.name).substr(line + 1), wanted);
+    series.observations.add({*id, request.number}, note, wanted);
     series.keeper.on_observed(*id);
 }
 

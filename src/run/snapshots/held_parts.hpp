@@ -71,7 +71,7 @@ private:
     [[nodiscard]] wire::PartAnswer open_series(const wire::PartRequest& request);
     [[nodiscard]] std::string resume(Series& series);
     void own(Series& series, const wire::PartRequest& request, const os::Fd& lock);
-    static void observe(Series& series, const wire::PartRequest& request);
+    static void observe(Series& series, const wire::PartRequest& request, os::Fd file);
     void advance(Series& series);
     static void start_job(Series& series, DiskJob job);
     void on_poll(const wire::PartRequest& request);

@@ -1,6 +1,6 @@
 // What this node's ranks have seen in the steps after their snapshots, for a resume to check itself against.
 //
-// Owned by HeldParts, which never reads the lines. Pure. A rank reports before its snapshot has a full name, so
+// Owned by HeldParts, which never reads the notes. Pure. A rank reports before its snapshot has a full name, so
 // snapshots are told apart by their run and step alone.
 #pragma once
 
@@ -12,6 +12,7 @@
 #include <string_view>
 #include <utility>
 
+#include "wire/part_request.hpp"
 #include "wire/snapshot_name.hpp"
 
 namespace ddl::run {
@@ -21,13 +22,13 @@ public:
     using ByRank = std::map<std::uint64_t, std::string>;
 
     // The part's index is the rank. Forgets the observations of earlier snapshots that are not `wanted`.
-    void add(const wire::PartName& part, std::string_view line, const std::set<wire::SnapshotId>& wanted) {
+    void add(const wire::PartName& part, std::string_view note, const std::set<wire::SnapshotId>& wanted) {
         const Key key = key_of(part.snapshot);
         std::erase_if(snapshots_, [&key, &wanted](const auto& entry) {
             return entry.first < key && std::ranges::count(wanted, entry.first, key_of) == 0;
         });
-        if (std::string& text = snapshots_[key][part.index]; text.size() < kMaxBytesOfRank) {
-            text.append(line).append("\n");
+        if (std::string& text = snapshots_[key][part.index]; text.size() + note.size() < wire::kMaxObservedBytes) {
+            text.append(note).append("\n");
         }
     }
 
@@ -41,7 +42,6 @@ public:
 
 private:
     using Key = std::pair<std::uint64_t, std::uint64_t>;
-    static constexpr std::size_t kMaxBytesOfRank = 8192;
 
     static Key key_of(const wire::SnapshotId& id) {
         return {id.run, id.step};

@@ -1,6 +1,6 @@
 // What the C interfaces of snapshots share: the handle, and the way from exceptions to statuses.
 //
-// For c_snapshots.cpp, c_pieces.cpp and c_training.cpp.
+// For c_check.cpp, c_snapshots.cpp, c_pieces.cpp and c_training.cpp.
 #pragma once
 
 #include <map>
@@ -17,6 +17,7 @@ struct ddl_snapshots {
     ddl::state::OpenTraining::Pointer training;
     std::string folder{};    // owns the folder name that the C API has returned last
     std::string observed{};  // owns the text of observations that the C API has returned last
+    std::vector<ddl::state::CheckedTensor> checked{};
 };
 
 struct ddl_snapshot {

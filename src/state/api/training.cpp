@@ -8,7 +8,6 @@
 #include "base/concat.hpp"
 #include "ddlaunch/collectives.hpp"
 #include "state/api/native_program.hpp"
-#include "state/api/self_check.hpp"
 #include "state/api/state_loader.hpp"
 #include "state/api/state_writer.hpp"
 #include "state/format/checksum.hpp"
@@ -32,6 +31,19 @@ bool do_all_ranks_name_the_same_shards(const std::vector<NamedState>& state, Sto
     }
     const auto [greatest, inverted_least] = all_reduce(std::array{digest, ~digest}, Reduction::kMax, timeout);
     return greatest == ~inverted_least;
+}
+
+// Settings are no state, and the load has compared them already.
+std::vector<state::CheckedTensor> tensors_to_check(const state::StateListing& listing) {
+    std::vector<state::CheckedTensor> tensors;
+    for (const state::ListedPiece& piece : listing.pieces) {
+        const std::string& name = piece.memory.name;
+        if (!name.starts_with('.')) {
+            const bool is_replicated = piece.stored.kind == state::PieceKind::kReplicated;
+            tensors.push_back({{name.substr(0, name.find('.')), name, piece.stored.type, is_replicated}, piece.bytes});
+        }
+    }
+    return tensors;
 }
 
 }  // namespace
@@ -65,14 +77,22 @@ struct __attribute__((visibility("hidden"))) Training::State {
             load_named_state(named, *training, *newest, start);
             step = newest->step();
         }
-        if (start.loads && engine.enabled()) {
-            check.on_resume(*newest);  // also if it had finished, since the loop may now have more steps
+        if (start.is_checked) {
+            reach(state::SamplePoint::kResume);
         }
         // These programs initialise their state in each round, as training.hpp demands, so a warning is enough.
         if (start.takes_snapshot && world.state_source == world.rank) {
             state::warn_of_snapshots(
                 ddl::concat({"there is none to go back to, so this round begins at step ", std::to_string(step),
                              "; that is right only if the program initialises its state in each round"}));
+        }
+    }
+
+    void reach(state::SamplePoint point) {
+        if (training->check().wants(point)) {
+            training->reach(point, tensors_to_check(state::list_state(named, world.rank)));
+        } else {
+            training->reach(point, {});
         }
     }
 
@@ -90,10 +110,11 @@ struct __attribute__((visibility("hidden"))) Training::State {
     state::SnapshotEngine& engine = training->engine();
     const World& world = engine.session().world;
     state::StateWriter writer{named, world.rank};
-    state::SelfCheck check{*training, world};
     const state::CopyTiming timing;
     std::optional<Round> round;
     std::uint64_t step;
+    std::size_t observed_in_step = 0;  // counts the calls of observe() that the check may read
+    std::size_t observed_in_last_step = 0;
     bool has_reported_outputs = false;
     bool is_closed = false;  // by finish()
 };
@@ -136,16 +157,37 @@ void Training::step_done() {
         detail::RoundAccess::throw_if_broken(*state.round);
     }
     state.training->on_step();
-    state.check.on_step_done(++state.step);
+    ++state.step;
+    state.observed_in_last_step = std::exchange(state.observed_in_step, 0);
+    state.reach(state::SamplePoint::kStep);
+    state.training->allow_stop();
     if (state.engine.due(state.step)) {
-        state.check.before_snapshot();
+        state.reach(state::SamplePoint::kSnapshot);
+        if (state.observed_in_last_step > 0) {
+            state.training->lifecycle().delay_stop();  // so that the next launch has something to compare
+        }
         state.report_outputs();
         state.writer.take(*state.training, state.step, state.timing);
     }
 }
 
 void Training::observe_pieces(const std::string& name, const detail::PieceLister& list) {
-    state_->check.observe(name, list);
+    State& state = *state_;
+    if (state.observed_in_step == state::ResumeCheck::kMaxObservedInStep) {
+        return;
+    }
+    if (state::ResumeCheck& check = state.training->check(); check.wants(state::SamplePoint::kStep)) {
+        const NamedState value{name, detail::StateKind::kOwn, list};
+        const state::StateListing listing = state::list_state({&value, 1}, 0);
+        std::vector<state::CheckedTensor> tensors = tensors_to_check(listing);
+        for (state::CheckedTensor& tensor : tensors) {
+            tensor.label.name = ddl::concat({"the observed `", tensor.label.name, "`"});
+        }
+        check.observe(tensors);
+    }
+    if (++state.observed_in_step == state.observed_in_last_step) {
+        state.training->allow_stop();
+    }
 }
 
 void Training::wait_copied() {
@@ -158,9 +200,8 @@ void Training::finish() {
         return;
     }
     state.engine.wait_copied();
-    if (!finished()) {
-        state.check.on_finish();
-    }
+    state.training->allow_stop();
+    state.training->conclude_check();
     if (state.training->lifecycle().wants_last_snapshot()) {
         state.report_outputs();
         state.writer.take_last(*state.training, state.step);

@@ -24,7 +24,6 @@ constexpr std::chrono::milliseconds kLookAtRound(20);
 constexpr std::chrono::seconds kLongestClose(2);
 constexpr std::chrono::seconds kLongestStop(2);
 constexpr int kBuffersPerPart = 2;
-constexpr std::size_t kMaxObservedBytes = 16384;
 
 // With several, none knows whether it is the last to be taken before a stop.
 std::atomic<int> running_snapshots = 0;
@@ -289,11 +288,14 @@ void SnapshotEngine::finish() {
     }
 }
 
-void SnapshotEngine::observe(const std::string& line) {
+void SnapshotEngine::observe(const std::string& note) {
     if (is_running() && observed_snapshot_) {
-        session_.agent.observe(observed_part(), line);
-        ++session_.observed_steps;
+        session_.agent.observe(observed_part(), note);
     }
+}
+
+void SnapshotEngine::add_check_time(std::chrono::nanoseconds time) {
+    session_.check_time = session_.check_time.load() + time;
 }
 
 // The agent has those of this launch, and the disk those of an earlier one.
@@ -303,7 +305,7 @@ std::string SnapshotEngine::observed() const {
     }
     const AgentParts& agent = session_.agent;
     const std::string path = concat({agent.directory(), "/", wire::observations_name(observed_part())});
-    return agent.observed(observed_part()) + read_start_of_file(path, kMaxObservedBytes).value_or("");
+    return agent.observed(observed_part()) + read_start_of_file(path, wire::kMaxObservedBytes).value_or("");
 }
 
 void SnapshotEngine::expect_sum(SnapshotPart part, const ExpectedSum& sum) {

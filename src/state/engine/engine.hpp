@@ -80,7 +80,8 @@ public:
     void abandon(const std::string& reason);
     bool wait();
 
-    void observe(const std::string& line);
+    void observe(const std::string& note);
+    void add_check_time(std::chrono::nanoseconds time);  // the pace counts it as a cost of the last snapshot
     [[nodiscard]] std::string observed() const;
 
     void await_stop();  // returns at once if the program has gone on to a later step

@@ -14,7 +14,6 @@ constexpr std::chrono::milliseconds kLookAtTime(20);
 constexpr std::chrono::microseconds kLookAtVotes(50);
 // A vote that takes longer is held again on a later step, since the training may be waiting for it.
 constexpr std::chrono::milliseconds kVoteTimeout(2000);
-constexpr std::chrono::microseconds kObservedStepCost(700);  // for the check of a resume
 constexpr int kVotesPerMillisecond = 10;
 constexpr std::uint64_t kMaxDistance = std::uint64_t{1} << 30U;
 
@@ -63,7 +62,7 @@ bool Pacer::is_due(std::uint64_t step) noexcept {
 void Pacer::on_begin() noexcept {
     idle_since_ = worker::Deadline::Clock::time_point::max();
     earlier_link_time_ = session_.link.time.load();
-    earlier_observed_steps_ = session_.observed_steps.load();
+    session_.check_time = std::chrono::nanoseconds();
     if (session_.world.local_world_size < session_.world.world_size) {
         meter_.on_snapshot(sample());
         contention_ = meter_.contention();
@@ -104,8 +103,7 @@ bool Pacer::is_time() {
 
 PaceFacts Pacer::facts(const Copier::Progress& copier) const {
     const std::chrono::nanoseconds link_time = session_.link.time.load() - earlier_link_time_.load();
-    const auto observed_steps = static_cast<double>(session_.observed_steps - earlier_observed_steps_);
-    return {.cost = copier.stall + contention_.load() * link_time + observed_steps * kObservedStepCost,
+    return {.cost = copier.stall + contention_.load() * link_time + session_.check_time.load(),
             .spent = spent_,
             .budget = session_.options.stall_budget,
             .job_age = PaceFacts::Seconds(history_.age_seconds) + (worker::Deadline::Clock::now() - began_),

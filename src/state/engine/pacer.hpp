@@ -50,7 +50,6 @@ private:
     std::atomic<double> contention_ = 0;
     // The session's counts when the last snapshot began.
     std::atomic<std::chrono::nanoseconds> earlier_link_time_{};
-    std::atomic<std::uint64_t> earlier_observed_steps_ = 0;
     std::thread thread_;
 };
 

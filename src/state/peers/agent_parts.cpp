@@ -1,9 +1,13 @@
 #include "state/peers/agent_parts.hpp"
 
+#include <sys/mman.h>
+
 #include <cstdlib>
 #include <utility>
 
+#include "os/shared_memory.hpp"
 #include "os/unix_socket.hpp"
+#include "os/write_all.hpp"
 #include "state/io/io.hpp"
 #include "wire/word_codec.hpp"
 #include "wire/worker_message.hpp"
@@ -89,19 +93,21 @@ wire::StopOutlook AgentParts::outlook() const {
         .value_or(wire::StopOutlook{.has_no_time_for_newer = true, .has_much_to_lose = true});
 }
 
-void AgentParts::observe(const wire::PartName& part, const std::string& line) const {
-    const os::Fd agent = line.size() <= wire::kMaxObservationBytes ? worker::connect_to_agent(socket_) : os::Fd();
+// It does not wait for the answer. An agent of 0.4.0 ignores a request without a line.
+void AgentParts::observe(const wire::PartName& part, const std::string& note) const {
+    const os::Fd file(::memfd_create("ddlaunch-check", MFD_CLOEXEC));
+    const os::Fd agent = file && os::write_all(file.get(), note) == 0 ? worker::connect_to_agent(socket_) : os::Fd();
     if (agent) {
-        const std::string name = concat({wire::to_text(part.snapshot), "\n", line});
-        static_cast<void>(os::send_whole(
-            agent.get(), wire::encode_part_request(request_for(wire::PartAction::kObserve, name, part.index))));
+        const auto request = request_for(wire::PartAction::kObserve, wire::to_text(part.snapshot), part.index);
+        static_cast<void>(os::send_whole(agent.get(), wire::encode_part_request(request), file.get()));
     }
 }
 
 std::string AgentParts::observed(const wire::PartName& part) const {
+    const os::Fd file(::memfd_create("ddlaunch-check", MFD_CLOEXEC));
     const auto answer =
-        exchange(request_for(wire::PartAction::kObserved, wire::to_text(part.snapshot), part.index), -1);
-    return answer ? answer->text : "";
+        exchange(request_for(wire::PartAction::kObserved, wire::to_text(part.snapshot), part.index), file.get());
+    return answer ? answer->text + os::contents_of_memory_file(file.get(), wire::kMaxObservedBytes) : "";
 }
 
 wire::PartRequest AgentParts::request_for(wire::PartAction action, std::string name, std::uint64_t number) const {

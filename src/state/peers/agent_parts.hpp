@@ -36,7 +36,7 @@ public:
     [[nodiscard]] wire::StopOutlook outlook() const;
 
     // The index of `part` is the rank. Adding a line does not wait for the agent, and is lost on one of 0.3.0.
-    void observe(const wire::PartName& part, const std::string& line) const;
+    void observe(const wire::PartName& part, const std::string& note) const;
     [[nodiscard]] std::string observed(const wire::PartName& part) const;
 
     [[nodiscard]] const std::string& directory() const {

@@ -4,6 +4,8 @@
 #include <stdexcept>
 #include <utility>
 
+#include "ddlaunch/collectives.hpp"
+#include "ddlaunch/report.hpp"
 #include "state/training/read_only_start.hpp"
 #include "worker/planned_stop.hpp"
 
@@ -25,9 +27,13 @@ OpenTraining::Pointer OpenTraining::open(ddlaunch::Round& round, const std::stri
 }
 
 void OpenTraining::Closer::operator()(OpenTraining* training) const {
-    if (!training->engine_.is_in_forked_child()) {
-        delete training;
+    if (training->engine_.is_in_forked_child()) {
+        return;
     }
+    if (training->check_.is_open()) {
+        training->report(training->check_.verdict_of_this_rank());
+    }
+    delete training;
 }
 
 TrainingStart* OpenTraining::choose(ddlaunch::Store::Timeout timeout) {
@@ -66,7 +72,11 @@ std::unique_ptr<LoadedSnapshot> OpenTraining::resume(std::uint64_t at_least, ddl
     Resumed resumed = engine_.fetch(start_->series(), std::move(rules), resume_store_, limit);
     start_->commit(resumed.task, resume_store_);
     lifecycle_.on_resumed({static_cast<bool>(resumed.task.chosen), start_->is_resume_explicit(), is_in_process_});
-    return engine_.start(std::move(resumed), std::exchange(resume_store_, std::nullopt), limit);
+    auto snapshot = engine_.start(std::move(resumed), std::exchange(resume_store_, std::nullopt), limit);
+    if (snapshot) {
+        check_.on_snapshot_found(*snapshot);
+    }
+    return snapshot;
 }
 
 Lifecycle::Start OpenTraining::start(const Lifecycle::SnapshotFacts& snapshot) {
@@ -82,8 +92,35 @@ void OpenTraining::on_step() {
     }
 }
 
+void OpenTraining::reach(SamplePoint point, std::span<const CheckedTensor> state) {
+    check_.reach(point, state);
+    if (check_.is_verdict_due()) {
+        conclude_check();
+    }
+}
+
+void OpenTraining::conclude_check() {
+    if (!check_.is_open()) {
+        return;
+    }
+    const Verdict verdict = check_.agree_on_verdict();
+    report(verdict);
+    if (verdict.kind == wire::ResumeCheck::kDiffered && is_launch_strict()) {
+        ddlaunch::barrier();  // no rank may end the job before rank 0 has reported
+        ddlaunch::do_not_retry("--strict: " + verdict.line);
+        throw ddlaunch::CheckpointError("--strict: " + verdict.line);
+    }
+}
+
+void OpenTraining::report(const Verdict& verdict) {
+    if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
+        start->report_check(verdict.kind, verdict.line);
+    }
+}
+
 void OpenTraining::begin(std::uint64_t step) {
     engine_.begin(step, [this] {
+        check_.on_snapshot_begun();
         lifecycle_.on_snapshot_begun();
         apply_effects();
     });
@@ -94,12 +131,14 @@ void OpenTraining::done() {
     if (lifecycle_.stops_after_snapshot(is_before_stop)) {
         engine_.await_stop();
     } else if (is_before_stop) {
+        check_.on_stop_delayed();
         engine_.wait();
     }
 }
 
 void OpenTraining::allow_stop() {
     if (lifecycle_.stops_after_delay()) {
+        check_.send_notes();
         engine_.await_stop();
     }
 }

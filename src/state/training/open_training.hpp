@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "state/check/resume_check.hpp"
 #include "state/engine/engine.hpp"
 #include "state/training/start.hpp"
 
@@ -32,6 +33,9 @@ public:
     [[nodiscard]] Lifecycle& lifecycle() {
         return lifecycle_;
     }
+    [[nodiscard]] ResumeCheck& check() {
+        return check_;
+    }
     [[nodiscard]] ProgramFacts& program() {  // the caller fills it in before choose()
         return program_;
     }
@@ -42,6 +46,9 @@ public:
     [[nodiscard]] std::unique_ptr<LoadedSnapshot> resume(std::uint64_t at_least, ddlaunch::Store::Timeout timeout);
     [[nodiscard]] Lifecycle::Start start(const Lifecycle::SnapshotFacts& snapshot);
     void on_step();
+    // These two give the verdict on a resume when it is due. Under --strict, a difference throws CheckpointError.
+    void reach(SamplePoint point, std::span<const CheckedTensor> state);
+    void conclude_check();
     void begin(std::uint64_t step);
     void done();
     void allow_stop();
@@ -53,6 +60,7 @@ private:
                  const std::string& directory, const ddlaunch::SnapshotOptions& options);
 
     void apply_effects();
+    void report(const Verdict& verdict);
 
     const bool is_in_process_;  // under run_elastic
     Lifecycle lifecycle_;
@@ -60,6 +68,7 @@ private:
     std::optional<TrainingStart> start_;  // destroyed after the engine, whose copier calls it
     std::optional<ddlaunch::Store> resume_store_;
     SnapshotEngine engine_;
+    ResumeCheck check_{engine_};
 };
 
 }  // namespace ddl::state

@@ -6,7 +6,6 @@
 
 #include "ddlaunch/training.hpp"
 #include "state/api/state_writer.hpp"
-#include "state/api/step_notes.hpp"
 
 // As in CUDA, its members cannot be inspected.
 struct __nv_bfloat16 {  // NOLINT(bugprone-reserved-identifier,readability-identifier-naming)
@@ -36,7 +35,6 @@ namespace named_state_test {
 using namespace ddl::state;
 using ddlaunch::NamedState;
 using ddlaunch::detail::Contents;
-using Comparison = StepNotes::Comparison;
 
 template <class Member>
 struct With {
@@ -159,42 +157,6 @@ TEST(SavedValues, AListStandsForItsElements) {
     const std::array<std::array<char, 1>, 2> flat{{{'x'}, {'y'}}};
     EXPECT_EQ(ddlaunch::detail::bytes_to_save(buffers, text, flat),
               (std::vector<std::string_view>{"cd", "a", "abcd", "xy"}));
-}
-
-TEST(StepNotes, OnlyTheFirstValuesOfTwoStepsAreRead) {
-    StepNotes notes;
-    EXPECT_FALSE(notes.wants_value());
-    notes.on_snapshot();
-    for (std::size_t count = 0; count < StepNotes::kMaxNotesInStep; ++count) {
-        EXPECT_TRUE(notes.wants_value());
-        notes.add("batch", "");
-    }
-    EXPECT_FALSE(notes.wants_value());
-    notes.begin_step(1);
-    EXPECT_TRUE(notes.wants_value());
-    notes.begin_step(2);
-    EXPECT_FALSE(notes.wants_value());
-}
-
-TEST(StepNotes, AValueIsComparedWithTheOneInItsPlace) {
-    StepNotes before;
-    before.on_snapshot();
-    before.add("batch", "a");
-    before.add("batch", "b");
-    before.add("rate", "c");
-    before.add("cut short", "d");
-    std::string lines = before.take_new_notes();
-    lines.pop_back();
-
-    StepNotes after;
-    after.on_resume(lines);
-    EXPECT_EQ(after.add("rate", "x"), Comparison::kDifferent);
-    EXPECT_EQ(after.add("batch", "a"), Comparison::kSame);
-    EXPECT_EQ(after.add("batch", "b"), Comparison::kSame);
-    EXPECT_EQ(after.add("cut short", "d"), Comparison::kNone);
-    after.begin_step(1);
-    EXPECT_EQ(after.add("batch", "x"), Comparison::kNone);
-    EXPECT_EQ(after.take_new_notes(), "");
 }
 
 }  // namespace named_state_test

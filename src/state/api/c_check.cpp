@@ -1,0 +1,52 @@
+// ddlaunch/detail/check.h: each function is a call of the training's check, with its exceptions turned into values.
+#include "ddlaunch/detail/check.h"
+#include "state/api/c_handles.hpp"
+
+namespace c = ddl::worker::c;
+using ddl::state::CheckedTensor;
+using ddl::state::SamplePoint;
+
+extern "C" {
+
+ddl_status ddl_check_set_tensors(ddl_snapshots* snapshots, const ddl_checked_tensor* tensors, size_t count) {
+    return c::status_of(snapshots, [&] {
+        snapshots->checked.clear();
+        for (const ddl_checked_tensor& tensor : std::span(tensors, count)) {
+            snapshots->checked.push_back({{tensor.object, tensor.name, tensor.type}, {}});
+        }
+    });
+}
+
+int ddl_check_wants(ddl_snapshots* snapshots, ddl_check_point point) {
+    return snapshots != nullptr && snapshots->training->check().wants(static_cast<SamplePoint>(point)) ? 1 : 0;
+}
+
+ddl_status ddl_check_reach(ddl_snapshots* snapshots, ddl_check_point point, const uint64_t* addresses,
+                           const uint64_t* bytes) {
+    return c::status_of(snapshots, [&] {
+        const std::span tensors(snapshots->checked.data(), addresses != nullptr ? snapshots->checked.size() : 0);
+        for (std::size_t index = 0; index < tensors.size(); ++index) {
+            // NOLINTNEXTLINE(performance-no-int-to-ptr): Python has addresses as numbers
+            tensors[index].bytes = {reinterpret_cast<const char*>(addresses[index]), bytes[index]};
+        }
+        snapshots->training->reach(static_cast<SamplePoint>(point), tensors);
+    });
+}
+
+ddl_status ddl_check_observe(ddl_snapshots* snapshots, const char* name, const char* type, const void* data,
+                             size_t bytes) {
+    return c::status_of(snapshots, [&] {
+        const CheckedTensor value{{"", name, type}, {static_cast<const char*>(data), bytes}};
+        snapshots->training->check().observe({&value, 1});
+    });
+}
+
+void ddl_check_doubt(ddl_snapshots* snapshots, const char* clause, int steps) {
+    c::status_of(snapshots, [&] { snapshots->training->check().add_doubt({clause, steps}); });
+}
+
+ddl_status ddl_check_conclude(ddl_snapshots* snapshots) {
+    return c::status_of(snapshots, [&] { snapshots->training->conclude_check(); });
+}
+
+}  // extern "C"

@@ -1,0 +1,234 @@
+#include "state/check/comparison.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "state/check/deviation.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr double kSlightDeviation = 0.05;    // reordered sums in bfloat16 stay below this
+constexpr double kGrossDeviation = 0.25;     // another batch or lost momentum goes beyond this
+constexpr double kObservedDeviation = 1e-3;  // an observed value is measured against its size, not against a change
+constexpr double kNoiseAtMinimum = 1e-6;     // the size of gradients that consist of nothing but rounding
+constexpr double kShareOfLargeObject = 0.15;
+constexpr std::ptrdiff_t kGrossPerSlight = 4;
+
+bool is_gross(const ChangedElement& element) {
+    return element.deviation > kGrossDeviation;
+}
+
+bool is_slight(const ChangedElement& element) {
+    return element.difference != 0 && element.deviation <= kSlightDeviation;
+}
+
+bool is_scalar(const ChangedElement& element) {
+    return element.tensor->tensor_bytes == FloatFormat::of(element.tensor->label.type)->bytes();
+}
+
+std::string about_tensor(const Sample& tensor, std::string_view predicate) {
+    return concat({"`", tensor.label.name, "` ", predicate});
+}
+
+void keep_worse(Comparison& kept, Comparison other) {
+    const double deviation = std::max(kept.deviation, other.deviation);
+    if (other.agreement > kept.agreement) {
+        kept = std::move(other);
+    }
+    kept.deviation = deviation;
+}
+
+// Integers would read as numbers of an absurd size. Two 16-bit floats read about as the second of them does.
+bool are_close_as(std::string_view type, const SamplePair& pair, std::size_t index) {
+    const FloatFormat format = *FloatFormat::of(type);
+    const auto bytes_of = [&format, index](const Sample* sample) {
+        return sample->bytes.substr(index * format.bytes(), format.bytes());
+    };
+    const double earlier = format.element(pair.earlier->bytes, index);
+    const double repeated = format.element(pair.repeated->bytes, index);
+    const bool is_plausible = std::abs(earlier) > 1e-30 && std::abs(earlier) < 1e30;
+    return bytes_of(pair.earlier) == bytes_of(pair.repeated) ||
+           (is_plausible && std::abs(repeated - earlier) <= kSlightDeviation * std::abs(earlier));
+}
+
+// Structs and C's buffers come as raw bytes, and some programs keep 16-bit floats in integers.
+bool may_be_rounded_floats(const SamplePair& pair) {
+    if (!starts_with_any(pair.repeated->label.type, {"BYTES", "U8", "U16"})) {
+        return false;
+    }
+    int close_minus_distant = 0;
+    for (std::size_t word = 0; word < std::min(pair.earlier->bytes.size(), pair.repeated->bytes.size()) / 8; ++word) {
+        if (pair.earlier->bytes.compare(8 * word, 8, pair.repeated->bytes, 8 * word, 8) != 0) {
+            const bool are_halves_close =
+                are_close_as("F32", pair, 2 * word) && are_close_as("F32", pair, 2 * word + 1);
+            close_minus_distant += are_halves_close || are_close_as("F64", pair, word) ? 1 : -1;
+        }
+    }
+    return close_minus_distant > 0;
+}
+
+// The changed floating-point elements of the whole state, and of each named object.
+class FloatState {
+public:
+    explicit FloatState(std::span<const SamplePair> tensors) {
+        std::map<std::string_view, std::size_t> indexes;
+        for (const SamplePair& pair : tensors) {
+            const std::optional<FloatFormat> format = FloatFormat::of(pair.repeated->label.type);
+            if (!format || pair.earlier->tensor_bytes != pair.repeated->tensor_bytes) {
+                continue;
+            }
+            const std::size_t index = indexes.try_emplace(pair.repeated->label.object, indexes.size()).first->second;
+            objects_.resize(indexes.size());
+            for (const ChangedElement& element : changed_elements(pair, *format)) {
+                objects_[index].push_back(element);
+                all_.push_back(element);
+            }
+        }
+    }
+
+    // Rounding moves many elements a little. Without that, it cannot have moved any by much.
+    [[nodiscard]] bool shows_rounding() const {
+        return kGrossPerSlight * std::ranges::count_if(all_, is_slight) > std::ranges::count_if(all_, is_gross);
+    }
+
+    [[nodiscard]] Comparison compare() const {
+        const auto is_infinite = [](const ChangedElement& element) {
+            return std::isinf(element.difference);
+        };
+        if (const auto found = std::ranges::find_if(all_, is_infinite); found != all_.end()) {
+            return {Agreement::kDifferent, about_tensor(*found->tensor, "has NaN or infinity in only one of the runs")};
+        }
+        Comparison result;
+        const bool is_widespread = is_gross_deviation_widespread();
+        for (const Elements& object : objects_) {
+            keep_worse(result, compare_object(object, is_widespread));
+        }
+        if (const auto first = std::ranges::find_if(all_, is_gross); first != all_.end() && !shows_rounding()) {
+            keep_worse(result, {Agreement::kDifferent, about_tensor(*first->tensor, "has not changed as before")});
+        }
+        if (result.agreement == Agreement::kDifferent && may_be_harmless()) {
+            result.agreement = Agreement::kUnclear;
+        }
+        return result;
+    }
+
+private:
+    using Elements = std::vector<ChangedElement>;
+
+    // Noise alone can fill a small object, such as a bias before a normalisation. It can also outweigh the change of
+    // a momentum that has settled, but the weights then show mere rounding.
+    [[nodiscard]] bool is_gross_deviation_widespread() const {
+        double gross = 0;
+        double rounded = 0;
+        for (const Elements& object : objects_) {
+            const double deviation = upper_quartile(object);
+            gross += deviation > kGrossDeviation ? weight_of(object) : 0;
+            rounded += deviation <= kSlightDeviation && std::ranges::any_of(object, is_slight) ? weight_of(object) : 0;
+        }
+        const double large = kShareOfLargeObject * weight_of(all_);
+        return gross > large && rounded < large;
+    }
+
+    [[nodiscard]] static Comparison compare_object(const Elements& object, bool is_widespread) {
+        const double deviation = upper_quartile(object);
+        std::string_view cause;
+        if (differences_follow(object, &ChangedElement::change)) {
+            cause = "its steps have another size, as when a scheduler, an optimiser or a counter is not named";
+        } else if (differences_follow(object, &ChangedElement::start)) {
+            cause = "the difference grows with the values, as with another weight decay";
+        }
+        const bool has_trend = !cause.empty();
+        if (deviation <= (has_trend ? kFloat32Deviation : kSlightDeviation)) {
+            return {Agreement::kRounding, {}, deviation};
+        }
+        const bool is_clear = has_trend ? deviation > kSlightDeviation : deviation > kGrossDeviation && is_widespread;
+        const auto first = std::ranges::find_if(
+            object, [deviation](const ChangedElement& element) { return element.deviation >= deviation; });
+        const std::string predicate =
+            deviation < 1 ? "is off by " + percent_of_change(deviation) : "has not changed as before";
+        return {is_clear ? Agreement::kDifferent : Agreement::kUnclear, about_tensor(*first->tensor, predicate),
+                deviation, cause};
+    }
+
+    // A single number beside agreeing tensors may be a time.
+    [[nodiscard]] bool may_be_harmless() const {
+        const bool has_tensors = !std::ranges::all_of(all_, is_scalar);
+        return std::ranges::all_of(all_, [has_tensors](const ChangedElement& element) {
+            return element.deviation <= kSlightDeviation || std::abs(element.difference) < kNoiseAtMinimum ||
+                   (has_tensors && is_scalar(element));
+        });
+    }
+
+    Elements all_;
+    std::vector<Elements> objects_;
+};
+
+}  // namespace
+
+bool have_same_prefix(std::string_view one, std::string_view other) {
+    return one.starts_with(other) || other.starts_with(one);
+}
+
+bool have_same_bits(const SamplePair& pair) {
+    return pair.earlier->tensor_bytes == pair.repeated->tensor_bytes &&
+           have_same_prefix(pair.earlier->bytes, pair.repeated->bytes);
+}
+
+std::string percent_of_change(double deviation) {
+    const double percent = std::max(100 * deviation, 0.001);
+    const double unit = std::pow(10, std::floor(std::log10(percent)));
+    return decimal(std::round(percent / unit) * unit) + " % of its change";
+}
+
+Comparison compare_state(std::span<const SamplePair> tensors) {
+    if (std::ranges::all_of(tensors, have_same_bits)) {
+        return {};
+    }
+    const FloatState floats(tensors);
+    Comparison result = floats.compare();
+    // Rounding can tip a count of right answers, an 8-bit moment or the length of a list.
+    const Agreement of_integers = floats.shows_rounding() ? Agreement::kUnclear : Agreement::kDifferent;
+    for (const SamplePair& pair : tensors) {
+        if (pair.earlier->tensor_bytes != pair.repeated->tensor_bytes) {
+            keep_worse(result, {of_integers, about_tensor(*pair.repeated, "has another size than before")});
+        } else if (!FloatFormat::of(pair.repeated->label.type) && !have_same_bits(pair)) {
+            keep_worse(result, {may_be_rounded_floats(pair) ? Agreement::kUnclear : of_integers,
+                                about_tensor(*pair.repeated, "has not changed as before")});
+        }
+    }
+    return result;
+}
+
+Comparison compare_observed(const SamplePair& value) {
+    const TensorLabel& label = value.repeated->label;
+    if (have_same_bits(value)) {
+        return {};
+    }
+    if (label.type == kTextType) {
+        return {Agreement::kDifferent,
+                concat({label.name, " is ", value.repeated->bytes, " and was ", value.earlier->bytes})};
+    }
+    Comparison result{Agreement::kDifferent, label.name + " is not what it was"};
+    if (value.earlier->tensor_bytes != value.repeated->tensor_bytes) {
+        return result;
+    }
+    if (const std::optional<FloatFormat> format = FloatFormat::of(label.type)) {
+        std::vector<ChangedElement> elements = changed_elements(value, *format);
+        std::erase_if(elements, [](const ChangedElement& element) { return element.difference == 0; });
+        result.deviation = upper_quartile(std::move(elements));
+        if (result.deviation <= kSlightDeviation) {
+            result.agreement = result.deviation <= kObservedDeviation ? Agreement::kRounding : Agreement::kUnclear;
+        }
+    } else if (may_be_rounded_floats(value)) {
+        result.agreement = Agreement::kUnclear;
+    }
+    return result;
+}
+
+}  // namespace ddl::state

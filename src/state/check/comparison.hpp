@@ -1,0 +1,41 @@
+// Compares the samples of two runs at one moment, and tells rounding from a real difference.
+//
+// Pure. README.md gives the reasons for the rules. Where they cannot decide, the answer is kUnclear.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "state/check/sample.hpp"
+
+namespace ddl::state {
+
+// A deviation is the distance between the two runs' values, as a share of what the steps have changed them by.
+inline constexpr double kFloat32Deviation = 1e-4;  // reordered sums in float32 stay below this
+
+enum class Agreement : std::uint8_t { kSameBits, kRounding, kUnclear, kDifferent };
+
+// One tensor in both runs.
+struct SamplePair {
+    const Sample* earlier;
+    const Sample* repeated;
+    std::string_view start{};  // the earlier run's sample at the snapshot; empty if the tensor did not exist yet
+};
+
+struct Comparison {
+    Agreement agreement = Agreement::kSameBits;
+    std::string clause{};  // names the tensor and what has happened to it, from kUnclear on
+    double deviation = 0;
+    std::string_view cause{};  // a likely cause, if the values suggest one
+};
+
+[[nodiscard]] bool have_same_prefix(std::string_view one, std::string_view other);
+[[nodiscard]] bool have_same_bits(const SamplePair& pair);
+[[nodiscard]] std::string percent_of_change(double deviation);  // "2 % of its change"
+
+[[nodiscard]] Comparison compare_state(std::span<const SamplePair> tensors);
+[[nodiscard]] Comparison compare_observed(const SamplePair& value);
+
+}  // namespace ddl::state

@@ -1,0 +1,90 @@
+#include "state/check/deviation.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <functional>
+
+namespace ddl::state {
+namespace {
+
+constexpr double kUlpsOfRounding = 2;  // one for each step
+// Random signs pass for a trend in at most 1 of 25,000 cases.
+constexpr int kMinElementsOfTrend = 24;
+constexpr double kShareOfTrend = 0.9;
+
+double mean_change(std::span<const ChangedElement> elements) {
+    double sum = 0;
+    for (const ChangedElement& element : elements) {
+        sum += std::abs(element.change);
+    }
+    return elements.empty() ? 0 : sum / static_cast<double>(elements.size());
+}
+
+}  // namespace
+
+std::vector<ChangedElement> changed_elements(const SamplePair& pair, const FloatFormat& format) {
+    std::size_t bytes = std::min(pair.earlier->bytes.size(), pair.repeated->bytes.size());
+    bytes = pair.start.empty() ? bytes : std::min(bytes, pair.start.size());
+    std::vector<ChangedElement> elements;
+    for (std::size_t index = 0; index < bytes / format.bytes(); ++index) {
+        const double weight = std::max(1.0, double(pair.repeated->tensor_bytes) / double(bytes));
+        const double stored = format.element(pair.start, index);
+        const double start = std::isfinite(stored) ? stored : 0;
+        const double earlier = format.element(pair.earlier->bytes, index);
+        const double repeated = format.element(pair.repeated->bytes, index);
+        if (std::isfinite(earlier) != std::isfinite(repeated)) {
+            elements.push_back({pair.repeated, weight, start, 0, HUGE_VAL, 0});
+        } else if (std::isfinite(earlier) && (earlier != start || repeated != start)) {
+            elements.push_back({pair.repeated, weight, start, earlier - start, repeated - earlier, 0});
+        }
+    }
+    // An element whose gradient's terms nearly cancel has as much noise as the others, so the mean is its measure.
+    const double mean = mean_change(elements);
+    for (ChangedElement& element : elements) {
+        const double size = std::max(std::abs(element.start), std::abs(element.start + element.change));
+        const double excess = std::abs(element.difference) - kUlpsOfRounding * format.ulp(size);
+        const double measure = std::max({mean, std::abs(element.change), excess});
+        element.deviation = excess > 0 ? std::fmin(1.0, excess / measure) : 0;
+    }
+    return elements;
+}
+
+double weight_of(std::span<const ChangedElement> elements) {
+    double sum = 0;
+    for (const ChangedElement& element : elements) {
+        sum += element.weight;
+    }
+    return sum;
+}
+
+double upper_quartile(std::vector<ChangedElement> elements) {
+    std::ranges::sort(elements, std::greater(), &ChangedElement::deviation);
+    double left = weight_of(elements) / 4;
+    for (const ChangedElement& element : elements) {
+        left -= element.weight;
+        if (left <= 0) {
+            return element.deviation;
+        }
+    }
+    return 0;
+}
+
+bool differences_follow(std::span<const ChangedElement> elements, double ChangedElement::*member) {
+    int count = 0;
+    int positive = 0;
+    int following = 0;
+    for (const ChangedElement& element : elements) {
+        if (element.deviation > kFloat32Deviation && element.*member != 0) {
+            ++count;
+            positive += element.*member > 0 ? 1 : 0;
+            following += (element.*member > 0) == (element.difference > 0) ? 1 : 0;
+        }
+    }
+    const auto is_one_sided = [count](int part) {
+        return std::max(part, count - part) > kShareOfTrend * count;
+    };
+    // If the member has only one sign, a single rounded sum that all elements share would look like a trend.
+    return count >= kMinElementsOfTrend && is_one_sided(following) && !is_one_sided(positive);
+}
+
+}  // namespace ddl::state

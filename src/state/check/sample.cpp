@@ -1,0 +1,98 @@
+#include "state/check/sample.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <numbers>
+#include <numeric>
+#include <utility>
+
+#include "base/concat.hpp"
+#include "state/format/checksum.hpp"
+#include "wire/word_codec.hpp"
+
+namespace ddl::state {
+namespace {
+
+constexpr std::string_view kSampleNoteMagic = "DDLCHEK1";
+constexpr std::size_t kBlockBytes = 32;
+constexpr std::size_t kBlocksOfAllTensors = 1024;
+constexpr std::size_t kMaxBlocksOnHost = 256;
+constexpr std::size_t kMaxBlocksOnDevice = 32;  // each block is a call of the driver
+constexpr std::size_t kMaxSampledTensors = 4096;
+constexpr std::size_t kMaxTextBytes = 200;
+
+// Steps of the golden ratio spread any number of blocks evenly, and keep to no column of a matrix. The blocks at both
+// ends come second and third, since a struct tends to have its counters there.
+std::vector<std::size_t> sampled_blocks(std::size_t blocks, std::size_t wanted) {
+    const std::size_t inner = blocks - std::min<std::size_t>(blocks, 2);
+    auto stride = static_cast<std::size_t>(static_cast<double>(inner) / std::numbers::phi);
+    while (std::gcd(stride, inner) != 1) {
+        ++stride;
+    }
+    std::vector<std::size_t> order;
+    for (std::size_t count = 1; count <= std::min(inner, wanted); ++count) {
+        order.push_back(1 + count * stride % inner);
+    }
+    order.insert(order.begin() + (inner > 0 ? 1 : 0), {blocks - 1, 0});
+    order.resize(std::min(blocks, wanted));
+    return order;
+}
+
+// A short last block is filled up with zeros.
+void read_blocks(std::string& to, std::string_view tensor, std::size_t wanted, DeviceMemory& memory) {
+    const bool is_on_device = memory.await_work(tensor);
+    wanted = std::clamp<std::size_t>(wanted, 1, is_on_device ? kMaxBlocksOnDevice : kMaxBlocksOnHost);
+    const auto blocks = sampled_blocks((tensor.size() + kBlockBytes - 1) / kBlockBytes, wanted);
+    to.resize(blocks.size() * kBlockBytes);
+    for (char* target = to.data(); const std::size_t block : blocks) {
+        const std::string_view source = tensor.substr(block * kBlockBytes, kBlockBytes);
+        if (is_on_device) {
+            memory.start_copy(target, source);
+        } else {
+            source.copy(target, source.size());
+        }
+        target += kBlockBytes;
+    }
+    memory.finish_copies();
+}
+
+}  // namespace
+
+std::vector<Sample> take_samples(std::span<const CheckedTensor> tensors, DeviceMemory& memory) {
+    std::vector<Sample> samples(std::min(tensors.size(), kMaxSampledTensors));
+    for (std::size_t index = 0; index < samples.size(); ++index) {
+        const auto& [label, bytes] = tensors[index * tensors.size() / samples.size()];
+        Sample& sample = samples[index];
+        sample = {Moment::kSnapshot, checksum_of(label.name) - checksum_of(label.type), bytes.size(), {}, label};
+        if (label.type == kTextType) {
+            sample.bytes = bytes.substr(0, kMaxTextBytes);
+        } else {
+            read_blocks(sample.bytes, bytes, kBlocksOfAllTensors / samples.size(), memory);
+        }
+    }
+    return samples;
+}
+
+std::string encode_note(std::vector<Sample> samples) {
+    const std::string body = wire::encode_fields(std::move(samples));
+    return concat({kSampleNoteMagic, wire::encode_words({body.size(), checksum_of(body)}), body});
+}
+
+std::vector<Sample> decode_notes(std::string_view bytes) {
+    constexpr std::size_t kHeadBytes = 3 * wire::kWordBytes;
+    std::vector<Sample> samples;
+    for (;;) {
+        bytes.remove_prefix(std::min(bytes.find(kSampleNoteMagic), bytes.size()));
+        if (bytes.size() < kHeadBytes) {
+            return samples;
+        }
+        const std::string_view body = bytes.substr(kHeadBytes, wire::word_at(bytes, 1));
+        auto decoded = wire::decode_fields<std::vector<Sample>>(body);
+        if (decoded && checksum_of(body) == wire::word_at(bytes, 2)) {
+            std::ranges::move(*decoded, std::back_inserter(samples));
+        }
+        bytes.remove_prefix(kHeadBytes + body.size());
+    }
+}
+
+}  // namespace ddl::state
