@@ -40,7 +40,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
           loop_, plan, files_, [this](const std::string& text) { console_.warn(text); }, outputs),
       neighbours_([this] { return node_.job_users(); }),
       store_(loop_, plan, warner(), store_access()),
-      snapshots_(children, stop_limits(plan), plan.chooses_snapshot,
+      snapshots_(children, stop_limits(plan), plan.chooses_snapshot, parts_.cleanup.directory,
                  [this](const core::SnapshotKeeper::Warning& warning) {
                      if (!warning.is_about_job || speaks_for_job()) {
                          warner()(warning.text);
@@ -659,8 +659,7 @@ void Driver::finish_snapshots() {
     const auto hurry = [this, &is_first_signal] {
         return is_told_to_hurry() && !std::exchange(is_first_signal, false);
     };
-    const std::string written =
-        snapshots_.finish(has_job_succeeded_, parts_.cleanup.directory, parts_.signals.fd(), hurry);
+    const std::string written = snapshots_.finish(has_job_succeeded_, parts_.signals.fd(), hurry);
     if (!stop_report_.empty()) {
         stop_report_.insert(stop_report_.size() - 1, core::as_hint(written));  // before the newline
         pump_.end_line();

@@ -66,9 +66,11 @@ HeldParts::Series::Series(HeldParts& holder, const std::string& directory)
                                      }}) {
 }
 
-HeldParts::HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot, Warn warn)
+HeldParts::HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot,
+                     const std::string& temporary_directory, Warn warn)
     : children_(children),
       limits_(limits),
+      temporary_prefix_(temporary_directory + "/"),
       warn_(std::move(warn)),
       memory_timer_(children.loop()),
       awaits_choice_(chooses_snapshot) {
@@ -238,6 +240,9 @@ wire::PartAnswer HeldParts::act(Series& series, const wire::PartRequest& request
             keeper.reject(id);
             return {};
         case PartAction::kPreserve:
+            if (request.directory.starts_with(temporary_prefix_)) {
+                return {PartCode::kRefused};
+            }
             keeper.preserve(id);
             return {.text = wire::to_text(keeper.preserved())};
         case PartAction::kFinish:
@@ -419,8 +424,7 @@ void HeldParts::await_disk(int signals, const std::function<bool()>& hurry) {
 
 // If the job has succeeded without this node, its parts are from the middle of the training. If the program
 // has left its last training unfinished, the next launch has to get past the earlier ones, so those stay too.
-std::string HeldParts::finish(bool has_job_succeeded, const std::string& temporary_directory, int signals,
-                              const std::function<bool()>& hurry) {
+std::string HeldParts::finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry) {
     announce_end();
     const bool has_program_finished = has_job_succeeded && (last_resumed_ == nullptr || last_resumed_->finished);
     Series* remover = nullptr;  // its process removes the files of all trainings that have no job running
@@ -451,7 +455,7 @@ std::string HeldParts::finish(bool has_job_succeeded, const std::string& tempora
         series.keeper.on_job_ended("the disk was not waited for any longer", os::now());
         series.keeper.stop_writing();
         advance(series);
-        const bool is_temporary = key.first.starts_with(temporary_directory + "/");
+        const bool is_temporary = key.first.starts_with(temporary_prefix_);
         if (!is_temporary && (written.empty() || &series == last_resumed_)) {
             written = series.keeper.closing_line();
         }

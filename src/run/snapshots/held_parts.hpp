@@ -27,8 +27,9 @@ class HeldParts {
 public:
     using Warn = std::function<void(const core::SnapshotKeeper::Warning&)>;
 
-    // `chooses_snapshot`: the user has passed --resume.
-    HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot, Warn warn);
+    // `chooses_snapshot`: the user has passed --resume. The agent removes `temporary_directory` when it ends.
+    HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot,
+              const std::string& temporary_directory, Warn warn);
 
     // `passed` came with the request. The caller then closes the connection.
     void answer(int connection, const wire::PartRequest& request, os::Fd passed);
@@ -44,10 +45,8 @@ public:
     void describe_disk(wire::control::NodeReport& report) const;  // for the training that has resumed last
 
     // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
-    // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none. Snapshots
-    // below `temporary_directory` do not count, because the agent is about to remove that directory.
-    [[nodiscard]] std::string finish(bool has_job_succeeded, const std::string& temporary_directory, int signals,
-                                     const std::function<bool()>& hurry);
+    // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none.
+    [[nodiscard]] std::string finish(bool has_job_succeeded, int signals, const std::function<bool()>& hurry);
 
 private:
     // The snapshots of one directory and key.
@@ -81,6 +80,7 @@ private:
 
     Children& children_;
     core::StopLimits limits_;
+    std::string temporary_prefix_;  // snapshots below this path do not outlive the job
     Warn warn_;
     MemoryAdvisor memory_;
     net::Timer memory_timer_;

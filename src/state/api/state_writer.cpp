@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "base/concat.hpp"
+#include "state/check/sample.hpp"
 
 namespace ddl::state {
 namespace {
@@ -30,6 +31,23 @@ ListedPiece last_snapshot_mark(const std::vector<ListedPiece>& pieces) {
                      .box = whole_box({0}),
                      .order = row_major(1)};
     return {{}, mark, {}};
+}
+
+// The check's own samples will not do, since their lengths depend on what else a rank has named.
+ReplicaDigests digests_of_replicated(const std::vector<ListedPiece>& pieces) {
+    std::vector<CheckedTensor> tensors;
+    for (const ListedPiece& piece : pieces) {
+        if (piece.stored.kind == PieceKind::kReplicated && !piece.stored.name.starts_with('.')) {
+            tensors.push_back({{.name = piece.stored.name}, piece.bytes});
+        }
+    }
+    ReplicaDigests digests;
+    DeviceMemory memory;
+    for (const Sample& sample : take_samples(tensors, memory)) {
+        digests[sample.label.name] =
+            checksum_of(concat({sample.label.name, std::to_string(sample.tensor_bytes), sample.bytes}));
+    }
+    return digests;
 }
 
 // The pieces that are copied at once come first in the part.
@@ -87,6 +105,9 @@ void StateWriter::take(OpenTraining& training, std::uint64_t step, CopyTiming ti
         }
         write_listed_part(training, SnapshotPart::kReplicated, listing.pieces, timing);
         write_listed_part(training, SnapshotPart::kOwn, listing.pieces, timing);
+        if (training.engine().enabled() && training.engine().session().world.world_size > 1) {
+            training.engine().compare_replicas(digests_of_replicated(listing.pieces));
+        }
     } catch (const std::invalid_argument& error) {
         training.engine().abandon(error.what());  // only the snapshot fails; the training continues
         return;

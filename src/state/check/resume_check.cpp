@@ -146,6 +146,7 @@ void ResumeCheck::begin(std::span<const CheckedTensor> state) {
             {"the world size was ", std::to_string(resumed_world_size_), " and is ", std::to_string(world.world_size)});
         return;
     }
+    engine_.protect_loaded(true);
     const std::string notes = engine_.observed();
     evidence_.earlier = decode_notes(notes);
     evidence_.repeated = sample(state);

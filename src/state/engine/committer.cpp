@@ -40,8 +40,10 @@ struct DraftVote {
     std::uint64_t taken_at = 0;
     VotedRange step;
     VotedRange replicated_checksum;
+    VotedRange replica_digest;
 };
-DDL_FIELDS(DraftVote, has_failed, has_own, has_replicated, stall_ns, taken_at, step, replicated_checksum)
+DDL_FIELDS(DraftVote, has_failed, has_own, has_replicated, stall_ns, taken_at, step, replicated_checksum,
+           replica_digest)
 
 struct HeldVote {
     bool has_failed = false;
@@ -103,14 +105,15 @@ Committer::Action Committer::on_draft(Draft draft, Instant now) {
         copy_error_.clear();
     }
     phase_ = Phase::kDraftVote;
-    return vote_with(DraftVote{
-        .has_failed = !draft_.failure.empty(),
-        .has_own = draft_.has_own,
-        .has_replicated = draft_.has_replicated,
-        .stall_ns = std::max<std::int64_t>(draft_.stall.count(), 0),
-        .taken_at = draft_.taken_at,
-        .step = VotedRange::of(draft_.step),
-        .replicated_checksum = is_first_on_node() ? VotedRange::of(draft_.replicated_checksum) : VotedRange()});
+    return vote_with(
+        DraftVote{.has_failed = !draft_.failure.empty(),
+                  .has_own = draft_.has_own,
+                  .has_replicated = draft_.has_replicated,
+                  .stall_ns = std::max<std::int64_t>(draft_.stall.count(), 0),
+                  .taken_at = draft_.taken_at,
+                  .step = VotedRange::of(draft_.step),
+                  .replicated_checksum = is_first_on_node() ? VotedRange::of(draft_.replicated_checksum) : VotedRange(),
+                  .replica_digest = VotedRange::of(draft_.replica_digest)});
 }
 
 Committer::Action Committer::on_voted(const Values& greatest) {
@@ -142,7 +145,8 @@ Committer::Action Committer::on_draft_vote(const Values& greatest) {
     if (all.has_failed || !all.step.is_unanimous()) {
         return fail();
     }
-    if (place_.rank == 0 && !all.replicated_checksum.is_unanimous()) {
+    have_replicas_differed_ = have_replicas_differed_ || !all.replica_digest.is_unanimous();
+    if (place_.rank == 0 && !all.replicated_checksum.is_unanimous() && !have_replicas_differed_) {
         warn_once("difference",
                   concat({"the nodes have written different replicated parts at step ", std::to_string(candidate_.step),
                           ", and a rank may resume from any of them: state "

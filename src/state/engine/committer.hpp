@@ -52,7 +52,8 @@ public:
         std::uint64_t replicated_checksum = 0;
         Duration stall{};
         std::string failure{};
-        bool has_fixed_size = false;  // the same on all ranks; it overrules Place::any_world_size
+        bool has_fixed_size = false;       // the same on all ranks; it overrules Place::any_world_size
+        std::uint64_t replica_digest = 0;  // of this rank's sample of the replicated state
     };
     struct DiskState {
         bool is_due = false;
@@ -102,6 +103,9 @@ public:
     [[nodiscard]] bool is_unwanted(const wire::PartName& name) const;
     [[nodiscard]] bool counts() const {  // of the last draft
         return newest_ == last_decided_;
+    }
+    [[nodiscard]] bool have_replicas_differed() const {  // all ranks get the same answer
+        return have_replicas_differed_;
     }
     [[nodiscard]] std::uint64_t drafts() const {
         return drafts_;
@@ -162,6 +166,7 @@ private:
     bool is_adopted_ = false;  // each part of the resumed snapshot has the two holders that the task names
     wire::SnapshotId on_disk_;
     std::vector<wire::SnapshotId> older_on_disk_;
+    bool have_replicas_differed_ = false;
 
     std::set<std::string> warned_;
     std::vector<std::string> warnings_;

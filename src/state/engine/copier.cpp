@@ -33,6 +33,14 @@ bool has_data(const SnapshotDraft::Part& part) {
     return part.buffer && part.buffer->size() > 0;
 }
 
+std::uint64_t sum_of_first(std::uint64_t count, const ReplicaDigests& replicas) {
+    std::uint64_t sum = 0;
+    for (auto entry = replicas.begin(); entry != replicas.end() && count > 0; ++entry, --count) {
+        sum += entry->second;
+    }
+    return sum;
+}
+
 }  // namespace
 
 Copier::Copier(SnapshotSession& session, const ResumeTask& task, Exchange exchange)
@@ -125,12 +133,34 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
                                  .replicated_checksum = replicated.checksum.value(),
                                  .stall = draft.stall,
                                  .failure = draft.failure,
-                                 .has_fixed_size = !draft.fixed_size_cause.empty()};
+                                 .has_fixed_size = !draft.fixed_size_cause.empty(),
+                                 .replica_digest = sum_of_first(draft.replicas.size(), draft.replicas)};
     session_.size_notes.set_cause(draft.fixed_size_cause);
+    const bool has_warned = committer_.have_replicas_differed();
     carry_out(committer_.on_draft(facts, os::now()), &draft);
+    if (committer_.have_replicas_differed() && !has_warned) {
+        warn_of_differing(draft.replicas);
+    }
     progress.stall = stall_.add(committer_.longest_stall());
     progress.counts = committer_.counts();
     progress.failures = progress.counts ? 0 : progress.failures + 1;
+}
+
+// A vote holds only a few numbers, so the ranks find the first name that differs by bisection.
+void Copier::warn_of_differing(const ReplicaDigests& replicas) {
+    std::uint64_t equal = 0;
+    for (std::uint64_t unequal = exchange_.greatest({replicas.size()}).front(); equal + 1 < unequal;) {
+        const std::uint64_t middle = (equal + unequal) / 2;
+        const std::uint64_t sum = sum_of_first(middle, replicas);
+        const Exchange::Values greatest = exchange_.greatest({sum, ~sum});
+        (greatest.front() == ~greatest.back() ? equal : unequal) = middle;
+    }
+    if (session_.world.rank == 0 && equal < replicas.size()) {
+        warn_of_snapshots(
+            concat({"`", std::next(replicas.begin(), static_cast<std::ptrdiff_t>(equal))->first,
+                    "` is named as replicated, but differs between the ranks, so a resume would give some of them "
+                    "another rank's value; name it as `own` state, or keep it equal on all ranks"}));
+    }
 }
 
 // Only the actions that follow from a draft use `draft`.

@@ -8,6 +8,7 @@
 #include <atomic>
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -20,6 +21,8 @@
 #include "state/memory/slice_loans.hpp"
 
 namespace ddl::state {
+
+using ReplicaDigests = std::map<std::string, std::uint64_t>;  // of the state that is named replicated, by name
 
 struct SnapshotDraft {
     struct Part {
@@ -44,6 +47,7 @@ struct SnapshotDraft {
     std::string fixed_size_cause{};
     const std::atomic<bool>* is_closing = nullptr;   // ends the wait for the node's other ranks
     std::atomic<bool>* is_overlap_unsafe = nullptr;  // outlives the draft; null: nobody takes a later one
+    ReplicaDigests replicas{};
 };
 
 // Fails a draft whose state may have changed during its copy, and has the later ones copied at once.

@@ -7,6 +7,7 @@
 
 #include "base/concat.hpp"
 #include "ddlaunch/report.hpp"
+#include "state/engine/check_notes.hpp"
 #include "state/memory/device_memory.hpp"
 #include "worker/agent_link.hpp"
 #include "worker/planned_stop.hpp"
@@ -77,6 +78,7 @@ std::unique_ptr<LoadedSnapshot> SnapshotEngine::start(Resumed resumed, const std
     has_resumed_ = true;
     next_ = resumed.task.next;
     observed_snapshot_ = resumed.task.chosen;
+    fetched_notes_ = std::move(resumed.fetched_notes);
     planned_stop_ = worker::planned_stop_reached();
     Exchange for_pacer = exchange(connect(limit.timeout), "pacer");
     const wire::SnapshotId& chosen = resumed.task.chosen;
@@ -197,6 +199,7 @@ void SnapshotEngine::begin(std::uint64_t step, const std::function<void()>& prep
     next_.step = step;
     is_due_at_once_ = false;
     observed_snapshot_ = next_;
+    fetched_notes_.clear();
     taken_ = std::min(taken_ + 1, kBuffersPerPart + 1);
     const auto now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
     draft_ = SnapshotDraft{step, static_cast<std::uint64_t>(now), stop_step_ == step};
@@ -295,21 +298,24 @@ void SnapshotEngine::observe(const std::string& note) {
 }
 
 void SnapshotEngine::add_check_time(std::chrono::nanoseconds time) {
-    session_.check_time = session_.check_time.load() + time;
+    if (taken_ > 0) {  // nothing delays a round's first snapshot
+        session_.check_time = session_.check_time.load() + time;
+    }
 }
 
-// The agent has those of this launch, and the disk those of an earlier one.
 std::string SnapshotEngine::observed() const {
     if (!is_running() || !observed_snapshot_) {
         return "";
     }
-    const AgentParts& agent = session_.agent;
-    const std::string path = concat({agent.directory(), "/", wire::observations_name(observed_part())});
-    return agent.observed(observed_part()) + read_start_of_file(path, wire::kMaxObservedBytes).value_or("");
+    return fetched_notes_.empty() ? notes_on_this_node(session_.agent, observed_part()) : fetched_notes_;
 }
 
 void SnapshotEngine::expect_sum(SnapshotPart part, const ExpectedSum& sum) {
     open_draft().parts[part == SnapshotPart::kOwn ? 0 : 1].expected.push_back(sum);
+}
+
+void SnapshotEngine::compare_replicas(ReplicaDigests digests) {
+    open_draft().replicas = std::move(digests);
 }
 
 void SnapshotEngine::use_pieces() {

@@ -75,7 +75,8 @@ public:
     [[nodiscard]] std::string folder(ddlaunch::SnapshotPart part);
     void set_pieces(ddlaunch::SnapshotPart part, unsigned section, std::span<const Piece> pieces);
     void expect_sum(ddlaunch::SnapshotPart part, const ExpectedSum& sum);
-    [[nodiscard]] bool done();  // true: this snapshot is the last before a planned stop
+    void compare_replicas(ReplicaDigests digests);  // the copier warns if they differ between the ranks
+    [[nodiscard]] bool done();                      // true: this snapshot is the last before a planned stop
     void wait_copied();
     void abandon(const std::string& reason);
     bool wait();
@@ -126,6 +127,7 @@ private:
     wire::SnapshotId next_;               // with the last step
     std::optional<OpenLoad> loading_;     // until the program has gone on from it
     wire::SnapshotId observed_snapshot_;  // the last snapshot that was loaded or begun
+    std::string fetched_notes_;           // on that snapshot, from another node
     wire::SnapshotId to_preserve_;        // if the resume differs
     std::uint64_t planned_stop_ = 0;      // the last that was due
     std::optional<std::uint64_t> stop_step_;

@@ -13,6 +13,7 @@
 #include "base/text.hpp"
 #include "ddlaunch/report.hpp"
 #include "os/durable_file.hpp"
+#include "state/engine/check_notes.hpp"
 #include "state/engine/leavers.hpp"
 #include "state/engine/part_transfer.hpp"
 #include "state/engine/resume_codec.hpp"
@@ -69,12 +70,6 @@ void list_disk(const AgentParts& agent, ResumeOffer& offer, FailedLoads& failed)
     }
 }
 
-// The agent removes the folder of its socket when it ends.
-bool is_lasting_and_writable(const AgentParts& agent) {
-    const bool is_temporary = agent.directory().starts_with(agent.socket().substr(0, agent.socket().rfind('/') + 1));
-    return !is_temporary && (::access(agent.directory().c_str(), W_OK) == 0 || errno == ENOENT);
-}
-
 FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLimit& limit) {
     StagingFolder::remove_leftovers(session.agent, session.world.generation);
     offer.location = own_location();
@@ -92,7 +87,7 @@ FailedLoads list_node(SnapshotSession& session, ResumeOffer& offer, const WaitLi
     offer.in_memory = ranges_of(parts);
     const std::optional<wire::SnapshotId> preserved = session.agent.preserve({});
     offer.preserved = {preserved.value_or(wire::SnapshotId())};
-    offer.can_preserve = preserved && is_lasting_and_writable(session.agent);
+    offer.can_preserve = preserved && (::access(session.agent.directory().c_str(), W_OK) == 0 || errno == ENOENT);
     FailedLoads failed;
     list_disk(session.agent, offer, failed);
     if (!offer.disk_error.empty()) {
@@ -243,6 +238,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         if (worst.front() == 0) {
             resumed.is_from_memory = worst.back() == 0;
             conclude(session, resumed);
+            resumed.fetched_notes = fetch_missing_notes(session, task, store);
             return resumed;
         }
         session.agent.ask(PartAction::kLoaded, chosen, -1, wire::kFetchFailed);

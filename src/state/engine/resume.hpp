@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
 
 #include "state/engine/resume_plan.hpp"
 #include "state/engine/session.hpp"
@@ -17,6 +18,7 @@ struct Resumed {
     std::optional<Image> own{};
     std::optional<Image> replicated{};
     bool is_from_memory = true;
+    std::string fetched_notes{};  // the check's notes of this rank, if only another node had them
 };
 
 // `contact`: of this rank's PartServer, if it has one. A world of one needs no store. `rules.next` is set here.

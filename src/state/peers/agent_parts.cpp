@@ -83,7 +83,10 @@ bool AgentParts::commit(const wire::SnapshotId& id, const wire::CommitTerms& ter
 
 std::optional<wire::SnapshotId> AgentParts::preserve(const wire::SnapshotId& id) const {
     const auto answer = exchange(request_for(wire::PartAction::kPreserve, wire::to_text(id), 0), -1);
-    return answer ? std::optional(wire::snapshot_in_name(answer->text).value_or(wire::SnapshotId())) : std::nullopt;
+    if (!answer || answer->code != wire::PartAnswer::Code::kDone) {
+        return std::nullopt;
+    }
+    return wire::snapshot_in_name(answer->text).value_or(wire::SnapshotId());
 }
 
 // An agent of 0.3.0 finishes each write that it has begun, so the other nodes must not give theirs up.

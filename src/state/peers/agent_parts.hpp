@@ -49,7 +49,7 @@ public:
         return socket_;
     }
 
-    // Returns the snapshot that the agent preserves, or nullopt if it is older than 0.5.0. An empty `id` only asks.
+    // Returns the snapshot that the agent preserves, or nullopt if it can preserve none. An empty `id` only asks.
     std::optional<wire::SnapshotId> preserve(const wire::SnapshotId& id) const;
 
 private:

@@ -103,7 +103,11 @@ void OpenTraining::conclude_check() {
     if (!check_.is_open()) {
         return;
     }
-    const Verdict verdict = check_.agree_on_verdict();
+    Verdict verdict = check_.agree_on_verdict();
+    if (verdict.kind == wire::ResumeCheck::kDiffered) {
+        verdict.line += engine_.preserve_loaded();
+    }
+    engine_.protect_loaded(false);
     report(verdict);
     if (verdict.kind == wire::ResumeCheck::kDiffered && is_launch_strict()) {
         ddlaunch::barrier();  // no rank may end the job before rank 0 has reported

@@ -81,6 +81,33 @@ TEST_F(Keeper, ANoticeWritesWhatCountsAndTheShareFirst) {
     EXPECT_EQ(run_jobs(), "1.1 1.0 ");
 }
 
+TEST_F(Keeper, APreservedSnapshotIsMarkedFirstAndWrittenEvenIfTheJobSucceeds) {
+    commit(at(1));
+    keeper_.preserve(at(1));
+    commit(at(2, 2), {DiskOrder::kWriteInstead});
+    EXPECT_FALSE(keeper_.drop({at(1), 1}, false, now_));
+    keeper_.remove_all_and_end(at(2, 2));
+    start();
+    EXPECT_EQ(job_.kind, DiskJob::Kind::kMark);
+    end();
+    EXPECT_EQ(run_jobs(), "1.1 1.0 ");
+}
+
+TEST_F(Keeper, AFailureToPreserveIsToldAndTheNextRoundTriesAgain) {
+    commit(at(1));
+    keeper_.preserve(at(1));
+    start();
+    end(1s, "no space");
+    EXPECT_THAT(warnings(), HasSubstr("preserved"));
+    keeper_.preserve(at(1));
+    EXPECT_EQ(run_jobs(), "");
+    keeper_.begin_round({2, 1, 1});
+    keeper_.preserve(at(1));
+    EXPECT_FALSE(keeper_.drop({at(1), 1}, false, now_));
+    EXPECT_TRUE(keeper_.drop({at(1), 1}, true, now_));
+    EXPECT_THAT(warnings(), HasSubstr("preserved"));
+}
+
 TEST_F(Keeper, ANewerSnapshotTakesThePlaceOfAWriteOnlyIfThatIsSafeAndNeeded) {
     EXPECT_EQ(order_after(200ms, 25s), DiskOrder::kWriteInstead) << "hardly any time is lost";
     EXPECT_EQ(order_after(3s, 25s), DiskOrder::kWriteNext) << "the speed is not known";

@@ -62,6 +62,18 @@ ResumeTask task_for_step(std::uint64_t step, std::uint64_t at_least = 0) {
     return plan_resume(offers, {.directory = "/dir", .at_least = at_least, .exact_step = step}).front();
 }
 
+TEST(ResumePlan, TheFirstCompleteSnapshotThatAnyNodeHasMarkedIsPreserved) {
+    auto offers = nodes_of(2);
+    offers.front().on_disk = {{snapshot_of(10, 2), 0, 1}};
+    put_on_shared_disk(offers, snapshot_of(20, 2));
+    put_on_shared_disk(offers, snapshot_of(30, 2));
+    offers.back().preserved = {snapshot_of(10, 2), snapshot_of(20, 2), snapshot_of(30, 2)};
+    EXPECT_EQ(first_task(offers).preserved.step, 20U);
+    EXPECT_EQ(first_task(offers).chosen.step, 30U);
+    offers.back().can_preserve = false;
+    EXPECT_FALSE(first_task(offers).can_preserve);
+}
+
 TEST(ResumePlan, AtAnotherSizeRanksFetchNoPiecesAndShareTheChecksOfFiles) {
     const SnapshotId id =
         snapshot_of(10, 1024, SnapshotId::kHasOwnParts | SnapshotId::kAnyWorldSize | SnapshotId::kHasPieces);
