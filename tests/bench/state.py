@@ -1,7 +1,11 @@
-"""What a snapshot costs: the stall of a rank, the share of a job's time, a node's memory, and how that grows."""
+"""What a snapshot costs: the stall of a rank, the share of a job's time, a node's memory, and how that grows.
+
+With --check it measures only the check of a resume.
+"""
 import contextlib
 import json
 import os
+import sys
 import time
 
 import node_usage
@@ -99,6 +103,17 @@ def named_rows():
             for way, some in turns.items()]
 
 
+def check_rows():
+    rows = []
+    for size, model in (("large", "a transformer of 12 layers"), ("tiny", "two small layers")):
+        run = measure(1, size, PACING_SECONDS, worker="state_check.py")
+        what = f"Share of the time in the check of a resume, with {model}"
+        rows += [median(what, [100 * run["check"] / run["training"]], "%", at_most=0.1),
+                 median("A step of that training", [1000 * run["training"] / run["steps"]], "ms"),
+                 median("Its snapshots", [run["snapshots"]], "")]
+    return rows
+
+
 def main():
     trained = measure(1, SIZE, TURNS, worker="state_training.py")
     turns = {name: trained[way] for name, (way, _) in TRAININGS.items()}
@@ -106,10 +121,13 @@ def main():
     stalls = {name: [stall / memcpy for stall, memcpy in some] for name, some in turns.items()}
     rows = [median("One memcpy", [1000 * memcpy for some in turns.values() for _, memcpy in some], "ms"),
             *(median(name, stalls[name], "memcpys", at_most=goal) for name, (_, goal) in (TRAININGS | WAYS).items()),
-            *named_rows(), *pacing_rows(), *growth_rows()]
+            *named_rows(), *check_rows(), *pacing_rows(), *growth_rows()]
     bars = {name.replace("`", ""): some for name, some in stalls.items()}
     finish("Cost of a snapshot", METHOD, rows, [chart("Stall of a rank", "memcpys", bars)], NOTES)
 
 
 if __name__ == "__main__":
-    main()
+    if "--check" in sys.argv:
+        finish("Cost of the check of a resume", "One rank trains with AdamW at the default pace.", check_rows())
+    else:
+        main()

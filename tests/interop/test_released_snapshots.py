@@ -114,7 +114,8 @@ def test_a_released_snapshot_is_resumed(release, kind, launch, folder):
     assert steps_in(folder) == steps_in(recorded, after=RECORDED_STEP), job.describe()
     if release != RELEASE_0_3 and kind != "cpp":  # those have stored no observations
         (resume,) = json.loads((folder / "result.json").read_text())["resumes"]
-        assert (resume["step"], resume["check"]) == (RECORDED_STEP, "exact"), job.describe()
+        wanted = "unchecked" if release == RELEASE_0_4 else "exact"  # that release noted only what entered a step
+        assert (resume["step"], resume["check"]) == (RECORDED_STEP, wanted), job.describe()
 
 
 @pytest.mark.parametrize("kind", mostly_in_release(["training_c", "training_cpp", "fsdp2"], in_full=["training_cpp"]))

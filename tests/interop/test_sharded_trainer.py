@@ -47,9 +47,10 @@ def test_each_set_up_overlaps_its_copy_and_resumes_exactly(run, ddlaunch, reques
     job = run(agent(ddlaunch, [SCRIPT, *CASES[group]], "--max-restarts=1", workers_here=RANKS), env=env).expect(0, 400)
     outcomes = [json.loads(line) for line in job.out.splitlines() if line.startswith('{"case"')]
     assert sorted(one["case"] for one in outcomes) == sorted(RANKS * CASES[group]), job.describe()
+    assert job.err.count("step 3 was exact") == len(CASES[group]), job.err
     for one in outcomes:
         plain = one["plain"]
         assert plain["3"] != plain["4"] != plain["5"], one
-        assert one["broken"] == {step: plain[step] for step in "1234"}, one
+        assert one["broken"] == plain, one
         assert one["resumed"] == {step: plain[step] for step in "45"}, (one, job.err)
         assert "lora" in one["case"] or one["later"] >= EMBEDDING_SHARE, one

@@ -71,7 +71,7 @@ def test_the_same_bits_after_a_kill_with_overlapped_copies(framework, folders):
     for folder in (job, reference):
         folder.env["DDL_PRELOAD"] = MODULES[framework]
     job.launch("wide snapshots=all die=step7", restarts=1)
-    assert job.first_steps() == [1, 7] and "step 6 was exact" in job.err
+    assert job.first_steps() == [1, 7] and "differs" not in job.err
     assert job.digests() == reference.launch("wide").digests()
     assert min(map(int, (job.path / "overlapped").read_text().split())) >= 1
 

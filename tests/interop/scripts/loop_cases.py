@@ -4,7 +4,6 @@ import contextlib
 import importlib
 import itertools
 import os
-import pickle
 import random
 import sys
 import time
@@ -16,7 +15,6 @@ from unittest import mock
 import ddlaunch
 import torch
 from ddlaunch import resumable
-from ddlaunch.pytorch import check as _check
 from ddlaunch.pytorch.compat.release_0_3 import payload as _tensors
 from ddlaunch.pytorch.compat.release_0_3.state import LoopState
 from ddlaunch.pytorch.data import replay as _replay
@@ -304,7 +302,8 @@ def what_does_not_come_back_is_named():
     said = run(loop)[2]
     assert "`scheduler`" in said and "`batches`" in said and said.count("\n") == 2, said
     unseeded = epochs(lambda: [torch.tensor([time.time_ns() % 10**6, 1.0]) for _ in range(3)])
-    assert "batch 0" in run(unseeded, run(unseeded)[1][1])[2]
+    run(unseeded, run(unseeded)[1][1])
+    assert "model.0.weight" in verdicts[0], verdicts
 
 
 @refused("import enumerate")
@@ -405,11 +404,11 @@ def every_variable_that_is_lost_is_named():
 
     assert named_in(run(loop)[2]) == ["average", "best_weights", "is_late", "progress", "reader"], lines
     run(loop, taken[-2])
-    assert "`best_weights`" in verdicts[0][1], verdicts
+    assert "`best_weights`" in verdicts[0], verdicts
 
 
 @case
-def a_resume_names_the_input_or_the_rate_that_differs():
+def a_resume_names_the_tensor_or_the_rate_that_differs():
     def reading(model, optimizer):
         reader = Reader()
         for _ in resumable(range(6), model, optimizer):
@@ -422,60 +421,26 @@ def a_resume_names_the_input_or_the_rate_that_differs():
             optimizer.param_groups[0]["lr"] = progress["count"] / 8
             train(model, optimizer, PLAIN)
 
-    for loop, words in ((reading, "input `0`"), (scheduled, "0.125 and was 0.5")):
+    for loop, words in ((reading, "model.0.weight"), (scheduled, "learning rate")):
         run(loop, run(loop)[1][3])
-        ((verdict, line),) = verdicts
-        assert verdict == _check.Verdict.DIFFERED and words in line, line
+        assert words in verdicts[0], verdicts
 
 
 @case
 def workers_that_draw_other_numbers_are_seen_without_a_second_step():
     loop = epochs(lambda: DataLoader(Noisy(), 2, num_workers=1, worker_init_fn=lambda _: random.seed()))
     point = run(loop)[1][-3]
-    del point.observed[1:]
+    del point.observed[2:]
     run(loop, point)
-    ((verdict, line),) = verdicts
-    assert verdict == _check.Verdict.DIFFERED and "loader's workers" in line, line
+    assert "data has changed" in verdicts[0], verdicts
 
 
 @case
 def a_batch_that_has_changed_is_not_called_exact():
     loop = epochs(lambda: [PLAIN, PLAIN, PLAIN * random.SystemRandom().random(), PLAIN])
     point = run(loop)[1][2]
-    del point.observed[1:]
-    assert "batch 2" in run(loop, point)[2] and verdicts[0][0] == _check.Verdict.UNCHECKED, (lines, verdicts)
-
-
-@case
-def inputs_may_differ_by_rounding_alone():
-    def is_same(one, other):
-        return _check._is_same(*(_check.summarize_inputs([tensor])["0"] for tensor in (one, other)))
-
-    values, tokens = torch.rand(64, 64), torch.randint(50_000, (8, 8))
-    assert is_same(values, values * (1 + 1e-7)) and is_same(values * torch.nan, values * torch.nan)
-    assert not is_same(values, values.flip(0)) and not is_same(values, values[:63])
-    assert not is_same(tokens, tokens + (torch.arange(64) == 9).view(8, 8))
-
-
-@case
-def prompts_are_compared():
-    def summary(text):
-        return _check.summarize_texts([{"prompt": [{"role": "user", "content": text}]}])["0.prompt.0.content"]
-
-    assert _check._is_same(summary("one"), summary("one")) and not _check._is_same(summary("one"), summary("two"))
-
-
-@case
-def a_model_that_is_saved_during_a_check_needs_no_ddlaunch():
-    def loop(model, optimizer):
-        for _ in resumable(range(2), model, optimizer):
-            saved = pickle.dumps(model)
-            assert b"ddlaunch" not in saved
-            pickle.loads(saved)(PLAIN)
-            train(model, optimizer, PLAIN)
-        assert not model._forward_pre_hooks
-
-    run(loop)
+    del point.observed[2:]
+    assert not run(loop, point)[2] and "batch 2" in verdicts[0], (lines, verdicts)
 
 
 COUNTING = """from ddlaunch import resumable

@@ -97,10 +97,9 @@ class Lifecycle:
 
 
 class Library:
-    """The calls for whole pieces and for the check, and the route of the lines."""
+    """The calls for whole pieces, and the route of the lines."""
 
     tables = {}  # by part and section
-    ddl_is_launch_strict = bool
     ddl_snapshots_use_pieces = ddl_snapshots_explain_fixed_size = ddl_snapshot_check = lambda *_: 0
 
     def ddl_snapshots_agree_on_fit(_handle, misfit):  # noqa: N805
@@ -130,14 +129,50 @@ class Library:
     def ddl_tell_user(_is_warning, line):  # noqa: N805
         lines.append(line.decode() + "\n")
 
-    def ddl_snapshots_observe(_handle, line):  # noqa: N805
-        taken[-1].observed.append(line)
 
-    def ddl_snapshots_observed(_handle):  # noqa: N805
-        return b"\n".join(Snapshots.newest.observed)
+class Check:
+    """Stands in for the library's check, and compares whole tensors. A verdict lists all differences and doubts."""
 
-    def ddl_snapshots_report_check(_handle, verdict, line):  # noqa: N805
-        verdicts.append((verdict, line.decode()))
+    def __init__(self):
+        self.names, self.seen, self.doubts, self.repeated = [], {}, [], None
+
+    def ddl_check_set_tensors(self, _handle, table, _count):
+        self.names = table[1::3]
+        return 0
+
+    def ddl_check_wants(self, _handle, point):
+        return point != _check.Point.UPDATE
+
+    def ddl_check_observe(self, _handle, name, _type, data, size):
+        self.seen[name] = ctypes.string_at(data, size)
+        return 0
+
+    def ddl_check_doubt(self, _handle, clause, steps):
+        self.doubts.append((clause.decode(), steps))
+
+    def ddl_check_reach(self, _handle, point, addresses, sizes):
+        if addresses is None:
+            assert point == _check.Point.STEP, self.doubts
+            return 0
+        seen, self.seen = self.seen if point == _check.Point.STEP else {}, {}
+        seen.update(zip(self.names, map(ctypes.string_at, addresses, sizes), strict=True))
+        if point == _check.Point.RESUME:
+            self.repeated = [seen]
+        elif point == _check.Point.SNAPSHOT:
+            taken[-1].observed.append(seen)
+        else:
+            for notes in filter(None, [self.repeated, *(one.observed for one in taken[-2:])]):
+                if len(notes) <= 2:  # the start and two steps
+                    notes.append(seen)
+        return 0
+
+    def ddl_check_conclude(self, _handle):
+        if self.repeated:
+            pairs = list(zip(Snapshots.newest.observed, self.repeated, strict=False))
+            differing = {name.decode() for before, now in pairs for name, _ in before.items() ^ now.items()}
+            doubts = [clause for clause, steps in self.doubts if not 0 < steps < len(pairs)]
+            verdicts.append("; ".join([*sorted(differing), *doubts]))
+        return 0
 
 
 def run(loop, snapshot=None, launched=True):
@@ -145,6 +180,7 @@ def run(loop, snapshot=None, launched=True):
     for one in (taken, log, finished, lines, verdicts):
         one.clear()
     Snapshots.newest, Progress.has_begun = snapshot, False
+    _check.library = Check()
     _lines.warn_once.cache_clear()
     os.environ.update(RANK="0", WORLD_SIZE="1", DDLAUNCH_GENERATION="1")
     if not launched:
@@ -183,10 +219,7 @@ def exact(snapshots, finishes=True):
             resumed = [(point, run(loop, point), list(verdicts)) for point in points]
             for point, (logged, _, said), given in resumed:
                 assert (logged, said) == (expected[point.logged:], ""), (point.step, said)
-                has_inputs = any(json.loads(line)["inputs"] for line in point.observed)
-                wanted = _check.Verdict.EXACT if has_inputs else _check.Verdict.UNCHECKED
-                allowed = [[wanted] * (point is not points[-1])] if finishes else [[wanted], []]
-                assert [verdict for verdict, _ in given] in allowed, (point.step, given)
+                assert given == [""] * (finishes and point is not points[-1]), (point.step, given)
 
         check.__name__ = loop.__name__
         case(check)
@@ -230,8 +263,8 @@ def outcome(function):
 
 def main():
     session.open_training, session.Lifecycle = Snapshots, Lifecycle
-    for module in (_check, loaders, named_loop, timing):
+    for module in (loaders, named_loop, timing):
         module.all_reduce = lambda values, _reduction: values
     named.all_reduce = named.broadcast = lambda value, _how: value
-    _check.library = _lines.library = _pieces.library = Library
+    _lines.library = _pieces.library = Library
     print(json.dumps({function.__name__: outcome(function) for function in CASES}))

@@ -13,12 +13,14 @@ import torch
 import transformers
 import trl
 from ddlaunch import _lines
+from ddlaunch.pytorch.check import ResumeCheck
 from ddlaunch.pytorch.state.checksums import memory_checksum
 from ddlaunch.pytorch.state.tensors import local_of
 from ddlaunch.pytorch.trainers import pretrained
 
 lines, left_out = [], []
 _lines._tell = lambda line, is_warning: lines.append(line)
+ResumeCheck.doubt = lambda _, clause, steps=0: lines.append(clause)
 ddlaunch.Snapshots.due = lambda snapshots, step, ask=ddlaunch.Snapshots.due: ask(snapshots, step) or True
 pretrained._MIN_ELEMENTS = 200
 

@@ -18,7 +18,7 @@ import torch
 import transformers
 from ddlaunch._snapshots import PartWriter
 
-BREAK_STEP = 4
+RESUMED_STEP, BREAK_STEP = 3, 5
 PRETRAINED = f"pretrained.{step_log.RANK}"
 # The options' entries in `fsdp_config` or `zero_optimization`.
 SETTINGS = {
@@ -76,7 +76,8 @@ class Steps(transformers.TrainerCallback):
         if state.global_step == self.break_step:
             self.snapshots.wait()
             raise BrokenOff
-        Steps.bytes_later = 0
+        if state.global_step <= RESUMED_STEP:
+            Steps.bytes_later = 0
 
 
 def shard_of(parameter):
@@ -134,7 +135,7 @@ def make_trainer(name, break_step=None):
     arguments = transformers.TrainingArguments(
         name, max_steps=step_log.STEPS, learning_rate=0.01, weight_decay=0.01, per_device_train_batch_size=2,
         gradient_accumulation_steps=2 if "accumulated" in options else 1, eval_strategy="steps",
-        eval_steps=BREAK_STEP - 1, save_strategy="no", report_to=[], disable_tqdm=True, **keywords)
+        eval_steps=RESUMED_STEP, save_strategy="no", report_to=[], disable_tqdm=True, **keywords)
     transformers.set_seed(0)
     data = [{"input_ids": one, "labels": one} for one in torch.randint(1201, (64, 4))]
     trainer = Trainer(make_model(options), arguments, train_dataset=data, eval_dataset=data[:2], callbacks=[Steps])
@@ -146,9 +147,10 @@ def make_trainer(name, break_step=None):
     return trainer
 
 
-def always_due(snapshots, step, due=ddlaunch.Snapshots.due):
+def is_due(snapshots, step, due=ddlaunch.Snapshots.due):
     Steps.snapshots = snapshots
-    return due(snapshots, step) or True
+    due(snapshots, step)
+    return step <= RESUMED_STEP  # the next step is on record for the check of the resume
 
 
 def write_memory_async(part, buffers, write=PartWriter.write_memory_async):
@@ -171,7 +173,7 @@ def second_round(name, record):
 
 def main():
     is_first = os.environ["TORCHELASTIC_RESTART_COUNT"] == "0"
-    ddlaunch.Snapshots.due, PartWriter.write_memory_async = always_due, write_memory_async
+    ddlaunch.Snapshots.due, PartWriter.write_memory_async = is_due, write_memory_async
     if is_first:
         transformers.set_seed(0)
         new_llama(7301).save_pretrained(PRETRAINED)  # snapshots have only checksums of frozen weights of this size

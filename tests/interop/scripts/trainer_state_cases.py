@@ -14,6 +14,7 @@ import next_launch
 import torch
 import transformers
 from ddlaunch import _lines
+from ddlaunch.pytorch.check import ResumeCheck
 from ddlaunch.pytorch.trainers import entry
 from ddlaunch.pytorch.trainers.start import Call
 from ddlaunch.pytorch.trainers.training import TrainerSession
@@ -21,6 +22,7 @@ from ddlaunch.pytorch.trainers.training import TrainerSession
 RANK = int(os.environ["RANK"])
 lines = []
 _lines._tell = lambda line, is_warning: lines.append(line)
+ResumeCheck.doubt = lambda _, clause, steps=0: lines.append(clause)
 
 
 class Callback:

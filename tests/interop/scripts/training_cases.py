@@ -13,9 +13,8 @@ import ddlaunch
 import loop_harness
 import torch
 from ddlaunch import Batches, Fields, Training
-from ddlaunch.pytorch.check import Verdict
 from ddlaunch.pytorch.state import NamedState
-from ddlaunch.pytorch.training import gradients, optimizer_watch, step_watch
+from ddlaunch.pytorch.training import gradients, optimizer_watch
 from loop_harness import Noisy, case, exact, main, note, refused, run, train, verdicts
 from torch.utils.data import DataLoader
 
@@ -243,10 +242,60 @@ def updates_by_hand(model, _optimizer):
     training.finish()
 
 
+@exact(4)
+def iterations_that_only_collect_data(model, optimizer):
+    training = Training("", model=model, optimizer=optimizer)
+    for step in range(training.step, 9):
+        if step % 3 == 0:
+            train(model, optimizer, torch.rand(1, 2))
+        training.step_done()
+    training.finish()
+
+
+@exact(5)
+def odd_tensors_caches_and_times(model, optimizer):
+    norm, lazy = torch.nn.BatchNorm1d(2), torch.nn.LazyLinear(1)
+    norm.track_running_stats, odd = False, {}
+    training = Training("", model=model, optimizer=optimizer, layers=[norm, lazy], odd=odd)
+    for step in range(training.step, 4):
+        norm.track_running_stats |= step == 1
+        rows, now = norm(torch.rand(4, 2)).detach(), random.SystemRandom().random()
+        model.register_buffer("cache", torch.tensor(now), persistent=False)
+        odd.update(time=now, column=rows[:, 0], turned=rows.T, wide=rows.expand(3, 4, 2), empty=rows[:0],
+                   sparse=rows.to_sparse(), array=rows.numpy(), conjugate=(rows * 1j).conj())
+        train(model, optimizer, rows, norm.running_mean.tolist())
+        training.step_done()
+    training.finish()
+
+
+@case
+def tensors_that_only_a_state_dict_shows_are_a_doubt():
+    hidden = types.SimpleNamespace(state_dict=lambda: {"weights": torch.ones(2)}, load_state_dict=id)
+    run(six_steps(hidden=hidden), run(six_steps(hidden=hidden))[1][1])
+    assert "`hidden`" in verdicts[0], verdicts
+
+
+@case
+def a_planned_stop_comes_after_the_last_update_and_before_the_log():
+    def loop(model, _optimizer):
+        optimizers = two_optimizers(model)
+        training = Training("", model=model, optimizers=optimizers)
+        for _ in range(2):
+            events.clear()
+            for optimizer in optimizers:
+                optimizer.step()
+                events.append("log")
+            training.step_done()
+
+    events = []
+    with mock.patch.object(loop_harness.Snapshots, "_allow_stop", lambda _: events.append("stop")):
+        run(loop)
+    assert events[:3] == ["log", "stop", "log"], events
+
+
 @contextlib.contextmanager
 def capturing_a_graph():
     with mock.patch.object(optimizer_watch, "is_capturing_a_graph", lambda: True), \
-            mock.patch.object(step_watch, "is_capturing_a_graph", lambda: True), \
             mock.patch.object(torch.Tensor, "tolist", side_effect=AssertionError("a read would end the capture")):
         yield
 
@@ -301,8 +350,7 @@ def the_newer_of_checkpoint_and_snapshot_wins():
 def random_numbers_that_were_shifted_before_the_loop_are_reported():
     loop = six_steps(between=lambda: torch.rand(1))
     run(loop, run(loop)[1][1])
-    ((verdict, line),) = verdicts
-    assert verdict == Verdict.DIFFERED and "random" in line, line
+    assert "random" in verdicts[0], verdicts
 
 
 @case

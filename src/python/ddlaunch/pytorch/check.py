@@ -1,65 +1,35 @@
-"""A resume checks itself: the two steps after a snapshot must see what they saw before the fault or stop.
+"""Shows a training's tensors to the library, which checks that a resume repeats what the steps did to them.
 
-Each rank observes the model's inputs and the learning rates in those steps, and its agent keeps that beside the
-snapshot. Unlike a loss, these do not depend on deterministic kernels. They show a lost position in the data, lost
-random state and a lost schedule.
+<ddlaunch/detail/check.h> has the contract. Whatever cannot be read becomes a doubt, and never an error of the program.
 """
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import enum
 import itertools
-import json
-import math
-import operator
-import zlib
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
-import torch
-
-from .._collectives import all_reduce
-from .._library import Error, library
-from .._lines import quoted_names, warn
-from .._report import do_not_retry
-from .._snapshots import Snapshot, Snapshots
+from .._library import library
+from .._lines import warn
+from .._snapshots import Snapshots, _check
+from .data import random_state
+from .data.fingerprint import Fingerprint
+from .state import NamedState, live
+from .state.flattening import FlatState
+from .state.holder import Holder
+from .state.records import type_name
 
 _CHECKED_STEPS = 2
-_MAX_TENSORS = 4  # the number of a step's input tensors that are sampled
+_MAX_INPUTS = 4  # this many tensors of a batch are observed
 _MAX_RATES = 4
-_SAMPLE_SIZE = 64  # the number of elements that are read from each tensor
-_WEIGHTS = [math.cos(index * index) for index in range(_SAMPLE_SIZE)]  # so that the elements' order counts
-# An input may be another model's output, whose last digits vary on a GPU. Both are relative to the elements' size.
-_ROUNDING, _COARSE_ROUNDING = 1e-6, 1e-3
 
 
-class Verdict(enum.IntEnum):
-    """As ddl_resume_check."""
+class Point(enum.IntEnum):
+    """As ddl_check_point."""
 
-    UNCHECKED, EXACT, DIFFERED = range(3)
-
-
-def summarize_inputs(inputs: Any) -> dict[str, list[Any]]:
-    """For the first tensors, by name: the shape, two sums over a sample of the elements, and their tolerance."""
-    summary = {}
-    for name, tensor in itertools.islice(_tensors_in(inputs), _MAX_TENSORS):
-        elements = tensor.numel()
-        stride = (elements // _SAMPLE_SIZE) | 1  # odd, so that it does not keep to one column
-        count = min(_SAMPLE_SIZE, (elements + stride - 1) // stride)
-        view = tensor.contiguous().as_strided((count,), (stride,))  # one operation costs less than a slice
-        sample = (view.contiguous() if view.is_cuda else view).tolist()  # gathers it on the device, for one plain copy
-        size, weighted = sum(map(abs, sample)), sum(map(operator.mul, sample, _WEIGHTS))
-        is_coarse = tensor.device.type != "cpu" or tensor.element_size() < 4
-        rounding = (_COARSE_ROUNDING if is_coarse else _ROUNDING) if tensor.is_floating_point() else 1e-12
-        summary[name[1:41]] = [list(tensor.shape)[:8], size, weighted, rounding]
-    return summary
-
-
-def summarize_texts(inputs: Any) -> dict[str, list[Any]]:
-    """The same form for the first texts of a batch, such as prompts, with a checksum in place of the shape."""
-    texts = ((name, one) for name, one in _leaves_in(inputs, "") if isinstance(one, str))
-    return {name[1:41]: [[zlib.crc32(text.encode(errors="replace"))], 0, 0, 0]
-            for name, text in itertools.islice(texts, _MAX_TENSORS)}
+    RESUME, SNAPSHOT, UPDATE, STEP = range(4)
 
 
 def learning_rates(optimizers: Iterable[Any]) -> list[float]:
@@ -81,160 +51,162 @@ def warn_of_overruled_rates(saved: list[float] | None, configured: list[float]) 
 
 
 class ResumeCheck:
-    """All ranks call begin_step() before the same steps, and then observe() if the step `is_watched`."""
+    """All ranks call between_steps() before the first step and after each one, and conclude() at the end."""
 
-    def __init__(self, snapshots: Snapshots, rank: int, world_size: int) -> None:
-        self._snapshots, self._rank, self._world_size = snapshots, rank, world_size
-        self._since_snapshot = _CHECKED_STEPS  # the present step's number among those after the last snapshot
-        self._since_resume = _CHECKED_STEPS  # the present step's number among those after the resume
-        self._resumed_step: int | None = None  # the resumed snapshot's step; None once the verdict is given
-        self._expected: dict[int, dict[str, Any]] = {}  # the earlier observations, by step after the snapshot
-        self._obstacle = "the steps after its snapshot were not observed before the fault or stop"
-        self._has_compared_inputs = False
-        self._differing: set[str] = set()
-        self._doubt = ""  # names a replayed batch that has changed; comparing the second step's inputs clears it
-        self._lost: list[str] = []
+    def __init__(self, snapshots: Snapshots) -> None:
+        self._snapshots = snapshots
+        self.batch_digest: Callable[[], str] = str  # describes the present batch, to explain a difference
+        self._state: Any = None
+        self._holders: list[Holder] = []
+        self._attributes: set[str] = set()  # the result of live.saved_attributes() at the last snapshot
+        self._listed: list[tuple[str, str, Any]] = []  # the library's list: each tensor's object, name and type
+        self._next_point: Point | None = None  # between_steps() reports this point
+        self._is_concluded = self._has_observed = False
+        self._steps_left = 0  # the library may sample this many more steps; others cost only one call
+        self._updates = 0  # the optimizers have made this many updates in the present step
+        # The update of this number counts as a step's last, since no step has had fewer. 0: none can be expected.
+        self._last_update = 0
 
-    def on_resume(self, snapshot: Snapshot, lost: Iterable[str] = ()) -> None:
-        """`lost` names the program's variables that the snapshot does not bring back."""
-        self._resumed_step, self._since_resume, self._lost = snapshot.step, -1, list(lost)
-        if snapshot.world_size != self._world_size:
-            self._obstacle = f"the world size was {snapshot.world_size} and is {self._world_size}"
+    def watch(self, state: NamedState | None, holders: list[Holder]) -> None:
+        self._state, self._holders = state, holders
+
+    def on_resume(self, saved: dict[str, Any]) -> None:
+        """`saved` has what on_snapshot() returned. The check begins at the next between_steps()."""
+        self._next_point = Point.RESUME
+        attributes, self._last_update, doubts = saved.get("(check)", ((), 0, ()))
+        self._attributes = set(attributes)
+        for clause in doubts:
+            self.doubt(clause)
+
+    def doubt(self, clause: str, steps: int = 0) -> None:
+        """Keeps the resume from being called exact, unless `steps` is above 0 and that many steps agree."""
+        library.ddl_check_doubt(self._snapshots._handle, _encoded(clause), steps)
+
+    def on_replay_mismatch(self, what: str, steps: int = 0) -> None:
+        self.doubt(f"the data has changed since the snapshot ({what})", steps)
+
+    def between_steps(self) -> None:
+        point, self._next_point = self._next_point, Point.STEP
+        updates, self._updates = self._updates, 0
+        if point is Point.RESUME:
+            for clause in self._losses():
+                self.doubt(clause)
+            self._steps_left = _CHECKED_STEPS
+            self._reach(point)
+        elif point is Point.STEP:
+            self._last_update = min(updates, self._last_update or updates)
+            self._observe_step()
+            self._reach(point)
+            if self._steps_left:
+                self._steps_left -= 1
+                self._snapshots._allow_stop()  # the step may have skipped its update
+        self._has_observed = False
+
+    def delay_stop(self) -> None:
+        """Lets a planned stop after the next snapshot wait for an update, so that its resume can be checked."""
+        if self._last_update:
+            self._steps_left = _CHECKED_STEPS
+            self._snapshots._delay_stop()
+
+    def on_snapshot(self, states: list[FlatState]) -> dict[str, Any]:
+        """Call it while a snapshot of `states` is being taken. That must hold the result."""
+        self._attributes, doubts = set(), self._losses()
+        for state in states:
+            names = None
+            with contextlib.suppress(Exception):
+                names = live.saved_attributes(state)
+            self._attributes.update(names or ())
+            if names is None:
+                doubts.append(f"only the state_dict() of `{state.holder.name}` shows its tensors")
+        self._steps_left = _CHECKED_STEPS
+        self._reach(Point.SNAPSHOT)
+        return {"(check)": (sorted(self._attributes), self._last_update, doubts)}
+
+    def on_update(self) -> None:
+        """Call it after each step of an optimizer. A planned stop comes here, before the program logs the step."""
+        self._updates += 1
+        self._observe_step()
+        if self._steps_left and self._updates == self._last_update:
+            if self._wants(Point.UPDATE):
+                self._reach(Point.UPDATE)
+            self._snapshots._allow_stop()
+
+    def observe_inputs(self, inputs: Any) -> None:
+        """Another batch is a difference, even if no step can be compared. Call it before the step."""
+        if inputs is None or not self._wants(Point.STEP):
             return
-        for line in library.ddl_snapshots_observed(self._snapshots._handle).splitlines():
-            with contextlib.suppress(ValueError, TypeError, KeyError):  # a file that was cut short
-                observation = json.loads(line)
-                self._expected.setdefault(observation["step"], observation)
-
-    def on_replay_mismatch(self, what: str, is_lasting: bool) -> None:
-        """The first step cannot show this, since its batch is in the snapshot.
-
-        It lasts in a loader's workers. In this process it may end when the snapshot's random state is loaded."""
-        if is_lasting:
-            self._note_differences({"inputs": what}, "in the loader's workers")
-        else:
-            self._doubt = what
-
-    def begin_step(self) -> None:
-        self._since_snapshot += 1
-        self._since_resume += 1
-        if self._since_resume == _CHECKED_STEPS:
-            self.conclude()
-
-    def on_snapshot(self) -> None:
-        """It is being taken, before the present step."""
-        self._since_snapshot = 0
-
-    @property
-    def is_watched(self) -> bool:
-        return self._since_snapshot < _CHECKED_STEPS or self._since_resume in self._expected
-
-    @property
-    def wants_inputs(self) -> bool:
-        return self._since_snapshot < _CHECKED_STEPS or bool(self._expected.get(self._since_resume, {}).get("inputs"))
-
-    def observe(self, inputs: dict[str, list[Any]], rates: list[float], random: int | None = None) -> None:
-        """`random` is a checksum of the random state from which the model has drawn."""
-        if self._since_snapshot < _CHECKED_STEPS:
-            line = json.dumps({"step": self._since_snapshot, "inputs": inputs, "rates": rates, "random": random})
-            library.ddl_snapshots_observe(self._snapshots._handle, line.encode())
-        if expected := self._expected.get(self._since_resume):
-            self._compare(expected, inputs, rates, random)
+        with self._reading():
+            found = dict(itertools.islice(live.readable(live.values_in("", inputs)), _MAX_INPUTS))
+            for name, one in sorted(found.items()):
+                self._observe(f"the input `{name[1:]}`", type_name(one.dtype), one.data_ptr(), _bytes_of(one))
+            if not found:  # the batch may consist of prompts
+                self._observe_text("the batch", "U8", Fingerprint(inputs).digest())
+        self._observe_step()
 
     def conclude(self) -> None:
-        """Gives the verdict, unless that is done. All ranks call it at the end of a training."""
-        if self._resumed_step is None:
+        """Gives the verdict, unless that is done. The library hears of no further point."""
+        if self._next_point is Point.RESUME:
+            self.between_steps()
+        self._snapshots._allow_stop()
+        self._is_concluded = True
+        _check(library.ddl_check_conclude(self._snapshots._handle))
+
+    def _losses(self) -> list[str]:
+        return [holder.loss for holder in self._holders if holder.loss]
+
+    def _wants(self, point: Point) -> bool:
+        return bool(self._steps_left and library.ddl_check_wants(self._snapshots._handle, point))
+
+    def _reach(self, point: Point) -> None:
+        if self._is_concluded:
             return
-        own = [self._rank + 1 if what in self._differing else 0 for what in ("inputs", "rates")]
-        own += [int(self._has_compared_inputs), int(bool(self._doubt))]
+        addresses = sizes = None
+        if self._wants(point):
+            with self._reading():
+                tensors = list(live.live_tensors(self._holders, self._attributes))  # it keeps any copies alive
+                self._set_tensors([(owner, name, one.dtype) for owner, name, one in tensors])
+                numbers = ctypes.c_uint64 * len(tensors)
+                sizes = numbers(*[_bytes_of(one) for _, _, one in tensors])
+                addresses = numbers(*[one.data_ptr() for _, _, one in tensors])
+        _check(library.ddl_check_reach(self._snapshots._handle, point, addresses, sizes))
+
+    def _set_tensors(self, listed: list[tuple[str, str, Any]]) -> None:
+        if listed != self._listed:
+            texts = [_encoded(text) for owner, name, dtype in listed for text in (owner, name, type_name(dtype))]
+            table = (ctypes.c_char_p * len(texts))(*texts)  # three texts form a ddl_checked_tensor
+            _check(library.ddl_check_set_tensors(self._snapshots._handle, table, len(listed)))
+            self._listed = listed
+
+    def _observe_step(self) -> None:
+        had_observed, self._has_observed = self._has_observed, True
+        if had_observed or not self._wants(Point.STEP):
+            return
+        with self._reading():
+            self._observe_text("the learning rate", "TEXT", _listed(learning_rates(self._state.optimizers)))
+            self._observe_text("the batch", "HINT", self.batch_digest())
+            self._observe_text("the random state", "HINT", random_state.global_checksum(self._state.device))
+
+    def _observe_text(self, name: str, kind: str, text: str) -> None:
+        if text:
+            self._observe(name, kind, text.encode(), len(text))
+
+    def _observe(self, name: str, kind: str, data: bytes | int, size: int) -> None:
+        _check(library.ddl_check_observe(self._snapshots._handle, _encoded(name), kind.encode(), data, size))
+
+    @contextlib.contextmanager
+    def _reading(self) -> Iterator[None]:
         try:
-            inputs_rank, rates_rank, has_compared, has_doubt = all_reduce(own, "max")
-        except Error as error:
-            inputs_rank = rates_rank = has_compared = has_doubt = 0
-            self._obstacle = str(error)
-        if self._rank == 0 and not self._differing:  # a difference of its own is reported already
-            if inputs_rank or rates_rank:
-                what = "the model's inputs" if inputs_rank else "the learning rates"
-                rank = (inputs_rank or rates_rank) - 1
-                self._report_difference(f"{what} on rank {rank} differ from those recorded earlier")
-            elif has_doubt:
-                warn(f"{self._doubt or 'a batch is not what it was'} before the restart: the data may have state that "
-                     "no snapshot holds")
-                self._report(Verdict.UNCHECKED, "could not be checked: its second step was not observed earlier")
-            elif has_compared:
-                self._report(Verdict.EXACT, "was exact: the model's inputs and the learning rates are as before")
-            else:
-                self._report(Verdict.UNCHECKED, f"could not be checked: {self._obstacle}")
-        self._resumed_step, self._expected = None, {}
-
-    def _compare(self, expected: dict[str, Any], inputs: dict[str, list[Any]], rates: list[float],
-                 random: int | None) -> None:
-        differences = {}
-        if random is not None and expected.get("random") not in (None, random):
-            differences["inputs"] = ("the model draws other random numbers (make the Training just before the loop, "
-                                     "and wrap its loader in ddlaunch.Batches)")
-        if inputs and expected["inputs"]:
-            self._has_compared_inputs = True
-            if self._since_resume > 0:
-                self._doubt = ""
-            names = [name for name, before in expected["inputs"].items() if not _is_same(before, inputs.get(name))]
-            if names:
-                differences["inputs"] = f"the model's input `{names[0]}` is not what it was"
-        else:
-            self._obstacle = "the learning rates are as before, but the model's inputs could not be seen"
-        if len(rates) != len(expected["rates"]) or not all(map(_is_close, rates, expected["rates"])):
-            differences["rates"] = f"the learning rate is {_listed(rates)} and was {_listed(expected['rates'])}"
-        self._note_differences(differences, f"in its {('first', 'second')[self._since_resume]} step")
-
-    def _note_differences(self, differences: dict[str, str], where: str) -> None:
-        is_first = bool(differences) and not self._differing
-        self._differing.update(differences)
-        if is_first and (self._rank == 0 or library.ddl_is_launch_strict()):
-            self._report_difference(f"{where} on rank {self._rank}, {', and '.join(differences.values())}")
-
-    def _report_difference(self, what: str) -> None:
-        line = self._report(Verdict.DIFFERED, f"differs from the run before it: {what}; the program has state that no "
-                                              "snapshot holds, or has changed")
-        if library.ddl_is_launch_strict():
-            do_not_retry(f"--strict: {line}")
-            raise Error(f"--strict: {line}")
-
-    def _report(self, verdict: Verdict, predicate: str) -> str:
-        line = f"the resume from step {self._resumed_step} {predicate}"
-        if self._lost:
-            line += f"; not brought back: {quoted_names(self._lost)}"
-        library.ddl_snapshots_report_check(self._snapshots._handle, verdict, line.encode(errors="replace"))
-        return line
+            yield
+        except Exception as error:
+            self.doubt(f"reading the state raised {error!r}")
 
 
-def _tensors_in(inputs: Any) -> Iterator[tuple[str, torch.Tensor]]:
-    """Subclasses are left out: reading a distributed tensor would be a collective."""
-    for name, value in _leaves_in(inputs, ""):
-        if type(value) is torch.Tensor:
-            is_plain = value.layout == torch.strided and not (value.is_nested or value.is_meta or value.is_quantized)
-            if is_plain and not value.is_complex() and value.device.type != "xla":
-                yield name, value
+def _bytes_of(tensor: Any) -> int:
+    return int(tensor.numel() * tensor.element_size())
 
 
-def _leaves_in(value: Any, name: str, depth: int = 4) -> Iterator[tuple[str, Any]]:
-    if depth and isinstance(value, (Mapping, list, tuple)):
-        items = value.items() if isinstance(value, Mapping) else enumerate(value)
-        for key, item in itertools.islice(items, 4 * _MAX_TENSORS):
-            yield from _leaves_in(item, f"{name}.{key}", depth - 1)
-    else:
-        yield name, value
-
-
-def _is_close(one: float, other: float, tolerance: float = 0) -> bool:
-    return math.isclose(one, other, rel_tol=1e-9, abs_tol=tolerance) or (math.isnan(one) and math.isnan(other))
-
-
-def _is_same(before: list[Any], now: list[Any] | None) -> bool:
-    shape, size, weighted, rounding = before
-    tolerance = rounding * size if math.isfinite(size) else 0
-    if now is None or now[0] != shape:
-        return False
-    return _is_close(now[1], size, tolerance) and _is_close(now[2], weighted, tolerance)
+def _encoded(text: str) -> bytes:
+    return text.encode(errors="replace")
 
 
 def _listed(rates: list[float]) -> str:

@@ -120,6 +120,10 @@ class Pass:
         """The next batch's index in the epoch."""
         return self.layout.get("first", 0) + self.fetches
 
+    def last_digest(self) -> str:
+        last = self._fingerprints.get(self.fetches - 1)
+        return last.digest() if last else ""
+
     def note_start(self) -> None:
         self.start = start.capture(self._loader, self._device)
         self.layout = {**describe(self._loader), **self.layout}

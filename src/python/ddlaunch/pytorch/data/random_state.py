@@ -5,11 +5,13 @@ The global generators are Python's, NumPy's, and PyTorch's on the CPU and on an 
 from __future__ import annotations
 
 import contextlib
+import ctypes
 import hashlib
 import importlib
 import random
 import struct
 import sys
+import zlib
 from collections.abc import Iterator
 from typing import Any
 
@@ -28,6 +30,15 @@ def capture(device: torch.device | None = None) -> dict[str, Any]:
     for kind in _accelerators_in_use():
         state[kind] = getattr(torch, kind).get_rng_state(_device_of(kind, device))
     return state
+
+
+def global_checksum(device: torch.device | None = None) -> str:
+    checksum = 0
+    for state in capture(device).values():
+        is_tensor = isinstance(state, torch.Tensor)
+        data = ctypes.string_at(state.data_ptr(), state.numel()) if is_tensor else repr(state).encode()
+        checksum = zlib.crc32(data, checksum)
+    return str(checksum)
 
 
 def restore(state: dict[str, Any], device: torch.device | None = None) -> None:

@@ -1,9 +1,9 @@
 """A pass under Trainer or Lightning. They count the epochs themselves, and fetch a step's batches before it begins."""
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
-from ..._lines import warn
 from .loader import Loader
 from .position import Pass
 
@@ -33,7 +33,7 @@ class Epoch(Pass):
             return None
         return dict(self.position(unused))
 
-    def resume_at(self, position: Any, is_first_epoch: bool) -> None:
+    def resume_at(self, position: Any, is_first_epoch: bool, on_mismatch: Callable[[str], None]) -> None:
         begin = position["start"]
         begin = begin(self._loader) if callable(begin) else dict(begin)  # converting an old start needs the loader
         begin.pop("epochs", None)
@@ -47,4 +47,4 @@ class Epoch(Pass):
             begin.setdefault("workers", [])
         self.resume(position)
         if self.mismatch:
-            warn(f"the data has changed since the snapshot: {self.mismatch}")
+            on_mismatch(self.mismatch)

@@ -11,7 +11,7 @@ from ..._lines import warn_once
 from ..._pieces import Misfit
 from .holder import LAYOUT, Holder, InPlace, Section, Unsupported
 from .model import state_with_parameters
-from .tensors import set_modes
+from .tensors import get_modes, set_modes
 
 _COUNTERS = ("global_steps", "global_samples", "skipped_steps", "micro_steps")
 _UNSUPPORTED = {"pipeline_parallelism": "pipeline parallelism", "has_moe_layers": "mixture of experts",
@@ -32,6 +32,11 @@ class Engine(Holder):
     def __init__(self, name: str, engine: Any, world_size: int) -> None:
         super().__init__(name, engine)
         _check_features(engine)
+        optimizer = engine.optimizer
+        if hasattr(optimizer, "backup_optimizer") and not hasattr(optimizer, "_add_backup_optimizer_state"):
+            self.loss = ("with an offload `ratio` below 1, this release of DeepSpeed saves only the offloaded part of "
+                         "the optimizer's state, and so do snapshots")
+            warn_once(self.loss)
         # The engine of a reference model has no optimizer, but may have a stand-in for one.
         self.is_trained = engine.basic_optimizer is not None
         self.parts = (engine, engine.module, engine.optimizer, engine.lr_scheduler)
@@ -52,7 +57,7 @@ class Engine(Holder):
                 "scheduler": engine.lr_scheduler and engine.lr_scheduler.state_dict(),
                 "scaler": scaler and scaler.state_dict(),
                 "counters": {key: getattr(engine, key) for key in _COUNTERS},
-                "training": [one.training for one in engine.modules()],
+                "training": get_modes(engine)[0],
                 LAYOUT: (int(engine.zero_optimization_stage()), self._shapes)}
 
     def steady_tensors(self) -> dict[str, Any]:
@@ -71,6 +76,14 @@ class Engine(Holder):
             for number, master in enumerate(masters):
                 state = {"master": master, **optimizer.optimizer.state.get(master, {})}
                 tensors.update({f"{key}.{number}": one for key, one in state.items()})
+        return tensors
+
+    def trained_tensors(self) -> dict[str, Any]:
+        """This rank's weights and optimizer state, for the check of a resume."""
+        tensors, optimizer = {**self.steady_tensors(), **self._frozen_shards()}, self.value.optimizer
+        if self.is_trained and (self._is_stage_3 or not hasattr(optimizer, "optimizer")):
+            for name, weight in list(tensors.items()):
+                tensors.update({f"{name}.{key}": one for key, one in optimizer.state.get(weight, {}).items()})
         return tensors
 
     def check(self, _keys: Collection[str], live: dict[str, Any], layout: Any) -> None:
@@ -156,10 +169,6 @@ def _check_features(engine: Any) -> None:
     for offload in (engine.zero_offload_optimizer(), engine.zero_offload_param()):
         if getattr(offload, "device", None) == "nvme" and engine.zero_optimization_partition_weights():
             raise Unsupported("DeepSpeed with offloading to NVMe is not supported")
-    optimizer = engine.optimizer
-    if hasattr(optimizer, "backup_optimizer") and not hasattr(optimizer, "_add_backup_optimizer_state"):
-        warn_once("with an offload `ratio` below 1, this release of DeepSpeed saves only the offloaded part of the "
-                  "optimizer's state, and so do snapshots")
 
 
 def _without_padding(parameter: Any) -> torch.Tensor:

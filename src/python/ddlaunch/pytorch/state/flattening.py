@@ -56,7 +56,7 @@ class FlatState:
 
     def add_leaf(self, name: str, entry: str, value: Any) -> str | None:
         """Returns the leaf's unique name, or None if the value cannot be a piece."""
-        local = _memory_of(value)
+        local = memory_of(value)
         if local is None:
             return None
         while name in self.leaves:
@@ -77,7 +77,7 @@ class FlatState:
         return file.getvalue()
 
 
-def _memory_of(value: Any) -> torch.Tensor | None:
+def memory_of(value: Any) -> torch.Tensor | None:
     if type(value) in PLAIN_TYPES:
         return value if is_strided(value) else None
     if isinstance(value, torch.Tensor):

@@ -62,6 +62,7 @@ class Holder:
         self.fixed_size_cause: str | None = None
         self.replicated: Collection[str] = ()  # the last capture's entries whose tensors are equal on all ranks
         self.assumed: Collection[str] = ()  # those of them that nothing keeps equal, so that the ranks compare them
+        self.loss = ""  # says what a resume is known not to bring back, for its verdict
         self.permits = Permits()
         self.dummy_steps = DummySteps()
         self.first_tensors: dict[str, FirstTensor] = {}

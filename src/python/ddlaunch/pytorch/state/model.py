@@ -12,12 +12,11 @@ import torch
 from torch.nn.parallel import DistributedDataParallel
 from torch.nn.parameter import is_lazy
 
-from ..._lines import warn_once
 from ..._pieces import Misfit
 from .buckets import BucketOrder
 from .checksums import memory_checksum
 from .holder import LAYOUT, Holder, InPlace, Section, Unsupported, is_a
-from .tensors import get_modes, set_modes
+from .tensors import get_modes, set_modes, set_tracking
 
 _WRAPPED_MODULES = {"OptimizedModule": "_orig_mod", "_FabricModule": "_forward_module"}
 # The weights that were frozen when a DDP wrapper was first seen. Its holder is made anew when an optimizer is replaced.
@@ -129,7 +128,7 @@ class Model(Holder):
         options = {"strict": False} if _accepts(self.value.load_state_dict, "strict") else {}
         result = self.value.load_state_dict(state, **options)
         if refused := getattr(result, "unexpected_keys", None):
-            self._warn_of_lost_tensors({key: entries.get(key) for key in refused})
+            self._note_lost_tensors({key: entries.get(key) for key in refused})
         if self.new:
             self._set_old_modes(training, requires_grad, state.keys() - self.new)
         else:
@@ -137,7 +136,7 @@ class Model(Holder):
 
     def _set_old_modes(self, training: list[bool], requires_grad: list[bool], old_keys: Collection[str]) -> None:
         """Modes are saved by position, so new modules and parameters must not be counted."""
-        modules = dict(self.value.named_modules())
+        modules, training = dict(self.value.named_modules()), set_tracking(self.value, training)
         if len(modules) != len(training):
             added = tuple(_prefixes_of(self.new) - _prefixes_of(old_keys))
             modules = {path: one for path, one in modules.items() if not f"{path}.".startswith(added)}
@@ -166,14 +165,14 @@ class Model(Holder):
         self.replicated = set(self.replicated) - set(self.assumed)
         self.assumed, self._has_own_frozen_weights = (), True
 
-    def _warn_of_lost_tensors(self, refused: dict[str, Any]) -> None:
-        """Warns if load_state_dict() rejected a tensor, and the model's value differs from the saved one."""
+    def _note_lost_tensors(self, refused: dict[str, Any]) -> None:
+        """Sets `loss` if load_state_dict() rejected a tensor, and the model's value differs from the saved one."""
         present = self.capture()
         for key, saved in refused.items():
             now = present.get(key)
             are_two_tensors = type(saved) is type(now) is torch.Tensor and saved is not now
             if are_two_tensors and memory_checksum(saved) != memory_checksum(now):
-                warn_once(f"`{self.name_of(key)}` is not what it was, and the model's load_state_dict() refuses it")
+                self.loss = f"`{self.name_of(key)}` is not what it was, and the model's load_state_dict() refuses it"
                 return
 
     def _owner(self, key: str) -> Any:

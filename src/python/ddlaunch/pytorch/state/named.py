@@ -128,10 +128,11 @@ class NamedState:
         self._overlap.settle()
 
     @_without_garbage_collection()
-    def take(self, step: int, own: Callable[[], dict[str, Any]] = dict, at_once: bool = False) -> None:
+    def take(self, step: int, own: Callable[[], dict[str, Any]] = dict, at_once: bool = False,
+             on_captured: Callable[[list[FlatState]], dict[str, Any]] | None = None) -> None:
         """Takes a snapshot, with the further values that `own` returns. If that raises, the snapshot fails.
 
-        With `at_once`, nothing is copied after the call."""
+        With `at_once`, nothing is copied after the call. `on_captured` sees the states, and returns more values."""
         for holder in self.holders:
             if isinstance(holder, Container):
                 holder.follow_replacements(self.holders)
@@ -145,6 +146,8 @@ class NamedState:
                     self._pass_on_cause()
                 smallest_mesh = self._world_size if self.fixed_size_cause else 1
                 rules = Rules(self._frozen.left_out(states), smallest_mesh, self.device)
+            if on_captured:
+                values = {**values, **on_captured(states)}
             idle = {one.name: one.dummy_steps.idle for one in self.holders if one.dummy_steps.idle}
             states.append(FlatState(self._own, {"": values, _IDLE: idle}))
             self._writer.write(writer, states, rules)

@@ -124,7 +124,8 @@ class Container(Holder):
             if isinstance(holder, (Stateful, Generator)) and type(present) is type(known):
                 holder.value = self._skipped[key] = present
             else:
-                warn_once(f"`{name}` was replaced, but snapshots still hold the earlier object; change it in place")
+                self.loss = f"`{name}` was replaced, but snapshots still hold the earlier object"
+                warn_once(f"{self.loss}; change it in place")
 
     def capture(self) -> dict[str, Any]:
         members = self.plain_members()

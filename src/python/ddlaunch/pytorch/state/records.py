@@ -31,6 +31,12 @@ _SAFETENSORS_TYPES = {
     "float8_e4m3fn": "F8_E4M3", "float8_e5m2": "F8_E5M2", "float8_e8m0fnu": "F8_E8M0", "complex64": "C64"}
 
 
+def type_name(dtype: torch.dtype | str) -> str:
+    """The library's name for a type of PyTorch."""
+    name = str(dtype).rpartition(".")[2]
+    return _SAFETENSORS_TYPES.get(name, name)
+
+
 @dataclasses.dataclass
 class SavedTensor:
     name: str
@@ -59,7 +65,7 @@ class SavedTensor:
 
     def piece(self, box: Box | None, order: Sequence[int], position: int = 0) -> Piece:
         kind = Kind.SHARD if box else self.kind
-        return Piece(self.name, _SAFETENSORS_TYPES.get(self.dtype, self.dtype), element_bytes(self.dtype), kind,
+        return Piece(self.name, type_name(self.dtype), element_bytes(self.dtype), kind,
                      self.shape, box.shape if box else None, box.offsets if box else None, order, position)
 
 

@@ -12,10 +12,15 @@ ADDRESSABLE = ("cpu",) if torch.version.hip else ("cpu", "cuda")  # the devices 
 PLAIN_TYPES = (torch.Tensor, torch.nn.Parameter)
 
 
-def get_modes(model: torch.nn.Module) -> tuple[list[bool], list[bool]]:
-    """Which modules train and which parameters do. state_dict() has neither."""
+def get_modes(model: torch.nn.Module) -> tuple[list[Any], list[bool]]:
+    """Which modules train and which parameters do. state_dict() has neither.
+
+    If the model has batch norms, the first list ends with a list that says which of them track their statistics."""
     modules = list(model.modules())
-    return [one.training for one in modules], [one.requires_grad for one in _parameters_in(model, modules)]
+    training: list[Any] = [one.training for one in modules]
+    if norms := _norms_in(modules):
+        training.append([one.track_running_stats for one in norms])
+    return training, [one.requires_grad for one in _parameters_in(model, modules)]
 
 
 def _parameters_in(model: torch.nn.Module, modules: list[torch.nn.Module]) -> Iterable[Any]:
@@ -26,8 +31,22 @@ def _parameters_in(model: torch.nn.Module, modules: list[torch.nn.Module]) -> It
     return {id(one): one for module in modules for one in module._parameters.values() if one is not None}.values()
 
 
+def _norms_in(modules: Iterable[Any]) -> list[Any]:
+    return [one for one in modules if "track_running_stats" in vars(one)]
+
+
+def set_tracking(model: torch.nn.Module, training: list[Any]) -> list[bool]:
+    """Sets the batch norms' flags from the first list of get_modes(), and returns the rest of that list."""
+    if not (training and isinstance(training[-1], list)):
+        return training
+    norms = _norms_in(model.modules())
+    for number, norm in enumerate(norms if len(norms) == len(training[-1]) else ()):
+        norm.track_running_stats = training[-1][number]
+    return training[:-1]
+
+
 def set_modes(model: torch.nn.Module, training: list[bool], requires_grad: list[bool]) -> None:
-    for module, flag in zip(model.modules(), training):  # noqa: B905 (strict needs Python 3.10)
+    for module, flag in zip(model.modules(), set_tracking(model, training)):  # noqa: B905 (strict needs Python 3.10)
         module.training = flag
     for parameter, flag in zip(model.parameters(), requires_grad):  # noqa: B905
         parameter.requires_grad = flag

@@ -22,7 +22,7 @@ import torch
 
 from ..._collectives import all_reduce, broadcast
 from ..._library import Error
-from ..._lines import MAX_NAMES, some_names, warn, warn_once
+from ..._lines import some_names, warn, warn_once
 from ..._report import do_not_retry
 from ..._snapshots import Snapshot
 from .. import check
@@ -30,8 +30,9 @@ from ..data import random_state
 from ..data.loader import Generators, Loader
 from ..state import NamedState
 from ..state.flattening import FlatState
-from ..state.holder import Unsupported
+from ..state.holder import Section, Unsupported
 from ..state.tensors import get_modes, set_modes
+from ..training.optimizer_watch import OptimizerWatch
 from . import pretrained
 from .attributes import Attributes
 from .owners import Owners
@@ -80,14 +81,15 @@ class TrainerSession:
         self.directory, self.checkpoint, self.is_continued = opening.directory, opening.checkpoint, opening.is_continued
         self.notes, self.note, self._folder = opening.notes, opening.note, opening.folder
         self._snapshots, self.is_required = opening.snapshots, options is not None
-        self._check = check.ResumeCheck(self._snapshots, own_rank(), job_size())
+        self.check = check.ResumeCheck(self._snapshots)
+        self._until_detached = contextlib.ExitStack()
         self._snapshot = snapshot = opening.resume()  # complete_resume() drops the snapshot
         self.has_snapshot, self._converted = bool(snapshot), opening.converted(snapshot, call.device)
         self.step, self.old_world_size = (snapshot.step, snapshot.world_size) if snapshot else (0, job_size())
         self._reader = NamedState({}, unpickles_anything=True)  # reads small values before the state has been named
         self._reader.device = call.device
         self.values = self._read_values(snapshot) if snapshot else {}
-        self._saved = self.values.pop("(training)", {})  # what _collect() has added to the adapter's values
+        self._saved = self.values.pop("(training)", {})  # what _own_values() has added to the adapter's values
         self._lifecycle = opening.lifecycle
         self._order = self._lifecycle.start(is_last_snapshot=bool(self.values.get("has_ended")))
         self.is_finished = bool(self._order.is_finished)  # the call only restores what it left the first time
@@ -120,7 +122,7 @@ class TrainerSession:
         if not self.is_active:
             return False
         if earlier := vars(self).pop("_state", None):
-            earlier.close()
+            self._until_detached.close()
             self._saved["checked"] = []  # frozen weights may have been trained by now, so checksums are not enough
         if not unsupported:
             try:
@@ -135,10 +137,17 @@ class TrainerSession:
             vars(self).pop("_state", None)
             self.give_up(reason)
             return False
-        self._state.attach(self._snapshots)
+        self._watch(self._state)
         if self.old_world_size == job_size() and not earlier:  # a script may adapt its rate to the world size
             check.warn_of_overruled_rates(self._saved.get("rates"), check.configured_rates(self._state.optimizers))
         return True
+
+    def _watch(self, state: NamedState) -> None:
+        state.attach(self._snapshots)
+        self.check.watch(state, [one for one in state.holders if one.section is Section.TRAINED])
+        self._until_detached.callback(self.check.watch, None, [])
+        self._until_detached.callback(OptimizerWatch(state.optimizers, state.engines, self.check.on_update).close)
+        self._until_detached.callback(state.close)
 
     def _choose_checked(self, states: list[FlatState]) -> list[str]:
         """Returns the names of the weights of which snapshots hold only a checksum. All ranks call it."""
@@ -180,17 +189,19 @@ class TrainerSession:
         if self._has_begun or not self.is_active:
             return
         self.mark_loaded()
-        if lost := self._set_attributes():
-            report = warn_once if self.is_finished else warn  # a search passes through many such calls
-            report(f"the resume does not bring back {some_names(lost)}")
+        lost = self._set_attributes()
         if self.checkpoint and self.is_continued and not self.has_snapshot and self._side_models:
             warn(f"the trainer's checkpoint may not bring back {some_names(list(self._side_models))}")
+        losses = [f"the snapshot does not bring back {some_names(lost)}"] if lost else []
         if self._differing:
-            warn(f"frozen weights have other values than before the resume: {some_names(self._differing)}; the "
-                 "training goes on with the new ones, and keeps them from now on")
+            losses.insert(0, f"frozen weights have other values than before ({some_names(self._differing)})")
         self._has_begun = True
-        if self._snapshot and self._order.is_checked:
-            self._check.on_resume(self._snapshot, (self._differing[:1] + lost)[:MAX_NAMES])
+        is_checked = self._snapshot and self._order.is_checked
+        if is_checked:
+            self.check.on_resume(self._saved)
+        if losses:
+            report = self.check.doubt if is_checked else warn_once
+            report(", and ".join(losses))
         if not self.is_finished:  # end() loads it again
             self._snapshot, self._converted, self._modes = None, None, []
 
@@ -202,39 +213,38 @@ class TrainerSession:
         closed = self._saved.get("closable", ()) if self.is_finished else ()
         return self._attributes.begin(is_resized, self.is_finished or bool(self.stop), closed)
 
-    def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False) -> bool:
+    def offer(self, step: int, inputs: Any, collect: Callable[[], dict[str, Any]], force: bool = False,
+              delays_stop: bool = False) -> bool:
         """Takes the snapshot if it is due, before a step or at the end. `inputs` are the step's, or None.
 
-        `collect` returns the small state. A forced snapshot is copied at once."""
+        `collect` returns the small state. A forced snapshot is copied at once. With `delays_stop`, a planned stop
+        waits for the step's update, so nothing may log the step or save the model before that."""
         is_new, self._offered = step > self._offered, step
         if not is_new or not self.is_active:
             return False
         self.complete_resume()
         self._state.settle()
         self._folder.on_step(has_saved=force)
-        self._check.begin_step()
+        self.check.between_steps()
         if not (self._snapshots.due(step) or (force and self._snapshots.enabled)):
-            self.observe(inputs)
+            self.check.observe_inputs(inputs)
             return False
+        if delays_stop:
+            self.check.delay_stop()
         try:
-            self._state.take(step, functools.partial(self._collect, collect, inputs), at_once=force)
+            self._state.take(step, collect, at_once=force, on_captured=functools.partial(self._own_values, inputs))
         except Exception as error:  # a script that never saves may have state or hooks that cannot be saved
             if self.is_required or isinstance(error, Error):
                 raise
             return False  # the library reports the failed snapshot with this error
         return True
 
-    def _collect(self, collect: Callable[[], dict[str, Any]], inputs: Any) -> dict[str, Any]:
-        self._check.on_snapshot()
-        self.observe(inputs)  # the inputs are recorded now, since a planned stop may follow the snapshot at once
+    def _own_values(self, inputs: Any, states: list[FlatState]) -> dict[str, Any]:
         own = {"rates": check.configured_rates(self._state.optimizers), "checked": self._checked,
-               "models": list(self._side_models), "closable": self._attributes.closable}
-        return {**collect(), "(training)": own}
-
-    def observe(self, inputs: Any) -> None:
-        if self.is_active and inputs is not None and self._check.is_watched:
-            summary = check.summarize_inputs(inputs) or check.summarize_texts(inputs)
-            self._check.observe(summary, check.learning_rates(self._state.optimizers))
+               "models": list(self._side_models), "closable": self._attributes.closable,
+               **self.check.on_snapshot(states)}
+        self.check.observe_inputs(inputs)  # a planned stop may follow the snapshot at once
+        return {"(training)": own}
 
     def wait(self) -> None:
         if self.is_active:
@@ -248,6 +258,8 @@ class TrainerSession:
         `repeats_hooks`: the framework runs the hooks of the training's start and end in a finished call too."""
         if not self.is_active:
             return
+        self._state.settle()
+        self.check.conclude()  # the trainer may have loaded its best weights, so the last step is not compared
         generators = Generators({f"{number}.{path}": part for number, one in enumerate(loaders)
                                  for path, part in Loader(one).parts.items()})
         if self.is_finished and repeats_hooks:
@@ -266,20 +278,20 @@ class TrainerSession:
         """The program's callback has stopped the training. `stop` says where, and must fit into JSON."""
         if self.is_active:
             self._state.settle()
+            self.check.conclude()
             self._note_end(stop)
             self._lifecycle.leave()
 
     def finish(self) -> None:
         if self.is_active:
             self._state.settle()
-            self._check.conclude()
             self._note_end(None)
             self._snapshots.finish()
 
     def close(self) -> None:
         """Also lets go of the program's objects, since its next training may need their memory."""
-        if state := vars(self).pop("_state", None):
-            state.close()
+        self._until_detached.close()
+        vars(self).pop("_state", None)
         vars(self).pop("_attributes", None)
         vars(self).pop("_side_models", None)
         self.is_active, self._snapshot, self.values = False, None, {}

@@ -44,7 +44,7 @@ class Training:
     - If one optimiser accumulates while another makes steps, a snapshot waits until those gradients are used or set to
       None. After 128 steps it is taken without them, with a warning. Gradients that FSDP has not yet reduced are not
       seen.
-    - Under a replayed CUDA graph, state is copied at once, and the check of a resume does not cover those steps.
+    - Under a replayed CUDA graph, state is copied at once.
     - If the program ends without finish(), the snapshots stay, and the same command goes on from them.
 
     Parameters and optimiser state are copied during the next forward and backward pass, and the training waits only

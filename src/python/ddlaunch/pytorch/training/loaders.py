@@ -68,6 +68,8 @@ class Loaders:
         self._first: Any = None  # the first loader to continue; it continues again after a mere look at a batch
         for batches in self._batches:
             batches.on_continue = functools.partial(self._on_continue, batches)
+        wrapped = [one for one in named if isinstance(one, Batches)]
+        check.batch_digest = lambda: "".join(one._pass.last_digest() for one in wrapped if one._pass)
         _mention_unnamed_workers(named)
 
     def on_loaded(self) -> None:
@@ -104,7 +106,7 @@ class Loaders:
             self._first = batches
             self.restore_random_state()
         if batches.mismatch:
-            self._check.on_replay_mismatch(batches.mismatch, is_lasting=True)
+            self._check.on_replay_mismatch(batches.mismatch)
 
 
 def loaders_in(objects: dict[str, Any]) -> list[Any]:

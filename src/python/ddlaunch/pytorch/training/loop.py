@@ -34,7 +34,7 @@ class NamedLoop:
         except Unsupported as error:
             refuse("Training", str(error))
         # Shapes do not name the training: one that differs is an error of the load, which names the tensor.
-        self._session = Session(state, options, "named state", loaders_in(objects), checks_random_state=True)
+        self._session = Session(state, options, "named state", loaders_in(objects))
         self._loaders = Loaders(objects, state, self._session.check)
         gradients = PendingGradients(self._session.optimizer_watch.optimizers)
         self._timing = Timing(self._session.snapshots, self._loaders, gradients)
@@ -71,7 +71,6 @@ class NamedLoop:
             self._take(own_step or 0, own_step or 0, expects_step=False)
             session.snapshots.wait()
         session.optimizer_watch.poll()
-        session.begin_step()
         return Position(start.values["step"], self._is_finished) if start else None
 
     def on_step_done(self, step: int) -> None:
@@ -82,13 +81,13 @@ class NamedLoop:
             self._calls_without_step += 1
             if self._calls_without_step == MAX_ITERATIONS_WITHOUT_STEP:
                 warn_once("no snapshots are taken: step_done() is called, but no named optimiser makes a step")
+            if not session.optimizer_watch.sees_steps:  # poll() has guessed, and may guess otherwise after a resume
+                session.end_step()
             return
         self._calls_without_step = 0
-        session.snapshots._allow_stop()  # in case no hook has done so in this step
         session.end_step()
         if self._timing.is_due(step):
             self._take(step, step, expects_step=session.optimizer_watch.sees_steps)
-        session.begin_step()
 
     def finish(self, step: int) -> None:
         self._check_that_it_is_open()
@@ -117,6 +116,8 @@ class NamedLoop:
         self._loaded_step = start.snapshot.step
         self._session.load(start)
         self._loaders.on_loaded()
+        # The check needs steps to end where they did before, also if the first iterations make no update.
+        self._session.optimizer_watch.has_ever_stepped = start.values.get("sees_steps", False)
         if is_elastic:  # a surviving process still has the gradients of the interrupted step
             for model in self._session.state.models:
                 model.zero_grad()
@@ -137,8 +138,9 @@ class NamedLoop:
         if self._last_taken < 0:
             atexit.register(self._say_that_snapshots_stay)
         self._last_taken = label
-        values = {"step": step, "is_finished": self._is_finished,
-                  "optimizer_steps": self._session.optimizer_watch.steps_made()}
+        watch = self._session.optimizer_watch
+        values = {"step": step, "is_finished": self._is_finished, "sees_steps": watch.sees_steps,
+                  "optimizer_steps": watch.steps_made()}
         self._session.take(label, values, expects_step)
 
     def _say_that_snapshots_stay(self) -> None:

@@ -2,6 +2,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Callable, Iterator
 from typing import Any
 
@@ -27,7 +28,7 @@ def steps_made(optimizer: Any) -> int:
 
 
 class OptimizerWatch:
-    """Calls `after_step` after each step of an optimizer that runs as Python code. DeepSpeed's engines only count."""
+    """Calls `after_step` after each step of an engine, and of an optimizer that runs as Python code."""
 
     def __init__(self, optimizers: list[Any], engines: list[Any], after_step: Callable[[], None]) -> None:
         of_engines = {id(engine.optimizer) for engine in engines}
@@ -37,22 +38,20 @@ class OptimizerWatch:
         for optimizer in self.optimizers:
             with contextlib.suppress(AttributeError):  # a wrapper that has not initialised its base has no hooks
                 self._hooks.append(unwrapped(optimizer, "optimizer").register_step_post_hook(self._on_step))
+        for engine in engines:  # DeepSpeed has no hook, and its inner optimizer makes a step for each group
+            engine._take_model_step = functools.partial(self._step_engine, engine._take_model_step)
         # Whether steps may be replayed as a CUDA graph, which may have been captured before the hooks were there.
         self._may_be_replayed = any(group.get("capturable") for one in self.optimizers for group in one.param_groups)
-        self._has_ever_stepped = False
+        self.has_ever_stepped = False
         # These three describe the time since the last call of poll().
         self._has_stepped = False
         self._engine_steps = 0
         self._gradient_version: int | None = None  # None: unknown
 
     @property
-    def has_hooks(self) -> bool:
-        return bool(self._hooks)
-
-    @property
     def sees_steps(self) -> bool:
         """Whether the next step can be expected to run as Python code."""
-        return bool(self._engines) or (self._has_ever_stepped and not self._may_be_replayed)
+        return bool(self._engines) or (self.has_ever_stepped and not self._may_be_replayed)
 
     def steps_made(self) -> int:
         """As the first engine or optimizer counts them."""
@@ -73,6 +72,12 @@ class OptimizerWatch:
     def close(self) -> None:
         while self._hooks:
             self._hooks.pop().remove()
+        for engine in self._engines:
+            vars(engine).pop("_take_model_step", None)
+
+    def _step_engine(self, plain: Callable[..., None], *args: Any, **named: Any) -> None:
+        plain(*args, **named)
+        self._after_step()
 
     def _may_have_accumulated(self) -> bool:
         """Whether a backward pass may have added to the gradients since the last poll().
@@ -87,7 +92,7 @@ class OptimizerWatch:
 
     def _on_step(self, *_: Any) -> None:
         """Compiled code only sets flags here, since a counter would make each step compile again."""
-        self._has_stepped = self._has_ever_stepped = True
+        self._has_stepped = self.has_ever_stepped = True
         if is_compiling():
             return
         if is_capturing_a_graph():

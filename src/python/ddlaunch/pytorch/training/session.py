@@ -11,7 +11,6 @@ Its callers decide where a step ends and where their loop goes on. All ranks mak
         session.end_step()
         if session.snapshots.due(step):
             session.take(step, values)
-        session.begin_step()
         ...
 """
 from __future__ import annotations
@@ -25,7 +24,7 @@ from typing import Any
 from ..._elastic import Round
 from ..._library import RawLifecycleOrder
 from ..._lifecycle import CheckpointKind, Lifecycle, oldest_step, open_training
-from ..._lines import say
+from ..._lines import say, some_names
 from ..._pieces import Misfit, agree_on_fit
 from ..._snapshots import Snapshot
 from ..._world import World
@@ -37,7 +36,6 @@ from ..state import NamedState
 from ..state.model import wrappers_of
 from .description import traits_of
 from .optimizer_watch import OptimizerWatch
-from .step_watch import StepWatch
 
 MAX_ITERATIONS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
 
@@ -74,8 +72,7 @@ class Session:
 
     `model` is the text by which a launch tells this training's model from others."""
 
-    def __init__(self, state: NamedState, options: Options, model: str, loaders: list[Any],
-                 checks_random_state: bool = False) -> None:
+    def __init__(self, state: NamedState, options: Options, model: str, loaders: list[Any]) -> None:
         self.state = state
         self.rank, self.world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
         self.snapshots = open_training(options.directory, options.identity, model, lambda: traits_of(state, loaders),
@@ -85,9 +82,9 @@ class Session:
         self._seeding = Seeding(random_state.global_generators(state.device), self.rank)
         self.lifecycle = Lifecycle(self.snapshots)
         state.attach(self.snapshots)
-        self.check = ResumeCheck(self.snapshots, self.rank, self.world_size)
-        self._step_watch = StepWatch(self.check, self.snapshots, state, checks_random_state)
-        self.optimizer_watch = OptimizerWatch(state.optimizers, state.engines, self._step_watch.on_optimizer_step)
+        self.check = ResumeCheck(self.snapshots)
+        self.check.watch(state, state.holders)
+        self.optimizer_watch = OptimizerWatch(state.optimizers, state.engines, self.check.on_update)
         self._joinable = [one for model in state.models for one in wrappers_of(model) if "_join_config" in vars(one)]
 
     def find(self, checkpoint_step: int) -> Resume | None:
@@ -108,7 +105,9 @@ class Session:
         """Asks the lifecycle what to do with the result of find(), and starts the check if it says so."""
         self._order = self.lifecycle.start(bool(found and found.values.get("is_finished")), checkpoint_lead)
         if found and self._order.is_checked:
-            self.check.on_resume(found.snapshot, found.values.get("lost", ()))
+            self.check.on_resume(found.values)
+            if lost := found.values.get("lost"):
+                self.check.doubt(f"the snapshot does not bring back {some_names(lost)}")
             if found.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
                 warn_of_overruled_rates(found.values.get("rates"), configured_rates(self.state.optimizers))
         if found and self._order.loads and found.snapshot.world_size < self.world_size:
@@ -132,26 +131,21 @@ class Session:
                    "join() is not supported, since the ranks must make the same steps; give all as many batches")
 
     def end_step(self) -> None:
-        self._step_watch.cancel()
         self.state.settle()
-        self.check.begin_step()
+        self.check.between_steps()
 
     def take(self, step: int, values: dict[str, Any], expects_step: bool) -> None:
         """Takes a snapshot of the named state, `values`, the random state and the learning rates.
 
         With `expects_step`, the copy and a planned stop may both wait until the optimizer's next step."""
         if expects_step:
-            self.snapshots._delay_stop()
+            self.check.delay_stop()
         own = {**values, "random": random_state.capture(self.state.device),
                "rates": configured_rates(self.state.optimizers)}
-        self.state.take(step, own=lambda: own, at_once=not expects_step)
-        self.check.on_snapshot()
-
-    def begin_step(self) -> None:
-        self._step_watch.begin(ends_at_optimizer=self.optimizer_watch.has_hooks)
+        self.state.take(step, own=lambda: own, at_once=not expects_step, on_captured=self.check.on_snapshot)
 
     def detach(self) -> None:
         """Takes all hooks off the program's objects."""
         self.state.close()
-        self._step_watch.cancel()
+        self.check.watch(None, [])
         self.optimizer_watch.close()

@@ -202,7 +202,8 @@ class Loop:
             items = position.resume(self._saved["data"], self._pending.snapshot.world_size, self._session.world_size)
             Progress.skipped += position.index - skipped
             if position.mismatch:
-                self._check.on_replay_mismatch(position.mismatch, is_lasting=position.has_workers)
+                # Without workers, loading the random state may mend it. The first batch is saved, so the second tells.
+                self._check.on_replay_mismatch(position.mismatch, steps=0 if position.has_workers else 2)
         else:
             items = position.begin(skipped)
         self._restore()
@@ -266,7 +267,6 @@ class Loop:
                 self._take(self._step, data_position())
             if self._looks_for_lost_variables():
                 self._lost.note_objects(self._statements)
-            self._session.begin_step()
         else:
             self._items_without_step += 1
             if self._items_without_step == MAX_ITERATIONS_WITHOUT_STEP:

@@ -92,7 +92,7 @@ class Epochs:
             self._steps = self._hidden_steps = 0
             self._is_miscounted = False
 
-    def prepare_fetch(self, iterator: Iterator[Any]) -> None:
+    def prepare_fetch(self, iterator: Iterator[Any], on_mismatch: Callable[[str], None]) -> None:
         """Opens the epoch once. Its batches come from Trainer's iterator, unless the epoch is a resumed one."""
         if self._is_open:
             return
@@ -105,7 +105,7 @@ class Epochs:
         # Older versions never call set_epoch() on this sampler. Its saved epoch is then 0, and must stay so.
         if hasattr(self._sampler, "set_epoch") and self._kept.get("sampler_epoch") != 0:
             self._sampler.set_epoch(self._epoch)
-        self._batches.resume_at(self._position, is_first_epoch=self._epoch == 0)
+        self._batches.resume_at(self._position, is_first_epoch=self._epoch == 0, on_mismatch=on_mismatch)
         self._position = None
         if self._kept.get("random_before_fetch"):
             random_state.restore(self._kept["random_before_fetch"])

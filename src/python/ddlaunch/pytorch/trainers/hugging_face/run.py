@@ -182,7 +182,7 @@ class Run:
             self._complete_resume()
         self._has_fetched = True
         epochs = self._epochs
-        epochs.prepare_fetch(epoch_iterator)
+        epochs.prepare_fetch(epoch_iterator, self._training.check.on_replay_mismatch)
         may_offer = has_random_state and not self._has_gradients
         has_saved_batches = "waiting" in self._kept
         # A resume repeats the fetch. An override may change state in it, so there the snapshot comes first.
@@ -192,7 +192,7 @@ class Run:
         fetched = epochs.fetch(lambda batches: plain(batches, *more, **named))
         if may_offer and epochs.waiting:
             if offers_first:
-                self._training.observe(epochs.waiting[0])
+                self._training.check.observe_inputs(epochs.waiting[0])
             else:
                 capture = epochs.capture_with_waiting if has_saved_batches else epochs.capture_after_fetch
                 self._offer(epochs.waiting[0], capture)
@@ -212,7 +212,7 @@ class Run:
         self._follow_optimizer()
         # A snapshot beside each checkpoint keeps the checkpoint, which holds less, from being the newest state.
         step = self._trainer.state.global_step
-        self._training.offer(step, inputs, collect, force=self._has_saved)
+        self._training.offer(step, inputs, collect, force=self._has_saved, delays_stop=True)
         # Only a step's first offer counts. A snapshot may fail on one rank, which must not force the next one alone.
         if step > self._offered_step:
             self._has_saved, self._offered_step = False, step

@@ -138,6 +138,7 @@ class Hooks:
             return
         self._step = trainer.global_step
         if position := self._data.position():
+            # A planned stop is not delayed, since programs log in training_step(), which comes before the update.
             is_taken = self._training.offer(self._step, {"batch": batch}, lambda: self._collect(position),
                                             force=self._saves.needs_snapshot)
             if is_taken and trainer.received_sigterm:  # Lightning would first train this batch, which would be lost
