@@ -41,7 +41,8 @@ def launch(run, ddlaunch, tmp_path):
     program = shutil.copy2(Path(ddlaunch).parent / "tests/integration/training_probe", tmp_path)
 
     def start(steps, *flags, ranks=2, variant="", code=FAILED, arguments=(), first_step=0, **variables):
-        env = {"STEPS": str(steps), "EXIT": str(code), "VARIANT": variant, "FIRST_STEP": str(first_step)}
+        env = {"STEPS": str(steps), "EXIT": str(code), "DDLAUNCH_TEST_VARIANT": variant,
+               "DDLAUNCH_TEST_FIRST_STEP": str(first_step)}
         command = agent(ddlaunch, ["--no-python", program, *arguments], *flags, workers_here=ranks)
         return run(command if ranks else [program], env={**env, **variables})
 

@@ -146,14 +146,14 @@ def test_another_shape_is_named_and_leaves_the_snapshots(launch, tmp_path, named
 
     launch("sole", **named).wait(120)
     before = parts()
-    assert "model.weight" in launch("sole", restarts=2, WIDTH="4", **named).expect(67, 120).err
+    assert "model.weight" in launch("sole", restarts=2, DDLAUNCH_TEST_WIDTH="4", **named).expect(67, 120).err
     assert before and parts() == before
 
 
 def test_new_state_needs_an_explicit_resume(launch):
     launch("sole").wait(120)
-    assert "model.count" in launch("sole", NEW_STATE="1").expect(67, 120).err
-    job = launch("sole", "--resume=latest", restarts=1, NEW_STATE="1")
+    assert "model.count" in launch("sole", DDLAUNCH_TEST_NEW_STATE="1").expect(67, 120).err
+    job = launch("sole", "--resume=latest", restarts=1, DDLAUNCH_TEST_NEW_STATE="1")
     assert told(job, "start") in ([3, 3], [4, 4]) and "`best`, `model.count`" in job.err, job.err
 
 

@@ -130,6 +130,11 @@ bool OpenCall::choose() {
 
 void OpenCall::apply_effects() {
     job_.tell(lifecycle_.take_lines());
+    if (!lifecycle_.refusal().empty()) {
+        const wire::TrainingKey key{job_.dice.word()};
+        write(job_.hosts.front(), {place_.first, key}, tracker().record_after_probation(key, ++job_.clock));
+        throw Refused{lifecycle_.refusal()};
+    }
     if (!tracker().has_effects()) {
         return;
     }
@@ -195,7 +200,9 @@ SnapshotId OpenCall::resume(std::uint64_t checkpoint_step) {
     tracker().on_resumed(task, ++job_.clock);
     apply_effects();
     record_copy_ = tracker().record();
-    lifecycle_.on_resumed({.has_snapshot = static_cast<bool>(task.chosen), .is_explicit = request_.mode.is_explicit()});
+    lifecycle_.on_resumed({.has_snapshot = static_cast<bool>(task.chosen),
+                           .is_explicit = request_.mode.is_explicit(),
+                           .is_on_probation = tracker().probation().has_value()});
     return task.chosen;
 }
 

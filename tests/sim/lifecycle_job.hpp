@@ -93,6 +93,7 @@ public:
     void commit_snapshot(const SnapshotContent& content);
     void finish();
     void leave();
+    void apply_effects();
 
     [[nodiscard]] state::Lifecycle& lifecycle() {
         return lifecycle_;
@@ -111,7 +112,6 @@ private:
     [[nodiscard]] std::string directory_before_requeue();
     [[nodiscard]] bool choose_among_records();
     void write(std::size_t host, const Place& place, const state::TrainingRecord& record);
-    void apply_effects();
     void put_mark(std::uint64_t step);
 
     TrainingJob& job_;

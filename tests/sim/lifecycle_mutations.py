@@ -61,6 +61,9 @@ MUTATIONS = [
     Mutation("an argument may hold the job's id", ARGUMENTS, 'text.replace(at, job.size(), "?");', ""),
     Mutation("a finished chain ends", CHOICE, "if (!request_.has_program_begun)", "if (false)"),
     Mutation("--resume allows newly named state", LIFECYCLE, "resume_->is_explicit", "false"),
+    Mutation("other variables need the same fresh state", CHOICE, "step = has_same_fresh_state(one)", "step = true"),
+    Mutation("other variables need agreeing steps", LIFECYCLE, "&& !agrees_closely", "&& false"),
+    Mutation("a probation outlasts a restart", TRACKER, "has_started = !probation_", "has_started = true"),
 ]
 
 

@@ -24,7 +24,11 @@ typedef enum ddl_training_fact {
     DDL_FACT_REMARKS = 8,         /* any text, for the record; after ddl_snapshots_choose() */
     /* NAME=TEXT of something that may tell this training from the launch's others. NAME is "shapes", "settings",
      * "data", "directory", or for the freshly built state "values" or "tensors". */
-    DDL_FACT_TRAIT = 9
+    DDL_FACT_TRAIT = 9,
+    DDL_FACT_VARIABLE = 10, /* the name of an environment variable that the program has read; also after the resume */
+    /* A text that describes all that a resume would overwrite. After the resume, and before the load, it describes
+     * what has been built since. That call fails if a changed variable has made a difference. */
+    DDL_FACT_FRESH_STATE = 11
 } ddl_training_fact;
 
 /* All ranks learn `is_finished`, and only rank 0 the rest. */

@@ -13,7 +13,7 @@ import weakref
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from . import _program_files
+from . import _program_files, _program_variables
 from ._library import RawLifecycleOrder, library, unsigned
 from ._snapshots import Fact, Snapshots, _check
 
@@ -35,6 +35,16 @@ class Lifecycle:
         order = RawLifecycleOrder()
         _check(library.ddl_lifecycle_start(self._snapshots._handle, bool(is_last_snapshot), checkpoint_lead, order))
         return order
+
+    def on_state_built(self, describe: Callable[[], str]) -> None:
+        """A trainer builds some state only after the opening. Call it then, before any of that is loaded."""
+        if os.environ.get("RANK", "0") == "0":
+            _describe_fresh_state(self._snapshots, describe)
+
+    def before_first_step(self) -> None:
+        """A trainer's hooks may have read further variables since the opening."""
+        if os.environ.get("RANK", "0") == "0":
+            _describe_variables(self._snapshots, _program_files.own_modules())
 
     def on_step(self) -> None:
         library.ddl_lifecycle_step(self._snapshots._handle)
@@ -59,23 +69,39 @@ def digest(*values: Any) -> str:
 
 
 def open_training(directory: str | os.PathLike, identity: str | None, model: str,
-                  traits: Callable[[], Mapping[str, str | None]] = dict, **options: Any) -> Snapshots:
+                  traits: Callable[[], Mapping[str, str | None]] = dict, fresh_state: Callable[[], str] = str,
+                  **options: Any) -> Snapshots:
     """`model` describes the names and shapes of the state. Without an `identity`, the command names the training.
 
-    Only rank 0 calls `traits`. A trait that is None could not be seen."""
+    Only rank 0 calls `traits` and `fresh_state`. A trait that is None could not be seen."""
     snapshots = Snapshots(directory, identity=identity or "", **options)
     snapshots._describe(Fact.MODEL, digest(model))
     if os.environ.get("RANK", "0") == "0":
         if not identity:
-            _describe_files(snapshots)
+            modules = _program_files.own_modules()
+            _describe_files(snapshots, modules)
+            _describe_variables(snapshots, modules)
+            _describe_fresh_state(snapshots, fresh_state)
         for name, text in traits().items():
             if text is not None:
                 snapshots._describe(Fact.TRAIT, f"{name}={text}")
     return snapshots
 
 
-def _describe_files(snapshots: Snapshots) -> None:
-    modules = _program_files.own_modules()
+def _describe_variables(snapshots: Snapshots, modules: dict[str, str]) -> None:
+    for name in _program_variables.names_read_by(modules, _program_files.watched_code(), _program_files.source_of):
+        snapshots._describe(Fact.VARIABLE, name)
+
+
+def _describe_fresh_state(snapshots: Snapshots, describe: Callable[[], str]) -> None:
+    try:
+        text = describe() if snapshots.enabled else ""
+    except Exception:  # the program's objects may raise anything, and an unknown state must equal no other
+        text = os.urandom(8).hex()
+    snapshots._describe(Fact.FRESH_STATE, digest(text))
+
+
+def _describe_files(snapshots: Snapshots, modules: dict[str, str]) -> None:
     for name, path in modules.items():
         snapshots._describe(Fact.MODULE, f"{name}={path}")
     for path in _program_files.settings_files():

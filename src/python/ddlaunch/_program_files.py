@@ -47,6 +47,20 @@ def name_of_code(path: str) -> str:
     return os.path.relpath(path).replace("=", "-")
 
 
+def watched_code() -> set[str]:
+    """The Python files that were read or run since this module was imported."""
+    return _code.copy()
+
+
+def source_of(path: str) -> str:
+    """Empty for a compiled module, or if the file cannot be read."""
+    try:
+        with open(path, encoding="latin-1") as file:
+            return "" if path.endswith((".so", ".pyc")) else file.read()
+    except OSError:
+        return ""
+
+
 def settings_files() -> list[str]:
     """Those that the program has read so far."""
     present = [path for path in sorted(_read) if _is_own(path) and os.path.isfile(path)]

@@ -40,6 +40,7 @@ class Fact(enum.IntEnum):
     """As ddl_training_fact in <ddlaunch/detail/training.h>."""
 
     ARGUMENT, MODEL, CALL, MODULE, SETTINGS, OUTPUT, CHECKPOINT, LEGACY_IDENTITY, REMARKS, TRAIT = range(10)
+    VARIABLE, FRESH_STATE = range(10, 12)
 
 
 def identity_text(identity: str) -> str:

@@ -12,7 +12,9 @@ using ddl::state::TrainingLead;
 using ddl::state::TrainingStart;
 using ddl::state::TrainingTracker;
 
-void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact, const std::string& value) {
+void add_fact(ddl::state::OpenTraining& training, ddl_training_fact fact, const std::string& value) {
+    ProgramFacts& program = training.program();
+    TrainingLead* const lead = training.chosen() != nullptr ? training.chosen()->lead() : nullptr;
     switch (fact) {
         case DDL_FACT_ARGUMENT:
             program.arguments.push_back(value);
@@ -48,6 +50,15 @@ void add_fact(ProgramFacts& program, TrainingLead* lead, ddl_training_fact fact,
         case DDL_FACT_LEGACY_IDENTITY:
             program.legacy_identity = value;
             break;
+        case DDL_FACT_VARIABLE:
+            program.variables.insert(value);
+            if (lead != nullptr) {
+                lead->tracker().on_variable(value);
+            }
+            break;
+        case DDL_FACT_FRESH_STATE:
+            training.describe_fresh_state(value);
+            break;
         case DDL_FACT_REMARKS:
             if (lead != nullptr) {
                 lead->set_remarks(value);
@@ -78,8 +89,7 @@ extern "C" {
 ddl_status ddl_snapshots_describe(ddl_snapshots* snapshots, ddl_training_fact fact, const char* value) {
     return c::status_of(snapshots, [&] {
         c::need(value, "value");
-        TrainingStart* const start = snapshots->training->chosen();
-        add_fact(snapshots->training->program(), start != nullptr ? start->lead() : nullptr, fact, value);
+        add_fact(*snapshots->training, fact, value);
     });
 }
 

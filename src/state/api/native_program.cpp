@@ -1,11 +1,15 @@
 #include "state/api/native_program.hpp"
 
+#include <dlfcn.h>
+
+#include <algorithm>
 #include <bit>
 #include <filesystem>
 #include <map>
 #include <system_error>
 
 #include "base/concat.hpp"
+#include "base/text.hpp"
 #include "state/api/state_sample.hpp"
 #include "wire/words.hpp"
 
@@ -46,6 +50,27 @@ std::map<Trait, std::string> traits_of_state(const StateListing& state) {
     return traits;
 }
 
+// The traits sample the state as a whole, and so may miss a small piece such as a seeded generator.
+std::string start_of_each_piece(const StateListing& state) {
+    constexpr std::size_t kStartBytes = 4096;
+    std::string digests;
+    for (ListedPiece piece : state.pieces) {
+        piece.bytes = piece.bytes.substr(0, kStartBytes);
+        digests += piece.memory.is_made_on_load ? "" : digest(sample_of_pieces({&piece, 1}));
+    }
+    return digests;
+}
+
+// Only the shim knows them (src/modules/shim_variables.cpp).
+std::set<std::string> variables_read_by_executable() {
+    const auto name_at = reinterpret_cast<const char* (*)(std::size_t)>(::dlsym(RTLD_DEFAULT, "ddl_shim_variable"));
+    std::set<std::string> names;
+    for (std::size_t index = 0; name_at != nullptr && name_at(index) != nullptr; ++index) {
+        names.insert(name_at(index));
+    }
+    return names;
+}
+
 // A link in /proc/self/fd has the permissions with which its file was opened.
 bool is_open_for_writing(const fs::path& path) {
     std::error_code error;
@@ -64,6 +89,10 @@ bool is_open_for_writing(const fs::path& path) {
 ProgramFacts describe_native_program(const StateListing& state) {
     ProgramFacts program{.is_named_by_command = true, .outputs = outputs_named_by_arguments(), .model = "named state"};
     program.traits = traits_of_state(state);
+    program.variables = variables_read_by_executable();
+    if (std::ranges::any_of(program.variables, may_be_setting)) {
+        program.fresh_state = start_of_each_piece(state);
+    }
     std::error_code error;
     if (const fs::path file = fs::read_symlink("/proc/self/exe", error); !error) {
         program.files.push_back({file.string(), "program"});

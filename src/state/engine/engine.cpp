@@ -142,11 +142,11 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
     const std::uint64_t stop = worker::planned_stop_at(step);
     const bool is_stop = stop != 0 && std::exchange(planned_stop_, stop) != stop;
     is_due_at_once_ = pacer_->is_due(step) || is_due_at_once_;
-    if (!is_stop && (!is_due_at_once_ || copier_->protects_resumed())) {
+    stop_step_ = is_stop ? std::optional(step) : stop_step_;
+    if (session_.agent.is_on_probation() || (!is_stop && (!is_due_at_once_ || copier_->protects_resumed()))) {
         return false;
     }
     is_due_at_once_ = false;
-    stop_step_ = is_stop ? std::optional(step) : stop_step_;
     if (is_stop && worker::is_stop_a_rehearsal()) {
         rehearsed_steps_ = 0;
         stop_hold_.emplace();

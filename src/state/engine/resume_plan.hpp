@@ -67,12 +67,13 @@ struct ResumeRules {
     std::uint64_t went_back_to = 0;
     std::string fixed_size_cause{};  // why the state loads only at its own world size; empty: the program has not said
     bool uses_pieces = false;
-    wire::SnapshotId unreadable{};    // a rank could not read a range of this snapshot in an earlier round
-    bool has_own_checkpoint = false;  // the program has loaded one, whose step it may not have told
-    bool has_ended = false;           // as in TrainingHistory
-    bool is_key_unique = false;       // every snapshot with this key is of this training, whatever its lineage
-    bool is_resume_explicit = false;  // the user has passed --resume=latest or --resume=STEP
-    bool is_new_training = false;     // no record says that a snapshot has ever counted, so none is waited for
+    wire::SnapshotId unreadable{};       // a rank could not read a range of this snapshot in an earlier round
+    bool has_own_checkpoint = false;     // the program has loaded one, whose step it may not have told
+    bool has_ended = false;              // as in TrainingHistory
+    bool is_key_unique = false;          // every snapshot with this key is of this training, whatever its lineage
+    bool is_resume_explicit = false;     // the user has passed --resume=latest or --resume=STEP
+    bool is_new_training = false;        // no record says that a snapshot has ever counted, so none is waited for
+    std::uint64_t at_most = UINT64_MAX;  // snapshots of later steps are passed over, and stay valid
 };
 
 [[nodiscard]] bool loads_at_any_size(const wire::SnapshotId& id, const ResumeRules& rules);

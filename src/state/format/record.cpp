@@ -9,6 +9,8 @@
 
 namespace ddl::state {
 
+DDL_FIELDS(Variable, name, value_digest)
+DDL_FIELDS(Origin, variables, fresh_state, late_state)
 DDL_FIELDS(SourceFile, path, module, digest)
 DDL_FIELDS(Description, named_by, identity, model, call, checkpoint, arguments, files, outputs, job, requeues,
            array_task)
@@ -112,12 +114,15 @@ private:
 };
 
 template <class Archive>
-void visit_record(Archive& archive, TrainingRecord& record, bool has_profile) {
+void visit_record(Archive& archive, TrainingRecord& record, bool has_profile, bool has_origin) {
     archive("", record.description);
     archive("", record.history);
     archive("remarks", record.remarks);
     if (has_profile) {
         archive("", record.profile);
+    }
+    if (has_origin) {
+        archive("", record.origin);
     }
 }
 
@@ -125,7 +130,7 @@ void visit_record(Archive& archive, TrainingRecord& record, bool has_profile) {
 
 std::string encode_training_record(TrainingRecord record) {
     RecordLineWriter writer{concat({kRecordHeading, std::to_string(kRecordFormat), "\n"})};
-    visit_record(writer, record, record.profile != Profile());
+    visit_record(writer, record, record.profile != Profile(), record.origin != Origin());
     return concat({writer.text, kRecordChecksum, digest(writer.text), "\n"});
 }
 
@@ -142,7 +147,8 @@ Result<TrainingRecord> decode_training_record(std::string_view text) {
         trim(std::string_view(lines).substr(body.size())) == concat({kRecordChecksum, digest(body)});
     TrainingRecord record;
     RecordLineReader reader(body);
-    visit_record(reader, record, body.find("\ntraits=") != std::string_view::npos);
+    visit_record(reader, record, body.find("\ntraits=") != std::string_view::npos,
+                 body.find("\nvariables=") != std::string_view::npos);
     if (format != kRecordFormat || !has_checksum || !reader.is_whole) {
         return fail("is damaged");
     }

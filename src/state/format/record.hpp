@@ -88,11 +88,29 @@ struct Profile {
 };
 DDL_FIELDS(Profile, traits, world_size, distinctions, was_left, was_taken_on_trust)
 
+struct Variable {
+    std::string name{};
+    std::uint64_t value_digest = 0;  // 0: it is unset
+
+    friend bool operator==(const Variable&, const Variable&) = default;
+};
+
+// What shows whether a launch with other environment variables is the same training. It is empty in records of 0.4.0,
+// and unless the command names the training.
+struct Origin {
+    std::vector<Variable> variables{};  // those that the program's own code has read, as the last launch had them
+    std::uint64_t fresh_state = 0;      // a digest of the state, settings and data at the training's first start
+    std::uint64_t late_state = 0;       // the same for what a trainer builds only after the choice; 0: unknown
+
+    friend bool operator==(const Origin&, const Origin&) = default;
+};
+
 struct TrainingRecord {
     Description description{};
     TrainingHistory history{};
     std::string remarks{};  // any text that a framework's adapter wants to keep
     Profile profile{};
+    Origin origin{};
 
     friend bool operator==(const TrainingRecord&, const TrainingRecord&) = default;
 };

@@ -29,6 +29,14 @@ public:
     [[nodiscard]] wire::MemoryAdvice memory_advice() const;  // its room also allows for the program's peak
 
     Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
+    // While it is on, ask() withholds the requests of a resume that could mark, move or remove the training's files.
+    // Only the training thread makes those before its first snapshot.
+    void set_probation(bool is_on) {
+        is_on_probation_ = is_on;
+    }
+    [[nodiscard]] bool is_on_probation() const {
+        return is_on_probation_;
+    }
     void hold(const wire::PartName& name, int file) const;
     [[nodiscard]] os::Fd get(const wire::PartName& name) const;                     // none: it is not held
     [[nodiscard]] std::optional<Answer> open_series(wire::SeriesId series) const;   // nullopt: the agent is of 0.3.0
@@ -58,6 +66,7 @@ private:
 
     std::string socket_;
     wire::PartRequest request_;
+    bool is_on_probation_ = false;
 };
 
 }  // namespace ddl::state

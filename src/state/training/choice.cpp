@@ -84,9 +84,14 @@ public:
         }
         std::ranges::stable_sort(candidates_, std::greater(), [this](const StoredTraining* one) {
             return std::tuple(is_requeued(*one), is_own_task(*one), has_equal_arguments(*one), has_same_arguments(*one),
-                              one->record.history.used_at);
+                              changes_since(*one).empty(), one->record.history.used_at);
         });
         matches_ = candidates_where([this](const StoredTraining& one) { return difference(one).empty(); });
+        const auto needs_evidence = [this](const StoredTraining* one) {
+            return !request_.mode.is_explicit() && !is_requeued(*one) && !changes_since(*one).empty();
+        };
+        std::ranges::copy_if(matches_, std::back_inserter(with_other_variables_), needs_evidence);
+        std::erase_if(matches_, needs_evidence);
     }
 
     TrainingChoice choose() {
@@ -153,6 +158,12 @@ private:
     }
     [[nodiscard]] bool has_same_name(const StoredTraining& one) const {
         return one.record.description.named_by == now_.named_by && one.record.description.identity == now_.identity;
+    }
+    [[nodiscard]] std::vector<std::string> changes_since(const StoredTraining& one) const {
+        return changed_variables(one.record.origin, request_.digest_of_variable);
+    }
+    [[nodiscard]] bool has_same_fresh_state(const StoredTraining& one) const {
+        return one.record.origin.fresh_state == request_.origin.fresh_state;
     }
 
     // The stored profile as this launch sees it. The training lies in this call's directory, even if that was moved.
@@ -373,6 +384,7 @@ private:
             return;
         }
         if (matches_.empty()) {
+            choose_on_probation();
             return;
         }
         const StoredTraining& best = *matches_.front();
@@ -391,6 +403,37 @@ private:
                  " had finished, and starts anew; under --resume=latest the job would end at once"});
         } else {
             continue_with(best);
+        }
+    }
+
+    // Only the most similar training is tried. At another world size nothing can be compared, and the user must choose.
+    void choose_on_probation() {
+        if (with_other_variables_.empty()) {
+            return;
+        }
+        const StoredTraining& one = **std::ranges::min_element(with_other_variables_, {}, [this](const auto* other) {
+            return std::pair(!has_same_fresh_state(*other), changes_since(*other).size());
+        });
+        const TrainingHistory& history = one.record.history;
+        const bool is_over = one.is_finished || history.has_ended || profile_of(one).was_left;
+        if (is_over || one.is_running || history.has_twin || one.steps.empty()) {
+            return;
+        }
+        Probation probation{
+            .variables = changes_since(one),
+            .change =
+                concat({change_text(changes_since(one)), " since the training in ", request_.directory, " last ran"}),
+            .remedy = concat({"; its snapshots stay: repeat the command to start a new training, or pass --resume=",
+                              std::to_string(furthest_step(&one)), " to continue that one"})};
+        if (one.record.profile.world_size != request_.call.profile.world_size) {
+            refuse(
+                {probation.change, ", and at another world size nothing shows whether that matters", probation.remedy});
+            choice_.probation = probation;
+        } else if (const auto step = has_same_fresh_state(one) ? request_.comparable_step(history.key) : std::nullopt) {
+            probation.step = *step;
+            choice_.probation = probation;
+            continue_with(one);
+            say(LogLevel::kInfo, {probation.change, ", so this launch continues it only if the repeated steps agree"});
         }
     }
 
@@ -489,6 +532,8 @@ private:
             say(has_identity ? LogLevel::kInfo : LogLevel::kWarning,
                 {"continuing the training that ", has_identity ? "the identity" : "the directory", " names, although ",
                  argument_difference(earlier.arguments, now_.arguments), "; --resume=never starts anew"});
+        } else if (!choice_.probation && !changes_since(one).empty()) {
+            say(LogLevel::kWarning, {"continuing the training although ", change_text(changes_since(one))});
         }
     }
 
@@ -536,6 +581,10 @@ private:
         if (request_.mode.kind == ResumeMode::Kind::kNever) {
             return "--resume=never asks for that";
         }
+        if (!changes_since(one).empty()) {
+            return change_text(changes_since(one)) +
+                   (has_same_fresh_state(one) ? ", and may matter" : ", and the program builds another initial state");
+        }
         return reason_.empty() ? "a later launch has started this training anew" : reason_;
     }
 
@@ -553,7 +602,8 @@ private:
     const Description& now_;
     Trainings candidates_;  // those that this call may be, the most likely one first
     Trainings of_other_calls_;
-    Trainings matches_;  // the candidates that this launch may continue unasked
+    Trainings matches_;               // the candidates that this launch may continue unasked
+    Trainings with_other_variables_;  // those that would be matches if no variable had changed
     TrainingChoice choice_;
     std::string reason_;          // why a match is not continued
     bool has_explained_ = false;  // a line has said why a new training starts

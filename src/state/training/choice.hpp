@@ -13,6 +13,7 @@
 
 #include "base/log_level.hpp"
 #include "state/training/recognition.hpp"
+#include "state/training/variables.hpp"
 
 namespace ddl::state {
 
@@ -51,11 +52,24 @@ struct ChoiceRequest {
     // The present digest of a file that a record lists and the description does not; empty: it cannot be read.
     std::function<std::string(const std::string& path)> digest_of{};
     std::function<bool(const std::string& argument)> names_a_path{};
+    Origin origin{};  // as it would be if this call started a training
+    VariableLookup digest_of_variable{};
+    // The step of a training's newest snapshot after which a resume could compare steps; nullopt: it has none.
+    std::function<std::optional<std::uint64_t>(wire::TrainingKey)> comparable_step{};
 };
 
 struct UserLine {
     LogLevel level = LogLevel::kInfo;
     std::string text{};
+};
+
+// A launch whose variables have changed continues a training on probation: it changes nothing until the repeated steps
+// have agreed with those of the run before it.
+struct Probation {
+    std::uint64_t step = 0;                // of the snapshot to start from
+    std::vector<std::string> variables{};  // those that have changed
+    std::string change{};                  // these two begin and end the error if the probation fails
+    std::string remedy{};
 };
 
 struct TrainingChoice {
@@ -69,6 +83,7 @@ struct TrainingChoice {
     bool has_twin = false;                        // with kNew: see TrainingHistory
     std::vector<wire::TrainingKey> superseded{};  // the keys of finished trainings whose place the new one takes
     std::vector<UserLine> lines{};                // the messages; with kRefused, only the error
+    std::optional<Probation> probation{};         // with kRefused: it has failed already
 };
 
 [[nodiscard]] TrainingChoice choose_training(const std::vector<StoredTraining>& stored, const ChoiceRequest& request);

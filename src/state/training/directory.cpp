@@ -2,6 +2,7 @@
 
 #include <dirent.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <filesystem>
 #include <memory>
@@ -10,6 +11,7 @@
 #include "base/concat.hpp"
 #include "os/durable_file.hpp"
 #include "os/write_all.hpp"
+#include "state/check/sample.hpp"
 #include "state/io/io.hpp"
 
 namespace ddl::state {
@@ -64,6 +66,21 @@ Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_
         return fail(concat({"cannot read ", directory, ": ", std::generic_category().message(errno)}));
     }
     return trainings;
+}
+
+std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key) {
+    std::map<Moment, std::optional<std::uint64_t>> newest;
+    const TrainingFiles files = list_trainings(directory).value_or(TrainingsByKey())[key];
+    for (const std::string& name : files.others) {
+        const wire::SnapshotId id = wire::snapshot_in_name(name).value_or(wire::SnapshotId());
+        if (name == wire::observations_name({id, 0}) && files.steps().contains(id.step)) {
+            const std::string notes = read_start_of_file(concat({directory, "/", name}), kMaxRecordBytes).value_or("");
+            for (const Sample& sample : decode_notes(notes)) {
+                newest[sample.moment] = std::max(newest[sample.moment].value_or(0), id.step);
+            }
+        }
+    }
+    return newest[Moment::kFirstStep] ? newest[Moment::kFirstStep] : newest[Moment::kFirstUpdate];
 }
 
 std::string record_path(const std::string& directory, wire::TrainingKey key, std::string_view suffix) {

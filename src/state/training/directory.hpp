@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <optional>
 #include <set>
 #include <string>
 #include <vector>
@@ -28,6 +29,9 @@ using TrainingsByKey = std::map<wire::TrainingKey, TrainingFiles>;
 
 // A directory that does not exist is empty. Files that are no training's, or lack the prefix, are left out.
 [[nodiscard]] Result<TrainingsByKey> list_trainings(const std::string& directory, std::string_view prefix = {});
+
+// The step of the newest snapshot after which rank 0 has noted a whole step, or else an optimiser's update.
+[[nodiscard]] std::optional<std::uint64_t> comparable_step(const std::string& directory, wire::TrainingKey key);
 
 [[nodiscard]] std::string record_path(const std::string& directory, wire::TrainingKey key,
                                       std::string_view suffix = wire::kRecordSuffix);

@@ -7,8 +7,10 @@
 #include <algorithm>
 #include <array>
 #include <chrono>
+#include <cstdlib>
 #include <ctime>
 #include <filesystem>
+#include <mutex>
 #include <system_error>
 
 #include "base/concat.hpp"
@@ -169,6 +171,38 @@ Profile profile_of_call(const ProgramFacts& program, const Description& descript
         profile.traits[static_cast<std::size_t>(trait)] = checksum_of(text);
     }
     return profile;
+}
+
+Origin origin_of_call(const ProgramFacts& program) {
+    std::string state = program.fresh_state;
+    for (const auto& [trait, text] : program.traits) {
+        state += trait == Trait::kDirectory ? "" : text;
+    }
+    Origin origin{.fresh_state = checksum_of(state)};
+    for (const std::string& name : program.variables) {
+        if (may_be_setting(name)) {
+            origin.variables.push_back({name, digest_of_variable(name)});
+        }
+    }
+    return origin;
+}
+
+// A program may remove a variable after reading it. The value with which the process began then counts.
+std::uint64_t digest_of_variable(const std::string& name) {
+    static const std::string initial = '\0' + read_start_of_file("/proc/self/environ", kMaxSettingsBytes).value_or("");
+    static std::map<std::string, std::uint64_t> digests;
+    static std::mutex mutex;
+    const char* value = std::getenv(name.c_str());
+    if (const std::size_t at = initial.find('\0' + name + '='); value == nullptr && at != std::string::npos) {
+        value = &initial[at + name.size() + 2];
+    }
+    if (value == nullptr) {
+        return 0;
+    }
+    const std::lock_guard guard(mutex);
+    std::uint64_t& known = digests[concat({name, "=", value})];
+    known = known != 0 ? known : digest_of_value(name, value);
+    return known;
 }
 
 // The launcher has checked the value.

@@ -23,11 +23,15 @@ struct ProgramFacts {
     bool has_loaded_checkpoint = false;
     std::string legacy_identity{};  // the identity that release 0.3.0 would have used
     std::map<Trait, std::string> traits{};
+    std::set<std::string> variables{};  // the names of those that its own code has read
+    std::string fresh_state{};          // describes all that a resume overwrites, of which the traits see only a part
 };
 
 [[nodiscard]] Description describe_launch(const ProgramFacts& program, const std::string& identity);
 [[nodiscard]] Profile profile_of_call(const ProgramFacts& program, const Description& description,
                                       const std::string& directory, int world_size);
+[[nodiscard]] Origin origin_of_call(const ProgramFacts& program);
+[[nodiscard]] std::uint64_t digest_of_variable(const std::string& name);  // see Variable
 [[nodiscard]] std::string resume_flag_of_launch();
 [[nodiscard]] ResumeMode parse_resume_mode(std::string_view value);
 [[nodiscard]] bool are_array_tasks_separate();

@@ -45,6 +45,11 @@ std::vector<std::string> paths_at_other_times(const std::string& path) {
     return paths;
 }
 
+std::uint64_t unix_milliseconds() {
+    return static_cast<std::uint64_t>(std::chrono::system_clock::now().time_since_epoch() /
+                                      std::chrono::milliseconds(1));
+}
+
 }  // namespace
 
 TrainingLead::TrainingLead(Lifecycle& lifecycle, const SnapshotSession& session, const ProgramFacts& program)
@@ -59,7 +64,14 @@ TrainingLead::TrainingLead(Lifecycle& lifecycle, const SnapshotSession& session,
                         .has_outlived_round = session.world.state_source == 0},
                .is_byte_interface = !program.is_named_by_command,
                .digest_of = digest_of_file,
-               .names_a_path = names_a_path} {
+               .names_a_path = names_a_path,
+               .digest_of_variable = digest_of_variable,
+               .comparable_step = [this](wire::TrainingKey key) {
+                   return comparable_step(request_.directory, key);
+               }} {
+    if (request_.description.named_by == NamedBy::kCommand) {
+        request_.origin = origin_of_call(program);
+    }
     request_.call.profile =
         profile_of_call(program, request_.description, request_.directory, session.world.world_size);
 }
@@ -93,8 +105,11 @@ TrainingDecision TrainingLead::decide(const std::optional<std::vector<StoredTrai
     }
     apply_effects(notes);
     const TrainingNote& note = tracker().note();
-    return {note.history.key, request_.launch, note.series,
-            note.directory != session_.agent.directory() ? note.directory : ""};
+    return {.key = note.history.key,
+            .launch = request_.launch,
+            .series = note.series,
+            .first_directory = note.directory != session_.agent.directory() ? note.directory : "",
+            .is_on_probation = tracker().probation().has_value()};
 }
 
 // The record may be missing: the launch has taken no snapshot yet, or rank 0 is now on a node with a disk of its own.
@@ -180,6 +195,9 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
     for (;;) {
         const TrainingChoice choice = choose_training(stored, tracker().request());
         if (choice.kind == TrainingChoice::Kind::kRefused) {
+            if (choice.probation) {
+                save_failed_probation(*choice.probation);
+            }
             return {.error = choice.lines.front().text};
         }
         if (choice.kind == TrainingChoice::Kind::kFinished) {
@@ -202,8 +220,7 @@ TrainingDecision TrainingLead::choose_and_claim(std::vector<StoredTraining> stor
 }
 
 void TrainingLead::on_resumed(const ResumeTask& task) {
-    const auto now = std::chrono::system_clock::now().time_since_epoch() / std::chrono::milliseconds(1);
-    tracker().on_resumed(task, static_cast<std::uint64_t>(now));
+    tracker().on_resumed(task, unix_milliseconds());
     save();
 }
 
@@ -230,6 +247,13 @@ void TrainingLead::set_remarks(std::string remarks) {
     note_remarks(session_.world.generation, tracker().note().series, remarks);
     tracker().set_remarks(std::move(remarks));
     save();
+}
+
+void TrainingLead::save_failed_probation(const Probation& probation) {
+    for (const std::string& name : probation.variables) {  // a trainer may not have read it yet
+        tracker().on_variable(name);
+    }
+    write(request_.directory, tracker().record_after_probation(wire::TrainingKey{random_word()}, unix_milliseconds()));
 }
 
 void TrainingLead::save() {

@@ -26,6 +26,7 @@ struct TrainingDecision {
     std::uint64_t listing = 0;      // with that: a node whose records have this digest has nothing to add
     std::string resume_flag{};      // the value of --resume on rank 0's node
     std::string error{};            // if not empty, nothing else counts
+    bool is_on_probation = false;
 };
 
 class TrainingLead {
@@ -47,6 +48,7 @@ public:
     void on_module(SourceFile module);
     void set_remarks(std::string remarks);
 
+    void save_failed_probation(const Probation& probation);
     void save();  // carries out the tracker's effects, if it has any
 
 private:

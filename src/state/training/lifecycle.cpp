@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "base/concat.hpp"
+
 namespace ddl::state {
 
 TrainingTracker& Lifecycle::open(ChoiceRequest request, std::uint64_t generation, std::vector<TrainingNote> launch) {
@@ -30,6 +32,9 @@ Lifecycle::Start Lifecycle::start(const SnapshotFacts& snapshot) {
     if (resume_->has_snapshot && !is_resumed_) {
         lines_.push_back({LogLevel::kInfo, "the program's own checkpoint is newer than the snapshot, and stands"});
     }
+    if (is_on_probation() && (!is_resumed_ || is_finished_)) {
+        fail_probation();
+    }
     return {.loads = is_resumed_,
             .is_finished = is_finished_,
             .is_checked = is_resumed_ && !is_finished_,
@@ -45,8 +50,30 @@ void Lifecycle::on_step() {
     }
 }
 
+void Lifecycle::on_late_state(std::uint64_t digest) {
+    if (tracker_ && !tracker_->on_late_state(digest) && is_on_probation()) {
+        fail_probation("the program builds another initial state");
+    }
+}
+
+void Lifecycle::on_verdict(bool agrees_closely) {
+    if (is_on_probation() && !agrees_closely) {
+        fail_probation("the repeated steps have not agreed closely");
+    } else if (resume_ && refusal_.empty() && std::exchange(resume_->is_on_probation, false) && tracker_) {
+        tracker_->on_probation_passed();
+    }
+}
+
+void Lifecycle::fail_probation(std::string_view reason) {
+    const Probation probation =
+        (tracker_ ? tracker_->probation() : std::nullopt).value_or(Probation{.change = "a variable has changed"});
+    refusal_ = concat({probation.change, ", and ", reason, probation.remedy});
+}
+
 void Lifecycle::on_snapshot_begun() {
-    if (tracker_) {
+    if (is_on_probation()) {
+        fail_probation();
+    } else if (tracker_) {
         tracker_->on_snapshot();
     }
 }
@@ -58,13 +85,17 @@ bool Lifecycle::stops_after_snapshot(bool is_before_stop) {
 
 void Lifecycle::on_finish() {
     is_finished_ = true;
-    if (tracker_ && resume_) {
+    if (is_on_probation()) {
+        fail_probation();
+    } else if (tracker_ && resume_) {
         tracker_->on_finish();
     }
 }
 
 void Lifecycle::on_leave() {
-    if (tracker_ && resume_ && !is_finished_) {
+    if (is_on_probation()) {
+        fail_probation();
+    } else if (tracker_ && resume_ && !is_finished_) {
         tracker_->on_leave();
     }
 }

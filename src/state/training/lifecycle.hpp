@@ -7,6 +7,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -27,6 +29,7 @@ public:
         bool has_snapshot = false;
         bool is_explicit = false;    // the user has passed --resume=latest or a step
         bool is_in_process = false;  // under run_elastic, the program's objects may outlive a round
+        bool is_on_probation = false;
     };
     // What only the caller can read from the snapshot.
     struct SnapshotFacts {
@@ -56,6 +59,17 @@ public:
     [[nodiscard]] Start start(const SnapshotFacts& snapshot);
     void on_step();
 
+    // On probation (choice.hpp), the caller changes none of the training's files. A probation also fails if the call
+    // loads nothing, or begins a snapshot, finishes or leaves before the verdict. The caller then ends the job.
+    void on_late_state(std::uint64_t digest);  // on rank 0; see Origin
+    void on_verdict(bool agrees_closely);
+    [[nodiscard]] bool is_on_probation() const {
+        return resume_ && resume_->is_on_probation;
+    }
+    [[nodiscard]] const std::string& refusal() const {  // empty unless the probation has failed
+        return refusal_;
+    }
+
     // A planned stop comes right after its snapshot, unless the caller first wants to observe the next step.
     void delay_stop() {
         delays_stop_ = true;
@@ -84,9 +98,12 @@ public:
     }
 
 private:
+    void fail_probation(std::string_view reason = "no repeated step has shown whether that matters");
+
     std::optional<TrainingTracker> tracker_;
     std::optional<Resume> resume_;
     std::vector<UserLine> lines_;
+    std::string refusal_;
     bool is_resumed_ = false;
     bool is_finished_ = false;
     bool delays_stop_ = false;

@@ -40,6 +40,7 @@ public:
         return program_;
     }
 
+    void describe_fresh_state(const std::string& text);  // see DDL_FACT_FRESH_STATE
     // Agrees on the training unless that is done. Null: there is no agent that holds snapshots.
     TrainingStart* choose(ddlaunch::Store::Timeout timeout);
     [[nodiscard]] TrainingStart* chosen();  // null before choose()
@@ -59,10 +60,12 @@ private:
     OpenTraining(const ddlaunch::World& world, const std::optional<ddlaunch::Round>& round,
                  const std::string& directory, const ddlaunch::SnapshotOptions& options);
 
+    [[noreturn]] void refuse();
     void apply_effects();
     void report(const Verdict& verdict);
 
     const bool is_in_process_;  // under run_elastic
+    bool has_refused_ = false;
     Lifecycle lifecycle_;
     ProgramFacts program_;
     std::optional<TrainingStart> start_;  // destroyed after the engine, whose copier calls it

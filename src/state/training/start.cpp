@@ -16,7 +16,7 @@
 namespace ddl::state {
 
 DDL_FIELDS(TrainingDecision, key, launch, series, first_directory, is_finished, needs_records, listing, resume_flag,
-           error)
+           error, is_on_probation)
 
 struct OfferedRecord {
     std::string text{};

@@ -26,8 +26,8 @@ TrainingTracker::TrainingTracker(ChoiceRequest request, std::uint64_t generation
       note_{.directory = request_.directory,
             .name = checksum_of(concat({request_.is_byte_interface ? "-" : "+", request_.description.identity})),
             .model = checksum_of(request_.description.model)},
-      record_{.description = request_.description, .profile = request_.call.profile} {
-    // A round that has ended during a resume has decided nothing.
+      record_{.description = request_.description, .profile = request_.call.profile, .origin = request_.origin} {
+    // A round that has ended during a resume, or on probation, has decided nothing.
     std::erase_if(launch_,
                   [generation](const TrainingNote& note) { return !note.has_started && note.generation < generation; });
     request_.is_first_of_launch = launch_.empty();
@@ -91,6 +91,7 @@ bool TrainingTracker::is_of_this_launch(wire::TrainingKey key) const {
 // The disk may be busy with the last round's snapshot, so a restart writes its record only if that has changed.
 void TrainingTracker::continue_restarted(const TrainingRecord& earlier, const std::vector<StoredTraining>& stored) {
     continue_description(earlier);
+    continue_origin(earlier);
     record_.history = note_.history;
     continue_profile(note_.profile);
     look_for_other_users(stored);
@@ -141,6 +142,11 @@ wire::TrainingKey TrainingTracker::key_for(const TrainingChoice& choice, const s
     if (stable.named_by == NamedBy::kIdentity && stable.array_task.empty()) {
         stable.arguments.clear();
     }
+    for (const Variable& variable : request_.origin.variables) {
+        if (variable.value_digest != 0) {
+            stable.arguments.push_back(variable.name + std::to_string(variable.value_digest));
+        }
+    }
     const bool is_released_rule = request_.is_byte_interface && stable.array_task.empty();
     const wire::TrainingKey key =
         wire::TrainingKey{checksum_of(is_released_rule ? stable.identity : encode_training_record({stable}))};
@@ -157,6 +163,7 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
                              wire::TrainingKey key) {
     lines_ = choice.lines;
     goes_back_ = choice.goes_back;
+    probation_ = choice.probation;
     superseded_ = choice.superseded;
     note_.series = wire::SeriesId{checksum_of(concat({note_.directory, "\n", std::to_string(key)}))};
     note_.is_inherited = choice.continued != nullptr;
@@ -167,6 +174,7 @@ void TrainingTracker::accept(const TrainingChoice& choice, const std::vector<Sto
         record_.history.has_ended = record_.history.has_ended && !goes_back_;
         is_of_release_0_3_ = record_.history.launch == 0;
         continue_description(choice.continued->record);
+        continue_origin(choice.continued->record);
         continue_profile(choice.profile);
         look_for_other_users(stored);
     } else {
@@ -195,6 +203,20 @@ void TrainingTracker::continue_description(const TrainingRecord& earlier) {
         description.checkpoint = earlier.description.checkpoint;
     }
     record_.remarks = earlier.remarks;
+}
+
+// The training takes on the variables of each launch that continues it, but keeps the state of its first start.
+void TrainingTracker::continue_origin(const TrainingRecord& earlier) {
+    if (earlier.origin == Origin() || request_.origin == Origin()) {
+        return;
+    }
+    record_.origin = earlier.origin;
+    if (earlier.history.launch != request_.launch) {
+        record_.origin.variables = request_.origin.variables;
+        for (const Variable& variable : earlier.origin.variables) {
+            on_variable(variable.name);
+        }
+    }
 }
 
 // The training takes on the call's traits. A warning says where the call may have been another training after all.
@@ -265,6 +287,7 @@ void TrainingTracker::warn_of_passed_sibling() {
 void TrainingTracker::restrict(ResumeRules& rules) const {
     const TrainingHistory& history = record_.history;
     rules.exact_step = goes_back_ ? std::optional(request_.mode.step) : std::nullopt;
+    rules.at_most = probation_ ? probation_->step : rules.at_most;
     rules.abandoned_run = history.abandoned_run;
     rules.went_back_run = history.went_back_run;
     rules.went_back_to = history.went_back_to;
@@ -287,7 +310,8 @@ void TrainingTracker::on_resumed(const ResumeTask& task, std::uint64_t now) {
     if (!note_.was_over || request_.is_byte_interface) {
         history.used_at = now;
     }
-    note_.has_started = has_resumed_ = has_effects_ = true;
+    note_.has_started = !probation_;
+    has_resumed_ = has_effects_ = true;
     // Write the record now, because the caller is about to remove the description file of 0.3.0.
     has_progress_ = is_of_release_0_3_;
 }
@@ -317,6 +341,34 @@ void TrainingTracker::set_remarks(std::string remarks) {
     if (std::exchange(record_.remarks, std::move(remarks)) != record_.remarks) {
         on_record_changed();
     }
+}
+
+void TrainingTracker::on_variable(const std::string& name) {
+    std::vector<Variable>& variables = record_.origin.variables;
+    if (record_.origin != Origin() && may_be_setting(name) &&
+        std::ranges::count(variables, name, &Variable::name) == 0) {
+        variables.push_back({name, request_.digest_of_variable(name)});
+    }
+}
+
+bool TrainingTracker::on_late_state(std::uint64_t digest) {
+    Origin& origin = record_.origin;
+    if (origin != Origin() && origin.late_state == 0 && !probation_) {
+        origin.late_state = digest;
+    }
+    return origin.late_state == digest;
+}
+
+void TrainingTracker::on_probation_passed() {
+    probation_.reset();
+    note_.has_started = has_effects_ = true;
+}
+
+TrainingRecord TrainingTracker::record_after_probation(wire::TrainingKey random, std::uint64_t now) const {
+    return {.description = record_.description,
+            .history = {.key = random, .launch = request_.launch, .used_at = now},
+            .profile = record_.profile,
+            .origin = {record_.origin.variables, request_.origin.fresh_state}};
 }
 
 void TrainingTracker::on_snapshot() {

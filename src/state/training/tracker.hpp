@@ -70,11 +70,14 @@ public:
     void accept(const TrainingChoice& choice, const std::vector<StoredTraining>& stored, wire::TrainingKey key);
     void restrict(ResumeRules& rules) const;  // adds what the history and --resume say about the choice of a snapshot
 
-    // Later facts. `now` is in milliseconds of the Unix time. The Lifecycle passes on the last three.
+    // Later facts. `now` is in milliseconds of the Unix time. The Lifecycle passes on the last five.
     void on_resumed(const ResumeTask& task, std::uint64_t now);
     void on_output(const std::string& path);  // the program writes this file, so it is none of its settings
     void on_module(SourceFile module);        // the program imports it only now
     void set_remarks(std::string remarks);
+    void on_variable(const std::string& name);  // the program has read it after the choice, but before its first step
+    [[nodiscard]] bool on_late_state(std::uint64_t digest);  // false: the training's first start had another
+    void on_probation_passed();
     void on_snapshot();
     void on_finish();
     void on_leave();
@@ -92,6 +95,11 @@ public:
     [[nodiscard]] const TrainingNote& note() const {
         return note_;
     }
+    [[nodiscard]] const std::optional<Probation>& probation() const {
+        return probation_;
+    }
+    // A failed probation leaves this record of a training without snapshots, which the same command then takes up.
+    [[nodiscard]] TrainingRecord record_after_probation(wire::TrainingKey random, std::uint64_t now) const;
     [[nodiscard]] bool is_new() const {
         return !is_restart_ && !note_.is_inherited;
     }
@@ -109,6 +117,7 @@ private:
     [[nodiscard]] const TrainingNote* find_restarted() const;
     [[nodiscard]] bool is_in_same_directory(const TrainingNote& other) const;
     void continue_description(const TrainingRecord& earlier);
+    void continue_origin(const TrainingRecord& earlier);
     void continue_profile(const Profile& earlier);
     void look_for_other_users(const std::vector<StoredTraining>& stored);
     void warn_of_passed_sibling();
@@ -123,6 +132,7 @@ private:
     std::set<wire::TrainingKey> keys_in_directory_;  // of this launch's trainings
     std::vector<wire::TrainingKey> superseded_;
     std::vector<UserLine> lines_;
+    std::optional<Probation> probation_;
     bool is_restart_ = false;
     bool goes_back_ = false;
     bool is_of_release_0_3_ = false;

@@ -1,7 +1,8 @@
 // A Training with each kind of state. It prints that state at its start and at its end, as "begin|end RANK: JSON".
 //
 // Variables steer it, because arguments would name another training. STEPS is the last step, EXIT the exit code
-// after finish(), and VARIANT has words that change the program. The first argument, if any, is a log file.
+// after finish(), and DDLAUNCH_TEST_VARIANT has words that change the program. That prefix keeps a variable from
+// counting as a setting. The first argument, if any, is a log file.
 #include <csignal>
 #include <cstdio>
 #include <cstdlib>
@@ -23,7 +24,7 @@ std::string variable(const char* name) {
 }
 
 bool is_variant(const char* word) {
-    return variable("VARIANT").find(word) != std::string::npos;
+    return variable("DDLAUNCH_TEST_VARIANT").find(word) != std::string::npos;
 }
 
 void meet_other_ranks() {
@@ -133,7 +134,7 @@ void train(Program& program, const char* log_path) {
     ddlaunch::TrainingOptions options;
     options.overlap = is_variant("overlap");
     options.keep_world_size = is_variant("keep-size");
-    options.first_step = std::stoull(variable("FIRST_STEP"));
+    options.first_step = std::stoull(variable("DDLAUNCH_TEST_FIRST_STEP"));
     ddlaunch::Training training(program.world, "snapshots", program.state(), options);
     std::ofstream log(log_path);
     program.print("begin", training.step());

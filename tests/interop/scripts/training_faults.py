@@ -26,7 +26,7 @@ def tell(**values):
 
 def make_state(seed):
     torch.manual_seed(seed)
-    model = torch.nn.Linear(2, int(os.environ.get("WIDTH", "3")))
+    model = torch.nn.Linear(2, int(os.environ.get("DDLAUNCH_TEST_WIDTH", "3")))
     return model, torch.optim.Adam(model.parameters(), 0.1)
 
 
@@ -55,7 +55,7 @@ def folds():
 def sole():
     model, optimizer = make_state(0)
     more = {}
-    if "NEW_STATE" in os.environ:
+    if "DDLAUNCH_TEST_NEW_STATE" in os.environ:
         model.register_buffer("count", torch.ones(1))
         more = {"best": 7}
     training = ddlaunch.Training("snapshots", model=model, optimizer=optimizer, identity=os.environ.get("IDENTITY"),

@@ -73,6 +73,11 @@ def of_tensors(tensors: Iterable[Any]) -> str:
     return ascii([_elements(one, _MAX_READS) for one in _sample(list(tensors), _MAX_MEMBERS)])
 
 
+def of_each_tensor(tensors: Iterable[Any]) -> str:
+    """Like of_tensors(), but it leaves out no tensor, and reads fewer elements of each."""
+    return ascii([_elements(one, _MAX_MEMBERS) for one in tensors])
+
+
 def _direct_members(container: Any) -> list[Any]:
     if not isinstance(container, dict):
         return [container]

@@ -84,7 +84,7 @@ class NamedState:
         self._own_entries: MutableMapping[Snapshot, set[Entry]] = weakref.WeakKeyDictionary()
 
         assign_loose_parameters(self._inspect())
-        states = self._inspect()
+        self.first_states = states = self._inspect()  # attach() drops them, since they may hold copies
         mark_trained(self.holders)
         for state in states:
             _note_first_state(state, unpickles_anything)
@@ -115,6 +115,7 @@ class NamedState:
         """Binds the state to `snapshots`, and installs the optimizer hooks. Call it before Snapshots.resume()."""
         self._snapshots, self._overlap = snapshots, Overlap(snapshots)
         self._writer = StateWriter(self._overlap)
+        self.first_states = []
         use_pieces(snapshots)
         states, ranks = (self._inspect(), self._world_size) if snapshots.enabled or is_debugging() else ([], 1)
         checked = self._choose_checked(states) if callable(self._choose_checked) else ()

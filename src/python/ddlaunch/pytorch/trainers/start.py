@@ -16,6 +16,7 @@ from ..._lines import say
 from ..._pieces import use_pieces
 from ..._snapshots import Fact, Snapshot
 from ..compat import release_0_3
+from ..fresh_state import of_global_generators
 from ..state.tensors import shape_of
 from ..traits import of_tensors
 from . import own_checkpoints
@@ -61,7 +62,8 @@ class Opening:
         parameters = () if call.model is None else call.model.named_parameters()
         # Whether the state fits other world sizes shows once the model is wrapped. Each snapshot records that.
         self.snapshots = open_training(**options, model=repr([(name, shape_of(one)) for name, one in parameters]),
-                                       traits=lambda: self._traits(call), any_world_size=True)
+                                       traits=lambda: self._traits(call), fresh_state=of_global_generators,
+                                       any_world_size=True)
         self.lifecycle = Lifecycle(self.snapshots)
         use_pieces(self.snapshots)
         self._remarks: Remarks | None = None  # only rank 0 has the remarks

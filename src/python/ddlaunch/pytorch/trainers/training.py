@@ -28,6 +28,7 @@ from ..._snapshots import Snapshot
 from .. import check
 from ..data import random_state
 from ..data.loader import Generators, Loader
+from ..fresh_state import of_trainer
 from ..state import NamedState
 from ..state.flattening import FlatState
 from ..state.holder import Section, Unsupported
@@ -115,6 +116,11 @@ class TrainerSession:
         """A copy on the host of a tensor in the state_dict() of "model", unless the snapshot has only its checksum."""
         return self._reader.read_tensor(self._snapshot, "model", key) if self._snapshot else None
 
+    def on_state_built(self, model: torch.nn.Module, optimizers: list[Any], schedulers: list[Any],
+                       loaders: list[Any]) -> None:
+        """Call it when the trainer has made its optimizers, and has loaded nothing yet."""
+        self._lifecycle.on_state_built(lambda: of_trainer(model, optimizers, schedulers, loaders))
+
     def attach(self, objects: dict[str, Any], owners: list[Any], unsupported: str | None = None) -> bool:
         """Names the large state, and the objects whose attributes are kept. Returns `is_active`.
 
@@ -196,6 +202,7 @@ class TrainerSession:
         if self._differing:
             losses.insert(0, f"frozen weights have other values than before ({some_names(self._differing)})")
         self._has_begun = True
+        self._lifecycle.before_first_step()
         is_checked = self._snapshot and self._order.is_checked
         if is_checked:
             self.check.on_resume(self._saved)

@@ -31,6 +31,7 @@ from ..._world import World
 from ..check import ResumeCheck, configured_rates, warn_of_overruled_rates
 from ..data import random_state
 from ..data.seeding import Seeding
+from ..fresh_state import of_named_state
 from ..refusal import refuse
 from ..state import NamedState
 from ..state.model import wrappers_of
@@ -76,6 +77,7 @@ class Session:
         self.state = state
         self.rank, self.world_size = int(os.environ.get("RANK", "0")), int(os.environ.get("WORLD_SIZE", "1"))
         self.snapshots = open_training(options.directory, options.identity, model, lambda: traits_of(state, loaders),
+                                       lambda: of_named_state(state, loaders),
                                        place=options.place, stall_budget=options.stall_budget,
                                        disk_interval=options.disk_interval,
                                        any_world_size=state.fixed_size_cause is None)

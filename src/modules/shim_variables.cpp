@@ -1,0 +1,91 @@
+// The shim's getenv(): it notes which variables the executable asks for, so that a training knows its settings.
+//
+// The worker library reads the list through ddl_shim_variable(). Calls from shared libraries are not noted. Allocators
+// and signal handlers call getenv() too, also before any constructor has run, so it takes no lock and no memory.
+#include <dlfcn.h>
+#include <link.h>
+#include <sys/auxv.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
+#include <span>
+
+#define DDL_EXPORT extern "C" __attribute__((visibility("default")))
+
+namespace ddl::stacks {
+namespace {
+
+struct VariableSlot {
+    std::atomic<bool> is_taken = false;
+    std::atomic<bool> is_filled = false;
+    std::array<char, 126> name{};
+};
+constinit std::array<VariableSlot, 512> variable_slots;
+constinit std::atomic<char* (*)(const char*)> real_getenv = nullptr;
+
+// dlsym() may allocate, so getenv() itself must not call it.
+__attribute__((constructor)) void find_real_getenv() {
+    real_getenv = reinterpret_cast<char* (*)(const char*)>(::dlsym(RTLD_NEXT, "getenv"));
+}
+
+bool is_in_executable(const void* code) {
+    const std::span segments(reinterpret_cast<const ElfW(Phdr)*>(::getauxval(AT_PHDR)), ::getauxval(AT_PHNUM));
+    const auto table = std::ranges::find(segments, PT_PHDR, &ElfW(Phdr)::p_type);
+    const std::uintptr_t base = table == segments.end() ? 0 : ::getauxval(AT_PHDR) - table->p_vaddr;
+    return std::ranges::any_of(segments, [address = reinterpret_cast<std::uintptr_t>(code) - base](const auto& one) {
+        return one.p_type == PT_LOAD && address - one.p_vaddr < one.p_memsz;
+    });
+}
+
+// Two threads may both add a name, which does no harm.
+void note_variable(const char* name) {
+    for (VariableSlot& slot : variable_slots) {
+        if (slot.is_filled && std::strncmp(slot.name.data(), name, slot.name.size() - 1) == 0) {
+            return;
+        }
+        if (!slot.is_taken && !slot.is_taken.exchange(true)) {
+            std::strncpy(slot.name.data(), name, slot.name.size() - 1);
+            slot.is_filled = true;
+            return;
+        }
+    }
+}
+
+char* read_variable(const char* name, const void* caller) {
+    if (is_in_executable(caller)) {
+        note_variable(name);
+    }
+    if (const auto real = real_getenv.load()) {
+        return real(name);
+    }
+    const std::size_t size = std::strlen(name);
+    for (char** entry = environ; size > 0 && entry != nullptr && *entry != nullptr; ++entry) {
+        if (std::strncmp(*entry, name, size) == 0 && (*entry)[size] == '=') {
+            return *entry + size + 1;
+        }
+    }
+    return nullptr;
+}
+
+}  // namespace
+
+DDL_EXPORT char* getenv(const char* name) noexcept {
+    return read_variable(name, __builtin_return_address(0));
+}
+
+DDL_EXPORT char* secure_getenv(const char* name) noexcept {
+    return ::getauxval(AT_SECURE) != 0 ? nullptr : read_variable(name, __builtin_return_address(0));
+}
+
+// Returns null behind the last name.
+DDL_EXPORT const char* ddl_shim_variable(std::size_t index) noexcept {
+    return index < variable_slots.size() && variable_slots[index].is_filled ? variable_slots[index].name.data()
+                                                                            : nullptr;
+}
+
+}  // namespace ddl::stacks

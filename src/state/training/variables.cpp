@@ -1,0 +1,62 @@
+#include "state/training/variables.hpp"
+
+#include <algorithm>
+
+#include "base/concat.hpp"
+#include "base/text.hpp"
+#include "state/format/checksum.hpp"
+
+namespace ddl::state {
+namespace {
+
+// A name that ends with "*" is a prefix. SageMaker passes hyperparameters as SM_HP_*, so SM_* is not listed.
+constexpr std::string_view kPlacementVariables =
+    "DDLAUNCH_* DDL_* PET_* TORCHELASTIC_* TORCH_NCCL_* TORCH_TCPSTORE_* NCCL_* GLOO_* OMP_* HOROVOD_* "
+    "RANK WORLD_SIZE LOCAL_RANK LOCAL_SIZE LOCAL_WORLD_SIZE GROUP_RANK GROUP_WORLD_SIZE ROLE_NAME ROLE_RANK "
+    "ROLE_WORLD_SIZE CROSS_RANK CROSS_SIZE NODE_RANK NODE_COUNT NPROC_PER_NODE MASTER_ADDR MASTER_PORT "
+    "OMPI_* PMI_* PMIX_* MPI_* I_MPI_* MV2_* PALS_* JSM_* FLUX_JOB_* FLUX_TASK_* FLUX_URI "
+    "SLURM* PBS_* LSB_* LSF_* SGE_* PE_HOSTFILE JOB_ID NSLOTS NHOSTS NCPUS "
+    "AWS_BATCH_* AZUREML_* KUBERNETES_* JOB_COMPLETION_INDEX VC_TASK_INDEX SKYPILOT_* CLUSTER_SPEC SM_CURRENT_HOST "
+    "SM_HOSTS TRAINING_JOB_* HOSTNAME TMPDIR SSH_* LD_PRELOAD PYTHONPATH _";
+
+}  // namespace
+
+bool may_be_setting(std::string_view name) {
+    const auto fits = [name](std::string_view listed) {
+        return listed.ends_with('*') ? name.starts_with(listed.substr(0, listed.size() - 1)) : name == listed;
+    };
+    return !name.ends_with("_VISIBLE_DEVICES") && std::ranges::none_of(split(kPlacementVariables, ' '), fits);
+}
+
+// A value may be a password. The rounds make each guess slow, and 24 bits leave many false guesses beside the true one.
+std::uint64_t digest_of_value(std::string_view name, std::string_view value) {
+    constexpr int kRounds = 100'000;
+    constexpr std::uint64_t kDigests = 1U << 24U;
+    std::uint64_t word = checksum_of(concat({name, "=", value}));
+    for (int round = 0; round < kRounds; ++round) {
+        word = checksum_of(std::to_string(word));
+    }
+    return 1 + (word % kDigests);
+}
+
+std::vector<std::string> changed_variables(const Origin& earlier, const VariableLookup& present) {
+    std::vector<std::string> names;
+    for (const Variable& variable : earlier.variables) {
+        if (present(variable.name) != variable.value_digest) {
+            names.push_back(variable.name);
+        }
+    }
+    return names;
+}
+
+std::string change_text(std::vector<std::string> names) {
+    constexpr std::size_t kMaxShownNames = 8;
+    if (names.size() > kMaxShownNames) {
+        names.resize(kMaxShownNames);
+        names.back() = "...";
+    }
+    return names.size() == 1 ? concat({"the variable ", names.front(), " has changed"})
+                             : concat({"the variables ", join(names, ", "), " have changed"});
+}
+
+}  // namespace ddl::state

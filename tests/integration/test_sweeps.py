@@ -1,0 +1,106 @@
+"""Launches that differ only in environment variables: which ones count, and what a change leads to."""
+import re
+import signal
+from pathlib import Path
+
+import pytest
+from harness.fixtures import PYTHON, python_package
+from harness.launching import agent
+from harness.waiting import wait_until
+
+pytestmark = pytest.mark.release_only  # a sanitized program gets no shim
+
+REFUSED = 67
+
+
+def told(job, word):
+    return int(re.findall(rf"{word} (\d+)", job.out)[-1])
+
+
+def stop_in_step(job, step):
+    wait_until(lambda: f"step {step}" in job.out, "the step")
+    job.signal(signal.SIGTERM)
+    job.wait(60)
+
+
+def files_in(folder):
+    return {path.name: path.read_bytes() for path in folder.glob("snapshots/*") if ".owner" not in path.name}
+
+
+@pytest.fixture
+def launch(run, ddlaunch):
+    """A stopped training of two ranks is there already."""
+    program = Path(ddlaunch).parent / "tests/integration/sweep_probe"
+
+    def start(*flags, ranks=2, **variables):
+        command = agent(ddlaunch, ["--no-python", program], *flags, workers_here=ranks)
+        return run(command if ranks else [program], env={"STEPS": "300", "LOG": "hunter2", **variables})
+
+    stop_in_step(start(PAUSE="30000", SLURM_JOB_ID="8"), 60)
+    return start
+
+
+def test_each_setting_gets_its_own_result_and_the_old_files_stay(launch, tmp_path):
+    before = files_in(tmp_path)
+    assert not any(b"hunter2" in content for content in before.values())
+    job = launch(SEED="7").expect(0)
+    assert "SEED" in job.err and told(job, "result") == told(launch(ranks=0, SEED="7").expect(0), "result")
+
+    assert told(launch("--max-restarts=2", RATE="5", SIGNAL="9").expect(137), "begins") > 0
+    stop_in_step(launch(RATE="5", LOG="stop", PAUSE="300000"), "")
+    assert "RATE" in launch("--max-restarts=2", RATE="6").expect(REFUSED).err
+    assert told(launch(RATE="6").expect(0), "result") == told(launch(ranks=0, RATE="6").expect(0), "result")
+    assert "LOG" in launch(LOG="finishes at once", STEPS="1").expect(REFUSED).err
+    assert before.items() <= files_in(tmp_path).items()
+
+    job = launch(TZ="UTC", SLURM_JOB_NAME="other").expect(0)
+    assert told(job, "begins") >= 60 and "variable" not in job.err
+
+
+def test_a_harmless_change_continues_after_a_stop(launch, tmp_path):
+    job = launch("--strict", LOG="swordfish").expect(0)
+    assert told(job, "begins") > 0 and "LOG" in job.err and "swordfish" not in job.err
+    assert [Path(name).suffix for name in files_in(tmp_path)] == [".finished"]
+    assert told(job, "result") == told(launch(ranks=0).expect(0), "result")
+
+
+def test_at_another_world_size_the_user_chooses(launch):
+    job = launch(ranks=1, LOG="other").expect(REFUSED)
+    flag = re.search(r"--resume=\d+", job.err)[0]
+    assert not job.out and told(launch(flag, ranks=1, LOG="other").expect(0), "begins") >= 60
+
+
+def test_a_requeue_continues_in_spite_of_a_change(launch):
+    job = launch(SEED="7", SLURM_JOB_ID="8", SLURM_RESTART_COUNT="1").expect(0)
+    assert told(job, "begins") >= 60 and "SEED" in job.err
+
+
+READER = """
+import multiprocessing, os, shutil
+from os import getenv
+from helper import setting
+early = os.environ.get("EARLY"), setting("THROUGH_HELPER"), "EARLY_FLAG" in os.environ
+import ddlaunch
+from ddlaunch._lifecycle import open_training
+late = getenv("COM" + "puted".upper()), os.environ.pop("POPPED"), "FLAG" in os.environ, os.environ["RANK"]
+copies = dict(os.environ), {**os.environ}, os.environ.copy(), list(os.environ.items()), shutil.get_terminal_size()
+os.environ["WRITTEN"] = os.environ["AFTER_COPY"]
+snapshots = open_training("snapshots", None, "the model")
+print(bool(snapshots.resume()), getenv("IN_LOOP"))
+snapshots.take(1, b"")
+snapshots.wait()
+"""
+
+
+@pytest.mark.parametrize("flag", ["--preload=off", "--snapshots", "--preload=ddlaunch,helper"])
+def test_python_counts_the_reads_of_its_own_code(run, ddlaunch, tmp_path, flag):
+    (tmp_path / "train.py").write_text(READER)
+    (tmp_path / "helper.py").write_text("import os\ndef setting(name): return os.getenv(name)\nsetting('IMPORTED')")
+    env = {"PYTHONPATH": python_package(), "PYTHON_EXEC": PYTHON, "POPPED": "1", "AFTER_COPY": "1"}
+    command = [ddlaunch, "--standalone", flag, "train.py"]
+    run(command, env=env).expect(0)
+    (record,) = tmp_path.glob("snapshots/*.record")
+    assert set(re.findall(r"\nname=(.*)", record.read_text())) == {
+        "EARLY", "THROUGH_HELPER", "EARLY_FLAG", "IMPORTED", "COMPUTED", "POPPED", "FLAG", "AFTER_COPY"}
+    assert run(command, env={**env, "IN_LOOP": "1"}).expect(0).out == "True 1\n"
+    assert run(command, env={**env, "POPPED": "2"}).expect(0).out == "False None\n"
