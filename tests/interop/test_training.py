@@ -71,6 +71,11 @@ def test_a_debugged_rank_starts_from_a_snapshot_alone(run, ddlaunch, env, tmp_pa
     assert debugged.out.splitlines()[0].replace("begin", "end") in first.out
 
 
+def test_only_unnamed_objects_that_lose_state_get_a_warning(run, env, trainer_python):
+    outcomes = json.loads(run([trainer_python, SCRIPTS / "unnamed_cases.py"], env=env).expect(0, 120).out)
+    assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))
+
+
 def test_traits_tell_folds_and_trials_apart_and_survive_a_restart(run, env, trainer_python):
     outcomes = json.loads(run([trainer_python, SCRIPTS / "trait_cases.py"], env=env).expect(0, 120).out)
     assert outcomes and not any(outcomes.values()), "\n".join(filter(None, outcomes.values()))

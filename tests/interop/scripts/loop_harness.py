@@ -170,7 +170,7 @@ class Check:
         if self.repeated:
             pairs = list(zip(Snapshots.newest.observed, self.repeated, strict=False))
             differing = {name.decode() for before, now in pairs for name, _ in before.items() ^ now.items()}
-            doubts = [clause for clause, steps in self.doubts if not 0 < steps < len(pairs)]
+            doubts = [clause for clause, steps in self.doubts if differing or not 0 < steps < len(pairs)]
             verdicts.append("; ".join([*sorted(differing), *doubts]))
         return 0
 

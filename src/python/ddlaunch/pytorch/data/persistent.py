@@ -50,12 +50,17 @@ def find_unnamed(named_loaders: Iterable[Any]) -> Iterator[Any]:
 
     Loaders are told apart by their data sets, because Accelerate and Fabric leave the program's originals unused."""
     named = {id(Loader(one).dataset) for one in named_loaders}
-    classes = set(_with_subclasses(DataLoader))
-    for one in gc.get_referrers(*classes):  # an instance refers to its class
-        if type(one) in classes and _has_unstarted_workers(one):
+    for one in instances_of(DataLoader):
+        if _has_unstarted_workers(one):
             draws_globally = getattr(one, "generator", None) is None
             if draws_globally and id(one.dataset) not in named:
                 yield one
+
+
+def instances_of(*bases: type[Any]) -> list[Any]:
+    """Searches all objects of this process, except those that gc.freeze() has hidden."""
+    classes = {kind for base in bases for kind in _with_subclasses(base)}
+    return [one for one in gc.get_referrers(*classes) if type(one) in classes]  # an instance refers to its class
 
 
 def _has_unstarted_workers(base: Any) -> bool:

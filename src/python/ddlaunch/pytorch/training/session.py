@@ -37,6 +37,7 @@ from ..state import NamedState
 from ..state.model import wrappers_of
 from .description import traits_of
 from .optimizer_watch import OptimizerWatch
+from .unnamed import UnnamedObjects
 
 MAX_ITERATIONS_WITHOUT_STEP = 2000  # far more than any gradient accumulation
 
@@ -87,6 +88,7 @@ class Session:
         self.check = ResumeCheck(self.snapshots)
         self.check.watch(state, state.holders)
         self.optimizer_watch = OptimizerWatch(state.optimizers, state.engines, self.check.on_update)
+        self.unnamed = UnnamedObjects(state, self.check)
         self._joinable = [one for model in state.models for one in wrappers_of(model) if "_join_config" in vars(one)]
 
     def find(self, checkpoint_step: int) -> Resume | None:
@@ -108,6 +110,8 @@ class Session:
         self._order = self.lifecycle.start(bool(found and found.values.get("is_finished")), checkpoint_lead)
         if found and self._order.is_checked:
             self.check.on_resume(found.values)
+            for clause in found.values.get("unnamed", ()):
+                self.check.doubt(clause)
             if lost := found.values.get("lost"):
                 self.check.doubt(f"the snapshot does not bring back {some_names(lost)}")
             if found.snapshot.world_size == self.world_size:  # a script may adapt its rate to the world size
@@ -134,6 +138,7 @@ class Session:
 
     def end_step(self) -> None:
         self.state.settle()
+        self.unnamed.between_steps()
         self.check.between_steps()
 
     def take(self, step: int, values: dict[str, Any], expects_step: bool) -> None:
@@ -142,8 +147,9 @@ class Session:
         With `expects_step`, the copy and a planned stop may both wait until the optimizer's next step."""
         if expects_step:
             self.check.delay_stop()
+        self.unnamed.note_changes()
         own = {**values, "random": random_state.capture(self.state.device),
-               "rates": configured_rates(self.state.optimizers)}
+               "rates": configured_rates(self.state.optimizers), "unnamed": self.unnamed.doubts}
         self.state.take(step, own=lambda: own, at_once=not expects_step, on_captured=self.check.on_snapshot)
 
     def detach(self) -> None:

@@ -274,7 +274,7 @@ class Loop:
 
     def _take(self, step: int, data_position: Any, is_last: bool = False) -> None:
         if self._looks_for_lost_variables() or is_last:
-            self._lost.search(self._statements)
+            self._lost.search(self._statements, ignored_ids=self._session.unnamed.found_ids)
         self._taken += 1
         values = {"variables": [statement.variables(is_last) for statement in self._statements],
                   "position": {"number": self._number, "passes": self._passes, "data": data_position},

@@ -23,17 +23,18 @@ class LostVariables:
         for statement in statements:
             statement.note_objects(lambda: self._restored_ids(statements))
 
-    def search(self, statements: list[Statement]) -> None:
+    def search(self, statements: list[Statement], ignored_ids: set[int]) -> None:
         """Reports each changed variable that no snapshot restores, and adds it to `names`.
 
         Most objects that change in place are meters, which do not affect the training. So they get no warning."""
         restored = self._restored_ids(statements)
         for statement in statements:
-            for name in statement.left_out(self._is_forgotten, restored):
+            for name in statement.left_out(restored):
                 if name not in self.names:
                     self.names.append(name)
                     warn(f"the loop changes `{name}`, which a snapshot does not bring back")
-            if changed := [name for name in statement.changed_in_place(restored) if name not in self.names]:
+            in_place = statement.changed_in_place(restored, ignored_ids)
+            if changed := [name for name in in_place if name not in self.names]:
                 self.names += changed
                 say(f"the loop changes {quoted_names(changed)} in place, which a snapshot does not bring back")
 
@@ -44,7 +45,3 @@ class LostVariables:
             restored += [*model.modules(), *model.parameters(), *model.buffers()]
         self._owner_ids.update(id(statement.owner()) for statement in statements)
         return self._known_ids | set(map(id, restored + self._data)) | self._owner_ids
-
-    def _is_forgotten(self, value: Any) -> bool:
-        kinds = {kind.__name__ for kind in type(value).__mro__} & {"Optimizer", "LRScheduler", "GradScaler"}
-        return bool(kinds) and id(value) not in self._known_ids and getattr(value, "is_enabled", lambda: True)()

@@ -12,6 +12,7 @@ import contextlib
 import ctypes
 import functools
 import inspect
+import io
 import numbers
 import sys
 from collections.abc import Callable, Iterator
@@ -232,19 +233,19 @@ class Statement:
         if self._outlines is None:
             self._outlines = self._outline_objects(restored())
 
-    def left_out(self, is_forgotten: Callable[[Any], bool], restored: set[int]) -> list[str]:
-        """The variables that the loop assigns and needs later, and the forgotten objects: no snapshot has them."""
-        saved = self.variables()
-        unsaved = [name for name, value in self._values(self._carried).items()
-                   if name not in saved and id(value) not in restored]
-        lost = [name for name in unsaved if self._first_use[name] == "load" or self._outlives_its_branch(name)]
-        forgotten = [name for name, value in self._values(self._used_names()).items() if is_forgotten(value)]
-        return list(dict.fromkeys([*lost, *forgotten]))
+    def left_out(self, restored: set[int]) -> list[str]:
+        """The variables that the loop assigns and needs later, and that no snapshot has."""
+        saved, carried = self.variables(), self._values(self._carried)
+        closed_files = {id(one) for one in carried.values() if isinstance(one, io.IOBase) and one.closed}
+        ignored = restored | closed_files
+        unsaved = [name for name, value in carried.items() if name not in saved and id(value) not in ignored]
+        return [name for name in unsaved if self._first_use[name] == "load" or self._outlives_its_branch(name)]
 
-    def changed_in_place(self, restored: set[int]) -> list[str]:
+    def changed_in_place(self, restored: set[int], ignored_ids: set[int]) -> list[str]:
         """The objects that have changed since note_objects(), and that no snapshot has either."""
         before, now = self._outlines or {}, self._outline_objects(restored)
-        return [name for name in now if name in before and has_changed(before[name], now[name])]
+        names = [name for name, value in self._values(list(now)).items() if id(value) not in ignored_ids]
+        return [name for name in names if name in before and has_changed(before[name], now[name])]
 
     def _used_names(self) -> list[str]:
         return [name for name in self._first_use if name.count(".") == name.startswith("self.")]
