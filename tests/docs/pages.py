@@ -57,6 +57,11 @@ def all_pages() -> list[Page]:
     return pages_matching("*.md", "docs/**/*.md", "examples/**/*.md")
 
 
+def pages_for_users() -> list[Page]:
+    """The manual without its pages for those who work on ddlaunch."""
+    return [page for page in all_pages() if not (page.path.match("internals/*") or page.path.match("CONTRIBUTING.md"))]
+
+
 def notes_beside_code() -> list[Page]:
     return pages_matching("cmake/**/README.md", "src/**/README.md", "tests/**/README.md")
 

@@ -2,9 +2,10 @@
 import re
 import subprocess
 from functools import cache
+from pathlib import Path
 
 import pytest
-from pages import ROOT, Page, all_pages, notes_beside_code
+from pages import ROOT, Page, all_pages, notes_beside_code, pages_for_users
 
 SHELL_OPTIONS = {"ranks", "nodes", "with", "exit", "server", "setup", "program"}
 COMMAND = re.compile(r"^ *(\$ |(\S*/)?(ddlaunch|srun|sbatch|mpirun|pip|cmake|ctest) +(-|install|.*\.py))", re.MULTILINE)
@@ -57,6 +58,10 @@ def broken_links(page):
             if not file.exists() or (anchor and anchor not in Page(file).anchors())]
 
 
+def pointers_into_sources(page):
+    return re.findall(r"\bsrc/[\w./-]*", page.prose)
+
+
 def commands_in_prose(page):
     indented = [line for line in page.prose.splitlines() if line.startswith("    ") and COMMAND.match(line)]
     return indented + [span for span in page.code_spans() if re.search(r"ddlaunch .*(\.py|\./\w+)", span)]
@@ -76,6 +81,19 @@ def test_links_and_names_exist(page, known):
     assert not [name for name in re.findall(r"\b(?:DDLAUNCH|DDL|PET)_\w+", page.prose) if name not in known]
     known = known.replace("_", "-")
     assert not [flag for flag in re.findall(r"`(--[\w-]+)", page.prose) if flag.replace("_", "-") not in known]
+
+
+@each_of(pages_for_users())
+def test_no_page_for_users_points_into_the_sources(page):
+    assert not pointers_into_sources(page), "src/ is not installed, so state the fact in the manual"
+
+
+@pytest.mark.release_only
+def test_links_hold_in_the_installed_manual(ddlaunch, tmp_path):
+    subprocess.run(["cmake", "--install", Path(ddlaunch).parent, "--prefix", tmp_path, "--component", "launcher"],
+                   check=True, capture_output=True)
+    installed = [Page(tmp_path / "share/doc/ddlaunch" / page.path.relative_to(ROOT)) for page in all_pages()]
+    assert not [(page.path.name, link) for page in installed for link in broken_links(page)]
 
 
 def test_readme_links_to_every_page():
@@ -98,8 +116,9 @@ def test_pages_that_the_sources_name_exist():
     "```\nls\n```", "```bash\nls\n```", "```sh rank=2\nls\n```", "```sh by=.ci/run\nnobody runs this\n```",
     "```sh by=.ci/run name=unknown\nls\n```", "```text\nddlaunch --nnodes=2 x\n```", "```python\nprint()\n```",
     "```yaml file=unused\na: 1\n```", "```text output\nof nothing\n```", "Run `ddlaunch train.py`.",
-    "    ddlaunch train.py", "[a](missing.md)", "# Here\n[a](#there)"])
+    "    ddlaunch train.py", "[a](missing.md)", "# Here\n[a](#there)", "See `src/README.md`."])
 def test_a_bad_page_is_noticed(text, tmp_path):
     (tmp_path / "page.md").write_text(text + "\n")
     page = Page(tmp_path / "page.md")
-    assert broken_links(page) or commands_in_prose(page) or not all(is_tested(page, block) for block in page.blocks)
+    untested = [block for block in page.blocks if not is_tested(page, block)]
+    assert broken_links(page) or pointers_into_sources(page) or commands_in_prose(page) or untested

@@ -1,4 +1,4 @@
-"""The installed completion scripts in the real shells, the man page in man, and the installed manual."""
+"""The installed completion scripts in the real shells, and the man page in man."""
 import os
 import pty
 import re
@@ -104,10 +104,3 @@ def test_man_finds_the_page_and_shows_every_flag(prefix, ddlaunch):
     for words in (["--help"], ["status", "--help"]):
         flags = re.findall(r"--[a-z-]+", subprocess.check_output([ddlaunch, *words], text=True))
         assert flags and [flag for flag in flags if flag not in page.stdout] == []
-
-
-def test_links_of_the_installed_manual(prefix):
-    links = [(page, target) for page in (prefix / "share/doc/ddlaunch").rglob("*.md")
-             for target in re.findall(r"\]\(([^):#\s]+)[#)]", re.sub(r"(?s)```.*?```", "", page.read_text("utf-8")))]
-    assert any(target.endswith("reference/cli.md") for _, target in links)
-    assert [(page.name, target) for page, target in links if not (page.parent / target).exists()] == []
