@@ -14,7 +14,8 @@ typedef enum ddl_check_point {
     DDL_CHECK_RESUME = 0,   /* the state is loaded, and no step has been made; this begins the check */
     DDL_CHECK_SNAPSHOT = 1, /* a snapshot is being taken */
     DDL_CHECK_UPDATE = 2,   /* the step's last optimiser has made its update; a planned stop comes here */
-    DDL_CHECK_STEP = 3      /* a step is done. All ranks report each one, before they ask whether a snapshot is due. */
+    DDL_CHECK_STEP = 3      /* a step is done. All ranks report at least the two after a resume or a snapshot, before
+                             * they ask whether a snapshot is due. */
 } ddl_check_point;
 
 typedef struct ddl_checked_tensor {

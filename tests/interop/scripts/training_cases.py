@@ -13,7 +13,8 @@ import ddlaunch
 import loop_harness
 import torch
 from ddlaunch import Batches, Fields, Training
-from ddlaunch.pytorch.state import NamedState
+from ddlaunch.pytorch import check
+from ddlaunch.pytorch.state import NamedState, live
 from ddlaunch.pytorch.training import gradients, optimizer_watch
 from loop_harness import Noisy, case, exact, main, note, refused, run, train, verdicts
 from torch.utils.data import DataLoader
@@ -266,6 +267,25 @@ def odd_tensors_caches_and_times(model, optimizer):
         train(model, optimizer, rows, norm.running_mean.tolist())
         training.step_done()
     training.finish()
+
+
+@case
+def one_odd_tensor_keeps_its_object_off_the_fast_path():
+    freed, conjugate = torch.ones(4), (ROWS[0, :1] * 1j).conj()
+    freed_view = freed[2:]
+    freed.untyped_storage().resize_(0)
+    odd = [freed, freed_view, conjugate, conjugate.imag, ROWS[:0], ROWS[:, 0], ROWS.to_sparse(), ROWS.to("meta"),
+           ROWS.numpy(), torch.nn.UninitializedParameter()]
+    assert live._are_readable([ROWS, ROWS[1], torch.nn.Parameter(ROWS)])
+    assert [number for number, one in enumerate(odd) if live._are_readable([ROWS, one])] == []
+
+
+@case
+def a_newly_named_optimizer_has_no_overruled_rate():
+    for saved, configured, warns in (([], [0.1], False), ([0.1], [0.1, 0.2], False), ([0.1], [0.2], True)):
+        with mock.patch.object(check, "warn") as warn:
+            check.warn_of_overruled_rates(saved, configured)
+        assert warn.called == warns, (saved, configured)
 
 
 @case

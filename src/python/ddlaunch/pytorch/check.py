@@ -4,6 +4,7 @@
 """
 from __future__ import annotations
 
+import array
 import contextlib
 import ctypes
 import enum
@@ -45,7 +46,8 @@ def configured_rates(optimizers: Iterable[Any]) -> list[float]:
 
 
 def warn_of_overruled_rates(saved: list[float] | None, configured: list[float]) -> None:
-    if saved is not None and saved != configured:
+    """Says nothing if the number of optimizers has changed, since the rates then cannot be paired."""
+    if saved and len(saved) == len(configured) and saved != configured:
         warn(f"the program now sets the learning rate {_listed(configured)}, but the snapshot's optimiser has "
              f"{_listed(saved)} and keeps it; to change the rate, set it in the optimiser's param_groups in each step")
 
@@ -59,10 +61,11 @@ class ResumeCheck:
         self._state: Any = None
         self._holders: list[Holder] = []
         self._attributes: set[str] = set()  # the result of live.saved_attributes() at the last snapshot
-        self._listed: list[tuple[str, str, Any]] = []  # the library's list: each tensor's object, name and type
+        self._listed: list[tuple[str, list[str]]] = []  # the library's list: each object with its tensors' names
+        self._dtypes: list[Any] = []  # the types of those tensors
         self._next_point: Point | None = None  # between_steps() reports this point
         self._is_concluded = self._has_observed = False
-        self._steps_left = 0  # the library may sample this many more steps; others cost only one call
+        self._steps_left = 0  # the library may sample this many more steps; it hears of no others
         self._updates = 0  # the optimizers have made this many updates in the present step
         # The update of this number counts as a step's last, since no step has had fewer. 0: none can be expected.
         self._last_update = 0
@@ -95,9 +98,9 @@ class ResumeCheck:
             self._reach(point)
         elif point is Point.STEP:
             self._last_update = min(updates, self._last_update or updates)
-            self._observe_step()
-            self._reach(point)
             if self._steps_left:
+                self._observe_step()
+                self._reach(point)
                 self._steps_left -= 1
                 self._snapshots._allow_stop()  # the step may have skipped its update
         self._has_observed = False
@@ -125,8 +128,10 @@ class ResumeCheck:
     def on_update(self) -> None:
         """Call it after each step of an optimizer. A planned stop comes here, before the program logs the step."""
         self._updates += 1
+        if not self._steps_left:
+            return
         self._observe_step()
-        if self._steps_left and self._updates == self._last_update:
+        if self._updates == self._last_update:
             if self._wants(Point.UPDATE):
                 self._reach(Point.UPDATE)
             self._snapshots._allow_stop()
@@ -163,19 +168,20 @@ class ResumeCheck:
         addresses = sizes = None
         if self._wants(point):
             with self._reading():
-                tensors = list(live.live_tensors(self._holders, self._attributes))  # it keeps any copies alive
-                self._set_tensors([(owner, name, one.dtype) for owner, name, one in tensors])
-                numbers = ctypes.c_uint64 * len(tensors)
-                sizes = numbers(*[_bytes_of(one) for _, _, one in tensors])
-                addresses = numbers(*[one.data_ptr() for _, _, one in tensors])
+                objects = list(live.live_tensors(self._holders, self._attributes))  # it keeps any copies alive
+                tensors = [one for _, named in objects for one in named.values()]
+                self._set_tensors([(owner, list(named)) for owner, named in objects], [one.dtype for one in tensors])
+                sizes = _c_numbers(map(_bytes_of, tensors))
+                addresses = _c_numbers([one.data_ptr() for one in tensors])
         _check(library.ddl_check_reach(self._snapshots._handle, point, addresses, sizes))
 
-    def _set_tensors(self, listed: list[tuple[str, str, Any]]) -> None:
-        if listed != self._listed:
-            texts = [_encoded(text) for owner, name, dtype in listed for text in (owner, name, type_name(dtype))]
+    def _set_tensors(self, listed: list[tuple[str, list[str]]], dtypes: list[Any]) -> None:
+        if listed != self._listed or dtypes != self._dtypes:
+            kinds = map(type_name, dtypes)
+            texts = [_encoded(text) for owner, names in listed for name in names for text in (owner, name, next(kinds))]
             table = (ctypes.c_char_p * len(texts))(*texts)  # three texts form a ddl_checked_tensor
-            _check(library.ddl_check_set_tensors(self._snapshots._handle, table, len(listed)))
-            self._listed = listed
+            _check(library.ddl_check_set_tensors(self._snapshots._handle, table, len(dtypes)))
+            self._listed, self._dtypes = listed, dtypes
 
     def _observe_step(self) -> None:
         had_observed, self._has_observed = self._has_observed, True
@@ -203,6 +209,11 @@ class ResumeCheck:
 
 def _bytes_of(tensor: Any) -> int:
     return int(tensor.numel() * tensor.element_size())
+
+
+def _c_numbers(numbers: Iterable[int]) -> ctypes.Array[ctypes.c_uint64]:
+    packed = array.array("Q", numbers)
+    return (ctypes.c_uint64 * len(packed)).from_buffer_copy(packed)
 
 
 def _encoded(text: str) -> bytes:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import collections
 import itertools
+import operator
 import types
 from collections.abc import Collection, Iterable, Iterator
 from typing import Any
@@ -19,7 +20,7 @@ from .holder import Holder, Section
 from .model import FlatModel, Model
 from .objects import BareTensor, Container, Stateful
 from .optimizer import Optimizer, unwrapped
-from .tensors import PLAIN_TYPES, as_dense, as_plain, is_addressable, is_dtensor, local_of
+from .tensors import ADDRESSABLE, PLAIN_TYPES, as_dense, as_plain, is_addressable, is_dtensor, local_of
 
 _MAX_DEPTH = 5
 _MAX_MEMBERS = 1024  # further members of a container are not looked at
@@ -29,15 +30,14 @@ _ATOMS = {type(None), bool, int, float, str, bytes}
 _NEVER_SEARCHED = (type, types.ModuleType, torch.utils.data.DataLoader)
 
 
-def live_tensors(holders: list[Holder], attributes: Collection[str]) -> Iterator[tuple[str, str, torch.Tensor]]:
-    """Yields each tensor's object, name and dense memory. `attributes` is the result of saved_attributes()."""
+def live_tensors(holders: list[Holder], attributes: Collection[str]) -> Iterator[tuple[str, dict[str, torch.Tensor]]]:
+    """Yields each object's name, and its tensors' dense memory by name. `attributes` comes from saved_attributes()."""
     names: dict[int, str] = {}  # the models' tensors, by id
     for holder in holders:
-        values = dict(_values_of(holder, names, attributes))
+        values = _values_of(holder, names, attributes)
         if isinstance(holder, Model):
             names.update({id(one): name for name, one in values.items()})
-        for name, tensor in readable(values.items()):
-            yield holder.name, name, tensor
+        yield holder.name, values if _are_readable(values.values()) else dict(readable(values.items()))
 
 
 def saved_attributes(state: FlatState) -> list[str] | None:
@@ -91,44 +91,69 @@ def readable(values: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, torch.Ten
             yield name, as_dense(tensor.detach().reshape(-1)[::(tensor.numel() // _SAMPLE_SIZE) | 1])
 
 
-def _values_of(holder: Holder, names: dict[int, str], attributes: Collection[str]) -> Iterable[tuple[str, Any]]:
+def _are_readable(values: Collection[Any]) -> bool:
+    """True only if readable() would yield each value as it is. This is faster, as it runs no Python for each one."""
+    def each(attribute: str) -> Iterator[Any]:
+        return map(operator.attrgetter(attribute), values)
+
+    if not (set(map(type, values)).issubset(PLAIN_TYPES) and set(each("layout")) == {torch.strided}):
+        return False
+    if any(each("is_nested")) or any(each("is_quantized")) or not all(map(torch.Tensor.numel, values)):
+        return False
+    if not (all(each("is_cpu")) or all(device.type in ADDRESSABLE for device in set(each("device")))):
+        return False
+    if any(map(torch.Tensor.is_conj, values)) or any(map(torch.Tensor.is_neg, values)):
+        return False
+    # A freed tensor has the address 0, unless it begins further into its storage.
+    views = itertools.compress(values, map(torch.Tensor.storage_offset, values))
+    return (all(map(torch.Tensor.is_contiguous, values)) and all(map(torch.Tensor.data_ptr, values))
+            and all(one.untyped_storage().size() for one in views))
+
+
+def _values_of(holder: Holder, names: dict[int, str], attributes: Collection[str]) -> dict[str, Any]:
+    def named(values: dict[str, Any]) -> dict[str, Any]:
+        return {holder.name_of(key): one for key, one in values.items()}
+
+    prefix = f"{holder.name}."
     if isinstance(holder, Container):
-        return values_in(holder.name, holder.plain_members())
-    if isinstance(holder, Stateful) and any(one.startswith(f"{holder.name}.") for one in attributes):
-        return (named for named in values_in(holder.name, holder.value) if named[0] in attributes)
+        return dict(values_in(holder.name, holder.plain_members()))
+    if isinstance(holder, Stateful) and any(one.startswith(prefix) for one in attributes):
+        return {name: one for name, one in values_in(holder.name, holder.value) if name in attributes}
     if isinstance(holder, Engine):
-        values = {**holder.trained_tensors(), **_of_module(holder.value, with_parameters=False)}
-    elif isinstance(holder, Model):
+        return named({**holder.trained_tensors(), **_of_module(holder.value, with_parameters=False)})
+    if isinstance(holder, Model):
         # A sharded model's layers may hold gathered weights in place of the shards.
-        is_sharded = isinstance(holder, FlatModel) or any(map(is_dtensor, holder.parameters.values()))
-        values = {**(holder.steady_tensors() if is_sharded else {}), **_of_module(holder.value, not is_sharded)}
-    elif isinstance(holder, Optimizer):
-        values = {**holder.loose, **_of_optimizer(holder.value, names)}
-    else:
-        values = {"": holder.value} if isinstance(holder, BareTensor) else {}
-    return ((holder.name_of(key), one) for key, one in values.items())
+        one_of_each_type = {type(one): one for one in holder.parameters.values()}.values()
+        if isinstance(holder, FlatModel) or any(map(is_dtensor, one_of_each_type)):
+            return named({**holder.steady_tensors(), **_of_module(holder.value, with_parameters=False)})
+        return _of_module(holder.value, prefix)
+    if isinstance(holder, Optimizer):
+        return {**named(holder.loose), **_of_optimizer(holder.value, names, prefix)}
+    return {holder.name: holder.value} if isinstance(holder, BareTensor) else {}
 
 
-def _of_module(model: Any, with_parameters: bool = True) -> dict[str, Any]:
+def _of_module(model: Any, prefix: str = "", with_parameters: bool = True) -> dict[str, Any]:
     values = {}
     for path, layer in model.named_modules():
-        prefix = f"{path}." if path else ""
+        layer_prefix = f"{prefix}{path}." if path else prefix
         for key, parameter in layer._parameters.items() if with_parameters else ():
-            values[prefix + key] = parameter
+            if parameter is not None:
+                values[layer_prefix + key] = parameter
         for key, buffer in layer._buffers.items():
-            if key not in layer._non_persistent_buffers_set:
-                values[prefix + key] = buffer
+            if buffer is not None and key not in layer._non_persistent_buffers_set:
+                values[layer_prefix + key] = buffer
     return values
 
 
-def _of_optimizer(optimizer: Any, names: dict[int, str]) -> dict[str, Any]:
+def _of_optimizer(optimizer: Any, names: dict[int, str], prefix: str = "") -> dict[str, Any]:
     values = {}
     for level in dict.fromkeys([optimizer, unwrapped(optimizer, "optimizer", "optim")]):
         states = getattr(level, "state", {})
         for number, parameter in enumerate(one for group in level.param_groups for one in group["params"]):
             name, state = names.get(id(parameter), number), states.get(parameter)
             for key, value in state.items() if isinstance(state, dict) else ():
-                values[f"state.{name}.{key}"] = value
+                if type(value) not in _ATOMS:
+                    values[f"{prefix}state.{name}.{key}"] = value
     return values
 
 
