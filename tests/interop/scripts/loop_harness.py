@@ -50,7 +50,7 @@ class Snapshots:
     enabled, newest, _handle = True, None, None
     _describe = _delay_stop = _allow_stop = close = lambda *_: None
 
-    def __init__(self, _directory, _identity, _model, traits, **_):
+    def __init__(self, _directory, _identity, _model, traits, _fresh_state, **_):
         Snapshots.traits = traits()
         Library.tables.clear()
 
