@@ -64,14 +64,16 @@ public:
     // Whether finish() was called, also before a resume. A loop that ends by `break` must then be skipped.
     [[nodiscard]] bool finished() const noexcept;
 
-    // Counts a step, after its last change to the state, and takes a snapshot if one is due. The second call after a
-    // resume waits for the other ranks, to conclude the check. Otherwise it costs some nanoseconds.
+    // Counts a step, after its last change to the state, and takes a snapshot if one is due. The two calls after a
+    // snapshot or a resume read a sample of the state, and wait for the device to do so. The second call after a resume
+    // waits for the other ranks, and under --strict throws CheckpointError if the resume differs. Other calls cost some
+    // nanoseconds.
     void step_done();
 
-    // Records a value that must be the same when a resume repeats this step, such as the batch or the learning rate. It
-    // accepts the types of named_state.hpp, and compares up to 64 KiB bit by bit. The value is read only in the two
-    // steps after a snapshot, by the first four calls of each. A planned stop waits until the step after its snapshot
-    // has made those calls. Under --strict, a difference throws CheckpointError.
+    // Optionally records a value that enters this step, such as the batch, so that the check of a resume can name it as
+    // the cause of a difference. It accepts the types of named_state.hpp. A sample of the value is read only in the two
+    // steps after a snapshot, by the first eight calls of each. A planned stop waits until the step after its snapshot
+    // has made those calls.
     template <class Value>
     void observe(const std::string& name, const Value& value) {
         observe_pieces(name, detail::lister_by_reference(value));

@@ -6,6 +6,7 @@
 #include "base/text.hpp"
 #include "ddlaunch/state.hpp"
 #include "fuzz_target.hpp"
+#include "state/check/finding.hpp"
 #include "state/compat/load_plan.hpp"
 #include "state/compat/shards.hpp"
 #include "state/engine/resume_codec.hpp"
@@ -80,6 +81,23 @@ void read_as_training(std::string_view bytes) {
     }
 }
 
+// The thirds of the input also serve as a tensor at its snapshot, and after a step in each of two runs.
+void read_as_notes(std::string_view bytes) {
+    const std::string head = "DDLCHEK1" + wire::encode_words({bytes.size(), checksum_of(bytes)});
+    fuzz::promise(decode_notes(bytes).size() + decode_notes(head + std::string(bytes)).size() <= bytes.size(),
+                  "notes are no larger than their bytes");
+    constexpr std::array kTypes{"F32", "F64", "BF16", "F8_E4M3", "U8"};
+    const std::size_t size = std::min<std::size_t>(bytes.size() / 3, 200);
+    const auto third = [bytes, size, &kTypes](std::size_t index, Moment moment) {
+        return Sample{moment, 0, size, std::string(bytes.substr(index * size, size)), {.type = kTypes[size % 5]}};
+    };
+    const ResumeEvidence evidence{{third(0, Moment::kSnapshot), third(1, Moment::kFirstStep)},
+                                  {third(2, Moment::kFirstStep)}};
+    fuzz::promise(
+        judge_resume(evidence).kind != Finding::Kind::kExact || evidence.earlier[1].bytes == evidence.repeated[0].bytes,
+        "only equal bytes are exact");
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -87,6 +105,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     read_as_file(bytes);
     read_as_snapshot(bytes);
     read_as_training(bytes);
+    read_as_notes(bytes);
     if (size >= kCheckpointHeaderBytes) {  // no mutation gets past the checksums by itself
         const std::string_view rest = bytes.substr(kCheckpointHeaderBytes);
         const std::string fields = std::string(bytes.substr(0, 48)) + wire::encode_words({checksum_of(rest)});

@@ -71,7 +71,8 @@ DDL_API void ddl_lifecycle_leave(ddl_snapshots* snapshots);
 /* For rank 0, after ddl_snapshots_choose(). 1: the call is to end at the step where the program left it before. */
 DDL_API int ddl_lifecycle_repeats_stop(ddl_snapshots* snapshots);
 
-/* Adds a line of at most 900 bytes to what this rank has seen since the last snapshot was begun or loaded. */
+/* The next four calls serve the Python package of 0.4.0. check.h has replaced them.
+ * This one adds a line to what this rank has seen since the last snapshot was begun or loaded. */
 DDL_API void ddl_snapshots_observe(ddl_snapshots* snapshots, const char* line);
 /* The lines that this rank has added to the loaded snapshot in earlier rounds, as far as this node has them. */
 DDL_API const char* ddl_snapshots_observed(ddl_snapshots* snapshots);

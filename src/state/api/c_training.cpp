@@ -147,7 +147,8 @@ void ddl_snapshots_report_check(ddl_snapshots* snapshots, ddl_resume_check check
     c::status_of(snapshots, [&] {
         c::need(line, "line");
         if (TrainingStart* const start = snapshots->training->chosen()) {
-            start->report_check(static_cast<ddl::wire::ResumeCheck>(check), line);
+            const auto level = check == DDL_DIFFERED ? ddl::LogLevel::kWarning : ddl::LogLevel::kInfo;
+            start->report_check(static_cast<ddl::wire::ResumeCheck>(check), level, line);
         }
     });
 }

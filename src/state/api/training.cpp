@@ -89,11 +89,15 @@ struct __attribute__((visibility("hidden"))) Training::State {
     }
 
     void reach(state::SamplePoint point) {
-        if (training->check().wants(point)) {
-            training->reach(point, tensors_to_check(state::list_state(named, world.rank)));
-        } else {
-            training->reach(point, {});
+        state::StateListing listing;  // it may own copies of the state
+        try {
+            if (training->check().wants(point)) {
+                listing = state::list_state(named, world.rank);
+            }
+        } catch (const std::exception& error) {  // a save function may fail, and only a snapshot depends on it
+            training->check().add_doubt({error.what()});
         }
+        training->reach(point, tensors_to_check(listing));
     }
 
     // The program may have opened its log after the resume.

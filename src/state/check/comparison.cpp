@@ -18,6 +18,7 @@ constexpr double kGrossDeviation = 0.25;     // another batch or lost momentum g
 constexpr double kObservedDeviation = 1e-3;  // an observed value is measured against its size, not against a change
 constexpr double kNoiseAtMinimum = 1e-6;     // the size of gradients that consist of nothing but rounding
 constexpr double kShareOfLargeObject = 0.15;
+constexpr double kShareOfLargeTensor = 0.05;
 constexpr std::ptrdiff_t kGrossPerSlight = 4;
 
 bool is_gross(const ChangedElement& element) {
@@ -26,6 +27,14 @@ bool is_gross(const ChangedElement& element) {
 
 bool is_slight(const ChangedElement& element) {
     return element.difference != 0 && element.deviation <= kSlightDeviation;
+}
+
+bool is_equal(const ChangedElement& element) {
+    return element.difference == 0;
+}
+
+bool is_negligible(const ChangedElement& element) {
+    return std::abs(element.difference) < kNoiseAtMinimum;
 }
 
 bool is_scalar(const ChangedElement& element) {
@@ -73,7 +82,7 @@ bool may_be_rounded_floats(const SamplePair& pair) {
     return close_minus_distant > 0;
 }
 
-// The changed floating-point elements of the whole state, and of each named object.
+// The changed floating-point elements of the whole state, of each named object, and of each tensor.
 class FloatState {
 public:
     explicit FloatState(std::span<const SamplePair> tensors) {
@@ -85,7 +94,7 @@ public:
             }
             const std::size_t index = indexes.try_emplace(pair.repeated->label.object, indexes.size()).first->second;
             objects_.resize(indexes.size());
-            for (const ChangedElement& element : changed_elements(pair, *format)) {
+            for (const ChangedElement& element : tensors_.emplace_back(changed_elements(pair, *format))) {
                 objects_[index].push_back(element);
                 all_.push_back(element);
             }
@@ -105,9 +114,15 @@ public:
             return {Agreement::kDifferent, about_tensor(*found->tensor, "has NaN or infinity in only one of the runs")};
         }
         Comparison result;
-        const bool is_widespread = is_gross_deviation_widespread();
+        const bool is_gross_real = is_gross_deviation_real();
         for (const Elements& object : objects_) {
-            keep_worse(result, compare_object(object, is_widespread));
+            keep_worse(result, compare_object(object, is_gross_real));
+        }
+        const double total_weight = weight_of(all_);
+        for (const Elements& tensor : tensors_) {
+            if (stands_out(tensor, total_weight)) {
+                keep_worse(result, {Agreement::kUnclear, about_tensor(*tensor[0].tensor, "has not changed as before")});
+            }
         }
         if (const auto first = std::ranges::find_if(all_, is_gross); first != all_.end() && !shows_rounding()) {
             keep_worse(result, {Agreement::kDifferent, about_tensor(*first->tensor, "has not changed as before")});
@@ -123,19 +138,31 @@ private:
 
     // Noise alone can fill a small object, such as a bias before a normalisation. It can also outweigh the change of
     // a momentum that has settled, but the weights then show mere rounding.
-    [[nodiscard]] bool is_gross_deviation_widespread() const {
+    [[nodiscard]] bool is_gross_deviation_real() const {
         double gross = 0;
         double rounded = 0;
+        bool is_rest_equal = true;
         for (const Elements& object : objects_) {
             const double deviation = upper_quartile(object);
             gross += deviation > kGrossDeviation ? weight_of(object) : 0;
             rounded += deviation <= kSlightDeviation && std::ranges::any_of(object, is_slight) ? weight_of(object) : 0;
+            is_rest_equal = is_rest_equal && (deviation > kGrossDeviation || std::ranges::all_of(object, is_equal));
         }
         const double large = kShareOfLargeObject * weight_of(all_);
-        return gross > large && rounded < large;
+        return is_rest_equal || (gross > large && rounded < large);
     }
 
-    [[nodiscard]] static Comparison compare_object(const Elements& object, bool is_widespread) {
+    // Whether a tensor deviates in a way that a small one full of noise does not. Its object's quartile would hide it.
+    [[nodiscard]] static bool stands_out(const Elements& tensor, double total_weight) {
+        if (upper_quartile(tensor) <= kGrossDeviation || std::ranges::all_of(tensor, is_negligible)) {
+            return false;
+        }
+        return weight_of(tensor) > kShareOfLargeTensor * total_weight ||
+               differences_scale_with(tensor, &ChangedElement::start) ||
+               differences_scale_with(tensor, &ChangedElement::change);
+    }
+
+    [[nodiscard]] static Comparison compare_object(const Elements& object, bool is_gross_real) {
         const double deviation = upper_quartile(object);
         std::string_view cause;
         if (differences_follow(object, &ChangedElement::change)) {
@@ -147,7 +174,7 @@ private:
         if (deviation <= (has_trend ? kFloat32Deviation : kSlightDeviation)) {
             return {Agreement::kRounding, {}, deviation};
         }
-        const bool is_clear = has_trend ? deviation > kSlightDeviation : deviation > kGrossDeviation && is_widespread;
+        const bool is_clear = has_trend ? deviation > kSlightDeviation : deviation > kGrossDeviation && is_gross_real;
         const auto first = std::ranges::find_if(
             object, [deviation](const ChangedElement& element) { return element.deviation >= deviation; });
         const std::string predicate =
@@ -160,13 +187,14 @@ private:
     [[nodiscard]] bool may_be_harmless() const {
         const bool has_tensors = !std::ranges::all_of(all_, is_scalar);
         return std::ranges::all_of(all_, [has_tensors](const ChangedElement& element) {
-            return element.deviation <= kSlightDeviation || std::abs(element.difference) < kNoiseAtMinimum ||
+            return element.deviation <= kSlightDeviation || is_negligible(element) ||
                    (has_tensors && is_scalar(element));
         });
     }
 
     Elements all_;
     std::vector<Elements> objects_;
+    std::vector<Elements> tensors_;
 };
 
 }  // namespace
@@ -220,9 +248,11 @@ Comparison compare_observed(const SamplePair& value) {
     }
     if (const std::optional<FloatFormat> format = FloatFormat::of(label.type)) {
         std::vector<ChangedElement> elements = changed_elements(value, *format);
-        std::erase_if(elements, [](const ChangedElement& element) { return element.difference == 0; });
+        if (std::ranges::none_of(elements, is_slight)) {  // a few other labels must not vanish among the equal ones
+            std::erase_if(elements, is_equal);
+        }
         result.deviation = upper_quartile(std::move(elements));
-        if (result.deviation <= kSlightDeviation) {
+        if (result.deviation <= kGrossDeviation) {
             result.agreement = result.deviation <= kObservedDeviation ? Agreement::kRounding : Agreement::kUnclear;
         }
     } else if (may_be_rounded_floats(value)) {

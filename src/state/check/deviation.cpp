@@ -11,6 +11,7 @@ constexpr double kUlpsOfRounding = 2;  // one for each step
 // Random signs pass for a trend in at most 1 of 25,000 cases.
 constexpr int kMinElementsOfTrend = 24;
 constexpr double kShareOfTrend = 0.9;
+constexpr double kCosineOfParallel = 0.97;
 
 double mean_change(std::span<const ChangedElement> elements) {
     double sum = 0;
@@ -85,6 +86,18 @@ bool differences_follow(std::span<const ChangedElement> elements, double Changed
     };
     // If the member has only one sign, a single rounded sum that all elements share would look like a trend.
     return count >= kMinElementsOfTrend && is_one_sided(following) && !is_one_sided(positive);
+}
+
+bool differences_scale_with(std::span<const ChangedElement> elements, double ChangedElement::*member) {
+    double product = 0;
+    double difference_norm = 0;
+    double member_norm = 0;
+    for (const ChangedElement& element : elements) {
+        product += element.difference * element.*member;
+        difference_norm = std::hypot(difference_norm, element.difference);
+        member_norm = std::hypot(member_norm, element.*member);
+    }
+    return std::abs(product) > kCosineOfParallel * difference_norm * member_norm;
 }
 
 }  // namespace ddl::state

@@ -27,5 +27,7 @@ struct ChangedElement {
 [[nodiscard]] double upper_quartile(std::vector<ChangedElement> elements);
 // Whether the differences have the sign of that member nearly always, or nearly never. Rounding has no such trend.
 [[nodiscard]] bool differences_follow(std::span<const ChangedElement> elements, double ChangedElement::*member);
+// Whether the differences are nearly one multiple of that member, as when a tensor was reset or has stopped changing.
+[[nodiscard]] bool differences_scale_with(std::span<const ChangedElement> elements, double ChangedElement::*member);
 
 }  // namespace ddl::state

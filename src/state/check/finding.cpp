@@ -42,7 +42,8 @@ public:
             return unchecked(Finding::Kind::kUndecided, symptom() + ", which may be noise or lost state" + rest);
         }
         if (!doubts_.empty()) {
-            return unchecked(Finding::Kind::kUndecided, doubts_);
+            const std::string rest = "; the named state is off by about " + percent_of_change(state_.deviation);
+            return unchecked(Finding::Kind::kUndecided, doubts_ + (state_.deviation > kFloat32Deviation ? rest : ""));
         }
         if (!has_state_changed_) {
             return unchecked(Finding::Kind::kNoEvidence, obstacle());

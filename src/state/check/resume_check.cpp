@@ -30,6 +30,11 @@ bool is_agreement(Finding::Kind kind) {
     return kind == Finding::Kind::kExact || kind == Finding::Kind::kRounding;
 }
 
+Verdict verdict_of(Finding::Kind kind, bool deviates_widely, std::string line) {
+    const LogLevel level = kind >= Finding::Kind::kUndecided ? LogLevel::kWarning : LogLevel::kInfo;
+    return {verdict_kind_of(kind), is_agreement(kind) && !deviates_widely, std::move(line), level};
+}
+
 void append_samples(std::vector<Sample>& to, std::vector<Sample> samples, Moment moment) {
     for (Sample& sample : samples) {
         to.emplace_back(std::move(sample)).moment = moment;
@@ -99,7 +104,9 @@ void ResumeCheck::observe(std::span<const CheckedTensor> value) {
 }
 
 void ResumeCheck::add_doubt(Doubt doubt) {
-    if (std::ranges::count(evidence_.doubts, doubt.clause, &Doubt::clause) == 0) {
+    constexpr std::size_t kMaxDoubts = 8;
+    if (evidence_.doubts.size() < kMaxDoubts &&
+        std::ranges::count(evidence_.doubts, doubt.clause, &Doubt::clause) == 0) {
         evidence_.doubts.push_back(std::move(doubt));
     }
 }
@@ -121,7 +128,7 @@ Verdict ResumeCheck::agree_on_verdict() {
     const std::array<int, 3> own{priority, finding.deviates_widely, finding.kind == Finding::Kind::kNoEvidence};
     const auto [highest, deviates_widely, has_gaps] = ddlaunch::all_reduce(own, ddlaunch::Reduction::kMax);
     const auto kind = static_cast<Finding::Kind>(highest / world.world_size);
-    Verdict verdict{verdict_kind_of(kind), is_agreement(kind) && deviates_widely == 0, line_of(finding)};
+    Verdict verdict = verdict_of(kind, deviates_widely != 0, line_of(finding));
     ddlaunch::broadcast(verdict.line, world.world_size - 1 - highest % world.world_size);
     if (is_agreement(kind) && has_gaps != 0) {
         verdict.line += "; some ranks had nothing to compare";
@@ -134,7 +141,7 @@ Verdict ResumeCheck::verdict_of_this_rank() {
     if (finding.kind < Finding::Kind::kUndecided) {
         finding = {Finding::Kind::kNoEvidence, "could not be checked: the program left it within two steps"};
     }
-    return {verdict_kind_of(finding.kind), false, line_of(finding)};
+    return verdict_of(finding.kind, finding.deviates_widely, line_of(finding));
 }
 
 void ResumeCheck::begin(std::span<const CheckedTensor> state) {

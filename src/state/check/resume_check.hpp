@@ -24,6 +24,7 @@ struct Verdict {
     wire::ResumeCheck kind = wire::ResumeCheck::kUnchecked;
     bool agrees_closely = false;  // steps were compared, and agree within float32's rounding
     std::string line{};
+    LogLevel level = LogLevel::kInfo;
 };
 
 class ResumeCheck {

@@ -41,6 +41,7 @@ struct Sample {
     std::string bytes{};  // of two samples of equal tensors, the shorter is a prefix of the longer
     TensorLabel label{};  // notes leave it out
 };
+
 void fields(auto& archive, Sample& sample) {
     wire::name_fields(archive, "moment, id, tensor_bytes, bytes", sample.moment, sample.id, sample.tensor_bytes,
                       sample.bytes);

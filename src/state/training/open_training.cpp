@@ -133,7 +133,7 @@ void OpenTraining::conclude_check() {
 
 void OpenTraining::report(const Verdict& verdict) {
     if (TrainingStart* const start = chosen(); start != nullptr && start->lead() != nullptr) {
-        start->report_check(verdict.kind, verdict.line);
+        start->report_check(verdict.kind, verdict.level, verdict.line);
     }
 }
 
@@ -148,6 +148,7 @@ void OpenTraining::begin(std::uint64_t step) {
 void OpenTraining::done() {
     const bool is_before_stop = engine_.done();
     if (lifecycle_.stops_after_snapshot(is_before_stop)) {
+        check_.send_notes();
         engine_.await_stop();
     } else if (is_before_stop) {
         check_.on_stop_delayed();

@@ -250,13 +250,12 @@ void TrainingStart::on_finish() {
     }
 }
 
-void TrainingStart::report_check(wire::ResumeCheck check, const std::string& line) {
-    const bool has_differed = check == wire::ResumeCheck::kDiffered;
+void TrainingStart::report_check(wire::ResumeCheck check, LogLevel level, const std::string& line) {
     resume_.check = check;
     resume_.detail = line.substr(0, kMaxCheckLineBytes);
-    tell_of_snapshots(has_differed ? LogLevel::kWarning : LogLevel::kInfo, line);
+    tell_of_snapshots(level, line);
     put_resume_note("latest");
-    if (has_differed) {
+    if (check == wire::ResumeCheck::kDiffered) {
         put_resume_note("differed");
     }
 }

@@ -39,7 +39,7 @@ public:
     // Call it after the resume. A node with a directory of its own then copies the record at the next snapshot.
     void commit(const ResumeTask& task, std::optional<ddlaunch::Store> store);
     // On any rank: tells the user and the job's report how the resume has compared with the run before it.
-    void report_check(wire::ResumeCheck check, const std::string& line);
+    void report_check(wire::ResumeCheck check, LogLevel level, const std::string& line);
     void on_finish();
 
 private:

@@ -6,7 +6,7 @@ ddl_unit_test(worker_test
           pacing_test.cpp part_reader_test.cpp piece_finder_test.cpp resume_plan_test.cpp route_test.cpp
           sampler_test.cpp snapshot_format_test.cpp store_limits_test.cpp store_recorded_test.cpp store_test.cpp
           stream_test.cpp training_arguments_test.cpp training_choice_test.cpp training_lifecycle_test.cpp
-          training_record_test.cpp
+          training_record_test.cpp resume_check_test.cpp
   LINKS ddlaunch::worker_static ddl_core Threads::Threads nlohmann_json::nlohmann_json)
 
 # The other tests change the environment or the library's global state, or need options of their own.

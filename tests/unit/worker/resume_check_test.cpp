@@ -1,0 +1,113 @@
+// Samples, notes and findings. test_generated_native_resumes.py tries the comparison on whole trainings.
+#include <gmock/gmock.h>
+
+#include <cmath>
+#include <numeric>
+
+#include "state/check/finding.hpp"
+#include "state/check/float_format.hpp"
+
+namespace resume_check_test {
+
+using namespace ddl::state;
+using testing::HasSubstr;
+using Kind = Finding::Kind;
+using Floats = std::vector<float>;
+
+Sample sample_of(const Floats& values, Moment moment, const TensorLabel& label, std::size_t tensors = 1) {
+    const std::string_view bytes(reinterpret_cast<const char*>(values.data()), values.size() * sizeof(float));
+    DeviceMemory memory;
+    Sample sample = take_samples(std::vector(tensors, CheckedTensor{label, bytes}), memory).front();
+    sample.moment = moment;
+    return sample;
+}
+
+// Adds a tensor that begins as zeros.
+void add(ResumeEvidence& evidence, const std::string& name, const Floats& earlier, const Floats& repeated,
+         const std::string& type = "F32", Moment moment = Moment::kFirstStep) {
+    evidence.earlier.push_back(sample_of(Floats(earlier.size()), Moment::kSnapshot, {name, name, type}));
+    evidence.earlier.push_back(sample_of(earlier, moment, {name, name, type}));
+    evidence.repeated.push_back(sample_of(repeated, moment, {name, name, type}));
+}
+
+ResumeEvidence with_weights(const Floats& repeated = {1, -2, 3}) {
+    ResumeEvidence evidence;
+    add(evidence, "weights", {1, -2, 3}, repeated);
+    return evidence;
+}
+
+TEST(CheckSample, HasEachElementOfASmallTensorAndABoundedPartOfALargeOne) {
+    for (std::size_t size = 0; size < 2049; size += 1 + size / 16) {
+        Floats values(size);
+        std::iota(values.begin(), values.end(), 1.0F);
+        const std::string bytes = sample_of(values, {}, {}).bytes;
+        double sum = 0;
+        for (std::size_t index = 0; index < bytes.size() / 4; ++index) {
+            sum += FloatFormat::of("F32")->element(bytes, index);
+        }
+        EXPECT_EQ(sum, std::accumulate(values.begin(), values.end(), 0.0)) << size;
+        EXPECT_TRUE(bytes.starts_with(sample_of(values, {}, {}, 200).bytes)) << size;
+    }
+    EXPECT_EQ(sample_of(Floats(1 << 20), {}, {}).bytes.size(), 8192U);
+}
+
+TEST(CheckSample, OnlyWholeNotesAreRead) {
+    const std::string note = encode_note(with_weights().earlier);
+    EXPECT_EQ(decode_notes("{\"step\": 0}\n" + note + "\n" + note).size(), 4U);
+    for (std::size_t at = 0; at < note.size(); ++at) {
+        std::string damaged = note + "\n";
+        damaged[at] ^= 1;
+        EXPECT_TRUE(decode_notes(damaged).empty() && decode_notes(note.substr(0, at)).empty()) << at;
+    }
+}
+
+TEST(FloatFormat, ReadsTheLimitsOfTheNarrowTypes) {
+    EXPECT_EQ(FloatFormat::of("F16")->element("\xff\x7b", 0), 65504);
+    EXPECT_EQ(FloatFormat::of("BF16")->element("\x80\xbf", 0), -1);
+    EXPECT_EQ(FloatFormat::of("BF16")->ulp(1), 1.0 / 128);
+    EXPECT_EQ(FloatFormat::of("F8_E4M3")->element("\x7e", 0), 448);
+    EXPECT_EQ(FloatFormat::of("F8_E4M3")->element("\x01", 0), 1.0 / 512);
+    EXPECT_TRUE(std::isinf(FloatFormat::of("F8_E5M2")->element("\x7c", 0)));
+}
+
+TEST(Finding, FollowsTheSizeOfTheDeviation) {
+    EXPECT_EQ(judge_resume(with_weights()).kind, Kind::kExact);
+    EXPECT_FALSE(judge_resume(with_weights({1.00001F, -2, 3})).deviates_widely);
+    EXPECT_TRUE(judge_resume(with_weights({1.01F, -2, 3})).deviates_widely);
+    EXPECT_EQ(judge_resume(with_weights({1.01F, -2, 3})).kind, Kind::kRounding);
+    EXPECT_EQ(judge_resume(with_weights({1.2F, -2, 3})).kind, Kind::kUndecided);
+    EXPECT_EQ(judge_resume(with_weights({2, -2, 3})).kind, Kind::kDifferent);
+    EXPECT_THAT(judge_resume(with_weights({1, NAN, 3})).predicate, HasSubstr("before it: `weights` has NaN"));
+}
+
+TEST(Finding, IsNeverExactWithoutAChangeOrBesideADoubt) {
+    ResumeEvidence unchanged;
+    add(unchanged, "weights", {0, 0}, {0, 0});
+    EXPECT_EQ(judge_resume(unchanged).kind, Kind::kNoEvidence);
+    for (const int steps : {0, 1, 2}) {
+        ResumeEvidence evidence = with_weights();
+        evidence.doubts = {{"something is lost", steps}};
+        EXPECT_EQ(judge_resume(evidence).kind, steps == 1 ? Kind::kExact : Kind::kUndecided);
+    }
+}
+
+TEST(Finding, ATimeOrARoundedStructIsNoDifference) {
+    ResumeEvidence evidence = with_weights();
+    add(evidence, "seconds", {1}, {5});
+    add(evidence, "meter", {1, 2}, {1.001F, 2}, "BYTES8");
+    EXPECT_EQ(judge_resume(evidence).kind, Kind::kUndecided);
+    add(evidence, "counter", {1}, {1.001F}, "I32");
+    EXPECT_EQ(judge_resume(evidence).kind, Kind::kDifferent);
+}
+
+TEST(Finding, AnObservedValueMayRoundAndExplainsADifference) {
+    ResumeEvidence right = with_weights();
+    add(right, "the loss", {1}, {1.0001F}, "F32", Moment::kFirstInputs);
+    add(right, "the random state", {1}, {2}, "HINT", Moment::kFirstInputs);
+    EXPECT_EQ(judge_resume(right).kind, Kind::kRounding);
+    ResumeEvidence wrong = with_weights({1.2F, -2, 3});
+    add(wrong, "the batch", {1}, {2}, "I32", Moment::kFirstInputs);
+    EXPECT_THAT(judge_resume(wrong).predicate, HasSubstr("likely cause: the batch is not what it was"));
+}
+
+}  // namespace resume_check_test
