@@ -32,7 +32,7 @@ void train(ddlaunch::Round& round) {
     for (; sampler.epoch() < 10; training.step_done()) {
         Weights gradient{};
         const auto batch = sampler.indices(world);
-        training.observe("batch", batch);  // lets ddlaunch check a resume
+        training.observe("batch", batch);  // helps to explain a resume that differs
         for (const auto sample : batch) {
             const double x = static_cast<double>(sample) / 500 - 1;
             const double error = weights[0] * x + weights[1] - (3 * x + 2);

@@ -48,7 +48,7 @@ void train(ddlaunch::Round& round, const std::string& backend, std::uint64_t ste
     std::printf("rank %d of %d starts at step %lu\n", world.rank, world.world_size, training.step());
     std::fflush(stdout);
     for (; training.step() < steps; training.step_done()) {
-        training.observe("batch", inputs);  // lets ddlaunch check a resume
+        training.observe("batch", inputs);  // helps to explain a resume that differs
         optimizer.zero_grad();
         ((model(inputs) - inputs.mm(truth.t())).square().sum() / kSamples).backward();
         std::vector<at::Tensor> gradient{model->weight.grad()};

@@ -82,7 +82,7 @@ DDL_EXPORT char* secure_getenv(const char* name) noexcept {
     return ::getauxval(AT_SECURE) != 0 ? nullptr : read_variable(name, __builtin_return_address(0));
 }
 
-// Returns null behind the last name.
+// Returns null past the last name.
 DDL_EXPORT const char* ddl_shim_variable(std::size_t index) noexcept {
     return index < variable_slots.size() && variable_slots[index].is_filled ? variable_slots[index].name.data()
                                                                             : nullptr;

@@ -63,7 +63,7 @@ bool SnapshotKeeper::drop(const wire::PartName& name, bool is_forced, Instant no
     }
     check_for_hang(now);
     if (name.snapshot == preserved_ && found->second.queued) {
-        on_failed({.subject = preserved_}, "its memory is needed first");
+        on_failed({.subject = preserved_}, "its buffer was reused before it was written");
     }
     unqueue(name.snapshot);
     found->second.parts.erase(name.index);

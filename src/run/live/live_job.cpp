@@ -214,7 +214,8 @@ void LiveJob::on_request(core::Party from, std::uint64_t id, const control::Requ
                " has no coordinator at the moment; try again, or signal its agent (pid " + std::to_string(::getpid()) +
                ")");
     } else if (auto decision = steering_.decide(request, view)) {
-        send(from, {control::Done{decision->what.text, view.status.generation}, id});  // first: orders may end its way
+        // Reply first, since the orders may close this connection.
+        send(from, {control::Done{decision->what.text, view.status.generation}, id});
         announce(decision->what);
         deliver(std::move(decision->orders));
         if (std::holds_alternative<control::RestartJob>(request.command)) {

@@ -57,7 +57,7 @@ ddlaunch::SaveAndLoad functions_on_streams(void* object, const DynamicArguments&
         const bool is_saved = call_with_file(arguments.save, object, ::open_memstream(&bytes, &size));
         const std::unique_ptr<char, void (*)(void*)> owner(bytes, std::free);
         if (!is_saved) {
-            throw std::runtime_error("its function has failed");
+            throw std::runtime_error("the save function failed");
         }
         stream << std::string_view(bytes, size);
     };

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
 #include <map>
 #include <utility>
 #include <vector>
@@ -43,14 +44,6 @@ bool is_scalar(const ChangedElement& element) {
 
 std::string about_tensor(const Sample& tensor, std::string_view predicate) {
     return concat({"`", tensor.label.name, "` ", predicate});
-}
-
-void keep_worse(Comparison& kept, Comparison other) {
-    const double deviation = std::max(kept.deviation, other.deviation);
-    if (other.agreement > kept.agreement) {
-        kept = std::move(other);
-    }
-    kept.deviation = deviation;
 }
 
 // Integers would read as numbers of an absurd size. Two 16-bit floats read about as the second of them does.
@@ -121,11 +114,13 @@ public:
         const double total_weight = weight_of(all_);
         for (const Elements& tensor : tensors_) {
             if (stands_out(tensor, total_weight)) {
-                keep_worse(result, {Agreement::kUnclear, about_tensor(*tensor[0].tensor, "has not changed as before")});
+                keep_worse(result,
+                           {Agreement::kUnclear, about_tensor(*tensor[0].tensor, "changed differently than before")});
             }
         }
         if (const auto first = std::ranges::find_if(all_, is_gross); first != all_.end() && !shows_rounding()) {
-            keep_worse(result, {Agreement::kDifferent, about_tensor(*first->tensor, "has not changed as before")});
+            keep_worse(result,
+                       {Agreement::kDifferent, about_tensor(*first->tensor, "changed differently than before")});
         }
         if (result.agreement == Agreement::kDifferent && may_be_harmless()) {
             result.agreement = Agreement::kUnclear;
@@ -137,19 +132,29 @@ private:
     using Elements = std::vector<ChangedElement>;
 
     // Noise alone can fill a small object, such as a bias before a normalisation. It can also outweigh the change of
-    // a momentum that has settled, but the weights then show mere rounding.
+    // a momentum that has settled. But it is then small beside that momentum, and the other objects show rounding.
     [[nodiscard]] bool is_gross_deviation_real() const {
-        double gross = 0;
+        double gross = 0;  // each of these three is the weight of such objects
         double rounded = 0;
+        double equal = 0;
         bool is_rest_equal = true;
         for (const Elements& object : objects_) {
-            const double deviation = upper_quartile(object);
-            gross += deviation > kGrossDeviation ? weight_of(object) : 0;
-            rounded += deviation <= kSlightDeviation && std::ranges::any_of(object, is_slight) ? weight_of(object) : 0;
-            is_rest_equal = is_rest_equal && (deviation > kGrossDeviation || std::ranges::all_of(object, is_equal));
+            if (const double deviation = upper_quartile(object); deviation > kGrossDeviation) {
+                gross += weight_of(object);
+            } else if (std::ranges::all_of(object, is_equal)) {
+                equal += weight_of(object);
+            } else {
+                rounded += deviation <= kSlightDeviation ? weight_of(object) : 0;
+                is_rest_equal = false;
+            }
         }
+        Elements far_from_value;
+        std::ranges::copy_if(all_, std::back_inserter(far_from_value), [](const ChangedElement& element) {
+            return is_gross(element) && std::abs(element.difference) > kSlightDeviation * std::abs(element.start);
+        });
         const double large = kShareOfLargeObject * weight_of(all_);
-        return is_rest_equal || (gross > large && rounded < large);
+        const bool may_have_settled = rounded > large && equal < large && weight_of(far_from_value) < large;
+        return is_rest_equal || (gross > large && !may_have_settled);
     }
 
     // Whether a tensor deviates in a way that a small one full of noise does not. Its object's quartile would hide it.
@@ -178,7 +183,7 @@ private:
         const auto first = std::ranges::find_if(
             object, [deviation](const ChangedElement& element) { return element.deviation >= deviation; });
         const std::string predicate =
-            deviation < 1 ? "is off by " + percent_of_change(deviation) : "has not changed as before";
+            deviation < 1 ? "is off by " + percent_of_change(deviation) : "changed differently than before";
         return {is_clear ? Agreement::kDifferent : Agreement::kUnclear, about_tensor(*first->tensor, predicate),
                 deviation, cause};
     }
@@ -198,6 +203,14 @@ private:
 };
 
 }  // namespace
+
+void keep_worse(Comparison& kept, Comparison other) {
+    const double deviation = std::max(kept.deviation, other.deviation);
+    if (other.agreement > kept.agreement) {
+        kept = std::move(other);
+    }
+    kept.deviation = deviation;
+}
 
 bool have_same_prefix(std::string_view one, std::string_view other) {
     return one.starts_with(other) || other.starts_with(one);
@@ -227,7 +240,7 @@ Comparison compare_state(std::span<const SamplePair> tensors) {
             keep_worse(result, {of_integers, about_tensor(*pair.repeated, "has another size than before")});
         } else if (!FloatFormat::of(pair.repeated->label.type) && !have_same_bits(pair)) {
             keep_worse(result, {may_be_rounded_floats(pair) ? Agreement::kUnclear : of_integers,
-                                about_tensor(*pair.repeated, "has not changed as before")});
+                                about_tensor(*pair.repeated, "changed differently than before")});
         }
     }
     return result;

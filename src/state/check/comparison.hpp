@@ -31,6 +31,9 @@ struct Comparison {
     std::string_view cause{};  // a likely cause, if the values suggest one
 };
 
+// Keeps the worse agreement with its texts, and the greater deviation.
+void keep_worse(Comparison& kept, Comparison other);
+
 [[nodiscard]] bool have_same_prefix(std::string_view one, std::string_view other);
 [[nodiscard]] bool have_same_bits(const SamplePair& pair);
 [[nodiscard]] std::string percent_of_change(double deviation);  // "2 % of its change"

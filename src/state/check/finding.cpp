@@ -20,7 +20,8 @@ public:
         }
         for (const Moment moment : {Moment::kFirstInputs, Moment::kSecondInputs}) {
             for (const SamplePair& pair : pairs_[moment]) {
-                keep_worse(pair.repeated->label.type == kHintType ? hint_ : observed_, compare_observed(pair), moment);
+                add_comparison(pair.repeated->label.type == kHintType ? hint_ : observed_, compare_observed(pair),
+                               moment);
             }
         }
         find_unloaded_tensor();
@@ -44,6 +45,9 @@ public:
         if (!doubts_.empty()) {
             const std::string rest = "; the named state is off by about " + percent_of_change(state_.deviation);
             return unchecked(Finding::Kind::kUndecided, doubts_ + (state_.deviation > kFloat32Deviation ? rest : ""));
+        }
+        if (!unloaded_.empty()) {
+            return unchecked(Finding::Kind::kUndecided, unloaded_);
         }
         if (!has_state_changed_) {
             return unchecked(Finding::Kind::kNoEvidence, obstacle());
@@ -89,9 +93,9 @@ private:
         }
         has_compared_state_ = true;
         steps_ = moment == Moment::kSecondStep ? 2 : moment == Moment::kFirstStep ? 1 : 0;
-        keep_worse(state_, compare_state(pairs), moment);
+        add_comparison(state_, compare_state(pairs), moment);
         if (pairs.size() < earlier_[moment].size()) {
-            keep_worse(state_, {Agreement::kUnclear, "a tensor is missing or has another type"}, moment);
+            add_comparison(state_, {Agreement::kUnclear, "a tensor is missing or has another type"}, moment);
         }
         for (const SamplePair& pair : pairs) {
             const bool is_new = pair.start.empty() && !pair.earlier->bytes.empty();
@@ -99,13 +103,10 @@ private:
         }
     }
 
-    void keep_worse(Comparison& kept, Comparison other, Moment moment) const {
-        kept.deviation = other.deviation = std::max(kept.deviation, other.deviation);
-        if (other.agreement > kept.agreement) {
-            const char* const step = moment < Moment::kSecondInputs ? "first" : "second";
-            other.clause = concat({other.clause, " in the ", step, " step", evidence_.place});
-            kept = std::move(other);
-        }
+    void add_comparison(Comparison& kept, Comparison other, Moment moment) const {
+        const char* const step = moment < Moment::kSecondInputs ? "first" : "second";
+        other.clause = concat({other.clause, " in the ", step, " step", evidence_.place});
+        keep_worse(kept, std::move(other));
     }
 
     void find_unloaded_tensor() {
@@ -124,9 +125,9 @@ private:
 
     // What is known comes before what the values merely suggest.
     [[nodiscard]] std::string cause() const {
-        const bool is_observed_news = std::min(state_.agreement, observed_.agreement) >= Agreement::kUnclear;
+        const bool observed_explains_state = std::min(state_.agreement, observed_.agreement) >= Agreement::kUnclear;
         std::string known = doubts_;
-        for (const std::string& clause : {unloaded_, is_observed_news ? observed_.clause : hint_.clause}) {
+        for (const std::string& clause : {unloaded_, observed_explains_state ? observed_.clause : hint_.clause}) {
             known += concat({known.empty() || clause.empty() ? "" : ", and ", clause});
         }
         if (known.empty()) {

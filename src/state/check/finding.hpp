@@ -1,6 +1,6 @@
 // What one rank concludes from the samples of its repeated steps, and the line that says so.
 //
-// Pure. ResumeCheck gathers the evidence, and the rank with the gravest finding speaks for the job.
+// Pure. ResumeCheck gathers the evidence, and takes the ranks' worst finding as the verdict.
 #pragma once
 
 #include <cstdint>
@@ -26,7 +26,7 @@ struct ResumeEvidence {
 };
 
 struct Finding {
-    enum class Kind : std::uint8_t { kNoEvidence, kExact, kRounding, kUndecided, kDifferent };  // graver ones last
+    enum class Kind : std::uint8_t { kNoEvidence, kExact, kRounding, kUndecided, kDifferent };  // worse ones last
 
     Kind kind = Kind::kNoEvidence;
     std::string predicate{};       // follows "the resume from step N "

@@ -120,7 +120,7 @@ void ResumeCheck::send_notes() {
     }
 }
 
-// The lowest rank with the gravest finding speaks.
+// The verdict is the worst finding, and ties go to the lowest rank.
 Verdict ResumeCheck::agree_on_verdict() {
     const ddlaunch::World& world = engine_.session().world;
     const Finding finding = close();
@@ -132,6 +132,7 @@ Verdict ResumeCheck::agree_on_verdict() {
     ddlaunch::broadcast(verdict.line, world.world_size - 1 - highest % world.world_size);
     if (is_agreement(kind) && has_gaps != 0) {
         verdict.line += "; some ranks had nothing to compare";
+        verdict.agrees_closely = false;
     }
     return verdict;
 }
@@ -139,7 +140,8 @@ Verdict ResumeCheck::agree_on_verdict() {
 Verdict ResumeCheck::verdict_of_this_rank() {
     Finding finding = close();
     if (finding.kind < Finding::Kind::kUndecided) {
-        finding = {Finding::Kind::kNoEvidence, "could not be checked: the program left it within two steps"};
+        finding = {Finding::Kind::kNoEvidence,
+                   "could not be checked: the training ended before two steps were repeated"};
     }
     return verdict_of(finding.kind, finding.deviates_widely, line_of(finding));
 }

@@ -22,14 +22,13 @@ enum class SamplePoint : std::uint8_t { kResume, kSnapshot, kUpdate, kStep };  /
 // The same on all ranks.
 struct Verdict {
     wire::ResumeCheck kind = wire::ResumeCheck::kUnchecked;
-    bool agrees_closely = false;  // steps were compared, and agree within float32's rounding
+    bool agrees_closely = false;  // all ranks have compared steps, which agree within float32's rounding
     std::string line{};
     LogLevel level = LogLevel::kInfo;
 };
 
 class ResumeCheck {
 public:
-    static constexpr int kCheckedSteps = 2;
     static constexpr std::size_t kMaxObservedInStep = 8;
 
     explicit ResumeCheck(SnapshotEngine& engine) : engine_(engine) {

@@ -158,9 +158,8 @@ bool SnapshotEngine::due(std::uint64_t step) noexcept {
 
 // No further snapshot is due in this round, because the resume must repeat these steps. Step numbers may have gaps.
 void SnapshotEngine::rehearse(std::uint64_t step) noexcept {
-    constexpr int kRehearsedSteps = 2;
     static_cast<void>(worker::planned_stop_at(step));  // tells the agent the step
-    if (stop_hold_ && std::exchange(stop_step_, step) < step && ++*rehearsed_steps_ == kRehearsedSteps) {
+    if (stop_hold_ && std::exchange(stop_step_, step) < step && ++*rehearsed_steps_ == kCheckedSteps) {
         stop_hold_.reset();
         if (worker::pass_planned_stop()) {
             await_end();

@@ -23,6 +23,8 @@
 
 namespace ddl::state {
 
+inline constexpr int kCheckedSteps = 2;  // the check of a resume compares this many steps after a snapshot
+
 class SnapshotEngine {
 public:
     // `round` is set under run_elastic.

@@ -187,13 +187,13 @@ Origin origin_of_call(const ProgramFacts& program) {
     return origin;
 }
 
-// A program may remove a variable after reading it. The value with which the process began then counts.
+// A program may remove or change a variable after reading it, so the value with which the process began counts.
 std::uint64_t digest_of_variable(const std::string& name) {
     static const std::string initial = '\0' + read_start_of_file("/proc/self/environ", kMaxSettingsBytes).value_or("");
     static std::map<std::string, std::uint64_t> digests;
     static std::mutex mutex;
     const char* value = std::getenv(name.c_str());
-    if (const std::size_t at = initial.find('\0' + name + '='); value == nullptr && at != std::string::npos) {
+    if (const std::size_t at = initial.find('\0' + name + '='); at != std::string::npos) {
         value = &initial[at + name.size() + 2];
     }
     if (value == nullptr) {

@@ -34,7 +34,7 @@ void OpenTraining::Closer::operator()(OpenTraining* training) const {
         return;
     }
     if (training->check_.is_open()) {
-        training->report(training->check_.verdict_of_this_rank());
+        training->abandon_check();
     }
     delete training;
 }
@@ -129,6 +129,18 @@ void OpenTraining::conclude_check() {
         ddlaunch::do_not_retry("--strict: " + verdict.line);
         throw ddlaunch::CheckpointError("--strict: " + verdict.line);
     }
+}
+
+// The other ranks may be gone, so only a job on one node can preserve its snapshot.
+void OpenTraining::abandon_check() try {
+    const ddlaunch::World& world = engine_.session().world;
+    Verdict verdict = check_.verdict_of_this_rank();
+    const bool can_preserve = world.local_world_size == world.world_size && !lifecycle_.is_on_probation();
+    if (verdict.kind == wire::ResumeCheck::kDiffered && can_preserve) {
+        verdict.line += engine_.preserve_loaded();
+    }
+    report(verdict);
+} catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the agent is gone, and a destructor is calling
 }
 
 void OpenTraining::report(const Verdict& verdict) {

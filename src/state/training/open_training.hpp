@@ -62,6 +62,7 @@ private:
 
     [[noreturn]] void refuse();
     void apply_effects();
+    void abandon_check();
     void report(const Verdict& verdict);
 
     const bool is_in_process_;  // under run_elastic

@@ -105,8 +105,7 @@ std::unique_ptr<LoadedSnapshot> start_read_only(SnapshotEngine& engine) {
     const wire::SnapshotId id = file ? file->snapshot : newest_snapshot_of_step(session, named);
     const std::string directory = file ? absolute(named).parent_path().native() : session.agent.directory();
     if (is_of_other_identity(session, directory, id.key)) {
-        warn_of_snapshots(
-            "DDLAUNCH_DEBUG_SNAPSHOT names one of another identity, so this training loads and takes none");
+        warn_of_snapshots("DDLAUNCH_DEBUG_SNAPSHOT names a snapshot of another identity, so none is loaded or taken");
         return nullptr;
     }
     const std::string size = std::to_string(id.world_size);

@@ -8,6 +8,7 @@
 #include <cmath>
 #include <cstdio>
 #include <cstdlib>
+#include <list>
 #include <map>
 #include <numeric>
 #include <random>
@@ -156,17 +157,32 @@ Program after_steps(const Case& one, unsigned steps) {
     return program;
 }
 
-void train(const Case& one, const std::string& directory, NamedTensors& tensors) {
-    const unsigned snapshot_step = 3 + one.seed % 7;
-    Program program(one);
+// One case's training, from its opening on.
+struct Run {
+    Run(Case which, const std::string& directory)
+        : one(std::move(which)),
+          training(ddlaunch::World::from_environment(), directory, named_state(), {directory, 1e-6}) {
+    }
+
+    std::vector<ddlaunch::NamedState> named_state() {
+        tensors.set(program);
+        std::vector state = tensors.names(program, reads);
+        state.insert(state.end(), {ddlaunch::own("rate", program.rate), ddlaunch::own("count", program.count),
+                                   ddlaunch::own("random", program.random)});
+        std::erase_if(state, [this](const ddlaunch::NamedState& named) { return named.name == one.left_out; });
+        return state;
+    }
+
+    Case one;
+    Program program{one};
+    NamedTensors tensors;
     int reads = 0;
-    std::vector state = tensors.names(program, reads);
-    state.insert(state.end(), {ddlaunch::own("rate", program.rate), ddlaunch::own("count", program.count),
-                               ddlaunch::own("random", program.random)});
-    std::erase_if(state, [&one](const ddlaunch::NamedState& named) { return named.name == one.left_out; });
-    tensors.set(program);
-    // The tiny budget allows no second snapshot.
-    ddlaunch::Training training(ddlaunch::World::from_environment(), directory, state, {directory, 1e-6});
+    ddlaunch::Training training;  // its tiny budget allows no second snapshot
+};
+
+void train(Run& run) {
+    auto& [one, program, tensors, reads, training] = run;
+    const unsigned snapshot_step = 3 + one.seed % 7;
     if (training.resumed()) {
         tensors.get(program);
         program.take_piece(one.spoilt, after_steps(one, snapshot_step - 2));
@@ -195,17 +211,15 @@ void train(const Case& one, const std::string& directory, NamedTensors& tensors)
 }  // namespace
 
 int main(int /*argc*/, char** argv) {
-    std::vector<Case> cases;
     for (unsigned seed = 0; seed < std::stoul(argv[1]); ++seed) {
-        for (unsigned order = 0; order < 5; ++order) {
-            cases.push_back({seed, order});
-        }
+        std::vector<Case> cases{{seed, 0}, {seed, 1}, {seed, 2}, {seed, 3}, {seed, 4}};
         for (const char* piece : kPieces) {
             cases.insert(cases.end(), {{seed, 0, piece}, {seed, 1, piece}, {seed, 0, "", piece}, {seed, 1, "", piece}});
         }
-    }
-    NamedTensors tensors;
-    for (std::size_t number = 0; number < cases.size(); ++number) {
-        train(cases[number], "snapshots/" + std::to_string(number), tensors);
+        std::list<Run> runs;  // all are opened first, since a first snapshot comes a second after the opening
+        for (const Case& one : cases) {
+            runs.emplace_back(one, "snapshots/" + std::to_string(seed * cases.size() + runs.size()));
+        }
+        std::ranges::for_each(runs, train);
     }
 }

@@ -45,7 +45,8 @@ class UnnamedObjects:
     def between_steps(self) -> None:
         """Call it before the first step, and after each."""
         if self._steps == 1:
-            self._search()
+            with contextlib.suppress(Exception):  # any object of the process may raise when it is looked at
+                self._search()
         elif self._steps <= _EARLY_STEPS:
             self.note_changes()
         self._steps += 1
@@ -125,14 +126,14 @@ def _ids_inside(objects: list[Any]) -> set[int]:
         members: list[Any] = []
         for one in objects[:_MAX_OBJECTS]:
             with contextlib.suppress(Exception):  # the program's objects may raise anything
-                members += itertools.islice(_members_of(one), None if isinstance(one, torch.nn.Module) else share)
+                members += itertools.islice(_objects_in(one), None if isinstance(one, torch.nn.Module) else share)
         new = {id(one): one for one in members if id(one) not in seen}
         seen.update(new)
         objects = list(new.values())
     return set(seen)
 
 
-def _members_of(value: Any) -> Iterable[Any]:
+def _objects_in(value: Any) -> Iterable[Any]:
     """What the object's state may contain. That of a scheduler or a plain module never contains an optimizer."""
     if isinstance(value, Fields):
         return value.state_dict().values()
