@@ -51,9 +51,6 @@ void ResumeCheck::on_snapshot_found(const LoadedSnapshot& snapshot) {
 void ResumeCheck::on_snapshot_begun() {
     steps_since_snapshot_ = 0;
     unsent_.clear();
-}
-
-void ResumeCheck::on_stop_delayed() {
     notes_update_ = true;
 }
 
@@ -62,7 +59,8 @@ bool ResumeCheck::wants(SamplePoint point) const {
         case SamplePoint::kStep:
             return steps_since_snapshot_ < kCheckedSteps || !evidence_.earlier.empty();
         case SamplePoint::kUpdate:
-            return notes_update_ || (steps_since_resume_ == 0 && has_earlier(Moment::kFirstUpdate));
+            return notes_update_ ||
+                   (steps_since_resume_ == 0 && has_earlier(Moment::kFirstUpdate) && !has_earlier(Moment::kFirstStep));
         default:
             return engine_.enabled();
     }

@@ -36,7 +36,6 @@ public:
 
     void on_snapshot_found(const LoadedSnapshot& snapshot);  // reaching kResume then begins the check
     void on_snapshot_begun();
-    void on_stop_delayed();  // no whole step will follow this snapshot, so its update is noted
 
     // Whether reach() would read the state. The caller reports each step, with no tensors if none are wanted.
     [[nodiscard]] bool wants(SamplePoint point) const;
@@ -67,7 +66,7 @@ private:
 
     // These are about the last snapshot that this process has taken.
     int steps_since_snapshot_ = kCheckedSteps;
-    bool notes_update_ = false;
+    bool notes_update_ = false;        // a stop or a fault may come between the first update and the end of its step
     std::vector<Sample> at_snapshot_;  // sent along with the first note, since it is of no use without one
     std::vector<Sample> unsent_;
 

@@ -159,18 +159,17 @@ void OpenTraining::begin(std::uint64_t step) {
 
 void OpenTraining::done() {
     const bool is_before_stop = engine_.done();
+    check_.send_notes();
     if (lifecycle_.stops_after_snapshot(is_before_stop)) {
-        check_.send_notes();
         engine_.await_stop();
     } else if (is_before_stop) {
-        check_.on_stop_delayed();
         engine_.wait();
     }
 }
 
 void OpenTraining::allow_stop() {
+    check_.send_notes();
     if (lifecycle_.stops_after_delay()) {
-        check_.send_notes();
         engine_.await_stop();
     }
 }

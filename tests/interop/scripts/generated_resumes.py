@@ -65,6 +65,7 @@ class Case:
     left_out: str = ""
     spoilt: str = ""
     order: int = 0  # selects the order of the sums after the resume; 0 is the order before it
+    is_cut_short: bool = False  # the first run ends between the update after its snapshot and that step's end
 
     @property
     def precision(self):
@@ -154,6 +155,7 @@ def cases_of(seed):
     faults = [{"left_out": name} for name in left_out] + [{"spoilt": what} for what in (*spoilt, *OTHER_SPOILERS)]
     orders = random.Random(seed)
     yield from (Case(seed, order=order) for order in range(1 + RIGHT_REORDERINGS))
+    yield Case(seed, is_cut_short=True)
     yield from (Case(seed, order=orders.randrange(2), **fault) for fault in faults)
 
 
@@ -174,6 +176,9 @@ def train(case, number, due=ddlaunch.Snapshots.due):
     program.spoil(case.spoilt if training.resumed else "")
     while training.step < case.snapshot_step + 2:
         program.step(next(batches), case.order if training.resumed else 0)
+        if case.is_cut_short and training.step == case.snapshot_step:
+            states.append(program.bits())
+            break
         training.step_done()
         if training.step > case.snapshot_step:
             states.append(program.bits())
