@@ -10,9 +10,12 @@ import weakref
 from collections.abc import Iterator
 from typing import Any
 
-from torch.optim.optimizer import register_optimizer_step_pre_hook
-
 from ..data import random_state
+
+try:
+    from torch.optim.optimizer import register_optimizer_step_pre_hook
+except ImportError:  # PyTorch 1.13 has neither the hook nor those functions
+    register_optimizer_step_pre_hook = contextlib.nullcontext
 
 
 class DummySteps:

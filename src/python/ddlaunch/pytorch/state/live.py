@@ -28,6 +28,7 @@ _MAX_VALUES = 8192  # further values inside a named object are not looked at
 _SAMPLE_SIZE = 1024  # this many elements are copied from a device that the library cannot read
 _ATOMS = {type(None), bool, int, float, str, bytes}
 _NEVER_SEARCHED = (type, types.ModuleType, torch.utils.data.DataLoader)
+_storage_of = getattr(torch.Tensor, "untyped_storage", torch.Tensor.storage)  # PyTorch 1.13 has only the second
 
 
 def live_tensors(holders: list[Holder], attributes: Collection[str]) -> Iterator[tuple[str, dict[str, torch.Tensor]]]:
@@ -81,11 +82,11 @@ def readable(values: Iterable[tuple[str, Any]]) -> Iterator[tuple[str, torch.Ten
         tensor = memory_of(value._values() if type(value) in PLAIN_TYPES and value.is_sparse else value)
         if tensor is None:
             continue
-        if not (tensor.numel() and tensor.untyped_storage().size()):  # FSDP frees the memory under its tensors
+        if not (tensor.numel() and _storage_of(tensor).size()):  # FSDP frees the memory under its tensors
             continue
         if is_addressable(tensor):
             yield name, tensor if tensor.is_contiguous() else as_dense(tensor)
-        elif tensor.is_xla:
+        elif tensor.device.type == "xla":
             raise NotImplementedError("XLA would compile a graph for it")
         else:
             yield name, as_dense(tensor.detach().reshape(-1)[::(tensor.numel() // _SAMPLE_SIZE) | 1])
@@ -107,7 +108,7 @@ def _are_readable(values: Collection[Any]) -> bool:
     # A freed tensor has the address 0, unless it begins further into its storage.
     views = itertools.compress(values, map(torch.Tensor.storage_offset, values))
     return (all(map(torch.Tensor.is_contiguous, values)) and all(map(torch.Tensor.data_ptr, values))
-            and all(one.untyped_storage().size() for one in views))
+            and all(_storage_of(one).size() for one in views))
 
 
 def _values_of(holder: Holder, names: dict[int, str], attributes: Collection[str]) -> dict[str, Any]:

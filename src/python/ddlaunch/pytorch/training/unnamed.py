@@ -23,7 +23,8 @@ from ..fields import Fields
 from ..state import NamedState
 from ..state.discovery import core_of
 
-_SCHEDULERS = (lr_scheduler.LRScheduler, lr_scheduler.ReduceLROnPlateau)  # unrelated in early releases of PyTorch 2
+_BASE_SCHEDULER = getattr(lr_scheduler, "LRScheduler", None) or lr_scheduler._LRScheduler
+_SCHEDULERS = (_BASE_SCHEDULER, lr_scheduler.ReduceLROnPlateau)  # unrelated in early releases of PyTorch 2
 _SCALER = getattr(torch.amp, "GradScaler", None) or torch.cuda.amp.GradScaler
 _EARLY_STEPS = 16  # after these, only snapshots look for changes
 _MAX_DEPTH = 8
