@@ -182,9 +182,10 @@ def train(case, number, due=ddlaunch.Snapshots.due):
         training.step_done()
         if training.step > case.snapshot_step:
             states.append(program.bits())
-    asked[0].wait()
     if training.resumed:
         training.finish()
+    else:
+        asked[0].wait()
     return states
 
 
