@@ -160,6 +160,9 @@ void Training::step_done() {
     if (state.round) {
         detail::RoundAccess::throw_if_broken(*state.round);
     }
+    if (finished() && state.engine.enabled()) {  // the loop now has more steps, so this resume gets a verdict after all
+        state.training->reach(state::SamplePoint::kResume, {});
+    }
     state.training->on_step();
     ++state.step;
     state.observed_in_last_step = std::exchange(state.observed_in_step, 0);
