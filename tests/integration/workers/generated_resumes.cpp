@@ -189,6 +189,7 @@ void train(Run& run) {
     } else {
         program = after_steps(one, snapshot_step);
         tensors.set(program);
+        // NOLINTNEXTLINE(bugprone-infinite-loop): a snapshot calls the functions that count the reads
         for (reads = 0; reads == 0; training.step_done()) {  // the steps do nothing until a snapshot is taken
             std::this_thread::sleep_for(std::chrono::milliseconds(2));
         }
