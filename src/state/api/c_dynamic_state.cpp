@@ -41,7 +41,7 @@ ddlaunch::detail::PieceLister lister_of_array(void** pointer, const std::string&
     };
 }
 
-// Closes the file, and returns whether all has succeeded.
+// Closes the file, and returns whether every operation on it has succeeded.
 bool call_with_file(ddl_state_function function, void* object, std::FILE* file) {
     if (file == nullptr) {
         return false;

@@ -188,7 +188,7 @@ private:
                 deviation, cause};
     }
 
-    // A single number beside agreeing tensors may be a time.
+    // Whether only negligible amounts or scalars deviate. A scalar may hold the elapsed time, which never repeats.
     [[nodiscard]] bool may_be_harmless() const {
         const bool has_tensors = !std::ranges::all_of(all_, is_scalar);
         return std::ranges::all_of(all_, [has_tensors](const ChangedElement& element) {

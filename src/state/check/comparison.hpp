@@ -26,7 +26,7 @@ struct SamplePair {
 
 struct Comparison {
     Agreement agreement = Agreement::kSameBits;
-    std::string clause{};  // names the tensor and what has happened to it, from kUnclear on
+    std::string clause{};  // for kUnclear and kDifferent, it names the tensor and how that deviates
     double deviation = 0;
     std::string_view cause{};  // a likely cause, if the values suggest one
 };

@@ -29,7 +29,7 @@ public:
     [[nodiscard]] wire::MemoryAdvice memory_advice() const;  // its room also allows for the program's peak
 
     Answer ask(wire::PartAction action, const std::string& name = {}, int passed = -1, std::uint64_t number = 0) const;
-    // While it is on, ask() withholds the requests of a resume that could mark, move or remove the training's files.
+    // During probation, ask() withholds the requests of a resume that could mark, move or remove the training's files.
     // Only the training thread makes those before its first snapshot.
     void set_probation(bool is_on) {
         is_on_probation_ = is_on;
