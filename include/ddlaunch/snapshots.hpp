@@ -65,7 +65,7 @@ struct SnapshotOptions {
     // names the training, and a launch with other arguments gets a warning.
     std::string identity;
     // The share of the time that snapshots may cost: their stalls, and what their copies take from the training's link.
-    // With 0 the pace follows the job's faults: snapshots cost under 1 % until the first, and then up to 3 %.
+    // With 0 the pace balances that cost against the work that the job's faults would lose.
     double stall_budget = 0;
     std::chrono::seconds disk_interval{300};  // stretched so that the disk is written a tenth of the time at most
     // If both launches set it, rank r of another world size gets the own part of rank r % Snapshot::world_size().

@@ -67,11 +67,9 @@ def goodput(saves, between_faults, restart=RESTART_SECONDS):
     return work / cycle * (1 - (restart + saves.load + saves.lag + cycle / 2) / between_faults)
 
 
-def default_interval(cost, spent, age, faults, ranks):
+def default_interval(cost, age, faults, ranks):
     """The rule of src/state/engine/pacing.cpp. tests/data/snapshot_intervals.txt holds both to the same results."""
-    charged = max(0, cost - max(0, 0.5 - spent))
-    by_young = math.sqrt(2 * charged * age / (faults + 0.5))
-    return max(by_young, charged / (0.03 if faults else 0.006), 1 + ranks / 1000)
+    return max(math.sqrt(2 * cost * age / (faults + 0.5)), 1 + ranks / 1000)
 
 
 def paced(link_seconds, contention):
@@ -80,16 +78,16 @@ def paced(link_seconds, contention):
 
 
 def default_cycles(gpus, age, faults, contention):
-    """The Saves of one round. Each round first assumes that the gradients fill the link."""
-    spent, assumed = 0, 1
+    """The Saves of one round. It first assumes that the gradients fill the link, and that no stall recurs."""
+    stall, assumed = 0, 1
     while True:
         lag = paced(NETWORK, assumed)
         assumed = max(contention, assumed / 4)
-        cost = COPY + assumed * NETWORK
-        interval = default_interval(cost, spent, age, faults, gpus)
-        interval = default_interval(cost, spent, age + interval, faults, gpus)  # the job ages while it waits
+        cost = stall + assumed * NETWORK
+        interval = default_interval(cost, age, faults, gpus)
+        interval = max(lag, default_interval(cost, age + interval, faults, gpus))  # the job ages while it waits
         yield Saves(COPY + contention * NETWORK, lag, NETWORK, interval - contention * NETWORK)
-        spent, age = spent + cost, age + COPY + interval
+        stall, age = COPY, age + COPY + interval
 
 
 def default_goodput(gpus, between_faults, contention=0, days=JOB_DAYS):
@@ -141,7 +139,7 @@ def node_column(gigabytes):
         cost, lag = stall + contention * transfer, paced(transfer, contention)
         column[f"{link}: until a snapshot counts"] = time_text(lag)
         for history, faults in ("no fault yet", 0), ("a fault every 3 hours", 8):
-            interval = max(default_interval(cost, math.inf, DAY, faults, ranks=8), lag)
+            interval = max(default_interval(cost, DAY, faults, ranks=8), lag)
             column[f"{link}, {history}: interval; cost"] = f"{time_text(interval)}; {100 * cost / interval:.1f} %"
             column[f"{link}, {history}: a lost node costs"] = time_text(interval / 2 + lag + transfer)
     return column

@@ -4,21 +4,44 @@ import pytest
 pytestmark = [pytest.mark.release_only, pytest.mark.tier("full")]  # the shared library is built without sanitizers
 
 
-@pytest.mark.alone
-def test_a_fault_quickens_the_pace(probes):
-    """The snapshot exceeds the allowance by 0.1 s. That takes 17 s to make up for, or 3.3 s after a fault."""
-    probes.launch("""
+# Notes the pause between the last of some snapshots and the step at which the next is due.
+PAUSE_AFTER = """
 probe = Probe()
 probe.resume()
-probe.snapshots.take(probe.step, lambda file: time.sleep(0.6))
-end = time.monotonic() + (14 if probe.world.restart_count else 8)
-while not (is_due := probe.snapshots.due(probe.step)) and time.monotonic() < end:
-    probe.work()
-probe.note("over", is_due=is_due)
-if not probe.world.restart_count:
+def pause_after(count, write, lateness=0):
+    for _ in range(count):
+        time.sleep(lateness)
+        probe.snapshots.take(probe.step, write)
+        probe.work()
+    began = time.monotonic()
+    while not probe.snapshots.due(probe.step):
+        probe.work()
+    probe.note("over", pause=time.monotonic() - began)
+"""
+
+
+def pauses(probes, script, *flags, **options):
+    probes.launch(PAUSE_AFTER + script, *flags, **options).expect(0, 60)
+    return [note["pause"] for note in probes.log.lines("over")]
+
+
+def test_a_cost_that_recurs_sets_the_pace_and_faults_quicken_it(probes):
+    """At a cost of 1 s, Young's interval is at least 5.5 s at first, and about 2 s after eight faults."""
+    before, after = pauses(probes, """
+if probe.world.restart_count in (0, 8):
+    pause_after(2, lambda file: time.sleep(1))
+if probe.world.restart_count < 8:
     die()
-""", "--max-restarts=1", ranks=1).expect(0, 60)
-    assert [note["is_due"] for note in probes.log.lines("over")] == [False, True]
+""", "--max-restarts=8", ranks=1)
+    assert before > 5 and after < before
+
+
+@pytest.mark.parametrize("script", [
+    pytest.param("pause_after(1, lambda file: time.sleep(3))", id="one slow snapshot"),
+    pytest.param("pause_after(2, lambda file: ddlaunch.barrier(), lateness=2.5 * probe.rank)", id="a late rank")])
+def test_other_delays_do_not_set_the_pace(probes, script):
+    """Taken for a snapshot's cost, either would put off the next by over 13 s."""
+    assert max(pauses(probes, script)) < 10
 
 
 def test_a_copy_is_paced_until_the_training_waits_for_it(probes, cluster):

@@ -95,6 +95,11 @@ DDL_API ddl_status ddl_snapshots_expect_sums(ddl_snapshots* snapshots, ddl_snaps
 DDL_API void ddl_snapshots_delay_stop(ddl_snapshots* snapshots);
 DDL_API ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots);
 
+/* These correct the cost that sets the pace. The first adds the caller's work for the check of resumes. The second
+ * takes off a wait for the device's queue after ddl_snapshots_due(). */
+DDL_API void ddl_snapshots_add_check_time(ddl_snapshots* snapshots, int64_t nanoseconds);
+DDL_API void ddl_snapshots_exclude_wait(ddl_snapshots* snapshots, int64_t nanoseconds);
+
 /* Has the agent print a line and write it to --events. Any thread may call. */
 DDL_API void ddl_tell_user(int is_warning, const char* line);
 

@@ -177,6 +177,15 @@ ddl_status ddl_snapshots_allow_stop(ddl_snapshots* snapshots) {
     return c::status_of(snapshots, [&] { snapshots->training->allow_stop(); });
 }
 
+void ddl_snapshots_add_check_time(ddl_snapshots* snapshots, int64_t nanoseconds) {
+    c::status_of(snapshots,
+                 [&] { snapshots->training->engine().add_check_time(std::chrono::nanoseconds(nanoseconds)); });
+}
+
+void ddl_snapshots_exclude_wait(ddl_snapshots* snapshots, int64_t nanoseconds) {
+    c::status_of(snapshots, [&] { snapshots->training->engine().exclude_wait(std::chrono::nanoseconds(nanoseconds)); });
+}
+
 void ddl_tell_user(int is_warning, const char* line) {
     c::status_of(
         line, [&] { ddl::worker::tell_user(is_warning != 0 ? ddl::LogLevel::kWarning : ddl::LogLevel::kInfo, line); });

@@ -170,6 +170,7 @@ std::vector<Sample> ResumeCheck::sample(std::span<const CheckedTensor> tensors) 
     DeviceMemory memory;
     std::vector<Sample> samples = take_samples(tensors, memory);
     engine_.add_check_time(CheckClock::now() - began - memory.time_waited());
+    engine_.exclude_wait(memory.time_waited());
     if (!worker::ResultWatch()->may_save()) {
         samples.clear();
     }

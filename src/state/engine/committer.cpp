@@ -37,13 +37,15 @@ struct DraftVote {
     bool has_own = false;
     bool has_replicated = false;
     std::int64_t stall_ns = 0;
+    std::int64_t stall_begin_ns = 0;
+    std::int64_t stall_end_ns = 0;
     std::uint64_t taken_at = 0;
     VotedRange step;
     VotedRange replicated_checksum;
     VotedRange replica_digest;
 };
-DDL_FIELDS(DraftVote, has_failed, has_own, has_replicated, stall_ns, taken_at, step, replicated_checksum,
-           replica_digest)
+DDL_FIELDS(DraftVote, has_failed, has_own, has_replicated, stall_ns, stall_begin_ns, stall_end_ns, taken_at, step,
+           replicated_checksum, replica_digest)
 
 struct HeldVote {
     bool has_failed = false;
@@ -105,11 +107,14 @@ Committer::Action Committer::on_draft(Draft draft, Instant now) {
         copy_error_.clear();
     }
     phase_ = Phase::kDraftVote;
+    const Duration stall = std::max(draft_.stall, Duration());
     return vote_with(
         DraftVote{.has_failed = !draft_.failure.empty(),
                   .has_own = draft_.has_own,
                   .has_replicated = draft_.has_replicated,
-                  .stall_ns = std::max<std::int64_t>(draft_.stall.count(), 0),
+                  .stall_ns = stall.count(),
+                  .stall_begin_ns = draft_.stalled_at.count(),
+                  .stall_end_ns = (draft_.stalled_at + stall).count(),
                   .taken_at = draft_.taken_at,
                   .step = VotedRange::of(draft_.step),
                   .replicated_checksum = is_first_on_node() ? VotedRange::of(draft_.replicated_checksum) : VotedRange(),
@@ -130,6 +135,7 @@ Committer::Action Committer::on_voted(const Values& greatest) {
 Committer::Action Committer::on_draft_vote(const Values& greatest) {
     const auto all = result_of_vote<DraftVote>(greatest);
     draft_.stall = Duration(all.stall_ns);
+    job_stall_ = Duration(all.stall_end_ns - all.stall_begin_ns);
     candidate_ = task_.next;
     candidate_.step = all.step.greatest;
     candidate_.nonce += ++drafts_;

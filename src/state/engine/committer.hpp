@@ -51,6 +51,7 @@ public:
         bool is_before_stop = false;
         std::uint64_t replicated_checksum = 0;
         Duration stall{};
+        Duration stalled_at{};  // the Unix time at which the stall began
         std::string failure{};
         bool has_fixed_size = false;       // the same on all ranks; it overrules Place::any_world_size
         std::uint64_t replica_digest = 0;  // of this rank's sample of the replicated state
@@ -113,6 +114,11 @@ public:
     [[nodiscard]] Duration longest_stall() const {  // of all ranks, in the last draft
         return draft_.stall;
     }
+    // The time from the last rank's arrival at that draft to the last rank's return, so the wait for a late rank is
+    // left out. However wrong the hosts' clocks are, it lies between the shortest and the longest stall.
+    [[nodiscard]] Duration job_stall() const {
+        return job_stall_;
+    }
     [[nodiscard]] const wire::SnapshotId& on_disk() const {  // the newest snapshot that is complete on disk
         return on_disk_;
     }
@@ -152,6 +158,7 @@ private:
     // The snapshot under way.
     std::uint64_t drafts_ = 0;
     Draft draft_;
+    Duration job_stall_{};
     wire::SnapshotId candidate_;
     bool is_less_safe_ = false;  // on any rank
     std::deque<Delivery> deliveries_;

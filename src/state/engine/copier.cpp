@@ -132,6 +132,7 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
                                  .is_before_stop = draft.is_before_stop,
                                  .replicated_checksum = replicated.checksum.value(),
                                  .stall = draft.stall,
+                                 .stalled_at = draft.stalled_at,
                                  .failure = draft.failure,
                                  .has_fixed_size = !draft.fixed_size_cause.empty(),
                                  .replica_digest = sum_of_first(draft.replicas.size(), draft.replicas)};
@@ -141,7 +142,8 @@ void Copier::process(SnapshotDraft& draft, Progress& progress) {
     if (committer_.have_replicas_differed() && !has_warned) {
         warn_of_differing(draft.replicas);
     }
-    progress.stall = stall_.add(committer_.longest_stall());
+    progress.stall = session_.options.stall_budget > 0 ? stall_account_.add(committer_.longest_stall())
+                                                       : recurring_cost_.add(committer_.job_stall());
     progress.counts = committer_.counts();
     progress.failures = progress.counts ? 0 : progress.failures + 1;
 }

@@ -67,7 +67,8 @@ private:
     std::atomic<bool> protects_resumed_ = false;
     // Only the thread uses these.
     Committer committer_;
-    StallAccount stall_;
+    RecurringCost recurring_cost_;
+    StallAccount stall_account_;
 
     std::mutex mutex_;  // for what follows
     std::condition_variable changed_;

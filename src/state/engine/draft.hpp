@@ -42,7 +42,8 @@ struct SnapshotDraft {
     bool is_before_stop = false;
     // The training was blocked for this long, excluding one-time costs that later snapshots will not have.
     std::chrono::nanoseconds stall{};
-    std::array<Part, 2> parts{};  // by SnapshotPart
+    std::chrono::nanoseconds stalled_at{};  // the Unix time at which the stall began
+    std::array<Part, 2> parts{};            // by SnapshotPart
     std::string failure{};
     std::string fixed_size_cause{};
     const std::atomic<bool>* is_closing = nullptr;   // ends the wait for the node's other ranks

@@ -253,8 +253,10 @@ bool SnapshotEngine::done() {
         abandon(error.what());
         throw;
     }
+    const std::chrono::nanoseconds stall = SnapshotClock::now() - stalled_since_;
+    draft_->stalled_at = std::chrono::system_clock::now().time_since_epoch() - stall;
     if (has_unconfirmed_copy()) {
-        stall_before_overlap_ = SnapshotClock::now() - stalled_since_;
+        stall_before_overlap_ = stall;
     } else {
         submit();
     }
@@ -296,10 +298,15 @@ void SnapshotEngine::observe(const std::string& note) {
     }
 }
 
-void SnapshotEngine::add_check_time(std::chrono::nanoseconds time) {
-    if (taken_ > 0) {  // nothing delays a round's first snapshot
-        session_.check_time = session_.check_time.load() + time;
+void SnapshotEngine::add_check_time(std::chrono::nanoseconds time) noexcept {
+    const bool is_within_stall = due_step_ || (draft_ && !has_unconfirmed_copy());
+    if (taken_ > 0 && !is_within_stall) {
+        check_time_ += time;
     }
+}
+
+void SnapshotEngine::exclude_wait(std::chrono::nanoseconds time) noexcept {
+    stalled_since_ += time;
 }
 
 std::string SnapshotEngine::observed() const {
@@ -434,7 +441,7 @@ void SnapshotEngine::attach_tables() {
 void SnapshotEngine::add_to_draft(const std::function<void(DeviceMemory&)>& add) try {
     DeviceMemory memory;
     add(memory);
-    stalled_since_ += memory.time_waited();  // the program would have waited for that work later
+    exclude_wait(memory.time_waited());
 } catch (const NoRoom& error) {
     draft_->failure = error.what();
 } catch (const std::exception& error) {
@@ -486,7 +493,7 @@ void SnapshotEngine::fail_draft(const std::string& reason) {
     }
 }
 
-// The first use of each buffer pays for its pages, which says nothing about later ones.
+// The first use of each buffer pays for fresh pages and for pinning, which says nothing about later ones.
 void SnapshotEngine::submit() {
     SnapshotDraft whole = std::move(open_draft());
     whole.fixed_size_cause = fixed_size_cause_;
@@ -499,9 +506,10 @@ void SnapshotEngine::submit() {
     worker::progress_page().snapshot.stalled += static_cast<std::uint64_t>(whole.stall.count() / 1000);
     for (const auto& part : whole.parts) {
         if (part.buffer && taken_ <= kBuffersPerPart) {
-            whole.stall -= std::min(part.buffer->growth_time(), whole.stall) * 4 / 5;
+            whole.stall -= std::min(part.buffer->growth_time(), whole.stall);
         }
     }
+    whole.stall += std::exchange(check_time_, {});
     is_abandoned_ = !whole.failure.empty();
     copier_->submit(std::move(whole));
     pacer_->on_done();

@@ -84,7 +84,10 @@ public:
     bool wait();
 
     void observe(const std::string& note);
-    void add_check_time(std::chrono::nanoseconds time);  // the pace counts it as a cost of the last snapshot
+    // These correct the cost that sets the pace. The check of resumes adds to it. A wait for the device's queue between
+    // due() and done() does not, since the program would have waited for that work later.
+    void add_check_time(std::chrono::nanoseconds time) noexcept;
+    void exclude_wait(std::chrono::nanoseconds time) noexcept;
     [[nodiscard]] std::string observed() const;
 
     void await_stop();  // returns at once if the program has gone on to a later step
@@ -138,6 +141,7 @@ private:
     std::optional<worker::StopHold> stop_hold_;
     worker::Deadline::Clock::time_point stalled_since_;
     std::chrono::nanoseconds stall_before_overlap_{};
+    std::chrono::nanoseconds check_time_{};  // since the last snapshot, and outside its stall
     std::optional<SnapshotDraft> draft_;
     std::optional<BackgroundCopy> background_;
     std::vector<std::unique_ptr<StagingFolder>> ignored_folders_;

@@ -62,7 +62,6 @@ bool Pacer::is_due(std::uint64_t step) noexcept {
 void Pacer::on_begin() noexcept {
     idle_since_ = worker::Deadline::Clock::time_point::max();
     earlier_link_time_ = session_.link.time.load();
-    session_.check_time = std::chrono::nanoseconds();
     if (session_.world.local_world_size < session_.world.world_size) {
         meter_.on_snapshot(sample());
         contention_ = meter_.contention();
@@ -78,7 +77,6 @@ void Pacer::on_done() noexcept {
 void Pacer::run() try {
     while (!session_.is_closing) {
         if (is_time()) {
-            spent_ += facts(copier_.await()).cost;
             session_.pool.prepare(session_.is_closing);  // only now has the training taken the memory that it needs
             agree();
         } else {
@@ -103,8 +101,7 @@ bool Pacer::is_time() {
 
 PaceFacts Pacer::facts(const Copier::Progress& copier) const {
     const std::chrono::nanoseconds link_time = session_.link.time.load() - earlier_link_time_.load();
-    return {.cost = copier.stall + contention_.load() * link_time + session_.check_time.load(),
-            .spent = spent_,
+    return {.cost = copier.stall + contention_.load() * link_time,
             .budget = session_.options.stall_budget,
             .job_age = PaceFacts::Seconds(history_.age_seconds) + (worker::Deadline::Clock::now() - began_),
             .faults = history_.faults,

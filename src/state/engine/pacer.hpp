@@ -44,11 +44,10 @@ private:
     std::uint64_t distance_ = 1;                                   // from the furthest rank to the proposed step
     const wire::FaultHistory history_;
     const worker::Deadline::Clock::time_point began_ = worker::Deadline::Clock::now();
-    PaceFacts::Seconds spent_{};
     ContentionMeter meter_;  // only the training thread uses it
     // The meter's estimate. It is 0 before the first snapshot, so that the copy at a resume is not charged.
     std::atomic<double> contention_ = 0;
-    // The session's counts when the last snapshot began.
+    // The session's time on the link when the last snapshot began.
     std::atomic<std::chrono::nanoseconds> earlier_link_time_{};
     std::thread thread_;
 };

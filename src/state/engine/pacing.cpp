@@ -5,22 +5,11 @@
 namespace ddl::state {
 namespace {
 
-// Snapshots should cost a job without faults at most 1 % of its time. This share is lower, to leave a margin for
-// kAllowanceSeconds and for costs that are not measured, such as checksums.
-constexpr double kShareWithoutFaults = 0.006;
-constexpr double kShareAfterFaults = 0.03;
-// The interval ignores this much snapshot cost at the start of each round. A small state thus gets its first snapshots
-// early, which is when many jobs fail.
-constexpr double kAllowanceSeconds = 0.5;
-
 // Young's interval balances the cost of snapshots against the work that a fault loses. Half a fault is added to the
 // count (Jeffreys' prior), so that a job which has met none expects one after twice its age.
 double seconds_by_faults(const PaceFacts& facts) {
-    const double allowance = std::max(kAllowanceSeconds - facts.spent.count(), 0.0);
-    const double cost = std::max(facts.cost.count() - allowance, 0.0);
     const double between_faults = facts.job_age.count() / (static_cast<double>(facts.faults) + 0.5);
-    const double max_share = facts.faults == 0 ? kShareWithoutFaults : kShareAfterFaults;
-    return std::max(std::sqrt(2 * cost * between_faults), cost / max_share);
+    return std::sqrt(2 * facts.cost.count() * between_faults);
 }
 
 }  // namespace

@@ -8,11 +8,26 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 namespace ddl::state {
 
-// One slow snapshot would be followed by a long time without any. So what it took beyond the one before is charged to
-// the next intervals, a quarter of the rest each time. Beyond ten times, the process is taken to have been suspended.
+// The default pace counts only what two snapshots in a row have cost. So an import or a first checksum puts off no
+// snapshot, and a round's second snapshot follows its first without a wait for the stall.
+class RecurringCost {
+public:
+    // Returns the part of `cost` that has recurred.
+    std::chrono::nanoseconds add(std::chrono::nanoseconds cost) {
+        return std::min(cost, std::exchange(last_, cost));
+    }
+
+private:
+    std::chrono::nanoseconds last_{};
+};
+
+// A typed budget is an upper limit, so it also pays for a stall that does not recur. What a snapshot took beyond the
+// one before is charged to the next intervals, a quarter of the rest each time. Beyond ten times, the process is taken
+// to have been suspended.
 class StallAccount {
 public:
     // Returns what the next interval has to make up for.
@@ -36,8 +51,7 @@ private:
 struct PaceFacts {
     using Seconds = std::chrono::duration<double>;
 
-    Seconds cost{};     // what the last snapshot took from the training: its stall, its copy and its check
-    Seconds spent{};    // what the snapshots before it have cost in this round
+    Seconds cost{};     // what a snapshot takes from the training: its stall, its copy and its check
     double budget = 0;  // the share of the time that the user allows; 0: the pace follows the faults
     Seconds job_age{};
     std::uint64_t faults = 0;  // how many the job has met

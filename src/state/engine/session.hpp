@@ -48,7 +48,6 @@ struct SnapshotSession {
     LinkPace link;
     SizeNotes size_notes{world};
     std::atomic<bool> is_closing = false;
-    std::atomic<std::chrono::nanoseconds> check_time{};  // spent on the check of resumes since the last snapshot began
 };
 
 // For the job's status.

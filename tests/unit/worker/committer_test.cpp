@@ -2,6 +2,8 @@
 
 #include <gmock/gmock.h>
 
+#include <algorithm>
+
 #include "base/one_of.hpp"
 
 namespace ddl::state {
@@ -71,6 +73,20 @@ TEST_F(Committing, OnlyASnapshotThatCountsReplacesTheOneBefore) {
     seal_error_.clear();
     take(4);
     EXPECT_TRUE(committer_.counts() && committer_.is_unwanted(first));
+}
+
+TEST_F(Committing, TheJobsStallLeavesOutTheWaitForALateRank) {
+    const auto job_stall = [this](const Committer::Draft& own, const Committer::Draft& other) {
+        Committer::Values votes = std::get<Committer::Vote>(committer_.on_draft(own, now_)).values;
+        const auto other_vote = std::get<Committer::Vote>(Committer({2, 2, 1}, task()).on_draft(other, now_));
+        std::ranges::transform(votes, other_vote.values, votes.begin(), std::ranges::max);
+        run(committer_.on_voted(votes));
+        return committer_.job_stall();
+    };
+    EXPECT_EQ(job_stall({.stall = 6s, .stalled_at = 10s}, {.stall = 1s, .stalled_at = 15s}), 1s);
+    EXPECT_EQ(committer_.longest_stall(), 6s);
+    EXPECT_EQ(job_stall({.stall = 6s, .stalled_at = 10s}, {.stall = 1s, .stalled_at = 10s}), 6s) << "a slow writer";
+    EXPECT_EQ(job_stall({.stall = 2s, .stalled_at = 10s}, {.stall = 2s, .stalled_at = 5h}), 2s) << "a wrong clock";
 }
 
 TEST_F(Committing, AFailedCopyIsReportedOnceAndTriedAgainAfterAMinute) {

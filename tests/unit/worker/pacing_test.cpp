@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include <cmath>
 #include <fstream>
 #include <string>
 
@@ -13,6 +14,16 @@ namespace ddl::state {
 namespace {
 
 using namespace std::chrono_literals;
+
+TEST(RecurringCost, IgnoresASlowSnapshotUnlessTheNextIsSlowToo) {
+    RecurringCost cost;
+    EXPECT_EQ(cost.add(20s), 0s);
+    EXPECT_EQ(cost.add(40ms), 40ms);
+    EXPECT_EQ(cost.add(1h), 40ms);
+    EXPECT_EQ(cost.add(50ms), 50ms);
+    EXPECT_EQ(cost.add(3s), 50ms);
+    EXPECT_EQ(cost.add(4s), 3s);
+}
 
 TEST(StallAccount, SpreadsASlowSnapshotAndChargesItOnce) {
     StallAccount account;
@@ -52,18 +63,24 @@ TEST(SnapshotInterval, SparesTheStore) {
     }
 }
 
-TEST(SnapshotInterval, CostsAJobWithoutFaultsUnderOnePercentAfterItsFirstMinutes) {
-    for (const auto cost : {1ms, 8ms, 100ms, 490ms, 2000ms, 200'000ms}) {
-        for (PaceFacts facts{.cost = cost}; facts.job_age < 24h;) {
-            facts.job_age += snapshot_interval(facts);
-            facts.spent += cost;
-            ASSERT_TRUE(facts.job_age < 125s || facts.spent / facts.job_age < 0.01) << cost.count();
+// The manual gives this formula. Like Pacer, the loop asks again as the job ages.
+TEST(SnapshotInterval, CostsAJobWithoutFaultsTheRootOfItsCostOverItsAge) {
+    for (const PaceFacts::Seconds cost : {100ms, 500ms, 1400ms}) {
+        PaceFacts::Seconds spent{};
+        PaceFacts::Seconds idle_since{};
+        for (PaceFacts facts{.cost = cost}; facts.job_age < 4h; facts.job_age += 100ms) {
+            if (facts.job_age - idle_since >= snapshot_interval(facts)) {
+                spent += cost;
+                idle_since = facts.job_age + cost;
+            }
         }
+        EXPECT_LT(spent / 4h, std::sqrt(cost / 4h));
+        EXPECT_GT(spent / 4h, 0.9 * std::sqrt(cost / 4h));
     }
 }
 
 TEST(SnapshotInterval, ShrinksWithEachFault) {
-    for (PaceFacts facts{.cost = 1s, .spent = 1s, .job_age = 10h}; facts.faults < 20;) {
+    for (PaceFacts facts{.cost = 1s, .job_age = 10h}; facts.faults < 20;) {
         const double before = interval_of(facts);
         ++facts.faults;
         EXPECT_LT(interval_of(facts), before);
@@ -75,10 +92,9 @@ TEST(SnapshotInterval, IsThatOfTheProjection) {
     std::string heading;
     ASSERT_TRUE(std::getline(table, heading));
     PaceFacts facts;
-    for (double cost = 0, spent = 0, age = 0, interval = 0;
-         table >> cost >> spent >> age >> facts.faults >> facts.world_size >> interval;) {
+    for (double cost = 0, age = 0, interval = 0;
+         table >> cost >> age >> facts.faults >> facts.world_size >> interval;) {
         facts.cost = cost * 1s;
-        facts.spent = spent * 1s;
         facts.job_age = age * 1s;
         EXPECT_NEAR(interval_of(facts), interval, 0.01);
     }

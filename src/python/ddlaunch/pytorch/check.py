@@ -9,6 +9,7 @@ import contextlib
 import ctypes
 import enum
 import itertools
+import time
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
@@ -167,12 +168,14 @@ class ResumeCheck:
             return
         addresses = sizes = None
         if self._wants(point):
+            began = time.monotonic_ns()
             with self._reading():
                 objects = list(live.live_tensors(self._holders, self._attributes))  # it keeps any copies alive
                 tensors = [one for _, named in objects for one in named.values()]
                 self._set_tensors([(owner, list(named)) for owner, named in objects], [one.dtype for one in tensors])
                 sizes = _c_numbers(map(_bytes_of, tensors))
                 addresses = _c_numbers([one.data_ptr() for one in tensors])
+            library.ddl_snapshots_add_check_time(self._snapshots._handle, time.monotonic_ns() - began)
         _check(library.ddl_check_reach(self._snapshots._handle, point, addresses, sizes))
 
     def _set_tensors(self, listed: list[tuple[str, list[str]]], dtypes: list[Any]) -> None:

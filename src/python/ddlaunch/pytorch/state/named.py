@@ -5,6 +5,7 @@ import contextlib
 import functools
 import gc
 import os
+import time
 import weakref
 from collections.abc import Callable, Collection, Iterator, MutableMapping
 from typing import Any
@@ -12,6 +13,7 @@ from typing import Any
 import torch
 
 from ..._collectives import all_reduce, broadcast
+from ..._library import library
 from ..._lines import quoted_names, some_names, warn, warn_once
 from ..._pieces import Misfit, agree_on_fit, explain_fixed_size, load_pieces, use_pieces
 from ..._snapshots import Snapshot, Snapshots, is_debugging
@@ -25,7 +27,7 @@ from .loader import ALLOWING, RecordLoad
 from .model import Model
 from .objects import CallerValues, Container, Generator
 from .optimizer import Optimizer
-from .overlap import Overlap
+from .overlap import Overlap, is_capturing_a_graph
 from .records import ObjectRecord, read_records
 from .resizing import Entry, Resizing
 from .size_check import SizeCheck, cause_in
@@ -62,7 +64,7 @@ class NamedState:
             state.load(snapshot)
         ...
         state.settle()
-        if snapshots.due(step):
+        if state.is_due(step):
             state.take(step)
 
     `frozen` is "keep", "check", or a function that chooses the tensors that are only checked. With
@@ -125,8 +127,21 @@ class NamedState:
         self._overlap.watch(self._steady_tensors, self.optimizers)
 
     def settle(self) -> None:
-        """Waits for the last snapshot's background copy. Call it before each Snapshots.due()."""
+        """Waits for the last snapshot's background copy. Call it before each is_due()."""
         self._overlap.settle()
+
+    def is_due(self, step: int) -> bool:
+        """As Snapshots.due(). If so, it waits for the queued kernels, so that they are not taken for a snapshot's cost.
+
+        Otherwise the first value that is read from the GPU, such as a fused optimizer's step, would wait for them."""
+        if not self._snapshots.due(step):
+            return False
+        if self.device and self.device.type == "cuda" and not is_capturing_a_graph():
+            began = time.monotonic_ns()
+            with contextlib.suppress(RuntimeError):  # the snapshot's copy reports a device that has failed
+                torch.cuda.synchronize(self.device)
+            library.ddl_snapshots_exclude_wait(self._snapshots._handle, time.monotonic_ns() - began)
+        return True
 
     @_without_garbage_collection()
     def take(self, step: int, own: Callable[[], dict[str, Any]] = dict, at_once: bool = False,

@@ -233,7 +233,7 @@ class TrainerSession:
         self._state.settle()
         self._folder.on_step(has_saved=force)
         self.check.between_steps()
-        if not (self._snapshots.due(step) or (force and self._snapshots.enabled)):
+        if not (self._state.is_due(step) or (force and self._snapshots.enabled)):
             self.check.observe_inputs(inputs)
             return False
         if delays_stop:

@@ -37,7 +37,7 @@ class NamedLoop:
         self._session = Session(state, options, "named state", loaders_in(objects))
         self._loaders = Loaders(objects, state, self._session.check)
         gradients = PendingGradients(self._session.optimizer_watch.optimizers)
-        self._timing = Timing(self._session.snapshots, self._loaders, gradients)
+        self._timing = Timing(self._session, self._loaders, gradients)
         self._options, self._pid = options, os.getpid()
         self._last_taken = -1  # the step under which this process has taken its last snapshot
         self._loaded_step = 0  # the step under which the loaded snapshot was taken

@@ -9,7 +9,7 @@ Its callers decide where a step ends and where their loop goes on. All ranks mak
         session.snapshots.mark_loaded()
     for step in ...:
         session.end_step()
-        if session.snapshots.due(step):
+        if state.is_due(step):
             session.take(step, values)
         ...
 """

@@ -2,9 +2,9 @@
 from __future__ import annotations
 
 from ..._collectives import all_reduce
-from ..._snapshots import Snapshots
 from .gradients import PendingGradients
 from .loaders import Loaders
+from .session import Session
 
 
 class Timing:
@@ -13,8 +13,8 @@ class Timing:
     After a resume at that batch, the code behind the inner loop would miss variables such as `loss`. With one optimizer
     and loaders in lockstep, each rank knows the answer. Otherwise the ranks vote, but only while a snapshot is due."""
 
-    def __init__(self, snapshots: Snapshots, loaders: Loaders, gradients: PendingGradients) -> None:
-        self._snapshots, self._loaders, self._gradients = snapshots, loaders, gradients
+    def __init__(self, session: Session, loaders: Loaders, gradients: PendingGradients) -> None:
+        self._session, self._loaders, self._gradients = session, loaders, gradients
         self._needs_votes: bool | None = None  # whether the ranks must vote; None until the first step has ended
         self._waited = 0  # the steps for which a snapshot has been due
         self._was_put_off_for_epoch = False
@@ -22,11 +22,11 @@ class Timing:
     def is_due(self, step: int) -> bool:
         """All ranks call it after each step of an optimizer."""
         if self._needs_votes is None:
-            self._needs_votes = self._snapshots.enabled and self._may_ranks_differ()
+            self._needs_votes = self._session.snapshots.enabled and self._may_ranks_differ()
         if not self._needs_votes:
-            return not self._waits_for_epoch(self._loaders.is_at_last_batch()) and self._snapshots.due(step)
+            return not self._waits_for_epoch(self._loaders.is_at_last_batch()) and self._session.state.is_due(step)
         self._gradients.on_step_done()
-        if not self._waited and not self._snapshots.due(step):
+        if not self._waited and not self._session.state.is_due(step):
             return False
         votes = [int(self._gradients.put_off(self._waited)), int(self._loaders.is_at_last_batch())]
         has_gradients, is_at_last_batch = all_reduce(votes, "max")

@@ -263,7 +263,7 @@ class Loop:
             self._step, self._items_without_step = self._step_now(), 0
             self._session.lifecycle.on_step()
             self._session.end_step()
-            if self._snapshots.due(self._step):
+            if self._session.state.is_due(self._step):
                 self._take(self._step, data_position())
             if self._looks_for_lost_variables():
                 self._lost.note_objects(self._statements)
