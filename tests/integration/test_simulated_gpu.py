@@ -34,7 +34,7 @@ def test_aborted_kernels_leave_garbage(exchange, reason, gpus, cluster):
 @pytest.mark.parametrize("interface", ["driver", "runtime"])
 @pytest.mark.parametrize("check", ["pinned", "pageable", "registration"])
 def test_a_copy_has_the_speed_of_its_host_memory(check, interface, gpus, cluster):
-    variables = gpus.environment(pinned_speed=100, pageable_speed=1e6)
+    variables = gpus.environment(pinned_speed=100, pageable_speed=1e6, pinning_speed=1e6)
     cluster(1)[0].run([PYTHON, WORKERS / "simulated_copies.py", check, interface], env=variables).expect(0, 60)
 
 

@@ -127,6 +127,7 @@ def test_each_buffer_is_pinned_once_and_filled_in_large_pieces(overlap, gpus, ta
     (calls,) = gpus.copy_calls().values()
     assert 2 <= calls.count("register") <= 3, "a third buffer is needed while one is written to disk"
     assert calls.count("unregister") == (calls.count("register") if can_pin else 0)
+    assert overlap.process.err.count("cuMemHostRegister") == (0 if can_pin else 1)
     assert take != "at-once" or calls.count("to_host") == 5 * 2
     assert overlap.resumed_step() == 5
 

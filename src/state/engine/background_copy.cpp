@@ -90,9 +90,13 @@ void BackgroundCopy::cancel() {
 }
 
 void BackgroundCopy::await_thread() {
+    const auto began = std::chrono::steady_clock::now();
     is_awaited_ = true;
     std::unique_lock lock(mutex_);
     changed_.wait(lock, [this] { return !is_copying_; });
+    if (draft_ != nullptr) {
+        draft_->awaited_growth = std::min(std::exchange(growth_time_, {}), std::chrono::steady_clock::now() - began);
+    }
 }
 
 void BackgroundCopy::end_draft(bool is_confirmed) {
@@ -178,7 +182,7 @@ void BackgroundCopy::copy(DeviceMemory& memory, const CopyPlan& plan, PinnableMa
             lender->serve();
         }
         for (const PlannedCopy& piece : batch) {
-            memory.start_copy(to, piece.position, piece.from);
+            growth_time_ += memory.start_copy(to, piece.position, piece.from);
         }
         memory.finish_copies();
     }

@@ -54,9 +54,10 @@ private:
 
     std::mutex mutex_;  // for what follows
     std::condition_variable changed_;
-    bool is_copying_ = false;  // meanwhile the draft and the borrower belong to the thread
+    bool is_copying_ = false;  // meanwhile the draft, the borrower and the growth time belong to the thread
     bool is_closing_ = false;
     SliceBorrower borrower_;
+    std::chrono::nanoseconds growth_time_{};  // that the thread has spent on this draft
     std::thread thread_;
 };
 

@@ -47,6 +47,14 @@ void append_index(SnapshotDraft::Part& part) {
 
 }  // namespace
 
+std::chrono::nanoseconds SnapshotDraft::growth_time() const {
+    std::chrono::nanoseconds time = awaited_growth;
+    for (const Part& part : parts) {
+        time += part.buffer ? part.buffer->growth_time() : std::chrono::nanoseconds();
+    }
+    return time;
+}
+
 void refuse_overlap(SnapshotDraft& draft, std::string_view reason) {
     draft.failure = concat({reason, ", so later copies will not overlap the training"});
     if (draft.is_overlap_unsafe != nullptr) {

@@ -49,6 +49,11 @@ struct SnapshotDraft {
     const std::atomic<bool>* is_closing = nullptr;   // ends the wait for the node's other ranks
     std::atomic<bool>* is_overlap_unsafe = nullptr;  // outlives the draft; null: nobody takes a later one
     ReplicaDigests replicas{};
+    // The wait for the background copy was this much longer because of fresh pages and pins.
+    std::chrono::nanoseconds awaited_growth{};
+
+    // Returns all the time that fresh pages and pins have cost the training thread.
+    [[nodiscard]] std::chrono::nanoseconds growth_time() const;
 };
 
 // Fails a draft whose state may have changed during its copy, and has the later ones copied at once.

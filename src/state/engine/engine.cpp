@@ -504,10 +504,8 @@ void SnapshotEngine::submit() {
     }
     whole.stall = std::exchange(stall_before_overlap_, {}) + (SnapshotClock::now() - stalled_since_);
     worker::progress_page().snapshot.stalled += static_cast<std::uint64_t>(whole.stall.count() / 1000);
-    for (const auto& part : whole.parts) {
-        if (part.buffer && taken_ <= kBuffersPerPart) {
-            whole.stall -= std::min(part.buffer->growth_time(), whole.stall);
-        }
+    if (taken_ <= kBuffersPerPart) {
+        whole.stall -= std::min(whole.growth_time(), whole.stall);
     }
     whole.stall += std::exchange(check_time_, {});
     is_abandoned_ = !whole.failure.empty();

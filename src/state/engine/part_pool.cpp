@@ -29,13 +29,16 @@ StateBuffer::Space PartPool::space() const {
 }
 
 StateBuffer PartPool::take(std::uint64_t index) {
+    const auto began = std::chrono::steady_clock::now();
     const std::lock_guard prepared(preparing_);
+    const auto waited_for_pages = std::chrono::steady_clock::now() - began;
     std::unique_lock lock(mutex_);
     expected_.erase(index);
     auto entry = free_.extract(index);
     lock.unlock();
     StateBuffer buffer = entry ? std::move(entry.mapped()) : StateBuffer(space());
     buffer.reset();
+    buffer.add_growth_time(waited_for_pages);
     return buffer;
 }
 

@@ -92,9 +92,6 @@ void StateBuffer::reset() {
     granted_ = 0;
     const auto began = std::chrono::steady_clock::now();
     map(true);
-    if (mapping_) {
-        mapping_->begin_use();
-    }
     growth_time_ = std::chrono::steady_clock::now() - began;
 }
 
@@ -201,6 +198,9 @@ void StateBuffer::write_at(std::uint64_t offset, std::string_view bytes) {
     // A state that has grown a little still fits for the most part.
     const std::size_t known = std::min<std::uint64_t>(bytes.size(), std::max(file_size_, position) - position);
     if (char* const place = known > 0 ? mapped(position, known) : nullptr) {
+        const auto began = std::chrono::steady_clock::now();
+        mapping_->populate(position, known);
+        growth_time_ += std::chrono::steady_clock::now() - began;
         copy_past_cache(place, bytes.substr(0, known));
         size_ = std::max(size_, offset + known);
         write_to_file(position + known, bytes.substr(known));

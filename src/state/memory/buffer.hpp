@@ -76,7 +76,10 @@ public:
     }
     // Since reset(): what was spent on fresh pages of memory, and on pinning them.
     [[nodiscard]] std::chrono::nanoseconds growth_time() const {
-        return growth_time_ + (mapping_ ? mapping_->pin_time() : std::chrono::nanoseconds());
+        return growth_time_;
+    }
+    void add_growth_time(std::chrono::nanoseconds time) {
+        growth_time_ += time;
     }
 
 private:

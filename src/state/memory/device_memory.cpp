@@ -4,9 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <cstdint>
 #include <optional>
 #include <string>
+
+#include "base/concat.hpp"
+#include "worker/agent_notes.hpp"
 
 namespace ddl::state {
 namespace {
@@ -21,6 +25,15 @@ bool copy_through_kernel(char* to, std::string_view from) {
     const iovec source{const_cast<char*>(from.data()), from.size()};
     const iovec target{to, from.size()};
     return ::process_vm_writev(::getpid(), &source, 1, &target, 1, 0) == std::ssize(from);
+}
+
+void warn_of_refused_pin(int error) {
+    static std::atomic<bool> has_warned = false;
+    if (!has_warned.exchange(true)) {
+        worker::tell_user(LogLevel::kWarning,
+                          concat({"snapshots: copies from the GPU are slower, because host memory cannot be pinned: ",
+                                  "cuMemHostRegister failed with CUDA error ", std::to_string(error)}));
+    }
 }
 
 }  // namespace
@@ -126,7 +139,8 @@ bool DeviceMemory::await_work(std::string_view buffer) {
 // Returns null if the driver refuses; copies are only slower then. The context is looked up again for unpinning,
 // because the program may have destroyed it, and the registration with it.
 std::shared_ptr<void> DeviceMemory::pin(std::span<char> pages) {
-    if (driver_->pin(pages.data(), pages.size(), CudaDriver::kPinForAllContexts) != 0) {
+    if (const int error = driver_->pin(pages.data(), pages.size(), CudaDriver::kPinForAllContexts); error != 0) {
+        warn_of_refused_pin(error);
         return nullptr;
     }
     const auto unpin = [driver = driver_](char* start) {
@@ -150,19 +164,25 @@ void DeviceMemory::start_copy(char* to, std::string_view from) {
     }
 }
 
-// Each copy lies either inside the pinned range or outside it.
-void DeviceMemory::start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from) {
-    if (from.size() >= kMinBytesToPin && to.wants_pin() && enter(from)) {
-        finish_copies();
-        to.pin([this](std::span<char> pages) { return pin(pages); });
+// CUDA refuses a copy that crosses the border of a pinned range, even into another pinned range.
+std::chrono::nanoseconds DeviceMemory::start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from) {
+    const bool is_worth_pinning = from.size() >= kMinBytesToPin;
+    auto began = std::chrono::steady_clock::now();
+    to.populate(position, from.size());
+    std::chrono::nanoseconds growth_time = std::chrono::steady_clock::now() - began;
+    while (!from.empty()) {
+        if (is_worth_pinning && to.wants_pin(position) && enter(from)) {
+            finish_copies();
+            began = std::chrono::steady_clock::now();
+            to.pin(position, [this](std::span<char> pages) { return pin(pages); });
+            growth_time += std::chrono::steady_clock::now() - began;
+        }
+        const std::string_view piece = from.substr(0, to.next_border(position) - position);
+        start_copy(to.at(position), piece);
+        position += piece.size();
+        from.remove_prefix(piece.size());
     }
-    if (position < to.pinned_end() && position + from.size() > to.pinned_end()) {
-        const std::size_t inside = to.pinned_end() - position;
-        start_copy(to.at(position), from.substr(0, inside));
-        position += inside;
-        from.remove_prefix(inside);
-    }
-    start_copy(to.at(position), from);
+    return growth_time;
 }
 
 void DeviceMemory::finish_copies() {
@@ -171,7 +191,7 @@ void DeviceMemory::finish_copies() {
     }
 }
 
-// For a device the buffer grows once, so that it is pinned once.
+// For a device the buffer grows once, so that it is pinned in few pieces.
 void DeviceMemory::append(StateBuffer& to, const std::vector<std::string_view>& buffers) {
     std::uint64_t size = 0;
     bool has_device_memory = false;
@@ -195,7 +215,7 @@ void DeviceMemory::write_at(StateBuffer& to, std::uint64_t offset, std::string_v
         return;
     }
     if (PinnableMapping* const mapping = offset + from.size() <= to.size() ? to.mapping() : nullptr) {
-        start_copy(*mapping, kCheckpointHeaderBytes + offset, from);
+        to.add_growth_time(start_copy(*mapping, kCheckpointHeaderBytes + offset, from));
         finish_copies();
         return;
     }

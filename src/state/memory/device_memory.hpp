@@ -35,7 +35,8 @@ public:
     // These wait for no work of the program, and throw where freed memory would crash it. `from` must not change
     // before finish_copies(). Host memory needs can_copy_host_memory_safely().
     void start_copy(char* to, std::string_view from);
-    void start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from);  // pins `to` for a device
+    // Pins the target for a device. Returns the time that this and fresh pages have taken.
+    std::chrono::nanoseconds start_copy(PinnableMapping& to, std::uint64_t position, std::string_view from);
     void finish_copies();
 
 private:

@@ -1,12 +1,30 @@
 #include "state/memory/pinnable_mapping.hpp"
 
 #include <sys/mman.h>
+#include <sys/resource.h>
+#include <sys/sysinfo.h>
+
+#include <algorithm>
 
 namespace ddl::state {
 namespace {
 
+constexpr int kPopulateRead = 22;  // MADV_POPULATE_READ, which glibc has only since 2.35
+constexpr std::uint64_t kMinBytesToPopulate = std::uint64_t{64} << 10U;
+
 std::size_t bytes_to_map(std::uint64_t begin, std::uint64_t end) {
     return PinnableMapping::start_of_block(end) + PinnableMapping::kBlockBytes - begin;
+}
+
+// No state outgrows the machine's memory. Under `ulimit -v` addresses are scarce, so only a part's index gets room.
+std::size_t addresses_for_growth(std::size_t mapped_bytes) {
+    constexpr std::size_t kShareOfIndex = 64;
+    rlimit addresses{};
+    struct sysinfo machine {};
+    if (::getrlimit(RLIMIT_AS, &addresses) == 0 && addresses.rlim_cur == RLIM_INFINITY && ::sysinfo(&machine) == 0) {
+        return std::max(mapped_bytes, bytes_to_map(0, machine.totalram * machine.mem_unit));
+    }
+    return bytes_to_map(0, mapped_bytes + mapped_bytes / kShareOfIndex);
 }
 
 }  // namespace
@@ -18,58 +36,84 @@ std::unique_ptr<PinnableMapping> PinnableMapping::open(int file, std::uint64_t b
     if (start == MAP_FAILED) {
         return nullptr;
     }
-    return std::unique_ptr<PinnableMapping>(new PinnableMapping(static_cast<char*>(start), begin, end));
+    return std::unique_ptr<PinnableMapping>(new PinnableMapping(static_cast<char*>(start), begin, end, populates));
 }
 
-PinnableMapping::PinnableMapping(char* start, std::uint64_t begin, std::uint64_t end)
-    : start_(start), begin_(begin), end_(end), mapped_bytes_(bytes_to_map(begin, end)), pinned_end_(begin) {
+PinnableMapping::PinnableMapping(char* start, std::uint64_t begin, std::uint64_t end, bool is_populated)
+    : start_(start),
+      begin_(begin),
+      end_(end),
+      mapped_bytes_(bytes_to_map(begin, end)),
+      is_populated_(mapped_bytes_ / kBlockBytes, is_populated) {
     ::madvise(start_, mapped_bytes_, MADV_DONTFORK);
     ::madvise(start_, mapped_bytes_, MADV_DONTDUMP);
 }
 
 PinnableMapping::~PinnableMapping() {
-    unpin();
+    pieces_.clear();
     ::munmap(start_, mapped_bytes_);
+}
+
+bool PinnableMapping::remap(std::size_t bytes) {
+    pieces_.clear();
+    void* const start = ::mremap(start_, mapped_bytes_, bytes, MREMAP_MAYMOVE);
+    if (start == MAP_FAILED) {
+        return false;
+    }
+    start_ = static_cast<char*>(start);
+    mapped_bytes_ = bytes;
+    return true;
 }
 
 void PinnableMapping::set_end(std::uint64_t end) {
     if (end < start_of_block(end_)) {
-        unpin();
+        pieces_.erase(pieces_.upper_bound(end), pieces_.end());
         loans_.reset();
     }
-    if (const std::size_t bytes = bytes_to_map(begin_, end); bytes > mapped_bytes_) {
-        unpin();
-        void* const start = ::mremap(start_, mapped_bytes_, bytes, MREMAP_MAYMOVE);
-        if (start == MAP_FAILED) {
-            return;
-        }
-        start_ = static_cast<char*>(start);
-        mapped_bytes_ = bytes;
+    if (const std::size_t bytes = bytes_to_map(begin_, end); bytes <= mapped_bytes_ || remap(bytes)) {
+        end_ = end;
+        is_populated_.resize(bytes / kBlockBytes);
     }
-    end_ = end;
 }
 
-void PinnableMapping::begin_use() {
-    has_pinned_in_use_ = false;
-    pin_time_ = {};
+void PinnableMapping::populate(std::uint64_t position, std::uint64_t size) {
+    if (size < kMinBytesToPopulate) {
+        return;
+    }
+    for (std::uint64_t block = start_of_block(position); block < position + size; block += kBlockBytes) {
+        if (const std::size_t index = (block - begin_) / kBlockBytes; !is_populated_[index]) {
+            ::madvise(at(block), std::min(kBlockBytes, end_ - block), kPopulateRead);
+            is_populated_[index] = true;
+        }
+    }
 }
 
-bool PinnableMapping::wants_pin() const {
-    return !has_pinned_in_use_ && pinned_end_ < start_of_block(end_);
+bool PinnableMapping::wants_pin(std::uint64_t position) const {
+    const auto next = pieces_.upper_bound(position);
+    return position < start_of_block(end_) && (next == pieces_.end() || position < next->second.begin);
 }
 
-void PinnableMapping::pin(const Pinner& pinner) {
-    const auto began = std::chrono::steady_clock::now();
-    unpin();
-    pinned_end_ = start_of_block(end_);
-    pin_ = pinner({start_, pinned_end_ - begin_});
-    has_pinned_in_use_ = true;
-    pin_time_ += std::chrono::steady_clock::now() - began;
+// No piece crosses a multiple of kMaxPieceBytes. From each multiple on, the pieces follow each other without a gap.
+void PinnableMapping::pin(std::uint64_t position, const Pinner& pinner) {
+    if (pieces_.empty()) {
+        remap(addresses_for_growth(bytes_to_map(begin_, end_)));  // after a failure, growth ends the pins
+    }
+    const auto next = pieces_.upper_bound(position);
+    const std::uint64_t earlier_end = next == pieces_.begin() ? begin_ : std::prev(next)->first;
+    const std::uint64_t begin = std::max(earlier_end, position - position % kMaxPieceBytes);
+    const std::uint64_t end = std::min(next_border(position), start_of_block(end_));
+    pieces_[end] = {begin, pinner({at(begin), end - begin})};
 }
 
-void PinnableMapping::unpin() {
-    pin_.reset();
-    pinned_end_ = begin_;
+bool PinnableMapping::is_pinned() const {
+    return !pieces_.empty() &&
+           std::ranges::all_of(pieces_, [](const auto& entry) { return entry.second.pin != nullptr; });
+}
+
+std::uint64_t PinnableMapping::next_border(std::uint64_t position) const {
+    const std::uint64_t multiple = position - position % kMaxPieceBytes + kMaxPieceBytes;
+    const auto next = pieces_.upper_bound(position);
+    return next == pieces_.end() ? multiple : std::min(multiple, next->first);
 }
 
 }  // namespace ddl::state

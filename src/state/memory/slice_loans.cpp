@@ -153,7 +153,6 @@ PinnableMapping& SliceBorrower::map(int file, const CopyPlan& slice) {
     if (!loan.mapping || loan.mapping->end() != end) {
         throw_checkpoint_error("cannot map the buffer of the node's first rank");
     }
-    loan.mapping->begin_use();
     return *loan.mapping;
 }
 

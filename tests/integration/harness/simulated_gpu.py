@@ -50,11 +50,13 @@ class SimulatedGpus:
             pytest.skip(f"{self.library} is not built (it needs NCCL and x86-64)")
         self._search_path = [self.library.parent] + ([] if version == "installed" else [wheel_folder(version)])
 
-    def environment(self, count=4, mig_instances=0, exchange=False, pinned_speed=0, pageable_speed=0):
+    def environment(self, count=4, mig_instances=0, exchange=False, pinned_speed=0, pageable_speed=0,
+                    pinning_speed=4e9):
         """Variables for a launcher, whose workers inherit them. Each host has `count` GPUs.
 
         With `exchange`, a kernel waits for those of its peers and gives the right result. Otherwise it ends at once.
-        The speeds are those of copies between host and device, in bytes per second; with 0 they take no time."""
+        The speeds are those of copies between host and device, in bytes per second; with 0 they take no time.
+        `pinning_speed` is that of registering host memory."""
         self._messages.mkdir(exist_ok=True)
         self._copies.mkdir(exist_ok=True)
         return {**({"SIMULATED_GPU_EXCHANGE_FOLDER": str(self._messages)} if exchange else {}),
@@ -63,6 +65,7 @@ class SimulatedGpus:
                 "SIMULATED_GPU_STALL_FILE": str(self.stall_file), "SIMULATED_GPU_COPY_FOLDER": str(self._copies),
                 "SIMULATED_GPU_FAULT_FOLDER": str(self._faults),
                 "SIMULATED_GPU_PINNED_SPEED": str(pinned_speed), "SIMULATED_GPU_PAGEABLE_SPEED": str(pageable_speed),
+                "SIMULATED_GPU_PINNING_SPEED": str(pinning_speed),
                 "NCCL_IB_DISABLE": "1", "NCCL_SOCKET_IFNAME": "eth0", "OMP_NUM_THREADS": "1"}
 
     def torch_environment(self, package):

@@ -20,8 +20,9 @@ assert cuda.cuStreamCreate(byref(stream), NON_BLOCKING) == 0
 ctypes.memset(device, 1, SIZE)
 
 
-def register(size=SIZE):
-    return (cuda.cuMemHostRegister_v2 if uses_driver else cuda.cudaHostRegister)(target, c_size_t(size), 0)
+def register(size=SIZE, offset=0):
+    start = byref(ctypes.c_char.from_buffer(host, offset))
+    return (cuda.cuMemHostRegister_v2 if uses_driver else cuda.cudaHostRegister)(start, c_size_t(size), 0)
 
 
 def copy():
@@ -49,6 +50,10 @@ def pageable():
 
 def registration():
     assert [register(SIZE // 2), register(), copy()] == [0, ALREADY_REGISTERED, INVALID_VALUE]
+    began = time.monotonic()
+    assert [register(SIZE // 2, offset=SIZE // 2), copy(), register(3 << 30)] == [0, INVALID_VALUE, INVALID_VALUE]
+    assert time.monotonic() - began >= SIZE // 2 / float(os.environ["SIMULATED_GPU_PINNING_SPEED"])
+    assert unregister(byref(ctypes.c_char.from_buffer(host, SIZE // 2))) == 0
     assert [unregister(target), unregister(target), copy()] == [0, NOT_REGISTERED, 0]
     cuda.simulated_gpu_inject(b"no_pinning", ctypes.c_longlong(1))
     assert register() == OUT_OF_MEMORY

@@ -1,6 +1,7 @@
 // The CUDA runtime's calls that allocate, copy and share memory.
 #include <driver_types.h>
 
+#include <cstdlib>
 #include <cstring>
 
 #include "copies.hpp"
@@ -83,8 +84,12 @@ cudaError_t cudaHostRegister(void* address, size_t size) {
     if (is_device(current_device()) && fault_value(visible_gpus()[current_device()], "no_pinning") != 0) {
         return cudaErrorMemoryAllocation;
     }
-    if (address == nullptr || size == 0) {
+    constexpr size_t kMaxPinBytes = size_t{2} << 30U;  // as on Linux 6.11 to 6.13
+    if (address == nullptr || size == 0 || size > kMaxPinBytes) {
         return cudaErrorInvalidValue;
+    }
+    if (const char* const speed = std::getenv("SIMULATED_GPU_PINNING_SPEED"); speed != nullptr) {
+        occupy_driver(std::chrono::duration<double>(static_cast<double>(size) / std::atof(speed)));
     }
     return register_memory(address, size) ? cudaSuccess : cudaErrorHostMemoryAlreadyRegistered;
 }

@@ -121,6 +121,11 @@ StreamPointer stream_of(void* handle) {
     return handle == cudaStreamPerThread ? per_thread_stream() : *static_cast<StreamPointer*>(handle);
 }
 
+void occupy_driver(std::chrono::duration<double> time) {
+    const std::lock_guard lock(scheduler().mutex);
+    std::this_thread::sleep_for(time);
+}
+
 void enqueue(const StreamPointer& stream, Work work) {
     {
         const std::lock_guard lock(scheduler().mutex);

@@ -3,6 +3,7 @@
 // Every function may be called from any thread.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -44,6 +45,9 @@ StreamPointer legacy_stream();
 StreamPointer per_thread_stream();
 // The stream behind a cudaStream_t, which is a default stream's constant or the address of a StreamPointer.
 StreamPointer stream_of(void* handle);
+
+// Takes that long. Meanwhile no other thread can queue work or see it end.
+void occupy_driver(std::chrono::duration<double> time);
 
 // Adds the work to the stream, or to its graph while it is captured.
 void enqueue(const StreamPointer& stream, Work work);

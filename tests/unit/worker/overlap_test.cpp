@@ -50,11 +50,15 @@ class PinnedBuffer : public testing::Test {
 protected:
     PinnedBuffer() {
         use(3 * kBlock + 9000);
-        buffer_.mapping()->pin([this](std::span<char> pages) {
-            pinned_ = pages.size();
+        pin(0);
+    }
+    void pin(std::uint64_t position) {
+        ASSERT_TRUE(buffer_.mapping()->wants_pin(position));
+        buffer_.mapping()->pin(position, [this](std::span<char> pages) {
+            pinned_ += pages.size();
             return std::shared_ptr<void>(pages.data(), [this, pages](void*) {
                 pages.back() = 1;  // this crashes if the page has gone already
-                pinned_ = 0;
+                pinned_ -= pages.size();
             });
         });
     }
@@ -72,18 +76,27 @@ TEST_F(PinnedBuffer, StaysPinnedWhileItsSizeVariesALittle) {
     use(3 * kBlock);
     use(3 * kBlock + 90'000);
     EXPECT_EQ(pinned_, 3 * kBlock);
-    EXPECT_FALSE(buffer_.mapping()->wants_pin());
+    EXPECT_FALSE(buffer_.mapping()->wants_pin(3 * kBlock));
 }
 
 TEST_F(PinnedBuffer, IsUnpinnedBeforeItShrinks) {
     use(2 * kBlock);
     EXPECT_EQ(pinned_, 0U);
-    EXPECT_TRUE(buffer_.mapping()->wants_pin());
+    EXPECT_TRUE(buffer_.mapping()->wants_pin(0));
 }
 
-TEST_F(PinnedBuffer, IsUnpinnedBeforeItMoves) {
-    use(9 * kBlock);
-    EXPECT_EQ(pinned_, 0U);
+TEST_F(PinnedBuffer, KeepsItsPiecesAsItGrowsAndLosesOnlyThoseThatAreCut) {
+    constexpr std::size_t kPiece = PinnableMapping::kMaxPieceBytes;
+    use(kPiece + 2 * kBlock);
+    pin(kPiece + kBlock);
+    EXPECT_EQ(pinned_, 5 * kBlock);
+    pin(9 * kBlock);
+    EXPECT_EQ(pinned_, kPiece + 2 * kBlock);
+    EXPECT_EQ(buffer_.mapping()->next_border(1), 3 * kBlock);
+    EXPECT_EQ(buffer_.mapping()->next_border(3 * kBlock), kPiece);
+    EXPECT_EQ(buffer_.mapping()->next_border(kPiece), kPiece + 2 * kBlock);
+    use(kPiece + kBlock);
+    EXPECT_EQ(pinned_, kPiece);
 }
 
 TEST_F(PinnedBuffer, IsUnpinnedBeforeItIsReleased) {
@@ -162,8 +175,10 @@ TEST_F(PlannedDraft, ABorrowerKeepsItsPinUntilTheBufferShrinks) {
     for (const bool is_first : {true, false, false}) {
         PinnableMapping* const mapping = lend(second_slice());
         ASSERT_NE(mapping, nullptr);
-        EXPECT_EQ(mapping->wants_pin(), is_first);
-        mapping->pin([](std::span<char>) { return nullptr; });
+        EXPECT_EQ(mapping->wants_pin(mapping->begin()), is_first);
+        if (is_first) {
+            mapping->pin(mapping->begin(), [](std::span<char>) { return nullptr; });
+        }
         EXPECT_FALSE(part_.lender->withdraw_offer());
         borrower_.answer(true);
         pack_draft(draft_);
