@@ -95,6 +95,7 @@ void fields(Archive& archive, Death& v) {
     archive.since("told_to_end", v.told_to_end);
     archive.since("ran_on", v.ran_on);
     archive.since("may_be_old", v.may_be_old);
+    archive.since("lingers", v.lingers);
     archive.since("head_start_ns", v.head_start);
     archive.since("log_file", v.log_file);
     archive.since("hang_limit_ns", v.hang_limit);

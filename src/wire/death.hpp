@@ -48,6 +48,7 @@ struct Death {
     std::string hardware{};      // the fault on its node that explains it; with pid 0, it had not failed itself
     bool stdout_unseen = false;  // its stdout did not pass through ddlaunch
     bool may_be_old = false;     // it may have caught the error in its output long before
+    bool lingers = false;        // its main thread has raised, and no exit code has come; `status` is 1
 
     friend bool operator==(const Death&, const Death&) = default;
 };

@@ -622,6 +622,10 @@ void Agent::on_worker_started(const WorkerStarted& event) {
 }
 
 void Agent::on_worker_ended(const WorkerEnded& event) {
+    if (event.lingers) {
+        round_.on_worker_lingers(context_, event);
+        return;
+    }
     if (round_.runs() && held_exits_.hold(context_, event)) {
         return;
     }

@@ -69,6 +69,7 @@ struct WorkerEnded {
     Duration dying{};                        // since it began to exit or to dump core, if that was seen
     bool stdout_unseen = false;              // see wire::Death
     bool may_be_old = false;                 // see wire::Death
+    bool lingers = false;                    // only its main thread has ended; a second event follows for the process
 };
 struct WorkerRegistered {  // it has linked the library and called its agent; stays: run_elastic
     int local_rank = 0;

@@ -9,6 +9,26 @@
 #include "core/stacks/traces.hpp"
 
 namespace ddl::core {
+namespace {
+
+wire::DeathKind kind_of_end(const WorkerEnded& event) {
+    if (!event.signalled) {
+        return wire::DeathKind::kExited;
+    }
+    return event.out_of_memory ? wire::DeathKind::kOutOfMemory : wire::DeathKind::kSignalled;
+}
+
+// Our own SIGKILL says nothing about the failure, and an exit with 0 comes too late to undo it.
+void adopt_real_status(wire::Death& death, const WorkerEnded& event) {
+    const bool was_killed_by_us = event.stopped && event.signalled && event.status == SIGKILL;
+    if (!was_killed_by_us && event.status != 0) {
+        death.kind = kind_of_end(event);
+        death.status = event.status;
+        death.lingers = false;
+    }
+}
+
+}  // namespace
 
 void LocalRound::say_ready(AgentContext& context, std::uint16_t store_port, const wire::HardwareFault& hardware) {
     promised_ = workers_.released();
@@ -82,33 +102,49 @@ void LocalRound::on_worker_ended(AgentContext& context, const WorkerEnded& event
         return;
     }
     const bool success = !event.signalled && event.status == 0;
-    const WorkerGroup::State state = workers_.ended(event.local_rank, success, event.stopped);
+    const auto told = std::ranges::find_if(deaths_, [&event](const DatedDeath& dated) {
+        return dated.death.lingers && dated.death.local_rank == event.local_rank;
+    });
+    const bool has_lingered = told != deaths_.end();
+    const WorkerGroup::State state =
+        workers_.ended(event.local_rank, success && !has_lingered, event.stopped && !has_lingered);
     // One that had failed before it was stopped may be the cause of what the others died of.
     const bool had_failed = state == WorkerGroup::State::kStopped && event.error_age;
-    if (state == WorkerGroup::State::kFailed || had_failed) {
-        const wire::DeathKind kind = !event.signalled      ? wire::DeathKind::kExited
-                                     : event.out_of_memory ? wire::DeathKind::kOutOfMemory
-                                                           : wire::DeathKind::kSignalled;
-        wire::Death death = death_of(context, event.local_rank, kind, event.status);
-        death.memory_ran_out = event.out_of_memory && !event.signalled;
-        death.message = event.message;
-        death.stderr_tail = event.stderr_tail;
-        death.stdout_tail = event.stdout_tail;
-        death.stdout_unseen = event.stdout_unseen;
-        death.stack = event.stack;
-        death.error_file = event.error_file;
-        death.log_file = event.log_file;
-        death.age = had_failed
-                        ? *event.error_age
-                        : std::clamp(event.error_age.value_or(Duration{}), event.dying, event.dying + kSlowestExit);
-        death.told_to_end = had_failed;
-        death.ran_on = event.ran_on;
-        death.may_be_old = event.may_be_old;
-        death.head_start = event.head_start;
-        note_death(context, std::move(death));
+    if (has_lingered) {
+        adopt_real_status(told->death, event);
+    } else if (state == WorkerGroup::State::kFailed || had_failed) {
+        note_failure(context, event);
     } else if (state == WorkerGroup::State::kSucceeded) {
         note_success(context, event);
     }
+}
+
+void LocalRound::on_worker_lingers(AgentContext& context, const WorkerEnded& event) {
+    if (workers_.runs(event.local_rank)) {
+        workers_.registered(event.local_rank, false);
+        note_failure(context, event);
+    }
+}
+
+void LocalRound::note_failure(AgentContext& context, const WorkerEnded& event) {
+    wire::Death death = death_of(context, event.local_rank, kind_of_end(event), event.status);
+    death.memory_ran_out = event.out_of_memory && !event.signalled;
+    death.message = event.message;
+    death.stderr_tail = event.stderr_tail;
+    death.stdout_tail = event.stdout_tail;
+    death.stdout_unseen = event.stdout_unseen;
+    death.stack = event.stack;
+    death.error_file = event.error_file;
+    death.log_file = event.log_file;
+    death.age = event.stopped
+                    ? *event.error_age
+                    : std::clamp(event.error_age.value_or(Duration{}), event.dying, event.dying + kSlowestExit);
+    death.told_to_end = event.stopped;
+    death.ran_on = event.ran_on;
+    death.may_be_old = event.may_be_old;
+    death.head_start = event.head_start;
+    death.lingers = event.lingers;
+    note_death(context, std::move(death));
 }
 
 void LocalRound::note_success(AgentContext& context, const WorkerEnded& event) {

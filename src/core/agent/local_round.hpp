@@ -21,6 +21,7 @@ public:
 
     void on_start_failed(AgentContext& context, const StartFailed& event);
     void on_worker_ended(AgentContext& context, const WorkerEnded& event);
+    void on_worker_lingers(AgentContext& context, const WorkerEnded& event);
     void on_workers_hung(AgentContext& context, const WorkersHung& event);
     void on_who_runs(AgentContext& context, const wire::WhoRuns& question) const;
     void send_if_running(AgentContext& context, wire::Message message) const;
@@ -59,6 +60,7 @@ private:
         kOver  // all workers have succeeded, or the round was stopped
     };
     void note_death(AgentContext& context, wire::Death death);
+    void note_failure(AgentContext& context, const WorkerEnded& event);
     void note_success(AgentContext& context, const WorkerEnded& event);
     [[nodiscard]] wire::Death death_of(const AgentContext& context, int local_rank, wire::DeathKind kind,
                                        int status) const;

@@ -42,7 +42,7 @@ DDL_FIELDS(StorePrepared, port)
 DDL_FIELDS(WorkerStarted, local_rank, pid)
 DDL_FIELDS(StartFailed, local_rank, what, error)
 DDL_FIELDS(WorkerEnded, local_rank, signalled, status, stopped, out_of_memory, message, stderr_tail, error_file,
-           log_file, error_age, ran_on, head_start, stdout_tail, stack, dying, stdout_unseen, may_be_old)
+           log_file, error_age, ran_on, head_start, stdout_tail, stack, dying, stdout_unseen, may_be_old, lingers)
 DDL_FIELDS(WorkerRegistered, local_rank, stays)
 DDL_FIELDS(WorkerReleased, local_rank, generation, doubt)
 DDL_FIELDS(WorkerWroteCheckpoint, generation)

@@ -123,6 +123,9 @@ std::string describe_end(const wire::Death& death) {
     const std::string process = who + " (pid " + std::to_string(death.pid) + ")";
     switch (death.kind) {
         case wire::DeathKind::kExited:
+            if (death.lingers) {
+                return process + " raised an uncaught exception";
+            }
             return process +
                    (death.told_to_end ? " reported an error, was asked to stop, and exited with code "
                                       : " exited with code ") +

@@ -51,8 +51,11 @@ void Settlement::note(wire::Death death, Instant now) {
         }
         deaths_.push_back({std::move(death), at});
     } else {
-        Instant& date = deaths_[known->second].at;
-        date = std::min(date, at);
+        DatedDeath& first = deaths_[known->second];
+        first.at = std::min(first.at, at);
+        if (first.death.lingers && death.kind != wire::DeathKind::kHung) {  // the exit code may have come since
+            first.death = std::move(death);
+        }
     }
 }
 

@@ -65,11 +65,27 @@ bool waits_for_peer(const ProcessSample& first, const ProcessSample& last, Durat
     return wait == Wait::kInBackward && !last.is_running && last.cpu_time - first.cpu_time < still / kIdleShare;
 }
 
+// Python's exit joins threads that all wait at queues, which the main thread will never serve again.
+bool is_stuck_in_exit(const ProcessSample& sample) {
+    const auto joins_threads = [](const wire::Frame& frame) {
+        return frame.file == "threading.py" && frame.function == "_shutdown";
+    };
+    const auto waits_at_queue = [](const wire::Frames& frames) {
+        return frames.size() > 1 && frames[0].file == "threading.py" && frames[1].file == "queue.py";
+    };
+    const auto is_idle = [&waits_at_queue](const wire::Frames& frames) {
+        return waits_at_queue(frames) || is_harmless_thread(frames);
+    };
+    return std::ranges::any_of(sample.threads, waits_at_queue) &&
+           std::ranges::any_of(sample.threads.front(), joins_threads) &&
+           std::all_of(sample.threads.begin() + 1, sample.threads.end(), is_idle);
+}
+
 }  // namespace
 
 Activity SaveSigns::next(const ProcessSample& sample, Instant now) {
     const bool writes = !std::exchange(has_sample_, true) || has_written(first_, sample);
-    if (has_moved(first_, sample)) {
+    if (has_moved(first_, sample) || is_stuck_in_exit(first_) != is_stuck_in_exit(sample)) {
         first_ = sample;
         since_ = now;
     }
@@ -78,6 +94,9 @@ Activity SaveSigns::next(const ProcessSample& sample, Instant now) {
     }
     if (sample.is_wrapper || (!sample.threads.empty() && is_helper_process(sample.threads.front()))) {
         return Activity::kHelps;
+    }
+    if (now - since_ >= kStillInCollective && is_stuck_in_exit(sample)) {
+        return Activity::kWaits;
     }
     return waits_for_peer(first_, sample, now - since_) ? Activity::kWaits : Activity::kMaySave;
 }

@@ -96,6 +96,8 @@ def keep_temporary_directories(weakref: Any) -> list[str]:
 def unfreeze_for_exit() -> None:
     """The last collections have to see all objects, to close the program's files. The one before the modules are
     removed need not, so it is done here; Python skips its own if the collector is off. That shortens each restart."""
+    if namespace(sys.modules.get("ddlaunch._uncaught")).get("shortens_exit"):
+        return
     if gc.isenabled():
         gc.collect()
     gc.disable()

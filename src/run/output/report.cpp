@@ -48,6 +48,9 @@ std::string what_happened(const Death& death) {
     }
     switch (death.kind) {
         case DeathKind::kExited:
+            if (death.lingers) {
+                return "raised an uncaught exception, but a thread or an exit handler kept it alive";
+            }
             return (death.told_to_end ? "reported an error, was asked to stop, and exited with code "
                                       : "exited with code ") +
                    std::to_string(death.status) + (core::left_early(death) ? " while other ranks still needed it" : "");

@@ -23,6 +23,8 @@ namespace ddl::run {
 namespace {
 
 constexpr std::size_t kMostConnections = 4096;
+// python/ddlaunch/_uncaught.py sends this and the error's text on a connection of its own. An older agent hangs up.
+constexpr std::string_view kUncaughtMagic = "uncaught\n";
 
 }  // namespace
 
@@ -32,6 +34,7 @@ struct WorkerChannel::Worker {
     wire::WorkerMessageReader reader;
     std::unique_ptr<net::Watch> watch;
     std::optional<os::SharedMemory> memory;
+    std::optional<UncaughtError> uncaught;
     std::string answer;   // to a request about notes
     int local_rank = -1;  // until its hello
     bool stays = false;
@@ -126,6 +129,15 @@ void WorkerChannel::on_worker_ended(core::WorkerEnded& ended) {
     answer_raised();
 }
 
+std::optional<UncaughtError> WorkerChannel::uncaught_error(int pid) const {
+    for (const auto& [fd, worker] : workers_) {
+        if (worker->pid == pid && worker->uncaught) {
+            return worker->uncaught;
+        }
+    }
+    return std::nullopt;
+}
+
 void WorkerChannel::answer_raised() {
     const Instant now = os::now();
     for (const int local_rank : raised_.take_due(now)) {
@@ -171,6 +183,10 @@ void WorkerChannel::readable(int fd) {
     if (Worker& worker = *workers_.at(fd); noted_ && worker.local_rank < 0 && received.starts_with(wire::kNoteMagic)) {
         worker.answer = noted_(received.substr(wire::kNoteMagic.size()));
         send_answer(fd, worker.answer);
+        return;
+    }
+    if (Worker& worker = *workers_.at(fd); worker.local_rank < 0 && received.starts_with(kUncaughtMagic)) {
+        worker.uncaught = UncaughtError{os::now(), printable(received.substr(kUncaughtMagic.size()), "\n\t")};
         return;
     }
     if (workers_.at(fd)->local_rank < 0 && answer_single_request(fd, received, passed)) {

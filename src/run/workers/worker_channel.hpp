@@ -39,6 +39,12 @@ struct StepSpan {
     std::optional<std::int64_t> last;
 };
 
+// An exception has ended the main thread of a Python process.
+struct UncaughtError {
+    Instant at{};
+    std::string text;
+};
+
 class WorkerChannel {
 public:
     using Sink = std::function<void(core::AgentEvent)>;
@@ -64,6 +70,8 @@ public:
     void break_round(const std::vector<int>& local_ranks);
     // Adds what the worker had said of the error that it has ended of.
     void on_worker_ended(core::WorkerEnded& ended);
+    // What that process has reported. The report ends with its connection, so at its exit or exec.
+    [[nodiscard]] std::optional<UncaughtError> uncaught_error(int pid) const;
     // The memory that this worker shares with its agent; null: it has none (yet, or any more). Good until the next
     // event.
     [[nodiscard]] wire::ProgressPage* page(int local_rank) const;

@@ -39,6 +39,28 @@ constexpr auto kBeforeAnyKill = std::chrono::milliseconds(5);
 // Until a worker whose MPI has failed is killed: time for a wrapper to tidy up.
 constexpr auto kMpiFailureGrace = std::chrono::seconds(1);
 
+// Most workers are gone so soon after an uncaught exception, and their exit code then decides as usual.
+constexpr auto kTimeToExit = std::chrono::seconds(1);
+
+bool is_suspended(pid_t pid) {
+    const char state = os::read_process(pid).value_or(os::ProcessFacts()).state;
+    return state == 't' || state == 'T';
+}
+
+// An exit handler may open a debugger too.
+bool is_being_debugged(pid_t pid) {
+    const auto is_of_debugger = [](const wire::Frame& frame) {
+        return frame.file == "pdb.py" || frame.file == "bdb.py" || frame.file.starts_with("pydevd");
+    };
+    const auto has_debugger = [is_of_debugger](pid_t process) {
+        const std::optional<stacks::PythonProcess> python = stacks::PythonProcess::open(process);
+        return python && std::ranges::any_of(python->all_stacks(), [is_of_debugger](const wire::Frames& frames) {
+                   return std::ranges::any_of(frames, is_of_debugger);
+               });
+    };
+    return os::bounded_read(pid, has_debugger).value_or(false);
+}
+
 bool contains(const std::vector<int>& numbers, int number) {
     return std::find(numbers.begin(), numbers.end(), number) != numbers.end();
 }
@@ -426,11 +448,38 @@ void Workers::look_for_exits() {
     for (Worker& worker : workers_) {
         if (!worker.reaped && !worker.stopped) {
             worker.exit.look(worker.child->pid());
+            report_if_lingering(worker);
         }
     }
     if (!living().empty()) {
         exit_look_.start(ExitWatch::kLookPause, [this] { look_for_exits(); });
     }
+}
+
+// Only the worker's own process counts: a wrapper may go on after its Python has failed. The event cannot start a round
+// and so change workers_, because this worker still runs.
+void Workers::report_if_lingering(Worker& worker) {
+    const pid_t pid = worker.child->pid();
+    const std::optional<UncaughtError> error = channel_.uncaught_error(pid);
+    if (!error || worker.lingers || worker.was_debugged || os::now() - error->at < kTimeToExit || os::is_dying(pid) ||
+        is_suspended(pid)) {
+        return;
+    }
+    if (is_being_debugged(pid)) {
+        worker.was_debugged = true;
+        return;
+    }
+    worker.lingers = true;
+    pump_.catch_up(worker.local_rank);
+    worker.last_output = last_output(worker, Fate::kExited);
+    core::WorkerEnded ended;
+    ended.local_rank = worker.local_rank;
+    ended.status = 1;
+    ended.lingers = true;
+    add_last_output(worker, ended);
+    name_python(plan_.program, ended);
+    channel_.on_worker_ended(ended);
+    sink_(std::move(ended));
 }
 
 void Workers::keep_one(const plan::RankPlace& place_without_files) {
@@ -568,7 +617,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
         preloader_->read_news();  // it may say why
     }
     Worker& worker = *std::ranges::find(workers_, serial, &Worker::serial);
-    worker.stopped = worker.stopped && !worker.wrapped_failure;
+    worker.stopped = worker.stopped && !worker.wrapped_failure && (!worker.lingers || worker.killed);
     status = status_by_mpi(worker, worker.wrapped_failure.value_or(status));
     worker.reaped = true;
     pump_.drain(worker.local_rank);
@@ -604,13 +653,7 @@ void Workers::ended(int serial, os::ExitStatus status) {
         worker.last_output = last_output(worker, ended.stopped ? Fate::kIsStopped : own_end);
     }
     if (failed || worker.last_output.is_error) {
-        worker.last_output.move_to(ended, os::now());
-        ended.head_start = worker.head_start;
-        // A file outside --log-dir goes away with the agent: its text is all that is worth telling.
-        const bool stays = !ended.message.empty() && !plan_.logs.directory.empty();
-        ended.error_file = stays ? worker.error_file : "";
-        ended.log_file = worker.log_file;
-        ended.stdout_unseen = !pump_.seen_output(worker.local_rank).has_stdout;
+        add_last_output(worker, ended);
         if (failed) {
             name_python(plan_.program, ended);
         }
@@ -620,6 +663,16 @@ void Workers::ended(int serial, os::ExitStatus status) {
     }
     channel_.on_worker_ended(ended);
     failed ? worker.crash->add_stack(std::move(ended), sink_) : sink_(std::move(ended));
+}
+
+void Workers::add_last_output(Worker& worker, core::WorkerEnded& ended) const {
+    worker.last_output.move_to(ended, os::now());
+    ended.head_start = worker.head_start;
+    // A file outside --log-dir goes away with the agent: its text is all that is worth telling.
+    const bool stays = !ended.message.empty() && !plan_.logs.directory.empty();
+    ended.error_file = stays ? worker.error_file : "";
+    ended.log_file = worker.log_file;
+    ended.stdout_unseen = !pump_.seen_output(worker.local_rank).has_stdout;
 }
 
 // The program has handled its signal, but its DataLoader's processes have died of the same one.
@@ -642,6 +695,15 @@ LastOutput Workers::last_output(const Worker& worker, Fate fate) const {
         last.at = std::min(last.at, worker.mpi_failure->at);
         last.is_error = true;
     }
+    if (const auto error = channel_.uncaught_error(worker.child->pid()); error && !worker.stopped && !worker.reaped) {
+        if (!last.is_error || last.may_be_old) {  // the program's excepthook may print nothing
+            last.message = error->text;
+            last.at = error->at;
+        }
+        last.at = std::min(last.at, error->at);
+        last.is_error = true;
+        last.ran_on = last.may_be_old = false;
+    }
     return last;
 }
 
@@ -650,6 +712,19 @@ void Workers::release_steps() {
     wire::StepOrder withdraw;
     withdraw.action = wire::StepAction::kWithdraw;
     order_steps(withdraw);
+}
+
+// A program that has raised is exiting already, so only its wrapper gets SIGTERM. Returns false for any other program.
+bool Workers::spare_exit_handlers(const Worker& worker) {
+    const pid_t program = os::program_of(worker.child->pid());
+    if (!channel_.uncaught_error(program)) {
+        return false;
+    }
+    if (program != worker.child->pid()) {
+        ::kill(worker.child->pid(), SIGTERM);
+        told_.push_back({::getpgid(program), SIGTERM});
+    }
+    return true;
 }
 
 void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwarded, bool ends_dumps) {
@@ -686,6 +761,9 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         }
         worker.stopped = worker.stopped || !forwarded;
         worker.killed = worker.killed || signal == SIGKILL;
+        if (signal == SIGTERM && !forwarded && spare_exit_handlers(worker)) {
+            continue;
+        }
         if (signal == group_signal_ && terminal_ && ::getpgid(worker.child->pid()) == terminal_->id()) {
             continue;  // it has it already; twice would interrupt what it does because of the first
         }

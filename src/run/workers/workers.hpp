@@ -110,9 +110,11 @@ private:
         bool succeeded = false;  // it exited with 0, and we had not stopped it
         bool killed = false;     // by a SIGKILL of ours
         bool reaped = false;
-        LastOutput last_output;  // before it was stopped, or at its end
-        Instant kept_at{};       // what it said before was of another round
-        Duration head_start{};   // see wire::Death
+        bool lingers = false;       // core has been told that its main thread has raised
+        bool was_debugged = false;  // after it had raised, so only its exit counts
+        LastOutput last_output;     // before it was stopped, or at its end
+        Instant kept_at{};          // what it said before was of another round
+        Duration head_start{};      // see wire::Death
         std::optional<MpiFailure> mpi_failure;
         std::unique_ptr<CrashCatcher> crash;
         ExitWatch exit;
@@ -143,6 +145,9 @@ private:
     void call_off_starts();
     void count_kills_soon();
     void look_for_exits();
+    void report_if_lingering(Worker& worker);
+    void add_last_output(Worker& worker, core::WorkerEnded& ended) const;
+    [[nodiscard]] bool spare_exit_handlers(const Worker& worker);
     void release_steps();
     [[nodiscard]] bool library_defers(int local_rank, int signal) const;
     void keep_one(const plan::RankPlace& place);

@@ -284,8 +284,8 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "forked",          "fork_differs",
                                        "without_forks",   "wants_snapshots",
                                        "stdout_unseen",   "may_be_old",
-                                       "knows_restart",   "is_rehearsal",
-                                       "ends_processes"};
+                                       "lingers",         "knows_restart",
+                                       "is_rehearsal",    "ends_processes"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
