@@ -16,8 +16,10 @@ _SETTINGS_SUFFIXES = (".json", ".yaml", ".yml", ".toml", ".ini", ".cfg", ".conf"
 _MAX_SETTINGS_BYTES = 1 << 20
 _MAX_FILES = 2000  # the limit of each set below; a program that opens more is working through its data
 _SYSTEM_FOLDERS = ("/proc/", "/sys/", "/etc/", "/dev/")
-# Installed packages, and the files of an agent or of release 0.3.0.
-_FOREIGN_NAME = re.compile(r"(site|dist)-packages|ddlaunch-[0-9a-f]{16}.*|training-[0-9a-f]{16}\.json")
+# A fork has run files of this package in its preloader, before they appear in sys.modules.
+_LIBRARY_FOLDERS = (os.path.dirname(os.__file__) + "/", os.path.dirname(os.path.abspath(__file__)) + "/")
+# The files of an agent or of release 0.3.0.
+_FOREIGN_NAME = re.compile(r"ddlaunch-[0-9a-f]{16}.*|training-[0-9a-f]{16}\.json")
 _GENERATED_FOLDERS = ("tmp", "torchinductor")  # the prefixes of generated folders in TMPDIR
 
 _read: set[str] = set()
@@ -30,14 +32,14 @@ _run_listeners: list[Callable[[str], None]] = []  # holds the present training's
 
 def own_modules() -> dict[str, str]:
     """Their paths by their names. The package that `python -m` runs counts even if it is installed."""
-    main_package = getattr(sys.modules.get("__main__"), "__package__", None) or ""
+    main_package = (getattr(sys.modules.get("__main__"), "__package__", None) or "").partition(".")[0]
+    files = {name: _file_of(module) for name, module in sys.modules.copy().items()}
     modules = {}
-    for name, module in list(sys.modules.items()):
-        path = _file_of(module)
+    for name, path in files.items():
         package = name.partition(".")[0]
-        if path and package != __package__ and (package == main_package.partition(".")[0] or _is_own(path)):
+        if path and package != __package__ and (package == main_package or _is_own(path)):
             modules[name] = path
-    others = _code - _written - {_file_of(module) for module in list(sys.modules.values())}
+    others = _code - _written - set(files.values())
     modules.update({name_of_code(path): path for path in others if _is_own(path)})
     return {name: path for name, path in sorted(modules.items()) if os.path.isfile(path)}
 
@@ -94,13 +96,16 @@ def _file_of(module: Any) -> str:
         path = object.__getattribute__(module, "__dict__").get("__file__")
     except AttributeError:
         return ""
-    return os.path.abspath(path) if isinstance(path, str) else ""
+    if not isinstance(path, str):
+        return ""
+    is_normal = path.startswith("/") and "./" not in path and "//" not in path
+    return path if is_normal else os.path.abspath(path)  # which is slow for a framework's thousands of modules
 
 
 def _is_own(path: str) -> bool:
     """False for libraries, caches and generated code."""
-    standard_library = os.path.join(os.path.dirname(os.__file__), "")
-    if path.startswith(standard_library) or any(map(_FOREIGN_NAME.fullmatch, path.split(os.sep))):
+    is_installed = "/site-packages/" in path or "/dist-packages/" in path
+    if is_installed or path.startswith(_LIBRARY_FOLDERS) or any(map(_FOREIGN_NAME.fullmatch, path.split(os.sep))):
         return False
     homes = [os.getcwd(), os.path.dirname(_file_of(sys.modules.get("__main__")))]
     homes = [os.path.join(home, "") for home in homes if home not in ("", os.sep)]

@@ -8,6 +8,7 @@ import functools
 import inspect
 import io
 import pickle
+import struct
 import sys
 import sysconfig
 import types
@@ -27,6 +28,7 @@ _FRAMEWORKS = {"transformers", "accelerate", "deepspeed", "datasets", "lightning
 # Attributes that the frameworks set on the program's modules: a wrapped `forward`, and two counters of ZeRO-3's hooks.
 _ASSIGNED_FROM_OUTSIDE = ("forward", "ds_grads_remaining", "applied_pre_backward_ref_cnt")
 _STANDARD_LIBRARY = sysconfig.get_path("stdlib")
+_STORE_ATTR = dis.opmap["STORE_ATTR"]
 _MAX_PARTS = 50_000  # a value with more parts than this counts as a data set, and is not saved
 _CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
 _ATOMS = (type(None), bool, int, float, complex, str, bytes, enum.Enum, torch.dtype)
@@ -55,8 +57,16 @@ def inherited_names(kind: Any) -> set[str]:
 
 def assigned_names(function: Any) -> set[str]:
     """The attributes that a function assigns. Empty for any other value."""
-    instructions = dis.get_instructions(inspect.unwrap(function)) if inspect.isfunction(function) else ()
-    return {one.argval for one in instructions if one.opname == "STORE_ATTR"}
+    code = getattr(inspect.unwrap(function), "__code__", None) if inspect.isfunction(function) else None
+    if code is None:
+        return set()
+    # Each instruction is an operation and one byte of its argument. dis.get_instructions() is far slower.
+    names, argument = set(), 0
+    for operation, byte in struct.iter_unpack("BB", code.co_code):
+        if operation == _STORE_ATTR:
+            names.add(code.co_names[argument | byte])
+        argument = (argument | byte) << 8 if operation == dis.EXTENDED_ARG else 0
+    return names
 
 
 def fingerprint(parts: list[Any]) -> int:
