@@ -5,7 +5,7 @@ import shutil
 import signal
 
 import pytest
-from harness.fixtures import PYTHON, WORKERS
+from harness.fixtures import PYTHON, WORKERS, python_package
 from harness.launching import agent, wait_for_workers
 from harness.preloading import FAILS_ONCE, INTERPRETER, RESTARTS, SLOW, WAITS, preloaded, preloaders
 from harness.procfs import assert_nothing_left, read, stat_fields
@@ -33,6 +33,12 @@ def finish(project, launcher):
 def restart(project, mark, count):
     os.kill(wait_for_workers(mark, 2)[1], signal.SIGKILL)
     return ran(project, count)
+
+
+def restart_when_ready(project, launcher, mark, count):
+    """For a launcher with --verbose, whose present round has started fresh."""
+    wait_until(lambda: "preloaded torch" in launcher.err.rpartition(" begins: ")[2], launcher.describe, 60)
+    return restart(project, mark, count)
 
 
 @pytest.mark.parametrize("program, flags", [
@@ -114,7 +120,53 @@ def test_a_job_with_restarts_builds_its_preloader_beside_the_first_round(project
     project.write("compile")
     assert ran(project, 4) == "0000"
     assert restart(project, mark, 8) == "00001111"
-    assert finish(project, launcher).err.count("preloaded") == 1
+    assert finish(project, launcher).err.count("preloaded torch") == 1
+
+
+def hold_the_preloader(project, imports, rest=RUNS + WAITS):
+    """It stops in the module `held` until the file "free" exists."""
+    project.install("held", "if PRELOADED:\n  os.system('touch holds; until [ -e free ]; do sleep 0.05; done')")
+    project.write("train.py", f"import {imports}\n" + rest)
+    launcher = project.launch(*RESTARTS, "--verbose")
+    wait_until((project.folder / "holds").exists, launcher.describe, 60)
+    return launcher
+
+
+@pytest.mark.parametrize("imports, waits", [("held, torch", False), ("torch, held", True)], ids=["behind", "stuck"])
+def test_a_late_preloader_misses_a_round_and_serves_the_next(project, mark, imports, waits):
+    launcher = hold_the_preloader(project, imports)
+    assert restart(project, mark, 4) == "0000"
+    assert ("the workers wait" in launcher.err) == waits
+    project.write("free")
+    assert restart_when_ready(project, launcher, mark, 6) == "000011"
+    finish(project, launcher)
+
+
+def test_a_late_preloader_continues_beside_workers_that_live_on(project, mark):
+    project.variables["PYTHONPATH"] += f":{python_package()}"
+    launcher = hold_the_preloader(project, "held, torch, ddlaunch, os, time", """
+def train(round):
+    open('ran', 'ab', 0).write(b'%d' % torch.PRELOADED)
+    while not os.path.exists('go'): round.check(); time.sleep(0.02)
+ddlaunch.run_elastic(train)
+""")
+    ran(project, 2)
+    assert restart(project, mark, 4) == "0000"
+    project.write("free")
+    launcher.wait_for_text("% of the import time", 60)
+    restart(project, mark, 6)
+    assert project.forks(4) == [0, 0, 0, 1]
+    finish(project, launcher)
+
+
+def test_a_round_waits_for_a_preloader_that_is_ahead_of_fresh_workers(project, mark):
+    project.install("torch/__init__", "time.sleep(0 if PRELOADED else 4)")
+    launcher = hold_the_preloader(project, "torch, held")
+    os.kill(wait_for_workers(mark, 2)[1], signal.SIGKILL)
+    launcher.wait_for_text("the workers wait", 30)
+    project.write("free")
+    assert ran(project, 4) == "0011"
+    finish(project, launcher)
 
 
 def test_a_spare_preloads_what_the_other_nodes_have_recorded(project, cluster):
@@ -211,6 +263,7 @@ def test_forks_add_to_the_record(project, mark):
     project.write("train.py", "import os, time, torch\nif os.environ['TORCHELASTIC_RESTART_COUNT'] != '0':\n"
                               "  import torch.later as torch\n" + RUNS.partition("\n")[2] + WAITS)
     launcher = project.launch(*RESTARTS)
+    launcher.wait_for_text("preloaded torch", 60)
     ran(project, 2)
     restart(project, mark, 4)
     assert (restart(project, mark, 6), project.forks(6)) == ("000011", [0, 0, 1, 1, 1, 1])
@@ -482,12 +535,12 @@ def test_a_bad_list_is_refused(project, value):
 ], ids=["script edited", "package edited", "package added", "preloader hangs"])
 def test_restarts_are_forks_unless_something_has_changed(project, mark, change):
     project.write("train.py", RUNS + WAITS)
-    launcher = project.launch(*RESTARTS)
+    launcher = project.launch(*RESTARTS, "--verbose")
     ran(project, 2)
     launcher.wait_for_text("preloaded torch", 60)
     change(project, mark)
     restart(project, mark, 4)
-    assert restart(project, mark, 6) == "000011"
+    assert restart_when_ready(project, launcher, mark, 6) == "000011"
     finish(project, launcher)
 
 

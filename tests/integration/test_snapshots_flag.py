@@ -183,6 +183,28 @@ def test_a_preloaded_trainer_is_wrapped(project):  # noqa: F811
     assert project.launch("--snapshots", "--preload=transformers.trainer").expect(0, 60).out == 2 * HOOKED
 
 
+LOADS_THE_PACKAGE_LATE = """
+import os, sys
+loaded = []
+sys.addaudithook(lambda event, args: event == "exec" and loaded.append(args[0].co_filename))
+from ddlaunch import _program_files
+own = list(_program_files.own_modules())
+import ddlaunch._pieces, torch
+os.write(1, f"{own} {any('/ddlaunch/' in file for file in loaded)}\\n".encode())
+"""
+
+
+@pytest.mark.parametrize("flags, top, loads", [(["--snapshots"], "", False), ([], "import ddlaunch", False),
+                                               ([], "", True)], ids=["flag", "opening", "late"])
+def test_a_fork_gets_the_package_if_that_watches_from_the_start(project, flags, top, loads):  # noqa: F811
+    if not flags:
+        project.variables["PYTHONPATH"] += f":{python_package()}"
+    project.write("train.py", top + LOADS_THE_PACKAGE_LATE + FAILS_ONCE)
+    done = project.restarted(*flags).expect(0, 60)
+    assert done.out == 2 * "['__main__'] True\n" + 2 * f"['__main__'] {loads}\n"
+    assert project.forks(4) == [0, 0, 1, 1]
+
+
 def install_copy(ddlaunch, prefix, packages):
     (prefix / "bin").mkdir(parents=True)
     shutil.copy(ddlaunch, prefix / "bin")

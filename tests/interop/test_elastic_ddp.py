@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from harness.fixtures import DDP_SCRIPT, Reference, Training, assert_same_curve, python_package, result_of
 from harness.launching import agent, wait_for_workers
-from harness.preloading import preloaded
+from harness.preloading import await_preloader, preloaded
 from harness.procfs import assert_nothing_left, read, workers
 from harness.waiting import TIME_SCALE, wait_until
 
@@ -60,6 +60,7 @@ def test_the_replacement_is_a_fork(run, ddlaunch, script, torch_python, tmp_path
     launcher = run(agent(ddlaunch, training.command, "--max-restarts=1", "--restart-grace=20", "--events=events"),
                    env={"PYTHONPATH": f"{python_package()}:{hold.folder}:{DDP_SCRIPT.parent}"})
     wait_until(lambda: training.epochs_done() >= 1, "an epoch is done", 120)
+    await_preloader(launcher, mark, 120)
     os.kill(workers(mark, VICTIM), signal.SIGKILL)
     held.unlink()
     launcher.expect(0, 120)

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 from harness.launching import launch_on
-from harness.preloading import preloaded
+from harness.preloading import await_preloader, preloaded
 from harness.procfs import assert_nothing_left
 from harness.simulated_gpu import on_nccl
 
@@ -19,8 +19,11 @@ VICTIM = 1
                          ids=["two_hosts", "one_host"])
 def test_a_killed_rank_is_named_and_the_job_restarts(workers, gpus, torch_python, cluster, ddlaunch, tmp_path, mark):
     flags = [f"--python={torch_python}", "--max-restarts=1", f"--events={tmp_path}/events"]
-    launchers = launch_on(cluster(len(workers)), ddlaunch, [SCRIPT, VICTIM], *flags, workers_per_host=workers,
-                          env=gpus.environment(exchange=True))
+    launchers = launch_on(cluster(len(workers)), ddlaunch, [SCRIPT, VICTIM, tmp_path / "go"], *flags,
+                          workers_per_host=workers, env=gpus.environment(exchange=True))
+    for launcher in launchers:
+        await_preloader(launcher, mark, 180)
+    (tmp_path / "go").touch()
     out = "".join(launcher.expect(0, 180).out for launcher in launchers)
     ranks = sum(workers)
     assert sorted(re.findall(r"rank (\d), restart (\d): sum (\S+)", out)) == [

@@ -3,6 +3,7 @@
     observer   in a worker: writes to the record which modules it loads, and under which variables
     record     chooses from that what to preload: the program's opening imports, and known frameworks
     library    imports those, with a log of what each read and did, and refuses what a fork cannot share
+    lead       tells whether a round should wait for those imports
     server     forks
     replay     in a fork: hands out a module when the program imports it, after checking its log
     recorder   in any worker of a job with --hang-timeout: dumps PyTorch's flight recorder on request
@@ -54,6 +55,7 @@ class Settings:
         self.observers = int(observers)  # the first local ranks
         self.is_module = kind == "module"
         self.installed = tuple(entry + "/" for entry in sys.path if entry.endswith(("site-packages", "dist-packages")))
+        self.libraries = self.installed + ddlaunch_folders()
         self.note_start()
 
     def note_start(self) -> None:
@@ -61,8 +63,8 @@ class Settings:
         self.cpus = os.sched_getaffinity(0)
 
     def is_library(self, place: str) -> bool:
-        """Whether a file or folder belongs to Python or to an installed package, and not to the program."""
-        return (place + "/").startswith(self.installed) or is_standard(place + "/")
+        """Whether a file or folder belongs to Python, an installed package or ddlaunch, and not to the program."""
+        return (place + "/").startswith(self.libraries) or is_standard(place + "/")
 
     def append(self, name: str, text: str) -> None:
         """A line for the file "record" or "excluded", or for the pipe "news". A failure costs only speed."""
@@ -72,6 +74,14 @@ class Settings:
                 file.write(text.replace("\n", " ").encode(errors="replace") + b"\n")
         except OSError:
             return
+
+
+def ddlaunch_folders() -> tuple[str, ...]:
+    """Where ddlaunch's Python package is found. --snapshots and PYTHONPATH can name places outside site-packages."""
+    folders = [f"{entry}/ddlaunch/" for entry in sys.path]
+    if hook := os.environ.get("DDLAUNCH_HOOK"):
+        folders.append(os.path.dirname(hook) + "/")
+    return tuple(folder for folder in folders if os.path.isfile(folder + "_trainer_hook.py"))
 
 
 def is_standard(place: str) -> bool:

@@ -56,9 +56,12 @@ def stream_holders() -> list[int]:
 
 
 class Library:
-    def __init__(self, settings: Settings, give_up: Callable[[str], NoReturn]) -> None:
-        """`give_up` is told why an import fails while there is no choice, as with a list."""
-        self.settings, self.give_up = settings, give_up
+    def __init__(self, settings: Settings, give_up: Callable[[str], NoReturn],
+                 on_loaded: Callable[[str], None]) -> None:
+        """`give_up` is told why an import fails while there is no choice, as with a list.
+
+        `on_loaded` gets the name of each module whose import has ended, in success or not."""
+        self.settings, self.give_up, self.on_loaded = settings, give_up, on_loaded
         self.varying = {name if name == inputs.ARGUMENTS else name.encode() for name in settings.varying}
         self.unsteady: set[Input] = set()  # in this step, besides those
         self.choice: Choice | None = None  # None: as for a list
@@ -266,7 +269,7 @@ class Library:
                 self.watch.on_read(key)
         if module.standard:
             return
-        if "torch" in module.imports and module.package != "torch":
+        if "torch" in module.imports and module.package not in ("torch", "ddlaunch"):  # ours makes no tensors
             self.watch.on_read(inputs.DTYPE)
         if hazards.keeps_time(list(namespace(sys.modules.get(module.name)).values()), *module.began):
             self.on_hazard(hazards.CLOCK)
@@ -279,6 +282,7 @@ class Library:
     def exit(self, module: Module, loaded: bool) -> None:
         self.watch.log_effects()
         self.stack.pop()
+        self.on_loaded(module.name)
         outer = self.stack[-1] if self.stack else None
         if not loaded:
             self.on_failure(module, outer)

@@ -110,6 +110,8 @@ class Observer:
         position, began, inner_seconds = self.stack.pop()
         seconds = time.monotonic() - began
         self.entries[position][-2:] = seconds - inner_seconds if loaded else None, len(self.entries) - position - 1
+        if self.threshold and not self.known and self.entries[position][0].partition(".")[0] == "ddlaunch":
+            self.threshold += seconds - inner_seconds  # our own package alone is not worth a preloader
         if self.stack:
             self.stack[-1][2] += seconds
             return

@@ -9,6 +9,7 @@ The files "record" and "excluded" have a Python tuple on each line. Processes on
 from __future__ import annotations
 
 import os
+import sys
 
 from . import FRAMEWORKS, TYPE_CHECKING, Refusal, inputs, read
 
@@ -122,6 +123,14 @@ def first_acting_line(source: bytes) -> int:
         return 0
 
 
+def may_come_late(package: str) -> bool:
+    """Whether it is preloaded even behind other statements of the program.
+
+    ddlaunch notes what the program reads from its import on, and must not begin that earlier in a fork. So it counts
+    only if --snapshots or an opening import has begun it already."""
+    return package in FRAMEWORKS or (package == "ddlaunch" and "ddlaunch._program_files" in sys.modules)
+
+
 class Choice:
     def __init__(self, record: Record, observers: int, is_library: Callable[[str], bool]) -> None:
         self.record, self.is_library = record, is_library
@@ -149,7 +158,7 @@ class Choice:
             if not self.is_library(entry.file):
                 own.add(entry.file)
                 continue
-            if (is_opening or entry.package in FRAMEWORKS) and not self.objection(entry):
+            if (is_opening or may_come_late(entry.package)) and not self.objection(entry):
                 yield entry, self.entries[position:position + entry.span]
                 if not self.objection(entry):
                     position += entry.span

@@ -1,7 +1,9 @@
 """Runs the imports, then forks workers for the agent (preloader.cpp).
 
     socket    from the agent                          to the agent: a word, a newline and a text
-    control   (its start)                             "importing" if there is something to load; "ready", with what is
+    control   (its start)                             "importing" if there is something to load, with the seconds that
+                                                      a round should wait for it, and again when they change;
+                                                      then "ready", with what is loaded
               "update": the record has grown          likewise
               "round"                                 likewise, if there is more to load
               "fork", with the socket of one worker
@@ -40,6 +42,7 @@ from . import (
     record,
     version_of,
 )
+from .lead import Lead
 from .library import Library
 from .observer import Observer
 from .replay import Replay
@@ -113,7 +116,9 @@ class Server:
     def __init__(self, settings: Settings, control: int, most: str) -> None:
         """`most`: so many of a list's imports went well before one was refused."""
         self.settings, self.descriptor, self.most = settings, control, most
-        self.library = Library(settings, self.refuse)
+        self.library = Library(settings, self.refuse, self.on_loaded)
+        self.lead: Lead | None = None
+        self.told_wait: int | None = None  # during an update: the number in its last "importing"
         self.origin = Origin(self.library)
         self.folder = program_folder(settings)
         self.done: list[str] = []  # of a list
@@ -169,15 +174,12 @@ class Server:
         if len(self.record.ranks) < self.settings.observers:
             leave(self.descriptor, "early\nsome workers have imported little")
         self.check_program()
-        library, has_told = self.library, False
+        library = self.library
         choice = library.choice = record.Choice(self.record, self.settings.observers, self.settings.is_library)
+        self.lead, self.told_wait = Lead(choice, library.modules), None
         for entry, inner in choice.steps():
-            if library.spoilt_by and self.control.comes_next(ROUND, wait=False):
-                break
             if entry.name not in library.modules:
-                if not has_told:
-                    self.control.send("importing\n")
-                has_told = True
+                self.tell_wait(self.lead)
                 library.load_entry(entry, inner)
         if library.spoilt_by:
             leave(self.descriptor, "again\n" + " ".join(library.spoilt_by))
@@ -186,9 +188,20 @@ class Server:
             raise Refusal(cause or "the imports take little time")
         self.summary = summary + (cause and f"; the rest is imported by each worker, mostly because {cause}")
         self.note_versions(list(self.settings.installed))
-        if has_told:
+        if has_told := self.told_wait is not None:
             self.share_record()
         return has_told
+
+    def on_loaded(self, name: str) -> None:
+        if self.lead:
+            self.lead.on_loaded(name)
+            self.tell_wait(self.lead)
+
+    def tell_wait(self, lead: Lead) -> None:
+        seconds = 0 if self.library.spoilt_by else lead.longest_wait()
+        if seconds != self.told_wait:
+            self.told_wait = seconds
+            self.control.send(f"importing\n{seconds}")
 
     def check_replacement(self, earlier: record.Record) -> None:
         """A spare's record does not just grow: the job sends a whole new one."""

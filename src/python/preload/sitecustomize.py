@@ -11,7 +11,7 @@ SUPPORTED = sys.hexversion >= 0x03080000 and sys.implementation.name == "cpython
 # Python leaves frames with this file name out of tracebacks and warnings, and PyTorch's compiler skips them.
 HIDDEN = "<frozen importlib._bootstrap>"
 SERVER = ("__init__", "inputs", "observer", "record", "hazards", "packages", "effects", "namespaces", "logs", "watch",
-          "library", "replay", "worker", "server")
+          "lead", "library", "replay", "worker", "server")
 # What the package imports beyond what every Python has loaded.
 BORROWED = ("__future__", "_operator", "gc")
 STANDARD = os.path.dirname(os.__file__) + "/"

@@ -34,6 +34,7 @@ namespace {
 
 constexpr auto kImportLimit = std::chrono::seconds(300);  // a cold file server that all nodes ask at once
 constexpr auto kForkLimit = std::chrono::seconds(10);     // from one answer to the next
+constexpr auto kSilentWait = std::chrono::seconds(2);     // a round that waits longer for the imports says so
 constexpr std::size_t kNonceBytes = 8;
 constexpr auto kPause = std::chrono::seconds(1);  // without news from workers, before we import beside them
 constexpr int kMaxStarts = 8;                     // in one round; each costs all imports once more
@@ -189,7 +190,7 @@ void Preloader::start(const std::string& argument) {
     }
     process_ = std::move(*child);
     watch_ = children_.loop().watch_readable(socket_.get(), [this] { on_message(); });
-    on_importing();
+    on_importing({});
 }
 
 void Preloader::stop() {
@@ -236,6 +237,7 @@ void Preloader::observe_anew() {
 // The preloader's own priority could not be raised again, and its forks would inherit it. That of its session can.
 // It counts where the kernel groups processes by session, and not by cgroup.
 // With several nodes it never yields: spares wait for its record, and other nodes' forks would time out on a late one.
+// Nor does it yield once it has been too late for a round, or on a busy machine it might never get ready.
 void Preloader::yield_to_workers(bool yields) const {
     const os::Fd group(::open(("/proc/" + std::to_string(pid()) + "/autogroup").c_str(), O_WRONLY | O_CLOEXEC));
     if (group) {
@@ -302,8 +304,8 @@ void Preloader::on_message() {
     if (word == "ready") {
         on_ready(text);
     } else if (word == "importing") {
-        on_importing();
-        yield_to_workers(is_only_node_ && !forked_);
+        yield_to_workers(is_only_node_ && !forked_ && !has_missed_round_);
+        on_importing(std::chrono::seconds(parse_integer(text).value_or(0)));
     } else if (word.starts_with(kAgain) && (is_listed_ || (!forked_ && starts_ < kMaxStarts))) {
         stop();
         if (is_listed_) {
@@ -319,19 +321,44 @@ void Preloader::on_message() {
     }
 }
 
-void Preloader::on_importing() {
-    if (std::exchange(importing_, true)) {
-        return;
+void Preloader::on_importing(std::chrono::seconds longest_wait) {
+    longest_wait_ = longest_wait;
+    if (!std::exchange(importing_, true)) {
+        began_ = os::now();
     }
-    began_ = os::now();
     fork_limit_.cancel();
-    if (is_listed_ || forked_) {
-        limit_imports();
+    if (is_listed_) {
+        limit_list();
+    } else if (forked_) {
+        await_imports();
     }
 }
 
-// Beside busy workers they may take any time.
-void Preloader::limit_imports() {
+// Only a round that waits sets a limit. Beside busy workers, the imports may take any time.
+void Preloader::await_imports() {
+    if (longest_wait_ == Duration::zero()) {
+        import_limit_.start({}, [this] { miss_round(); });
+        return;
+    }
+    import_limit_.start(kSilentWait, [this] {
+        tell_(LogLevel::kInfo, "only a part so far: the workers wait up to " + std::to_string(longest_wait_.count()) +
+                                   " s for the rest, or else start fresh");
+        import_limit_.start(longest_wait_, [this] { miss_round(); });
+    });
+}
+
+// The process ends, so that it does not slow the fresh workers. The next one starts when their imports pause.
+// Beside workers that live on it continues, because those would not record their imports again.
+void Preloader::miss_round() {
+    has_missed_round_ = true;
+    if (keeps_workers_) {
+        release_forks();
+    } else {
+        give_up("the preloader is not ready, so this round starts fresh", false);
+    }
+}
+
+void Preloader::limit_list() {
     import_limit_.start(kImportLimit, [this] {
         is_list_refused_ = true;
         give_up("the imports took over " + std::to_string(kImportLimit.count()) + " s");
@@ -353,7 +380,7 @@ void Preloader::on_ready(const std::string& summary) {
     ask_for_forks();
 }
 
-bool Preloader::begin_round(const wire::Assignment& round) {
+bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers) {
     if (!folder_) {
         return false;
     }
@@ -362,13 +389,15 @@ bool Preloader::begin_round(const wire::Assignment& round) {
     pause_.cancel();
     group_rank_ = round.group_rank;
     is_only_node_ = round.group_world_size == 1;
+    keeps_workers_ = keeps_workers;
     has_differed_ = observing_ = false;
     importing_workers_ = starts_ = 0;
     if (!folder_->make()) {
         return false;
     }
     const bool may_fork = is_listed_ || !round.without_forks;
-    if (may_fork && pid() < 0 && (is_listed_ ? !is_list_refused_ : folder_->record_size() > record_size_)) {
+    const bool needs_record = keeps_workers && folder_->record_size() > record_size_;  // see miss_round()
+    if (may_fork && pid() < 0 && (is_listed_ ? !is_list_refused_ : needs_record)) {
         start();
     }
     if (may_fork && pid() > 0 && os::send_whole(socket_.get(), "round")) {
@@ -404,7 +433,7 @@ void Preloader::fork(std::vector<Request> requests, Forked forked) {
     if (!importing_) {
         ask_for_forks();
     } else if (!is_listed_) {
-        limit_imports();
+        await_imports();
     }
 }
 
@@ -421,6 +450,9 @@ void Preloader::ask_for_forks() {
 }
 
 void Preloader::cancel() {
+    if (!is_listed_) {
+        import_limit_.cancel();
+    }
     fork_limit_.cancel();
     forks_.clear();
     forked_ = nullptr;

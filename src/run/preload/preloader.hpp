@@ -1,7 +1,8 @@
 // The agent's end of the preloader: a Python process that imports a program's packages once and forks the workers.
 //
 // With a list, the process starts at once. With auto the first round's workers start fresh and record their imports,
-// and the process starts in the background when those pause. A spare gets the record from the job.
+// and the process starts in the background when those pause. A spare gets the record from the job. A round
+// waits for unfinished imports only if the process expects to be ready before fresh workers would.
 //
 // Owned by run::Workers; main thread only. Nothing but the destructor waits for the process. Each fork has a socket of
 // its own and does not run the program before it is told to, so a closed socket safely calls a start off, from either
@@ -50,8 +51,8 @@ public:
     Preloader(const Preloader&) = delete;
     Preloader& operator=(const Preloader&) = delete;
 
-    // Whether fork() may be called.
-    [[nodiscard]] bool begin_round(const wire::Assignment& round);
+    // Whether fork() may be called. `keeps_workers`: some of this node's workers live on from the last round.
+    [[nodiscard]] bool begin_round(const wire::Assignment& round, bool keeps_workers);
     // May be called while the imports run. `forked` is called once, from the loop, unless cancel() comes first.
     // The descriptors of the requests must stay open until then.
     void fork(std::vector<Request> requests, Forked forked);
@@ -87,8 +88,10 @@ private:
     void on_pause();
     void import_record();
     void on_message();
-    void on_importing();
-    void limit_imports();
+    void on_importing(std::chrono::seconds longest_wait);
+    void limit_list();
+    void await_imports();
+    void miss_round();
     void on_ready(const std::string& summary);
     void on_answer(Fork& fork);
     void ask_for_forks();
@@ -113,6 +116,8 @@ private:
     net::Timer pause_;
     std::optional<int> group_rank_;  // unset: this node has had no round
     bool is_only_node_ = false;      // the last round had no other node
+    bool keeps_workers_ = false;     // in this round
+    bool has_missed_round_ = false;  // a round has started fresh because the process was not ready
     bool importing_ = false;
     bool is_list_refused_ = false;  // another process would fare no better
     bool observing_ = false;        // in this round
@@ -123,6 +128,7 @@ private:
     int importing_workers_ = 0;
     std::uintmax_t record_size_ = 0;  // when the process was started
     Instant began_{};
+    std::chrono::seconds longest_wait_{};  // of a round for the present imports; 0: fresh workers are quicker
     Duration import_time_{};
     Duration head_start_{};
     std::string why_no_more_;  // of the process before this one

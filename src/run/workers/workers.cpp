@@ -245,7 +245,7 @@ void Workers::start(const wire::Assignment& assignment, const std::string& job_i
     pump_.use_terminal_for_stdout(!testing_ && needs_terminal(plan_, inherited_, shim_));
     pump_.prepare(fresh);
     begin_mpi(assignment);
-    const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment);
+    const bool forks = preloader_ && !testing_ && !fresh.empty() && preloader_->begin_round(assignment, !kept.empty());
     for (int local_rank = 0; local_rank < plan_.workers; ++local_rank) {
         plan::RankPlace place = place_of(assignment, job_id, local_rank);
         place.agent_socket = channel_.path();

@@ -1,11 +1,16 @@
-"""An ordinary torch.distributed program with the nccl backend. In the first round, the rank in argv[1] kills itself."""
+"""An ordinary torch.distributed program with the nccl backend. In the first round, the rank in argv[1] kills itself.
+
+It begins when the file in argv[2] exists."""
 import os
 import signal
 import sys
+import time
 
 import torch
 import torch.distributed as dist
 
+while not os.path.exists(sys.argv[2]):
+    time.sleep(0.1)
 device = torch.device("cuda", int(os.environ["LOCAL_RANK"]))
 torch.cuda.set_device(device)
 dist.init_process_group("nccl", device_id=device)
