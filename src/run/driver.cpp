@@ -41,6 +41,7 @@ Driver::Driver(const plan::LaunchPlan& plan, Children& children, DriverParts par
       neighbours_([this] { return node_.job_users(); }),
       store_(loop_, plan, warner(), store_access()),
       snapshots_(children, stop_limits(plan), plan.chooses_snapshot, parts_.cleanup.directory,
+                 os::staging_directory_of(parts_.cleanup.socket),
                  [this](const core::SnapshotKeeper::Warning& warning) {
                      if (!warning.is_about_job || speaks_for_job()) {
                          warner()(warning.text);

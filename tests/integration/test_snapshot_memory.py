@@ -55,6 +55,20 @@ else:
     assert probes.lines_with("has moved") and not probes.lines_with("given up")
 
 
+def test_a_peak_of_shared_memory_is_remembered_too(probes, small):
+    """CUDA's pinned memory is such a mapping."""
+    probes.launch(PROGRAM + """
+import mmap
+snapshots.resume()
+with mmap.mmap(-1, 180 << 20) as pinned:
+    for piece in 3 * STATE:
+        pinned.write(piece)
+    take(1)
+take(2, 3)
+assert mib_in_memory() == 0
+""", ranks=1, start=small).expect(0, 90)
+
+
 def test_parts_of_an_earlier_round_move_too(probes, small):
     probes.launch(PROGRAM + """
 step = getattr(snapshots.resume(), "step", 0)

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cstdlib>
 
 namespace ddl::core {
 namespace {
@@ -50,13 +51,28 @@ void MemoryPolicy::History::forget_old_peak(std::int64_t program_bytes, std::int
     }
 }
 
+// A count misses the snapshots that are being freed, so the program's part changes only as far as the whole has.
+void MemoryPolicy::Use::update_shared_bytes(const MemoryLimit& limit, const CountSnapshots& count) {
+    const std::int64_t change = limit.shared - all_shared_at_count;
+    if (std::abs(change) <= limit.total / kNegligibleMemoryShare) {
+        return;
+    }
+    if (const std::optional<std::int64_t> snapshots = count()) {
+        const auto [least, most] = std::minmax({shared_bytes, shared_bytes + change});
+        shared_bytes = std::clamp(limit.shared - *snapshots, least, most);
+    }
+    shared_bytes = std::clamp<std::int64_t>(shared_bytes, 0, limit.shared);
+    all_shared_at_count = limit.shared;
+}
+
 // Memory is given back only when a quarter of the reserve has gone, so that small changes move nothing.
-wire::MemoryAdvice MemoryPolicy::advice_for(const MemoryLimit& limit, const History& history) {
+wire::MemoryAdvice MemoryPolicy::advice_for(const MemoryLimit& limit, const Use& use) {
+    const History& history = use.private_memory;
     const auto growth_in = [&history](double time) {
         return static_cast<std::int64_t>(history.growth * time);
     };
     const std::int64_t free = limit.total - limit.used;
-    const std::int64_t free_at_peak = limit.total - history.peak - limit.shared;
+    const std::int64_t free_at_peak = limit.total - use.all_memory.peak - (limit.shared - use.shared_bytes);
     const std::int64_t reserve = std::max(limit.total / kSmallestReserveShare, (limit.total - history.peak) / 4);
     const auto pause = std::clamp(std::chrono::milliseconds(free / kFastestBytesPerMillisecond),
                                   wire::kShortestMemoryPoll, wire::kLongestMemoryPoll);
@@ -73,18 +89,24 @@ wire::MemoryAdvice MemoryPolicy::advice_for(const MemoryLimit& limit, const Hist
     return {static_cast<std::uint64_t>(room), wire::MemoryPressure::kNone, pause};
 }
 
-wire::MemoryAdvice MemoryPolicy::advise(std::span<const MemoryLimit> limits, Instant now) {
+wire::MemoryAdvice MemoryPolicy::advise(std::span<const MemoryLimit> limits, Instant now, const CountSnapshots& count) {
     wire::MemoryAdvice tightest;
     if (is_memory_denied_) {
         tightest = {0, wire::MemoryPressure::kShort};
     }
     for (const MemoryLimit& limit : limits) {
         const std::int64_t program = limit.used - limit.shared;
-        History& history = histories_.try_emplace(limit.name, History{program, program, now}).first->second;
-        history.add(program, now);
-        history.forget_old_peak(program, limit.total / kNegligibleMemoryShare, now);
+        const History first{program, program, now};
+        Use& use = uses_.try_emplace(limit.name, Use{first, first}).first->second;
+        use.update_shared_bytes(limit, count);
+        const auto record = [&limit, now](History& history, std::int64_t bytes) {
+            history.add(bytes, now);
+            history.forget_old_peak(bytes, limit.total / kNegligibleMemoryShare, now);
+        };
+        record(use.private_memory, program);
+        record(use.all_memory, program + use.shared_bytes);
         has_had_large_snapshots_ = has_had_large_snapshots_ || can_snapshots_cause_kill(limit);
-        const wire::MemoryAdvice advice = advice_for(limit, history);
+        const wire::MemoryAdvice advice = advice_for(limit, use);
         tightest.room = std::min(tightest.room, advice.room);
         tightest.pressure = std::max(tightest.pressure, advice.pressure);
         tightest.ask_again_in = std::min(tightest.ask_again_in, advice.ask_again_in);

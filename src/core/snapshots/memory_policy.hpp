@@ -1,12 +1,14 @@
 // Decides how much of a node's memory snapshots may take, and when they must give it back. Pure.
 //
-// The agent owns it, so it remembers the program's peak from round to round. The program's use is all that is not
-// shared memory. Snapshots leave room for the peak and a reserve: a quarter of what the peak leaves, and at least a
-// tenth of the limit. The tightest limit decides.
+// The agent owns it, so it remembers the program's peak from round to round. That peak includes the program's
+// shared memory, such as pinned buffers. Snapshots leave room for it and a reserve: a quarter of what the private peak
+// leaves, and at least a tenth of the limit. The tightest limit decides.
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
+#include <optional>
 #include <span>
 #include <string>
 
@@ -21,7 +23,11 @@ namespace ddl::core {
 
 class MemoryPolicy {
 public:
-    [[nodiscard]] wire::MemoryAdvice advise(std::span<const MemoryLimit> limits, Instant now);
+    // Returns the bytes that snapshots take, if that is known. It is slow, and so is called rarely.
+    using CountSnapshots = std::function<std::optional<std::int64_t>()>;
+
+    [[nodiscard]] wire::MemoryAdvice advise(
+        std::span<const MemoryLimit> limits, Instant now, const CountSnapshots& count = [] { return std::nullopt; });
     // A worker was killed for lack of memory, so its peak is unknown. If snapshots may have had a share in that, they
     // get no more memory.
     void on_out_of_memory();
@@ -40,9 +46,19 @@ private:
         void forget_old_peak(std::int64_t program_bytes, std::int64_t negligible_bytes, Instant now);
     };
 
-    [[nodiscard]] static wire::MemoryAdvice advice_for(const MemoryLimit& limit, const History& history);
+    // The program's use of one limit.
+    struct Use {
+        History private_memory;
+        History all_memory;  // rises in jumps, at each count, so its growth means nothing
+        std::int64_t shared_bytes = 0;
+        std::int64_t all_shared_at_count = 0;  // with that of the snapshots
 
-    std::map<std::string, History> histories_;
+        void update_shared_bytes(const MemoryLimit& limit, const CountSnapshots& count);
+    };
+
+    [[nodiscard]] static wire::MemoryAdvice advice_for(const MemoryLimit& limit, const Use& use);
+
+    std::map<std::string, Use> uses_;
     bool has_had_large_snapshots_ = false;
     bool is_memory_denied_ = false;
 };

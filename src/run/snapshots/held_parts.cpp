@@ -67,11 +67,12 @@ HeldParts::Series::Series(HeldParts& holder, const std::string& directory)
 }
 
 HeldParts::HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot,
-                     const std::string& temporary_directory, Warn warn)
+                     const std::string& temporary_directory, std::string staging_directory, Warn warn)
     : children_(children),
       limits_(limits),
       temporary_prefix_(temporary_directory + "/"),
       warn_(std::move(warn)),
+      memory_(std::move(staging_directory)),
       memory_timer_(children.loop()),
       awaits_choice_(chooses_snapshot) {
 }
@@ -164,7 +165,7 @@ void HeldParts::describe_disk(wire::control::NodeReport& report) const {
 void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd passed) {
     wire::PartAnswer answer;
     if (request.action == PartAction::kRoom) {
-        answer = memory_.answer();
+        answer = memory_.answer(connection);
         on_poll(request);
     } else if (request.action == PartAction::kOpen) {
         answer = open_series(request);

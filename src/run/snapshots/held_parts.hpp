@@ -29,7 +29,7 @@ public:
 
     // `chooses_snapshot`: the user has passed --resume. The agent removes `temporary_directory` when it ends.
     HeldParts(Children& children, const core::StopLimits& limits, bool chooses_snapshot,
-              const std::string& temporary_directory, Warn warn);
+              const std::string& temporary_directory, std::string staging_directory, Warn warn);
 
     // `passed` came with the request. The caller then closes the connection.
     void answer(int connection, const wire::PartRequest& request, os::Fd passed);

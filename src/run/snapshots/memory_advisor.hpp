@@ -1,13 +1,17 @@
 // Answers a worker that asks how much memory it may take: reads the limits, and lets core::MemoryPolicy judge them.
 //
-// Owned by HeldParts. Reads only files of the kernel, and none in a job that never asks.
+// Owned by HeldParts. Reads only files of the kernel and the staging directory, and none in a job that never asks.
 #pragma once
 
+#include <sys/types.h>
+
 #include <optional>
+#include <set>
+#include <string>
+#include <utility>
 #include <vector>
 
 #include "core/snapshots/memory_policy.hpp"
-#include "os/clock.hpp"
 #include "os/memory_room.hpp"
 #include "wire/part_request.hpp"
 
@@ -15,28 +19,23 @@ namespace ddl::run {
 
 class MemoryAdvisor {
 public:
-    [[nodiscard]] wire::PartAnswer answer() {
-        const std::vector<MemoryLimit> limits = read_limits();
-        return {.value = core::present_memory_room(limits),
-                .text = wire::encode_memory_advice(policy_.advise(limits, os::now()))};
+    explicit MemoryAdvisor(std::string staging_directory) : staging_directory_(std::move(staging_directory)) {
     }
 
-    [[nodiscard]] wire::MemoryAdvice advice() {
-        return policy_.advise(read_limits(), os::now());
-    }
+    [[nodiscard]] wire::PartAnswer answer(int connection);
+    [[nodiscard]] wire::MemoryAdvice advice();
 
     void on_out_of_memory() {
         policy_.on_out_of_memory();
     }
 
 private:
-    [[nodiscard]] std::vector<MemoryLimit> read_limits() {
-        if (!meter_) {
-            meter_.emplace();
-        }
-        return meter_->read();
-    }
+    [[nodiscard]] std::vector<MemoryLimit> read_limits();
+    [[nodiscard]] wire::MemoryAdvice advice_for(const std::vector<MemoryLimit>& limits);
+    [[nodiscard]] std::optional<std::int64_t> count_snapshot_bytes();
 
+    std::string staging_directory_;
+    std::set<pid_t> holders_;  // may have buffers, since a process asks before it takes memory for one
     std::optional<os::MemoryMeter> meter_;
     core::MemoryPolicy policy_;
 };

@@ -17,12 +17,13 @@ protected:
 
     wire::MemoryAdvice at(std::int64_t program, std::int64_t snapshots, Duration after = 50s) {
         now += after;
-        limits.front().used = (program + snapshots) * kGb;
-        limits.front().shared = snapshots * kGb;
-        return policy.advise(limits, now);
+        limits.front().used = (program + snapshots + other_shared) * kGb;
+        limits.front().shared = (snapshots + other_shared) * kGb;
+        return policy.advise(limits, now, [snapshots] { return snapshots * kGb; });
     }
 
     std::array<MemoryLimit, 2> limits{{{"group", 1000 * kGb}, {"machine", 4000 * kGb}}};
+    std::int64_t other_shared = 0;
     MemoryPolicy policy;
     Instant now;
 };
@@ -46,6 +47,21 @@ TEST_F(SnapshotMemory, RemembersThePeak) {
     EXPECT_EQ(at(100, 0).room, 200 * kGb);
     EXPECT_EQ(present_memory_room(limits), 800 * kGb);
     EXPECT_EQ(at(100, 400).pressure, MemoryPressure::kShort);
+}
+
+TEST_F(SnapshotMemory, RemembersAPeakOfPinnedMemory) {
+    other_shared = 400;
+    EXPECT_EQ(at(200, 100).room, 100 * kGb);
+    other_shared = 0;
+    EXPECT_EQ(at(200, 100).room, 100 * kGb);
+}
+
+TEST_F(SnapshotMemory, SeesNoPeakInTheBuffersOfADyingWorker) {
+    at(200, 500);
+    other_shared = 300;
+    at(200, 100);
+    other_shared = 0;
+    EXPECT_EQ(at(200, 100).room, 500 * kGb);
 }
 
 TEST_F(SnapshotMemory, ForgetsASinglePeakButNotOneThatComesBack) {
