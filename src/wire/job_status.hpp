@@ -61,6 +61,12 @@ struct SnapshotStatus {
     std::optional<Duration> write_time{};     // that the slowest node needs for its share
 };
 
+// What a fault would lose now: the work of this round since the newest snapshot that counts, or all of it.
+struct WorkAtRisk {
+    std::int64_t steps = 0;
+    Duration time{};
+};
+
 struct JobStatus {
     std::string job_id{};
     std::string endpoint{};  // empty: a job of one node
@@ -88,6 +94,7 @@ struct JobStatus {
     std::optional<SnapshotStatus> snapshot{};  // the newest
     std::string slurm_step{};                  // of the agent that answers: "8.0", "8.batch"; empty: not under Slurm
     std::optional<Duration> time_left{};       // until the scheduler's time limit; unset: none is known
+    std::optional<WorkAtRisk> at_risk{};       // unset: no training with snapshots is running
 };
 
 // How code in an agent's loop asks: run::Driver::status_source(). `done` is called once, from the loop and never from

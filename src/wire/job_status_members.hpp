@@ -81,6 +81,12 @@ void members(Archive& archive, SnapshotStatus& v) {
 }
 
 template <class Archive>
+void members(Archive& archive, WorkAtRisk& v) {
+    archive("steps", v.steps);
+    archive("time_s", v.time);
+}
+
+template <class Archive>
 void common_members(Archive& archive, JobEvent& v) {
     by_name(archive, "event", v.event);
     archive("text", v.text);
@@ -150,6 +156,7 @@ void members(Archive& archive, JobStatus& v) {
     archive("snapshot", v.snapshot);
     archive("slurm_step", v.slurm_step);
     archive("time_left_s", v.time_left);
+    archive("at_risk", v.at_risk);
 }
 
 }  // namespace ddl::wire

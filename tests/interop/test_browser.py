@@ -127,4 +127,6 @@ def test_one_node_and_a_thousand(network, browser, ddlaunch, tmp_path):
     for change in ("job.snapshot = {step: 1, age_s: 1}", "job.snapshot = null", "job.time_left_s = null"):
         tops = browser.value(f"{change}; show(job); [...byId('facts').children].map(one => one.offsetTop)")
         assert min(map(tops.count, tops)) > 1, tops
+    browser.value("job.at_risk = {steps: 12, time_s: 30}; show(job)")
+    assert "12 steps" in browser.texts(".fact b")
     assert not browser.errors

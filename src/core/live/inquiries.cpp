@@ -19,6 +19,13 @@ wire::SnapshotStatus snapshot_of_both(const wire::SnapshotStatus& one, const wir
 
 }  // namespace
 
+// A loaded snapshot may be days old. Without a snapshot, a program may have begun at a checkpoint of its own.
+wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, Duration trained_for,
+                              const std::optional<wire::SnapshotStatus>& newest) {
+    const std::int64_t kept_step = std::max<std::int64_t>(newest ? newest->step : first_step - 1, 0);
+    return {std::max(last_step, kept_step) - kept_step, newest ? std::min(newest->age, trained_for) : trained_for};
+}
+
 Envelopes Inquiries::begin(Party asker, std::uint64_t id, const control::Request& request, Overview view, bool pass_on,
                            Instant now) {
     constexpr int kAllStacksBytes = 2 << 20;  // the answer shares a connection with the leases
@@ -76,6 +83,10 @@ Envelopes Inquiries::on_answer(Party from, control::Message answer) {
             status.store = report->store;
             if (report->written_step) {
                 open.ranks_on_disk[*report->written_step] += static_cast<int>(node.ranks.size());
+            }
+            if (report->at_risk && std::ranges::any_of(node.ranks, &wire::RankStatus::is_alive)) {
+                const auto [steps, time] = status.at_risk.value_or(wire::WorkAtRisk());
+                status.at_risk = {std::max(steps, report->at_risk->steps), std::max(time, report->at_risk->time)};
             }
             if (report->snapshot) {
                 status.snapshot = snapshot_of_both(status.snapshot.value_or(*report->snapshot), *report->snapshot);

@@ -14,6 +14,10 @@
 
 namespace ddl::core {
 
+// For a node's report. Its ranks have reported those steps in this round, in which the training has run for that long.
+[[nodiscard]] wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, Duration trained_for,
+                                            const std::optional<wire::SnapshotStatus>& newest);
+
 class Inquiries {
 public:
     static constexpr std::size_t kMostOpen = 64;

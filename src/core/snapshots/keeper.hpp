@@ -103,6 +103,9 @@ public:
     [[nodiscard]] const wire::SnapshotId& on_disk() const {
         return keep_;
     }
+    [[nodiscard]] bool has_committed() const {
+        return static_cast<bool>(committed_);
+    }
     // The newest snapshot of this round of which this node has written its share. It is on disk if all nodes have.
     [[nodiscard]] wire::SnapshotId share_on_disk() const {
         return share_written_.generation == round_.generation ? share_written_ : wire::SnapshotId();

@@ -241,6 +241,11 @@ void LiveJob::obey(core::Party from, const control::Message& order) {
         control::NodeReport report{own.generation, parts_.journal.store(), ::getpid(), parts_.journal.logs()};
         report.snapshot = parts_.channel.snapshot();
         parts_.snapshots.describe_disk(report);
+        if (const auto trained_for = parts_.snapshots.time_since_resume()) {
+            const StepSpan steps = parts_.channel.steps();
+            const auto newest = parts_.snapshots.has_snapshot() ? report.snapshot : std::nullopt;
+            report.at_risk = core::work_at_risk(steps.first.value_or(0), steps.last.value_or(0), *trained_for, newest);
+        }
         reports_.complete(parts_.node.chronicle().ranks(), *wanted,
                           [this, from, id = order.id, report](RankReports::Ranks ranks) mutable {
                               report.ranks = std::move(ranks);

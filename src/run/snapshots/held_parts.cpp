@@ -162,6 +162,15 @@ void HeldParts::describe_disk(wire::control::NodeReport& report) const {
     report.snapshot->write_time = last_resumed_->keeper.write_time();
 }
 
+std::optional<Duration> HeldParts::time_since_resume() const {
+    const bool is_running = last_resumed_ != nullptr && last_resumed_->has_resumed && !last_resumed_->finished;
+    return is_running ? std::optional(os::now() - last_resumed_at_) : std::nullopt;
+}
+
+bool HeldParts::has_snapshot() const {
+    return last_resumed_ != nullptr && last_resumed_->keeper.has_committed();
+}
+
 void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd passed) {
     wire::PartAnswer answer;
     if (request.action == PartAction::kRoom) {
@@ -334,6 +343,7 @@ std::string HeldParts::resume(Series& series) {
     }
     series.finished = {};
     last_resumed_ = &series;
+    last_resumed_at_ = os::now();
     // A script may train one model after the other, and each round may name another directory.
     for (auto& [key, other] : series_) {
         if ((other.owner || !other.parts.empty()) && (other.finished || other.unused_rounds > 1)) {

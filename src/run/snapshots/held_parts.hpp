@@ -42,7 +42,10 @@ public:
     void on_notice(Duration left);  // the job asks its workers for a last snapshot within that time
     void on_stopping();             // this node is about to leave the job
 
-    void describe_disk(wire::control::NodeReport& report) const;  // for the training that has resumed last
+    // These describe the training that has resumed last.
+    void describe_disk(wire::control::NodeReport& report) const;
+    [[nodiscard]] std::optional<Duration> time_since_resume() const;  // unset: it is not running
+    [[nodiscard]] bool has_snapshot() const;
 
     // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
     // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none.
@@ -90,6 +93,7 @@ private:
     std::map<wire::SeriesId, std::string> first_directories_;
     bool awaits_choice_;  // --resume was passed, and no worker has shown that it knows the flag
     const Series* last_resumed_ = nullptr;
+    Instant last_resumed_at_;
     bool has_announced_end_ = false;
     bool was_round_cut_short_ = false;  // the last one on this node
 };

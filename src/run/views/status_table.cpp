@@ -454,6 +454,12 @@ void draw_summary(Screen& screen, const wire::JobStatus& status) {
         text += write_time ? "; a write takes " + duration_text(*write_time) : "";
         screen.add_fact("snapshot", text);
     }
+    if (status.at_risk) {
+        const auto& [steps, time] = *status.at_risk;
+        screen.add_fact("at risk", filled("a fault now would lose {} ({}){}",
+                                          {counted_text(steps, "step"), duration_text(time),
+                                           status.snapshot ? "" : "; there is no snapshot yet"}));
+    }
     screen.add_fact("restarts", restarts_text(status));
     screen.add_fact("resized", status.resized_to ? "to " + counted_text(*status.resized_to, "node") : "");
     std::vector<std::string> lost;

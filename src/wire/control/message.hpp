@@ -84,6 +84,7 @@ struct NodeReport {
     std::vector<RankStatus> ranks{};
     std::optional<SnapshotStatus> snapshot{};
     std::optional<std::int64_t> written_step{};  // the node has written its share of this round's snapshot of that step
+    std::optional<WorkAtRisk> at_risk{};
 };
 struct Leave {
     std::string reason;
