@@ -632,3 +632,12 @@ def test_the_saved_time_makes_no_crash_loop(project, window, code, rounds):
     project.launch("--preload=torch", "--max-restarts=3", f"--crash-loop-window={window}", "--restart-backoff=0",
                    workers=1).expect(code)
     assert project.forks(rounds) == [1] * rounds
+
+
+def test_a_fork_reports_its_uncaught_exception(project, ddlaunch):
+    project.install("torch/__init__", SLOW)
+    project.variables["PYTHONPATH"] += f":{os.path.dirname(ddlaunch)}/python"
+    project.write("train.py", "import torch, ddlaunch, threading" + FAILS_ONCE +
+                  "\nthreading.Timer(600, print).start()\nraise ValueError")
+    project.restarted("--restart-grace=0").expect(1)
+    assert project.forks()[:4] == [0, 0, 1, 1]
