@@ -9,7 +9,8 @@ struct ValueText {
     const JobSettings& job;
 
     std::string operator()(int JobSettings::*count) const {
-        return std::to_string(job.*count);
+        const bool is_automatic = count == &JobSettings::node_failure_limit && job.auto_failure_limit;
+        return is_automatic ? "automatic" : std::to_string(job.*count);
     }
     std::string operator()(bool JobSettings::*is_on) const {
         if (is_on == &JobSettings::auto_backoff) {
@@ -17,6 +18,9 @@ struct ValueText {
         }
         if (is_on == &JobSettings::auto_hang_timeout) {
             return (*this)(&JobSettings::hang_timeout);
+        }
+        if (is_on == &JobSettings::auto_failure_limit) {
+            return (*this)(&JobSettings::node_failure_limit);
         }
         const char* const on = is_on == &JobSettings::takeover ? "majority" : "on";
         return job.*is_on ? on : "off";

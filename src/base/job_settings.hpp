@@ -30,16 +30,17 @@ struct JobSettings {
     bool shrink_on_sick_node = false;
     Duration hang_timeout{};  // a round in which no worker writes anything for so long has failed
     ScaleUp scale_up = ScaleUp::kNow;
-    Duration scale_up_deadline{};    // with kAtCheckpoint: the longest wait for one
-    Duration last_call_timeout{};    // extra wait for more nodes once MIN are there
-    Duration rejoin_timeout{};       // how long lost nodes may take to come back when fewer than MIN are left
-    Duration lease{};                // silence after which a node may be replaced; zero: a job of one node
-    Duration interruption{};         // how much longer an intact round waits for it
-    bool takeover = false;           // a majority of the last round's voters may replace a lost coordinator
-    bool auto_backoff = false;       // instead of restart_backoff: only when the same error returns soon
-    bool auto_hang_timeout = false;  // instead of hang_timeout: see core/rounds/round_standstill.hpp
-    int node_multiple = 1;           // see core/rounds/job_sizes.hpp
-    bool snapshots = false;          // the workers' trainers take snapshots; see run/snapshots/trainer_hook.hpp
+    Duration scale_up_deadline{};     // with kAtCheckpoint: the longest wait for one
+    Duration last_call_timeout{};     // extra wait for more nodes once MIN are there
+    Duration rejoin_timeout{};        // how long lost nodes may take to come back when fewer than MIN are left
+    Duration lease{};                 // silence after which a node may be replaced; zero: a job of one node
+    Duration interruption{};          // how much longer an intact round waits for it
+    bool takeover = false;            // a majority of the last round's voters may replace a lost coordinator
+    bool auto_backoff = false;        // instead of restart_backoff: only when the same error returns soon
+    bool auto_hang_timeout = false;   // instead of hang_timeout: see core/rounds/round_standstill.hpp
+    int node_multiple = 1;            // see core/rounds/job_sizes.hpp
+    bool snapshots = false;           // the workers' trainers take snapshots; see run/snapshots/trainer_hook.hpp
+    bool auto_failure_limit = false;  // node_failure_limit was not typed, so an equal spare steps in sooner
 
     friend bool operator==(const JobSettings&, const JobSettings&) = default;
 };
@@ -77,6 +78,7 @@ void for_each_setting(const auto& visit) {
     row(&S::free_node_loss, {"free_node_loss", "--free-node-loss"});
     row(&S::same_error_limit, {"same_error_limit", "--same-error-limit", kWarn, "0", 1e6});
     row(&S::node_failure_limit, {"node_failure_limit", "--node-failure-limit", kWarn, "3", 1e6});
+    row(&S::auto_failure_limit, {"auto_failure_limit", "--node-failure-limit"});
     row(&S::shrink_on_sick_node, {"shrink_on_sick_node", "--shrink-on-sick-node", kWarn, "off"});
     row(&S::hang_timeout, {"hang_timeout_ns", "--hang-timeout", kRefuse, "0", 7 * kDay});
     row(&S::auto_hang_timeout, {"auto_hang_timeout", "--hang-timeout", kRefuse});

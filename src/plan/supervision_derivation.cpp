@@ -63,6 +63,7 @@ void plan_job_settings(Asked& asked, const RendezvousPlan& rendezvous, JobSettin
     const RestartBudget budget = asked.value(Flag::kMaxRestarts, RestartBudget{}, parse_restart_budget);
     job.max_restarts = budget.restarts;
     job.restart_window = budget.window;
+    job.auto_failure_limit = !asked.given(flag_named("--node-failure-limit"));
     job.auto_backoff = !asked.given(flag_named("--restart-backoff")) && job.crash_loop_window == Duration::zero();
     if (job.auto_backoff && !asked.given(flag_named("--crash-loop-window"))) {
         constexpr auto kWindowAfterPauses = std::chrono::seconds(5);

@@ -11,6 +11,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -92,9 +93,10 @@ struct NodeFacts {
     bool candidate = false;              // it owns one of several endpoints: it takes over before others
     ProgramFacts program;
     User user{};
-    Users allowed_users{};       // --allow-users
-    bool has_check = false;      // --node-check
-    bool knows_restart = false;  // releases up to 0.4.0 do not have `ddlaunch restart`
+    Users allowed_users{};         // --allow-users
+    bool has_check = false;        // --node-check
+    bool knows_restart = false;    // releases up to 0.4.0 do not have `ddlaunch restart`
+    bool knows_revisions = false;  // nor do they have RoundConfig::revision
 
     [[nodiscard]] Users users() const {  // its own first
         Users all = allowed_users;
@@ -114,6 +116,8 @@ struct Contact {
     friend bool operator==(const Contact&, const Contact&) = default;
 };
 
+using RoundVersion = std::pair<Generation, int>;  // a round and its revision
+
 // What all must agree on before a round may begin: who may decide about the next one.
 struct RoundConfig {
     Generation generation;        // {0,0}: none
@@ -124,7 +128,11 @@ struct RoundConfig {
     std::string origin{};
     // No round can follow the loss of one of its nodes, so its workers need no lease.
     bool is_final = false;
+    int revision = 0;  // rises when the voters change after the round has opened
 
+    [[nodiscard]] RoundVersion version() const {
+        return {generation, revision};
+    }
     [[nodiscard]] bool was_opened_by(const Contact& agent) const {
         return !voters.empty() && voters.front().incarnation == agent.incarnation;
     }
@@ -207,6 +215,7 @@ struct Accepted {
     Generation generation;
     bool agreed = false;
     Term promised = 0;  // why not, if larger than the term proposed
+    int revision = 0;
 
     friend bool operator==(const Accepted&, const Accepted&) = default;
 };
@@ -527,6 +536,8 @@ struct VoteRequest {
     Contact candidate;
     std::string voter;     // the incarnation whose vote is asked for: its address may be another process's by now
     std::string origin{};  // of that configuration
+    // An interim coordinator leaves this unset, because it has read the voter's revision in its hello.
+    std::optional<int> revision{};
 
     friend bool operator==(const VoteRequest&, const VoteRequest&) = default;
 };

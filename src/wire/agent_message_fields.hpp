@@ -17,7 +17,6 @@ DDL_FIELDS(NodeFailures, name, failures, in_a_row, excluded)
 DDL_FIELDS(Failed, generation, death)
 DDL_FIELDS(FirstExit, generation)
 DDL_FIELDS(Finished, generation)
-DDL_FIELDS(Accepted, generation, agreed, promised)
 DDL_FIELDS(CheckpointDone, generation)
 DDL_FIELDS(HardwareFault, text, is_new, local_rank)
 DDL_FIELDS(DoNotRetry, generation, rank, why)
@@ -67,6 +66,7 @@ void fields(Archive& archive, NodeFacts& v) {
     archive.since("allowed_users", v.allowed_users);
     archive.since("has_check", v.has_check);
     archive.since("knows_restart", v.knows_restart);
+    archive.since("knows_revisions", v.knows_revisions);
 }
 
 template <class Archive>
@@ -77,6 +77,15 @@ void fields(Archive& archive, RoundConfig& v) {
     archive("most", v.largest_round);
     archive.since("origin", v.origin);
     archive.since("final", v.is_final);
+    archive.since("revision", v.revision);
+}
+
+template <class Archive>
+void fields(Archive& archive, Accepted& v) {
+    archive("generation", v.generation);
+    archive("agreed", v.agreed);
+    archive("promised", v.promised);
+    archive.since("revision", v.revision);
 }
 
 template <class Archive>
@@ -386,6 +395,7 @@ void fields(Archive& archive, VoteRequest& v) {
     archive("candidate", v.candidate);
     archive("voter", v.voter);
     archive.since("origin", v.origin);
+    archive.since("revision", v.revision);
 }
 
 template <class Archive>

@@ -138,8 +138,8 @@ def test_a_spare_replaces_a_sick_node(job, tmp_path, sick):
     hook = '--on-node-excluded=sleep 1; echo "$(hostname) $DDLAUNCH_HOOK_NODE" >> excluded'
     running = with_spares(job, 3, 2, hook, program=dies_if(f"[ $(hostname) = {sick} ]"))
     (tmp_path / "sick").touch()
-    assert hosts_of_round(running, 4, 2) == {"h0", "h1", "h2"} - {sick}
-    assert failures(finish(running, range(3))) == {sick: (3, True)}
+    assert hosts_of_round(running, 3, 2) == {"h0", "h1", "h2"} - {sick}
+    assert failures(finish(running, range(3))) == {sick: (2, True)}
     assert (tmp_path / "excluded").read_text() == f"{sick} {sick}\n"
     assert {event["host"] for event in running.events("node_excluded")} == {sick}
 
@@ -150,11 +150,11 @@ def test_a_crash_loop_ends_the_job_only_after_a_spare_was_tried(job, tmp_path, c
         if [ -e sick ] && [ {condition} ]; then echo RuntimeError: no device >&2; exit 1; fi; sleep 0.05; done"""
     running = with_spares(job, 3, 2, "--crash-loop-window=600", program=shell(script))
     (tmp_path / "sick").touch()
-    assert hosts_of_round(running, 4, 2) == {"h0", "h2"}
+    assert hosts_of_round(running, 3, 2) == {"h0", "h2"}
     if code == 0:
         (tmp_path / "go").touch()
     running.agents[0].expect(code)
-    assert running.events("job_over")[0]["restart_count"] == 3
+    assert running.events("job_over")[0]["restart_count"] == 2
 
 
 def test_a_failure_that_follows_its_rank_is_the_programs(job, tmp_path):
@@ -162,12 +162,12 @@ def test_a_failure_that_follows_its_rank_is_the_programs(job, tmp_path):
     (tmp_path / "sick").touch()
     for process in running.agents.values():
         assert "rank 1 failed in the" in process.expect(137).err
-    assert failures(running.events("job_over")[0]["account"]) == {"h2": (5, False), "h1": (3, False)}
+    assert failures(running.events("job_over")[0]["account"]) == {"h2": (6, False), "h1": (2, False)}
 
 
 @pytest.mark.parametrize("fault", ["kill", "cut", "drain"])
 def test_account_and_exclusion_outlive_the_coordinator(job, tmp_path, fault):
-    running = with_spares(job, 5, 3, program=dies_if("[ $(hostname) = h1 ]"))
+    running = with_spares(job, 5, 3, "--node-failure-limit=3", program=dies_if("[ $(hostname) = h1 ]"))
     (tmp_path / "sick").touch()
     assert hosts_of_round(running, 4, 3) == {"h0", "h2", "h3"}
     if fault == "cut":

@@ -53,6 +53,19 @@ def test_a_spare_takes_the_coordinators_place_in_a_job_that_does_not_grow(job, h
     running.wait_for_round(3, number, 10)
 
 
+def test_two_nodes_and_a_spare_outlive_one_coordinator_after_another(job):
+    running = job(3, "2", workers=1, agents=2)
+    number, _ = running.wait_for_round(2)
+    spare, coordinator = 2, 0
+    for _ in range(2):
+        running.start(spare)
+        wait_until(lambda: "as a spare" in running.agents[spare].err, "the spare waits", 15)  # noqa: B023
+        time.sleep(0.5 * TIME_SCALE)  # it gets its vote after two heartbeats
+        running.agents[coordinator].signal(KILL)
+        number, _ = running.wait_for_round(2, number, 15)
+        spare, coordinator = coordinator, successor_of(running, {0, 1, 2} - {coordinator})
+
+
 @pytest.mark.alone
 @pytest.mark.parametrize("how", [KILL, signal.SIGTERM])
 def test_nobody_waits_for_the_lease_of_a_node_that_died_with_the_coordinator(job, how):

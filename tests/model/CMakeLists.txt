@@ -36,6 +36,14 @@ ddl_model_fault(6 DOES_NOT_WAIT         one_world      4 1 1 1 1 0)
 ddl_model_fault(7 PROXY_FOR_LIVING      one_succession 3 1 2 1 1 0)
 ddl_model_fault(7 STALE_SUCCESSOR       one_succession 3 1 2 1 1 0)
 
+# Two nodes begin, and the others are spares.
+ddl_model_test(leases_with_a_spare   3 1 3 1 1 0)
+ddl_model_test(votes_with_two_spares 4 1 2 0 0 0)
+ddl_model_test(recovery_with_a_spare 3 1 2 1 0 1)
+ddl_model_fault(5 REVISES_UNASKED one_world 3 1 3 0 1 0)
+set_tests_properties(model/leases_with_a_spare model/votes_with_two_spares model/recovery_with_a_spare
+  model/rule_5_revises_unasked PROPERTIES ENVIRONMENT MODEL_SPARES=1)
+
 ddl_model_test(incomplete_search_fails 3 1 1 0 1 0)
 set_tests_properties(model/incomplete_search_fails PROPERTIES
   ENVIRONMENT MODEL_DEPTH=5 PASS_REGULAR_EXPRESSION "check: the search is incomplete")

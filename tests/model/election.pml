@@ -39,10 +39,10 @@ inline end_leases_without_quorum(c) {
 /* Workers without a lease are only paused. They continue if their coordinator regains its quorum with the round still
  * open. The model does not remember who was paused, so any node of that round may. (Interruption) */
 inline continue_workers(n, c) {
-    LEASES && !calm && leader[n] == c && LEADS(c) && HAS_OPENED(c) && !proposal[c] && !runs[n] &&
-    HAS(VOTERS(basis[c]), n) && (HALF(LAST(basis[c]), WITH(c) | proxies[c]) || SEEDED(CONTINUES_WITHOUT_QUORUM)) ->
+    LEASES && !calm && leader[n] == c && KEEPS_ROUND(c) && !runs[n] && HAS(MEMBERS(LAST(basis[c])), n) &&
+    (HALF(LAST(basis[c]), WITH(c) | proxies[c]) || SEEDED(CONTINUES_WITHOUT_QUORUM)) ->
     printf("%d continues round %d\n", n, LAST(basis[c]));
-    runs[n] = basis[c];
+    runs[n] = WORLD(LAST(basis[c]));
     check_safety()
 }
 
@@ -109,9 +109,8 @@ inline count_votes(c) {
 /* ---- 5. A round is agreed on before it opens. (VoterMandate, Ballot::accept, Ballot::learn) ---- */
 
 /* This withdraws c's earlier proposal, of which the voters are not told. */
-inline propose(c) {
+inline ask_voters(c) {
     withdraw(c);
-    end_last_round(c);
     proposed++;
     printf("%d proposes round %d, voters (mask) %d\n", c, proposed, chosen);
     round[proposed].in_term = term[c];
@@ -120,8 +119,26 @@ inline propose(c) {
     chosen = 0;
     round[proposed].after = basis[c];
     proposal[c] = ONLY(proposed);
-    votes[c] = ONLY(c);
+    votes[c] = ONLY(c)
+}
+
+inline propose(c) {
+    end_last_round(c);
+    ask_voters(c);
     recent[c] = LEASES
+}
+
+/* Spare n gets the third vote, or loses it. The workers run on. (VoterMandate::revise_voters) */
+inline revise(c, n) {
+    SPARES && !calm && KEEPS_ROUND(c) && proposed < PROPOSALS && SIZE(MEMBERS(LAST(basis[c]))) == 2 &&
+    (round[LAST(basis[c])].spare == ONLY(n) || (SIZE(VOTERS(basis[c])) == 2 && !HAS(VOTERS(basis[c]), n))) ->
+    printf("%d revises the vote of %d\n", c, n);
+    chosen = VOTERS(basis[c]) ^ ONLY(n);
+    ask_voters(c);
+    round[proposed].spare = round[proposed].voters & ONLY(n);
+    round[proposed].revises = WORLD(LAST(basis[c]));
+    recent[c] = false;
+    end_leases_without_quorum(c)
 }
 
 /* A proposal that an elected coordinator does not know of was never opened, and is no reason to refuse. */
@@ -146,15 +163,15 @@ inline agree(n, c) {
 
 /* Workers count as running from here on: an assignment may arrive at once, or at any time within its lease. */
 inline open_round(c) {
-    proposal[c] && (ENOUGH(c, votes[c]) || SEEDED(OPENS_UNASKED)) ->
+    proposal[c] && (ENOUGH(c, votes[c]) || SEEDED(OPENS_UNASKED) || (SEEDED(REVISES_UNASKED) && REVISES(c))) ->
     printf("%d opens round %d\n", c, LAST(proposal[c]));
     opened = opened | proposal[c];
     basis[c] = proposal[c];
     WHEN(!SEEDED(FORGETS_OWN_ROUND), knows[c] = proposal[c]);
+    WHEN(!REVISES(c), proxies[c] = 0);
     proposal[c] = 0;
     votes[c] = 0;
-    proxies[c] = 0;
-    EACH_NODE(i) { WHEN(LINKED && leader[i] == c && HAS(VOTERS(basis[c]), i), runs[i] = basis[c]) };
+    EACH_NODE(i) { WHEN(LINKED && leader[i] == c && HAS(MEMBERS(LAST(basis[c])), i), runs[i] = WORLD(LAST(basis[c]))) };
     end_leases_without_quorum(c);
     check_safety()
 }
@@ -207,7 +224,7 @@ inline hand_over(c, n) {
 /* ---- Who takes these steps ---- */
 
 /* Nodes 1, 2, ... are alike at first, so the first proposal may as well take the lowest of them. */
-#define IN_NODE_ORDER(c, nodes) (proposed > 0 || (c <= 1 && (nodes | 1) == 2 * ONLY(LAST(nodes)) - 1))
+#define IN_NODE_ORDER(c, nodes) (SPARES || proposed > 0 || (c <= 1 && (nodes | 1) == 2 * ONLY(LAST(nodes)) - 1))
 
 active [NODES] proctype node() {
     byte me = _pid;
@@ -245,6 +262,7 @@ end:
     :: d_step { continue_workers(me, peer) }
     :: d_step { step_down(me, peer) }
     :: d_step { vote(me, peer) }
+    :: d_step { revise(me, peer) }
     :: d_step { agree(me, peer) }
     :: d_step { learn(me, peer) }
     :: d_step { leave(me, peer) }

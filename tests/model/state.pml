@@ -8,6 +8,7 @@
  *   LEASES     0: no connections, promises or workers while faults go on; a voter answers anybody at any time.
  *              That allows more histories in fewer states, but says nothing of one_world.
  *   LIVENESS   1: faults may cease, and one more term and one more proposal are allowed then
+ *   SPARES     1: round 0 has only nodes 0 and 1, and a proposal may be a revision
  */
 #if NODES > 5 || PROPOSALS + LIVENESS > 4
 #error "NODES_THAT and ANY_ROUND count to five"
@@ -15,18 +16,27 @@
 #define ROUNDS (1 + PROPOSALS + LIVENESS)
 #define NOBODY NODES
 #define EVERYBODY ((1 << NODES) - 1)
+#if SPARES
+#define FIRST_VOTERS 3
+#define OTHERS_RUN 0
+#else
+#define FIRST_VOTERS EVERYBODY
+#define OTHERS_RUN LEASES
+#endif
 
 mtype = {
     NONE, WORKERS_OUTLIVE_LEASE, LEASE_WITHOUT_QUORUM, VOTES_TWICE, VOTES_FOR_STALE, ASKS_OPENED_ONLY,
     HALF_ELECTS, OPENS_UNASKED, ACCEPTS_EARLIER_TERM, FORGETS_ACCEPTED, FORGETS_OWN_ROUND, CLINGS_TO_PROPOSAL,
-    DOES_NOT_WAIT, PROXY_FOR_LIVING, STALE_SUCCESSOR, CONTINUES_WITHOUT_QUORUM
+    DOES_NOT_WAIT, PROXY_FOR_LIVING, STALE_SUCCESSOR, CONTINUES_WITHOUT_QUORUM, REVISES_UNASKED
 };
 #define SEEDED(fault) (FAULT == fault)
 
 typedef Round {
     byte in_term;
     byte coordinator;
-    byte voters = EVERYBODY;
+    byte voters = FIRST_VOTERS;
+    byte spare;   /* the voter that runs no workers, as a set */
+    byte revises; /* the round whose workers run on, as a set; empty unless this is a revision */
     byte after /* the rounds whose voters decide on it */
 };
 Round round[ROUNDS]; /* in the order in which they were proposed */
@@ -45,7 +55,7 @@ bool calm;           /* faults have ceased */
 byte term[NODES];                   /* Ballot::promised */
 byte knows[NODES] = 1;              /* Ballot::rounds: the last one known to be opened, and those that may be */
 byte leader[NODES] = {0, AT_FIRST}; /* who has its connection and its promise; itself if it coordinates */
-byte runs[NODES] = LEASES;          /* the round for which it has a lease, if any */
+byte runs[NODES] = {LEASES, LEASES, OTHERS_RUN}; /* the round for which it has a lease, if any */
 
 /* Of a candidate or coordinator */
 byte votes[NODES];          /* for itself, later for its proposal */
@@ -89,6 +99,10 @@ hidden byte last_of[32] = {0,0,1,1,2,2,2,2,3,3,3,3,3,3,3,3,4,4,4,4,4,4,4,4,4,4,4
 #define NUMBER(r) (round[r].in_term * ROUNDS + r) /* Generation */
 #define VOTERS_IF_IN(r, rounds) (HAS(rounds, r) -> round[r].voters : 0)
 #define VOTERS(rounds) ANY_ROUND(VOTERS_IF_IN, rounds)
+#define MEMBERS(r) (round[r].voters & ~round[r].spare)
+#define WORLD(r) (round[r].revises -> round[r].revises : ONLY(r))
+#define REVISES(c) (SPARES && round[LAST(proposal[c])].revises)
+#define KEEPS_ROUND(c) (LEADS(c) && HAS_OPENED(c) && (!proposal[c] || REVISES(c)))
 
 #define MARGIN(r, nodes) (2 * SIZE(round[r].voters & (nodes)) - SIZE(round[r].voters))
 #define HALF(r, nodes) (MARGIN(r, nodes) >= 0)
@@ -108,7 +122,9 @@ inline withdraw(c) {
     :: proposal[c] == ONLY(proposed) && votes[c] == ONLY(c) ->
         round[proposed].in_term = 0;
         round[proposed].coordinator = 0;
-        round[proposed].voters = EVERYBODY;
+        round[proposed].voters = FIRST_VOTERS;
+        round[proposed].spare = 0;
+        round[proposed].revises = 0;
         round[proposed].after = 0;
         proposed--
     :: else

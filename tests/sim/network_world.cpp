@@ -134,6 +134,7 @@ void World::start(int slot) {
     settings.agent.node.name = host_name(slot);
     settings.agent.node.incarnation = process.incarnation;
     settings.agent.node.workers = 2;
+    settings.agent.node.knows_revisions = slot != settings_.old_release;
     settings.agent.node.addresses = {host_name(slot)};
     settings.agent.endpoint_text = "h0:29400";
     settings.agent.join_timeout = seconds(3600);
@@ -286,7 +287,15 @@ bool World::have_quorum(const std::vector<int>& among) const {
             return processes_[static_cast<std::size_t>(slot)].incarnation == incarnation;
         });
     };
-    const std::vector<std::string>& voters = running_round().voters;
+    const Round& round = running_round();
+    std::vector<std::string> voters = round.voters;
+    if (const auto revised = revised_.find(round.opener);
+        revised != revised_.end() && revised->second.generation == round.generation) {
+        voters.clear();
+        for (const wire::Contact& voter : revised->second.voters) {
+            voters.push_back(voter.incarnation);
+        }
+    }
     if (voters.empty()) {
         return here(processes_.front().incarnation);  // without takeover only the endpoint's owner coordinates
     }

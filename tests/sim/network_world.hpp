@@ -35,7 +35,8 @@ struct WorldSettings {
     Duration lease = std::chrono::seconds(5);
     Duration interruption{};
     bool takeover = true;
-    bool stays = false;  // workers can stay when their round is broken; some don't answer
+    bool stays = false;    // workers can stay when their round is broken; some don't answer
+    int old_release = -1;  // this host says that it does not know revisions
 };
 
 class World {
@@ -236,11 +237,13 @@ private:
         int life = 0;        // of the job that it belongs to: two may run apart
         int world_size = 0;
         int restart_count = 0;
+        Generation generation;
         std::set<int> ranks;
         std::vector<std::string> voters;  // incarnations; the coordinator first
     };
     std::map<Generation, Round> rounds_;
-    [[nodiscard]] const Round& running_round() const;  // by most nodes
+    [[nodiscard]] const Round& running_round() const;   // by most nodes
+    std::map<std::string, wire::RoundConfig> revised_;  // the last revision of each coordinator
     int life_ = 0;
     std::set<int> begun_anew_;  // lives
 };

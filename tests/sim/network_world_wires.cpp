@@ -282,6 +282,10 @@ void World::interrupt_sessions(int a, int b) {
 // ---- effects of a node that concern connections -----------------------------------------------------------------
 
 void World::perform(int slot, const core::ToPort& effect) {
+    const auto* news = std::get_if<wire::Propose>(&effect.message);
+    if (news != nullptr && news->agreed && news->config.revision > 0) {
+        revised_[news->config.voters.front().incarnation] = news->config;
+    }
     for (const auto& [id, connection] : connections_) {
         if (connection.server == slot && connection.peer == effect.peer) {
             send(id, false, effect.message);

@@ -117,6 +117,7 @@ void World::check_round(int slot, const wire::Assignment& assignment) {
     if (round.ranks.empty()) {
         round.world_size = assignment.world_size;
         round.opener = opener;
+        round.generation = assignment.generation;
         round.life = new_life || heir == nullptr ? life_ : heir->life;
         round.restart_count = assignment.restart_count;
         for (const wire::Contact& voter : assignment.config.voters) {

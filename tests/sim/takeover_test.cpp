@@ -53,6 +53,7 @@ private:
         settings_.takeover = below(8) != 0;
         settings_.stays = below(3) == 0;
         settings_.interruption = below(2) == 0 ? Duration::zero() : Duration(seconds(1 + below(10)));
+        settings_.slots += settings_.max_nodes == 2 ? below(2) : 0;  // the third vote can pass to another spare
         return settings_;
     }
 

@@ -447,7 +447,7 @@ void Agent::on_assignment(const wire::Assignment& assignment) {
 
 // A spare may be the only one that is left to tell the next coordinator how much of the budget has been used.
 void Agent::on_propose(const wire::Propose& propose) {
-    if (propose.agreed) {
+    if (propose.agreed && propose.config.revision == 0) {  // a revision only names voters
         remember_job(propose.restart_count, propose.restart_ages, propose.job_users, propose.record);
     }
 }

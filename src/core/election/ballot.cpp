@@ -7,7 +7,12 @@ namespace ddl::core {
 bool Ballot::would_vote_for(const wire::VoteRequest& request) const {
     const bool same_job = latest().counter == 0 || request.origin == origin();
     const bool again = request.term == promised_ && voted_for_ == request.candidate.incarnation;
-    return (request.term > promised_ || again) && same_job && request.last >= latest();
+    return (request.term > promised_ || again) && same_job && !knows_more_than(request);
+}
+
+bool Ballot::knows_more_than(const wire::VoteRequest& request) const {
+    const wire::RoundConfig& last = rounds_.back();
+    return last.version() > wire::RoundVersion(request.last, request.revision.value_or(last.revision));
 }
 
 void Ballot::vote(Term term, const std::string& candidate) {
@@ -23,7 +28,8 @@ bool Ballot::accept(const wire::Propose& proposal) {
     if (proposal.basis.empty() || generation.term < promised_) {
         return false;
     }
-    const bool outdated = generation <= latest() || proposal.basis.back().generation < rounds_.front().generation;
+    const bool outdated = proposal.config.version() <= rounds_.back().version() ||
+                          proposal.basis.back().generation < rounds_.front().generation;
     if (outdated && proposal.config.origin == origin()) {
         return false;
     }
@@ -36,11 +42,11 @@ bool Ballot::accept(const wire::Propose& proposal) {
 
 bool Ballot::learn(const wire::RoundConfig& opened) {
     if (opened.generation.term < promised_ ||
-        (opened.origin == origin() && opened.generation <= rounds_.front().generation)) {
+        (opened.origin == origin() && opened.version() <= rounds_.front().version())) {
         return false;
     }
     std::erase_if(rounds_, [&opened](const wire::RoundConfig& round) {
-        return round.origin != opened.origin || round.generation <= opened.generation;
+        return round.origin != opened.origin || round.version() <= opened.version();
     });
     rounds_.insert(rounds_.begin(), opened);
     vote(opened.generation.term, "");
@@ -64,6 +70,10 @@ std::vector<wire::Contact> voters_of(const std::vector<wire::RoundConfig>& round
         }
     }
     return all;
+}
+
+const wire::Contact* voting_spare(const wire::RoundConfig& round) {
+    return round.nodes == 2 && round.voters.size() == 3 ? &round.voters.back() : nullptr;
 }
 
 int count_votes(const wire::RoundConfig& round, const std::set<std::string>& votes) {

@@ -21,6 +21,7 @@ namespace ddl::core {
 class Ballot {
 public:
     [[nodiscard]] bool would_vote_for(const wire::VoteRequest& request) const;
+    [[nodiscard]] bool knows_more_than(const wire::VoteRequest& request) const;
     void vote(Term term, const std::string& candidate);
     [[nodiscard]] bool accept(const wire::Propose& proposal);
     bool learn(const wire::RoundConfig& opened);  // false: nothing new
@@ -52,6 +53,8 @@ private:
 [[nodiscard]] std::vector<wire::RoundConfig> rounds_of(const wire::Hello& hello);
 // Of all these rounds, each voter once.
 [[nodiscard]] std::vector<wire::Contact> voters_of(const std::vector<wire::RoundConfig>& rounds);
+// Returns the voter that takes no part in the round, or null. It is listed after the round's nodes.
+[[nodiscard]] const wire::Contact* voting_spare(const wire::RoundConfig& round);
 [[nodiscard]] int count_votes(const wire::RoundConfig& round, const std::set<std::string>& votes);
 // More than half of the voters of each round.
 [[nodiscard]] bool is_majority(const std::vector<wire::RoundConfig>& rounds, const std::set<std::string>& votes);

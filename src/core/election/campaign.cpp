@@ -48,8 +48,9 @@ void Campaign::begin_trial(const Ballot& ballot, Term term, Instant now) {
 
 Campaign::Progress Campaign::accept_handover(Ballot& ballot, const wire::Retire& retire, const std::string& from,
                                              Instant now) {
-    const bool knows_less = !retire.rounds.empty() && (ballot.origin() != retire.rounds.back().origin ||
-                                                       ballot.latest() < retire.rounds.back().generation);
+    const bool knows_less =
+        !retire.rounds.empty() && (ballot.origin() != retire.rounds.back().origin ||
+                                   ballot.rounds().back().version() < retire.rounds.back().version());
     if (retire.successor.incarnation != self_ || knows_less || retire.term <= ballot.promised() || !may_stand(ballot)) {
         return Progress::kNone;
     }

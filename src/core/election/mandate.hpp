@@ -74,6 +74,9 @@ public:
     virtual void on_opened(const Proposal& /*round*/) {
         succession_.on_opened();
     }
+    // Adapts the voters of the last round to the spares that have come or gone since it opened.
+    virtual void revise_voters(Job& /*job*/) {
+    }
 
     // Who could coordinate if this node left.
     [[nodiscard]] virtual std::optional<Handover> successor(const Job& /*job*/) const {
@@ -98,7 +101,7 @@ public:
     // Who is ready for a forming round may have changed.
     virtual void on_turnout(const Job& /*job*/) {
     }
-    virtual void on_gone(const Peer& /*peer*/) {
+    virtual void on_gone(const Peer& /*peer*/, Instant /*now*/) {
     }
     virtual void on_news(Job& /*job*/, const CoordinatorEvent& /*of_the_election*/) {
     }

@@ -30,6 +30,10 @@ public:
     }
     // This coordinator has opened that round. None of its voters has learned of it before `proposed`.
     void agreed(const wire::RoundConfig& round, Instant proposed);
+    // The voters of that round have changed. Promises and proxies stay as they are.
+    void revised(const wire::RoundConfig& round) {
+        rounds_ = {round};
+    }
 
     void on_answer(const std::string& voter, Instant spoken);  // it has answered what was sent to it at `spoken`
     void lost(const std::string& voter);
@@ -46,14 +50,14 @@ public:
     [[nodiscard]] const std::string& origin() const {
         return rounds_.empty() ? self_ : rounds_.back().origin;
     }
-    [[nodiscard]] bool enough(std::set<std::string> votes) const;  // together with its own and its proxies'
+    [[nodiscard]] bool enough(std::set<std::string> votes) const;        // together with its own and its proxies'
+    [[nodiscard]] Instant promise_of(const wire::Contact& voter) const;  // when it ends
     // nullopt: for ever, since nobody else could be elected. In the past: it has no quorum.
     [[nodiscard]] std::optional<Instant> until() const;
     [[nodiscard]] std::string text(Instant now) const;  // "2 of the 5 voters of round 3 are here, 3 are needed"
 
 private:
     [[nodiscard]] int needed(const wire::RoundConfig& round) const;
-    [[nodiscard]] Instant promise_of(const wire::Contact& voter) const;  // when it ends
 
     Duration lease_;
     std::string self_;

@@ -165,7 +165,8 @@ void VoterElection::on_leader_said(const wire::Message& message) {
     } else if (proposal != nullptr) {
         const bool accepted = ballot_.accept(*proposal);
         promise_until_ = accepted ? now_ + terms_.lease : promise_until_;
-        emit(ToLeader{wire::Accepted{proposal->config.generation, accepted, ballot_.promised()}});
+        emit(ToLeader{
+            wire::Accepted{proposal->config.generation, accepted, ballot_.promised(), proposal->config.revision}});
     } else if (const auto* request = std::get_if<wire::VoteRequest>(&message)) {  // of an interim coordinator
         emit(ToLeader{vote_on(*request)});
     } else if (const auto* retire = std::get_if<wire::Retire>(&message); retire != nullptr && following != nullptr) {
@@ -214,7 +215,7 @@ void VoterElection::on_leader_lost(bool ended) {
     const wire::RoundConfig& round = ballot_.rounds().front();
     if (round.voters.size() == 2 && campaign_.may_stand(ballot_)) {
         emit(Say{Severity::kWarning,
-                 "cannot elect a new coordinator: that needs a job of at least three nodes; waiting for " +
+                 "cannot elect a new coordinator: that needs the vote of a third node or a spare; waiting for " +
                      round.voters.front().name + " to come back"});
     }
 }
@@ -387,7 +388,7 @@ void VoterElection::on_vote_request(PeerId caller, const wire::VoteRequest& requ
     if (vote.granted && !request.trial) {
         searching().candidate = caller;
         campaign_.plan(ballot_, now_ + kHeadStart);
-    } else if (request.last < ballot_.latest() && campaign_.may_stand(ballot_) && !campaign_.current()) {
+    } else if (ballot_.knows_more_than(request) && campaign_.may_stand(ballot_) && !campaign_.current()) {
         stand();  // this node knows of a later round: it is the better candidate
     }
 }
@@ -396,6 +397,11 @@ std::optional<std::string> VoterElection::reason_to_leave_leader(const wire::Vot
     const auto* following = std::get_if<Following>(&state_);
     // A new leader has no quorum until its first round is agreed on, and a request of its rival may come late.
     if (following == nullptr || request.term <= std::max(leader_->term, ballot_.promised())) {
+        return std::nullopt;
+    }
+    // A spare has no workers to end, so the round may be intact although the spare campaigns.
+    const wire::Contact* spare = voting_spare(ballot_.rounds().front());
+    if (spare != nullptr && spare->incarnation == request.candidate.incarnation && request.last <= ballot_.latest()) {
         return std::nullopt;
     }
     if (!following->leader_has_quorum) {
@@ -568,7 +574,7 @@ void VoterElection::say_to_calls(const wire::Message& message) {
 void VoterElection::request_vote(const std::string& voter) {
     if (const auto& attempt = campaign_.current(); attempt && calls_.at(voter) == Line::kUp) {
         emit(SayTo{voter, wire::VoteRequest{terms_.job_id, attempt->term, attempt->trial, ballot_.latest(),
-                                            own_contact(), voter, ballot_.origin()}});
+                                            own_contact(), voter, ballot_.origin(), ballot_.rounds().back().revision}});
     }
 }
 

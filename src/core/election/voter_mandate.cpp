@@ -31,6 +31,34 @@ std::vector<PeerId> remote_voters(const Job& job, const Quorum& quorum) {
     return ids;
 }
 
+// Two nodes cannot replace their coordinator, so a spare gets a third vote. The coordinator then depends on one of the
+// other two, so the vote lasts only while both are here. A final round has no use for another coordinator.
+std::vector<wire::Contact> voters_with_spare(const Job& job, const Quorum& quorum, const wire::RoundConfig& round) {
+    if (round.nodes != 2 || round.voters.size() < 2 || round.is_final) {
+        return round.voters;
+    }
+    const auto can_vote = [&job](std::optional<PeerId> id) {
+        return id && job.roster.at(*id).is_present() && job.roster.at(*id).node().knows_revisions;
+    };
+    std::vector<wire::Contact> voters = {round.voters[0], round.voters[1]};
+    const std::optional<PeerId> second = job.roster.find(voters[1].incarnation);
+    if (!can_vote(second)) {
+        return voters;
+    }
+    if (const wire::Contact* spare = voting_spare(round)) {
+        const bool stays = can_vote(job.roster.find(spare->incarnation)) && quorum.promise_of(*spare) > job.now;
+        return stays ? round.voters : voters;
+    }
+    for (const auto& [id, peer] : job.roster) {
+        if (id != PeerId::kLocal && id != second && can_vote(id) && peer.ready && peer.node().hub_port != 0 &&
+            is_reachable(job, peer) && quorum.promise_of(contact_of(job, id)) > job.now) {
+            voters.push_back(contact_of(job, id));
+            break;
+        }
+    }
+    return voters;
+}
+
 }  // namespace
 
 VoterMandate::VoterMandate(Duration lease, const std::string& self, Term term, const Predecessor& predecessor,
@@ -111,12 +139,18 @@ void VoterMandate::propose(Job& job, Proposal& round) {
             }
         }
     }
+    voters = voters_with_spare(job, quorum_, round.config);
     round.config.origin = quorum_.origin();
-    proposed_ = round.config.generation;
+    revision_.reset();
+    ask_voters(job, round.config);
+}
+
+void VoterMandate::ask_voters(Job& job, const wire::RoundConfig& config) {
+    proposed_ = config.version();
     votes_.clear();
     if (!has_agreed(job)) {
         for (const PeerId id : remote_voters(job, quorum_)) {
-            job.send(id, wire::Propose{round.config, quorum_.rounds(), false, 0, {}});
+            job.send(id, wire::Propose{config, quorum_.rounds(), false, 0, {}});
         }
     }
 }
@@ -129,7 +163,35 @@ void VoterMandate::on_opened(const Proposal& round) {
     Mandate::on_opened(round);
     quorum_.agreed(round.config, round.made_at);
     proposed_ = {};
+    ended_spare_.clear();
     elsewhere_.reset();
+}
+
+// A revision is agreed on as a round is, but the workers run on. It adds or removes one voter.
+void VoterMandate::revise_voters(Job& job) {
+    if (!job.has_opened() || proposed_.first > quorum_.latest()) {
+        return;  // a voter that has accepted the next round refuses changes to this one
+    }
+    // A coordinator that no longer hears the others must leave them their majority.
+    const Duration lease = job.settings.terms.lease;
+    const bool hears_voters = until().value_or(Instant::max()) > job.now + lease / 2;
+    if (hears_voters && (!revision_ || revision_->repeat_at <= job.now)) {
+        wire::RoundConfig next = quorum_.rounds().front();
+        next.voters = voters_with_spare(job, quorum_, next);
+        if (revision_ || next != quorum_.rounds().front()) {
+            next.revision = proposed_.second + 1;
+            revision_ = {next, job.now + lease};
+            ask_voters(job, next);
+        }
+    }
+    if (revision_ && has_agreed(job)) {
+        for (const wire::Contact& voter : voters_of({quorum_.rounds().front(), revision_->config})) {
+            if (const auto id = job.roster.find(voter.incarnation)) {
+                job.send(*id, wire::Propose{revision_->config, {}, true, 0, {}});
+            }
+        }
+        quorum_.revised(std::exchange(revision_, std::nullopt)->config);
+    }
 }
 
 // All nodes that the job may have are here, and every voter's host is among them: nobody is left who could go on
@@ -145,10 +207,11 @@ std::set<std::string> VoterMandate::replaced_voters(const Job& job) const {
             if (voter.incarnation == job.settings.self.incarnation || job.roster.find(voter.incarnation)) {
                 continue;
             }
-            if (!has_new_agent(job, voter, round)) {
+            if (has_new_agent(job, voter, round)) {
+                replaced.insert(voter.incarnation);
+            } else if (voter.incarnation != ended_spare_) {
                 return {};
             }
-            replaced.insert(voter.incarnation);
         }
     }
     return replaced;
@@ -184,7 +247,9 @@ void VoterMandate::learn_from(const Job& job, const wire::Hello& hello) {
     }
     Term& others = interim_->highest_term_of_others;
     others = std::max({others, hello.followed, hello.promised == interim_->asked_in ? 0 : hello.promised});
-    if (hello.latest() > quorum_.latest()) {
+    const wire::RoundVersion known =
+        quorum_.rounds().empty() ? wire::RoundVersion{} : quorum_.rounds().back().version();
+    if (rounds_of(hello).back().version() > known) {
         quorum_.challenge(rounds_of(hello));
         for (const wire::RoundConfig& round : quorum_.rounds()) {
             const wire::Contact& former = round.voters.front();
@@ -211,7 +276,7 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
         votes_.insert(peer.node().incarnation);
     } else if (accepted != nullptr && accepted->promised > term_) {
         job.emit(TermLost{accepted->promised});
-    } else if (accepted != nullptr && accepted->generation == proposed_) {
+    } else if (accepted != nullptr && wire::RoundVersion(accepted->generation, accepted->revision) == proposed_) {
         if (!accepted->agreed) {
             job.say(Severity::kWarning,
                     "node " + peer.node().name + " rejected the proposed round: it knows of a later one");
@@ -232,7 +297,11 @@ void VoterMandate::on_turnout(const Job& job) {
     }
 }
 
-void VoterMandate::on_gone(const Peer& peer) {
+void VoterMandate::on_gone(const Peer& peer, Instant now) {
+    const wire::Contact* spare = quorum_.rounds().empty() ? nullptr : voting_spare(quorum_.rounds().front());
+    if (spare != nullptr && spare->incarnation == peer.node().incarnation) {
+        ended_spare_ = quorum_.promise_of(*spare) > now ? spare->incarnation : "";
+    }
     quorum_.lost(peer.node().incarnation);
 }
 

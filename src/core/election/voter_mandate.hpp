@@ -7,7 +7,7 @@
 // The coordinator also casts the vote of a voter whose process is known to have ended (a proxy):
 //   - the voter left in order, and said so;
 //   - it listened where this process listens now, and nobody here has heard of an election since;
-//   - MAX nodes are here, and so is every voter or a new agent on its host.
+//   - MAX nodes are here, and so is every voter or a new agent on its host. A spare that has ended may be missing.
 #pragma once
 
 #include <optional>
@@ -45,13 +45,14 @@ public:
     void propose(Job& job, Proposal& round) override;
     [[nodiscard]] bool has_agreed(const Job& job) const override;
     void on_opened(const Proposal& round) override;
+    void revise_voters(Job& job) override;
     [[nodiscard]] std::optional<Handover> successor(const Job& job) const override;
 
     [[nodiscard]] bool admits(Job& job, const wire::Hello& hello) override;
     [[nodiscard]] std::string on_message(Job& job, PeerId id, const wire::Message& message) override;
     void on_lease_confirmed(const Peer& peer, Instant sent_at) override;
     void on_turnout(const Job& job) override;
-    void on_gone(const Peer& peer) override;
+    void on_gone(const Peer& peer, Instant now) override;
     void on_news(Job& job, const CoordinatorEvent& event) override;
 
 private:
@@ -61,6 +62,12 @@ private:
         std::set<PeerId> asked{};
     };
 
+    struct Revision {
+        wire::RoundConfig config;
+        Instant repeat_at;  // a voter may lose the proposal with its session
+    };
+
+    void ask_voters(Job& job, const wire::RoundConfig& config);
     void learn_from(const Job& job, const wire::Hello& hello);
     [[nodiscard]] std::set<std::string> replaced_voters(const Job& job) const;
 
@@ -68,8 +75,10 @@ private:
     std::optional<Interim> interim_;
     Quorum quorum_;
     std::optional<Claim> elsewhere_;
-    Generation proposed_;
-    std::set<std::string> votes_;  // for the election while interim, afterwards for the round proposed
+    wire::RoundVersion proposed_;       // the last proposal since a round opened
+    std::optional<Revision> revision_;  // is set until the voters have agreed
+    std::string ended_spare_;           // the voting spare, if its session has ended without a silence before
+    std::set<std::string> votes_;       // for the election while interim, afterwards for the round proposed
 };
 
 }  // namespace ddl::core

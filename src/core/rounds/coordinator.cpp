@@ -26,6 +26,15 @@ bool is_own_node_leaving(const Job& job) {
     return job.roster.contains(PeerId::kLocal) && job.roster.at(PeerId::kLocal).leaving;
 }
 
+// Releases up to 0.4.0 do not say whether --node-failure-limit was typed. The same number is no difference then.
+JobSettings settings_of(const wire::Hello& hello, const JobSettings& job) {
+    JobSettings settings = static_cast<const JobSettings&>(hello.terms);
+    if (!hello.node.knows_revisions && settings.node_failure_limit == job.node_failure_limit) {
+        settings.auto_failure_limit = job.auto_failure_limit;
+    }
+    return settings;
+}
+
 }  // namespace
 
 Coordinator::Coordinator(CoordinatorSettings settings, std::unique_ptr<Mandate> mandate, Instant now)
@@ -327,7 +336,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     if (!job_.has_opened() && hello.record && ledger_.adopt_if_later(*hello.record, job_.now)) {
         policy_.adopt(hello.record->streak);
         policy_.adopt(hello.terms);
-        admission_.adopt_settings(job_, id, hello.terms);
+        admission_.adopt_settings(job_, id, settings_of(hello, job_.settings.terms));
     }
     if (!job_.has_opened() || hello.restart_count > policy_.restart_count()) {
         policy_.adopt(hello.restart_count, hello.restart_ages, job_.now);
@@ -346,7 +355,7 @@ void Coordinator::welcome(PeerId id, const wire::Hello& hello) {
     job_.send(id,
               wire::Welcome{job_.settings.terms.job_id, mandate_->term(), job_.settings.self, job_.has_opened(),
                             mandate_->is_interim(), job_.settings.terms.node_multiple, job_.settings.terms.snapshots});
-    admission_.correct_settings(job_, id, hello.terms);
+    admission_.correct_settings(job_, id, settings_of(hello, job_.settings.terms));
     constexpr int kFewNodes = 16;  // with more the count that is said again and again is enough
     if (id != PeerId::kLocal && is<Gathering>() && job_.settings.terms.max_nodes <= kFewNodes) {
         job_.say(Severity::kInfo, "node " + hello.node.name + " (" + job_.address_of(job_.roster.at(id)) +
@@ -405,6 +414,9 @@ void Coordinator::on_beat(PeerId id, const wire::Beat& beat) {
     }
     const bool others_save = saving_.size() > saving_.count(id);
     job_.send(id, wire::Lease{beat.number, leases_.grant(id, mandate_->until(), job_.now), leaves, others_save});
+    if (is<Running>() && beat.number == 2) {  // a new spare has made its first promise
+        mandate_->revise_voters(job_);
+    }
 }
 
 // Each node keeps its own grace, which may be longer than the one that this node's flags give.
@@ -653,7 +665,7 @@ void Coordinator::note_loss(const Peer& peer, const std::string& why) {
     const bool in_order = peer.leaving || peer.finished;
     job_.note(in_order ? wire::EventKind::kNodeLeft : wire::EventKind::kNodeLost, peer,
               in_order ? "left" : "was lost: " + why);
-    mandate_->on_gone(peer);
+    mandate_->on_gone(peer, job_.now);
     withdraw_proposal();
     if (in_order) {
         return;
@@ -791,6 +803,9 @@ void Coordinator::advance() {
     }
     if (proposal_ && mandate_->has_agreed(job_) && !awaits_beats()) {
         open_round();
+    }
+    if (!is_over() && !retiring_) {
+        mandate_->revise_voters(job_);
     }
     if (is<Farewell>()) {
         say_farewell();

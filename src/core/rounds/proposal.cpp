@@ -55,9 +55,7 @@ std::vector<Candidate> ready_candidates(const Job& job, const std::set<PeerId>& 
         }
         const bool local = id == PeerId::kLocal;
         const wire::NodeFacts& node = peer.node();
-        const bool reachable = local || !node.announced_address.empty() ||
-                               (node.connection_address == job.address_of(peer) && !is_forwarded(job, node));
-        all.push_back({id, node, local, reachable, peer.survivor_of,
+        all.push_back({id, node, local, local || is_reachable(job, peer), peer.survivor_of,
                        survivors && peer.survivor_of < 0 ? std::nullopt : peer.kept, peer.kept_rounds});
         if (job.settings.terms.backend == "static" && (local || node.requested_rank == 0)) {
             // The workers' store is at the endpoint's own port.
@@ -114,6 +112,12 @@ std::unordered_map<std::string, PeerId> members_by_address(const Job& job, const
     }
     members.erase("");
     return members;
+}
+
+bool is_reachable(const Job& job, const Peer& peer) {
+    const wire::NodeFacts& node = peer.node();
+    return !node.announced_address.empty() ||
+           (node.connection_address == job.address_of(peer) && !is_forwarded(job, node));
 }
 
 wire::Contact contact_of(const Job& job, PeerId id) {

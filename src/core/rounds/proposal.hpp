@@ -30,5 +30,7 @@ struct Proposal {
 
 // Where other agents reach a remote node.
 [[nodiscard]] wire::Contact contact_of(const Job& job, PeerId id);
+// Tells whether other nodes can connect to this remote agent.
+[[nodiscard]] bool is_reachable(const Job& job, const Peer& peer);
 
 }  // namespace ddl::core

@@ -6,6 +6,9 @@
 namespace ddl::core {
 namespace {
 
+// Trying an equal spare costs no more than trying the same node again.
+constexpr int kFailuresBesideASpare = 2;
+
 // `name` is as Job::name_of() gives it. Several agents on one machine share theirs, and their health.
 std::vector<PeerId> ready_agents_of(const Job& job, const std::string& name) {
     std::vector<PeerId> agents;
@@ -65,11 +68,11 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
             leave_out(ready_agents_of(job, node.name), fewest);
         }
     }
-    const auto replace = [&](const std::vector<PeerId>& sick) {
+    const auto replace = [&](const std::vector<PeerId>& sick, bool may_shrink) {
         if (sick.empty() || left_out.contains(sick.front()) || rules.node_failure_limit == 0) {
             return;
         }
-        if (rules.shrink_on_sick_node) {
+        if (may_shrink) {
             leave_out(sick, fewest);
         } else if (has_equal_spare(job, job.roster.at(sick.front()), left_out)) {
             leave_out(sick, std::max(fewest, std::min(former_size, job.most_nodes())));
@@ -77,11 +80,16 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
     };
     for (const auto& [id, peer] : job.roster) {
         if (peer.is_ready_survivor() && !peer.hardware.text.empty()) {
-            replace({id});
+            replace({id}, rules.shrink_on_sick_node);
         }
     }
-    if (record.streak.on_this_node >= rules.node_failure_limit && record.failed_round == record.account.rounds) {
-        replace(ready_agents_of(job, record.streak.node));
+    const std::vector<PeerId> suspects = ready_agents_of(job, record.streak.node);
+    if (!suspects.empty() && record.failed_round == record.account.rounds) {
+        if (record.streak.on_this_node >= rules.node_failure_limit) {
+            replace(suspects, rules.shrink_on_sick_node);
+        } else if (rules.auto_failure_limit && record.streak.on_this_node >= kFailuresBesideASpare) {
+            replace(suspects, false);
+        }
     }
     for (const auto& [id, peer] : job.roster) {  // a broken spare is the last choice
         if (peer.ready && peer.survivor_of < 0 && !peer.hardware.text.empty() && !left_out.contains(id) &&

@@ -79,6 +79,19 @@ TEST(SickNodes, ASpareTakesThePlaceAtTheLimit) {
     EXPECT_THAT(job.fail_rank(0, 4), ElementsAre(0, 2)) << "one sick node does not replace another";
 }
 
+TEST(SickNodes, ByDefaultASpareComesAfterTwoFailuresButTheJobShrinksAfterThree) {
+    CoordinatorSettings settings = strict_settings(1);
+    settings.terms.auto_failure_limit = settings.terms.shrink_on_sick_node = true;
+    SickJob job(settings);
+    job.join(2);
+    EXPECT_THAT(job.fail_rank(1, 1), ElementsAre(0, 1));
+    EXPECT_THAT(job.fail_rank(1, 1), ElementsAre(0, 2));
+
+    SickJob without_spare(settings);
+    EXPECT_THAT(without_spare.fail_rank(1, 2), ElementsAre(0, 1));
+    EXPECT_THAT(without_spare.fail_rank(1, 1), ElementsAre(0));
+}
+
 TEST(SickNodes, ANewHardwareFaultIsTheCauseAndASpareComesAtOnce) {
     SickJob job;
     job.join(2);

@@ -48,7 +48,7 @@ TEST(DryRun, OneNodeIsKnownCompletely) {
         "  --crash-loop-window      automatic\n"
         "  --free-node-loss         off\n"
         "  --same-error-limit       0\n"
-        "  --node-failure-limit     3\n"
+        "  --node-failure-limit     automatic\n"
         "  --shrink-on-sick-node    off\n"
         "  --hang-timeout           0 s\n"
         "  --scale-up               now\n"

@@ -285,7 +285,8 @@ TEST(AgentMessage, EveryOtherFieldOfEveryMessageIsNeeded) {
                                        "without_forks",   "wants_snapshots",
                                        "stdout_unseen",   "may_be_old",
                                        "lingers",         "knows_restart",
-                                       "is_rehearsal",    "ends_processes"};
+                                       "is_rehearsal",    "ends_processes",
+                                       "knows_revisions", "revision"};
         bool is_setting = text.ends_with("\"settings");
         for_each_setting([&](auto /*member*/, const SettingInfo& info) {
             is_setting = is_setting || text.ends_with('"' + std::string(info.key));
