@@ -452,6 +452,9 @@ void Driver::prepare_store() {
 
 void Driver::perform(const core::CloseStore& /*effect*/) {
     store_.close();
+    if (plan_.rendezvous.max_nodes > 1) {
+        snapshots_.await_round();
+    }
     progress_.end_round();
     pump_.close_round(workers_.living_ranks());
 }

@@ -168,6 +168,16 @@ void SnapshotKeeper::begin_round(Round round) {
     has_preserved_in_round_ = false;
     loads_.begin_round();
     notice_.reset();
+    // The resume restores the second copies, and a write would hold up the round's snapshots.
+    for (const auto& [id, held] : held_) {
+        if (held.queued == Reason::kWait) {
+            unqueue(id);
+        }
+    }
+}
+
+void SnapshotKeeper::on_long_wait() {
+    queue(newest_that_counts(), Reason::kWait);
 }
 
 void SnapshotKeeper::on_notice(Duration left, Instant now) {
@@ -294,7 +304,7 @@ void SnapshotKeeper::queue(const SnapshotId& id, Reason reason) {
     if (has_stopped_writing_ || !held_.contains(id) || rejected_.contains(id) || unwritten(id, false).empty()) {
         return;
     }
-    if (Held& held = held_.at(id); !held.queued || reason == Reason::kRescue) {
+    if (Held& held = held_.at(id); !held.queued || held.queued == Reason::kWait || reason == Reason::kRescue) {
         held.queued = reason;
     }
     // A write that is less urgent makes way for a share, and stays queued.
@@ -420,6 +430,7 @@ std::optional<DiskJob> SnapshotKeeper::start_job(Instant now) {
     }
     running_->started_at = running_->progress_at = now;
     DiskJob& job = running_->job;
+    running_->is_during_wait = is_write(job) && held_.at(job.subject).queued == Reason::kWait;
     running_->bytes = bytes_of(job.parts);
     for (const auto& [id, count] : loads_.failed_rounds()) {
         if ((is_ending_ || is_retiring_) && job.kind != DiskJob::Kind::kReject && !rejected_.contains(id)) {
@@ -464,7 +475,7 @@ void SnapshotKeeper::on_job_ended(const std::string& error, Instant now) {
         on_progress(running_->bytes, now);
     }
     const Running ended = *std::exchange(running_, std::nullopt);
-    if (is_write(ended.job)) {
+    if (is_write(ended.job) && !ended.is_during_wait) {
         idle_since_ = now;
         busy_time_ += now - ended.started_at;
     }

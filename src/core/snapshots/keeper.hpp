@@ -7,6 +7,7 @@
 //
 //   event                      effect on the queue
 //   notice of a stop           adds the newest snapshot that counts
+//   long wait for a round      adds that snapshot too, until a round begins
 //   commit                     does as the order says; adds older snapshots that the new one does not replace
 //   a write has failed         removes that snapshot, with a warning
 //   drop while the disk hangs  removes that snapshot, and cancels its write
@@ -65,6 +66,7 @@ public:
 
     // Events of the agent.
     void begin_round(Round round);
+    void on_long_wait();                          // no round runs, so nothing replaces the copies of a lost node
     void on_notice(Duration left, Instant now);   // the job may be stopped when that time is over
     void on_leaving(Duration left, Instant now);  // the same, and this node will not stay
     void set_retiring(bool is_retiring);          // while true, all parts are written and then leave the memory
@@ -122,6 +124,7 @@ private:
         kNotice,    // this node has queued it by itself, when it got a notice
         kStop,      // all nodes have queued it before a stop
         kRescue,    // the snapshot after it does not replace it, or it is preserved
+        kWait,      // the job waits for its next round
         kLeftover,  // it is not known to count, so it comes last
     };
     struct Part {
@@ -138,6 +141,7 @@ private:
         Instant started_at{};
         Instant progress_at{};
         bool writes_share = false;
+        bool is_during_wait = false;  // it may be cut short, so it must not postpone the periodic write
         std::uint64_t bytes = 0;
         std::uint64_t bytes_done = 0;
         bool is_cancelled = false;

@@ -27,7 +27,9 @@ LiveJob::LiveJob(LiveParts parts)
           [this] { return follows(); }),
       notes_([this](core::Party to, control::Message message) { send(to, std::move(message)); },
              [this] { return follows(); }, parts_.say_here,
-             [this](const core::SnapshotNeeds& needs) { parts_.happened(needs); }),
+             [this](const core::SnapshotNeeds& needs) { parts_.happened(needs); },
+             [this](const wire::JobNote& call) { on_spares_called(call); }),
+      spare_(parts_.children, parts_.plan, [this](const wire::JobNote& note) { notes_.put(note); }),
       client_checks_(parts_.loop, parts_.node, parts_.neighbours,
                      [this](core::Party to, control::Message message) { send(to, std::move(message)); }),
       imports_(parts_.loop, parts_.node, parts_.plan.rendezvous.max_nodes,
@@ -77,6 +79,17 @@ void LiveJob::filter(core::NodeEvent event) {
             notes_.on_welcome();
         }
         parts_.happened(std::move(event));
+    }
+}
+
+void LiveJob::on_spares_called(const wire::JobNote& call) {
+    if (const auto view = parts_.node.coordinates() ? parts_.node.overview(os::now()) : std::nullopt) {
+        const auto spares = std::ranges::count(view->status.nodes, wire::NodeState::kSpare, &wire::NodeStatus::state);
+        const wire::SpareCount count{static_cast<std::uint64_t>(spares)};
+        notes_.put({std::string(wire::kSpareCountKey), wire::encode_fields(count), call.generation});
+    }
+    if (!parts_.snapshots.is_ending()) {  // a node that leaves would vanish during the load
+        spare_.on_call(call, parts_.snapshots.all_parts());
     }
 }
 

@@ -25,6 +25,7 @@
 #include "run/live/slurm_facts.hpp"
 #include "run/rendezvous.hpp"
 #include "run/snapshots/held_parts.hpp"
+#include "run/snapshots/spare_process.hpp"
 
 namespace ddl::run {
 
@@ -62,6 +63,7 @@ public:
         return std::bind_front(&LiveJob::ask, this);
     }
     void begin_round(const wire::Assignment& round) {
+        spare_.begin_round(round.generation.number());
         notes_.on_round(round.record ? round.record->account : wire::JobAccount{.failures = round.restart_count});
     }
     void find_stuck_ranks();  // answers with core::StuckRanksFound
@@ -88,6 +90,7 @@ public:
     }
 
 private:
+    void on_spares_called(const wire::JobNote& call);
     void on_port_said(core::PortSaid said);
     void on_local_call(os::Fd fd, std::string_view bytes);
     void on_chunk(core::Party from, const wire::ControlChunk& chunk);
@@ -111,6 +114,7 @@ private:
     RankReports reports_;
     MarkRelay marks_;
     NoteRelay notes_;
+    SpareProcess spare_;
     ClientChecks client_checks_;
     ImportRelay imports_;
     SlurmFacts slurm_;

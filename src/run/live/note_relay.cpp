@@ -5,14 +5,17 @@
 
 #include "wire/fault_history.hpp"
 #include "wire/size_note.hpp"
+#include "wire/spare_notes.hpp"
 
 namespace ddl::run {
 
-NoteRelay::NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed)
+NoteRelay::NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
+                     SparesCalled spares_called)
     : send_(std::move(send)),
       follows_(std::move(follows)),
       say_(std::move(say)),
-      needs_changed_(std::move(needs_changed)) {
+      needs_changed_(std::move(needs_changed)),
+      spares_called_(std::move(spares_called)) {
 }
 
 std::string NoteRelay::on_request(std::string_view request) {
@@ -41,7 +44,7 @@ std::string NoteRelay::on_request(std::string_view request) {
 void NoteRelay::put(const wire::JobNote& note) {
     const std::vector news{notes_.put(note)};
     spread(news);
-    update_needs(news);
+    act_on(news);
     if (notes_.has_forgotten() && !std::exchange(has_warned_, true)) {
         say_(LogLevel::kWarning,
              "snapshots: this job has more trainings than it can remember, so a restart may repeat the earliest ones; "
@@ -60,7 +63,7 @@ void NoteRelay::on_notes(core::Party from, std::string_view encoded) {
     if (from != core::kRemoteCoordinator) {
         spread(news);
     }
-    update_needs(news);
+    act_on(news);
 }
 
 void NoteRelay::on_round(const wire::JobAccount& account) {
@@ -97,7 +100,10 @@ std::vector<wire::ResumeNote> NoteRelay::resumes(std::uint64_t first_generation)
     return resumes;
 }
 
-void NoteRelay::update_needs(const std::vector<wire::JobNote>& news) {
+void NoteRelay::act_on(const std::vector<wire::JobNote>& news) {
+    if (const auto call = std::ranges::find(news, wire::kSpareCallKey, &wire::JobNote::key); call != news.end()) {
+        spares_called_(*call);
+    }
     if (std::ranges::none_of(news, [](const auto& note) { return note.key.starts_with(wire::kSizeNotePrefix); })) {
         return;
     }

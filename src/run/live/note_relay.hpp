@@ -22,13 +22,16 @@ public:
     using Send = std::function<void(core::Party, control::Message)>;
     using Say = std::function<void(LogLevel, const std::string&)>;
     using NeedsChanged = std::function<void(const core::SnapshotNeeds&)>;
+    using SparesCalled = std::function<void(const wire::JobNote&)>;
 
     // `follows`: whether another node coordinates.
-    NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed);
+    NoteRelay(Send send, std::function<bool()> follows, Say say, NeedsChanged needs_changed,
+              SparesCalled spares_called);
 
     // A worker's request without its magic. Returns the answer; empty: the request is damaged.
     [[nodiscard]] std::string on_request(std::string_view request);
     void on_notes(core::Party from, std::string_view encoded);
+    void put(const wire::JobNote& note);
 
     void on_round(const wire::JobAccount& account);
     void on_welcome();  // a coordinator has admitted this node
@@ -44,8 +47,7 @@ public:
     }
 
 private:
-    void put(const wire::JobNote& note);
-    void update_needs(const std::vector<wire::JobNote>& news);
+    void act_on(const std::vector<wire::JobNote>& news);
     void spread(const std::vector<wire::JobNote>& news);
     void tell(core::Party to, const std::vector<wire::JobNote>& notes);
 
@@ -53,6 +55,7 @@ private:
     std::function<bool()> follows_;
     Say say_;
     NeedsChanged needs_changed_;
+    SparesCalled spares_called_;
     core::SnapshotNeeds needs_;
     core::JobNotes notes_;
     bool has_warned_ = false;

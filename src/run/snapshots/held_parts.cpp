@@ -25,6 +25,7 @@ using PartCode = wire::PartAnswer::Code;
 
 constexpr auto kDiskTimeout = std::chrono::seconds(120);  // without progress
 constexpr auto kSlowFlush = std::chrono::seconds(2);
+constexpr auto kPromptRestart = std::chrono::seconds(5);  // a job that has all its nodes restarts within this time
 // A series is written and freed when only others have polled for so many times wire::kLongestMemoryPoll.
 constexpr int kPollsUntilLeft = 4;
 constexpr int kPollsUntilPassedOver = 30;  // if this round has not opened it
@@ -74,6 +75,7 @@ HeldParts::HeldParts(Children& children, const core::StopLimits& limits, bool ch
       warn_(std::move(warn)),
       memory_(std::move(staging_directory)),
       memory_timer_(children.loop()),
+      wait_timer_(children.loop()),
       awaits_choice_(chooses_snapshot) {
 }
 
@@ -85,8 +87,22 @@ void HeldParts::begin_round(core::SnapshotKeeper::Round round) {
         series.has_resumed = false;
         series.missed_polls = 0;
         series.keeper.begin_round(round);
+        if (series.keeper.is_job_cancelled()) {
+            series.process.kill();
+        }
     }
+    wait_timer_.cancel();
     watch_memory();
+}
+
+// A timer decides, because a node that has lost its coordinator is not told which copies are left.
+void HeldParts::await_round() {
+    wait_timer_.start(kPromptRestart, [this] {
+        for (auto& [key, series] : series_) {
+            series.keeper.on_long_wait();
+            advance(series);
+        }
+    });
 }
 
 // Until a worker has resumed a series, none can give its memory back, and programs often have a peak as they start.
@@ -169,6 +185,17 @@ std::optional<Duration> HeldParts::time_since_resume() const {
 
 bool HeldParts::has_snapshot() const {
     return last_resumed_ != nullptr && last_resumed_->keeper.has_committed();
+}
+
+state::SpareParts HeldParts::all_parts() const {
+    state::SpareParts all;
+    for (const auto& [key, series] : series_) {
+        all.directories.push_back(key);
+        for (const auto& [name, fd] : series.parts) {
+            all.held.emplace(name, fd.get());
+        }
+    }
+    return all;
 }
 
 void HeldParts::answer(int connection, const wire::PartRequest& request, os::Fd passed) {

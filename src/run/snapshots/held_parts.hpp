@@ -18,6 +18,7 @@
 #include "run/snapshots/memory_advisor.hpp"
 #include "run/snapshots/observations.hpp"
 #include "run/snapshots/owner_file.hpp"
+#include "state/engine/spare_server.hpp"
 #include "wire/control/message.hpp"
 #include "wire/part_request.hpp"
 
@@ -35,6 +36,7 @@ public:
     void answer(int connection, const wire::PartRequest& request, os::Fd passed);
 
     void begin_round(core::SnapshotKeeper::Round round);
+    void await_round();  // if none begins soon, the newest snapshots go to disk
     // A load counts as failed only if a worker here fails by itself meanwhile: not if it is killed from outside, or if
     // the round ends otherwise.
     void on_worker_ended(const core::WorkerEnded& ended);
@@ -46,6 +48,11 @@ public:
     void describe_disk(wire::control::NodeReport& report) const;
     [[nodiscard]] std::optional<Duration> time_since_resume() const;  // unset: it is not running
     [[nodiscard]] bool has_snapshot() const;
+
+    [[nodiscard]] state::SpareParts all_parts() const;
+    [[nodiscard]] bool is_ending() const {
+        return has_announced_end_;
+    }
 
     // The job is over for this node: writes all that is held, unless `hurry` says otherwise when `signals` is readable.
     // Returns a line that tells the user where a new launch will find snapshots, or "" if there are none.
@@ -87,6 +94,7 @@ private:
     Warn warn_;
     MemoryAdvisor memory_;
     net::Timer memory_timer_;
+    net::Timer wait_timer_;
     Instant next_poll_count_;
     core::SnapshotKeeper::Round round_;
     std::map<std::pair<std::string, wire::TrainingKey>, Series> series_;

@@ -8,6 +8,12 @@
 #include <thread>
 #include <tuple>
 
+#include "base/concat.hpp"
+#include "state/engine/part_transfer.hpp"
+#include "state/engine/resume_codec.hpp"
+#include "wire/spare_notes.hpp"
+#include "worker/agent_notes.hpp"
+
 namespace ddl::state {
 namespace {
 
@@ -15,6 +21,8 @@ constexpr std::chrono::milliseconds kLookAtFiles(250);
 // A writer touches one of its unfinished files twice a second. Between two of its jobs there is none for a moment.
 constexpr std::chrono::milliseconds kWriterIsDeadAfter(5000);
 constexpr std::chrono::milliseconds kLongestGapBetweenJobs(700);
+constexpr std::chrono::milliseconds kLookAtNotes(10);
+constexpr std::chrono::milliseconds kSpareTimeout(10000);
 
 // The size and the time of the last change, by name.
 using UnfinishedFiles = std::map<std::string, std::tuple<std::int64_t, std::int64_t, std::int64_t>>;
@@ -38,7 +46,54 @@ UnfinishedFiles list_unfinished(const AgentParts& agent) {
     return found;
 }
 
+std::vector<wire::JobNote> notes_of_round(const ddlaunch::World& world, std::string_view prefix) {
+    auto notes = worker::notes_with_prefix(prefix).value_or(std::vector<wire::JobNote>());
+    std::erase_if(notes, [&world](const wire::JobNote& note) { return note.generation != world.generation; });
+    return notes;
+}
+
+// Returns the spares' answers.
+std::vector<wire::JobNote> call_spares(const ddlaunch::World& world, const WaitLimit& limit) {
+    worker::put_note(world.generation, std::string(wire::kSpareCallKey),
+                     wire::encode_fields(wire::SpareCall{world.master_addr, world.master_port}));
+    if (notes_of_round(world, wire::kSpareCallKey).empty()) {  // the agent keeps no notes
+        return {};
+    }
+    for (const worker::Deadline deadline(std::min(kSpareTimeout, limit.timeout));;) {
+        const std::vector<wire::JobNote> counts = notes_of_round(world, wire::kSpareCountKey);
+        const auto count = wire::decode_fields<wire::SpareCount>(counts.empty() ? "" : counts.front().text);
+        std::vector<wire::JobNote> answers = notes_of_round(world, wire::kSpareContactPrefix);
+        if ((count && answers.size() >= count->spares) || deadline.passed()) {
+            return answers;
+        }
+        std::this_thread::sleep_for(kLookAtNotes);
+        limit.check_round();
+    }
+}
+
 }  // namespace
+
+std::vector<ResumeOffer> ask_spares(const SnapshotSession& session, wire::LineageId lineage, const WaitLimit& limit) {
+    const auto is_foreign = [lineage](const PartRange& range) {
+        return range.snapshot.lineage != lineage;
+    };
+    const worker::Deadline deadline(limit.timeout / 2);  // the other ranks wait meanwhile
+    std::vector<ResumeOffer> offers;
+    for (const wire::JobNote& answer : call_spares(session.world, limit)) {
+        const std::optional<ResumeOffer> spare = decode_resume_offer(answer.text);
+        const WaitLimit shortly{limit.round, std::min(kSpareTimeout, deadline.left())};
+        if (Result<ResumeOffer> offer = spare ? fetch_offer(session, spare->contact, shortly) : fail(answer.text)) {
+            std::erase_if(offer->in_memory, is_foreign);
+            std::erase_if(offer->on_disk, is_foreign);
+            offers.push_back(std::move(*offer));
+        } else if (!answer.text.empty()) {
+            const std::string node =
+                answer.key.substr(0, answer.key.rfind('/')).erase(0, wire::kSpareContactPrefix.size());
+            warn_of_snapshots(concat({"the spare ", node, " cannot give its parts: ", offer.error().message}));
+        }
+    }
+    return offers;
+}
 
 std::optional<wire::SnapshotId> snapshot_of_unfinished_file(std::string_view name) {
     return name.find(".partial") == std::string_view::npos ? std::nullopt : wire::snapshot_in_name(name);

@@ -5,9 +5,11 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <list>
 #include <system_error>
 
 #include "base/concat.hpp"
+#include "state/engine/resume_codec.hpp"
 #include "state/format/part_format.hpp"
 #include "state/pieces/part_file.hpp"
 #include "worker/planned_stop.hpp"
@@ -18,16 +20,18 @@ namespace {
 
 // A request is one of these and the part's name. The last answer to a copy is kHasIt, kIsLeaving or the
 // reason why the part is not held. Before that, kSendIt asks for the bytes, and the last answer may interrupt them.
-// A call for ranges goes on as byte_ranges.hpp says.
+// A call for ranges goes on as byte_ranges.hpp says. kOffer names a training, and gets a size and a ResumeOffer.
 enum class PartCall : char {
     kCopy = 'c',
     kSurplusCopy = 's',
     kFromMemory = 'm',
     kFromDisk = 'd',
     kRangesFromMemory = 'M',
-    kRangesFromDisk = 'D'
+    kRangesFromDisk = 'D',
+    kOffer = 'o'
 };
 constexpr std::size_t kPartTextBytes = 256;
+constexpr std::uint64_t kMaxOfferBytes = 16U << 20U;
 constexpr std::uint64_t kCallersAtOnce = 64;
 constexpr std::string_view kHasIt = "=";
 constexpr std::string_view kIsLeaving = "<";
@@ -55,8 +59,8 @@ std::string receive_text(ByteStream& from, const WaitLimit& limit) {
 ByteStream call_server(const SnapshotSession& session, const Contact& contact, std::uint64_t rank, PartCall call,
                        const wire::PartName& name, const WaitLimit& limit) {
     const bool is_fetch = call == PartCall::kFromMemory || call == PartCall::kFromDisk;
-    ByteStream server = call_rank(session.world, session.tls_key, contact, rank, "rank " + std::to_string(rank), limit,
-                                  is_fetch ? OnRefusal::kRetry : OnRefusal::kFail);
+    ByteStream server = call_rank(session.world, session.tls_key, contact, rank, holder_name(rank), limit,
+                                  is_fetch && rank < kFirstSpare ? OnRefusal::kRetry : OnRefusal::kFail);
     send_text(server, static_cast<char>(call) + wire::to_text(name), limit);
     return server;
 }
@@ -95,6 +99,47 @@ void serve_ranges(ByteStream& caller, int file, const WaitLimit& limit) {
     }
 }
 
+// Returns false if the call is not a read.
+bool serve_read(ByteStream& caller, PartCall call, const wire::PartName& name, const OpenPart& open,
+                const WaitLimit& limit) {
+    if (call == PartCall::kFromMemory || call == PartCall::kFromDisk) {
+        send_file(caller, open(name, call == PartCall::kFromDisk).get(), limit);
+        return true;
+    }
+    if (call == PartCall::kRangesFromMemory || call == PartCall::kRangesFromDisk) {
+        serve_ranges(caller, open(name, call == PartCall::kRangesFromDisk).get(), limit);
+        return true;
+    }
+    return false;
+}
+
+// Serves one caller in a thread. The destructor waits for it.
+class ServedCall {
+public:
+    ServedCall(ByteStream caller, const std::function<void(ByteStream&)>& serve)
+        : thread_(worker::start_quiet_thread([this, &serve, stream = std::move(caller)]() mutable {
+              try {
+                  serve(stream);
+              } catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the caller sees the connection end
+              }
+              is_done_ = true;
+          })) {
+    }
+    ServedCall(const ServedCall&) = delete;
+    ServedCall& operator=(const ServedCall&) = delete;
+    ~ServedCall() {
+        thread_.join();
+    }
+
+    [[nodiscard]] bool is_done() const {
+        return is_done_;
+    }
+
+private:
+    std::atomic<bool> is_done_ = false;
+    std::thread thread_;
+};
+
 // Turns the exceptions of a connection into an error that is_missing.
 Result<void> try_connection(const std::function<void()>& use) try {
     use();
@@ -107,11 +152,6 @@ Result<void> try_connection(const std::function<void()>& use) try {
 
 std::string path_of_part(const AgentParts& agent, const wire::PartName& name) {
     return concat({agent.directory(), "/", wire::to_text(name)});
-}
-
-os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk) {
-    return is_on_disk ? os::Fd(::open(path_of_part(agent, name).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC))
-                      : agent.get(name);
 }
 
 // Call it right after open_part() has failed.
@@ -165,10 +205,65 @@ Result<Image> fetch_once(SnapshotSession& session, const ResumeTask::Fetch& fetc
 
 }  // namespace
 
+os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk) {
+    return is_on_disk ? os::Fd(::open(path_of_part(agent, name).c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC))
+                      : agent.get(name);
+}
+
+// A caller that is not served says so itself.
+void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
+                   const std::function<void(ByteStream&)>& serve) {
+    const WaitLimit limit{.is_cancelled = &is_closing};
+    for (std::list<ServedCall> calls; !is_closing;) {
+        calls.remove_if([](const ServedCall& call) { return call.is_done(); });
+        if (calls.size() >= kCallersAtOnce) {
+            std::this_thread::sleep_for(kServerPause);
+            continue;
+        }
+        try {
+            calls.emplace_back(listener.next(kCallersAtOnce, worker::Deadline(limit.timeout), "a caller", limit).stream,
+                               serve);
+        } catch (const std::exception&) {
+            std::this_thread::sleep_for(is_closing ? std::chrono::milliseconds() : kServerPause);
+        }
+    }
+}
+
+void answer_as_spare(ByteStream& caller, const OpenPart& open,
+                     const std::function<ResumeOffer(wire::TrainingKey)>& list) {
+    const WaitLimit limit;
+    const std::string request = receive_text(caller, limit);
+    const auto call = static_cast<PartCall>(request.at(0));
+    if (call == PartCall::kOffer) {
+        const std::string offer = encode_resume_offer(list(wire::TrainingKey{std::stoull(request.substr(1))}));
+        caller.send(wire::encode_words({offer.size()}) + offer, limit);
+    } else if (const auto name = wire::parse_part_name(request.substr(1))) {
+        serve_read(caller, call, *name, open, limit);
+    }
+}
+
+Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare, const WaitLimit& limit) {
+    std::optional<ResumeOffer> offer;
+    const Result<void> result = try_connection([&session, &spare, &limit, &offer] {
+        ByteStream server = call_rank(session.world, session.tls_key, spare, kFirstSpare, holder_name(kFirstSpare),
+                                      limit, OnRefusal::kFail);
+        send_text(server, static_cast<char>(PartCall::kOffer) + std::to_string(session.agent.key()), limit);
+        if (std::string bytes(wire::kWordBytes, '\0'); server.fill(bytes, limit)) {
+            bytes.resize(std::min(wire::word_at(bytes, 0), kMaxOfferBytes));
+            offer = server.fill(bytes, limit) ? decode_resume_offer(bytes) : std::nullopt;
+        }
+    });
+    if (!offer) {
+        return fail(result ? "its list of parts has not arrived" : result.error().message);
+    }
+    offer->contact = spare;
+    return std::move(*offer);
+}
+
 PartServer::PartServer(SnapshotSession& session)
-    : session_(session),
-      listener_(session.world, session.tls_key),
-      thread_(worker::start_quiet_thread([this] { run(); })) {
+    : session_(session), listener_(session.world, session.tls_key), thread_(worker::start_quiet_thread([this] {
+          serve_callers(listener_, session_.is_closing, [this](ByteStream& caller) { serve(caller); });
+      })) {
 }
 
 PartServer::~PartServer() {
@@ -176,49 +271,7 @@ PartServer::~PartServer() {
     thread_.join();
 }
 
-// A caller that is not served says so itself.
-void PartServer::run() {
-    while (!session_.is_closing) {
-        join_finished_calls();
-        if (calls_.size() >= kCallersAtOnce) {
-            std::this_thread::sleep_for(kServerPause);
-            continue;
-        }
-        try {
-            const WaitLimit limit = session_.in_background();
-            start_call(listener_.next(kCallersAtOnce, worker::Deadline(limit.timeout), "a caller", limit).stream);
-        } catch (const std::exception&) {
-            std::this_thread::sleep_for(session_.is_closing ? std::chrono::milliseconds() : kServerPause);
-        }
-    }
-    for (Call& call : calls_) {
-        call.thread.join();
-    }
-}
-
-void PartServer::start_call(ByteStream caller) {
-    Call& call = calls_.emplace_back();
-    try {
-        call.thread = worker::start_quiet_thread([this, &call, stream = std::move(caller)]() mutable {
-            serve(std::move(stream));
-            call.is_done = true;
-        });
-    } catch (const std::exception&) {
-        calls_.pop_back();
-        throw;
-    }
-}
-
-void PartServer::join_finished_calls() {
-    for (Call& call : calls_) {
-        if (call.is_done) {
-            call.thread.join();
-        }
-    }
-    calls_.remove_if([](const Call& call) { return !call.thread.joinable(); });
-}
-
-void PartServer::serve(ByteStream caller) noexcept try {
+void PartServer::serve(ByteStream& caller) {
     const WaitLimit limit = session_.in_background();
     const std::string request = receive_text(caller, limit);
     const auto name = request.empty() ? std::nullopt : wire::parse_part_name(std::string_view(request).substr(1));
@@ -226,12 +279,7 @@ void PartServer::serve(ByteStream caller) noexcept try {
         return;
     }
     const auto call = static_cast<PartCall>(request.front());
-    if (call == PartCall::kFromMemory || call == PartCall::kFromDisk) {
-        send_file(caller, open_part(session_.agent, *name, call == PartCall::kFromDisk).get(), limit);
-        return;
-    }
-    if (call == PartCall::kRangesFromMemory || call == PartCall::kRangesFromDisk) {
-        serve_ranges(caller, open_part(session_.agent, *name, call == PartCall::kRangesFromDisk).get(), limit);
+    if (serve_read(caller, call, *name, std::bind_front(open_part, std::cref(session_.agent)), limit)) {
         return;
     }
     const std::string answer = take_copy(caller, *name, call == PartCall::kSurplusCopy);
@@ -240,7 +288,6 @@ void PartServer::serve(ByteStream caller) noexcept try {
     // Closing with unread bytes would reset the connection, and the answer could be lost.
     for (std::string rest(kChunkBytes, '\0'); caller.fill(rest, limit);) {
     }
-} catch (const std::exception&) {  // NOLINT(bugprone-empty-catch): the caller sees the connection end
 }
 
 // Returns the last answer.
@@ -329,7 +376,7 @@ Result<Image> fetch_part(SnapshotSession& session, const ResumeTask::Fetch& fetc
 std::string place_of_copy(const AgentParts& agent, const PartSource& source) {
     const std::string place = source.is_on_disk ? path_of_part(agent, source.part)
                                                 : "the copy of " + wire::to_text(source.part) + " in memory";
-    return concat({place, " at rank ", std::to_string(source.rank)});
+    return concat({place, " at ", holder_name(source.rank)});
 }
 
 Result<void> verify_local_copy(const AgentParts& agent, const PartSource& source) {
@@ -354,7 +401,7 @@ Result<void> fetch_ranges(const ddlaunch::World& world, const std::string& key, 
     Result<void> result = try_connection([&server, &world, &key, &fetch, ranges, &limit] {
         const auto& [name, rank, is_on_disk] = fetch.source;
         const PartCall call = is_on_disk ? PartCall::kRangesFromDisk : PartCall::kRangesFromMemory;
-        server = call_rank(world, key, fetch.contact, rank, "rank " + std::to_string(rank), limit, OnRefusal::kFail);
+        server = call_rank(world, key, fetch.contact, rank, holder_name(rank), limit, OnRefusal::kFail);
         send_text(*server, static_cast<char>(call) + wire::to_text(name), limit);
         server->send(encode_range_request(ranges), limit);
     });

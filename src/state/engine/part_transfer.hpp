@@ -5,7 +5,7 @@
 #pragma once
 
 #include <atomic>
-#include <list>
+#include <functional>
 #include <string>
 #include <thread>
 
@@ -15,6 +15,20 @@
 #include "state/pieces/byte_ranges.hpp"
 
 namespace ddl::state {
+
+using OpenPart = std::function<os::Fd(const wire::PartName&, bool is_on_disk)>;
+
+[[nodiscard]] os::Fd open_part(const AgentParts& agent, const wire::PartName& name, bool is_on_disk);
+
+// Runs `serve` in a thread for each caller, until `is_closing`. If it throws, the caller sees the connection end.
+void serve_callers(RankListener& listener, const std::atomic<bool>& is_closing,
+                   const std::function<void(ByteStream&)>& serve);
+
+// A spare serves reads as a PartServer does, and also tells which parts of a training it has.
+void answer_as_spare(ByteStream& caller, const OpenPart& open,
+                     const std::function<ResumeOffer(wire::TrainingKey)>& list);
+[[nodiscard]] Result<ResumeOffer> fetch_offer(const SnapshotSession& session, const Contact& spare,
+                                              const WaitLimit& limit);
 
 class PartServer {
 public:
@@ -28,21 +42,12 @@ public:
     }
 
 private:
-    struct Call {
-        std::thread thread;
-        std::atomic<bool> is_done = false;
-    };
-
-    void run();
-    void start_call(ByteStream caller);
-    void join_finished_calls();
-    void serve(ByteStream caller) noexcept;
+    void serve(ByteStream& caller);
     [[nodiscard]] std::string take_copy(ByteStream& caller, const wire::PartName& name, bool is_surplus);
     [[nodiscard]] StateBuffer surplus_buffer(std::uint64_t index);
 
     SnapshotSession& session_;
     RankListener listener_;
-    std::list<Call> calls_;  // used only by thread_
     std::atomic<bool> has_told_of_surplus_ = false;
     std::thread thread_;
 };

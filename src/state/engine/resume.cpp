@@ -21,6 +21,7 @@
 #include "state/engine/staging.hpp"
 #include "state/peers/agreement.hpp"
 #include "state/peers/exchange.hpp"
+#include "worker/tls_keys.hpp"
 
 namespace ddl::state {
 namespace {
@@ -122,11 +123,32 @@ bool fetch_parts(SnapshotSession& session, Resumed& resumed, ResumeOffer& offer,
     return true;
 }
 
+void add_spares(SnapshotSession& session, ResumeRules& rules, const ResumeTask& task, const WaitLimit& limit) {
+    if (session.world.local_world_size == session.world.world_size) {  // a single node has not needed the key so far
+        session.tls_key = worker::checkpoint_key();
+    }
+    if (session.world.rank == 0) {
+        const std::uint64_t marked = session.marks.get_mark(limit).training;
+        rules.spares = ask_spares(session, marked != 0 ? wire::LineageId{marked} : task.next.lineage, limit);
+    }
+}
+
+Result<void> verify_copy(SnapshotSession& session, const ResumeRules& rules, const PartSource& source,
+                         const WaitLimit& limit) {
+    if (source.rank < kFirstSpare) {
+        return verify_local_copy(session.agent, source);
+    }
+    const Result<Image> image =
+        fetch_part(session, {source, rules.spares.at(source.rank - kFirstSpare).contact}, limit);
+    return image ? Result<void>() : unexpected(image.error());
+}
+
 // False: the offer says what was wrong.
-bool check_parts(const SnapshotSession& session, Resumed& resumed, ResumeOffer& offer, const WaitLimit& limit) {
+bool check_parts(SnapshotSession& session, const ResumeRules& rules, Resumed& resumed, ResumeOffer& offer,
+                 const WaitLimit& limit) {
     for (const PartSource& source : resumed.task.checks) {
         limit.check_round();
-        if (const Result<void> intact = verify_local_copy(session.agent, source); !intact) {
+        if (const Result<void> intact = verify_copy(session, rules, source, limit); !intact) {
             offer.unusable.push_back(source);
             offer.damage = intact.error().message;
             return false;
@@ -148,6 +170,16 @@ void ask_for_needed_size(SnapshotSession& session, const ResumeTask& task, const
     while (!end.passed() && ::poll(nullptr, 0, kLookAtRoundMs) == 0) {  // a signal that the program handles ends it
         limit.check_round();
     }
+}
+
+[[noreturn]] void refuse_resume(SnapshotSession& session, const ResumeTask& task, const ResumeRules& rules,
+                                const WaitLimit& limit) {
+    if (task.needed.nodes > 0 || task.needed.least_nodes > 0) {
+        ask_for_needed_size(session, task, limit);
+    } else if (rules.exact_step || task.needed.world_size > 0) {
+        ddlaunch::do_not_retry("snapshots: " + task.error);
+    }
+    throw_checkpoint_error(task.error);
 }
 
 void conclude(SnapshotSession& session, Resumed& resumed) {
@@ -182,6 +214,13 @@ void conclude(SnapshotSession& session, Resumed& resumed) {
 
 }  // namespace
 
+std::vector<PartRange> parts_on_disk(const AgentParts& agent) {
+    ResumeOffer offer;
+    FailedLoads ignored;
+    list_disk(agent, offer, ignored);
+    return offer.on_disk;
+}
+
 Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::optional<ddlaunch::Store>& store,
                         ResumeRules rules, const WaitLimit& limit) {
     const ddlaunch::World& world = session.world;
@@ -191,6 +230,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
     if (rules.uses_pieces && world.rank == 0) {
         rules.unreadable = last_unreadable_snapshot(session.agent.key());
     }
+    bool has_asked_spares = false;
     bool has_waited_for_leavers = false;
     for (LoadAgreement agreement(world, store, limit, "resume");;) {
         rules.next = {.generation = world.generation,
@@ -201,17 +241,17 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
         Resumed resumed{agree_on_task(agreement, kResumeCodec, offer, plan_resume, rules)};
         const ResumeTask& task = resumed.task;
         if (!task.error.empty()) {
-            if (task.needed.nodes > 0 || task.needed.least_nodes > 0) {
-                ask_for_needed_size(session, task, limit);
-            } else if (rules.exact_step || task.needed.world_size > 0) {
-                ddlaunch::do_not_retry("snapshots: " + task.error);
-            }
-            throw_checkpoint_error(task.error);
+            refuse_resume(session, task, rules, limit);
         }
         if (store) {
             Exchange::remove_retired(*store);
         }
         Exchange exchange(prefixed(store, task.next, "resume"), world.rank, world.world_size);
+        if (task.misses_parts && !std::exchange(has_asked_spares, true)) {
+            add_spares(session, rules, task, limit);
+            static_cast<void>(exchange.greatest({0}));  // the other ranks wait here
+            continue;
+        }
         if (task.misses_parts && !std::exchange(has_waited_for_leavers, true)) {
             if (world.rank == 0) {
                 await_writes_of_leavers(session, limit);
@@ -233,7 +273,7 @@ Resumed resume_snapshot(SnapshotSession& session, Contact contact, const std::op
             publish_holders(*store, task);
         }
         const bool has_parts =
-            fetch_parts(session, resumed, offer, limit) && check_parts(session, resumed, offer, limit);
+            fetch_parts(session, resumed, offer, limit) && check_parts(session, rules, resumed, offer, limit);
         const Exchange::Values worst = exchange.greatest({!has_parts, !resumed.is_from_memory});
         if (worst.front() == 0) {
             resumed.is_from_memory = worst.back() == 0;

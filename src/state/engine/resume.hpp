@@ -21,6 +21,8 @@ struct Resumed {
     std::string fetched_notes{};  // the check's notes of this rank, if only another node had them
 };
 
+[[nodiscard]] std::vector<PartRange> parts_on_disk(const AgentParts& agent);
+
 // `contact`: of this rank's PartServer, if it has one. A world of one needs no store. `rules.next` is set here.
 [[nodiscard]] Resumed resume_snapshot(SnapshotSession& session, Contact contact,
                                       const std::optional<ddlaunch::Store>& store, ResumeRules rules,

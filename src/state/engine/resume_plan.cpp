@@ -98,7 +98,7 @@ void add_usable(Holders& holders, PartRange range, std::uint64_t rank, const Unu
     holders.add(range, rank);
 }
 
-Catalogue catalogue_of(const std::vector<ResumeOffer>& offers) {
+Catalogue catalogue_of(const std::vector<ResumeOffer>& offers, const std::vector<ResumeOffer>& spares) {
     Unusable in_memory;
     Unusable on_disk;
     for (const ResumeOffer& offer : offers) {
@@ -107,13 +107,19 @@ Catalogue catalogue_of(const std::vector<ResumeOffer>& offers) {
         }
     }
     Catalogue catalogue;
-    for (std::uint64_t rank = 0; rank < offers.size(); ++rank) {
-        for (const PartRange& range : offers[rank].in_memory) {
+    const auto add = [&catalogue, &in_memory, &on_disk](const ResumeOffer& offer, std::uint64_t rank) {
+        for (const PartRange& range : offer.in_memory) {
             add_usable(catalogue[range.snapshot].in_memory, range, rank, in_memory, SIZE_MAX);
         }
-        for (const PartRange& range : offers[rank].on_disk) {
+        for (const PartRange& range : offer.on_disk) {
             add_usable(catalogue[range.snapshot].on_disk, range, rank, on_disk, kDamagedCopiesOfSharedFile);
         }
+    };
+    for (std::uint64_t rank = 0; rank < offers.size(); ++rank) {
+        add(offers[rank], rank);
+    }
+    for (std::uint64_t index = 0; index < spares.size(); ++index) {
+        add(spares[index], kFirstSpare + index);
     }
     return catalogue;
 }
@@ -141,7 +147,7 @@ std::string incomplete_text(const SnapshotId& id, std::uint64_t missing) {
 class ResumePlanner {
 public:
     ResumePlanner(const std::vector<ResumeOffer>& offers, const ResumeRules& rules)
-        : offers_(offers), rules_(rules), catalogue_(catalogue_of(offers)), common_{.next = rules.next} {
+        : offers_(offers), rules_(rules), catalogue_(catalogue_of(offers, rules.spares)), common_{.next = rules.next} {
         for (std::uint64_t rank = 0; rank < offers.size(); ++rank) {
             const auto [entry, is_new] = index_of_node_.emplace(offers[rank].node, nodes_.size());
             if (is_new) {
@@ -502,7 +508,8 @@ private:
         const bool is_on_disk = !copies.in_memory.find(index);
         const Holders& holders = is_on_disk ? copies.on_disk : copies.in_memory;
         const std::uint64_t rank = holders.find(index, first_on_node, offers_[first_on_node].node).value_or(0);
-        return {{{common_.chosen, index}, rank, is_on_disk}, offers_[rank].contact};
+        const ResumeOffer& holder = rank < kFirstSpare ? offers_[rank] : rules_.spares[rank - kFirstSpare];
+        return {{{common_.chosen, index}, rank, is_on_disk}, holder.contact};
     }
 
     [[nodiscard]] std::uint64_t first_on_node_of(std::uint64_t rank) const {
@@ -538,7 +545,10 @@ private:
         for (std::uint64_t index = 0; reads_only_ranges() && index < common_.chosen.world_size; ++index) {
             const std::uint64_t reader = proportional_rank(index, common_.chosen.world_size, tasks.size());
             const PartSource source = fetch_of(index, first_on_node_of(reader)).source;
-            if (source.is_on_disk || common_.chosen == rules_.unreadable) {
+            const bool needs_check = source.is_on_disk || common_.chosen == rules_.unreadable;
+            if (needs_check && source.rank >= kFirstSpare) {
+                tasks.front().checks.push_back(source);  // only rank 0 knows the spares
+            } else if (needs_check) {
                 const auto& ranks = nodes_[index_of_node_.at(offers_[source.rank].node)].ranks;
                 const bool is_with_reader = source.rank == first_on_node_of(reader);
                 tasks[is_with_reader ? reader : ranks[index % ranks.size()]].checks.push_back(source);
@@ -559,6 +569,9 @@ private:
             if (!reads_only_ranges()) {  // the node is about to fetch its ranks' parts
                 map.ranges.push_back({first, node.ranks.back() + 1, false, {first}});
             }
+        }
+        for (std::uint64_t index = 0; index < rules_.spares.size(); ++index) {
+            map.nodes.push_back({kFirstSpare + index, rules_.spares[index].contact});
         }
         return map;
     }

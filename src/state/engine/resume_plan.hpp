@@ -21,7 +21,7 @@ namespace ddl::state {
 // A part as one node has it.
 struct PartSource {
     wire::PartName part;
-    std::uint64_t rank = 0;  // the first of that node
+    std::uint64_t rank = 0;  // the first of that node, or kFirstSpare plus an index into ResumeRules::spares
     bool is_on_disk = false;
 
     friend auto operator<=>(const PartSource&, const PartSource&) = default;
@@ -74,6 +74,7 @@ struct ResumeRules {
     bool is_resume_explicit = false;     // the user has passed --resume=latest or --resume=STEP
     bool is_new_training = false;        // no record says that a snapshot has ever counted, so none is waited for
     std::uint64_t at_most = UINT64_MAX;  // snapshots of later steps are passed over, and stay valid
+    std::vector<ResumeOffer> spares{};   // only their contacts and parts count
 };
 
 [[nodiscard]] bool loads_at_any_size(const wire::SnapshotId& id, const ResumeRules& rules);
@@ -115,7 +116,7 @@ struct ResumeTask {
     // Ranks of other nodes that may get this rank's parts when its node leaves: those whose copies it holds, its
     // holder, and then a rank of each further node. In a job of over 16 nodes those are O(log n) distant ones.
     std::vector<Peer> heirs{};
-    std::vector<PartSource> checks{};  // copies on this node that the rank verifies, because no rank fetches them whole
+    std::vector<PartSource> checks{};  // copies on this node or a spare to verify, because no rank loads them whole
     std::string error{};               // if not empty, nothing else counts
     NeededSize needed{};               // with an error that is due to the nodes or disks of this round
     // Only for rank 0.

@@ -41,7 +41,7 @@ struct SnapshotSession {
     const std::string named_directory;
     AgentParts agent;
     AgentMemory marks;
-    const std::string tls_key;        // read once, since the program may change its environment while the threads run
+    std::string tls_key;              // read once, since the program may change its environment while the threads run
     bool uses_pieces = false;         // is set before the threads start
     std::function<void()> on_commit;  // so is this, which the copier calls when a snapshot counts
     PartPool pool{agent};

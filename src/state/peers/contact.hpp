@@ -16,4 +16,11 @@ struct Contact {
     std::string named_address{};  // on the network that the user has named, which is tried first; empty: none
 };
 
+// A spare has no rank. As a holder of parts, it has a number from this one on.
+inline constexpr std::uint64_t kFirstSpare = std::uint64_t{1} << 32U;
+
+[[nodiscard]] inline std::string holder_name(std::uint64_t rank) {
+    return rank < kFirstSpare ? "rank " + std::to_string(rank) : "a spare";
+}
+
 }  // namespace ddl::state

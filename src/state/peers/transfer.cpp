@@ -182,8 +182,7 @@ RankListener::Caller RankListener::next(std::uint64_t expected, const worker::De
 ByteStream call_rank(const ddlaunch::World& world, const std::string& key, const Contact& contact, std::uint64_t rank,
                      const std::string& name, const WaitLimit& limit, OnRefusal on_refusal) {
     std::unique_ptr<wire::Cipher> cipher = checkpoint_cipher(wire::Cipher::End::kClient, key);
-    ByteStream stream(dial_rank(world, contact, "rank " + std::to_string(rank), on_refusal, limit), name,
-                      std::move(cipher));
+    ByteStream stream(dial_rank(world, contact, holder_name(rank), on_refusal, limit), name, std::move(cipher));
     stream.send(greeting_of(world, contact), limit);
     return stream;
 }

@@ -81,6 +81,25 @@ TEST_F(Keeper, ANoticeWritesWhatCountsAndTheShareFirst) {
     EXPECT_EQ(run_jobs(), "1.1 1.0 ");
 }
 
+TEST_F(Keeper, ARoundCancelsTheWriteOfALongWaitAndThePeriodicOneStaysDue) {
+    commit(at(1));
+    keeper_.on_long_wait();
+    EXPECT_EQ(start(), "1.1 ");
+    keeper_.begin_round({2, 1, 1});
+    EXPECT_TRUE(keeper_.is_job_cancelled());
+    end(300s);
+    EXPECT_EQ(run_jobs(), "");
+    EXPECT_TRUE(keeper_.is_write_due(300s, now_));
+}
+
+TEST_F(Keeper, ANoticeMakesTheWriteOfALongWaitOutlastARound) {
+    commit(at(1));
+    keeper_.on_long_wait();
+    keeper_.on_notice(30s, now_);
+    keeper_.begin_round({2, 1, 1});
+    EXPECT_EQ(run_jobs(), "1.1 1.0 ");
+}
+
 TEST_F(Keeper, APreservedSnapshotIsMarkedFirstAndWrittenEvenIfTheJobSucceeds) {
     commit(at(1));
     keeper_.preserve(at(1));

@@ -1,0 +1,83 @@
+"""Parts that only spares have, and snapshots of a job that waits for a node. Each host has a disk of its own."""
+import secrets
+
+import pytest
+from harness.repeats import in_release
+from harness.snapshots import coordinator, damage, found, holding, parts_on_disk
+from harness.waiting import wait_until
+
+pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
+
+# Only the first round takes a snapshot, so each later one needs the spares again.
+SHARDS = """
+from piece_probe import PieceProbe
+def train(current):
+    probe = PieceProbe(current)
+    assert probe.resume() or probe.take_all(2)
+    probe.idle()
+"""
+PLAIN = SHARDS + "train(None)"
+# The workers are idle, so the job would wait in vain for a last snapshot.
+QUICK = ["--shutdown-timeout=1", "--scale-up=at-checkpoint", "--scale-up-deadline=1"]
+
+
+@pytest.mark.parametrize("start", ["train(None)", in_release("ddlaunch.run_elastic(train)")])
+def test_a_job_with_a_token_shrinks_to_one_node_restarts_and_grows(probes, cluster, ddlaunch, start):
+    hosts, env = probes.with_own_disks(cluster(3)), {"DDLAUNCH_TOKEN": secrets.token_hex(16)}
+    probes.launch_on(hosts, SHARDS + start, *QUICK, nodes="1:3", env=env)
+    probes.next_round(6)
+    hosts[0].run([ddlaunch, "resize", "1"], env=env).expect(0)
+    notes = probes.next_round(2)
+    assert found(notes) == found(probes.kill_worker(notes)) == {("memory", 2)}
+    hosts[0].run([ddlaunch, "resize", "3"], env=env).expect(0)
+    assert found(probes.next_round(6)) == {("memory", 2)}
+
+
+@pytest.mark.parametrize("how", ["crash", in_release("drain")])
+def test_a_multiple_sets_nodes_aside_when_the_coordinator_goes(probes, cluster, ddlaunch, how):
+    hosts = probes.with_own_disks(cluster(6))
+    probes.launch_on(hosts, PLAIN, *QUICK, "--node-multiple=3", nodes="3:6", workers=[1] * 6)
+    probes.next_round(6)
+    victim = coordinator(probes.job, ddlaunch)
+    if how == "crash":
+        probes.lose(victim)
+    else:
+        hosts[0].run([ddlaunch, "drain", f"h{victim}"]).expect(0)
+    assert found(probes.next_round(3)) == {("memory", 2)}
+
+
+@pytest.mark.tier("release")
+def test_an_excluded_node_gives_the_only_copy_to_its_replacement(probes, cluster):
+    probes.launch_on(probes.with_own_disks(cluster(2)), holding("replicated=70_000"), "--node-failure-limit=1",
+                     workers=[2])
+    before = probes.next_round(2)
+    probes.add_spare(1)
+    notes = probes.kill_worker(before)
+    assert notes[0]["host"] != before[0]["host"] and found(notes) == {("memory", 2)}
+
+
+@pytest.mark.tier("release")
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_a_spare_gives_what_it_has_only_on_disk(probes, cluster, ddlaunch, is_damaged):
+    """A resume at another size keeps no part in memory."""
+    hosts = probes.with_own_disks(cluster(3))
+    probes.launch_on(hosts, PLAIN, *QUICK)
+    probes.next_round(6)
+    probes.stop()
+    probes.launch_on(hosts, PLAIN, *QUICK, nodes="1:3", workers=[1, 1, 1])
+    probes.next_round(3)
+    if is_damaged:
+        assert damage(probes.folder.glob("disk-*/*.rank3"), "row 6", 2)
+    hosts[0].run([ddlaunch, "resize", "1"]).expect(0)
+    notes = probes.next_round(1)
+    assert probes.lines_with("at a spare", "damaged") if is_damaged else found(notes) == {("disk", 2)}
+
+
+@pytest.mark.parametrize("victim", [1, in_release(0)])
+def test_the_last_copy_goes_to_disk_while_the_job_waits(probes, cluster, victim):
+    probes.launch_on(probes.with_own_disks(cluster(2)), holding(), workers=[1, 1])
+    probes.next_round(2)
+    probes.lose(victim)
+    disk = probes.folder / f"disk-h{1 - victim}"
+    wait_until(lambda: parts_on_disk(disk) == {2: {"rank0", "rank1"}}, probes.describe, 30)
+    assert probes.agents[1 - victim].running
