@@ -64,9 +64,11 @@ struct Group {
 namespace detail {
 
 // Keys of one communicator of one round. Launchers other than ddlaunch may serve the same store to the next round.
+// But torchrun counts restarts for each node by itself, so that count is left out where rank 0 serves a new store.
 inline Store round_space(const Store& store, const World& world, const std::string& library, const std::string& name) {
+    const bool is_new_store = world.source == WorldSource::kTorchrun && !world.store_is_served;
     return store.prefixed(library + "/" + name + "/" + std::to_string(world.generation) + "." +
-                          std::to_string(world.restart_count));
+                          std::to_string(is_new_store ? 0 : world.restart_count));
 }
 
 // A list of ranks has a space after each; of any other text in it, nothing is believed.

@@ -239,6 +239,17 @@ def test_c_without_a_launcher(gpus, host):
     assert said(process) == {0: "0/1 on device 0, sum 1"}
 
 
+@on_nccl("installed")
+def test_ranks_meet_although_torchrun_has_counted_their_restarts_differently(gpus, host):
+    """torchrun counts a restart only on the nodes whose own worker has failed."""
+    place = {**gpus.environment(exchange=True), "WORLD_SIZE": "2", "LOCAL_WORLD_SIZE": "2", "GROUP_RANK": "0",
+             "MASTER_ADDR": "127.0.0.1", "MASTER_PORT": "29500", "TORCHELASTIC_USE_AGENT_STORE": "False"}
+    numbered = "RANK", "LOCAL_RANK", "TORCHELASTIC_RESTART_COUNT"
+    ranks = [host.run([gpus.program(C_PROBE)], env=place | dict.fromkeys(numbered, str(rank))) for rank in range(2)]
+    for rank, process in enumerate(ranks):
+        assert said(process.expect(0, LIMIT_S)) == {rank: f"{rank}/2 on device {rank}, sum 3"}
+
+
 @RELEASE
 @on_nccl("installed")
 def test_c_under_mpirun(gpus, host):
