@@ -8,7 +8,7 @@ from harness.launching import agent
 
 PYTHON = "/usr/bin/python3"
 PRELUDE = """
-import atexit, gzip, multiprocessing, os, pdb, queue, signal, subprocess, sys, threading, time
+import atexit, functools, gzip, multiprocessing, os, pdb, queue, signal, subprocess, sys, threading, time
 import ddlaunch
 rank = int(os.environ["RANK"])
 def touch(name): open(name, "w").close()
@@ -56,6 +56,18 @@ if os.environ["TORCHELASTIC_RESTART_COUNT"] == "0":
     raise ValueError""", "--max-restarts=1", "--shutdown-timeout=600").expect(0)
 
 
+@pytest.mark.alone
+def test_a_survivor_that_raises_is_stopped_like_any_other(start):
+    start("""
+if os.environ["TORCHELASTIC_RESTART_COUNT"] == "0":
+    if rank == 0:
+        touch("waits"); until("raised"); os._exit(3)
+    until("waits")
+    atexit.register(lambda: (touch("raised"), time.sleep(600)))
+    raise RuntimeError("[gloo/transport/tcp/pair.cc:534] Connection closed by peer [127.0.0.1]:4000")
+""", "--max-restarts=1", "--shutdown-timeout=600").expect(0)
+
+
 @pytest.mark.parametrize("code, restarts, status", [(42, 1, 67), (0, 0, 1)])
 def test_an_exit_handler_outlasts_the_stop_and_gives_its_code(start, tmp_path, code, restarts, status):
     start(PEER_WAITS + f"""
@@ -100,9 +112,13 @@ def test_the_teardown_is_skipped_unless_a_destructor_may_write(start, tmp_path):
 log = open(f"log{rank}", "w")
 atexit.register(log.write, "handler")
 if rank == 0:
+    class Silent:
+        __del__ = functools.partial(os.mkdir, "freed")  # no code of the program's own
+    held = Silent()
+elif rank == 3:
     def until_freed(mkdir=os.mkdir):
         try: yield
-        finally: mkdir("freed")
+        finally: mkdir("closed")
     next(held := until_freed())
 elif rank == 1:
     packed = gzip.open("packed", "wt"); packed.write("whole")
@@ -111,7 +127,7 @@ else:
         def __del__(self, mkdir=os.mkdir): mkdir("deleted")
     saver = Saver()
 atexit.register(ddlaunch.barrier, 60)
-raise ValueError""", workers=3).expect(1)
+raise ValueError""", workers=4).expect(1)
     assert (tmp_path / "log0").read_text() == "handler" and not (tmp_path / "freed").exists()
     assert gzip.decompress((tmp_path / "packed").read_bytes()) == b"whole"
-    assert (tmp_path / "deleted").exists()
+    assert (tmp_path / "deleted").exists() and (tmp_path / "closed").exists()

@@ -102,10 +102,14 @@ def _file_of(module: Any) -> str:
     return path if is_normal else os.path.abspath(path)  # which is slow for a framework's thousands of modules
 
 
+def is_library(path: str) -> bool:
+    """Whether a file belongs to Python, an installed package or ddlaunch."""
+    return "/site-packages/" in path or "/dist-packages/" in path or path.startswith(_LIBRARY_FOLDERS)
+
+
 def _is_own(path: str) -> bool:
     """False for libraries, caches and generated code."""
-    is_installed = "/site-packages/" in path or "/dist-packages/" in path
-    if is_installed or path.startswith(_LIBRARY_FOLDERS) or any(map(_FOREIGN_NAME.fullmatch, path.split(os.sep))):
+    if is_library(path) or any(map(_FOREIGN_NAME.fullmatch, path.split(os.sep))):
         return False
     homes = [os.getcwd(), os.path.dirname(_file_of(sys.modules.get("__main__")))]
     homes = [os.path.join(home, "") for home in homes if home not in ("", os.sep)]

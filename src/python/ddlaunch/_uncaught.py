@@ -16,6 +16,9 @@ import os
 import stat
 import sys
 import threading
+import types
+
+from ._program_files import is_library
 
 _MAGIC = b"uncaught\n"  # as in run/workers/worker_channel.cpp
 _MAX_TEXT_BYTES = 2000
@@ -56,8 +59,12 @@ def _may_save_when_deleted(kind: type) -> bool:
     files = [finalizer.__code__.co_filename for finalizer in filter(None, finalizers) if hasattr(finalizer, "__code__")]
     if files and kind.__module__ in ("tempfile", "shelve", "dbm.dumb"):
         return True
-    libraries = (os.path.dirname(os.__file__), os.path.dirname(__file__))
-    return any("-packages/" not in file and not file.startswith(libraries) for file in files)
+    return not all(map(is_library, files))
+
+
+def _is_open_generator(value: object) -> bool:
+    """Whether this is a generator of the program's own that may still have a `finally` to run."""
+    return type(value) is types.GeneratorType and bool(value.gi_frame) and not is_library(value.gi_code.co_filename)
 
 
 def _descriptors_of_written_files() -> set[int]:
@@ -73,7 +80,7 @@ def _descriptors_of_written_files() -> set[int]:
 def _flush_files() -> bool:
     """Returns whether that completes the program's output. A binary file may lack an end that a destructor writes."""
     objects = gc.get_objects()
-    if any(map(_may_save_when_deleted, set(map(type, objects)))):
+    if any(map(_may_save_when_deleted, set(map(type, objects)))) or any(map(_is_open_generator, objects)):
         return False
     complete = {0, 1, 2}
     for file in [one for one in objects if type(one) in _BUFFERED_FILES]:

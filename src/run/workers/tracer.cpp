@@ -28,6 +28,7 @@ constexpr auto kToolLimit = std::chrono::seconds(8);
 // Who waits for a worker that hangs misses its own limit a moment later, also on other nodes. They are all looked at
 // before the first one's word ends the round everywhere.
 constexpr auto kTogether = std::chrono::milliseconds(800);
+constexpr auto kUsualPythonExit = std::chrono::seconds(5);
 
 constexpr std::size_t kMaxThreads = 6;
 
@@ -99,6 +100,10 @@ void Tracer::take(const std::vector<TraceTarget>& targets, std::vector<core::Hun
         const pid_t program = os::program_of(target.pid);
         if (os::is_dying(program)) {
             continue;  // it has said what it had to say, and ptrace could cut its dump short
+        }
+        const std::optional<UncaughtError> error = channel_.uncaught_error(program);
+        if (scope_ == Scope::kWorkersAndNccl && error && os::now() - error->at < kUsualPythonExit) {
+            continue;  // its traceback says where it was, and its stack would show only the exit
         }
         Inquiry& inquiry = *inquiries_.emplace_back(std::make_unique<Inquiry>());
         inquiry.local_rank = target.local_rank;

@@ -10,9 +10,11 @@
 #include <utility>
 
 #include "core/agent/last_words.hpp"
+#include "core/rounds/first_cause.hpp"
 #include "os/bounded_read.hpp"
 #include "os/clock.hpp"
 #include "os/host.hpp"
+#include "os/process.hpp"
 #include "os/procfs.hpp"
 #include "os/route.hpp"
 #include "plan/host_facts.hpp"
@@ -39,13 +41,8 @@ constexpr auto kBeforeAnyKill = std::chrono::milliseconds(5);
 // Until a worker whose MPI has failed is killed: time for a wrapper to tidy up.
 constexpr auto kMpiFailureGrace = std::chrono::seconds(1);
 
-// Most workers are gone so soon after an uncaught exception, and their exit code then decides as usual.
+// Most workers exit within this time of an uncaught exception. Their exit code then decides as usual.
 constexpr auto kTimeToExit = std::chrono::seconds(1);
-
-bool is_suspended(pid_t pid) {
-    const char state = os::read_process(pid).value_or(os::ProcessFacts()).state;
-    return state == 't' || state == 'T';
-}
 
 // An exit handler may open a debugger too.
 bool is_being_debugged(pid_t pid) {
@@ -462,7 +459,7 @@ void Workers::report_if_lingering(Worker& worker) {
     const pid_t pid = worker.child->pid();
     const std::optional<UncaughtError> error = channel_.uncaught_error(pid);
     if (!error || worker.lingers || worker.was_debugged || os::now() - error->at < kTimeToExit || os::is_dying(pid) ||
-        is_suspended(pid)) {
+        os::is_stopped(pid)) {
         return;
     }
     if (is_being_debugged(pid)) {
@@ -714,10 +711,19 @@ void Workers::release_steps() {
     order_steps(withdraw);
 }
 
-// A program that has raised is exiting already, so only its wrapper gets SIGTERM. Returns false for any other program.
-bool Workers::spare_exit_handlers(const Worker& worker) {
+// A program that has raised is exiting already, so only its wrapper gets SIGTERM. Returns false for any other program,
+// and for a survivor that has only lost its peer: its threads must not make the restart wait for the grace period.
+bool Workers::signal_only_wrapper_if_raised(const Worker& worker) {
     const pid_t program = os::program_of(worker.child->pid());
-    if (!channel_.uncaught_error(program)) {
+    const std::optional<UncaughtError> error = channel_.uncaught_error(program);
+    if (!error) {
+        return false;
+    }
+    wire::Death death;
+    death.kind = wire::DeathKind::kExited;
+    death.status = 1;
+    death.message = error->text;
+    if (!worker.lingers && core::has_lost_a_peer(death)) {
         return false;
     }
     if (program != worker.child->pid()) {
@@ -761,7 +767,7 @@ void Workers::signal(const std::vector<int>& local_ranks, int signal, bool forwa
         }
         worker.stopped = worker.stopped || !forwarded;
         worker.killed = worker.killed || signal == SIGKILL;
-        if (signal == SIGTERM && !forwarded && spare_exit_handlers(worker)) {
+        if (signal == SIGTERM && !forwarded && signal_only_wrapper_if_raised(worker)) {
             continue;
         }
         if (signal == group_signal_ && terminal_ && ::getpgid(worker.child->pid()) == terminal_->id()) {

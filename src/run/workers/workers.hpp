@@ -147,7 +147,7 @@ private:
     void look_for_exits();
     void report_if_lingering(Worker& worker);
     void add_last_output(Worker& worker, core::WorkerEnded& ended) const;
-    [[nodiscard]] bool spare_exit_handlers(const Worker& worker);
+    [[nodiscard]] bool signal_only_wrapper_if_raised(const Worker& worker);
     void release_steps();
     [[nodiscard]] bool library_defers(int local_rank, int signal) const;
     void keep_one(const plan::RankPlace& place);
