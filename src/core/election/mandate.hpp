@@ -101,7 +101,10 @@ public:
     // Who is ready for a forming round may have changed.
     virtual void on_turnout(const Job& /*job*/) {
     }
-    virtual void on_gone(const Peer& /*peer*/, Instant /*now*/) {
+    virtual void on_gone(const Peer& /*peer*/) {
+    }
+    // Comes before on_gone(), unless the coordinator itself has dropped the peer, which may then live on.
+    virtual void on_hung_up(const Peer& /*peer*/, Instant /*now*/) {
     }
     virtual void on_news(Job& /*job*/, const CoordinatorEvent& /*of_the_election*/) {
     }

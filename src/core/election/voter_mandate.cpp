@@ -288,6 +288,9 @@ std::string VoterMandate::on_message(Job& job, PeerId id, const wire::Message& m
 }
 
 void VoterMandate::on_lease_confirmed(const Peer& peer, Instant sent_at) {
+    if (peer.node().incarnation == ended_spare_) {
+        ended_spare_.clear();
+    }
     quorum_.on_answer(peer.node().incarnation, sent_at);
 }
 
@@ -297,11 +300,14 @@ void VoterMandate::on_turnout(const Job& job) {
     }
 }
 
-void VoterMandate::on_gone(const Peer& peer, Instant now) {
+void VoterMandate::on_hung_up(const Peer& peer, Instant now) {
     const wire::Contact* spare = quorum_.rounds().empty() ? nullptr : voting_spare(quorum_.rounds().front());
     if (spare != nullptr && spare->incarnation == peer.node().incarnation) {
         ended_spare_ = quorum_.promise_of(*spare) > now ? spare->incarnation : "";
     }
+}
+
+void VoterMandate::on_gone(const Peer& peer) {
     quorum_.lost(peer.node().incarnation);
 }
 

@@ -52,7 +52,8 @@ public:
     [[nodiscard]] std::string on_message(Job& job, PeerId id, const wire::Message& message) override;
     void on_lease_confirmed(const Peer& peer, Instant sent_at) override;
     void on_turnout(const Job& job) override;
-    void on_gone(const Peer& peer, Instant now) override;
+    void on_gone(const Peer& peer) override;
+    void on_hung_up(const Peer& peer, Instant now) override;
     void on_news(Job& job, const CoordinatorEvent& event) override;
 
 private:
@@ -77,7 +78,7 @@ private:
     std::optional<Claim> elsewhere_;
     wire::RoundVersion proposed_;       // the last proposal since a round opened
     std::optional<Revision> revision_;  // is set until the voters have agreed
-    std::string ended_spare_;           // the voting spare, if its session has ended without a silence before
+    std::string ended_spare_;           // the voting spare's incarnation, if it hung up before its promise expired
     std::set<std::string> votes_;       // for the election while interim, afterwards for the round proposed
 };
 

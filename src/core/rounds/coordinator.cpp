@@ -61,6 +61,9 @@ std::vector<CoordinatorEffect> Coordinator::step(const CoordinatorEvent& event, 
             job_.settings.endpoint_host = job_.settings.self.address = arrived->reached_at;
         }
     } else if (const auto* gone = std::get_if<PeerGone>(&event)) {
+        if (job_.roster.contains(gone->peer) && job_.roster.at(gone->peer).hello) {
+            mandate_->on_hung_up(job_.roster.at(gone->peer), job_.now);
+        }
         on_gone(gone->peer, gone->why);
     } else if (const auto* resized = std::get_if<Resized>(&event)) {
         on_resized(resized->nodes);
@@ -665,7 +668,7 @@ void Coordinator::note_loss(const Peer& peer, const std::string& why) {
     const bool in_order = peer.leaving || peer.finished;
     job_.note(in_order ? wire::EventKind::kNodeLeft : wire::EventKind::kNodeLost, peer,
               in_order ? "left" : "was lost: " + why);
-    mandate_->on_gone(peer, job_.now);
+    mandate_->on_gone(peer);
     withdraw_proposal();
     if (in_order) {
         return;
