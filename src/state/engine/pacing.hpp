@@ -12,17 +12,20 @@
 
 namespace ddl::state {
 
-// The default pace counts only what two snapshots in a row have cost. So an import or a first checksum puts off no
-// snapshot, and a round's second snapshot follows its first without a wait for the stall.
+// The default pace counts only what two of the last three snapshots have cost. So an import or a first checksum puts
+// off no snapshot, but a cost in every other one does, as when one of the two buffers lies on disk.
 class RecurringCost {
 public:
-    // Returns the part of `cost` that has recurred.
+    // Returns the median of `cost` and the two before it. A round begins with two zeros.
     std::chrono::nanoseconds add(std::chrono::nanoseconds cost) {
-        return std::min(cost, std::exchange(last_, cost));
+        const auto [least, most] = std::minmax({last_, second_last_});
+        second_last_ = std::exchange(last_, cost);
+        return std::clamp(cost, least, most);
     }
 
 private:
     std::chrono::nanoseconds last_{};
+    std::chrono::nanoseconds second_last_{};
 };
 
 // A typed budget is an upper limit, so it also pays for a stall that does not recur. What a snapshot took beyond the

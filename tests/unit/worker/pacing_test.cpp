@@ -15,14 +15,14 @@ namespace {
 
 using namespace std::chrono_literals;
 
-TEST(RecurringCost, IgnoresASlowSnapshotUnlessTheNextIsSlowToo) {
+TEST(RecurringCost, IgnoresASlowSnapshotUnlessItRecurs) {
     RecurringCost cost;
     EXPECT_EQ(cost.add(20s), 0s);
     EXPECT_EQ(cost.add(40ms), 40ms);
-    EXPECT_EQ(cost.add(1h), 40ms);
     EXPECT_EQ(cost.add(50ms), 50ms);
-    EXPECT_EQ(cost.add(3s), 50ms);
-    EXPECT_EQ(cost.add(4s), 3s);
+    EXPECT_EQ(cost.add(4s), 50ms);
+    EXPECT_EQ(cost.add(60ms), 60ms);
+    EXPECT_EQ(cost.add(3s), 3s);
 }
 
 TEST(StallAccount, SpreadsASlowSnapshotAndChargesItOnce) {
