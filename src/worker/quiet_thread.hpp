@@ -26,4 +26,10 @@ template <class Function>
     return std::thread(std::move(function));
 }
 
+// The calling thread will not take the processor from the training thread that wakes it. It keeps its fair share.
+inline void yield_to_training() {
+    const sched_param no_priority{};
+    ::pthread_setschedparam(::pthread_self(), SCHED_BATCH, &no_priority);
+}
+
 }  // namespace ddl::worker

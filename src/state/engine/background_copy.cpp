@@ -1,7 +1,5 @@
 #include "state/engine/background_copy.hpp"
 
-#include <pthread.h>
-
 #include <algorithm>
 #include <iterator>
 #include <utility>
@@ -122,10 +120,8 @@ std::string BackgroundCopy::name_of_offers() const {
     return "ddlaunch-slices-" + std::to_string(checksum_of(node_key_ + state));
 }
 
-// With SCHED_BATCH the thread does not take the processor from the training thread that wakes it.
 void BackgroundCopy::run() {
-    const sched_param no_priority{};
-    ::pthread_setschedparam(::pthread_self(), SCHED_BATCH, &no_priority);
+    worker::yield_to_training();
     std::unique_lock lock(mutex_);
     while (!is_closing_) {
         if (is_copying_) {

@@ -85,6 +85,7 @@ Copier::Progress Copier::await(std::chrono::milliseconds limit) {
 }
 
 void Copier::run() try {
+    worker::yield_to_training();
     carry_out(committer_.adopt_resumed());
     for (Progress progress{.is_busy = false};;) {
         progress.is_pinned = !session_.pool.drop([this](const auto& name) { return is_unwanted(name); });

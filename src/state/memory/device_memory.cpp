@@ -1,5 +1,6 @@
 #include "state/memory/device_memory.hpp"
 
+#include <sys/mman.h>
 #include <sys/uio.h>
 #include <unistd.h>
 
@@ -18,6 +19,18 @@ namespace {
 // A few small values on a device are no reason to pin a large state of the host.
 constexpr std::size_t kMinBytesToPin = std::size_t{64} << 10U;
 constexpr std::size_t kUnmappedPieceBytes = std::size_t{4} << 20U;
+
+// A resume often loads into memory that was never touched. One call for its pages is cheaper than a fault for each.
+// Before Linux 5.14 the call fails, and the copy faults them in.
+void populate_for_writing(std::span<char> memory) {
+    constexpr int kPopulateWrite = 23;  // MADV_POPULATE_WRITE, which glibc has only since 2.35
+    constexpr std::size_t kMinBytes = std::size_t{256} << 10U;
+    if (memory.size() >= kMinBytes) {
+        const auto page_bytes = static_cast<std::uintptr_t>(::sysconf(_SC_PAGESIZE));
+        const std::size_t offset = reinterpret_cast<std::uintptr_t>(memory.data()) % page_bytes;
+        ::madvise(memory.data() - offset, memory.size() + offset, kPopulateWrite);
+    }
+}
 
 // The kernel answers with an error for memory that is no longer mapped. The source is the local side, since the
 // remote side cannot be a driver's memory.
@@ -231,6 +244,7 @@ void DeviceMemory::write_at(StateBuffer& to, std::uint64_t offset, std::string_v
 // A copy from pageable memory may return before it has arrived.
 void DeviceMemory::fill(std::span<char> to, std::string_view from) {
     if (!await_work({to.data(), to.size()})) {
+        populate_for_writing(to);
         from.copy(to.data(), to.size());
         return;
     }
