@@ -63,7 +63,13 @@ std::vector<wire::JobNote> call_spares(const ddlaunch::World& world, const WaitL
         const std::vector<wire::JobNote> counts = notes_of_round(world, wire::kSpareCountKey);
         const auto count = wire::decode_fields<wire::SpareCount>(counts.empty() ? "" : counts.front().text);
         std::vector<wire::JobNote> answers = notes_of_round(world, wire::kSpareContactPrefix);
-        if ((count && answers.size() >= count->spares) || deadline.passed()) {
+        if (count && answers.size() >= count->spares) {
+            return answers;
+        }
+        if (deadline.passed()) {
+            warn_of_snapshots(
+                concat({"parts of the newest one are missing, and ", count ? "a spare" : "the coordinator",
+                        " has not answered the call for them; it may run a release before 0.5.0"}));
             return answers;
         }
         std::this_thread::sleep_for(kLookAtNotes);
