@@ -14,7 +14,7 @@
 
 namespace ddl::core {
 
-// For a node's report. Its ranks have reported those steps in this round, in which the training has run for that long.
+// Returns what a fault would lose on this node. The steps and the time of training cover only this round.
 [[nodiscard]] wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, Duration trained_for,
                                             const std::optional<wire::SnapshotStatus>& newest);
 

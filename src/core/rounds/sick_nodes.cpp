@@ -7,7 +7,7 @@ namespace ddl::core {
 namespace {
 
 // Trying an equal spare costs no more than trying the same node again.
-constexpr int kFailuresBesideASpare = 2;
+constexpr int kFailureLimitWithEqualSpare = 2;
 
 // `name` is as Job::name_of() gives it. Several agents on one machine share theirs, and their health.
 std::vector<PeerId> ready_agents_of(const Job& job, const std::string& name) {
@@ -87,7 +87,7 @@ std::set<PeerId> nodes_to_leave_out(const Job& job, const wire::JobRecord& recor
     if (!suspects.empty() && record.failed_round == record.account.rounds) {
         if (record.streak.on_this_node >= rules.node_failure_limit) {
             replace(suspects, rules.shrink_on_sick_node);
-        } else if (rules.auto_failure_limit && record.streak.on_this_node >= kFailuresBesideASpare) {
+        } else if (rules.auto_failure_limit && record.streak.on_this_node >= kFailureLimitWithEqualSpare) {
             replace(suspects, false);
         }
     }

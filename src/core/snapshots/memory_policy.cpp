@@ -51,7 +51,7 @@ void MemoryPolicy::History::forget_old_peak(std::int64_t program_bytes, std::int
     }
 }
 
-// A count misses the snapshots that are being freed, so the program's part changes only as far as the whole has.
+// `count` misses snapshots that are being freed. So `shared_bytes` may change only as far as all shared memory has.
 void MemoryPolicy::Use::update_shared_bytes(const MemoryLimit& limit, const CountSnapshots& count) {
     const std::int64_t change = limit.shared - all_shared_at_count;
     if (std::abs(change) <= limit.total / kNegligibleMemoryShare) {

@@ -51,7 +51,7 @@ private:
         History private_memory;
         History all_memory;  // rises in jumps, at each count, so its growth means nothing
         std::int64_t shared_bytes = 0;
-        std::int64_t all_shared_at_count = 0;  // with that of the snapshots
+        std::int64_t all_shared_at_count = 0;  // includes the snapshots' memory
 
         void update_shared_bytes(const MemoryLimit& limit, const CountSnapshots& count);
     };

@@ -70,7 +70,8 @@ class Store:
         Either all callers give their `rank` or none does. With ranks, Timeout names those that are missing, and
         a key can be used again on the same connection.
 
-        torchrun can keep its store across restarts, so put World.restart_count into the key there.
+        torchrun can keep its store across restarts, so put World.restart_count into the key there. It counts
+        restarts for each node, so on several nodes set TORCH_DISABLE_SHARE_RDZV_TCP_STORE=1 instead.
         """
         limit = milliseconds(timeout)
         if rank is None:

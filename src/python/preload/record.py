@@ -123,7 +123,7 @@ def first_acting_line(source: bytes) -> int:
         return 0
 
 
-def may_come_late(package: str) -> bool:
+def may_follow_statements(package: str) -> bool:
     """Whether it is preloaded even behind other statements of the program.
 
     ddlaunch notes what the program reads from its import on, and must not begin that earlier in a fork. So it counts
@@ -158,7 +158,7 @@ class Choice:
             if not self.is_library(entry.file):
                 own.add(entry.file)
                 continue
-            if (is_opening or may_come_late(entry.package)) and not self.objection(entry):
+            if (is_opening or may_follow_statements(entry.package)) and not self.objection(entry):
                 yield entry, self.entries[position:position + entry.span]
                 if not self.objection(entry):
                     position += entry.span

@@ -396,8 +396,8 @@ bool Preloader::begin_round(const wire::Assignment& round, bool keeps_workers) {
         return false;
     }
     const bool may_fork = is_listed_ || !round.without_forks;
-    const bool needs_record = keeps_workers && folder_->record_size() > record_size_;  // see miss_round()
-    if (may_fork && pid() < 0 && (is_listed_ ? !is_list_refused_ : needs_record)) {
+    const bool must_use_old_record = keeps_workers && folder_->record_size() > record_size_;  // see miss_round()
+    if (may_fork && pid() < 0 && (is_listed_ ? !is_list_refused_ : must_use_old_record)) {
         start();
     }
     if (may_fork && pid() > 0 && os::send_whole(socket_.get(), "round")) {

@@ -35,7 +35,7 @@ private:
     [[nodiscard]] std::optional<std::int64_t> count_snapshot_bytes();
 
     std::string staging_directory_;
-    std::set<pid_t> holders_;  // may have buffers, since a process asks before it takes memory for one
+    std::set<pid_t> holders_;  // these processes have asked for memory, and so may hold snapshot buffers
     std::optional<os::MemoryMeter> meter_;
     core::MemoryPolicy policy_;
 };

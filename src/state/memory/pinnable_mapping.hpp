@@ -50,7 +50,7 @@ public:
     void populate(std::uint64_t position, std::uint64_t size);
 
     [[nodiscard]] bool wants_pin(std::uint64_t position) const;
-    // Pins a piece around a position that wants it. The first call may move the mapping.
+    // Pins the piece that contains `position`, for which wants_pin() must hold. The first call may move the mapping.
     void pin(std::uint64_t position, const Pinner& pinner);
     [[nodiscard]] bool is_pinned() const;  // it has pieces, and none was refused
     // Returns the next position at which a piece begins or ends, or may do so later.

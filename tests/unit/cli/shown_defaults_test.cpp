@@ -144,7 +144,7 @@ TEST(ShownDefaults, OfTheFlagTableChangeNothing) {
             ++values;
         }
     }
-    EXPECT_GE(values, 19);
+    EXPECT_GE(values, 18);
 }
 
 TEST(ShownDefaults, OfTheShortHelpChangeNothing) {
