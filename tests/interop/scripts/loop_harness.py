@@ -136,6 +136,9 @@ class Check:
     def __init__(self):
         self.names, self.seen, self.doubts, self.repeated = [], {}, [], None
 
+    def ddl_snapshots_add_check_time(self, _handle, nanoseconds):
+        assert nanoseconds >= 0
+
     def ddl_check_set_tensors(self, _handle, table, _count):
         self.names = table[1::3]
         return 0
