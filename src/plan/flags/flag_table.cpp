@@ -94,7 +94,7 @@ constexpr FlagInfo kRows[] = {
     {Flag::kByName, "crash-loop-window", '\0', "DURATION", kEnd, kUsed, kOurs,
      "Give up if two rounds fail alike this soon after start [only after more tries]"},
     {Flag::kByName, "node-failure-limit", '\0', "N", kEnd, kUsed, kOurs,
-     "Replace a node that causes N failures in a row [2 with an equal spare, else 3; 0 is off]"},
+     "Replace a node that causes N failures in a row [2, or 3 to shrink; 0 is off]"},
     {Flag::kByName, "shrink-on-sick-node", '\0', "", kEnd, kUsed, kOurs,
      "Drop a node that hits --node-failure-limit even if no spare can replace it"},
     {Flag::kByName, "same-error-limit", '\0', "N", kEnd, kUsed, kOurs,
