@@ -16,6 +16,7 @@ class Kind(enum.Enum):
     CUT = "Cut link"
     COORDINATOR = "Killed coordinator"
     SICK = "Sick node"
+    SILENT = "Silent node"
 
 
 class Fault(NamedTuple):
@@ -35,7 +36,8 @@ class Step(NamedTuple):
 def schedule(seed, count, every):
     """Each fault comes early in a slot of its own. The last is a sick node, and the other kinds take turns."""
     generator = random.Random(seed)
-    kinds = list(itertools.islice(itertools.cycle(kind for kind in Kind if kind is not Kind.SICK), count - 1))
+    passing = (kind for kind in Kind if kind not in (Kind.SICK, Kind.SILENT))
+    kinds = list(itertools.islice(itertools.cycle(passing), count - 1))
     generator.shuffle(kinds)
     return [Fault(every * (index + generator.uniform(0, 0.05)), kind, generator.randrange(NODES))
             for index, kind in enumerate([*kinds, Kind.SICK])]
@@ -66,13 +68,21 @@ def plain_step(steps):
     return statistics.median(seconds for _, seconds in durations(steps))
 
 
-def restarts(steps, end):
-    """From the last step of each process to the first of the next, or to `end`."""
-    return [(old.at, new.at) for old, new in itertools.pairwise([*steps, Step(end, 0, None)]) if old.pid != new.pid]
+def restart_seconds(steps, fault_at):
+    """From a fault until a new process has finished a step."""
+    return next(new.at for old, new in itertools.pairwise(steps) if new.at > fault_at and new.pid != old.pid) - fault_at
 
 
-def is_within(at, spans):
-    return any(begin < at <= end for begin, end in spans)
+def progress(steps, end):
+    """The corners (time, kept steps) of the job's curve. It is level from a pause until the job has caught up."""
+    firsts = []
+    for step in steps:
+        if not firsts or step.number > firsts[-1].number:
+            firsts.append(step)
+    pause = 3 * plain_step(steps)
+    times = [step.at for pair in itertools.pairwise(firsts) if pair[1].at - pair[0].at > pause for step in pair]
+    corners = sorted({0, end, *(at for at in [*times, firsts[-1].at] if at > 0)})
+    return [(round(at, 1), useful_steps(steps, 0, at)) for at in corners]
 
 
 def save_cost(steps, every):
@@ -85,12 +95,3 @@ def save_cost(steps, every):
 def best_interval(cost, between_faults):
     """The seconds of work between two saves, by Daly's first-order formula."""
     return math.sqrt(2 * cost * between_faults) - cost
-
-
-def time_given_up(samples, spans, cores):
-    """An estimate of how much longer these spans took because the cores were shared.
-
-    `samples`: (time, the job's CPU seconds, the machine's), each since the sample before. Others have delayed the job
-    by their share of the cores, but only as far as it wanted to compute.
-    """
-    return sum(max(0, min(own, total - own)) for at, own, total in samples if is_within(at, spans)) / cores

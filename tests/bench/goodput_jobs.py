@@ -9,19 +9,21 @@ from typing import NamedTuple
 
 from goodput_faults import NODES, Kind, Step, best_interval, plain_step, save_cost
 from goodput_storage import BYTES_PER_SECOND, Storage
-from measuring import ROOT, launcher, namespaces, procfs
+from measuring import ROOT, built, launcher, namespaces, procfs
 
 # isort: split
+from harness.simulated_gpu import SimulatedGpus
 from harness.waiting import TIME_SCALE
 
 STEP_SECONDS, STATE_BYTES = 0.5, 256 * 2**20
 OWN_BYTES, GRADIENT_BYTES, LINK_MBIT_S = 16 * 2**20, 4 * 2**20, 2500
-TIMEOUT_SECONDS, STUCK_SECONDS = round(10 * TIME_SCALE), round(60 * TIME_SCALE)
+TIMEOUT_SECONDS, START_SECONDS, STUCK_SECONDS = (round(seconds * TIME_SCALE) for seconds in (10, 120, 60))
 DOWN_SECONDS, CUT_SECONDS = 35, 3
 TRIAL_SAVE_STEPS = 10  # until the cost of a save is known
 WORKING_HOSTS = [f"h{index}" for index in range(NODES + 1)]  # with a spare
 SERVICE_HOST = f"h{NODES + 1}"  # for a launcher that needs one; it never fails
 HOST_VARIABLE = "GOODPUT_HOST"
+ARGUMENTS = [STEP_SECONDS, TIMEOUT_SECONDS, START_SECONDS, STATE_BYTES, OWN_BYTES, GRADIENT_BYTES]
 COMMON = ["--nproc-per-node=1", "--max-restarts=1000", "--rdzv-id=goodput"]
 
 
@@ -46,12 +48,12 @@ def steps_of(log, zero=0):
 
 
 class Job:
-    """Runs on a cluster of its own. `timers` is the sched.scheduler that all jobs share."""
+    """Runs on a cluster of its own. `timers` is a sched.scheduler."""
 
-    SCRIPT = "plain.py"
+    PROGRAM, SCRIPT = "Trainer", "plain.py"
+    HAS_SNAPSHOTS = False
     FIRST_SAVE_STEPS = TRIAL_SAVE_STEPS
     SHORTEST_INTERVAL = 0
-    TURN = 5  # side by side, its part of the time between two faults; imports need most of that
     OWN_FOLDERS = ("/dev/shm",)  # each host has its own, and loses them with its power
 
     def __init__(self, cluster, timers):
@@ -86,8 +88,12 @@ class Job:
         """Of a launcher that keeps one."""
 
     def program(self):
-        return [ROOT / "tests/bench/goodput_scripts" / self.SCRIPT, STEP_SECONDS, TIMEOUT_SECONDS, STATE_BYTES,
-                OWN_BYTES, GRADIENT_BYTES]
+        return [ROOT / "tests/bench/goodput_scripts" / self.SCRIPT, *ARGUMENTS]
+
+    def environment(self, host):
+        return {HOST_VARIABLE: str(self.folder / host), "GLOO_SOCKET_IFNAME": "eth0", "OMP_NUM_THREADS": "1",
+                "XDG_CACHE_HOME": str(self.folder / "cache"), "PYTHON_EXEC": os.environ["TRAINER_PYTHON"],
+                "TMPDIR": str(self.folder), "PYTHONDONTWRITEBYTECODE": "1", "HF_HUB_OFFLINE": "1"}
 
     def boot(self, name):
         host = self.hosts[name]
@@ -106,13 +112,10 @@ class Job:
         self.record |= {"save_cost": cost, "save_steps": every}
 
     def is_stuck(self):
-        """A job whose ranks have just connected is not, however slow its restart has been."""
-        log = (self.folder / "steps").stat()
-        if not log.st_size or time.time() - log.st_mtime < STUCK_SECONDS:
-            return False
-        lines = (self.folder / "phases").read_text().splitlines()
-        connections = [float(line.split()[0]) for line in lines if line.endswith("connected")]
-        return time.monotonic() - max(self.launched_at, *connections) > STUCK_SECONDS
+        """A start-up may take any time, as long as its ranks go from one phase to the next."""
+        steps, phases = ((self.folder / name).stat() for name in ("steps", "phases"))
+        idle = min(time.time() - max(steps.st_mtime, phases.st_mtime), time.monotonic() - self.launched_at)
+        return steps.st_size > 0 and idle > STUCK_SECONDS
 
     def supervise(self):
         """Starts every launcher that has ended, and the whole job anew if it is stuck."""
@@ -125,10 +128,8 @@ class Job:
                 continue
             if command := self.service() if host == SERVICE_HOST else self.command(host):
                 self.kill(host)
-                self.processes[host] = self.storage.run(self.hosts[host], command, name=host, env={
-                    HOST_VARIABLE: str(self.folder / host), "GLOO_SOCKET_IFNAME": "eth0", "OMP_NUM_THREADS": "1",
-                    "XDG_CACHE_HOME": str(self.folder / "cache"), "PYTHON_EXEC": os.environ["TRAINER_PYTHON"],
-                    "TMPDIR": str(self.folder), "PYTHONDONTWRITEBYTECODE": "1", "HF_HUB_OFFLINE": "1"})
+                self.processes[host] = self.storage.run(self.hosts[host], command, name=host,
+                                                        env=self.environment(host))
         self.timers.enter(1, 0, self.supervise)
 
     def kill(self, host):
@@ -163,7 +164,7 @@ class Job:
         host, pid = workers[fault.rank]
         if fault.kind is Kind.COORDINATOR:
             host = self.coordinator(hosts)
-        elif fault.kind is Kind.NODE and host == self.coordinator(hosts):
+        elif fault.kind in (Kind.NODE, Kind.SILENT) and host == self.coordinator(hosts):
             host = hosts[fault.rank - 1]
         self.record["faults"].append([time.monotonic(), fault.kind.name, host])
         match fault.kind:
@@ -174,6 +175,10 @@ class Job:
             case Kind.CUT:
                 self.hosts[host].link("down")
                 self.timers.enter(CUT_SECONDS, 0, self.hosts[host].link, ["up"])
+            case Kind.SILENT:
+                self.hosts[host].link("down")
+                self.down.add(host)
+                self.kill(host)
             case Kind.HANG:
                 os.mkfifo(self.folder / "new")
                 (self.folder / "new").replace(self.folder / f"{host}.data")
@@ -198,7 +203,6 @@ class Job:
 
 
 class Ddlaunch(Job):
-    TURN = 2
     FLAGS = ()
 
     def command(self, host):
@@ -216,12 +220,16 @@ class Ddlaunch(Job):
         self.record["accounts"].append(self.status()["account"])
 
 
-class DdlaunchWithSnapshots(Ddlaunch):
-    FLAGS = ("--snapshots",)
-    FIRST_SAVE_STEPS = round(30 * 60 / STEP_SECONDS)
+class WithoutSaves(Ddlaunch):
+    FIRST_SAVE_STEPS = 10**9
 
     def choose_interval(self, between_faults):
-        """ddlaunch chooses."""
+        """The program writes no checkpoint of its own."""
+
+
+class DdlaunchWithSnapshots(WithoutSaves):
+    FLAGS = ("--snapshots",)
+    HAS_SNAPSHOTS = True
 
 
 class AsyncSaveJob(Job):
@@ -244,16 +252,48 @@ class Torchrun(AsyncSaveJob):
                 f"--advertise-client-urls=http://{SERVICE_HOST}:2379"]
 
 
+class NcclProgram(Job):
+    """Runs goodput_nccl.cpp on simulated GPUs, in place of the script."""
+
+    PROGRAM = "C++"
+
+    def program(self):
+        saves = "snapshots" if self.HAS_SNAPSHOTS else "checkpoints"
+        return ["--no-python", built("tests/bench/goodput_nccl"), saves, *ARGUMENTS]
+
+    def environment(self, host):
+        gpus = SimulatedGpus(self.folder, "installed").environment(count=1, exchange=True)
+        return super().environment(host) | (gpus if host in WORKING_HOSTS else {})
+
+
+class NcclWithoutSaves(NcclProgram, WithoutSaves):
+    pass
+
+
+class NcclWithSnapshots(NcclWithoutSaves):
+    HAS_SNAPSHOTS = True
+
+
+class NcclUnderTorchrun(NcclProgram, Torchrun):
+    pass
+
+
 class FtLauncher(AsyncSaveJob):
-    """Nodes above the minimum are its spares. Its heartbeats and sections need calls in the script."""
+    """Nodes above the minimum are its spares. Its heartbeats and sections need calls in the script.
+
+    Its health check looks for the node's data. A node that has failed the check is not started again, because each
+    failure counts as one more lost node."""
 
     PACKAGE = "nvidia_resiliency_ext.fault_tolerance"
     RENDEZVOUS = (f"--nnodes={NODES}:{NODES + 1}", "--rdzv-backend=c10d", f"--rdzv-endpoint={SERVICE_HOST}:29400")
 
     def command(self, host):
+        data = self.folder / f"{host}.data"
+        if not data.exists():
+            return None
         return [os.environ["RESILIENCY_PYTHON"], "-m", f"{self.PACKAGE}.launcher", *self.RENDEZVOUS,
                 "--monitor-interval=0.1", "--workers-stop-timeout=1", "--ft-gpu-memory-reclaim-timeout=0",
-                "--ft-max-no-progress-cycles=0", *COMMON, *self.program()]
+                "--ft-max-no-progress-cycles=0", f"--ft-storage-health-check-path={data}", *COMMON, *self.program()]
 
     def service(self):
         return [os.environ["RESILIENCY_PYTHON"], "-m", f"{self.PACKAGE}.control_plane", *self.RENDEZVOUS,

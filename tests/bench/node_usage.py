@@ -1,12 +1,10 @@
-"""The CPU time and the memory that the processes of a host use. A host is known by its network namespace."""
+"""The memory that the processes of a host use. A host is known by its network namespace."""
 import contextlib
 import os
 import re
 from pathlib import Path
 
 from measuring import procfs
-
-TICK = 1 / os.sysconf("SC_CLK_TCK")
 
 
 def processes(hosts):
@@ -35,12 +33,3 @@ def private_bytes(pids):
     """Anonymous memory. Pages that forks share count once."""
     texts = b"".join(procfs.read(f"/proc/{pid}/smaps_rollup") for pid in pids)
     return 1024 * sum(map(int, re.findall(rb"Pss_Anon: *(\d+)", texts)))
-
-
-def cpu_seconds(pids):
-    return {pid: TICK * sum(map(int, procfs.stat_fields(pid)[11:13])) for pid in pids}
-
-
-def machine_cpu_seconds():
-    user, nice, system, _, _, irq, softirq = map(int, procfs.read("/proc/stat").split()[1:8])
-    return TICK * (user + nice + system + irq + softirq)

@@ -1,16 +1,15 @@
-"""Turns the sections that the benchmarks hand in into docs/reference/benchmarks.md, its data and its plot. Pure.
+"""Turns the sections that the benchmarks hand in into docs/reference/benchmarks.md, its data and its plots. Pure.
 
 The data file gets everything. The page and the README get a few figures, which are looked up in the data together with
 their conditions. A row or a phrase that is missing there is an error.
 """
 import json
-import math
 import re
 import textwrap
 from dataclasses import dataclass
-from xml.sax.saxutils import escape
 
 from measuring import number
+from plots import bar_plot, line_plot
 
 INTRODUCTION = """# Benchmarks
 
@@ -23,8 +22,8 @@ and to large states. [`tests/bench/run`](../internals/testing.md#benchmarks) wri
 """
 PAGE, DATA = "reference/benchmarks.md", "reference/benchmarks.json"
 RESTART_PLOT = "images/benchmark-ddp-restart-of-2-workers.svg"
-LINE, BAR_WIDTH, CHARACTER = 26, 380, 7.5  # pixels
-OURS, OTHERS = "#0969da", "#8c959f"
+GOODPUT_PLOT = "images/benchmark-kept-steps.svg"
+LAUNCHERS = ["ddlaunch", "ft_launcher", "torchrun"]
 
 
 def table_line(cells):
@@ -33,32 +32,6 @@ def table_line(cells):
 
 def table(header, lines):
     return "".join(map(table_line, (header, ["---"] * len(header), *lines)))
-
-
-def bar_lengths(values):
-    """From 0 to 1, and whether the scale is logarithmic: it is where the shortest bar could not be seen otherwise."""
-    least, most = min(values), max(values)
-    if least > 0 and most / least > 200:
-        return [math.log(2 * value / least, 2 * most / least) for value in values], True
-    return [value / (most or 1) for value in values], False
-
-
-def plot(chart):
-    bars = sorted(chart["bars"].items(), key=lambda bar: bar[1])
-    lengths, logarithmic = bar_lengths([value for _, value in bars])
-    left = round(20 + CHARACTER * max(map(len, chart["bars"])))
-    title = escape(chart["title"]) + (" (logarithmic scale)" if logarithmic else "")
-    parts = [(f'<svg xmlns="http://www.w3.org/2000/svg" width="{left + BAR_WIDTH + 100}" '
-              f'height="{LINE * len(bars) + 44}" font-family="sans-serif" font-size="13">'),
-             '<rect width="100%" height="100%" fill="white"/>',
-             f'<text x="10" y="22" font-weight="bold">{title}</text>']
-    for index, ((name, value), length) in enumerate(zip(bars, lengths, strict=True)):
-        top, width = 36 + LINE * index, round(BAR_WIDTH * length)
-        colour = OURS if name.startswith("ddlaunch") else OTHERS
-        parts += [f'<text x="{left - 8}" y="{top + 14}" text-anchor="end">{escape(name)}</text>',
-                  f'<rect x="{left}" y="{top}" width="{width}" height="19" fill="{colour}"/>',
-                  f'<text x="{left + width + 6}" y="{top + 14}">{number(value)} {escape(chart["unit"])}</text>']
-    return "\n".join([*parts, "</svg>\n"])
 
 
 def figures_table(layout, rows):
@@ -94,6 +67,9 @@ class Section:
     def value(self, what):
         return float(self[what].split()[0].replace(",", ""))
 
+    def rounded(self, what, decimals):
+        return " ".join([f"{self.value(what):.{decimals}f}", *self[what].split()[1:]])
+
     def names(self, pattern):
         """The pattern's group in the name of each row that matches."""
         return [found[1] for what, _, _ in self.data["rows"] if (found := re.fullmatch(pattern, what))]
@@ -112,28 +88,21 @@ class Section:
         return self.data["method"]
 
 
-def goodput_of_each(goodput):
-    return {name: f"{goodput.value(f'Goodput: {name}'):.2f}" for name in goodput.names("Goodput: (.*)")}
-
-
-def has_peers(goodput):
-    return any(not name.startswith("ddlaunch") for name in goodput_of_each(goodput))
-
-
 def goodput_part(goodput):
     step, timeout = goodput.condition(r"A step sleeps for (\S+ s)"), goodput.condition(r"fail after (\S+ s)")
     link = goodput.condition(r"sends at most (\S+ Gbit/s)")
-    if has_peers(goodput):
-        peers = "save at their best interval."
-    else:
-        peers = goodput.condition(r"The peers (were not .*? torchrun [\d.]+\.)")
-    lines = r"Goodput|Killed worker|Killed node|Killed coordinator|Hang|Cut link|Sick node|Most work lost in a fault"
-    return ["## Goodput\n", paragraph(goodput.method),
-            goodput.table(rf"(?P<line>({lines})( \(\d+\))?): (?P<column>.*)"),
-            paragraph(f"""A fault's row gives the time lost to it, and the number of such faults. The script runs
-                unchanged under `--snapshots`. A step sleeps for {step}, collectives time out after {timeout}, and
-                links carry {link}."""),
-            paragraph(f"Other launchers {peers} The hosts share the cores, which costs those launchers more.")]
+    lines = r"Goodput.*|Killed .*|Hang|Cut link|Sick node|Silent node|Repeated steps.*|Loss / best peer's"
+    return ["## Goodput\n", paragraph(goodput.method), goodput.table(rf"(?P<line>{lines}): (?P<column>.*)"),
+            paragraph(f"""A fault's row gives the time lost from it to the next, with the cost of saves. A killed node
+                closes its connections. A silent one does not; it has a job of its own, and is not part of the goodput.
+                A step sleeps for {step}, and links carry {link}. Collectives time out after {timeout}, where a real job
+                would wait for minutes. The undisturbed step varies by about 1 % between runs, and with it each goodput
+                and each cost of saves by about one point."""),
+            paragraph("""Under ddlaunch, the script runs unchanged with `--snapshots`. Under the others, it saves in the
+                background, at the best interval for the true rate of faults. Only ft_launcher is given a health check
+                that finds the sick node. The hosts share the cores, which costs those launchers more, since their
+                workers import at each restart."""),
+            *([paragraph(goodput.condition(r"(A C\+\+ program .*? link\.)"))] if goodput.names(r"(.*C\+\+)") else [])]
 
 
 def large_snapshots(state):
@@ -141,16 +110,26 @@ def large_snapshots(state):
     return state.condition(r"One rank saves (\S+ MiB)"), f"{state.value('From one snapshot to the next'):.0f} s"
 
 
-def snapshots_part(link, state, sharded):
+def default_pace_text(goodput):
+    text = f"""Between its faults, snapshots at the default pace cost the Trainer job above
+        **{goodput.rounded('Cost of saves between faults: ddlaunch', 1)}** of its time."""
+    if names := goodput.names("(Cost without faults, .*)"):
+        young, older = (goodput.rounded(name, 1) for name in names)
+        text += f" Without faults they cost {young} of its first ten minutes, and by arithmetic {older} of four hours."
+    return text
+
+
+def snapshots_part(goodput, link, state, sharded):
     size, every = large_snapshots(state)
     shard, rate = link.condition(r"a shard of (\S+ MiB)"), link.condition(r"at most (\S+ Mbit/s)")
     stalls = [sharded.value(what) for what in sharded.names(r"(.*, (?:overlapped|at once))")]
     return ["## What snapshots cost\n",
-            paragraph(f"""Without faults, snapshots at the default pace cost a job **{link['Time lost']}** of its time
-                (95% interval: {link.interval('Time lost')}). That job had two nodes with {shard} of state each, which
-                shared a link of {rate} with the gradients. Up to {link['Longest time between two']} passed between
+            paragraph(default_pace_text(goodput)),
+            paragraph(f"""Another job had two nodes with {shard} of state each, which shared a link of {rate} with the
+                gradients. It lost {link.rounded('Time lost', 1)} of its first {link.condition('runs for (.*? s)')}
+                (95% interval: {link.interval('Time lost')}). Up to {link['Longest time between two']} passed between
                 two snapshots, and a fault would have lost that work."""),
-            paragraph(f"""Larger and more frequent snapshots cost more. With {size} on each of two nodes and
+            paragraph(f"""A typed budget fixes the cost. With {size} on each of two nodes and
                 {state.condition('(`stall_budget=.*?`)')}, a snapshot was taken every {every}. That cost
                 **{state['Share of the time in snapshots']}** of the time."""),
             paragraph(f"""One snapshot stalls a rank for a multiple of the time of a memcpy, which is
@@ -225,42 +204,51 @@ def page(sections):
     shown = [Section(name, sections[name]) for name in (
         "goodput", "shared_link", "state", "sharded", "preload", "restart", "startup", "scale", "many_ranks")]
     goodput, link, state, sharded, preload, restart, startup, scale, many_ranks = shown
-    return "\n".join([INTRODUCTION, *goodput_part(goodput), *snapshots_part(link, state, sharded),
+    return "\n".join([INTRODUCTION, *goodput_part(goodput), *snapshots_part(goodput, link, state, sharded),
                       *restart_part(preload, restart), *memory_part(preload, state, goodput, startup),
                       *launch_part(preload, startup), *large_jobs_part(scale, many_ranks), *machines_part(shown)])
 
 
-def goodput_row(goodput):
-    others = goodput_of_each(goodput)
-    ours, torchrun = (others.pop(name, "not run") for name in ("ddlaunch", "torchrun"))
-    every, size = float(goodput.condition(r"one every (\S+) s")), goodput.condition(r"with (\S+ MiB) of weights")
-    faults = goodput.condition(r"meets (\d+) faults")
-    sentences = [f"One run of Trainer with {faults} faults and {size} per rank.",
-                 *(f"{re.sub('ddlaunch with seed .*', 'A second run with other random faults', name)} reached {value}."
-                   for name, value in others.items()),
-                 *([] if has_peers(goodput) else ["Other launchers were not part of this run."])]
-    return [f"Goodput with a fault every {number(every / 60)} minutes", ours, torchrun, " ".join(sentences)]
+def readme_table(goodput):
+    def row(label, what, decimals=None):
+        names = [f"{what}: {launcher}" for launcher in LAUNCHERS]
+        return [label, *(goodput[name] if decimals is None else goodput.rounded(name, decimals) for name in names)]
+
+    minutes = number(float(goodput.condition(r"one every (\S+) s")) / 60)
+    return table(["", *LAUNCHERS], [
+        row(f"Goodput with a fault every {minutes} minutes", "Goodput", 2),
+        row("The same without the last fault, a sick node", "Goodput without the sick node", 2),
+        row("From a killed worker to the next step", "From a killed worker to the next step"),
+        row("Time lost to a node that falls silent", "Silent node"),
+        row("Cost of saves between the faults", "Cost of saves between faults", 1),
+        row("A node's peak memory, as a multiple of its state", "A node's peak memory / its state")])
 
 
-def cost_row(link, state):
-    size, every = large_snapshots(state)
-    shard, memory = link.condition(r"a shard of (\S+ MiB)"), state["A node's memory for snapshots / its state"]
-    return ["Cost of snapshots without faults", f"{link.value('Time lost'):.1f} % of the time", "not run",
-            f"With {shard} per rank at the default pace; {state.value('Share of the time in snapshots'):.1f} % with "
-            f"{size} every {every}. Snapshots took {memory} the state in memory."]
-
-
-def readme_rows(sections):
-    goodput, link, state = (Section(name, sections[name]) for name in ("goodput", "shared_link", "state"))
-    return [goodput_row(goodput), cost_row(link, state)]
+def further_jobs_text(goodput):
+    """Tells of the jobs outside the README's table, as far as they have run."""
+    text = ""
+    if seeds := [goodput.rounded(name, 2) for name in goodput.names("(Goodput: ddlaunch, seed .*)")]:
+        text += f"With the faults in other orders, ddlaunch reached {' and '.join(seeds)}. "
+    if len(names := goodput.names(r"(Goodput: .*, C\+\+)")) == 2:
+        ours, theirs = (goodput.rounded(name, 2) for name in names)
+        text += f"A C++ program with NCCL reached {ours}, and {theirs} with its own checkpoints under torchrun."
+    return text
 
 
 def readme(text, sections):
-    """With each generated row in place of the row that begins with the same word."""
-    for cells in readme_rows(sections):
-        (old,) = re.findall(rf"^\| {cells[0].split()[0]} .*\n", text, re.MULTILINE)
-        text = text.replace(old, table_line(cells))
-    return text
+    """With the section "Measurements" made from the data."""
+    goodput = Section("goodput", sections["goodput"])
+    size = goodput.condition(r"with (\S+ MiB) of weights")
+    parts = ["## Measurements\n",
+             paragraph(f"""Hugging Face's Trainer ran once under each launcher, with {size} of state on each of three
+                 nodes, and a spare. All shared two cores and no GPU, which slows the peers' restarts more. Goodput is
+                 the share of the time that went into steps that the job kept."""),
+             readme_table(goodput),
+             f"![Kept steps over time under each launcher](docs/{GOODPUT_PLOT})\n",
+             paragraph(f"""Most of the gain comes from [preloading](docs/reference/preloading.md) and from snapshots in
+                 memory. {further_jobs_text(goodput)} [Benchmarks](docs/{PAGE}) has the method.""")]
+    (old,) = re.findall(r"^## Measurements\n.*?(?=\n## )", text, re.MULTILINE | re.DOTALL)
+    return text.replace(old, "\n".join(parts))
 
 
 def data_file(sections):
@@ -271,4 +259,6 @@ def data_file(sections):
 def files(sections):
     """{path below docs: text}. `sections`: by the name of their script, each with the "setup" of its run."""
     (restarts,) = sections["preload"]["charts"]
-    return {RESTART_PLOT: plot(restarts), PAGE: page(sections), DATA: data_file(sections)}
+    (kept_steps,) = sections["goodput"]["charts"]
+    return {RESTART_PLOT: bar_plot(restarts), GOODPUT_PLOT: line_plot(kept_steps), PAGE: page(sections),
+            DATA: data_file(sections)}

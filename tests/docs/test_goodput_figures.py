@@ -12,6 +12,7 @@ import goodput_faults as costs  # noqa: E402
 import goodput_figures as figures  # noqa: E402
 import projection  # noqa: E402
 from goodput_faults import Kind, Step  # noqa: E402
+from goodput_runs import OURS, WITHOUT_FAULTS, folder_of  # noqa: E402
 
 
 def test_a_seed_gives_one_schedule_with_every_kind_of_fault():
@@ -27,7 +28,8 @@ def test_a_fault_costs_the_pause_and_the_repeated_steps():
     assert costs.useful_steps(steps, 0, 12) == 5
     assert [costs.lost_seconds(steps, *slot, 1) for slot in [(0, 9), (9, 12)]] == [4, 3]
     assert [costs.repeated_steps(steps, *slot) for slot in [(0, 9), (9, 12)]] == [2, 0]
-    assert costs.restarts(steps, 12) == [(3, 6), (9, 12)]
+    assert costs.restart_seconds(steps, 3.5) == 2.5
+    assert costs.progress(steps, 12) == [(0, 0), (3, 3), (8, 4), (9, 5), (12, 5)]
 
 
 def test_a_save_costs_its_stall_and_the_steps_that_it_slows_down():
@@ -39,42 +41,59 @@ def test_a_save_costs_its_stall_and_the_steps_that_it_slows_down():
     assert costs.save_cost(steps, 10) == 2.25
 
 
-def test_others_delay_a_restart_only_as_far_as_it_computes():
-    samples = [(1, 2, 2), (2, 1.5, 2), (3, 0, 2), (9, 1, 2)]
-    assert costs.time_given_up(samples, [(0, 3)], cores=2) == 0.25
-
-
-def write_job(logs, name, pause, repeated, accounted=None):
-    """A job of 200 s with steps of 1 s, whose one restart comes after step 50."""
-    steps = [(number, number, 7) for number in range(1, 51)]
-    steps += [(at, at - pause - repeated, 8) for at in range(51 + pause, 201)]
-    folder = figures.folder_of(logs, name)
+def write_job(logs, name, steps, accounted=0):
+    """A job of 300 s. `steps` has each one's time, number and process."""
+    folder = folder_of(logs, name)
     folder.mkdir()
     (folder / "steps").write_text("".join(f"{1000 + at} 0 h0 {pid} {number} 1\n" for at, number, pid in steps))
-    accounts = [{"training_s": seconds} for seconds in (30, 30 + accounted)] if accounted else []
     (folder / "record.json").write_text(json.dumps({
-        "zero": 1000, "end": 1200, "faults": [[1050, "WORKER", "h0"], [1150, "SICK", "h1"]],
-        "is_alone": True, "accounts": accounts, "cpu": [], "launches": 1, "storage_bytes": 0,
+        "zero": 1000, "end": 1300, "faults": [[1050, "WORKER", "h0"], [1200, "SICK", "h1"]],
+        "accounts": [{"training_s": 30}, {"training_s": 30 + accounted}], "launches": 1, "storage_bytes": 0,
         "node_bytes": 2**30, "shared_bytes": 2**29}))
 
 
-@pytest.mark.parametrize("pause, repeated, accounted, missed", [
-    (5, 5, 190, []),
-    (4, 6, 190, ["Most work lost in a fault"]),
-    (5, 5, 200, ["Account's distance from the step log"]),
-    (6, 5, 189, ["Loss / best peer's"]),
-    (16, 5, 179, ["Goodput", "Loss / best peer's"])])
-def test_each_goal_is_judged_from_the_logs(tmp_path, pause, repeated, accounted, missed):
-    (tmp_path / "plan.json").write_text(json.dumps({"faults": 2, "every": 100, "cores": 2}))
+def with_restart(pause, repeated):
+    """Steps of 1 s, with one restart after step 50."""
+    return [(at, at, 7) for at in range(1, 51)] + [(at, at - pause - repeated, 8) for at in range(51 + pause, 301)]
+
+
+@pytest.fixture
+def logs(tmp_path):
+    (tmp_path / "plan.json").write_text(json.dumps({"faults": 2, "every": 150}))
     (tmp_path / "storage.json").write_text("{}")
-    write_job(tmp_path, figures.OURS, pause, repeated, accounted)
-    write_job(tmp_path, figures.UNCHANGED, 1, 1)  # it is no peer
-    write_job(tmp_path, figures.OURS_AGAIN, 1, 1, 198)  # nor is this
-    write_job(tmp_path, "good", 20, 20)
-    write_job(tmp_path, "bad", 60, 20)
-    rows = list(figures.Figures(tmp_path, [*figures.WITH_SNAPSHOTS, figures.UNCHANGED, "good", "bad", "absent"]).rows())
-    assert [row.what for row in rows if row.missed] == [f"{what}: {figures.OURS}" for what in missed]
-    assert [row.value for row in rows if row.what == "Goodput: good"] == [pytest.approx(0.8)]
+    for name in "baseline", "baseline, C++":
+        write_job(tmp_path, name, with_restart(0, 0))
+    return tmp_path
+
+
+def missed_goals(logs):
+    return [row.what.removesuffix(f": {OURS}") for row in figures.Figures(logs).rows() if row.missed]
+
+
+@pytest.mark.parametrize("pause, repeated, accounted, missed", [
+    (8, 16, 276, []),
+    (4, 17, 279, ["Repeated steps, mean"]),
+    (1, 21, 278, ["Repeated steps, mean", "Repeated steps, most"]),
+    (8, 16, 300, ["Account's distance from the step log"]),
+    (21, 5, 274, ["Loss / best peer's"]),
+    (26, 5, 269, ["Goodput", "Loss / best peer's"])])
+def test_each_goal_is_judged_from_the_logs(logs, pause, repeated, accounted, missed):
+    write_job(logs, OURS, with_restart(pause, repeated), accounted)
+    for no_peer in "ddlaunch, own checkpoints", "ddlaunch, seed 7", "torchrun, C++":
+        write_job(logs, no_peer, with_restart(1, 1), 298)
+    write_job(logs, "ft_launcher", with_restart(55, 20))
+    write_job(logs, "torchrun", with_restart(90, 20))
+    assert missed_goals(logs) == missed
+    values = {row.what: row.value for row in figures.Figures(logs).rows()}
+    assert (values["Goodput: ft_launcher"], values["Goodput without the sick node: ft_launcher"]) == (0.75, 0.62)
+
+
+@pytest.mark.parametrize("in_each_step, in_each_tenth, missed", [
+    (0, 0.2, []), (0, 0.4, ["ten minutes"]), (0.02, 0, ["four hours"])])
+def test_the_baseline_shows_a_cost_in_every_step(logs, in_each_step, in_each_tenth, missed):
+    steps = [(number * (1 + in_each_step) + number // 10 * in_each_tenth, number, 7) for number in range(280)]
+    write_job(logs, WITHOUT_FAULTS, steps)
+    assert missed_goals(logs) == [f"Cost without faults, first {age}" for age in missed]
 
 
 def test_the_best_interval_is_better_than_its_neighbours():

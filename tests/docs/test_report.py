@@ -50,9 +50,7 @@ def test_figures_and_conditions_come_from_the_data(sections):
     sections["shared_link"]["method"] = sections["shared_link"]["method"].replace("shard of 8", "shard of 99")
     sections["scale"]["setup"]["Machine"] = "an abacus"
     page = " ".join(report.page(sections).split())
-    assert all(text in page for text in ("7.77 %", "99 MiB", "| torchrun | a \\| b |", "an abacus: `scale`"))
-    _, (_, cost, _, conditions) = report.readme_rows(sections)
-    assert cost.startswith("7.8 %") and "99 MiB" in conditions
+    assert all(text in page for text in ("7.8 %", "99 MiB", "| torchrun | a \\| b |", "an abacus: `scale`"))
 
 
 @pytest.mark.parametrize("name, key, empty", [("state", "rows", []), ("scale", "rows", []), ("goodput", "notes", [])])
@@ -62,11 +60,12 @@ def test_a_missing_figure_or_condition_is_an_error(sections, name, key, empty):
         report.page(sections)
 
 
-def test_peers_are_shown_once_they_have_run(sections):
-    sections["goodput"]["rows"] += [["Goodput: torchrun", "0.111", ""], ["Goodput: a peer", "0.222", ""]]
-    page, ((_, _, torchrun, conditions), _) = report.page(sections), report.readme_rows(sections)
-    assert "| 0.111 |" in page and torchrun == "0.11" and "a peer reached 0.22" in conditions
-    assert "not part of this run" not in " ".join([*page.split(), conditions])
+def test_kept_steps_are_drawn_to_scale(sections):
+    lines = {"a & b": [(0, 0), (240, 500)], "half": [(0, 0), (120, 250), (240, 250)]}
+    sections["goodput"]["charts"] = [{"title": "Steps", "lines": lines, "marks": [(120, "Hang")]}]
+    plot = ElementTree.fromstring(report.files(sections)[report.GOODPUT_PLOT])
+    assert {"a & b", "half", "Hang", "4 min", "500"} < {text.text for text in plot.findall("{*}text")}
+    assert [line.get("points") for line in plot.findall("{*}polyline")] == ["55,360 715,60", "55,360 385,210 715,210"]
 
 
 def test_a_layout_selects_rows_and_places_them():
@@ -84,8 +83,5 @@ def test_the_readme_shows_the_data_file(sections):
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert report.readme(text, sections) == text, "run tests/bench/run --rewrite"
     set_result(sections["goodput"], "Goodput: ddlaunch", "0.123")
-    set_result(sections["shared_link"], "Time lost", "7.77 %")
-    changed = report.readme(text, sections)
-    pairs = zip(text.splitlines(), changed.splitlines(), strict=True)
-    assert sorted(new.split()[1] for old, new in pairs if old != new) == ["Cost", "Goodput"]
-    assert "| 0.12 |" in changed and "| 7.8 % " in changed
+    pairs = zip(text.splitlines(), report.readme(text, sections).splitlines(), strict=True)
+    assert [new.split(" | ")[1] for old, new in pairs if old != new] == ["0.12"]

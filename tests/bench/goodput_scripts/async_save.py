@@ -5,7 +5,7 @@ import torch
 import torch.distributed as dist
 import torch.distributed.checkpoint as dcp
 from torch.distributed.checkpoint.staging import DefaultStager, StagingOptions
-from training import OUTPUT, checkpoints, make_trainer, moments, timeout
+from training import OUTPUT, START_TIMEOUT, TIMEOUT, checkpoints, make_trainer, moments
 from transformers import Trainer
 
 
@@ -18,7 +18,7 @@ def remove_old(saving):
 class AsyncTrainer(Trainer):
     def __init__(self, *arguments, **options):
         super().__init__(*arguments, **options)
-        self.group = dist.new_group(timeout=timeout())  # its collectives run beside the training's
+        self.group = dist.new_group(timeout=START_TIMEOUT)  # its collectives run beside the training's
         self.stager = DefaultStager(StagingOptions(False, False, False, False))
         self.saving = None
 
@@ -29,6 +29,7 @@ class AsyncTrainer(Trainer):
     def _save_checkpoint(self, model, trial):
         if self.saving:
             self.saving.result()
+        dist.set_timeout(TIMEOUT, self.group)
         folder = OUTPUT / f"checkpoint-{self.state.global_step}"
         self._save_rng_state(folder)
         if self.args.should_save:

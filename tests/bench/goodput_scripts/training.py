@@ -1,7 +1,7 @@
 """The training that all scripts of goodput.py run. Its step waits, as for a GPU, and changes little of its large state.
 
-The arguments are the seconds of a step, the collective timeout, and three sizes in bytes: the whole state, the part of
-it that each rank has for itself, and the gradients.
+The arguments are the seconds of a step, of a collective's timeout and of the start-up's timeout, and three sizes in
+bytes: the whole state, the part of it that each rank has for itself, and the gradients.
 """
 import datetime
 import os
@@ -15,6 +15,7 @@ import torch.distributed as dist
 from transformers import Trainer, TrainerCallback, TrainingArguments
 
 OUTPUT = Path("shared/output")
+TIMEOUT, START_TIMEOUT = (datetime.timedelta(seconds=float(seconds)) for seconds in sys.argv[2:4])
 LAYERS = 21  # with AdamW's two moments, 63 large tensors
 
 
@@ -79,24 +80,27 @@ class SaveSteps(TrainerCallback):
         control.should_save |= state.global_step % every == 0
 
 
+class ShortTimeout(TrainerCallback):
+    """The start-up is over when the process has made a step."""
+
+    def on_step_end(self, args, state, control, **_):
+        dist.set_timeout(TIMEOUT)
+
+
 def moments(weights, make):
     return {"step": torch.tensor(0.0), "exp_avg": make(weights), "exp_avg_sq": make(weights)}
 
 
-def timeout():
-    return datetime.timedelta(seconds=float(sys.argv[2]))
-
-
 def make_trainer(kind=Trainer):
     note("phases", "imported")
-    dist.init_process_group("gloo", timeout=timeout())  # on CPUs, Trainer does not pass on its ddp_timeout
+    dist.init_process_group("gloo", timeout=START_TIMEOUT)
     note("phases", "connected")
     arguments = TrainingArguments(OUTPUT, use_cpu=True, ddp_backend="gloo", ddp_find_unused_parameters=False,
                                   max_steps=10**6, per_device_train_batch_size=1, lr_scheduler_type="constant",
                                   save_strategy="no", save_total_limit=2, logging_strategy="no", disable_tqdm=True,
                                   dataloader_pin_memory=False, report_to="none", ddp_broadcast_buffers=False)
-    model = Model(float(sys.argv[1]), *map(int, sys.argv[3:]))
-    return kind(model, arguments, train_dataset=Data(), callbacks=[Steps, SaveSteps],
+    model = Model(float(sys.argv[1]), *map(int, sys.argv[4:]))
+    return kind(model, arguments, train_dataset=Data(), callbacks=[Steps, SaveSteps, ShortTimeout],
                 optimizers=(torch.optim.AdamW(model.parameters()), None))
 
 
