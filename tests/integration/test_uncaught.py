@@ -6,6 +6,8 @@ from pathlib import Path
 import pytest
 from harness.launching import agent
 
+pytestmark = pytest.mark.release_only  # the shared library is built without sanitizers
+
 PYTHON = "/usr/bin/python3"
 PRELUDE = """
 import atexit, functools, gzip, multiprocessing, os, pdb, queue, signal, subprocess, sys, threading, time
