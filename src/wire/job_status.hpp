@@ -61,7 +61,7 @@ struct SnapshotStatus {
     std::optional<Duration> write_time{};     // that the slowest node needs for its share
 };
 
-// What a fault would lose now: the work of this round since the newest snapshot that counts, or all of it.
+// What a fault would lose now: this round's work since the newest complete snapshot, or all its work without one.
 struct WorkAtRisk {
     std::int64_t steps = 0;
     Duration time{};

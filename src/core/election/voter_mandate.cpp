@@ -167,7 +167,7 @@ void VoterMandate::on_opened(const Proposal& round) {
     elsewhere_.reset();
 }
 
-// A revision is agreed on as a round is, but the workers run on. It adds or removes one voter.
+// A revision adds or removes one voter. It needs the same votes as a new round, but stops no worker.
 void VoterMandate::revise_voters(Job& job) {
     if (!job.has_opened() || proposed_.first > quorum_.latest()) {
         return;  // a voter that has accepted the next round refuses changes to this one

@@ -65,7 +65,7 @@ private:
 
     struct Revision {
         wire::RoundConfig config;
-        Instant repeat_at;  // a voter may lose the proposal with its session
+        Instant repeat_at;  // the proposal is sent again then, in case a broken session has lost it
     };
 
     void ask_voters(Job& job, const wire::RoundConfig& config);

@@ -19,7 +19,8 @@ wire::SnapshotStatus snapshot_of_both(const wire::SnapshotStatus& one, const wir
 
 }  // namespace
 
-// A loaded snapshot may be days old. Without a snapshot, a program may have begun at a checkpoint of its own.
+// The time is limited to this round's, because a loaded snapshot may be days old. Without a snapshot, the steps count
+// from the round's first, because the program may have begun at a checkpoint of its own.
 wire::WorkAtRisk work_at_risk(std::int64_t first_step, std::int64_t last_step, Duration trained_for,
                               const std::optional<wire::SnapshotStatus>& newest) {
     const std::int64_t kept_step = std::max<std::int64_t>(newest ? newest->step : first_step - 1, 0);

@@ -49,7 +49,7 @@ private:
     // The program's use of one limit.
     struct Use {
         History private_memory;
-        History all_memory;  // rises in jumps, at each count, so its growth means nothing
+        History all_memory;  // includes shared memory, which is counted rarely, so only its peak is used
         std::int64_t shared_bytes = 0;
         std::int64_t all_shared_at_count = 0;  // includes the snapshots' memory
 

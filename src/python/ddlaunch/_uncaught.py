@@ -20,7 +20,7 @@ import types
 
 from ._program_files import is_library
 
-_MAGIC = b"uncaught\n"  # as in run/workers/worker_channel.cpp
+_MAGIC = b"uncaught\n"  # begins the report, and must equal kUncaughtMagic in run/workers/worker_channel.cpp
 _MAX_TEXT_BYTES = 2000
 _AGENT_TIMEOUT_SECONDS = 1
 _BUFFERED_FILES = (io.TextIOWrapper, io.BufferedWriter, io.BufferedRandom)

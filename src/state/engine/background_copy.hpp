@@ -57,7 +57,7 @@ private:
     bool is_copying_ = false;  // meanwhile the draft, the borrower and the growth time belong to the thread
     bool is_closing_ = false;
     SliceBorrower borrower_;
-    std::chrono::nanoseconds growth_time_{};  // that the thread has spent on this draft
+    std::chrono::nanoseconds growth_time_{};  // the thread's time for this draft's fresh pages and pins
     std::thread thread_;
 };
 

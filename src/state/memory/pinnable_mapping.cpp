@@ -96,7 +96,7 @@ bool PinnableMapping::wants_pin(std::uint64_t position) const {
 // No piece crosses a multiple of kMaxPieceBytes. From each multiple on, the pieces follow each other without a gap.
 void PinnableMapping::pin(std::uint64_t position, const Pinner& pinner) {
     if (pieces_.empty()) {
-        remap(addresses_for_growth(bytes_to_map(begin_, end_)));  // after a failure, growth ends the pins
+        remap(addresses_for_growth(bytes_to_map(begin_, end_)));  // if this fails, growing the file will unpin it
     }
     const auto next = pieces_.upper_bound(position);
     const std::uint64_t earlier_end = next == pieces_.begin() ? begin_ : std::prev(next)->first;

@@ -138,7 +138,7 @@ class NamedState:
             return False
         if self.device and self.device.type == "cuda" and not is_capturing_a_graph():
             began = time.monotonic_ns()
-            with contextlib.suppress(RuntimeError):  # the snapshot's copy reports a device that has failed
+            with contextlib.suppress(RuntimeError):  # if the GPU has failed, taking the snapshot will say so
                 torch.cuda.synchronize(self.device)
             library.ddl_snapshots_exclude_wait(self._snapshots._handle, time.monotonic_ns() - began)
         return True
