@@ -250,6 +250,27 @@ def test_a_spare_that_joins_after_a_takeover_preloads_too(project, cluster):
     start(hosts[3]).wait_for_text("preloaded torch", 60)
 
 
+def test_spares_keep_their_imports_when_a_node_with_another_record_takes_over(project, cluster, mark):
+    project.install("pandas", "time.sleep(0.1)")
+    project.write("train.py", "import os\n" + RUNS + "if os.environ['RANK'] == '0': import pandas\n" + WAITS)
+    hosts = cluster(5)
+
+    def start(host):
+        return host.run([project.ddlaunch, "--nnodes=2", "--nproc-per-node=1", "--rdzv-endpoint=h0,h1", *RESTARTS,
+                         "train.py"], env=project.variables)
+
+    lost, successor = map(start, hosts[:2])
+    assert ran(project, 2) == "00"
+    spares = list(map(start, hosts[2:4]))
+    for node in successor, *spares:
+        node.wait_for_text("preloaded torch", 60)
+    before = [preloader_of(spare, mark) for spare in spares]
+    lost.signal(signal.SIGKILL)
+    assert ran(project, 4) == "0011"
+    start(hosts[4]).wait_for_text("preloaded torch", 60)  # by now the idle spare has asked the successor too
+    assert [preloader_of(spare, mark) for spare in spares] == before
+
+
 def test_a_long_import_is_no_pause(project):
     project.install("slower", "time.sleep(2.5)")
     project.write("train.py", "import torch, slower\n" + WAITS)

@@ -21,6 +21,7 @@ void ImportRelay::offer(const std::string& record, bool is_first_node) {
     }
     if (is_first_node || !node_.coordinates()) {
         on_record({record});
+        is_from_first_node_ = is_first_node;
     }
     if (is_first_node) {
         tell_coordinator(control::ImportRecord{record});
@@ -45,8 +46,9 @@ void ImportRelay::tell_coordinator(control::Body body) {
     }
 }
 
+// After a takeover a spare is about to be needed, so the new coordinator's own record must not make it import anew.
 void ImportRelay::on_wanted(core::Party from, const control::ImportRecordWanted& wanted) {
-    if (!record_.empty() && wanted.known != digest_) {
+    if (!record_.empty() && wanted.known != digest_ && (is_from_first_node_ || wanted.known.empty())) {
         send_(from, {control::ImportRecord{record_}});
     }
 }
@@ -56,6 +58,7 @@ void ImportRelay::on_record(const control::ImportRecord& record) {
         return;
     }
     record_ = record.encoded;
+    is_from_first_node_ = true;
     digest_ = digest(record_);
     if (take_ && node_.job_users().size() == 1) {
         take_(record_);

@@ -37,6 +37,7 @@ private:
     Take take_;
     std::string record_;
     std::string digest_;
+    bool is_from_first_node_ = false;  // of record_
     net::Timer timer_;
 };
 
