@@ -16,10 +16,10 @@ GOODPUT_GOALS = {"Trainer": 0.9, "C++": 0.95}
 FOUR_HOURS = 4 * 3600
 
 METHOD = f"""Goodput is the share of a job's time that went into steps that it kept, each at the mean length of a step
-in a run without snapshots. Hugging Face's Trainer runs on three hosts and a spare, with
-{jobs.STATE_BYTES // MIB} MiB of weights and optimiser state in each rank. The hosts share storage that moves
-{MB_PER_SECOND} MB/s in all. Each job meets {{faults}} faults, one every {{every:g}} s, and ran once, alone on the
-machine. The faults come from seed {SEED}, unless a column names another."""
+in a run without snapshots, or at the job's own median if that is shorter. Hugging Face's Trainer runs on three hosts
+and a spare, with {jobs.STATE_BYTES // MIB} MiB of weights and optimiser state in each rank. The hosts share storage
+that moves {MB_PER_SECOND} MB/s in all. Each job meets {{faults}} faults, one every {{every:g}} s, and ran once,
+alone on the machine. The faults come from seed {SEED}, unless a column names another."""
 NOTES = ["""ddlaunch runs the unchanged script with `--snapshots`. torchrun and NVIDIA's ft_launcher have
 PyTorch's `async_save` with a reused stager. NVIDIA's asynchronous and local checkpoints need CUDA, so they do not run
 here. A C++ program with NCCL has `Training` under ddlaunch, and writes its own checkpoints from a thread under
@@ -90,8 +90,12 @@ class Figures:
     def peers(self, name):
         return [peer for peer in self.names(Scenario.FAULTS, like=name) if not peer.startswith(OURS)]
 
+    def undisturbed_step(self, name, average=statistics.fmean):
+        """A baseline that ran while the machine was slower must not hide a loss."""
+        return min(average(self.baseline(name)), statistics.median(self.results[name].step_seconds))
+
     def lost(self, name):
-        step = statistics.fmean(self.baseline(name))
+        step = self.undisturbed_step(name)
         return [costs.lost_seconds(self.results[name].steps, *slot, step) for slot in self.results[name].slots]
 
     def loss_rows(self, name):
@@ -129,7 +133,7 @@ class Figures:
 
     def slowdown(self, name, average):
         """The share of a step's time that the baseline does not need, in percent."""
-        return 100 * (1 - average(self.baseline(name)) / average(self.results[name].step_seconds))
+        return 100 * (1 - self.undisturbed_step(name, average) / average(self.results[name].step_seconds))
 
     def rows_of(self, name):
         match RUNS[name].scenario:
@@ -140,7 +144,7 @@ class Figures:
             case Scenario.SILENT_NODE:
                 yield figure(costs.Kind.SILENT.value, round(sum(self.lost(name))), "s")
             case Scenario.NO_FAULTS:
-                cost, lasting = self.slowdown(name, statistics.fmean), max(0, self.slowdown(name, statistics.median))
+                cost, lasting = self.slowdown(name, statistics.fmean), self.slowdown(name, statistics.median)
                 decay = math.sqrt(self.results[name].seconds / FOUR_HOURS)
                 yield figure("Cost without faults, first ten minutes", cost, "%", at_most=3)
                 yield figure("Cost without faults, first four hours", lasting + (cost - lasting) * decay, "%",

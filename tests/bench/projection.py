@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from goodput_faults import best_interval
 from measuring import number
-from report import table
+from report import paragraph, table
 
 DAY = 86400
 SIZES = 1_000, 16_000
@@ -127,7 +127,8 @@ def cluster_column(gpus, rate):
 
 def time_text(seconds):
     value, unit = (seconds, "s") if seconds < 120 else (seconds / 60, "min")
-    return f"{number(value)} {unit}"
+    two_digits = float(f"{value:.2g}")
+    return f"{number(two_digits)} {unit}"
 
 
 def node_column(gigabytes):
@@ -148,8 +149,8 @@ def node_column(gigabytes):
 def section(title, text, columns):
     """`columns`: {heading: {row: cell}}"""
     lines = [[row, *(cells[row] for cells in columns.values())] for row in next(iter(columns.values()))]
-    paragraphs = [" ".join(paragraph.split()) for paragraph in text.split("\n\n")]
-    return "\n\n".join([f"### {title}", *paragraphs, table(["", *columns], lines)])
+    paragraphs = map(paragraph, text.split("\n\n"))
+    return "\n".join([f"### {title}\n", *paragraphs, table(["", *columns], lines)])
 
 
 def markdown():

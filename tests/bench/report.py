@@ -17,8 +17,8 @@ Each benchmark ran on one machine without a GPU, where network namespaces stood 
 given as medians.
 
 [benchmarks.json](benchmarks.json) has all rows, methods, versions and 95% intervals. It also covers the store,
-resharding, floods of connections, the library's calls, stacks and printing, and projects goodput to thousands of GPUs
-and to large states. [`tests/bench/run`](../internals/testing.md#benchmarks) writes both files.
+resharding, floods of connections, the library's calls, stacks and printing, and projects goodput to thousands of GPUs.
+[`tests/bench/run`](../internals/testing.md#benchmarks) writes both files.
 """
 PAGE, DATA = "reference/benchmarks.md", "reference/benchmarks.json"
 RESTART_PLOT = "images/benchmark-ddp-restart-of-2-workers.svg"
@@ -91,6 +91,7 @@ class Section:
 def goodput_part(goodput):
     step, timeout = goodput.condition(r"A step sleeps for (\S+ s)"), goodput.condition(r"fail after (\S+ s)")
     link = goodput.condition(r"sends at most (\S+ Gbit/s)")
+    native = goodput.condition(r"(A C\+\+ program .*? link\.)")
     lines = r"Goodput.*|Killed .*|Hang|Cut link|Sick node|Silent node|Repeated steps.*|Loss / best peer's"
     return ["## Goodput\n", paragraph(goodput.method), goodput.table(rf"(?P<line>{lines}): (?P<column>.*)"),
             paragraph(f"""A fault's row gives the time lost from it to the next, with the cost of saves. A killed node
@@ -102,7 +103,8 @@ def goodput_part(goodput):
                 background, at the best interval for the true rate of faults. Only ft_launcher is given a health check
                 that finds the sick node. The hosts share the cores, which costs those launchers more, since their
                 workers import at each restart."""),
-            *([paragraph(goodput.condition(r"(A C\+\+ program .*? link\.)"))] if goodput.names(r"(.*C\+\+)") else [])]
+            paragraph(f"""{native} Its step varies by 8 % between runs, so a cost that each step pays may not show.
+                After some faults, torchrun's four agents formed over ten rounds before one lasted.""")]
 
 
 def large_snapshots(state):
@@ -111,12 +113,11 @@ def large_snapshots(state):
 
 
 def default_pace_text(goodput):
-    text = f"""Between its faults, snapshots at the default pace cost the Trainer job above
-        **{goodput.rounded('Cost of saves between faults: ddlaunch', 1)}** of its time."""
-    if names := goodput.names("(Cost without faults, .*)"):
-        young, older = (goodput.rounded(name, 1) for name in names)
-        text += f" Without faults they cost {young} of its first ten minutes, and by arithmetic {older} of four hours."
-    return text
+    young, older = (goodput.rounded(f"Cost without faults, first {span}: ddlaunch", 1)
+                    for span in ("ten minutes", "four hours"))
+    return f"""Between its faults, snapshots at the default pace cost the Trainer job above
+        **{goodput.rounded('Cost of saves between faults: ddlaunch', 1)}** of its time. Without faults they cost {young}
+        of its first ten minutes, and by arithmetic {older} of four hours."""
 
 
 def snapshots_part(goodput, link, state, sharded):
@@ -141,15 +142,23 @@ def snapshots_part(goodput, link, state, sharded):
                 {state['`async_save` with Adam, staged by a thread']}.""")]
 
 
+def large_states_part(goodput):
+    return ["## What a fault loses with a large state\n",
+            goodput.data["appendix"].split("### Projection to large states\n\n")[1]]
+
+
 def preload_table(preload, what):
     return preload.table(rf"(?P<column>DDP|Trainer), {what}: (?P<line>[^/]*)")
 
 
-def restart_part(preload, restart):
+def restart_part(preload, restart, goodput):
+    size = goodput.condition(r"with (\S+ MiB) of weights")
+    with_state = goodput["From a killed worker to the next step: ddlaunch"]
     return ["## From a killed worker to the next step\n", paragraph(preload.method), preload_table(preload, "restart"),
             f"![The restart of the DDP job under each launcher](../{RESTART_PLOT})\n",
             paragraph(f"""The gain comes from [preloading](preloading.md). A real model adds the time to load its
-                state, as under [Goodput](#goodput). ddlaunch itself needs {restart['Restart on two nodes']} to
+                state: with {size} on each of three nodes, the [goodput](#goodput) job took **{with_state}**.
+                ddlaunch itself needs {restart['Restart on two nodes']} to
                 restart the workers of two nodes, and {restart['Loss of the coordinator, with the election']} after
                 the coordinator's agent is killed.""")]
 
@@ -205,8 +214,9 @@ def page(sections):
         "goodput", "shared_link", "state", "sharded", "preload", "restart", "startup", "scale", "many_ranks")]
     goodput, link, state, sharded, preload, restart, startup, scale, many_ranks = shown
     return "\n".join([INTRODUCTION, *goodput_part(goodput), *snapshots_part(goodput, link, state, sharded),
-                      *restart_part(preload, restart), *memory_part(preload, state, goodput, startup),
-                      *launch_part(preload, startup), *large_jobs_part(scale, many_ranks), *machines_part(shown)])
+                      *large_states_part(goodput), *restart_part(preload, restart, goodput),
+                      *memory_part(preload, state, goodput, startup), *launch_part(preload, startup),
+                      *large_jobs_part(scale, many_ranks), *machines_part(shown)])
 
 
 def readme_table(goodput):
@@ -225,14 +235,11 @@ def readme_table(goodput):
 
 
 def further_jobs_text(goodput):
-    """Tells of the jobs outside the README's table, as far as they have run."""
-    text = ""
-    if seeds := [goodput.rounded(name, 2) for name in goodput.names("(Goodput: ddlaunch, seed .*)")]:
-        text += f"With the faults in other orders, ddlaunch reached {' and '.join(seeds)}. "
-    if len(names := goodput.names(r"(Goodput: .*, C\+\+)")) == 2:
-        ours, theirs = (goodput.rounded(name, 2) for name in names)
-        text += f"A C++ program with NCCL reached {ours}, and {theirs} with its own checkpoints under torchrun."
-    return text
+    """Tells of the jobs outside the README's table."""
+    seeds = " and ".join(goodput.rounded(name, 2) for name in goodput.names("(Goodput: ddlaunch, seed .*)"))
+    ours, theirs = (goodput.rounded(f"Goodput: {launcher}, C++", 2) for launcher in ("ddlaunch", "torchrun"))
+    return f"""With the faults in other orders, ddlaunch reached {seeds}. A C++ program with NCCL reached {ours}, and
+        {theirs} with its own checkpoints under torchrun."""
 
 
 def readme(text, sections):
